@@ -15,8 +15,14 @@
     - name: Remove bcd
       bettercompute.bcd._uninstall:
       register: bcd_uninstall
+      failed_when: false # the last task fails the host, after its reason is shown
 
     - name: Show what is removed and what stays
       bettercompute.bcd._show:
         host: "{{ inventory_hostname }}"
-        msg: "{{ bcd_uninstall.report }}"
+        msg: "{{ bcd_uninstall.report | default(bcd_uninstall.msg) }}"
+
+    - name: Fail the hosts that keep bcd
+      when: bcd_uninstall.report is not defined
+      bettercompute.bcd._show:
+        error: "{{ bcd_uninstall.msg }}"

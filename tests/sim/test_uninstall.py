@@ -31,7 +31,7 @@ def test_a_named_host_is_left_without_bcd(tmp_path):
         return controller.playbook(scratch, inventory, *arguments, as_json=True)
 
     def last_message(played):
-        return played.events()["tasks"][-1]["result"]["msg"]
+        return [task["result"]["msg"] for task in played.events()["tasks"] if "msg" in task["result"]][-1]
 
     def traces():
         found = (path for folder in ("etc", "var", "run") for path in (tree / folder).rglob("*bcd*"))

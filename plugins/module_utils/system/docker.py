@@ -25,6 +25,7 @@ PID_FILE = "/run/docker.pid"
 VISIBLE_DEVICES = "NVIDIA_VISIBLE_DEVICES"
 NO_REQUEST = ("", "void")  # values of that variable
 MAX_GPUS = 256  # Docker stores any count
+TENSORBOARD_PORT = "6006/tcp"
 CDI_QUERY = ("docker", "info", "--format", "{{json .CDISpecDirs}}")
 RUNTIMES_QUERY = ("docker", "info", "--format", "{{range $name, $_ := .Runtimes}}{{$name}} {{end}}")
 VERSION_QUERY = ("docker", "info", "--format", "{{.ServerVersion}}")
@@ -68,7 +69,9 @@ class Container(NamedTuple):
     has_cdi_names: bool = False  # it uses --gpus, with names that CDI has too
     pid: int = 0  # of its own command
     is_interactive: bool = False
-    is_server: bool = False  # it has a restart policy, publishes a port, or is a service of Compose
+    is_server: bool = False  # it has a restart policy, or publishes a port other than TensorBoard's
+    is_frozen: bool = False  # by docker pause
+    joins: str = ""  # the name or ID of the container whose network it uses
 
 
 def reads_cdi(answer: Answer) -> bool | None:
@@ -128,8 +131,9 @@ def to_container(
     """Return a container from its configuration and its HostConfig, which Podman reports in the same form."""
     capabilities = {name.upper().removeprefix("CAP_") for name in options.get("CapAdd") or ()}
     policy = _restart_policy(options)
-    state, image_options = config.get("State") or {}, config.get("Config") or {}
-    is_composed = (image_options.get("Labels") or {}).get("com.docker.compose.oneoff") == "False"
+    state = config.get("State") or {}
+    ports = set(options.get("PortBindings") or ()) - {TENSORBOARD_PORT}
+    network = str(options.get("NetworkMode"))
     return Container(
         id=identifier,
         name=config.get("Name", "").removeprefix("/") or identifier[:12],
@@ -144,8 +148,10 @@ def to_container(
         installation=installation,
         has_cdi_names=_has_cdi_names(options),
         pid=state.get("Pid") or 0,
-        is_interactive=bool(image_options.get("OpenStdin")),
-        is_server=policy != "no" or is_composed or bool(options.get("PortBindings") or options.get("PublishAllPorts")),
+        is_interactive=bool((config.get("Config") or {}).get("OpenStdin")),
+        is_server=policy != "no" or bool(ports),
+        is_frozen=bool(state.get("Paused")),
+        joins=network.removeprefix("container:") if network.startswith("container:") else "",
     )
 
 

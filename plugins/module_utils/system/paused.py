@@ -46,6 +46,7 @@ class Client(NamedTuple):
     computes: bool = False
     restarts: bool = False  # a pod that lists the devices only when it starts
     is_workload: bool = False  # restart_workloads covers it, and nothing else would pause it
+    job: str = ""  # the program in it that a pause would lose
 
 
 class Running(NamedTuple):

@@ -63,6 +63,8 @@ def without_paused(tenants: Iterable[Tenant], facts: Facts) -> tuple[Tenant, ...
 def pause_advice(tenants: Iterable[Tenant], facts: Facts, options: Options) -> str:
     """Return what would have these tenants paused, or "". A setting repeats the names that it already has."""
     clients = [client for tenant in tenants if (client := client_of(tenant, facts)) and not client.pauses]
+    jobs = [_describe_job(client, options) for client in clients if client.job and not client.obstacle]
+    clients = [client for client in clients if client.obstacle or not client.job]
     settings = {}
     for kind, given in ((SERVICE, options.pause_services), (CONTAINER, options.pause_containers)):
         if names := [client.name for client in clients if client.kind == kind and not client.obstacle]:
@@ -72,4 +74,13 @@ def pause_advice(tenants: Iterable[Tenant], facts: Facts, options: Options) -> s
         advice.insert(0, advise(options, settings, "stop them for the work and start them again"))
     if settings and all(client.is_workload or client.obstacle for client in clients):
         advice.insert(1, f"With {SHARED}restart_workloads: true in the inventory, they need no names.")
-    return sentences(*advice)
+    return sentences(*advice, *dict.fromkeys(jobs))
+
+
+def _describe_job(client: Client, options: Options) -> str:
+    """This names no -e, so that the next command does not end the job."""
+    variable = options.variable(f"pause_{client.kind}s")
+    return (
+        f"In {client.kind} {client.name}, {client.job} looks like someone's job, which a pause would lose. Let it end, "
+        f"or add {client.name} to {variable} if it may restart."
+    )

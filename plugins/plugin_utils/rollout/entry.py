@@ -24,7 +24,7 @@ from .needs import left_out, selected
 from .operations import Link, Operations, Result, problem_of
 from .options import Options
 from .patch import describe_untaken, patch_state, without_new_patch
-from .preview import MAY_REBOOT, Lines, rollout_reboot_lines, workload_lines
+from .preview import MAY_REBOOT, Lines, job_lines, rollout_reboot_lines, workload_lines
 from .reboot import describe_turn, with_due_reboots
 from .reset import describe_reset, reset_state
 from .restore import pending_lines, restore_lines
@@ -282,6 +282,8 @@ def _change_lines(assessment: Assessment, change: str, plan: SectionResult, fact
     facts, options = select_clients(facts, plan, options)
     reboots = rollout_reboot_lines(facts, plan, options, assessment.changes_driver)
     lines = [("Drain and change" if assessment.disturbs else "Change in service", change), *reboots]
+    if assessment.disturbs:
+        lines += job_lines(facts, options)
     if assessment.disturbs or reboots:
         lines += workload_lines(facts, options, pauses=assessment.disturbs, reboots=bool(reboots))
     if assessment.disturbs and (warning := container_warning(facts, options)):

@@ -168,11 +168,11 @@ def read_options(variables: Variables, with_section: bool, playbook: Playbook = 
 
 
 def _settle_reboot_drain(given: dict[str, Any]) -> None:
-    """Fold cordon and drain into kubernetes, which they override. A request spares pods and jobs by default."""
-    has_request = bool(given.get("if_needed") or given.get("request"))
-    mode = given.get("kubernetes", "drain" if has_request else "cordon")
+    """Fold cordon and drain into kubernetes, which they override. A run that spares workloads drains by default."""
+    spares = bool(given.get("if_needed") or given.get("request") or given.get("restart_workloads"))
+    mode = given.get("kubernetes", "drain" if spares else "cordon")
     cordons = given.pop("cordon", mode != "ignore")
-    given.setdefault("wait_for_jobs", has_request and cordons)
+    given.setdefault("wait_for_jobs", spares and cordons)
     if given.pop("drain", cordons and mode == "drain"):
         given["kubernetes"] = "drain"
     else:

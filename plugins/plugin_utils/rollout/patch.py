@@ -166,8 +166,9 @@ def _cdi_reason(facts: Facts, options: Options) -> str:
 
 
 def spares_workloads(facts: Facts, options: Options) -> bool:
-    """Return whether the host's GPU workloads must end first. A run without a request does not wait for them."""
-    return bool(facts.request_reason or options.has_request) and not options.ignore_processes
+    """Return whether the host's GPU workloads must end first. A plain reboot does not wait for them."""
+    is_asked = facts.request_reason or options.has_request or options.restart_workloads
+    return bool(is_asked) and not options.ignore_processes
 
 
 def workload_reason(facts: Facts, options: Options, is_drained: bool) -> str:

@@ -19,12 +19,14 @@ from ...module_utils.engine.unit_names import (
 )
 from ...module_utils.formats.text import join_first
 from ...module_utils.system.paused import HOLD
+from ...module_utils.tenants.model import describe
 from ...module_utils.tenants.table import Action, blockers
+from .clients import without_paused
 from .facts import Facts
 from .guards import applies_layout
 from .needs import selected
 from .options import Options
-from .tenants import is_stopped_by_units, outlasting
+from .tenants import is_stopped_by_units, local_jobs, outlasting
 from .workloads import MAX_NAMES, describe_lost, describe_restarted
 
 Lines = tuple[tuple[str, str], ...]  # each with its label
@@ -89,11 +91,21 @@ def second_reboot_lines(following: Iterable[str]) -> Lines:
     return ((MAY_REBOOT_AGAIN, f"{text}."),) if text else ()
 
 
-def workload_lines(facts: Facts, options: Options, pauses: bool, reboots: bool) -> Lines:
+def job_lines(facts: Facts, options: Options) -> Lines:
+    """Return the jobs outside a scheduler that the host has to wait for."""
+    is_scheduled = options.slurm and facts.slurm_node and facts.slurm_node.jobs
+    text = describe(local_jobs(without_paused(facts.tenants, facts)))
+    if not text or is_scheduled or options.ignore_processes:
+        return ()
+    return (("Wait", f"{text}. If that outlasts {options.drain_timeout} seconds, the host is skipped."),)
+
+
+def workload_lines(facts: Facts, options: Options, pauses: bool, reboots: bool, waits: bool = True) -> Lines:
     """Return what the run pauses, and what a reboot would do to the other containers."""
     paused = [f"{it.kind} {it.name}" for it in facts.clients if pauses and it.pauses and it.kind != HOLD]
     texts = {"Pause": f"{join_first(paused, MAX_NAMES)}." if paused else ""}
     if reboots:
         texts["Start again after a reboot"] = describe_restarted(facts, options)
-        texts["Will not come back after a reboot"] = describe_lost(facts, options, pauses)
+        waits = waits and not options.ignore_processes
+        texts["Will not come back after a reboot"] = describe_lost(facts, options, pauses, waits)
     return tuple((label, text) for label, text in texts.items() if text)

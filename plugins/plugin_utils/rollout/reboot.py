@@ -39,7 +39,7 @@ from .host_state import (
 from .messages import describe_reboot, describe_work
 from .operations import Operations, Result, Stop, problem_of, stop_if
 from .options import Options
-from .preview import Lines, second_reboot_lines, workload_lines
+from .preview import Lines, job_lines, second_reboot_lines, workload_lines
 from .probes import read_facts, require_lease
 from .restore import awaited_units, following_lines, following_units, restore_lines, restore_units
 from .sequence import Sequence, StaysSick
@@ -47,7 +47,6 @@ from .takeover import awaits_cure
 from .tenants import with_servers_paused
 from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, UNCORDON, HostState, Outcome, State
-from .workloads import has_workloads_to_restart
 
 STILL_DUE = "The host rebooted, but still needs a reboot: "
 UNVERIFIED = "Cannot verify the reboot: "
@@ -81,7 +80,7 @@ def with_due_reboots(ops: Operations, facts: Facts, options: Options) -> Facts:
 def pauses_clients(facts: Facts, options: Options) -> bool:
     """A unit's reboot alone ends the clients anyway, and may leave pods that need their device plugin."""
     is_asked = options.pause_services or options.pause_containers or kept_devices(facts)
-    return bool(facts.request_reason or is_asked) or has_workloads_to_restart(facts, options)
+    return bool(facts.request_reason or options.restart_workloads or is_asked)
 
 
 def describe_turn(facts: Facts, options: Options, is_due: bool) -> Lines:
@@ -92,7 +91,10 @@ def describe_turn(facts: Facts, options: Options, is_due: bool) -> Lines:
     pauses = bool(patch.open_record(facts)) or pauses_clients(facts, options)
     if is_due:
         lines += second_reboot_lines(following_units(facts))
-        lines += workload_lines(facts, options, pauses=pauses, reboots=True)
+        waits = patch.spares_workloads(facts, options)
+        if waits:
+            lines += job_lines(facts, options)
+        lines += workload_lines(facts, options, pauses=pauses, reboots=True, waits=waits)
     elif has_unverified_boot(facts):
         lines += workload_lines(facts, options, pauses=pauses, reboots=False)
     work = describe_work(facts._replace(tenants=without_paused(facts.tenants, facts)))
@@ -242,7 +244,9 @@ class Reboot(Sequence):
 
     def _await_idle(self) -> Facts:
         """Return a fresh probe of the drained host, or raise Stop unless its change may begin."""
-        waits = self.options.kubernetes == "drain" or self.facts.request_reason or self.options.has_request
+        options = self.options
+        is_asked = self.facts.request_reason or options.has_request or options.restart_workloads
+        waits = options.kubernetes == "drain" or is_asked
         facts = self.guard(self._obstacle, self.options.drain_timeout if waits else 0)
         self.check_owners(facts)
         self.heed_pool()

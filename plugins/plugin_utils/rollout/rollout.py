@@ -124,7 +124,7 @@ def container_warning(facts: Facts, options: Options) -> str:
     containers = [tenant for tenant in without_paused(facts.tenants, facts) if tenant.kind is Kind.GPU_CONTAINER]
     if options.ignore_processes and (ignored := describe(containers)):
         return sentences(f"The rollout does not wait for containers, which may lose their GPUs: {ignored}", advice)
-    if facts.clients and all(client.pauses for client in facts.clients if client.containers or client.obstacle):
+    if facts.clients and all(it.pauses or it.job for it in facts.clients if it.containers or it.obstacle):
         return ""
     if facts.reload_harm:
         return sentences(f"Some containers outlast the drain, and {facts.reload_harm}", advice)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
+from ...module_utils.formats.text import join_first
 from ...module_utils.nvidia.clients import MIG_MANAGER_LABEL
 from ...module_utils.system.maintenance_state import TRANSITIONS, Event, Need, NextRun, Place
 from ...module_utils.system.unverified import Unverified
@@ -17,7 +18,6 @@ from .facts import Facts, parse_facts
 from .guards import back_in_service
 from .holds import allow_new_holds
 from .host_state import next_boot_reason
-from .messages import first_names
 from .operations import Displaced, Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .probes import poll_facts, probe, read_facts, require_lease
@@ -26,7 +26,7 @@ from .verification import await_devices, condition, had_mig_devices, known_sympt
 from .waiting import new_kept_drain, owns_drain
 from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, PARTIAL, REFUSED, WAITING, Outcome
 from .window import OutsideWindow, closed_reason
-from .workloads import describe_not_back
+from .workloads import MAX_NAMES, describe_not_back
 
 RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
 
@@ -206,7 +206,7 @@ class Sequence:
             result = self._change_clients("restore", RETRY_SECONDS)
             self.must_restore = False
             if result["clients"]:
-                self.ops.say(f"Restored {first_names(result['clients'])}")
+                self.ops.say(f"Restored {join_first(result['clients'], MAX_NAMES)}")
 
     def _change_clients(self, verb: str, timeout: int) -> Result:
         given = {"lease": "hold", "clients": verb, "playbook": self.options.playbook, **selection(self.options)}

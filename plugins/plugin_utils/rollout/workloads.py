@@ -21,12 +21,6 @@ SWITCH = f"{SHARED}restart_workloads"
 MAX_NAMES = 20
 
 
-def has_workloads_to_restart(facts: Facts, options: Options) -> bool:
-    """Return whether the host has anything that only restart_workloads pauses or starts again."""
-    has_containers = any(not container.starts_at_boot for container in facts.containers)
-    return options.restart_workloads and (has_containers or any(client.is_workload for client in facts.clients))
-
-
 def with_all_containers_paused(facts: Facts, options: Options) -> tuple[Facts, Options]:
     """Also select the containers without a GPU that would stop with Docker."""
     if not options.restart_workloads:
@@ -62,9 +56,10 @@ def describe_restarted(facts: Facts, options: Options) -> str:
     return f"{_named(names)}." if names else ""
 
 
-def describe_lost(facts: Facts, options: Options, pauses: bool) -> str:
-    """Name the containers that nothing starts after a reboot, or return "". `pauses` is whether the run pauses any."""
-    ended = _ended_by_reboot(facts, pauses)
+def describe_lost(facts: Facts, options: Options, pauses: bool, waits: bool) -> str:
+    """Name the containers that nothing starts after a reboot, or return "". A run that `waits` ends none with a GPU."""
+    awaited = {client.id for client in facts.clients if waits}
+    ended = [container for container in _ended_by_reboot(facts, pauses) if container.id not in awaited]
     texts = [f"container {it.name}, because {it.obstacle}" for it in ended if it.obstacle]
     names = [it.name for it in ended if not (it.obstacle or options.restart_workloads)]
     if names:

@@ -27,6 +27,7 @@ PODMAN = "[containers]\npids_limit = 0\nnetns = 'none'\n[engine]\nruntime = 'run
 QUADLET = f"[Container]\nImage={IMAGE}\nContainerName=embedder\nAddDevice={GPU}\nPodmanArgs=--ulimit=host\n{INSTALL}"
 WITH_GPU = {"docker": ("model", "notebook"), "podman": ("renderer", "embedder")}
 WITHOUT_GPU = {"docker": "database", "podman": "cache"}
+SIDECARS = {"proxy": "model", "agent": "database"}
 
 
 def units(**driver):
@@ -38,6 +39,8 @@ def start_workloads(host):
     host.compose_up("model", restart="unless-stopped", deploy={"resources": {"reservations": {"devices": [request]}}})
     host.docker_run("notebook", f"--device={GPU}")
     host.compose_up("database")
+    for name, parent in SIDECARS.items():
+        host.run(f"docker run --detach --name={name} --restart=unless-stopped --network=container:{parent} {IMAGE}")
 
     host.write("/etc/containers/containers.conf", PODMAN)
     host.write(
@@ -76,8 +79,10 @@ def maintain(host, playbook, *options, **variables):
 def assert_all_run(host, run, version):
     assert "nothing is left to do" in run.messages, run.messages
     assert version in host.read("/proc/driver/nvidia/version")
+    for pair in SIDECARS.items():
+        assert len({host.docker_exec(name, "readlink /proc/self/ns/net") for name in pair}) == 1
     for runtime, names in WITH_GPU.items():
-        assert set(host.run(runtime, "ps", "--format={{.Names}}").stdout.split()) == {*names, WITHOUT_GPU[runtime]}
+        assert set(host.run(runtime, "ps", "--format={{.Names}}").stdout.split()) >= {*names, WITHOUT_GPU[runtime]}
         for name in names:
             mounts = host.run(runtime, "exec", name, "/bin/sh", "-c", "cat /proc/mounts").stdout
             assert f"{LIBRARIES}/libnvidia-ml.so.{version} " in mounts
@@ -87,7 +92,7 @@ def test_the_repair_of_a_mismatch(host):
     host.run("apt-get update; apt-get -y dist-upgrade")
     assert OLD in host.read("/proc/driver/nvidia/version")
     preview = maintain(host, "reboot", "--check", bcd_reboot_if_needed=True).messages
-    assert "service embedder.service, container model, container notebook, container renderer." in preview
+    assert "embedder.service, container model, container notebook, container renderer, container proxy." in preview
     assert "containers cache, database." in preview
     assert_all_run(host, maintain(host, "reboot", bcd_reboot_if_needed=True), NEW)
 

@@ -114,29 +114,42 @@ def test_a_temporary_container_without_a_gpu_is_named_as_lost(host, site):
     assert "container scratch" in line(job(), "Did not come back")
 
 
-def start_by_exec(host):
+def start_in_notebook(host, parent):
     notebook = host.containers[0]
     pid = host.spawn("python3")
     start_container(host, pid, "/dev/nvidia1", program="python3", cgroup=f"/system.slice/docker-{notebook.id}.scope")
+    host.put(f"/proc/{pid}/stat", f"{pid} (python3) S {host.pids[parent]}" + " 1" * 49)
     host.machine.occupy(1, pid, "python3")
 
 
 JOBS = {
     "--rm": lambda host: host.run_container("train", "python3", "", "1", is_removed_on_exit=True),
     "no server": lambda host: host.run_container("train", "python3", "", "1", computes=True),
-    "exec": start_by_exec,
+    "exec": partial(start_in_notebook, parent="shim of notebook"),
+    "kernel": partial(start_in_notebook, parent="jupyter"),
     "login": lambda host: (host.open_gpus("python3"), host.machine.occupy(1, host.pids["python3"], "python3")),
 }
 
 
 @pytest.mark.parametrize("kind", JOBS)
-@pytest.mark.parametrize("job", [driver_change, patch])
+@pytest.mark.parametrize("job", [driver_change, patch, reboot_for_a_unit])
 def test_what_cannot_start_again_keeps_the_host_untouched(host, site, job, kind):
+    run_job = job(site)
     JOBS[kind](host)
     before = snapshot(host)
-    run = job(site)(**SWITCH)
+    preview = run_job(check=True, **SWITCH)
+    assert preview.stats["left_out"] or "python3" in line(preview, "Wait")
+    assert not line(preview, "Will not come back after a reboot")
+    run = run_job(**SWITCH)
     assert list(run.stats["left_out"]) == ["gpu-01"]
+    assert "pause_containers=" not in run.summary
     assert snapshot(host) == before
+
+
+def test_a_job_is_restarted_once_the_site_names_its_container(host, site):
+    JOBS["no server"](host)
+    assert "add train to bcd_rollout_pause_containers" in driver_change(site)(**SWITCH).summary
+    assert_done(driver_change(site)(pause_containers="train", **SWITCH))
 
 
 def test_a_reset_pauses_only_the_users_of_its_gpu(host, site):

@@ -63,7 +63,7 @@ def _report(steps: list[str], kept: dict[str, str], notes: list[str], check_mode
     if not steps:
         lines = ["Nothing is left to remove."]
     else:
-        lines = ["An uninstallation would do this:" if check_mode else "Uninstalled bcd:"]
+        lines = ["An uninstallation would do this:" if check_mode else "Uninstalled bcd with these steps:"]
         lines += [f"  {step}" for step in steps]
     if kept:
         lines += ["These files stay:", *(f"  {path} ({reason})" for path, reason in kept.items())]

@@ -6,8 +6,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from ....engine.host import Host
+from ....errors import BcdError
 from ....holds.maintenance import unheld_devices
 from ....system import podman
 from ....system.docker import PACKAGE, SNAP, Container
@@ -30,7 +32,7 @@ def find_running(host: Host) -> list[Running]:
     attached = attached_names(host, in_services)
     of_root = containers.running_containers(host)
     found = []
-    for container in sorted(of_root, key=lambda container: container.name):
+    for container in sorted(of_root, key=lambda it: (bool(it.joins), it.name)):  # the order to start them
         members = containers.members_of(container, processes)
         if container.name not in attached and not any(process.pod for process in members):
             obstacle = _obstacle(host, container, members)
@@ -48,8 +50,10 @@ def _obstacle(host: Host, container: Container, members: Sequence[Process]) -> s
         return "it was started with --rm"
     if unheld_devices(host, container.devices):
         return "its hold was released"
-    if not container.is_server and (job := containers.find_job(container, members)):
-        return f"it runs the job {job.program}"
+    if container.is_frozen and not _starts_at_boot(host, container):
+        return "it is frozen"
+    if not container.is_server and (job := containers.find_job(host, container, members)):
+        return f"it runs the job {job}"
     return ""
 
 
@@ -61,15 +65,19 @@ def _starts_at_boot(host: Host, container: Container) -> bool:
 
 
 def new_entries(host: Host, running: Sequence[Running], paused: Sequence[Entry]) -> list[Entry]:
-    """Return an entry for each container that is not paused, and that only bcd would start again."""
+    """Return an entry for each container that is not paused. Even a restart policy may fail at boot."""
     paused_ids = {entry.id for entry in paused}
-    others = (it for it in running if not (it.starts_at_boot or it.obstacle or it.id in paused_ids))
+    others = (it for it in running if not (it.obstacle or it.id in paused_ids))
     return [Entry(BYSTANDER, container.name, container.id, _epoch(host)) for container in others]
 
 
 def was_interrupted(host: Host, entry: Entry) -> bool:
-    """Return whether the host or Docker has restarted. Otherwise, a container that is down has finished its work."""
-    return entry.setting != _epoch(host)
+    """Return whether a restart of the host or of Docker has left it down. Without one, it has finished its work."""
+    if entry.setting == _epoch(host):
+        return False
+    with suppress(BcdError):  # its start reports that
+        return not containers.is_running(host, entry)
+    return True
 
 
 def _epoch(host: Host) -> str:

@@ -15,14 +15,24 @@ from ....engine.host import Host
 from ....engine.step import run
 from ....errors import StepFailed
 from ....holds.maintenance import unheld_devices
-from ....nvidia.gpu_users import is_service_program
 from ....nvidia.smi.client import listed_gpus
 from ....system import podman
 from ....system.docker import SNAP, Container, read_containers
 from ....system.paused import CONTAINER, Client, Entry
 from ....system.systemd.probe import is_enabled
 from ....system.systemd.steps import control
-from .model import CONMON, MONITORS, Process, Selection, client_of, has_gpu, only_monitor
+from .model import (
+    CONMON,
+    MONITORS,
+    Process,
+    Selection,
+    ancestry,
+    client_of,
+    find_session_work,
+    gpu_work,
+    has_gpu,
+    only_monitor,
+)
 
 TIMEOUT = 900.0  # seconds; the container's own stop timeout applies
 SNAP_TOOLKIT = "snap.docker.nvidia-container-toolkit.service"  # a oneshot, which otherwise runs only at boot
@@ -41,23 +51,44 @@ def members_of(container: Container, processes: Sequence[Process]) -> list[Proce
 
 
 def find_containers(host: Host, processes: Sequence[Process], selection: Selection) -> list[Client]:
-    """Return the running containers that have a GPU or are named."""
-    clients = []
-    for container in running_containers(host):
+    """Return the running containers that have a GPU or are named, and after them the sidecars of the paused ones."""
+    running = sorted(running_containers(host), key=lambda container: container.name)
+    clients: dict[str, Client] = {}
+    sidecars: dict[str, Client] = {}
+    for container in running:
         members = members_of(container, processes)
-        is_named = not {container.name, container.id, container.id[:12]}.isdisjoint(selection.containers)
+        is_named = _is_among(container, selection.containers)
         if any(process.pod for process in members) or not (is_named or has_gpu(members)):
             continue
-        client = client_of(CONTAINER, container.name, members)
-        client = client._replace(id=container.id, setting=container.restart_policy, is_up=not container.is_restarting)
-        if obstacle := _obstacle(host, container):
-            client = client._replace(obstacle=obstacle)
+        client = _client(host, container, members)
+        # These would keep the network of the stopped container, and could not start at boot without it.
+        joined = [_client(host, it, members_of(it, processes)) for it in running if _is_among(container, [it.joins])]
+        if client.obstacle:
+            clients[client.id] = client
         elif is_named or only_monitor(members, MONITORS | {"nv-hostengine"}):
-            client = client._replace(pauses=True)
-        elif not find_job(container, members):
-            client = client._replace(pauses=selection.covers(container.name), is_workload=True)
-        clients.append(client)
-    return sorted(clients, key=lambda client: client.name)
+            clients[client.id] = client._replace(pauses=True)
+        else:
+            is_workload = not (container.is_frozen or any(it.job or it.obstacle for it in (client, *joined)))
+            clients[client.id] = client._replace(
+                pauses=is_workload and selection.covers(container.name), is_workload=is_workload
+            )
+        if clients[client.id].pauses:
+            sidecars.update((it.id, it._replace(pauses=True)) for it in joined if not (it.obstacle or it.job))
+    return [*(client for client in clients.values() if client.id not in sidecars), *sidecars.values()]
+
+
+def _is_among(container: Container, names: Sequence[str]) -> bool:
+    return not {container.name, container.id, container.id[:12]}.isdisjoint(names)
+
+
+def _client(host: Host, container: Container, members: Sequence[Process]) -> Client:
+    return client_of(CONTAINER, container.name, members)._replace(
+        id=container.id,
+        setting=container.restart_policy,
+        is_up=not container.is_restarting,
+        obstacle=_obstacle(host, container),
+        job=find_job(host, container, members),
+    )
 
 
 def _obstacle(host: Host, container: Container) -> str:
@@ -70,22 +101,17 @@ def _obstacle(host: Host, container: Container) -> str:
     return ""
 
 
-def find_job(container: Container, members: Sequence[Process]) -> Process | None:
-    """Return a process on a GPU that is someone's job, which a restart of the container would lose.
+def find_job(host: Host, container: Container, members: Sequence[Process]) -> str:
+    """Return a program on a GPU that is someone's job, which a restart of the container would lose, or "".
 
-    That is any in a container which is no server, and one that was started with exec or from the container's shell.
+    That is any in a container which is no server, and one that was started with exec, from a shell or in a notebook.
     """
-    by_pid = {process.pid: process for process in members}
-    for process in members:
-        if not (process.computes or process.has_node_open) or is_service_program(process.program):
-            continue
-        first = process
-        while first.parent in by_pid:
-            first = by_pid[first.parent]
+    for process in gpu_work(members):
+        first = ancestry(process, members)[-1]
         is_from_shell = container.is_interactive and first.program in SHELLS
         if is_from_shell or first.pid != container.pid or not container.is_server:
-            return process
-    return None
+            return process.program
+    return find_session_work(host, members)
 
 
 def _find(host: Host, entry: Entry) -> Container | None:

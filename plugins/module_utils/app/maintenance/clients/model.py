@@ -14,7 +14,7 @@ from ....engine.host import Host
 from ....errors import BcdError
 from ....nvidia.clients import Role, is_among, programs_of
 from ....nvidia.containers import find_containers
-from ....nvidia.gpu_users import program_name
+from ....nvidia.gpu_users import is_service_program, program_name
 from ....nvidia.smi.client import compute_apps
 from ....system.paused import Client
 from ....tenants.container_names import CONTAINER_ID
@@ -24,6 +24,7 @@ from ....tenants.survey import Survey
 
 MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 CONMON = "conmon"  # Podman has one for each container
+SESSIONS = re.compile(r"(^|[/\0])(jupyter|marimo|code-server|rserver|sshd|tmux|SCREEN)")  # in a command line
 USER_MANAGER = re.compile(r"/user@(\d+)\.service/")
 
 
@@ -123,6 +124,29 @@ def has_gpu(members: Sequence[Process]) -> bool:
 def computes(members: Sequence[Process]) -> bool:
     """Return whether nvidia-smi lists one of the processes."""
     return any(process.computes for process in members)
+
+
+def ancestry(process: Process, members: Sequence[Process]) -> list[Process]:
+    """Return the process and its ancestors among the members, the oldest last."""
+    by_pid = {member.pid: member for member in members}
+    line = [process]
+    while (parent := by_pid.get(line[-1].parent)) and parent not in line:
+        line.append(parent)
+    return line
+
+
+def gpu_work(members: Sequence[Process]) -> list[Process]:
+    """Return the processes that use a GPU and are no monitors. An open node counts, for when nvidia-smi fails."""
+    return [it for it in members if (it.computes or it.has_node_open) and not is_service_program(it.program)]
+
+
+def find_session_work(host: Host, members: Sequence[Process]) -> str:
+    """Return a program on a GPU that a user has started from a notebook or a terminal, or ""."""
+    for process in gpu_work(members):
+        commands = (host.read(f"/proc/{parent.pid}/cmdline") or "" for parent in ancestry(process, members)[1:])
+        if any(map(SESSIONS.search, commands)):
+            return process.program
+    return ""
 
 
 def only_monitor(members: Sequence[Process], programs: frozenset[str] = MONITORS) -> bool:

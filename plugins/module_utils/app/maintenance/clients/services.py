@@ -22,7 +22,7 @@ from ....system.systemd.model import ACTIVE_STATES, ADMIN_UNIT_DIR, SYSTEMD_RUN_
 from ....system.systemd.probe import TRANSIENT_DIR, is_active, is_enabled, unit_state
 from ....system.systemd.steps import control
 from ....tenants.origins import LAUNCHERS
-from .model import CONMON, Process, Selection, client_of, computes, has_gpu, only_monitor
+from .model import CONMON, Process, Selection, client_of, computes, find_session_work, has_gpu, only_monitor
 
 SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
@@ -58,7 +58,8 @@ def find_services(
             is_monitor = only_monitor([process for process in members if process.program not in RUNNERS])
             pauses = name in named or is_monitor or (name.removesuffix(SUFFIX) in KNOWN and not computes(members))
             client = client_of(SERVICE, name, members)._replace(pauses=pauses, is_up=state in ACTIVE_STATES)
-            if not pauses and _is_workload(host, client):
+            client = client._replace(job=find_session_work(host, members))
+            if not (pauses or client.job) and _is_workload(host, client):
                 client = client._replace(pauses=selection.covers(name), is_workload=True)
             clients[name] = client
     return _with_dependents(host, clients, groups, selection.workloads)

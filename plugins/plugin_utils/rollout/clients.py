@@ -63,18 +63,26 @@ def without_paused(tenants: Iterable[Tenant], facts: Facts) -> tuple[Tenant, ...
 def pause_advice(tenants: Iterable[Tenant], facts: Facts, options: Options) -> str:
     """Return what would have these tenants paused, or "". A setting repeats the names that it already has."""
     clients = [client for tenant in tenants if (client := client_of(tenant, facts)) and not client.pauses]
-    jobs = [_describe_job(client, options) for client in clients if client.job and not client.obstacle]
-    clients = [client for client in clients if client.obstacle or not client.job]
+    possible = [client for client in clients if not client.obstacle]
+    advice = [
+        _advise_names([client for client in possible if not client.job], options),
+        *(client.obstacle for client in clients),
+        *(_describe_job(client, options) for client in possible if client.job),
+    ]
+    return sentences(*dict.fromkeys(advice))
+
+
+def _advise_names(clients: list[Client], options: Options) -> str:
     settings = {}
     for kind, given in ((SERVICE, options.pause_services), (CONTAINER, options.pause_containers)):
-        if names := [client.name for client in clients if client.kind == kind and not client.obstacle]:
+        if names := [client.name for client in clients if client.kind == kind]:
             settings[f"pause_{kind}s"] = ",".join(dict.fromkeys([*given, *names]))
-    advice = list(dict.fromkeys(client.obstacle for client in clients))
-    if settings:
-        advice.insert(0, advise(options, settings, "stop them for the work and start them again"))
-    if settings and all(client.is_workload or client.obstacle for client in clients):
-        advice.insert(1, f"With {SHARED}restart_workloads: true in the inventory, they need no names.")
-    return sentences(*advice, *dict.fromkeys(jobs))
+    if not settings:
+        return ""
+    advice = advise(options, settings, "stop them for the work and start them again")
+    if all(client.is_workload for client in clients):
+        return f"{advice} With {SHARED}restart_workloads: true in the inventory, they need no names."
+    return advice
 
 
 def _describe_job(client: Client, options: Options) -> str:

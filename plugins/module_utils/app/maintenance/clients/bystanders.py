@@ -13,7 +13,7 @@ from ....errors import BcdError
 from ....holds.maintenance import unheld_devices
 from ....system import podman
 from ....system.docker import PACKAGE, SNAP, Container
-from ....system.paused import BYSTANDER, Entry, Running
+from ....system.paused import BYSTANDER, CONTAINER, Entry, Pause, Running
 from ....system.systemd.probe import is_enabled
 from ....tenants.origins import LAUNCHERS
 from . import containers
@@ -71,13 +71,17 @@ def new_entries(host: Host, running: Sequence[Running], paused: Sequence[Entry])
     return [Entry(BYSTANDER, container.name, container.id, _epoch(host)) for container in others]
 
 
-def was_interrupted(host: Host, entry: Entry) -> bool:
-    """Return whether a restart of the host or of Docker has left it down. Without one, it has finished its work."""
-    if entry.setting == _epoch(host):
-        return False
+def interrupted(host: Host, pause: Pause) -> list[Entry]:
+    """Return the bystanders that a restart of the host or of Docker has left down. Any other has finished its work."""
+    paused = {entry.id for entry in pause.of_kind(CONTAINER)}  # by a later run
+    entries = (entry for entry in pause.of_kind(BYSTANDER) if entry.id not in paused)
+    return [entry for entry in entries if entry.setting != _epoch(host) and not _is_running(host, entry)]
+
+
+def _is_running(host: Host, entry: Entry) -> bool:
     with suppress(BcdError):  # its start reports that
-        return not containers.is_running(host, entry)
-    return True
+        return containers.is_running(host, entry)
+    return False
 
 
 def _epoch(host: Host) -> str:

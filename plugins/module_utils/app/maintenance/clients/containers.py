@@ -63,18 +63,19 @@ def find_containers(host: Host, processes: Sequence[Process], selection: Selecti
         client = _client(host, container, members)
         # These would keep the network of the stopped container, and could not start at boot without it.
         joined = [_client(host, it, members_of(it, processes)) for it in running if _is_among(container, [it.joins])]
-        if client.obstacle:
+        if client.obstacle or is_named or only_monitor(members, MONITORS | {"nv-hostengine"}):
+            clients[client.id] = client._replace(pauses=not client.obstacle)
+        elif container.is_frozen or not all(map(_can_restart, (client, *joined))):
             clients[client.id] = client
-        elif is_named or only_monitor(members, MONITORS | {"nv-hostengine"}):
-            clients[client.id] = client._replace(pauses=True)
         else:
-            is_workload = not (container.is_frozen or any(it.job or it.obstacle for it in (client, *joined)))
-            clients[client.id] = client._replace(
-                pauses=is_workload and selection.covers(container.name), is_workload=is_workload
-            )
+            clients[client.id] = client._replace(pauses=selection.covers(container.name), is_workload=True)
         if clients[client.id].pauses:
-            sidecars.update((it.id, it._replace(pauses=True)) for it in joined if not (it.obstacle or it.job))
+            sidecars.update((it.id, it._replace(pauses=True)) for it in filter(_can_restart, joined))
     return [*(client for client in clients.values() if client.id not in sidecars), *sidecars.values()]
+
+
+def _can_restart(client: Client) -> bool:
+    return not (client.obstacle or client.job)
 
 
 def _is_among(container: Container, names: Sequence[str]) -> bool:

@@ -115,19 +115,11 @@ def restore_clients(host: Host) -> Pause:
     pause = read_pause(host)
     if not pause.entries:
         return pause
-    labels, local = pause.of_kind(LABEL), [*pause.of_kind(CONTAINER), *pause.of_kind(SERVICE)]
-    errors = {}
-    if in_cluster := [*labels, *(entry for entry in pause.of_kind(POD) if entry.id)]:
-        errors.update(_attempt(in_cluster, _restart_pods, host, pause))
-        names = [entry.name for entry in labels]
-        errors.update(_attempt(labels, pods.replace_labels, host, names, pods.PAUSED, pods.DEPLOYED))
-    if plugins := [entry for entry in pause.of_kind(POD) if not entry.id]:
-        errors.update(_attempt(plugins, pods.end_outdated_plugins, host))
+    local = [*pause.of_kind(CONTAINER), *pause.of_kind(SERVICE)]
+    errors = _restore_pods(host, pause)
     if kept := pause.of_kind(HOLD):
         errors.update(holds.restore(host, kept))
-    paused_ids = {entry.id for entry in local}
-    others = [entry for entry in pause.of_kind(BYSTANDER) if entry.id not in paused_ids]
-    ended = [entry for entry in others if bystanders.was_interrupted(host, entry)]
+    ended = bystanders.interrupted(host, pause)
     for entry in ended:  # first, because a server may need its database
         errors.update(_attempt([entry], containers.start, host, entry))
     if local:
@@ -141,6 +133,17 @@ def restore_clients(host: Host) -> Pause:
         # The API server may return soon. A program that crashes would only pass by chance.
         raise StepFailed(" ".join(dict.fromkeys(errors.values())), retryable=errors.keys().isdisjoint(local))
     return pause._replace(entries=tuple(entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended))
+
+
+def _restore_pods(host: Host, pause: Pause) -> dict[Entry, str]:
+    labels, errors = pause.of_kind(LABEL), {}
+    if in_cluster := [*labels, *(entry for entry in pause.of_kind(POD) if entry.id)]:
+        errors.update(_attempt(in_cluster, _restart_pods, host, pause))
+        names = [entry.name for entry in labels]
+        errors.update(_attempt(labels, pods.replace_labels, host, names, pods.PAUSED, pods.DEPLOYED))
+    if plugins := [entry for entry in pause.of_kind(POD) if not entry.id]:
+        errors.update(_attempt(plugins, pods.end_outdated_plugins, host))
+    return errors
 
 
 def _attempt(entries: Sequence[Entry], operation: Callable[..., None], *arguments: object) -> dict[Entry, str]:

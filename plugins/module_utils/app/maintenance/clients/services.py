@@ -55,14 +55,21 @@ def find_services(
             continue
         state = unit_state(host, name)
         if state in (*ACTIVE_STATES, "activating"):
-            is_monitor = only_monitor([process for process in members if process.program not in RUNNERS])
-            pauses = name in named or is_monitor or (name.removesuffix(SUFFIX) in KNOWN and not computes(members))
-            client = client_of(SERVICE, name, members)._replace(pauses=pauses, is_up=state in ACTIVE_STATES)
-            client = client._replace(job=find_session_work(host, members))
-            if not (pauses or client.job) and _is_workload(host, client):
+            client = client_of(SERVICE, name, members)._replace(
+                pauses=name in named or _is_monitor(name, members),
+                is_up=state in ACTIVE_STATES,
+                job=find_session_work(host, members),
+            )
+            if _is_workload(host, client):
                 client = client._replace(pauses=selection.covers(name), is_workload=True)
             clients[name] = client
     return _with_dependents(host, clients, groups, selection.workloads)
+
+
+def _is_monitor(name: str, members: Sequence[Process]) -> bool:
+    if name.removesuffix(SUFFIX) in KNOWN and not computes(members):
+        return True
+    return only_monitor([process for process in members if process.program not in RUNNERS])
 
 
 def _is_needed(name: str) -> bool:
@@ -81,7 +88,9 @@ def _can_restart(host: Host, name: str) -> bool:
 
 def _is_workload(host: Host, client: Client) -> bool:
     """A service is someone's job if it is still activating, as a oneshot is, or computes without being enabled."""
-    return client.is_up and _can_restart(host, client.name) and (not client.computes or is_enabled(host, client.name))
+    if client.pauses or client.job or not client.is_up:
+        return False
+    return _can_restart(host, client.name) and (not client.computes or is_enabled(host, client.name))
 
 
 def _unit_name(host: Host, name: str) -> str:

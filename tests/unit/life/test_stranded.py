@@ -27,7 +27,7 @@ def test_a_cordoned_node_passes_the_budget_only_without_pods(uses_gpu):
             host.drain_pods()
             host._add_pod("web", "ReplicaSet")
         operations.reset()
-        assert "kubectl drain" in life.last.summary
+        assert "end the workloads of the skipped host" in life.last.summary
         assert "Draining" not in life.last.progress
 
         host.drain_pods()

@@ -32,7 +32,7 @@ GPU = {
 
 
 def send(inventory: Path, specs: dict[str, Any], playbook: str = "converge") -> dict[str, Any]:
-    """Run converge or plan with a NodeSpec for each host, and return each host's NodeStatus."""
+    """Run converge or plan with each host's whole desired state, and return each host's NodeStatus."""
     with tempfile.TemporaryDirectory() as folder:  # it is private, and has no status of an earlier run
         requests, replies = Path(folder, "specs"), Path(folder, "status")
         requests.mkdir()
@@ -43,7 +43,11 @@ def send(inventory: Path, specs: dict[str, Any], playbook: str = "converge") -> 
             playbook=f"bettercompute.bcd.{playbook}",
             inventory=str(inventory),
             limit=",".join(specs),
-            extravars={"bcd_node_spec_dir": str(requests), "bcd_node_status_dir": str(replies)},
+            extravars={
+                "bcd_node_spec_complete": True,
+                "bcd_node_spec_dir": str(requests),
+                "bcd_node_status_dir": str(replies),
+            },
             quiet=True,
         )
         try:
@@ -72,7 +76,7 @@ def wire(units: dict[str, Any]) -> list[dict[str, str]]:
 
 
 def main(inventory: Path) -> None:
-    """Send four requests. The last three have no host section, so they leave the units alone."""
+    """Send four requests. Each has all of the units, because a unit that a spec lacks is removed."""
     sandbox, gpu = {"generation": 1, "host": wire(SANDBOX)}, {"generation": 1, "host": wire(GPU)}
     status = send(inventory, {"sandbox-01": sandbox, "gpu-01": gpu})["gpu-01"]
     if status["state"] != "CONVERGED":
@@ -87,7 +91,7 @@ def main(inventory: Path) -> None:
     }
     for generation, devices in ((2, [hold]), (3, []), (3, [])):
         stored = [event["id"] for event in status["events"] or []]  # store the events before you acknowledge them
-        spec = {"generation": generation, "devices": devices, "acknowledge": stored}
+        spec = {**gpu, "generation": generation, "devices": devices, "acknowledge": stored}
         status = send(inventory, {"gpu-01": spec})["gpu-01"]
 
 

@@ -18,7 +18,10 @@ from ..plugin_utils.transport.request import Call
 from ..plugin_utils.variables import UNSET, Variables
 from . import cdi_holds
 
-VARIABLES = {name: f"bcd_devices_{name}" for name in cdi_holds.ActionModule.OPTIONS.keys() - {"acknowledge"}}
+VARIABLES = {
+    name: f"bcd_devices_{name}"
+    for name in cdi_holds.ActionModule.OPTIONS.keys() - {"acknowledge", *devices.FROM_NODE_SPEC}
+}
 JOURNAL_FAILED = "Cannot read or update the event journal. To find the cause, run the doctor playbook."
 NOT_IN_IMAGE = "Holds need the running host, so target: image leaves them alone."
 NO_HOLDS = {"assignments": None, "signed_spec": None}  # whatever module_defaults say
@@ -36,11 +39,31 @@ class ActionModule(cdi_holds.ActionModule):
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         host = Variables(task_vars, self._templar)
-        return with_reply(host, "devices", lambda: self._hold(call, host), is_plan=self._task.check_mode)
+        return with_reply(
+            host,
+            "devices",
+            lambda: self._hold(call, host),
+            is_plan=self._task.check_mode,
+            describe=lambda: self._describe(call, host),
+        )
+
+    def _is_image(self, host: Variables) -> bool:
+        return read_target(self._task.module_defaults, host) not in (UNSET, None, "host")
+
+    def _describe(self, call: Call, host: Variables) -> dict[str, Any]:
+        """Return a result with the node's holds, conditions and events. In check mode, this needs no lock."""
+        if self._is_image(host):
+            return {}
+        options = {**NO_HOLDS, **devices.journal_options(host, []), "describe_node": True}
+        was_check, self._task.check_mode = self._task.check_mode, True
+        try:
+            return self._run_holds(call, options, host)
+        finally:
+            self._task.check_mode = was_check
 
     def _hold(self, call: Call, host: Variables) -> dict[str, Any]:
         options = devices.read_holds_options(host, self.OPTIONS)
-        if read_target(self._task.module_defaults, host) not in (UNSET, None, "host"):
+        if self._is_image(host):
             return {**skipped(NOT_IN_IMAGE), "deferred": ["Apply the holds"] if options else []}
         acknowledgement = {} if self._task.check_mode else devices.read_acknowledgement(host)
         if options is None and acknowledgement:
@@ -67,7 +90,7 @@ class ActionModule(cdi_holds.ActionModule):
 
     def _acknowledge(self, call: Call, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         """Without assignments there is no section to report a failed step, so it fails the task."""
-        result = self._run_holds(call, {**NO_HOLDS, **options}, host)
+        result = self._run_holds(call, {**NO_HOLDS, **options, "describe_node": True}, host)
         if "reason" in result and not result.get("failed"):
             return {**result, "failed": True, "msg": JOURNAL_FAILED}
         return result

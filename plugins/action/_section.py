@@ -65,6 +65,8 @@ class ActionModule(SectionAction):
             options["target"] = target
         if spec := read_node_spec(host):
             options.update({name: value for name, value in spec.identity().items() if name in names})
+        if "units" not in names or "generation" not in names:  # the pass does not apply the spec's section
+            options.pop("complete", None)
         return options
 
     def _run_section(self, module: str, options: dict[str, Any], host: Variables) -> dict[str, Any]:

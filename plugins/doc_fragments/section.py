@@ -77,6 +77,14 @@ options:
     type: bool
     default: false
     version_added: 1.0.0
+  complete:
+    description:
+      - Whether the units are one section of the node's whole desired state, whose other section goes to
+        M(bettercompute.bcd.cdi_holds). A complete NodeSpec sets this.
+      - O(generation) is then required. If it is older than the newest one of either section, nothing changes.
+    type: bool
+    default: false
+    version_added: 1.3.0
   max_disruption:
     description:
       - The most disruptive kind of step that may run. Steps above this level are planned but not run, and are reported

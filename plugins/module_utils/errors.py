@@ -25,6 +25,10 @@ class RefusedByConfig(Refused):
     """Root's config.toml forbids the input, or is itself invalid. The fix is usually in that file."""
 
 
+class StaleGeneration(Refused):
+    """The host has accepted a newer generation than the input's."""
+
+
 class NotReady(BcdError):
     """A precondition is not met yet. The unit or step group waits, and a later pass continues."""
 

@@ -38,6 +38,37 @@ options:
     type: bool
     default: false
     version_added: 1.0.0
+  complete:
+    description:
+      - Whether the assignments are one section of the node's whole desired state, whose other section goes to
+        M(bettercompute.bcd.host_section). A complete NodeSpec sets this.
+      - O(generation) is then required. If it is older than the newest one of either section, nothing changes.
+      - An assignment that differs from its bound hold fails with V(hold-differs), and an invalid one in O(signed_spec)
+        with V(invalid-assignment).
+    type: bool
+    default: false
+    version_added: 1.3.0
+  rejected:
+    description:
+      - The allocations whose assignments the caller found invalid, and left out of O(assignments).
+      - Each fails with V(invalid-assignment), and its hold, if it has one, stays. Ignored beside O(signed_spec).
+    type: list
+    elements: dict
+    version_added: 1.3.0
+    suboptions:
+      allocation_id:
+        description: The ID of the allocation.
+        type: str
+        required: true
+      message:
+        description: Why its assignment is invalid.
+        type: str
+        required: true
+  describe_node:
+    description: Whether to return RV(node). This plans the host's last accepted configuration.
+    type: bool
+    default: false
+    version_added: 1.3.0
   passthrough:
     description: GPUs that are reserved for virtual machines through VFIO. They cannot be held.
     type: list
@@ -234,8 +265,9 @@ journal:
 failures:
   description:
     - The assignments that cannot be fulfilled, each with an C(allocation_id), C(reason) and C(message).
-    - The reason is the first that applies of V(unsupported-binding), V(node-unprivileged), V(unsupported-env),
-      V(unsupported-device), V(device-missing), V(overlap), V(device-unhealthy) and V(resources-exhausted).
+    - The reason is the first that applies of V(invalid-assignment), V(hold-differs), V(unsupported-binding),
+      V(node-unprivileged), V(unsupported-env), V(unsupported-device), V(device-missing), V(overlap),
+      V(device-unhealthy) and V(resources-exhausted).
   returned: when O(assignments) is given
   type: list
   elements: dict
@@ -264,6 +296,20 @@ events:
     - id: bound-alloc_01jz8k2v-42-1760000000
       type: AllocationBound
       body: '{"allocation_id":"alloc_01jz8k2v","type":"AllocationBound"}'
+node:
+  description: The state of the whole node after the run, whatever the input was.
+  returned: when O(describe_node=true) and the host could be read
+  type: dict
+  version_added: 1.3.0
+  contains:
+    holds:
+      description: Every hold and pending release, as M(bettercompute.bcd.host_info) reports it, with C(cdi_devices).
+      type: list
+      elements: dict
+    conditions:
+      description: The conditions of the units, the holds, the GPUs' health and the next boot.
+      type: list
+      elements: dict
 section:
   description: The overall status of the assignments.
   returned: when O(assignments) is given
@@ -276,6 +322,10 @@ section:
     message:
       description: The failures, each prefixed with its allocation ID, and anything that has not converged yet.
       type: str
+    reason:
+      description: V(StaleGeneration) if the input was refused for its age, otherwise absent.
+      type: str
+      version_added: 1.3.0
     observed_generation:
       description: The last O(generation) that ended as V(CONVERGED) or V(FAILED).
       type: int

@@ -181,6 +181,10 @@ section:
     message:
       description: The messages of all units that have not converged, each prefixed with the unit's name.
       type: str
+    reason:
+      description: V(StaleGeneration) if the input was refused for its age, otherwise absent.
+      type: str
+      version_added: 1.3.0
     observed_generation:
       description: The last O(generation) that ended as V(CONVERGED) or V(FAILED).
       type: int

@@ -10,6 +10,7 @@ import os
 import shlex
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -49,7 +50,7 @@ def test_the_manuals_spec_gets_the_status_that_it_shows(tmp_path):
     hosts = build(tmp_path, {"gpu": None}, {"gpu": PROFILES["h100"]})
     spec, _status = texts("control-planes: Send a spec", "json")
 
-    _played, statuses = send(hosts, "converge", {"gpu": json.loads(spec)})
+    _played, statuses = send(hosts, "converge", {"gpu": json.loads(spec)}, "-e", "bcd_node_spec_complete=true")
 
     status = statuses["gpu"]
     assert status["sections"]["devices"]["bound"] == ["job_7"]
@@ -153,6 +154,69 @@ def test_signed_and_unsigned_specs_refuse_an_old_generation_and_acknowledge(tmp_
     hosts.host("plain").write("/var/lib/bcd-hostconfig/events/damaged.json", "{", 0o600)
     _played, damaged = send(hosts, "converge", specs, "--limit", "plain-01")
     assert damaged["plain"]["state"] == "FAILED"
+
+
+@pytest.mark.matrix
+@pytest.mark.newest_core
+def test_repeated_reordered_and_dropped_protobuf_specs_on_ansible_runner(tmp_path):
+    import ansible_runner  # the environment of the oldest ansible-core has neither
+
+    from tests.node_spec_proto import protojson
+
+    hosts = build(tmp_path, {"gpu": None}, {"gpu": PROFILES["h100"]})
+    wrapper = tmp_path / "ansible-playbook"
+    wrapper.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m ansible playbook "$@"\n')
+    wrapper.chmod(0o755)
+    environment = controller.environment(str(tmp_path))
+    environment["PATH"] = f"{tmp_path}{os.pathsep}{environment['PATH']}"
+    odd = {**HOLD, "allocation_id": "odd", "env": ["NVIDIA_VISIBLE_DEVICES=5ecret"]}
+    devices = {10: [HOLD, odd], 12: [HOLD], 13: []}  # 11 is dropped
+
+    def run(generation):
+        host = [{"unit": "sysctl", "settings": json.dumps({"vm.swappiness": generation})}]
+        (tmp_path / "spec.json").write_bytes(protojson(generation=generation, host=host, devices=devices[generation]))
+        paths = {"bcd_node_spec_file": str(tmp_path / "spec.json"), "bcd_node_status_dir": str(tmp_path / "status")}
+        finished = ansible_runner.run(
+            private_data_dir=tempfile.mkdtemp(dir=tmp_path),
+            playbook="bettercompute.bcd.converge",
+            inventory=str(hosts.inventory),
+            extravars={"bcd_node_spec_complete": True, **paths},
+            envvars=environment,
+            quiet=True,
+        )
+        text = (tmp_path / "status/gpu-01.json").read_text()
+        with finished.stdout as output:
+            assert "5ecret" not in text + output.read()
+        SCHEMA.validate(json.loads(text))
+        return json.loads(text)
+
+    first = run(10)
+    assert [held["devices"] for held in first["holds"]] == [[GPU]]
+    assert {event["type"] for event in first["events"]} == {"AllocationBound", "AllocationFailed"}
+    for generation, reason in ((13, None), (12, "StaleGeneration"), (13, None), (10, "StaleGeneration")):
+        status = run(generation)
+        assert status["state"] == ("FAILED" if reason else "CONVERGED")
+        assert status["reason"] == reason
+        assert status["observed_generation"] == 13
+        assert status["holds"] == []
+        assert "AllocationReleased" in [event["type"] for event in status["events"]]
+        assert hosts.host("gpu").read("/run/bcd/allocations/a4.env") is None
+        assert hosts.host("gpu").read(SWAPPINESS) == "13\n"
+
+
+@pytest.mark.matrix
+@pytest.mark.newest_core
+def test_a_rollout_applies_a_complete_spec_and_refuses_a_stale_one(tmp_path):
+    hosts, switch = build(tmp_path, {"new": None, "stale": None}), ("-e", "bcd_node_spec_complete=true")
+    send(hosts, "converge", {case: {"generation": 5, "host": SYSCTL} for case in ("new", "stale")}, *switch)
+    units = {**SYSCTL, **ISOLATED}
+    specs = {"new": {"generation": 6, "host": units}, "stale": {"generation": 4, "host": units}}
+    played, _statuses = send(hosts, "rollout", specs, *switch, "--limit", "stale-01")
+    assert "older than generation 5" in " ".join(played.out.split())
+    assert int(hosts.host("stale").read("/var/lib/sim/boots")) == 1
+    played, _statuses = send(hosts, "rollout", specs, *switch, "--limit", "new-01")
+    assert played.rc == 0, played.out
+    assert hosts.host("new").read("/sys/devices/system/cpu/isolated") == "2-3\n"
 
 
 @pytest.mark.matrix

@@ -14,8 +14,12 @@ from typing import Literal, get_args
 WaitReason = Literal["RebootRequired", "Busy", "NotReady", "HeldBack"]
 # No unit fails with AssignmentFailed: reports give it to the holds if one of them has an `AssignmentReason`.
 FailureReason = Literal["StepFailed", "Refused", "AssignmentFailed"]
-Reason = Literal[WaitReason, FailureReason]
+SectionReason = Literal["StaleGeneration"]  # why a whole section was refused
+STALE_GENERATION: SectionReason = "StaleGeneration"
+Reason = Literal[WaitReason, FailureReason, SectionReason]
 AssignmentReason = Literal[
+    "invalid-assignment",
+    "hold-differs",
     "unsupported-binding",
     "node-unprivileged",
     "unsupported-env",

@@ -59,7 +59,7 @@ class Instance(NamedTuple):
 
 
 class Section(NamedTuple):
-    """The complete desired set of holds. Any hold that it does not name is released."""
+    """The complete desired set of holds. Any hold that neither `assignments` nor `rejected` names is released."""
 
     assignments: tuple[Assignment, ...] = ()
     generation: int = 0
@@ -70,6 +70,8 @@ class Section(NamedTuple):
     node_id: str = ""
     acknowledge: frozenset[str] = frozenset()  # ids of acknowledged events
     ignore_rollout: bool = False
+    complete: bool = False  # it comes from a complete spec
+    rejected: Mapping[str, str] = {}  # allocation -> why its assignment is invalid
 
 
 LIMITS_FIELDS = (
@@ -94,6 +96,7 @@ INSTANCE_FIELDS = (
     Field("memory_bytes", "memory_bytes", (int,)),
     Field("hugepages", "hugepages", (bool,)),
 )
+REJECTED_FIELDS = (Field("allocation_id", "allocation_id", (str,)), Field("message", "message", (str,)))
 FIELDS = (
     Field("assignments", "assignments", (list,), ASSIGNMENT_FIELDS),
     Field("generation", "generation", (int,)),
@@ -104,11 +107,14 @@ FIELDS = (
     Field("acknowledge", "acknowledge", (list,)),
     Field("node_id", "node_id", (str,)),
     Field("ignore_rollout", "ignore_rollout", (bool,)),
+    Field("complete", "complete", (bool,)),
+    Field("rejected", "rejected", (list,), REJECTED_FIELDS),
 )
 REQUIRED = {
     "assignments": ("allocation_id", "binding", "devices"),
     "passthrough": ("gpu", "instance"),
     "instances": ("id",),
+    "rejected": ("allocation_id", "message"),
 }
 ALLOCATION = re.compile(r"[A-Za-z0-9_]{1,80}")
 # Variables that bcd sets. BCD_DEVICE_ID is the edit of a device that has none in NVIDIA's spec.
@@ -152,6 +158,8 @@ def check(given: Mapping[str, Any]) -> Section:
         wire.get("node_id", ""),
         frozenset(wire.get("acknowledge", [])),
         wire.get("ignore_rollout", False),
+        wire.get("complete", False),
+        {entry["allocation_id"]: entry["message"] for entry in wire.get("rejected", ())},
     )
 
 
@@ -268,7 +276,7 @@ def _unprintable(where: str, texts: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _duplicate_errors(wire: Mapping[str, Any]) -> Iterator[str]:
-    for name in _repeated(entry["allocation_id"] for entry in wire["assignments"]):
+    for name in _repeated(entry["allocation_id"] for entry in (*wire["assignments"], *wire.get("rejected", ()))):
         yield f"Allocation {name} is listed twice."
     for gpu in _repeated(entry["gpu"] for entry in wire.get("passthrough", ())):
         yield f"passthrough lists {gpu} twice."

@@ -22,7 +22,6 @@ from .assignment import BINDINGS, KUBERNETES, Assignment, Device, Limits
 from .cdi_edits import require_usable
 from .conflicts import Claims, Failure, ResolvedDevice, resolve_devices, unsupported_device
 from .env_file import env_error, env_notes
-from .events import failed_event
 from .keep import PlanContext, fill_from_assignment, finish_bind, plan_slice, render_spec
 from .kubernetes_releases import awaiting_bind
 from .passthrough import passthrough_owners
@@ -90,9 +89,9 @@ class Binder:
             for allocation in unreadable:
                 self._claims.add_every(allocation)
 
-    def bind_new(self) -> list[dict[str, str]]:
-        """Plan the holds that do not exist yet. Return the allocation, reason and message of each failure."""
-        context, failures = self._context, []
+    def bind_new(self) -> None:
+        """Plan the holds that do not exist yet, or their failures."""
+        context = self._context
         for wanted in context.section.assignments:
             if wanted.allocation in context.observed.held:
                 continue
@@ -102,14 +101,8 @@ class Binder:
                     context.builder.wait("NotReady", f"{pending} It will be bound again when they have terminated.")
                     continue
                 failure = self._bind(wanted)
-                if failure is None:
-                    continue
-                failures.append({"allocation_id": wanted.allocation, **failure._asdict()})
-                if context.observed.root:  # other accounts cannot write the journal
-                    context.journal.add(
-                        context.builder, failed_event(wanted.allocation, context.section.generation, *failure)
-                    )
-        return failures
+                if failure is not None:
+                    context.fail(wanted.allocation, failure)
 
     def _bind(self, wanted: Assignment) -> Failure | None:
         """Plan one hold or its wait, or return the failure of the first check that it does not pass."""

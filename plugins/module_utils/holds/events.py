@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Mapping
+from hashlib import sha256
 from typing import Any, NamedTuple
 
 from ..engine.codes import CONDITION_CHANGED
@@ -24,7 +25,7 @@ from ..engine.state_format import STATE, Fields, StateFile
 from ..engine.step import fail, remove
 from ..errors import StepFailed, Unreadable
 from ..formats.canonical_json import canonical
-from .assignment import Section
+from .assignment import ALLOCATION, Section
 from .cdi_spec import cdi_name, env_path, spec_path
 from .state import BINDING, Event, Held, Release
 
@@ -134,7 +135,10 @@ def failed_event(allocation: str, generation: int, reason: str, message: str) ->
         "reason": reason,
         "message": message,
     }
-    return _new_event(f"failed-{allocation}-{generation}", body)
+    name = allocation
+    if not ALLOCATION.fullmatch(name):  # the id names a file
+        name = f"invalid-{sha256(_valid_utf8(name).encode()).hexdigest()[:32]}"
+    return _new_event(f"failed-{name}-{generation}", body)
 
 
 def _hold_identity(held: Held | Release) -> str:

@@ -21,7 +21,7 @@ from .assignment import HOLD, Assignment, Section
 from .cdi_edits import default_ceiling, require_usable, runtime_notes
 from .conflicts import Failure, ResolvedDevice, by_uuid, resolve_devices
 from .env_file import env_error
-from .events import Journal, bound_event
+from .events import Journal, bound_event, failed_event
 from .kubernetes_releases import ReleaseOutcomes
 from .record import DAMAGED_SUFFIX, HOLD_FILES, record_path
 from .state import BINDING, BOUND, Held, State
@@ -46,6 +46,7 @@ class PlanContext:
         self.builder, self.section, self.observed = builder, section, observed
         self.journal, self.wanted, self.releases = journal, wanted, releases
         self.notes: dict[str, None] = {}
+        self.failures: list[dict[str, str]] = []
         self._cards: Mapping[str, Card] | None = None
 
     def cards(self) -> Mapping[str, Card]:
@@ -63,6 +64,12 @@ class PlanContext:
         if held is not None and held.damaged_text is not None:
             self.builder.add(write(path + DAMAGED_SUFFIX, held.damaged_text, f"Back up {path}", mode=0o600))
             self.note(f"{path} is damaged and was saved as {path}{DAMAGED_SUFFIX}. Inspect the copy, then remove it.")
+
+    def fail(self, allocation: str, failure: Failure) -> None:
+        """Report a failed assignment, and journal its event in the current step group."""
+        self.failures.append({"allocation_id": allocation, **failure._asdict()})
+        if self.observed.root:  # other accounts cannot write the journal
+            self.journal.add(self.builder, failed_event(allocation, self.section.generation, *failure))
 
     def note(self, *sentences: str) -> None:
         """Add notes that need attention. A note that applies to several holds appears once."""
@@ -92,7 +99,7 @@ def fill_from_assignment(context: PlanContext, held: Held, assignment: Assignmen
 
 
 def _plan_kept_hold(context: PlanContext, held: Held, assignment: Assignment) -> None:
-    _note_ignored_changes(context, held, assignment)
+    _report_ignored_changes(context, held, assignment)
     if unsafe := env_error(held):  # bound by an earlier release
         context.note(f"{held.allocation}: {unsafe} The hold keeps its env file until it is released.")
     plan_slice(context, held)
@@ -187,8 +194,8 @@ def _restore_env(context: PlanContext, held: Held) -> None:
         _ensure_file(context, path, cdi_spec.render_env_file(held, visible, context.observed.mps), held.env_text, held)
 
 
-def _note_ignored_changes(context: PlanContext, held: Held, wanted: Assignment) -> None:
-    """Add a note if the assignment differs from the hold, which cannot change."""
+def _report_ignored_changes(context: PlanContext, held: Held, wanted: Assignment) -> None:
+    """Add a note, or in a complete spec a failure, if the assignment differs from the hold, which cannot change."""
     pairs = {
         "binding": (held.binding, wanted.binding),
         "devices": ({one.id for one in held.devices}, {one.id for one in wanted.devices}),
@@ -199,8 +206,13 @@ def _note_ignored_changes(context: PlanContext, held: Held, wanted: Assignment) 
     if any(is_alias(device.id) for device in wanted.devices):  # not resolved now, so it may name the same device
         del pairs["devices"]
     changed = [name for name, (bound, requested) in pairs.items() if bound != requested]
-    if changed:
-        context.note(
-            f"{held.allocation}: The assignment changed its {', '.join(changed)}, but a bound hold cannot change. "
-            "Release it and assign it again."
-        )
+    if not changed:
+        return
+    message = (
+        f"The assignment changed its {', '.join(changed)}, but a bound hold cannot change. "
+        "Release it and assign it again."
+    )
+    if context.section.complete:
+        context.fail(held.allocation, Failure("hold-differs", message))
+    else:
+        context.note(f"{held.allocation}: {message}")

@@ -22,10 +22,11 @@ from . import kubernetes_releases, passthrough, slices
 from .assignment import BINDINGS, KUBERNETES, Assignment, Device, Section
 from .bind import Binder
 from .cdi_spec import env_path, hold_from_spec, releasing_spec_path, spec_path
-from .conflicts import unsupported_device
+from .conflicts import Failure, unsupported_device
 from .events import Journal, released_event
 from .keep import PlanContext, plan_kept_holds
 from .record import HOLD_FILES, record_path
+from .rejected import as_assignment, with_rejected_holds
 from .state import RELEASES, SLICES, Held, State
 
 WELL_FORMED = (*BINDINGS, "BINDING_INSTANCE", "BINDING_NODE")  # the last two are unsupported, but not typos
@@ -37,21 +38,25 @@ def plan(section: Section, observed: State, history: History) -> Plan:
     `extra_results` has `held` (the allocations), `releasing` and `failures`. For an account other than root it
     has no steps, and only reports why the new holds fail.
     """
+    section = with_rejected_holds(section, observed.held)
     builder = PlanBuilder()
     journal = Journal(observed.events)
     wanted = {assignment.allocation: assignment for assignment in section.assignments}
     releases = kubernetes_releases.classify_releases(_without_unreadable_users(observed), wanted)
     for pending in (*releases.free, *releases.waiting):
         wanted.pop(pending.allocation, None)
-    wanted.update(_protected_holds(section, observed, builder))
+    if not section.complete:  # where each assignment fails alone
+        wanted.update(_protected_holds(section, observed, builder))
     context = PlanContext(builder, section, observed, journal, wanted, releases)
     leaving = _plan_existing_holds(context) if observed.root else {}
-    failures = []
+    for allocation, error in section.rejected.items():
+        with builder.group(f"rejected {allocation}"):
+            context.fail(allocation, Failure("invalid-assignment", error))
     has_new = any(assignment.allocation not in observed.held for assignment in section.assignments)
     if has_new or any(held.error for held in observed.held.values()):
         binder = Binder(context, leaving, history.failed)
         binder.rebind_unreadable()
-        failures = binder.bind_new()
+        binder.bind_new()
     if observed.root:
         journal.settle(builder, section.acknowledge)
     for condition in observed.plugin_conditions:
@@ -59,7 +64,7 @@ def plan(section: Section, observed: State, history: History) -> Plan:
     builder.advise(*context.notes)
     builder.add_result("held", sorted(observed.held))
     builder.add_result("releasing", [release.allocation for release in observed.releases])
-    builder.add_result("failures", failures)
+    builder.add_result("failures", context.failures)
     return builder.plan()
 
 
@@ -92,7 +97,7 @@ def _protected_holds(section: Section, observed: State, builder: PlanBuilder) ->
         culprit = next((malformed[device.id] for device in held.devices if device.id in malformed), None)
         if culprit and name not in settled and not held.error:
             builder.note(f"Not releasing {name} while the assignment {culprit}, which names its device, is malformed.")
-            protected[name] = Assignment(name, held.binding, held.devices, held.reservation, held.limits, held.env)
+            protected[name] = as_assignment(held)
     return protected
 
 

@@ -45,6 +45,7 @@ from .kubernetes_releases import pod_users, read_releases, unknown_users
 from .passthrough import gpus_on_vfio
 from .plugin_status import read_conditions
 from .record import DAMAGED_SUFFIX, parse, record_path
+from .rejected import with_rejected_holds
 from .runtimes import docker_obstacle, has_other_runtime
 from .slices import read_controllers, read_slices
 from .state import Held, Memory, Pool, State, Vendor
@@ -75,7 +76,7 @@ def probe(host: Host, section: Section, history: History) -> State:
     observed = State(root, host.time(), history.boot_id, held=read_held(host, root))
     if root:
         observed = _with_root_state(host, observed)
-    wanted = section.assignments
+    wanted = with_rejected_holds(section, observed.held).assignments
     new = _to_bind(wanted, observed.held)
     has_passthrough = _has_passthrough(section, observed)
     if wanted:

@@ -12,9 +12,11 @@ from __future__ import annotations
 
 import hashlib
 import json
+from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any, NamedTuple
 
-from ..errors import Refused, RefusedByConfig
+from ..errors import Refused, RefusedByConfig, StaleGeneration
 from ..formats.strict_json import unique_keys
 from .accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, AcceptedState
 from .certificates import check_signer, check_signing_key, load, pin_of, validate_chain
@@ -52,14 +54,21 @@ class Accepted(NamedTuple):
     memory: AcceptedState
 
 
-def accept(signed: Envelope, pins: Pins, record: str | None, state: AcceptedState, now: int) -> Accepted:
+def accept(
+    signed: Envelope, pins: Pins, record: str | None, state: AcceptedState, now: int, is_replay: bool = False
+) -> Accepted:
     """Accept a spec or raise Refused. `record` is the text of the join record, and `now` is Unix time.
 
     The last accepted body stays valid after its signer's certificate expires. Only the dates are waived: its
-    signature and chain are still verified against the roots that are trusted now.
+    signature and chain are still verified against the roots that are trusted now. So does the earlier spec that has
+    the section which the last one lacks, but only in a replay by the host itself.
     """
     joined = read_join_record(pins, record)
     state = _state_for_node(state, joined)
+    if is_replay and render_envelope(signed) == state.earlier:
+        roots, _state = _trusted_roots(parse_envelope(state.envelope), pins, joined, state)  # it has the newest bundle
+        verify_chain(signed, DESIRED_STATE, roots, WORKER_ROLE, None)
+        return Accepted(parse_desired_state(signed.body), state)
     roots, state = _trusted_roots(signed, pins, joined, state)
     digest = hashlib.sha256(signed.body).hexdigest()
     verify_chain(signed, DESIRED_STATE, roots, WORKER_ROLE, None if digest == state.body_sha256 else now)
@@ -69,9 +78,25 @@ def accept(signed: Envelope, pins: Pins, record: str | None, state: AcceptedStat
     return Accepted(
         spec,
         state._replace(
-            node_id=spec.node_id, generation=spec.generation, body_sha256=digest, envelope=render_envelope(signed)
+            node_id=spec.node_id,
+            generation=spec.generation,
+            body_sha256=digest,
+            envelope=render_envelope(signed),
+            earlier=_with_other_section(spec, state),
         ),
     )
+
+
+def _with_other_section(spec: DesiredState, state: AcceptedState) -> Mapping[str, Any] | None:
+    """Return the last accepted envelope that has the section which the spec lacks."""
+    if spec.host is not None and spec.devices is not None:
+        return None
+    for envelope in filter(None, (state.envelope, state.earlier)):
+        with suppress(Refused):  # a damaged envelope must not block its successor
+            other = parse_desired_state(parse_envelope(envelope).body)
+            if (other.host if spec.host is None else other.devices) is not None:
+                return envelope
+    return None
 
 
 def why_signature_required(pins: Pins, record: str | None, state: AcceptedState) -> str:
@@ -157,7 +182,7 @@ def _state_for_node(state: AcceptedState, joined: JoinResponse | None) -> Accept
     """Return the state for the node in the join record. Joining as another node resets the generation."""
     if joined is None or state.node_id == joined.node_id:
         return state
-    return state._replace(node_id=joined.node_id, generation=-1, body_sha256="", envelope=None)
+    return state._replace(node_id=joined.node_id, generation=-1, body_sha256="", envelope=None, earlier=None)
 
 
 def _trusted_roots(
@@ -230,7 +255,7 @@ def _check_node(spec: DesiredState, state: AcceptedState) -> None:
 
 def _check_generation(spec: DesiredState, digest: str, state: AcceptedState) -> None:
     if spec.generation < state.generation:
-        raise Refused(
+        raise StaleGeneration(
             f"The signed spec has generation {spec.generation}, but this host has accepted generation "
             f"{state.generation}. {ROLLBACK_FIX} {START_OVER_FIX}"
         )

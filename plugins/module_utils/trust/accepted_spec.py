@@ -29,6 +29,7 @@ class AcceptedState(NamedTuple):
     bundle_key: str = ""  # the join key that was pinned at the time
     signed: bool = False  # a bundle with roots was accepted under that key, so unsigned input is refused
     envelope: Mapping[str, Any] | None = None  # the last accepted spec in wire form, which the agent applies again
+    earlier: Mapping[str, Any] | None = None  # the last one with the section that `envelope` lacks
 
 
 SHAPE = {
@@ -36,11 +37,19 @@ SHAPE = {
     **dict.fromkeys(("generation", "bundle_version"), int),
     "signed": bool,
     "envelope": (dict, None),
+    "earlier": (dict, None),
 }
 
 
 def _decode(fields: Fields) -> AcceptedState:
-    return AcceptedState(*(fields[name] for name in AcceptedState._fields))
+    return AcceptedState(**{name: fields[name] for name in AcceptedState._fields if name in fields})
+
+
+def _encode(state: AcceptedState) -> Fields:
+    fields = state._asdict()
+    if state.earlier is None:
+        del fields["earlier"]
+    return fields
 
 
 FILE = StateFile(
@@ -48,7 +57,7 @@ FILE = StateFile(
     shape=SHAPE,
     is_valid=lambda fields: "envelope" in fields,
     decode=_decode,
-    encode=AcceptedState._asdict,
+    encode=_encode,
     if_lost=COST_OF_LOSS,
 )
 

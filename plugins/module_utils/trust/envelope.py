@@ -15,7 +15,8 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ..errors import Refused
-from ..formats import canonical_json
+from ..formats import canonical_json, strict_json
+from ..formats.coercion import normalize_keys
 
 FIELDS = ("body", "signature", "certificates")
 BUNDLE = "trust_bundle"
@@ -38,9 +39,14 @@ MAX_INTEGER = 2**63 - 1
 MAX_EXCERPT = 200  # characters of invalid input in a message
 BODY_FIX = "Sign it again with sign_spec."
 
+SPEC_KINDS = ("NodeSpec", "DesiredState")
+OTHER_SECTIONS = ("instances",)  # those of a NodeSpec that belong to other subsystems
+SPEC_KEYS = ("kind", "node_id", "generation", "complete", "host", "devices", *OTHER_SECTIONS)
+DIGITS = re.compile(r"[0-9]{1,19}")
+
 
 class Envelope(NamedTuple):
-    """A signed body in canonical JSON, with the PEM certificates of its signer, leaf first.
+    """A signed body in JSON, with the PEM certificates of its signer, leaf first.
 
     A signed spec may also carry `trust_bundle`, the envelope of a bundle that lists the trusted roots.
     """
@@ -55,13 +61,15 @@ class DesiredState(NamedTuple):
     """The body of a signed spec. `host` has the settings by unit, and `devices` the assignments.
 
     None means that the spec does not manage that part. An empty value does manage it, and asks for no units or no
-    holds.
+    holds. A `complete` spec manages both parts. `skipped` names the sections that it has for other subsystems.
     """
 
     node_id: str
     generation: int
     host: Mapping[str, Mapping[str, Any]] | None = None
     devices: tuple[Mapping[str, Any], ...] | None = None
+    complete: bool = False
+    skipped: tuple[str, ...] = ()
 
 
 class TrustBundle(NamedTuple):
@@ -145,20 +153,49 @@ def _certificates(value: Any, label: str) -> tuple[str, ...]:
 
 
 def parse_desired_state(body: bytes) -> DesiredState:
-    """Parse `{kind: "DesiredState", node_id, generation, host?: [{unit, settings: text}], devices?: [...]}`.
+    """Parse `{kind?, node_id, generation, complete?, host?: [{unit, settings: text}], devices?: [...]}` in proto3 JSON.
 
-    Like the next two functions, this raises Refused for a text that is not canonical, and for a missing, unknown or
-    mistyped field.
+    Like the next two functions, this raises Refused for a missing, unknown or mistyped field. Those also refuse a
+    text that is not canonical.
     """
-    fields = _object("signed spec", body, "DesiredState", ("node_id", "generation"), ("host", "devices"))
+    fields = _spec_fields(body)
+    is_complete, generation = fields.get("complete", False), fields["generation"]
+    if not isinstance(is_complete, bool):
+        raise Refused(f"Invalid signed spec: complete must be true or false. {BODY_FIX}")
+    if is_complete:  # protobuf omits an empty list
+        fields = {"host": [], "devices": [], **fields}
     if "host" not in fields and "devices" not in fields:
-        raise Refused(f"Invalid signed spec: it has neither host nor devices. {BODY_FIX}")
+        raise Refused(f'Invalid signed spec: it has neither host nor devices, nor "complete": true. {BODY_FIX}')
+    if isinstance(generation, str) and DIGITS.fullmatch(generation):  # as protobuf writes a 64-bit integer
+        generation = int(generation)
     return DesiredState(
         _node_id("signed spec", fields["node_id"]),
-        _number("signed spec: generation", fields["generation"]),
+        _number("signed spec: generation", generation),
         _host(fields["host"]) if "host" in fields else None,
         _devices(fields["devices"]) if "devices" in fields else None,
+        is_complete,
+        skipped_sections(fields),
     )
+
+
+def skipped_sections(fields: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return the sections of a spec in which it asks something of another subsystem."""
+    return tuple(name for name in OTHER_SECTIONS if fields.get(name))
+
+
+def _spec_fields(body: bytes) -> dict[str, Any]:
+    """The signature covers the bytes, so any key order and white space is safe. A repeated key is not."""
+    try:
+        fields = strict_json.parse(body)
+        canonical_json.canonical(fields)
+    except ValueError as error:
+        raise Refused(f"Invalid signed spec: the body is not valid JSON ({_excerpt(error)}). {BODY_FIX}") from None
+    if isinstance(fields, dict):
+        fields = normalize_keys(fields, SPEC_KEYS, "Invalid signed spec")
+    if not isinstance(fields, dict) or fields.get("kind", "") not in ("", *SPEC_KINDS):
+        raise Refused(f"Invalid signed spec: the body is not a DesiredState. {BODY_FIX}")
+    _check_keys("signed spec", fields, "DesiredState", ("node_id", "generation"), SPEC_KEYS)
+    return fields
 
 
 def parse_trust_bundle(body: bytes) -> TrustBundle:
@@ -176,21 +213,25 @@ def parse_join_response(body: bytes) -> JoinResponse:
     return JoinResponse(_node_id("join record", fields["node_id"]), _bundle("join record", bundle))
 
 
-def _object(
-    what: str, body: bytes, kind: str, required: tuple[str, ...], optional: tuple[str, ...] = ()
-) -> dict[str, Any]:
+def _object(what: str, body: bytes, kind: str, required: tuple[str, ...]) -> dict[str, Any]:
     try:
         fields = canonical_json.parse(body)
     except ValueError as error:
         raise Refused(f"Invalid {what}: the body is not canonical JSON ({_excerpt(error)}). {BODY_FIX}") from None
     if not isinstance(fields, dict) or fields.get("kind") != kind:
         raise Refused(f"Invalid {what}: the body is not a {kind}. {BODY_FIX}")
+    _check_keys(what, fields, kind, required)
+    return fields
+
+
+def _check_keys(
+    what: str, fields: Mapping[str, Any], kind: str, required: tuple[str, ...], optional: tuple[str, ...] = ()
+) -> None:
     unknown = sorted(set(fields) - {"kind", *required, *optional})
     missing = [name for name in required if name not in fields]
     if unknown or missing:
         problem = f"unknown {kind} field {_excerpt(repr(unknown[0]))}" if unknown else f"missing field {missing[0]}"
         raise Refused(f"Invalid {what}: {problem}. {BODY_FIX} Use the collection version that this host has.")
-    return fields
 
 
 def _excerpt(text: Any) -> str:

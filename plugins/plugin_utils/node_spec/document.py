@@ -16,16 +16,19 @@ from ...module_utils.formats.spec_file import MAX_SPEC_BYTES, TOO_LARGE, parse_s
 from ...module_utils.formats.strict_json import excerpt
 from ...module_utils.holds import assignment
 from ...module_utils.holds.options import normalize_options
+from ...module_utils.holds.rejected import split_assignments
 from ...module_utils.trust import envelope
 from ..fleet.errors import InvalidInput
 from ..fleet.wire_section import from_section
 
-KEYS = ("kind", "node_id", "generation", "host", "devices", "acknowledge")
-KINDS = ("NodeSpec", "DesiredState")
+KEYS = (*envelope.SPEC_KEYS, "acknowledge")
+NOT_SIGNED_AS_COMPLETE = (
+    'The signed body lacks {section}, so that section is left alone. To empty it, sign a body with "complete": true.'
+)
 
 
 class NodeSpec(NamedTuple):
-    """`host` and `devices` have the module option that carries the section, and are empty if the spec lacks it."""
+    """`host` and `devices` have the module options that carry the section, and are empty if the spec lacks it."""
 
     host: dict[str, Any]
     devices: dict[str, Any]
@@ -34,13 +37,17 @@ class NodeSpec(NamedTuple):
     is_signed: bool = False
     acknowledge: list[str] | None = None
     sha256: str | None = None
+    is_complete: bool = False
+    skipped: tuple[str, ...] = ()  # the sections for other subsystems
+    warnings: tuple[str, ...] = ()
 
     def identity(self) -> dict[str, Any]:
-        """Return those of the options `node_id` and `generation` that the spec sets."""
-        return dict(without_nulls({"node_id": self.node_id, "generation": self.generation}))
+        """Return those of the options `node_id`, `generation` and `complete` that the spec sets."""
+        options = {"node_id": self.node_id, "generation": self.generation, "complete": self.is_complete or None}
+        return dict(without_nulls(options))
 
 
-def parse_node_spec(data: bytes) -> NodeSpec:
+def parse_node_spec(data: bytes, is_complete: bool = False) -> NodeSpec:
     """Parse the content of a file. Raises Refused, with a message that quotes no `env` line."""
     if len(data) > MAX_SPEC_BYTES:
         raise Refused(f"The file {TOO_LARGE}")
@@ -52,39 +59,64 @@ def parse_node_spec(data: bytes) -> NodeSpec:
     if acknowledge is not None and not _is_list_of(acknowledge, str):
         raise Refused("acknowledge must be a list of event ids.")
     is_signed = any(name in fields for name in envelope.FIELDS)
-    spec = _parse_signed(fields) if is_signed else _parse_unsigned(fields)
+    spec = _parse_signed(fields, is_complete) if is_signed else _parse_unsigned(fields, is_complete)
     if not spec.host and not spec.devices and acknowledge is None:
         raise Refused("The spec requests nothing. Add host, devices or acknowledge.")
     return spec._replace(acknowledge=acknowledge, sha256=hashlib.sha256(data).hexdigest())
 
 
-def _parse_signed(fields: Mapping[str, Any]) -> NodeSpec:
+def _parse_signed(fields: Mapping[str, Any], is_complete: bool) -> NodeSpec:
+    """Only the body can say that a section which it lacks is empty."""
     body = envelope.parse_desired_state(envelope.parse_envelope(fields).body)
-    spec = NodeSpec({}, {}, body.node_id, body.generation, is_signed=True)
+    spec = NodeSpec(
+        {},
+        {},
+        body.node_id,
+        body.generation,
+        is_signed=True,
+        is_complete=is_complete or body.complete,
+        skipped=body.skipped,
+    )
     if body.host is not None:
         spec.host["signed_spec"] = fields
     if body.devices is not None:
-        _check_devices(list(body.devices))
+        _devices_options(list(body.devices), spec.is_complete)
         spec.devices["signed_spec"] = fields
+    if spec.is_complete and not (spec.host and spec.devices):
+        return spec._replace(warnings=(NOT_SIGNED_AS_COMPLETE.format(section="devices" if spec.host else "host"),))
     return spec
 
 
-def _parse_unsigned(fields: Mapping[str, Any]) -> NodeSpec:
+def _parse_unsigned(fields: Mapping[str, Any], is_complete: bool) -> NodeSpec:
     if unknown := sorted(fields.keys() - KEYS):
         raise Refused(f"Unknown key {excerpt(unknown[0])!r}. Valid keys: {', '.join(KEYS)}.")
-    if fields.get("kind", KINDS[0]) not in KINDS:
-        raise Refused(f"kind must be {' or '.join(KINDS)}.")
-    spec = NodeSpec({}, {}, _parse_node_id(fields.get("node_id")), _parse_generation(fields.get("generation")))
+    if fields.get("kind", "") not in ("", *envelope.SPEC_KINDS):
+        raise Refused(f"kind must be {' or '.join(envelope.SPEC_KINDS)}.")
+    if not isinstance(fields.get("complete", False), bool):
+        raise Refused("complete must be true or false.")
+    spec = NodeSpec(
+        {},
+        {},
+        _parse_node_id(fields.get("node_id")),
+        _parse_generation(fields.get("generation")),
+        is_complete=is_complete or fields.get("complete", False),
+        skipped=envelope.skipped_sections(fields),
+    )
+    if spec.is_complete:
+        if not spec.generation:  # an empty message has 0, and would empty the host
+            raise Refused("A complete spec needs a generation of 1 or more.")
+        fields = {"host": [], "devices": [], **fields}
     if "host" in fields:
-        spec.host.update(_host_option(fields["host"]))
+        spec.host.update(_host_option(fields["host"], spec.is_complete))
     if "devices" in fields:
-        _check_devices(fields["devices"])
-        spec.devices["assignments"] = fields["devices"]
+        spec.devices.update(_devices_options(fields["devices"], spec.is_complete))
     return spec
 
 
 def _parse_node_id(value: Any) -> str | None:
-    if value is None or (isinstance(value, str) and envelope.NODE_ID.fullmatch(value)):
+    if value in (None, ""):  # protobuf may write a field that is not set
+        return None
+    if isinstance(value, str) and envelope.NODE_ID.fullmatch(value):
         return value
     raise Refused(f"Invalid node_id {excerpt(repr(value))}: use a string of up to 128 letters, digits or _.:-.")
 
@@ -98,14 +130,15 @@ def _parse_generation(value: Any) -> int | None:
     return number
 
 
-def _host_option(host: Any) -> dict[str, Any]:
+def _host_option(host: Any, is_complete: bool) -> dict[str, Any]:
     if isinstance(host, dict):  # as in a file for `bcd converge --spec`
         for unit, settings in host.items():
             if not isinstance(settings, dict):
                 raise Refused(f"host: The settings of {excerpt(unit)!r} must be a mapping ({{}} for no settings).")
         return {"units": host}
     if not isinstance(host, list):
-        raise Refused("host must be a list of {unit, settings}. Omit it to leave the units alone.")
+        effect = "remove every unit" if is_complete else "leave the units alone"
+        raise Refused(f"host must be a list of {{unit, settings}}. Omit it to {effect}.")
     try:
         from_section(host)
     except InvalidInput as invalid:
@@ -114,14 +147,19 @@ def _host_option(host: Any) -> dict[str, Any]:
     return {"wire_units": host}
 
 
-def _check_devices(devices: Any) -> None:
+def _devices_options(devices: Any, is_complete: bool) -> dict[str, Any]:
     """The host would refuse malformed assignments only after it has applied the units."""
     if not _is_list_of(devices, dict):
-        raise Refused("devices must be a list of assignments. Omit it to leave the holds alone.")
+        effect = "release every hold" if is_complete else "leave the holds alone"
+        raise Refused(f"devices must be a list of assignments. Omit it to {effect}.")
+    if is_complete:
+        valid, rejected = split_assignments(devices)
+        return {"assignments": valid, "rejected": rejected} if rejected else {"assignments": valid}
     try:
         assignment.check(without_nulls(normalize_options({"assignments": devices})))
     except Refused as error:
         raise Refused(error.message.removeprefix("devices: ").replace("assignments[", "devices[")) from None
+    return {"assignments": devices}
 
 
 def _is_list_of(value: Any, kind: type) -> bool:

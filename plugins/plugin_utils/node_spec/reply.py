@@ -12,9 +12,9 @@ from __future__ import annotations
 import hashlib
 import json
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, Optional
 
 from ansible import constants
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
@@ -23,15 +23,28 @@ from ..files import PRIVATE, as_json, write_atomically
 from ..variables import InvalidVariable, Variables
 from .document import NodeSpec
 from .source import InvalidSpec, file_name, read_node_spec, read_path, spec_path
-from .status import Status, add_error, add_result, new_status, summarize
+from .status import Status, add_error, add_observations, add_result, is_whole, new_status, summarize
 
 STATUS_DIR, DEFAULT_DIR = "bcd_node_status_dir", "bcd-status"
 RUN_ID = hashlib.sha256(constants.DEFAULT_LOCAL_TMP.encode()).hexdigest()[:16]  # each run has a new directory
 REPLACED = "The NodeSpec was replaced during the run. Run again to apply the new one."
 
+Describe = Optional[Callable[[], Mapping[str, Any]]]
 
-def with_reply(host: Variables, part: str, run: Callable[[], Any], *, is_plan: bool, is_first: bool = False) -> Any:
-    """Return the result of `run`, and record it as `part` of the status if the host has a NodeSpec."""
+
+def with_reply(
+    host: Variables,
+    part: str,
+    run: Callable[[], Any],
+    *,
+    is_plan: bool,
+    is_first: bool = False,
+    describe: Describe = None,
+) -> Any:
+    """Return the result of `run`, and record it as `part` of the status if the host has a NodeSpec.
+
+    The last task passes `describe`, which queries the host for whatever the status then lacks.
+    """
     name, source = str(host.values["inventory_hostname"]), "plan" if is_plan else "converge"
     try:
         spec = read_node_spec(host)
@@ -39,6 +52,7 @@ def with_reply(host: Variables, part: str, run: Callable[[], Any], *, is_plan: b
         path = _status_path(host)
         status = _read_unfinished(path, is_first) or new_status(name, source, RUN_ID, NodeSpec({}, {}))
         _save_error(path, status, "InvalidSpec", error.message)
+        _fill_in(path, status, describe)
         raise
     if spec is None:
         return run()
@@ -50,7 +64,23 @@ def with_reply(host: Variables, part: str, run: Callable[[], Any], *, is_plan: b
     if status["spec_sha256"] != spec.sha256:  # the new holds may need the new units
         _save_error(path, status, "InvalidSpec", REPLACED)
         raise InvalidSpec(REPLACED)
-    return _run_and_save(run, part, path, status)
+    result = _run_and_save(run, part, path, status)
+    _fill_in(path, status, describe)
+    return result
+
+
+def _fill_in(path: Path, status: Status, describe: Describe) -> None:
+    """A failure is only a warning, because the spec's outcome is settled."""
+    if describe is None or is_whole(status):
+        return
+    try:
+        result = describe()
+    except AnsibleError as error:
+        result = {"msg": error.message}
+    add_observations(status, result)
+    if "msg" in result:
+        status["warnings"].append(f"Cannot read the host's holds, conditions or events. {result['msg']}")
+    _save(path, status)
 
 
 def _run_and_save(run: Callable[[], Any], part: str, path: Path, status: Status) -> dict[str, Any]:
@@ -65,6 +95,7 @@ def _run_and_save(run: Callable[[], Any], part: str, path: Path, status: Status)
     if not result.get("skipped"):
         add_result(status, part, result)
         _save(path, status)
+    result.pop("node", None)
     result.pop("invocation", None)  # a signed body has the tenants' `env`, merely encoded
     return result
 

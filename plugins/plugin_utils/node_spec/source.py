@@ -13,12 +13,14 @@ from typing import Any
 from urllib.parse import quote
 
 from ...module_utils.errors import Refused
+from ...module_utils.formats.coercion import to_bool
 from ...module_utils.formats.redaction import redact
 from ...module_utils.formats.spec_file import MAX_SPEC_BYTES
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .document import NodeSpec, parse_node_spec
 
 SPEC_DIR, SPEC_FILE = "bcd_node_spec_dir", "bcd_node_spec_file"
+COMPLETE = "bcd_node_spec_complete"
 NODE_IDS = ("bcd_converge_node_id", "bcd_devices_node_id")
 MAX_MESSAGE = 1000  # characters
 
@@ -33,7 +35,7 @@ def read_node_spec(host: Variables) -> NodeSpec | None:
     if path is None:
         return None
     try:
-        spec = _load(path, os.getpid())
+        spec = _load(path, os.getpid(), _is_complete(host))
         _check_node(spec, host)
     except OSError as error:
         raise InvalidSpec(f"Cannot read the NodeSpec {path}: {error.strerror}.") from None
@@ -89,12 +91,20 @@ def pin_node_spec(host: Variables, copy: Path) -> dict[str, Any]:
 
 
 @cache
-def _load(path: Path, _process: int) -> NodeSpec:
+def _load(path: Path, _process: int, is_complete: bool) -> NodeSpec:
     """Each task has a process of its own, so it sees one version of the file."""
     if path.exists() and not path.is_file():
         raise Refused(f"It is not a regular file. For a directory of specs, use {SPEC_DIR}.")
     with path.open("rb") as file:
-        return parse_node_spec(file.read(MAX_SPEC_BYTES + 1))
+        return parse_node_spec(file.read(MAX_SPEC_BYTES + 1), is_complete)
+
+
+def _is_complete(host: Variables) -> bool:
+    value = host.get(COMPLETE)
+    is_complete = value is not UNSET and to_bool(value)
+    if not isinstance(is_complete, bool):
+        raise InvalidSpec(f"Invalid {COMPLETE} {value!r}: use true or false.")
+    return is_complete
 
 
 def _check_node(spec: NodeSpec, host: Variables) -> None:

@@ -39,10 +39,13 @@ def new_status(name: str, source: str, run_id: str, spec: NodeSpec) -> Status:
         "changed": False,
         "error": None,
         "sections": sections,
+        "skipped": list(spec.skipped),
+        "holds": None,
+        "conditions": [],
         "events": None,
         "journal": None,
         "inventory": None,
-        "warnings": [],
+        "warnings": list(spec.warnings),
     }
 
 
@@ -58,8 +61,8 @@ def add_result(status: Status, part: str, result: Mapping[str, Any]) -> None:
         status["inventory"] = result.get("ansible_facts", {}).get("bcd")
         return
     status["changed"] = status["changed"] or bool(result.get("changed"))
-    status["warnings"] = list(dict.fromkeys([*status["warnings"], *map(warning_text, result.get("warnings", ()))]))
-    status.update(_select(result, ("events", "journal", "inventory")))
+    status.update(_select(result, ("inventory",)))
+    add_observations(status, result)
     if "section" not in result or part not in status["sections"]:
         if result.get("failed"):
             add_error(status, "TaskFailed", str(result.get("msg")))
@@ -70,6 +73,25 @@ def add_result(status: Status, part: str, result: Mapping[str, Any]) -> None:
     if status["source"] == "plan":
         section["observed_generation"] = None  # a prediction is no observation
     status["sections"][part] = section
+    states = [it["state"] for it in status["sections"].values()]
+    if part == "devices" and states == [CONVERGED, CONVERGED] and not section.get("releasing"):
+        status["holds"] = [{**held, "releasing": False, "fault": None} for held in section.get("holds", ())]
+
+
+def add_observations(status: Status, result: Mapping[str, Any]) -> None:
+    """Record what a result tells of the node as a whole: its warnings, events, holds and conditions."""
+    status["warnings"] = list(dict.fromkeys([*status["warnings"], *map(warning_text, result.get("warnings", ()))]))
+    if result.get("events") or "reason" not in result:  # a pass that fails early has not read the journal
+        status.update(_select(result, ("events", "journal")))
+    status.update(result.get("node", {}))
+    devices = status["sections"].get("devices", {})
+    if devices.get("holds") == [] and status["holds"] and status["source"] != "plan":  # the same for its holds
+        devices["holds"] = [held for held in status["holds"] if not held["releasing"]]
+
+
+def is_whole(status: Status) -> bool:
+    """Return whether the status has the node's holds, conditions and events."""
+    return status["holds"] is not None and status["events"] is not None
 
 
 def summarize(status: Status) -> Status:
@@ -80,14 +102,19 @@ def summarize(status: Status) -> Status:
     if generations and None not in generations:
         observed = min(generations)
     message = join_messages(dict.fromkeys(section["message"] for section in sections if section["message"]))
+    reason = next((section["reason"] for section in sections if "reason" in section), None)
     if status["error"]:
-        message = status["error"]["message"]
+        reason, message = status["error"]["reason"], status["error"]["message"]
+    conditions = [condition for section in sections for condition in section["conditions"]]
+    reported = {condition["type"] for condition in conditions}
+    conditions += [condition for condition in status["conditions"] if condition["type"] not in reported]
     return {
         **status,
         "state": _state(status),
+        "reason": reason,
         "message": message,
         "observed_generation": observed,
-        "conditions": [condition for section in sections for condition in section["conditions"]],
+        "conditions": conditions,
     }
 
 
@@ -95,7 +122,7 @@ def _state(status: Status) -> str:
     if status["error"]:
         return UNREACHABLE if status["error"]["reason"] == "Unreachable" else FAILED
     states = {section["state"] for section in status["sections"].values()}
-    if not states and status["events"] is None:  # the spec only acknowledges
+    if not states and (status["events"] is None or status["source"] == "plan"):  # the spec only acknowledges
         return UNKNOWN
     for state in (UNKNOWN, PROGRESSING, FAILED):
         if state in states:

@@ -20,7 +20,9 @@ from .units import SIGNED_SPEC
 PREFIX = "bcd_devices_"
 ASSIGNMENTS, OWN_SPEC, EVENTS_URL = (PREFIX + name for name in ("assignments", "signed_spec", "events_url"))
 CONDITION_EVENTS = "bcd_config_condition_events"
-MODULE_ONLY = ("acknowledge", "fail_on")  # the role acknowledges what it has delivered, and fails only after that
+FROM_NODE_SPEC = ("complete", "rejected", "describe_node")
+# The role acknowledges what it has delivered, and fails only after that.
+MODULE_ONLY = ("acknowledge", "fail_on", *FROM_NODE_SPEC)
 
 
 def read_holds_options(host: Variables, spec: Mapping[str, Any]) -> dict[str, Any] | None:
@@ -29,6 +31,8 @@ def read_holds_options(host: Variables, spec: Mapping[str, Any]) -> dict[str, An
         if not node.devices:
             return None
         others = _read_options(host, spec, without=("assignments", "signed_spec"))
+        if not node.host:  # this spares the status a second request
+            others["describe_node"] = True
         return {**others, **node.devices, **node.identity()}
     if not any(name in host.values for name in (ASSIGNMENTS, OWN_SPEC, SIGNED_SPEC)):
         return None
@@ -59,7 +63,12 @@ def read_acknowledgement(host: Variables) -> dict[str, Any]:
     node = read_node_spec(host)
     if node is None or node.acknowledge is None:
         return {}
-    options: dict[str, Any] = {"acknowledge": node.acknowledge}
+    return journal_options(host, node.acknowledge)
+
+
+def journal_options(host: Variables, acknowledge: list[str]) -> dict[str, Any]:
+    """Return the options of cdi_holds that acknowledge these events and return the others. Raises InvalidVariable."""
+    options: dict[str, Any] = {"acknowledge": acknowledge}
     if (key := host.get(f"{PREFIX}signing_key")) is not UNSET:  # so that no unsigned event leaves the host
         options["signing_key"] = key
     return options

@@ -37,7 +37,7 @@ INPUTS = {
     "bcd_fleet": "discovery",
     "bcd_health": "clear expected_gpus fail_on",
     "bcd_helper": "state",
-    "bcd_node": "spec_dir spec_file status_dir",
+    "bcd_node": "spec_complete spec_dir spec_file status_dir",
     "bcd_program": "python",
     "bcd_report": "dir keep",
     "bcd_rollout": "rollback_signed_spec",
@@ -59,7 +59,7 @@ MISSING_DRY_RUNS = tuple(name for name in (f"{prefix}_dry_run" for prefix in INP
 DRY_RUN_SYNONYM = r"(?:check|noop|plan|pretend|preview|simulate|test|whatif)(?:mode|only|run)?"
 SITE_FLAGS = re.compile(r"bcd_(check|plan|simulate|test\w*)")  # as likely to switch a site's own tasks on
 TARGET = "bcd_converge_target"
-NODE_SPECS = ("bcd_node_spec_dir", "bcd_node_spec_file")
+NODE_SPECS = ("bcd_node_spec_dir", "bcd_node_spec_file", "bcd_node_spec_complete")
 TRUE, FALSE = ("true", "yes", "on", "1", "y", "t"), ("false", "no", "off", "0", "n", "f")
 
 

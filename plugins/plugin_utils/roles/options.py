@@ -20,7 +20,7 @@ from .units import missing_section_error, read_section, units_of_section
 PREFIX = "bcd_converge_"
 KNOWN, ONLY = "bcd_converge_known", "bcd_converge_only"
 SECTION = ("units", "wire_units", "signed_spec")
-MODULE_ONLY = ("fail_on_secrets", "if_converged")
+MODULE_ONLY = ("fail_on_secrets", "if_converged", "complete")
 # A helper refuses a name in `only` that it does not know. Every release knows these.
 FIRST_UNITS = """kernel-modules sysctl hugepages cpu iommu nvidia-driver fabric-manager gpu-settings mig-layout
     gpu-sharing container-toolkit k8s-join"""

@@ -10,7 +10,8 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from ...module_utils.formats import canonical_json
+from ...module_utils.errors import Refused
+from ...module_utils.trust.envelope import parse_desired_state
 
 
 def read_unverified(spec: Any) -> dict[str, Any]:
@@ -19,14 +20,14 @@ def read_unverified(spec: Any) -> dict[str, Any]:
     Return {} for a malformed spec. The host refuses it and reports the reason.
     """
     try:
-        body = canonical_json.parse(base64.b64decode(_envelope(spec)["body"].encode(), validate=True))
-        content = {name: body[name] for name in ("node_id", "generation")}
-        if "host" in body:
-            content["units"] = {entry["unit"]: _settings(entry["settings"]) for entry in body["host"]}
-        if "devices" in body:
-            content["devices"] = [dict(entry) for entry in body["devices"]]
-    except (AttributeError, KeyError, TypeError, ValueError):
+        body = parse_desired_state(base64.b64decode(_envelope(spec)["body"].encode(), validate=True))
+    except (AttributeError, KeyError, TypeError, ValueError, Refused):
         return {}
+    content: dict[str, Any] = {"node_id": body.node_id, "generation": body.generation}
+    if body.host is not None:
+        content["units"] = body.host
+    if body.devices is not None:
+        content["devices"] = list(body.devices)
     return content
 
 
@@ -36,10 +37,6 @@ def _envelope(spec: Any) -> Mapping[str, Any]:
     if not isinstance(envelope, Mapping):
         raise TypeError
     return envelope
-
-
-def _settings(text: str) -> dict[str, Any]:
-    return dict(canonical_json.parse(text.encode()))
 
 
 def value_of(variables: Mapping[str, Any], name: str) -> Any:

@@ -52,7 +52,7 @@ def of(text: str) -> dict[str, Any]:
         of("{}"),
         of("[]"),
         of("5"),
-        of('{"generation":1,"node_id":"n", "host":[]}'),
+        of('{"generation":1,"node_id":"n","host":[],"host":[]}'),
         of('{"generation":1,"host":5,"node_id":"n"}'),
         of('{"generation":1,"host":[5],"node_id":"n"}'),
         of('{"generation":1,"host":[{"settings":{},"unit":"sysctl"}],"node_id":"n"}'),

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Signed bodies must be canonical JSON with known fields of exact types."""
+"""Signed bodies must have known fields of exact types. A spec is proto3 JSON, and the others are canonical JSON."""
 
 from __future__ import annotations
 
@@ -48,8 +48,18 @@ def test_a_missing_part_is_unmanaged_and_an_empty_one_is_managed() -> None:
     assert parse_desired_state(text(desired_state_body("n", 0, host={})).encode()) == DesiredState("n", 0, {}, None)
     assert parse_desired_state(text(desired_state_body("n", 0, devices=[])).encode()) == DesiredState("n", 0, None, ())
     assert refused(parse_desired_state, desired_state_body("n", 0)) == (
-        "Invalid signed spec: it has neither host nor devices. Sign it again with sign_spec."
+        'Invalid signed spec: it has neither host nor devices, nor "complete": true. Sign it again with sign_spec.'
     )
+
+
+def test_a_spec_may_be_proto3_json_but_never_ambiguous() -> None:
+    body = b'{\n "nodeId": "n", "generation": "7", "complete": true, "instances": [{"id": "vm"}]\n}\n'
+    assert parse_desired_state(body) == DesiredState("n", 7, {}, (), complete=True, skipped=("instances",))
+    assert "two spellings" in refused(parse_desired_state, body.replace(b"{\n", b'{"node_id": "m",'))
+    assert "duplicate key" in refused(parse_desired_state, body.replace(b"{\n", b'{"complete": false,'))
+    assert "true or false" in refused(parse_desired_state, body.replace(b"true", b'"false"'))
+    for other in (body + b"{}", body + b"\xff", body.decode().encode("utf-16")):
+        assert "not valid JSON" in refused(parse_desired_state, other)
 
 
 def test_trust_bundles_and_join_responses_are_parsed() -> None:
@@ -65,7 +75,7 @@ READERS: list[tuple[Any, dict[str, Any], str]] = [
 READERS += [(parse_join_response, JOIN, "join record")]
 
 
-@pytest.mark.parametrize(("read", "body", "what"), READERS)
+@pytest.mark.parametrize(("read", "body", "what"), READERS[1:])
 def test_every_other_text_of_the_same_value_is_refused(read: Any, body: dict[str, Any], what: str) -> None:
     whole = text(body)
     others = {
@@ -92,7 +102,7 @@ def test_a_wrong_kind_or_field_is_refused(read: Any, body: dict[str, Any], what:
     for _read, another, _what in READERS:
         if another is not body:
             assert refused(read, another).startswith(f"Invalid {what}: the body is not a {kind}. ")
-    assert refused(read, {**body, "nodeId": "x"}).startswith(f"Invalid {what}: unknown {kind} field 'nodeId'. ")
+    assert refused(read, {**body, "node": "x"}).startswith(f"Invalid {what}: unknown {kind} field 'node'. ")
     for name in set(body) - {"kind", "host", "devices"}:
         less = {key: value for key, value in body.items() if key != name}
         assert refused(read, less).startswith(f"Invalid {what}: missing field {name}. ")
@@ -104,7 +114,7 @@ def test_the_smallest_and_largest_numbers_are_accepted(value: int) -> None:
     assert parse_trust_bundle(text({**BUNDLE, "version": value}).encode()).version == value
 
 
-@pytest.mark.parametrize("value", [-1, 2**63, True, "7", None, [7], 10**39])
+@pytest.mark.parametrize("value", [-1, 2**63, True, "-7", str(2**63), None, [7], 10**39])
 def test_a_number_must_be_a_63_bit_integer(value: Any) -> None:
     assert refused(parse_desired_state, {**SPEC, "generation": value}).startswith(
         "Invalid signed spec: generation must be "
@@ -116,12 +126,10 @@ def test_a_number_must_be_a_63_bit_integer(value: Any) -> None:
     assert refused(parse_join_response, inside).startswith("Invalid join record: version must be ")
 
 
-@pytest.mark.parametrize("number", ["7.0", "7e0", "-0", "07", "NaN", "Infinity", "1" * 5000, "0x7"])
+@pytest.mark.parametrize("number", ["7.0", "7e0", "07", "NaN", "Infinity", "1" * 5000, "0x7"])
 def test_a_number_has_one_spelling(number: str) -> None:
     body = text(SPEC).replace('"generation":7', f'"generation":{number}')
-    assert refused(parse_desired_state, body.encode()).startswith(
-        ("Invalid signed spec: the body is not canonical JSON (", "Invalid signed spec: ")
-    )
+    assert refused(parse_desired_state, body.encode()).startswith("Invalid signed spec: ")
 
 
 @pytest.mark.parametrize(
@@ -217,4 +225,4 @@ def test_invalid_values_are_truncated_in_messages() -> None:
 @pytest.mark.parametrize("deep", [65, 1_000, 100_000])
 def test_deep_nesting_is_refused(deep: int) -> None:
     body = text(SPEC)[:-1] + ',"z":' + "[" * deep + "]" * deep + "}"
-    assert "is not canonical JSON (it is nested deeper than 64 levels)" in refused(parse_desired_state, body.encode())
+    assert "nested too deeply, more than 64 levels" in refused(parse_desired_state, body.encode())

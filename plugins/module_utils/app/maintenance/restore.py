@@ -119,7 +119,7 @@ def _apply(name: str, host: Host, records: StateFiles, limit: Disruption) -> Out
     """Raises Refused if the host requires a signed spec, and no longer trusts its last one."""
     accepted = accepted_config(host)
     options = accepted.host or accepted.devices
-    verify_spec(host, options.signed_spec if options else None)
+    verify_spec(host, options.signed_spec if options else None, is_replay=True)
     with obeying_rollout(with_slurm(registry.unit), host, records, Origin.ROLLOUT) as catalog:
         return reconcile_applied(name, host, records, limit, catalog)
 

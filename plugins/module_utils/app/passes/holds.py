@@ -10,13 +10,13 @@ from typing import Any
 
 from ...engine import host as machine
 from ...engine.state_format import AGENT
-from ...errors import BcdError, Refused
+from ...errors import BcdError, Refused, StaleGeneration
 from ...holds.assignment import UNIT as NAME
 from ...holds.cdi_spec import cdi_name
 from ...trust.config import config_warnings, wants_condition_events
 from ..run.accepted_input import is_refused
 from ..run.finished import DEVICES, Pass
-from ..run.holds import HoldsRun, converge_holds, normalized, report, with_signed_options
+from ..run.holds import HoldsRun, converge_holds, normalized, read_observed, report, with_signed_options
 from ..run.journal import first_page
 from ..run.option_records import from_params
 from ..run.options import HoldsOptions
@@ -36,7 +36,8 @@ def holds_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
 def run_holds(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     """Run a pass and return its result. In check mode the pass is only predicted.
 
-    Paging, CDI names and `fail_on` are applied on this side of the helper, so that they work with any version of it.
+    Paging, CDI names, `fail_on` and `describe_node` are applied on this side of the helper, so that they work with any
+    version of it.
     """
     result = first_page(_pass_result(options, check_mode))
     if "holds" in result:
@@ -44,6 +45,10 @@ def run_holds(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
         result["cdi_devices"] = [name for held in result["holds"] for name in held["cdi_devices"]]
     if "section" in result and _fails_task(result, options.fail_on):
         result.setdefault("msg", result["section"]["message"])
+    if options.describe_node:
+        from .node import with_node
+
+        return with_node(result)
     return result
 
 
@@ -79,8 +84,12 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     except BcdError as error:
         finished = HoldsRun(failed_outcome(NAME, error), broken=True)
         failure = error
+    is_stale = isinstance(failure, StaleGeneration)
+    if is_stale and host:
+        finished = finished._replace(is_stale=True, observed=read_observed(host))
     result = report(finished)
     warnings += finished.warnings
-    if not (check_mode or finished.partial):
+    is_late = options.complete and is_stale  # no fault of the host
+    if not (check_mode or finished.partial or is_late):
         warnings += export_if_configured(Pass(DEVICES, [result], failure), host)
     return with_warnings(result, warnings)

@@ -14,7 +14,7 @@ from ...engine.lease import read_lease
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE, ROLLOUT_PLAN, UNVERIFIED_RECORD
-from ...errors import BcdError
+from ...errors import BcdError, StaleGeneration
 from ...trust.config import HEALTH_TABLE
 from ...units import registry
 from ..run.finished import HOST, Pass
@@ -80,7 +80,8 @@ def run_section(
 
         result["msg"] = with_image_hint(result["msg"], host)
     warnings = list(finished.warnings)
-    if not (predicted or finished.declined):
+    is_late = options.complete and isinstance(finished.error, StaleGeneration)  # no fault of the host
+    if not (predicted or finished.declined or is_late):
         warnings += export_if_configured(Pass(HOST, result["units"], finished.error, kept=finished.kept), host)
     return with_warnings(result, warnings)
 

@@ -5,7 +5,8 @@
 
 The file has `units` (wire settings by unit), `host` and `devices` (the options beside them), `limits` (the
 max_disruption of single units) and `newest` (the newest accepted generation, where `host` or `devices` has another).
-root_lists.py keeps its `listed` and `own`, numbering.py its `numbering`, and ownership.py its `owners`.
+root_lists.py keeps its `listed` and `own`, numbering.py its `numbering`, ownership.py its `owners`, and
+generations.py its `newest_units`.
 
 A unit's new settings are written once they are planned without a refusal and before the first step, together with the
 limit and generation that they came with. Everything else is written at the end of a run in which nothing was refused.
@@ -63,6 +64,13 @@ def newest_generation(asked: Mapping[str, Any], part: str) -> int | None:
     """Return the newest generation that was accepted for "host" or "devices"."""
     found = asked.get("newest", {}).get(part, asked.get(part, {}).get("generation"))
     return found if isinstance(found, int) else None
+
+
+def remember_generation(part: str, generation: int, records: StateFiles, **parts: Any) -> None:
+    """Make a generation the newest of "host" or "devices", whatever becomes of its input."""
+    asked = records.accepted_input()
+    stored = asked.get(part, {}).get("generation")
+    records.save_accepted_input(**_newest(asked, part, generation, stored, resets=True), **parts)
 
 
 def remember_units(

@@ -109,12 +109,19 @@ def accepted_config(host: Host) -> Sections:
 
     spec = parse_desired_state(parse_envelope(memory.envelope).body)
     node_id = spec.node_id if section.node_id else None  # re-enrolling changes the id
-    section = section._replace(signed_spec=memory.envelope, generation=None, node_id=node_id)
-    holds = holds._replace(signed_spec=memory.envelope, generation=None, assignments=None, node_id=None)
+    with_units = memory.earlier if spec.host is None else memory.envelope
+    with_holds = memory.earlier if spec.devices is None else memory.envelope
+    why = f"signed spec of generation {spec.generation}"
+    if memory.earlier is not None:
+        why += f", and an earlier one for {'host' if spec.host is None else 'devices'}"
+    elif with_units is None and records.applied():
+        why += ". No signed spec has the applied units, so nothing repairs them. Sign one with host."
+    elif with_holds is None and holds.assignments:
+        why += ". No signed spec has the holds, so nothing repairs them. Sign one with devices."
     return Sections(
-        None if spec.host is None else section,
-        None if spec.devices is None else holds,
-        f"signed spec of generation {spec.generation}",
+        with_units and section._replace(signed_spec=with_units, generation=None, node_id=node_id),
+        with_holds and holds._replace(signed_spec=with_holds, generation=None, assignments=None, node_id=None),
+        why,
     )
 
 

@@ -44,15 +44,16 @@ class Intent(NamedTuple):
     host: Mapping[str, Mapping[str, Any]] | None
     devices: tuple[Mapping[str, Any], ...] | None
     verified: bool = True
+    complete: bool = False
 
 
-def verify_spec(host: Host, signed_spec: Mapping[str, Any] | None) -> Intent | None:
+def verify_spec(host: Host, signed_spec: Mapping[str, Any] | None, is_replay: bool = False) -> Intent | None:
     """Return the spec signed for this host, or None if none is given and none is required.
 
     Raises Refused if it does not verify, or is required and missing. On a real host an accepted spec is recorded
     before this returns, so older specs are refused from then on.
     """
-    return apply_gate(host, signed_spec, lambda intent: intent)
+    return apply_gate(host, signed_spec, lambda intent: intent, is_replay=is_replay)
 
 
 def apply_gate(
@@ -60,11 +61,13 @@ def apply_gate(
     signed_spec: Mapping[str, Any] | None,
     agree: Callable[[Intent], Agreed],
     admit: Callable[[Agreed], bool] = lambda _agreed: True,
+    is_replay: bool = False,
 ) -> Agreed | None:
     """Verify like `verify_spec`, and return the result of `agree`, which checks the options against the spec.
 
     `agree` runs before anything is recorded. `admit` is called just before a new spec is recorded, and returns False
-    if the pass will refuse everything that it takes from the spec.
+    if the pass will refuse everything that it takes from the spec. `is_replay` means that the spec comes from
+    the host's own record.
     """
     try:
         if signed_spec is None and is_config_empty(host):
@@ -78,7 +81,7 @@ def apply_gate(
     if pins is None:
         return agree(_parse_unverified(signed_spec))
     if signed_spec is not None:
-        return _accept_spec(host, pins, signed_spec, agree, admit)
+        return _accept_spec(host, pins, signed_spec, agree, admit, is_replay)
     _refuse_unsigned(host, pins)
     return None
 
@@ -89,6 +92,7 @@ def _accept_spec(
     signed_spec: Mapping[str, Any],
     agree: Callable[[Intent], Agreed],
     admit: Callable[[Agreed], bool],
+    is_replay: bool,
 ) -> Agreed:
     """Verify the spec, call `agree`, then record the spec. Raises Refused if this host does not trust it."""
     from ...trust.acceptance import accept
@@ -102,9 +106,9 @@ def _accept_spec(
         record, memory = read_root_file(host, JOIN_RECORD_FILE), parse(read_root_file(host, ACCEPTED_STATE_FILE))
     except NotKnownYet:  # the bcd group may read the pins, but only root may read the state files
         return agree(_parse_unverified(signed_spec))
-    acceptance = accept(signed, pins, record, memory, host.time())
+    acceptance = accept(signed, pins, record, memory, host.time(), is_replay)
     spec = acceptance.spec
-    result = agree(Intent(spec.node_id, spec.generation, spec.host, spec.devices))
+    result = agree(Intent(spec.node_id, spec.generation, spec.host, spec.devices, complete=spec.complete))
     if acceptance.memory != memory and not host.predicted and admit(result):
         try:
             host.write(FILE.path, FILE.render(acceptance.memory), FILE.mode)
@@ -120,7 +124,7 @@ def _parse_unverified(signed_spec: Any) -> Intent:
     from ...trust.envelope import parse_desired_state, parse_envelope
 
     spec = parse_desired_state(parse_envelope(signed_spec).body)
-    return Intent(spec.node_id, spec.generation, spec.host, spec.devices, verified=False)
+    return Intent(spec.node_id, spec.generation, spec.host, spec.devices, verified=False, complete=spec.complete)
 
 
 def _refuse_unsigned(host: Host, pins: Pins) -> None:

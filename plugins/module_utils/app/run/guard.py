@@ -17,7 +17,7 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import ORDER
-from ...errors import Refused
+from ...errors import Refused, StaleGeneration
 from ...formats.text import join_first
 from .accepted_input import agent_limit, is_refused, is_stricter, newest_generation, remember_units
 from .options import ANY_DISRUPTION, HoldsOptions, Limit, SectionOptions
@@ -84,6 +84,23 @@ def is_older(options: SectionOptions | HoldsOptions, part: str, records: StateFi
     return newest is not None and options.generation < newest
 
 
+def is_ordered_by_node(options: SectionOptions | HoldsOptions) -> bool:
+    """Return whether the run has new input from an unsigned complete spec, which generations.py orders."""
+    return options.complete and options.signed_spec is None and not options.origin.is_replay
+
+
+def older_warnings(options: SectionOptions | HoldsOptions, part: str, records: StateFiles) -> list[str]:
+    """Return the warning for a run that applies an older generation of "host" or "devices"."""
+    if not is_older(options, part, records):
+        return []
+    newest = newest_generation(records.accepted_input(), part)
+    warning = (
+        f"Generation {options.generation} of the {part} section is older than generation {newest}, which this host "
+        "has accepted. It applies because it removes nothing. If it is stale, apply the newest input again."
+    )
+    return [warning]
+
+
 def resets_generation(options: SectionOptions | HoldsOptions) -> bool:
     """Return whether the run's generation becomes the newest in any case. trust/acceptance.py orders signed specs."""
     return options.allow_older_generation or options.signed_spec is not None
@@ -138,7 +155,7 @@ def _dropped(before: Any, after: Any, path: str) -> Iterator[str]:
 
 def _refuse(options: SectionOptions | HoldsOptions, part: str, records: StateFiles, losses: Sequence[str]) -> None:
     if losses:
-        raise Refused(
+        raise StaleGeneration(
             f"Generation {options.generation} is older than generation "
             f"{newest_generation(records.accepted_input(), part)}, "
             f"which this host has accepted, and would {join_first(losses, 5)}: "

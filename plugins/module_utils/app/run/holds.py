@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
+from ...engine.codes import STALE_GENERATION
 from ...engine.host import Host
 from ...engine.outcome import Advice, Outcome
 from ...engine.plan import Hook, Plan, Unit
@@ -27,6 +28,7 @@ from ...holds.events import failed_event as event
 from ...holds.options import normalize_options
 from ...holds.probe import read_cards
 from ...holds.probe import read_held as read_holds
+from ...holds.rejected import split_assignments
 from ...holds.state import BOUND, Event, Held, State
 from ...holds.unit import ACKNOWLEDGEMENT_UNIT as ACKNOWLEDGEMENT
 from ...holds.unit import UNIT
@@ -74,6 +76,7 @@ class HoldsRun(NamedTuple):
     agent: Mapping[str, Any] | None = None  # the agent's unreported repairs
     dropped: int = 0  # undelivered events that the journal has ever dropped
     warnings: tuple[str, ...] = ()
+    is_stale: bool = False  # it was refused for its generation
 
 
 def normalized(options: HoldsOptions) -> HoldsOptions:
@@ -95,6 +98,7 @@ def with_signed_options(options: HoldsOptions, host: Host) -> HoldsOptions:
         options.signed_spec,
         lambda intent: _options_from_spec(options, intent),
         lambda agreed: _admit(agreed, host),
+        options.origin.is_replay,
     )
     return options if signed is None else signed
 
@@ -115,15 +119,28 @@ def _options_from_spec(options: HoldsOptions, intent: Any) -> HoldsOptions:
     node_id = agreed_node(intent.node_id, options.node_id)
     assignments = agreed_devices(intent.devices, options.assignments)
     generation = agreed_generation(intent.generation, options.generation)
-    return options._replace(assignments=assignments, generation=generation, node_id=node_id)
+    is_complete, rejected = options.complete or intent.complete, None
+    if is_complete:
+        assignments, rejected = split_assignments(assignments)
+    spelled = normalize_options({"assignments": assignments, "signed_spec": options.signed_spec})["assignments"]
+    return options._replace(
+        assignments=spelled, generation=generation, node_id=node_id, complete=is_complete, rejected=rejected
+    )
 
 
 def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root: bool = True) -> HoldsRun:
     """Run one pass. Without `assignments` it only deletes the acknowledged events.
 
-    If `root` is false, the host is a predicted one. Raises Refused for an invalid signing key, before anything is
-    written.
+    If `root` is false, the host is a predicted one. Raises Refused for an invalid signing key or a stale
+    complete spec, before any hold changes.
     """
+    older: list[str] = []
+    if options.assignments is not None:
+        if guard.is_ordered_by_node(options):
+            from .generations import admit_holds
+
+            admit_holds(options, records)
+        older = guard.older_warnings(options, "devices", records)
     selections = Selections(lambda: records.accepted_input().get("selections") or {})
     given = options = _resolved(options, host, selections)
     if options.origin.is_replay:
@@ -140,6 +157,8 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     outcome = _with_earlier_plans(outcome, rounds.plans)
     outcome = with_boot_service(outcome, rounds.last, host, records)
     warnings += outcome.warnings
+    if not is_refused(outcome):
+        warnings += older
     if not host.predicted:
         if not is_refused(outcome):
             _sign_events(signing, options, host, records)
@@ -160,6 +179,7 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
         unsigned=signing.error,
         dropped=count_dropped(host),
         warnings=tuple(dict.fromkeys(warnings)),
+        is_stale=bool(older) and is_refused(outcome),
     )
     return _with_observed_generation(finished, options.generation, host)
 
@@ -294,7 +314,7 @@ def _message(finished: HoldsRun) -> str:
 
 def _observe(host: Host, generation: int | None, state: str) -> int | None:
     """Record the generation unless the section is still progressing, and return the recorded one."""
-    recorded = _read_observed(host)
+    recorded = read_observed(host)
     if generation is None or state == summary.PROGRESSING or generation == recorded or host.predicted:
         return recorded
     try:
@@ -304,7 +324,8 @@ def _observe(host: Host, generation: int | None, state: str) -> int | None:
     return generation
 
 
-def _read_observed(host: Host) -> int | None:
+def read_observed(host: Host) -> int | None:
+    """Return the observed generation, or None if there is none or it cannot be read."""
     try:
         text = host.read(OBSERVED)
     except (StepFailed, NotKnownYet):
@@ -348,6 +369,7 @@ def _section(finished: HoldsRun, state: str, conditions: list[dict[str, str]]) -
             "message": _message(finished),
             "observed_generation": finished.observed,
             "conditions": conditions,
+            **({"reason": STALE_GENERATION} if finished.is_stale else {}),
         },
     }
 

@@ -17,6 +17,7 @@ class Option(NamedTuple):
     """The facts about an option that its type does not give, for use with `Annotated`."""
 
     kept: bool = False  # root remembers it with the accepted input, for the agent
+    sparse: bool = False  # root remembers it only if it is set, so that other hosts' records stay as they are
     local: bool = False  # it is never sent to the helper
     spec: Mapping[str, Any] = {}  # further keys of its argument spec
 
@@ -29,6 +30,7 @@ class Declared(NamedTuple):
     spec: dict[str, Any]
     kept: bool
     local: bool
+    sparse: bool
 
 
 class _Record(Protocol):
@@ -57,7 +59,7 @@ def _declare(hint: Any, default: Any) -> Declared:
         spec["choices"] = list(get_args(hint))
     if default is not None:
         spec["default"] = default
-    return Declared(kind, default, {**spec, **option.spec}, option.kept, option.local)
+    return Declared(kind, default, {**spec, **option.spec}, option.kept, option.local, option.sparse)
 
 
 def _json_type(hint: Any) -> type:
@@ -76,9 +78,14 @@ def from_params(record: type[Record], params: Mapping[str, Any]) -> Record:
 
 def kept_part(options: Record) -> dict[str, Any]:
     """Return the options that root remembers."""
-    return {name: getattr(options, name) for name, option in declared(type(options)).items() if option.kept}
+    values, kept = options._asdict(), _kept(type(options))
+    return {name: values[name] for name, option in kept.items() if values[name] or not option.sparse}
 
 
 def from_kept(record: type[Record], stored: Mapping[str, Any]) -> Record:
     """Return the record for remembered options. One that an older release did not store has its default."""
-    return from_params(record, {name: value for name, value in stored.items() if name in kept_part(record())})
+    return from_params(record, {name: value for name, value in stored.items() if name in _kept(record)})
+
+
+def _kept(record: Any) -> dict[str, Declared]:
+    return {name: option for name, option in declared(record).items() if option.kept}

@@ -50,6 +50,7 @@ ASSIGNMENT = {
     "env": {"type": "list", "elements": "str", "no_log": True},
     "instance_id": {"type": "str"},
 }
+REJECTED = {"allocation_id": {"type": "str", "required": True}, "message": {"type": "str", "required": True}}
 PASSTHROUGH = {"gpu": {"type": "str", "required": True}, "instance": {"type": "str", "required": True}}
 INSTANCE = {"id": {"type": "str", "required": True}, "memory_bytes": {"type": "int"}, "hugepages": {"type": "bool"}}
 
@@ -90,6 +91,7 @@ class SectionOptions(NamedTuple):
     fail_on: FailOn = "failed"
     fail_on_secrets: Annotated[bool, Option(spec={"no_log": False})] = False
     label: Optional[str] = None
+    complete: bool = False
     origin: Origin = Origin.OPERATOR
 
 
@@ -110,6 +112,9 @@ class HoldsOptions(NamedTuple):
     signed_spec: Optional[Mapping[str, Any]] = None
     ignore_rollout: bool = False
     fail_on: Annotated[FailOn, Option(local=True)] = "never"
+    complete: Annotated[bool, Option(kept=True, sparse=True)] = False
+    rejected: Annotated[Entries, Option(kept=True, sparse=True, spec={"options": REJECTED})] = None
+    describe_node: Annotated[bool, Option(local=True)] = False
     origin: Origin = Origin.OPERATOR
 
 

@@ -10,13 +10,14 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from ...engine import unit_names, wire
+from ...engine.codes import STALE_GENERATION
 from ...engine.host import Host
 from ...engine.outcome import Advice, Condition, Outcome
 from ...engine.results import UnitResult
 from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
 from ...engine.state_format import AGENT
-from ...errors import BcdError, Refused, StepFailed
+from ...errors import BcdError, Refused, StaleGeneration, StepFailed
 from ...limits import check_limits
 from ...trust.config import config_warnings
 from ...units.normalize import normalize_section_options
@@ -100,11 +101,13 @@ class _SectionPass:
             if unmet := self._unmet_precondition(scope):
                 self._disregard_generation()
                 return self._finish((), unmet)._replace(declined=True)
+            older = guard.older_warnings(self.options, "host", self.records)
             outcomes = self._reconcile_guarded(scope)
             for outcome in outcomes:
                 warnings += [unit_names.named(outcome.unit, warning) for warning in outcome.warnings]
             warnings += self.sharing.finish({outcome.unit: outcome for outcome in outcomes})
             warnings += scope.ownership.warnings(outcomes, self.sharing.warned_units())
+            warnings += older
             finished = self._finish(outcomes, None)._replace(kept=scope.kept, settings=scope.named)
         except BcdError as error:
             finished = self._finish((), error)
@@ -128,10 +131,23 @@ class _SectionPass:
             self._disregard_generation()
             raise
         if signed is None:
-            return _requested_units(self.options)
+            units = _requested_units(self.options)
+            self._admit_generation(units)
+            return units
         self.is_signed = True
         self.options, section = signed
         return section
+
+    def _admit_generation(self, section: Mapping[str, Any]) -> None:
+        if not guard.is_ordered_by_node(self.options):
+            return
+        from .generations import admit_units
+
+        try:
+            self.options = admit_units(self.options, section, self.records)
+        except BcdError:
+            self._disregard_generation()
+            raise
 
     def _find_scope(self, section: Mapping[str, Any]) -> _Scope:
         named, listed = section, set(section)
@@ -316,7 +332,9 @@ def _signed_section(
             options.max_disruption, {unit: units[unit] for unit in _selected(options, units)}, catalog, records
         )
 
-    return apply_gate(host, options.signed_spec, lambda intent: _options_from_spec(options, intent), admit)
+    return apply_gate(
+        host, options.signed_spec, lambda intent: _options_from_spec(options, intent), admit, options.origin.is_replay
+    )
 
 
 def _options_from_spec(options: SectionOptions, intent: Any) -> tuple[SectionOptions, Mapping[str, Any]]:
@@ -408,6 +426,8 @@ def report(
         },
         **_optional_keys(finished),
     }
+    if isinstance(finished.error, StaleGeneration):
+        status["section"]["reason"] = STALE_GENERATION
     if summary.fails(deciding, fail_on):
         status["msg"] = failure_message
     elif for_secrets and needed:

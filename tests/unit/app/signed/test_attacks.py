@@ -182,10 +182,10 @@ PRESENTED = (
     Attack(
         "an unknown field of the body", "unknown DesiredState field 'a'", lambda: of_body(lambda it: '{"a":1,' + it[1:])
     ),
-    Attack("keys in another order", "not canonical JSON", lambda: of_body(reordered)),
+    Attack("a key in two spellings", "two spellings", lambda: of_body(lambda it: it[:-1] + ',"nodeId":"node-2"}')),
     Attack("a key twice", "duplicate key node_id", lambda: of_body(lambda it: it[:-1] + ',"node_id":"node-1"}')),
-    Attack("data behind the body", "not canonical JSON", lambda: of_body(lambda it: it + " ")),
-    Attack("a number that is none", "not canonical JSON", lambda: of_body(lambda it: it.replace(":6,", ":NaN,"))),
+    Attack("data behind the body", "not valid JSON", lambda: of_body(lambda it: it + "{}")),
+    Attack("a number that is none", "not valid JSON", lambda: of_body(lambda it: it.replace(":6,", ":NaN,"))),
     Attack("a unit outside", "'../etc' is not a valid unit name", lambda: spec(host={"../etc": {}})),
     Attack("a unit in capitals", "'Sysctl' is not a valid unit name", lambda: spec(host={"Sysctl": {}})),
     Attack("a unit without a name", "'' is not a valid unit name", lambda: spec(host={"": {}})),
@@ -243,10 +243,6 @@ PRESENTED = (
 
 def wrong_role() -> Any:
     return PLANE.root.worker(roles=("bcd://role/worker2", "bcd://role/join"))
-
-
-def reordered(body: str) -> str:
-    return json.dumps(dict(reversed(list(json.loads(body).items()))), separators=(",", ":"))
 
 
 def bundled(version: int, **said: Any) -> dict[str, Any]:
@@ -341,7 +337,7 @@ HOLD: dict[str, Any] = {"allocation_id": "a", "binding": "BINDING_HOLD", "device
         ({"more": 1}, "Unknown key 'assignments[0].more': assignments accepts"),
         ({"devices": [{"id": "GPU-1", "more": 1}]}, "Unknown key 'assignments[0].devices[0].more': devices accepts"),
         ({"devices": [None]}, "assignments[0].devices[0] must be a mapping, not null"),
-        ({"devices": ["GPU-1"]}, "assignments[0].devices[0] must be a mapping, not a string ('GPU-1')"),
+        ({"devices": [["GPU-1"]]}, "assignments[0].devices[0].id must be a string, not a list"),
         ({"limits": {"cpu": 1}}, "Unknown key 'assignments[0].limits.cpu': limits accepts"),
         ({"limits": 1}, "assignments[0].limits must be a mapping, not an integer (1)"),
     ],

@@ -9,6 +9,7 @@ import re
 from typing import NamedTuple
 
 from ..engine.host import Host
+from ..errors import NotKnownYet
 
 OSTREE = "/run/ostree-booted"
 TRANSACTIONAL = "transactional-update"
@@ -95,7 +96,10 @@ def distribution(host: Host) -> Distribution:
 
 def arch(host: Host) -> str:
     """Return the kernel's name for the architecture, such as "x86_64" or "aarch64"."""
-    text = host.read("/proc/sys/kernel/arch")  # from Linux 6.1 on
+    try:
+        text = host.read("/proc/sys/kernel/arch")  # from Linux 6.1 on
+    except NotKnownYet:  # a module may add any file to /proc/sys, but does not change the architecture
+        text = None
     return (text or host.ask(("uname", "-m")).out).strip() or "x86_64"
 
 

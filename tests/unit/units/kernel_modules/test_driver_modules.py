@@ -96,3 +96,19 @@ def test_the_profiling_option_is_read_under_the_name_that_the_driver_reports(rep
     host.reboot()  # the driver may come from an initramfs without the option
     assert reasons(go(UNIT, host, settings)) == waits
     second_pass_is_quiet(UNIT, host, settings)
+
+
+def test_before_linux_6_1_a_module_to_load_does_not_hide_the_plan_of_the_driver():
+    def planned_steps(host):
+        units = {"kernel-modules": {"load": ["br_netfilter"]}, "nvidia-driver": {"branch": "570"}}
+        requests = [UnitRequest(name, settings, leaves=False) for name, settings in units.items()]
+        seen = PredictedHost(host)
+        outcomes = reconcile_units(requests, registry.unit, seen, StateFiles(seen), "gpu")
+        return [step.action for step in outcomes["nvidia-driver"].steps]
+
+    old = with_kmod(running())
+    old.files.pop("/proc/sys/kernel/arch")
+    old.programs["uname"] = lambda _host, _argv: Answer(0, "x86_64\n")
+    steps = planned_steps(old)
+    assert any("570" in step for step in steps), steps
+    assert steps == planned_steps(with_kmod(running()))

@@ -246,7 +246,13 @@ def dpkg_query(root: str, argv: list[str]) -> Answer:
         for name in found:
             package = here[name]
             abbreviated = f"{'h' if package['held'] else 'i'}{'i' if package['whole'] else 'F'} "
-            values = {"db:Status-Abbrev": abbreviated, "Package": name, "Version": package["version"]}
+            selection = "hold" if package["held"] else "install"
+            values = {
+                "db:Status-Abbrev": abbreviated,
+                "Status": f"{selection} ok {'installed' if package['whole'] else 'half-configured'}",
+                "Package": name,
+                "Version": package["version"],
+            }
             out += _filled(r"\$\{([^}]+)\}", values, form)
     return (1 if err else 0), out, err
 
@@ -353,18 +359,32 @@ def apt_get(root: str, argv: list[str]) -> Answer:
 
 
 def rpm(root: str, argv: list[str]) -> Answer:
-    """rpm -qa --qf FORMAT NAME ..."""
-    at_format = argv.index("--qf") + 1
-    form = argv[at_format].encode().decode("unicode_escape")
-    patterns = [word for word in argv[at_format + 1 :] if not word.startswith("-")]
+    """rpm -q|-qa [--quiet] [--qf FORMAT|--queryformat=FORMAT] [NAME ...]. Only -qa takes patterns."""
+    form, names, rest = "%{NAME}-%{VERSION}-%{RELEASE}.%{ARCH}\n", [], list(argv)
+    while rest:
+        word = rest.pop(0)
+        if word in ("--qf", "--queryformat"):
+            form = rest.pop(0).encode().decode("unicode_escape")
+        elif word.startswith(("--qf=", "--queryformat=")):
+            form = word.partition("=")[2].encode().decode("unicode_escape")
+        elif not word.startswith("-"):
+            names.append(word)
+    here = installed(root)
+    if "-qa" in argv:
+        names = [name for name in sorted(here) if any(fnmatch.fnmatch(name, pattern) for pattern in names or ["*"])]
+    elif "-q" not in argv:
+        return 1, "", "rpm: the simulator has only the queries -q and -qa\n"
     out = ""
-    for name, package in sorted(installed(root).items()):
-        if any(fnmatch.fnmatch(name, pattern) for pattern in patterns or ["*"]):
-            epoch, _colon, rest = package["version"].rpartition(":")
-            version, _dash, build = rest.partition("-")
-            values = {"NAME": name, "EPOCHNUM": epoch or "0", "VERSION": version, "RELEASE": build}
-            out += _filled(r"%\{(\w+)\}", values, form)
-    return 0, out, ""
+    for name in names:
+        out += _rpm_line(name, here[name]["version"], form) if name in here else f"package {name} is not installed\n"
+    return sum(name not in here for name in names), "" if "--quiet" in argv else out, ""
+
+
+def _rpm_line(name: str, full_version: str, form: str) -> str:
+    epoch, _colon, rest = full_version.rpartition(":")
+    version, _dash, build = rest.partition("-")
+    values = {"NAME": name, "EPOCHNUM": epoch or "0", "VERSION": version, "RELEASE": build, "ARCH": "x86_64"}
+    return _filled(r"%\{(\w+)\}", values, form)
 
 
 def dnf(root: str, argv: list[str]) -> Answer:

@@ -142,7 +142,8 @@ def _directories(root: str, what: Machine) -> None:
         os.symlink(target, at(root, f"/dev/{name}"))
     os.symlink("/run", at(root, "/var/run"))
     put(root, "/.sim/standin", "", 0o755)  # the target of each stand-in's link; a namespace covers it
-    del what
+    if what.distribution in ("debian", "ubuntu"):  # testinfra looks here for a service that systemd does not know
+        os.makedirs(at(root, "/etc/rc3.d"), exist_ok=True)
 
 
 def _identity(root: str, what: Machine, hostname: str) -> None:

@@ -188,3 +188,27 @@ def test_apt_simulation_changes_nothing(subject):
     )
     subject.check(apt.CONFIGURE)
     assert packages_apt.parse_dpkg(subject.check(apt.QUERY_ALL)) == []
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("subject", [("real", "ubuntu"), ("sim", "ubuntu")], indirect=True, ids="-".join)
+def test_the_queries_of_testinfra_for_dpkg(subject):
+    query = ("dpkg-query", "-f", "${Status} ${Version}", "-W", subject.package)
+    assert subject.ask(query)[:2] == (1, "")
+    subject.check(subject.install(NEW))
+    assert subject.check(query) == f"install ok installed {subject.form.format(NEW)}"
+    subject.check(("apt-mark", "hold", subject.package))
+    assert subject.check(query) == f"hold ok installed {subject.form.format(NEW)}"
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("subject", [("real", "el9"), ("sim", "el9")], indirect=True, ids="-".join)
+def test_the_queries_of_testinfra_for_rpm(subject):
+    name = subject.package
+    assert subject.ask(("rpm", "-q", "--quiet", name))[:3] == (1, "", "")
+    assert subject.ask(("rpm", "-q", "--queryformat=%{VERSION}", name))[:2] == (1, f"package {name} is not installed\n")
+    subject.check(subject.install(NEW))
+    assert subject.ask(("rpm", "-q", "--quiet", name))[:3] == (0, "", "")
+    assert subject.check(("rpm", "-q", "--queryformat=%{VERSION}", name)) == NEW
+    assert subject.check(("rpm", "-q", "--queryformat=%{RELEASE}", name)) == "1.el9"
+    assert subject.ask(("rpm", "-q", "--quiet", f"{name}*")).rc == 1

@@ -58,7 +58,7 @@ def which(root: str, program: str) -> str | None:
     name = os.path.basename(program)
     if name in names(root, STAND_INS):
         return f"{STAND_INS}/{name}"
-    if name in (*TOOLS, "env", "sh"):
+    if name in (*TOOLS, "command", "env", "sh"):
         return f"/usr/bin/{name}"
     return None
 
@@ -78,6 +78,10 @@ def main(root: str, argv: list[str]) -> int:
     name = os.path.basename(argv[0])
     if name == "sh":
         return _shell(root, argv)
+    if argv[:2] == ["command", "-v"]:  # the shell's own would print an alias
+        path = which(root, argv[2])
+        sys.stdout.write(f"{path}\n" if path else "")
+        return 0 if path else 1
     if name == "stat":  # it prints each name, and two links may resolve to the same
         options = [word for word in argv[1:] if "/" not in word]
         return max(_tool(root, name, [*options, path]) for path in argv[1:] if "/" in path)
@@ -115,7 +119,7 @@ def _shell(root: str, argv: list[str]) -> int:
         return shlex.quote(inside(root, found[0]))
 
     lines = [f'sim_run() {{ {shlex.join(command(root))} "$@"; }}']
-    lines += [f"alias {name}='sim_run {name}'" for name in (*TOOLS, *names(root, STAND_INS))]
+    lines += [f"alias {name}='sim_run {name}'" for name in ("command", *TOOLS, *names(root, STAND_INS))]
     lines.append(PLAIN_PATH.sub(map_path, argv[2]))
     arguments = [inside(root, word) if "/" in word else word for word in argv[3:]]
     return os.execv("/bin/sh", ["sh", "-c", "\n".join(lines), *arguments])

@@ -12,7 +12,17 @@ def test_the_driver_runs(host):
 
 
 def test_fabric_manager_runs(host):
-    assert host.check_output("systemctl is-active nvidia-fabricmanager") == "active"
+    package = host.package("nvidia-fabricmanager-580")  # on Rocky Linux: nvidia-fabricmanager
+    assert package.is_installed
+    assert package.version.startswith("580.")
+    assert host.service("nvidia-fabricmanager").is_running
+    assert host.service("nvidia-fabricmanager").is_enabled
+
+
+def test_the_kernel_modules_are_loaded_at_boot(host):
+    file = host.file("/etc/modules-load.d/bcd.conf")
+    assert file.mode == 0o644
+    assert file.contains("^br_netfilter$")
 
 
 def test_both_gpus_have_seven_mig_devices(host):
@@ -21,6 +31,6 @@ def test_both_gpus_have_seven_mig_devices(host):
 
 def test_the_settings_are_in_force_after_a_reboot(host):
     host.check_output("reboot")
-    assert "numa_balancing=disable" in host.check_output("cat /proc/cmdline").split()
-    assert host.check_output("sysctl -n vm.swappiness") == "10"
+    assert "numa_balancing=disable" in host.file("/proc/cmdline").content_string.split()
+    assert host.sysctl("vm.swappiness") == 10
     assert host.check_output("nvidia-smi -L").count("MIG 1g.10gb") == 14

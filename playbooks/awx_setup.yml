@@ -23,7 +23,8 @@
       ansible.builtin.assert:
         that: >-
           lookup('bettercompute.bcd.check_vars',
-                 booleans=['bcd_awx_validate_certs', 'bcd_awx_become', 'bcd_awx_drift_enabled', 'bcd_awx_rollout'],
+                 booleans=['bcd_awx_validate_certs', 'bcd_awx_become', 'bcd_awx_drift_enabled', 'bcd_awx_rollout',
+                           'bcd_awx_node_specs'],
                  *query('ansible.builtin.varnames', '^bcd_awx_'))
         quiet: true
 

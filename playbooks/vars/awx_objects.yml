@@ -240,6 +240,23 @@ bcd_awx_levels:
         - "{{ bcd_awx_question_rollback }}"
         - "{{ bcd_awx_question_retry }}"
 
+    # AWX accepts only a survey's variables unless the template prompts for variables. A slice would return only some
+    # statuses, and a limit would leave out the plays on localhost.
+    - id: template:node_specs
+      kind: job_templates
+      declared: "{{ bcd_awx.node_specs }}"
+      find:
+        name: "{{ bcd_awx.name }} node specs"
+        organization: "@organization"
+      fields: >-
+        {{ bcd_awx_template | combine({
+           'description': 'Applies the NodeSpecs of the launch, and returns the statuses as artifacts',
+           'playbook': bcd_awx_path ~ 'node_specs.yml', 'job_slice_count': 1, 'ask_job_type_on_launch': true,
+           'ask_limit_on_launch': false, 'ask_inventory_on_launch': false, 'ask_credential_on_launch': false,
+           'ask_scm_branch_on_launch': false, 'ask_tags_on_launch': false, 'ask_skip_tags_on_launch': false}) }}
+      credentials: "{{ bcd_awx_attached }}"
+      survey: ["{{ bcd_awx_question_node_specs }}"]
+
   # The workflow nodes and the schedule. A host that fails to converge does not block the others' reboots;
   # converge-again reports its failure again.
   - - id: node:converge

@@ -31,6 +31,7 @@ bcd_awx:
   slices: "{{ bcd_awx_slices | default(1) | int }}"
   approval_timeout: "{{ bcd_awx_approval_timeout | default(0) | bettercompute.bcd._seconds | int }}" # 0: none
   rollout: "{{ bcd_awx_rollout | default(false) | bool }}" # AWX refuses a template whose playbook the project lacks
+  node_specs: "{{ bcd_awx_node_specs | default(false) | bool }}"
   drift: "{{ bcd_awx_drift | default('DTSTART:20260101T030000Z RRULE:FREQ=DAILY;INTERVAL=1', true) }}"
   drift_enabled: "{{ bcd_awx_drift_enabled | default(true) | bool }}"
 
@@ -66,7 +67,8 @@ bcd_awx_stale: >-
          and bcd_awx_used_playbooks | difference(bcd_awx_before.results[1].json | default([])) != []) }}
 bcd_awx_used_playbooks: >-
   {{ bcd_awx_table | flatten | selectattr('kind', '==', 'job_templates') | rejectattr('optional', 'defined')
-     | rejectattr('id', '==', '' if bcd_awx.rollout else 'template:rollout') | map(attribute='fields.playbook') }}
+     | rejectattr('id', '==', '' if bcd_awx.rollout else 'template:rollout')
+     | rejectattr('id', '==', '' if bcd_awx.node_specs else 'template:node_specs') | map(attribute='fields.playbook') }}
 # The optional templates whose playbooks the synced project lacks.
 bcd_awx_unavailable: >-
   {{ bcd_awx_table | flatten | selectattr('optional', 'defined')

@@ -5,7 +5,7 @@
 # The survey questions. AWX stores a question exactly as it was sent, so a comparison detects manual changes. Playbooks
 # receive the answers as strings.
 #
-# An answer is an extra variable, which overrides the inventory. So no question is required or has a default: AWX passes
+# An answer is an extra variable, which overrides the inventory. So no option is required or has a default: AWX passes
 # a default to every job, even an empty one, and even to a workflow's jobs, whose forms nobody sees.
 ---
 bcd_awx_question_hosts:
@@ -116,3 +116,12 @@ bcd_awx_question_dcgm:
   type: multiplechoice
   required: false
   choices: "0\n1\n2\n3\n4"
+
+# The only question of its template, and so required. AWX encrypts a password and hides it in the job's details. There
+# is no `max`, because AWX's refusal of a long answer quotes the answer. The playbook checks the size.
+bcd_awx_question_node_specs:
+  question_name: NodeSpecs
+  question_description: "Base64 of a JSON object that maps each host's name to the text of its NodeSpec. At most 1 MiB"
+  variable: bcd_node_specs_base64
+  type: password
+  required: true

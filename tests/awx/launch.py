@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 from typing import Any
 
@@ -35,3 +36,8 @@ def job_inventory(exported: dict[str, Any], number: int = 1, slices: int = 1) ->
         **{name: {**it, "hosts": [one for one in it.get("hosts", ()) if one in hosts]} for name, it in groups.items()},
         "_meta": {"hostvars": {host: exported["_meta"]["hostvars"].get(host, {}) for host in hosts}},
     }
+
+
+def encode_specs(specs: dict[str, Any]) -> str:
+    """Return a control plane's answer to the survey of the template for NodeSpecs."""
+    return base64.b64encode(json.dumps({host: json.dumps(spec) for host, spec in specs.items()}).encode()).decode()

@@ -13,7 +13,8 @@ from .fields import KINDS, wrong_rrule, wrong_survey, wrong_value
 
 Row = dict[str, Any]
 EDGES = ("success_nodes", "failure_nodes", "always_nodes")
-PLAYBOOKS = tuple(f"{name}.yml" for name in "converge plan status doctor health verify reboot rollout".split())
+NAMES = "converge plan status doctor health verify reboot rollout node_specs"
+PLAYBOOKS = tuple(f"{name}.yml" for name in NAMES.split())
 
 
 def trimmed(fields: Row) -> Row:

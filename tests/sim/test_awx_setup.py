@@ -133,6 +133,18 @@ def test_the_forms_of_a_release_are_corrected_and_still_take_its_answers(release
 
 
 @newest_core
+def test_a_launcher_of_node_specs_can_set_only_the_specs_and_the_job_type() -> None:
+    awx = filled(Awx(), "node specs")
+    template = named(awx, "job_templates", "node specs")
+    assert [name for name in template if name.startswith("ask_") and template[name]] == ["ask_job_type_on_launch"]
+    assert (template["survey_enabled"], template["job_slice_count"]) == (True, 1)
+    [question] = template["survey"]["spec"]
+    assert (question["variable"], question["type"], question["required"]) == ("bcd_node_specs_base64", "password", True)
+    template["ask_variables_on_launch"] = True
+    declare(awx, levels_of("node specs"))
+    assert named(awx, "job_templates", "node specs")["ask_variables_on_launch"] is False
+
+
 def test_the_rollout_template_is_created_only_on_request() -> None:
     names = {row["name"] for row in filled(Awx(), "directory").store.rows["job_templates"].values()}
     assert names == {f"bcd {playbook}" for playbook in PLAYBOOKS if playbook != "rollout"}
@@ -299,6 +311,14 @@ def test_credentials_are_not_sent_in_clear_text(awx: Awx, tmp_path: Path) -> Non
     played = setup(awx, tmp_path, "-vvv", bcd_awx_url=awx.url.replace("//", f"//{':'.join(LOGIN)}@"))
     assert (played.rc, awx.calls) == (2, []), played.out
     assert f"to {awx.url} in clear text" in shown(played)
+
+
+@pytest.mark.matrix
+def test_the_playbook_creates_the_template_for_node_specs(awx: Awx, tmp_path: Path) -> None:
+    played = setup(filled(awx), tmp_path, bcd_awx_node_specs="true")
+    assert played.rc == 0, played.out
+    assert named(awx, "job_templates", "node specs")["playbook"] == "node_specs.yml"
+    assert declare(awx, levels_of("node specs"), check=True) == []
 
 
 @newest_core

@@ -168,7 +168,8 @@ def awx(tmp_path_factory: pytest.TempPathFactory) -> Awx:
     (tmp_path / "project" / "group_vars" / "all.yml").write_text("bcd_reboot_timeout: 600", encoding="utf-8")
     (tmp_path / "project" / "group_vars" / "bcd_pool_fra.yml").write_text("bcd_reboot_dry_run: true", encoding="utf-8")
     # AWX launches one playbook a job. A job without hosts can try them all.
-    plays = [{"import_playbook": path.name} for path in sorted((tmp_path / "project").glob("*.yml"))]
+    paths = sorted((tmp_path / "project").glob("*.yml"))
+    plays = [{"import_playbook": path.name} for path in paths if path.stem != "node_specs"]
     (tmp_path / "project" / "every.yml").write_text(json.dumps(plays), encoding="utf-8")
     synced = sync(tmp_path / "project", "fleet.json")
     assert (synced.returncode, synced.stderr) == (0, "")

@@ -10,6 +10,7 @@ import re
 
 import pytest
 
+from tests.awx.launch import encode_specs
 from tests.sim import controller
 from tests.sim.few_hosts import SYSCTL, build, state_of
 from tests.sim.tree import PROFILES
@@ -88,5 +89,8 @@ def test_the_roles_leave_the_running_host_alone_under_the_units_default_target(t
 @pytest.mark.parametrize("playbook", sorted(path.stem for path in (TOP / "playbooks").glob("*.yml")))
 def test_each_playbook_warns_once(tmp_path, playbook):
     fleet = build(tmp_path, {"one": SYSCTL, "two": SYSCTL})
-    played = fleet.play(playbook, "--check", "-e", "bcd_device_assignments=x", variables={"CONTROLLER_HOST": ""})
+    extra = {"bcd_device_assignments": "x"}
+    if playbook == "node_specs":
+        extra["bcd_node_specs_base64"] = encode_specs({"one": {"host": SYSCTL}, "two": {"host": SYSCTL}})
+    played = fleet.play(playbook, "--check", "-e", json.dumps(extra), variables={"CONTROLLER_HOST": ""})
     assert re.findall(r"Unknown variable (\w+)", played.err) == ["bcd_device_assignments"]

@@ -49,14 +49,14 @@ def with_reply(
     try:
         spec = read_node_spec(host)
     except InvalidVariable as error:
-        path = _status_path(host)
+        path = status_path(host)
         status = _read_unfinished(path, is_first) or new_status(name, source, RUN_ID, NodeSpec({}, {}))
         _save_error(path, status, "InvalidSpec", error.message)
         _fill_in(path, status, describe)
         raise
     if spec is None:
         return run()
-    path = _status_path(host)
+    path = status_path(host)
     status = _read_unfinished(path, is_first)
     if not status:
         status = new_status(name, source, RUN_ID, spec)
@@ -100,7 +100,8 @@ def _run_and_save(run: Callable[[], Any], part: str, path: Path, status: Status)
     return result
 
 
-def _status_path(host: Variables) -> Path:
+def status_path(host: Variables) -> Path:
+    """Return the path of the host's status. Raises InvalidVariable."""
     path = (read_path(host, STATUS_DIR) or Path.cwd() / DEFAULT_DIR) / file_name(host)
     try:
         spec = spec_path(host)
@@ -129,8 +130,13 @@ def _save_error(path: Path, status: Status, reason: str, message: str) -> None:
     _save(path, status)
 
 
+def as_document(status: Status) -> Status:
+    """Return the status as a control plane reads it."""
+    return {**summarize(status), "time": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())}
+
+
 def _save(path: Path, status: Status) -> None:
-    document = {**summarize(status), "time": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())}
+    document = as_document(status)
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         write_atomically(path, as_json(document), PRIVATE)

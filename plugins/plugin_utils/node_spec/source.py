@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Find and read a host's NodeSpec file. Its content never becomes a variable, so Ansible evaluates none of it."""
+"""Find and read a host's NodeSpec. Its text never becomes a variable, so Ansible evaluates none of it."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from ...module_utils.formats.redaction import redact
 from ...module_utils.formats.spec_file import MAX_SPEC_BYTES
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .document import NodeSpec, parse_node_spec
+from .launch import SPECS, launched_spec
 
 SPEC_DIR, SPEC_FILE = "bcd_node_spec_dir", "bcd_node_spec_file"
 COMPLETE = "bcd_node_spec_complete"
@@ -32,20 +33,25 @@ class InvalidSpec(InvalidVariable):
 def read_node_spec(host: Variables) -> NodeSpec | None:
     """Return the host's NodeSpec, or None if it takes its input from variables. Raises InvalidVariable."""
     path = spec_path(host)
-    if path is None:
+    if path is None and SPECS not in host.values:
         return None
     try:
-        spec = _load(path, os.getpid(), _is_complete(host))
+        is_complete = _is_complete(host)
+        spec = (
+            _load(path, os.getpid(), is_complete) if path else parse_node_spec(launched_spec(host.values), is_complete)
+        )
         _check_node(spec, host)
     except OSError as error:
         raise InvalidSpec(f"Cannot read the NodeSpec {path}: {error.strerror}.") from None
     except Refused as error:
-        raise InvalidSpec(f"Invalid NodeSpec {path}: {redact(error.message)[:MAX_MESSAGE]}") from None
+        raise InvalidSpec(f"Invalid NodeSpec {path or 'in ' + SPECS}: {redact(error.message)[:MAX_MESSAGE]}") from None
     return spec
 
 
 def spec_path(host: Variables) -> Path | None:
-    """Return the path of the host's NodeSpec, if it has one. Raises InvalidVariable."""
+    """Return the path of the host's NodeSpec, if that is a file. Raises InvalidVariable."""
+    if SPECS in host.values:
+        return None
     if path := read_path(host, SPEC_FILE):
         return path
     if folder := read_path(host, SPEC_DIR):
@@ -70,6 +76,8 @@ def read_path(host: Variables, name: str) -> Path | None:
 
 def option_names(host: Variables, variables: dict[str, str]) -> dict[str, str]:
     """Return the names of a role's options for its messages. A NodeSpec replaces some of the role's variables."""
+    if SPECS in host.values:
+        return {**variables, "signed_spec": SPECS, "assignments": "devices"}
     if SPEC_DIR not in host.values and SPEC_FILE not in host.values:
         return variables
     return {**variables, "signed_spec": SPEC_FILE, "assignments": "devices"}

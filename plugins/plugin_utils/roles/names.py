@@ -11,6 +11,7 @@ from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
 
+from ..node_spec.guess import refuse_guessed_spec
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .maintenance_settings import ALL, OWN_NAMES, SHARED, SHARED_NAMES
 
@@ -20,8 +21,8 @@ INPUTS = {
     "bcd": "hosts labels pool site class adopt_file",
     "bcd_agent": "state",
     "bcd_awx": """api approval_timeout become credentials delay drift drift_enabled extra_vars fleet forks image name
-        organization password playbooks project_branch project_credential project_url rollout root_credentials slices
-        token url username validate_certs wait""",
+        node_specs organization password playbooks project_branch project_credential project_url rollout
+        root_credentials slices token url username validate_certs wait""",
     "bcd_config": """allow_non_cdi allowed_clusters allowed_kernel_arguments allowed_sources allowed_sysctls
         authorized_keys command_roots condition_events cryptography_package health host_units kubelet_kubeconfig
         kubelet_node_name kubelet_root_dir kubelet_runtime_socket members metrics_directory no_proxy proxy python
@@ -38,6 +39,7 @@ INPUTS = {
     "bcd_health": "clear expected_gpus fail_on",
     "bcd_helper": "state",
     "bcd_node": "spec_complete spec_dir spec_file status_dir",
+    "bcd_node_specs": "base64",
     "bcd_program": "python",
     "bcd_report": "dir keep",
     "bcd_rollout": "rollback_signed_spec",
@@ -48,7 +50,7 @@ INPUTS = {
 # Those that plugins set: inventory variables, facts, and the statistics that AWX passes to a workflow's next job.
 OUTPUTS = """converge_join_token_ref converge_reboot_required converge_started converge_status devices_status discovery
     fleet_export fleet_labels fleet_sources fleet_summary layout_waits planning pool_config profile_config program_pass
-    reboot report reset rollout run step task_error"""
+    node_statuses reboot report reset rollout run step task_error"""
 FILTER_INPUTS = "assessment before reboot_outcome rollout_options way_back"  # the released filters read them
 SETTABLE = OWN_NAMES | SHARED_NAMES | {f"{prefix}_{name}" for prefix, names in INPUTS.items() for name in names.split()}
 KNOWN = SETTABLE | {f"bcd_{name}" for name in (*OUTPUTS.split(), *FILTER_INPUTS.split())}
@@ -78,6 +80,7 @@ def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[
                 _refuse_lost_setting(variables, name, playbook)
             if not is_dry:
                 _refuse_lost_input(variables, name)
+                refuse_guessed_spec(variables, name, is_maintenance=bool(playbook))
             warnings.append(_describe_unknown(name, playbook))
     return [warning for warning in warnings if warning]
 

@@ -11,6 +11,7 @@ from ansible.template import Templar
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import check_names
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
+from tests.tools.paths import TOP
 from tests.unit.roles.test_role_options import load_variables
 
 NEAR_MISSES = """bcd_rollout_dryrun bcd_dry_run bcd_dryrun bcd_rollout_dry bcd_rollout_check bcd_check_mode
@@ -132,3 +133,32 @@ def test_a_typo_that_would_apply_other_input_stops_the_run(name, meant):
 
 def test_a_sites_own_target_and_spec_only_warn():
     assert len(check({"bcd_target": "gpus", "bcd_node_spec": {"host": []}}, "")) == 2
+
+
+CONVERGE = {"playbook_dir": str(TOP / "playbooks"), "ansible_role_name": "bettercompute.bcd.bcd_converge"}
+
+
+@pytest.mark.parametrize("name", ["bcd_node_spec", "bcd_node_specs", "bcd_nodespec", "bcd_node_spec_base64"])
+@pytest.mark.parametrize("value", [{"host": []}, {"gpu-01": {"devices": []}}, '{"host": []}', "eyJob3N0", "a/b.json"])
+def test_a_spec_in_a_guessed_variable_stops_the_playbooks_that_would_apply_the_inventory(name, value):
+    with pytest.raises(InvalidVariable, match=f"Unknown variable {name}: .* or run with -e {name}=''"):
+        check({**CONVERGE, name: value}, "")
+    with pytest.raises(InvalidVariable, match="bcd_node_specs_base64"):
+        check({"playbook_dir": CONVERGE["playbook_dir"], name: value}, "rollout")
+
+
+@pytest.mark.parametrize(
+    "more",
+    [
+        {"bcd_node_spec": ""},
+        {"bcd_node_spec": "dgx-h100"},
+        {"bcd_node_spec": {"rack": 4}},
+        {"bcd_converge_units": "{{ bcd_node_spec.host }}"},
+        {"bcd_node_spec_dir": "specs"},
+        {"playbook_dir": "/site"},
+        {"ansible_role_name": "bettercompute.bcd.bcd_config"},
+        {"ansible_check_mode": True},
+    ],
+)
+def test_a_sites_own_use_of_that_name_goes_on(more):
+    assert len(check({**CONVERGE, "bcd_node_spec": {"host": []}, **more}, "")) <= 1

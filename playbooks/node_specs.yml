@@ -1,0 +1,58 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+# Converges the hosts that bcd_node_specs_base64 has a NodeSpec for, and no others. Each name in it gets a NodeStatus in
+# the statistic bcd_node_statuses, which AWX keeps as an artifact of the job (docs/awx.md). --check changes nothing.
+---
+- name: Check the launch
+  hosts: "{{ 'localhost' if lookup('bettercompute.bcd._check_hosts') }}"
+  connection: local
+  gather_facts: false
+  become: false
+  tasks:
+    - name: Return a first status for each host
+      bettercompute.bcd._return_statuses:
+        first: true
+      register: bcd_launch
+
+- name: Converge the hosts of the launch
+  hosts: "{{ query('bettercompute.bcd._launch_hosts') }}"
+  gather_facts: false
+  # Ansible runs no further task for an unreachable host, so it would return no status. The last task fails it.
+  ignore_unreachable: true
+  post_tasks:
+    - name: Converge the host and return its status
+      block:
+        - name: Converge the host
+          block:
+            - name: Converge the host's configuration
+              ansible.builtin.import_role:
+                name: bettercompute.bcd.bcd_converge
+                rolespec_validate: false
+          always:
+            - name: Converge the host's device holds
+              ansible.builtin.import_role:
+                name: bettercompute.bcd.bcd_devices
+                rolespec_validate: false
+              when: bcd_converge_status.unreachable is not defined
+      always:
+        - name: Return the host's status
+          bettercompute.bcd._return_statuses:
+          register: bcd_returned
+
+        - name: Fail an unreachable host
+          ansible.builtin.fail:
+            msg: "{{ bcd_returned.connection_error }}"
+          when: bcd_returned.connection_error is defined
+
+- name: Check the names in the launch
+  hosts: localhost
+  connection: local
+  gather_facts: false
+  become: false
+  tasks:
+    - name: Fail for hosts that the inventory lacks
+      ansible.builtin.fail:
+        msg: "The inventory has no host {{ bcd_launch.unknown | join(', ') }}. Use each host's inventory name."
+      when: bcd_launch.unknown | length > 0

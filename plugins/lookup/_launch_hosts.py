@@ -1,0 +1,54 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The private lookup _launch_hosts."""
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+name: _launch_hosts
+short_description: List the hosts for which a launch has a NodeSpec
+version_added: 1.3.0
+description:
+  - Private to this collection's playbooks, which call it in a play's C(hosts).
+  - Returns the names in C(bcd_node_specs_base64) that are hosts of the inventory, so that none acts as a pattern.
+author:
+  - bettercompute (@bettercompute)
+"""
+
+EXAMPLES = r"""
+- name: Converge the hosts of the launch
+  hosts: "{{ query('bettercompute.bcd._launch_hosts') }}"
+"""
+
+RETURN = r"""
+_raw:
+  description: The hosts' names, or a pattern that matches no host.
+  type: list
+  elements: str
+"""
+
+from typing import Any
+
+from ansible import context
+from ansible.errors import AnsibleLookupError
+from ansible.plugins.lookup import LookupBase
+
+from ..plugin_utils.node_spec.launch import read_launch
+from ..plugin_utils.variables import InvalidVariable
+
+NO_HOSTS = ["!all"]  # Ansible refuses an empty list
+
+
+class LookupModule(LookupBase):
+    """Select the hosts of a launch."""
+
+    def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[str]:
+        """Return the hosts in the inventory's order, or raise."""
+        if context.CLIARGS.get("syntax"):
+            return NO_HOSTS
+        try:
+            launch = read_launch(variables)
+        except InvalidVariable as error:
+            raise AnsibleLookupError(error.message) from None
+        return [name for name in variables["groups"]["all"] if name in launch] or NO_HOSTS

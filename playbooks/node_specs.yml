@@ -39,12 +39,11 @@
       always:
         - name: Return the host's status
           bettercompute.bcd._return_statuses:
-          register: bcd_returned
 
         - name: Fail an unreachable host
           ansible.builtin.fail:
-            msg: "{{ bcd_returned.connection_error }}"
-          when: bcd_returned.connection_error is defined
+            msg: The host is unreachable. The earlier task gives the reason.
+          when: bcd_converge_status.unreachable is defined or bcd_devices_status.unreachable is defined
 
 - name: Check the names in the launch
   hosts: localhost

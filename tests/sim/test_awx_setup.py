@@ -145,6 +145,7 @@ def test_a_launcher_of_node_specs_can_set_only_the_specs_and_the_job_type() -> N
     assert named(awx, "job_templates", "node specs")["ask_variables_on_launch"] is False
 
 
+@newest_core
 def test_the_rollout_template_is_created_only_on_request() -> None:
     names = {row["name"] for row in filled(Awx(), "directory").store.rows["job_templates"].values()}
     assert names == {f"bcd {playbook}" for playbook in PLAYBOOKS if playbook != "rollout"}

@@ -91,6 +91,6 @@ def test_each_playbook_warns_once(tmp_path, playbook):
     fleet = build(tmp_path, {"one": SYSCTL, "two": SYSCTL})
     extra = {"bcd_device_assignments": "x"}
     if playbook == "node_specs":
-        extra["bcd_node_specs_base64"] = encode_specs({"one": {"host": SYSCTL}, "two": {"host": SYSCTL}})
+        extra["bcd_node_specs_base64"] = encode_specs({name: {"host": []} for name in ("one-01", "two-01")})
     played = fleet.play(playbook, "--check", "-e", json.dumps(extra), variables={"CONTROLLER_HOST": ""})
     assert re.findall(r"Unknown variable (\w+)", played.err) == ["bcd_device_assignments"]

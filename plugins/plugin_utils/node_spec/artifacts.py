@@ -42,10 +42,7 @@ def final_status(host: Variables) -> dict[str, Any]:
         return {}
     if status.get("run_id") != RUN_ID:
         return {}
-    result = _as_statistics({status["name"]: status})
-    if status["error"] and status["error"]["reason"] == "Unreachable":
-        result["connection_error"] = as_data(status["message"])
-    return result
+    return _as_statistics({status["name"]: status})
 
 
 def _as_statistics(statuses: dict[str, Status]) -> dict[str, Any]:

@@ -88,6 +88,17 @@ def test_a_hold_is_planned_bound_and_released_and_its_env_is_in_no_event(awx):
         assert encode_specs(specs)[:60] not in json.dumps(job.events)
 
 
+def test_a_complete_spec_releases_the_last_hold_and_a_late_one_does_not_bind_it_again(awx):
+    awx.inventory["all"]["vars"]["bcd_node_spec_complete"] = True
+    holding, without = {**SPEC, "devices": [HOLD]}, {**SPEC, "generation": 2}
+    statuses = [statuses_of(launch(awx, {"gpu-01": spec}))["gpu-01"] for spec in (holding, without, holding)]
+    assert [(status["state"], status["reason"], len(status["holds"])) for status in statuses] == [
+        ("CONVERGED", None, 1),
+        ("CONVERGED", None, 0),
+        ("FAILED", "StaleGeneration", 0),
+    ]
+
+
 def test_each_host_of_the_launch_gets_a_status_whatever_happens_to_the_others(awx):
     awx.hosts["gpu-02"].write(DOWN, "inf")
     awx.hosts["gpu-03"].write("/etc/bcd/config.toml", "[host]\nunits = false\n")

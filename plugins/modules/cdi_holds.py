@@ -60,7 +60,7 @@ options:
         description: The ID of the allocation.
         type: str
         required: true
-      message:
+      problem:
         description: Why its assignment is invalid.
         type: str
         required: true

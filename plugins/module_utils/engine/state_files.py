@@ -79,7 +79,7 @@ ACCEPTED_INPUT = _declare(
             "assignments": ([{"allocation_id": str}], None),
             "passthrough": ([{"gpu": str, "instance": str}], None),
             "instances": ([dict], None),
-            "rejected": ([{"allocation_id": str, "message": str}], None),
+            "rejected": ([{"allocation_id": str, "problem": str}], None),
             "complete": (bool, None),
             **dict.fromkeys(("generation", "slot_count"), NUMBER),
             **dict.fromkeys(("max_cdi_version", "signing_key", "node_id"), TEXT),

@@ -96,7 +96,7 @@ INSTANCE_FIELDS = (
     Field("memory_bytes", "memory_bytes", (int,)),
     Field("hugepages", "hugepages", (bool,)),
 )
-REJECTED_FIELDS = (Field("allocation_id", "allocation_id", (str,)), Field("message", "message", (str,)))
+REJECTED_FIELDS = (Field("allocation_id", "allocation_id", (str,)), Field("problem", "problem", (str,)))
 FIELDS = (
     Field("assignments", "assignments", (list,), ASSIGNMENT_FIELDS),
     Field("generation", "generation", (int,)),
@@ -114,7 +114,7 @@ REQUIRED = {
     "assignments": ("allocation_id", "binding", "devices"),
     "passthrough": ("gpu", "instance"),
     "instances": ("id",),
-    "rejected": ("allocation_id", "message"),
+    "rejected": ("allocation_id", "problem"),
 }
 ALLOCATION = re.compile(r"[A-Za-z0-9_]{1,80}")
 # Variables that bcd sets. BCD_DEVICE_ID is the edit of a device that has none in NVIDIA's spec.
@@ -159,7 +159,7 @@ def check(given: Mapping[str, Any]) -> Section:
         frozenset(wire.get("acknowledge", [])),
         wire.get("ignore_rollout", False),
         wire.get("complete", False),
-        {entry["allocation_id"]: entry["message"] for entry in wire.get("rejected", ())},
+        {entry["allocation_id"]: entry["problem"] for entry in wire.get("rejected", ())},
     )
 
 

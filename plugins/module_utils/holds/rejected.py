@@ -35,7 +35,7 @@ def split_assignments(assignments: Sequence[Entry]) -> tuple[list[Entry], list[E
             errors[name] = error
         else:
             valid.append(entry)
-    return valid, [{"allocation_id": name, "message": error} for name, error in errors.items()]
+    return valid, [{"allocation_id": name, "problem": error} for name, error in errors.items()]
 
 
 def _allocation_id(entry: Entry, at: int) -> str:

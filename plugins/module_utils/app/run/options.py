@@ -50,7 +50,7 @@ ASSIGNMENT = {
     "env": {"type": "list", "elements": "str", "no_log": True},
     "instance_id": {"type": "str"},
 }
-REJECTED = {"allocation_id": {"type": "str", "required": True}, "message": {"type": "str", "required": True}}
+REJECTED = {"allocation_id": {"type": "str", "required": True}, "problem": {"type": "str", "required": True}}
 PASSTHROUGH = {"gpu": {"type": "str", "required": True}, "instance": {"type": "str", "required": True}}
 INSTANCE = {"id": {"type": "str", "required": True}, "memory_bytes": {"type": "int"}, "hugepages": {"type": "bool"}}
 

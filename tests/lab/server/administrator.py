@@ -29,10 +29,15 @@ REBOOT = ["ansible-playbook", "-i", INVENTORY, "bettercompute.bcd.reboot"]
 
 
 class Run(NamedTuple):
-    """The exit status of a playbook, and all that it printed, as one line with single spaces."""
+    """The exit status of a playbook, and all that it printed."""
 
     rc: int
-    text: str
+    output: str
+
+    @property
+    def text(self):
+        """The output as one line with single spaces."""
+        return " ".join(self.output.split())
 
     @property
     def advice(self):
@@ -42,7 +47,7 @@ class Run(NamedTuple):
     @property
     def next_command(self):
         """The playbook's command that the summary ends with."""
-        return shlex.split(re.search(r'"Next: [^"]*?(ansible-playbook [^"]+)"', self.text)[1])
+        return shlex.split(re.search(r"^Next: .*?(ansible-playbook [^\n]+)", self.output, re.MULTILINE | re.DOTALL)[1])
 
 
 class Administrator:
@@ -78,7 +83,7 @@ class Administrator:
             log.seek(start)
             output = log.read()
         print(output)
-        return Run(done.returncode, " ".join(output.split()))
+        return Run(done.returncode, output)
 
     def _write(self, name, text):
         (self.folder / name).parent.mkdir(exist_ok=True)

@@ -246,7 +246,7 @@ def test_check_mode_lists_the_waves_of_each_pool_and_the_excluded_hosts(make: Ma
     before = [state_of(hosts.host(name)) for name in variables]
     played = hosts.play("reboot", "--check", as_json=True)
     assert played.rc == 0, played.out
-    assert planned(played)[0].startswith("a-01, x-01, y-01, b-01: A reboot is needed. cpu: ")
+    assert planned(played)[0].startswith("Reboot (4): a-01, x-01, y-01, b-01: A reboot is needed. cpu: ")
     assert planned(played)[1:4] == [
         "pool a: 3 hosts, at most 1 unavailable at a time, up to 1 per wave",
         "  wave 1: a-01",

@@ -218,7 +218,7 @@ class Reboot(Sequence):
         self.move(Event.DRAIN)
         self.drain()
         self.begin(list(self.facts.reboot_reasons))
-        record_baseline(self.ops, self.options, self.facts, self.facts.applied)
+        record_baseline(self.ops, self.options, self.begun, self.facts.applied)
         if self._pauses():
             self._await_idle()
             self.pause_clients()

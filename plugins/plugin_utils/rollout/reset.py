@@ -217,7 +217,7 @@ class Reset(Sequence):
         self.move(Event.DRAIN)
         self.begin(self.gpus)
         self.drain()
-        record_baseline(self.ops, self.options, self.facts, self.facts.applied, self.gpus)
+        record_baseline(self.ops, self.options, self.begun, self.facts.applied, self.gpus)
         return self._pause()
 
     def _pause(self) -> Facts:

@@ -188,7 +188,7 @@ class Rollout(Sequence):
         self.begin(list(assessment.changing))
         if not assessment.disturbs:
             # A plan cannot foresee every step, so the host holds back those that would disturb it.
-            record_baseline(self.ops, self.options, self.facts, self._left_out())
+            record_baseline(self.ops, self.options, self.begun, self._left_out())
             self.move(Event.CHANGE)
             verdict = self._converge(settles=True)
             if not verdict.needs_drain:
@@ -211,7 +211,7 @@ class Rollout(Sequence):
     def _empty(self, changing: Iterable[str] = ()) -> None:
         self.drain(heeds_pool=not self.rolls_back)
         if not self.rolls_back:
-            baseline = record_baseline(self.ops, self.options, self.facts, self._left_out())
+            baseline = record_baseline(self.ops, self.options, self.begun, self._left_out())
             if self.facts.rollout.phase not in phases.MID_CHANGE:
                 require_restorable(baseline, dependents_of(changing, self._left_out()))
         self.guard(self._obstacle, self.options.drain_timeout)

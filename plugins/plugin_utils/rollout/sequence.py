@@ -47,6 +47,7 @@ class Sequence:
         self.pauses_mig_manager = False
         self.must_restore = False  # the host may have the record of a pause
         self.facts = Facts()
+        self.begun = Facts()  # the same, without an earlier record of unverified work that `begin` has replaced
         self.has_node = self.cordons = self.has_slurm = self.drains_slurm = False
         self.has_verified_reboot = False  # for the units that waited on it
         self.stays_out = False  # someone else, a health check or another need keeps the host out of service
@@ -241,7 +242,7 @@ class Sequence:
         facts, state = self.facts, self.facts.maintenance
         if state.place is Place.DRAINING and self.remaining:  # that rollout has left nothing to verify
             facts = facts._replace(unverified=None)
-        earlier = facts.unverified
+        self.begun, earlier = facts, facts.unverified
         record = Unverified(
             playbook=earlier["playbook"] if earlier else self.options.playbook,
             boot_id=earlier["boot_id"] if earlier else facts.boot_id,

@@ -15,7 +15,7 @@ from .terminal import PREFIX
 
 ARGUMENTS = r"(?: (?:-e|--limit) \S*\w)*"
 COMMAND = re.compile(rf"ansible-playbook(?: -i \S+)? bettercompute\.bcd\.(?!status)\w+{ARGUMENTS}")
-REPEAT = re.compile(rf"run again with:({ARGUMENTS})")
+REPEAT = re.compile(rf"run (?:again with:|the same command again, adding)({ARGUMENTS})")
 
 CONSENT = re.compile(r"or set (bcd_rollout_remove_units)=true")
 ROLLBACK_VERSION = re.compile(r"(gpu-\d+): A host never accepts .*? has version: (\S+)")

@@ -13,7 +13,7 @@ from ...module_utils.engine.codes import DRIVER_PROBLEMS
 from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import NVIDIA_DRIVER, WITH_BOOT_ARGUMENTS
 from ...module_utils.formats.text import join_first
-from ...module_utils.system.maintenance_state import Need, Place
+from ...module_utils.system.maintenance_state import Place
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
 from ...module_utils.tenants.model import Kind, describe
 from ..sentences import sentences
@@ -75,8 +75,7 @@ def host_status(
 def _is_out_for_a_change(facts: Facts) -> bool:
     """Return whether bcd keeps the host out only for what a rollout may bring: a service, or Slurm's new GPUs."""
     state = facts.maintenance
-    its_own = {Need.CHANGE, Need.VERIFICATION} if Need.CHANGE in state.needs else set()  # of an unfinished rollout
-    if set(state.needs) - its_own:
+    if state.needs:
         return False
     if state.records.is_quarantined:
         return facts.findings == ()

@@ -98,11 +98,6 @@ WALKS = {
     "a reboot after an interrupted drain has no baseline": (
         "docker unmonitored rolls-back wide pauses: power-cut; bad-driver; set 595; rollout retry crash@16; patch"
     ),
-    "Slurm's drain for new GPUs keeps an unfinished rollout out": (
-        "gres locked rolls-back removes strict updates-driver: set 580-locked; converge crash@5; agent; power-cut; "
-        "agent; update; load busy; agent; set mig-off; converge first; agent; set 580; rollout first kill@10; "
-        "set mig-2g; converge crash@2; load idle; agent; power-cut 2; load idle; power-cut"
-    ),
 }
 
 

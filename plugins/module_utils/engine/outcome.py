@@ -58,6 +58,7 @@ class StepResult(NamedTuple):
     disruption: Disruption
     done: bool
     known_after: str | None = None
+    resets_gpu: bool = False
 
     @property
     def later(self) -> bool:

@@ -429,7 +429,8 @@ class _Pass:
     def _after_step(self, step: Step, before: File | None) -> None:
         """Clear the step's follow-ups, read its result back and record it."""
         self.applied_this_round.add(step.key)
-        self.results.append(StepResult(step.action, step.disruption, not self.host.predicted))
+        is_done = not self.host.predicted
+        self.results.append(StepResult(step.action, step.disruption, is_done, resets_gpu=step.resets_gpu))
         if step.note:
             self.step_notes.append(step.note)
         if step.warning:

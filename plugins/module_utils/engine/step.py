@@ -101,6 +101,7 @@ class Step(NamedTuple):
     interrupts: tuple[str, ...] = ()  # the services that it may restart or remove, for `Unit.guard`
     reloads: bool = False  # it may reload systemd, for `Unit.guard`
     changes_driver: bool = False  # it is part of replacing the loaded NVIDIA driver, for `Unit.guard`
+    resets_gpu: bool = False  # which undoes gpu-settings
     writes_menu: bool = False  # it is part of a change that generates the boot entries, for `Unit.menu_guard`
     optional: bool = False  # nothing waits for it if `Unit.guard` objects, or if it is a try that fails
     note: str = ""  # reported once the step is applied, whereas a plan's notes are replaced by the next plan's

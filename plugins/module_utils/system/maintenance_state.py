@@ -167,7 +167,7 @@ class Maintenance(NamedTuple):
             for symptom in records.symptoms
             if records.is_quarantined or self._is_new(symptom) or normalize_pci_address(symptom.pci) in self.gpus
         }
-        if "reboot" in verdicts:
+        if "reboot" in verdicts or (records.is_quarantined and records.has_mismatch):  # which hides the GPUs' health
             return Need.REBOOT
         if "reset" in verdicts or (records.has_open_reset and records.unverified):
             return Need.REBOOT if records.has_mismatch else Need.RESET  # nvidia-smi fails until the reboot

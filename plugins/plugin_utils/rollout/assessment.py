@@ -13,7 +13,7 @@ from ...module_utils.engine.codes import DRIVER_PROBLEMS
 from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import NVIDIA_DRIVER, WITH_BOOT_ARGUMENTS
 from ...module_utils.formats.text import join_first
-from ...module_utils.system.maintenance_state import Place
+from ...module_utils.system.maintenance_state import Need, Place
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
 from ...module_utils.tenants.model import Kind, describe
 from ..sentences import sentences
@@ -61,6 +61,8 @@ def host_status(
         left = leave_to_others(state, facts)
         return _with_earlier_rollout(left, facts, options)._replace(cordoned=False)
     is_out = read_outage(facts, options.for_reboot()).reason and not _is_out_for_a_change(facts)
+    if Need.CHANGE in facts.maintenance.needs and _awaits_new_gpus(facts):  # only this playbook can return it
+        is_out = False
     if state.skip_reason and options.slurm and is_drained_and_empty(facts.slurm_node) and not options.include_drained:
         advice = advise(options, {"include_drained": "true"}, "change it and leave it drained")
         state = state._replace(skip_reason=sentences(state.skip_reason, advice))
@@ -79,6 +81,10 @@ def _is_out_for_a_change(facts: Facts) -> bool:
         return False
     if state.records.is_quarantined:
         return facts.findings == ()
+    return _awaits_new_gpus(facts)
+
+
+def _awaits_new_gpus(facts: Facts) -> bool:
     return bool(facts.slurm_node and facts.slurm_node.purposes)
 
 

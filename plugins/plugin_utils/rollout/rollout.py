@@ -358,8 +358,10 @@ class Rollout(Sequence):
     def _fail(self, reason: str) -> Outcome:
         self.ops.once(lambda link: link.stop_pool(reason))
         if self._record_failure(reason) and self.options.rollback:
-            self.move(Event.STOP, Event.PLAN)
-            return self._roll_back(reason)
+            if self.is_drained or not (closed := self.window_reason()):
+                self.move(Event.STOP, Event.PLAN)
+                return self._roll_back(reason)
+            reason = sentences(reason, "The rollback needs a drain.", closed)
         return Outcome(FAILED, reason, True, remains=self._remains(), next_run=AFTER_FAILURE)
 
     def _record_failure(self, reason: str) -> bool:

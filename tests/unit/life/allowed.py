@@ -12,6 +12,7 @@ from .inventory import DRIVER
 from .observe import BAD_DRIVER, STATE
 
 UNVERIFIED = re.compile("has not verified this host|has not been verified")
+EXACT_PIN = r"nvidia-driver-pinning-|package-locks.json units.nvidia-driver.installed"
 
 
 def works(change, fault):
@@ -32,6 +33,13 @@ def spares(change, _program):
     has_request = output.variables.keys() & {"bcd_reboot_request", "bcd_reboot_if_needed"}
     if output.playbook == "reboot" and not has_request and not change.host.has_scheduler:
         return "Without a request, reboot ends containers, as its manual and its preview say."
+    return ""
+
+
+def waits(change, _finding):
+    is_drained = re.search(rf"{change.name}: (Draining|Rolling back|Rebooting)", change.output.text)
+    if change.name in change.output.failed and not (is_drained or change.host.interrupted):
+        return "A host that fails after a change in service takes no new work. Its workloads stay."
     return ""
 
 
@@ -90,4 +98,6 @@ RESIDUE = {
 def residue(life, line):
     if line.startswith("package nvidia-dkms-") and life.has_rolled_back_to_dkms:
         return "One of the two drivers has no prebuilt module for the kernel. The run warns that the host keeps DKMS."
+    if life.inventory.units.get(DRIVER, {}).get("version") and re.search(EXACT_PIN, line):
+        return "A host that already has the version installs nothing, and keeps its branch's pin. The locks are equal."
     return next((reason for pattern, reason in RESIDUE.items() if re.match(pattern, line)), "")

@@ -98,6 +98,24 @@ WALKS = {
     "a reboot after an interrupted drain has no baseline": (
         "docker unmonitored rolls-back wide pauses: power-cut; bad-driver; set 595; rollout retry crash@16; patch"
     ),
+    "Slurm's drain for new GPUs keeps an unfinished rollout out": (
+        "gres locked rolls-back removes strict updates-driver: set 580-locked; converge crash@5; agent; power-cut; "
+        "agent; update; load busy; agent; set mig-off; converge first; agent; set 580; rollout first kill@10; "
+        "set mig-2g; converge crash@2; load idle; agent; power-cut 2; load idle; power-cut"
+    ),
+    "the preview omits the power limit that a MIG mode's reset costs": (
+        "gres a100 unmonitored: drain; set mig-2g; converge only-mig"
+    ),
+    "a rollback forgets a unit whose removal was interrupted": (
+        "operator: remove gpu-settings; converge cut@2; bad-driver; set 595; rollout rollback"
+    ),
+    "no command frees the budget from a health cordon behind a mismatch": (
+        "kubernetes pair cordons: xid 119 2; agent; update; converge; power-cut 2; update 2; agent"
+    ),
+    "a change in service is rolled back outside the window": (
+        "slurm rolls-back: window closed; set swap-1; rollout xid95@pass"
+    ),
+    "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 
 

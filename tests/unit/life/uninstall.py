@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 from tests.unit.fakes import sick_host
 from tests.unit.lived_in.uninstallation import uninstall
@@ -30,6 +31,8 @@ def leave_and_return(life, name):
         raise Violation("works", "uninstall has changed the GPUs or a workload", name)
     if "msg" in result:
         return
+    for command in re.findall(r"To get updates, run: (.*)", "\n".join(result["notes"])):
+        assert host.play(tuple(command.split())).rc == 0
     life.boot(name)
     life.terminal.select(name)
     if config:

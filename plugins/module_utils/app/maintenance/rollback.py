@@ -9,7 +9,7 @@ until it is loaded, and then gets its earlier settings, locks and pin back.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from ...engine.host import Host
@@ -49,8 +49,9 @@ def roll_back(
     options = from_kept(SectionOptions, record.accepted["host"])
     options = options._replace(max_disruption=params["max_disruption"], ignore_rollout=True)
     if params["signed_spec"] is None:
-        units = _restore_section(record, params["remove_units"], host, records)
-        options = options._replace(units=units, origin=Origin.ROLLOUT, only=_without_waiting(units, records))
+        kept = set() if params["remove_units"] else _unfinished_removals(record, records)
+        units = _restore_section(record, params["remove_units"], kept, host, records)
+        options = options._replace(units=units, origin=Origin.ROLLOUT, only=_without_waiting(units, records, kept))
     else:  # new input, which has to be accepted like any other
         only = _without_waiting(signed_units(params["signed_spec"]), records)
         options = options._replace(signed_spec=params["signed_spec"], generation=None, only=only)
@@ -61,14 +62,21 @@ def roll_back(
     return results, finished.warnings
 
 
-def _without_waiting(units: Mapping[str, Any], records: StateFiles) -> list[str] | None:
-    """Return the pass's units if it must leave out one that the host has never had, which the drain would let begin."""
+def _unfinished_removals(record: Record, records: StateFiles) -> set[str]:
+    """Return the applied units that neither section lists. A later converge removes them. MPS may have to go now."""
+    return records.applied().keys() - {*records.accepted_units(), *record.accepted["units"], GPU_SHARING}
+
+
+def _without_waiting(units: Mapping[str, Any], records: StateFiles, kept: Collection[str] = ()) -> list[str] | None:
+    """Return the pass's units if it must leave out some: the `kept`, or a new one that the drain would let begin."""
     waiting = {unit for unit, earlier in records.before_waiting().items() if earlier is None and unit in units}
-    waiting.discard(NVIDIA_DRIVER)
+    waiting = waiting.difference([NVIDIA_DRIVER]).union(kept)
     return sorted({*units, *records.applied()} - waiting) if waiting else None
 
 
-def _restore_section(record: Record, remove_units: bool, host: Host, records: StateFiles) -> dict[str, Any]:
+def _restore_section(
+    record: Record, remove_units: bool, kept: set[str], host: Host, records: StateFiles
+) -> dict[str, Any]:
     """Put the earlier section back in one write, so that the agent cannot apply the new one again. Return its units."""
     units, current = dict(record.accepted["units"]), records.accepted_units()
     if MIG_LAYOUT in current and units.get(GPU_SHARING, {}).get("mode") == MPS and _had_no_mig(host):
@@ -85,7 +93,7 @@ def _restore_section(record: Record, remove_units: bool, host: Host, records: St
     if not remove_units:
         # Changing the driver back stops MPS, and its service would bring it back at the next boot.
         leaving = {GPU_SHARING} if _changes_driver(record, host) or GPU_SHARING not in current else set()
-        for added in records.applied().keys() - units.keys() - leaving:  # it stays on the host, unmanaged
+        for added in records.applied().keys() - units.keys() - leaving - kept:  # it stays on the host, unmanaged
             records.need_reboot(added, "")
             records.end_waiting(added)
             records.apply(added, None)

@@ -11,7 +11,15 @@ from ...engine.host import Host
 from ...engine.outcome import Outcome
 from ...engine.predicted_host import deferred, is_known
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_UNITS, NVIDIA_DRIVER, dependents_of, restorable
+from ...engine.unit_names import (
+    CONTAINER_TOOLKIT,
+    FABRIC_MANAGER,
+    GPU_SETTINGS,
+    GPU_UNITS,
+    NVIDIA_DRIVER,
+    dependents_of,
+    restorable,
+)
 from .site_specs import is_spec_managed
 
 
@@ -24,6 +32,8 @@ def undone_warnings(
         return []
     awaits_reboot = any(wait.reason == "RebootRequired" for outcome in changed for wait in outcome.pending)
     forecast = dependents_of((outcome.unit for outcome in changed), GPU_UNITS)
+    if any(step.resets_gpu for outcome in changed for step in outcome.steps):
+        forecast.append(GPU_SETTINGS)
     warnings = []
     if CONTAINER_TOOLKIT in forecast and not is_spec_managed(records):
         forecast.remove(CONTAINER_TOOLKIT)

@@ -22,6 +22,7 @@ from ...nvidia import companions, kernel_lock
 from ...nvidia.companions import FABRIC
 from ...nvidia.driver import library_version
 from ...nvidia.package_globs import package_globs
+from ...nvidia.package_names import PIN
 from ...system.distribution import distribution
 from ...system.maintenance_state import IF_NEEDED
 from ...system.packages import locks
@@ -30,9 +31,10 @@ from ...system.packages.model import Lock, Packages
 from ...system.rollout_status import COMMAND
 from ...system.systemd.probe import is_enabled
 from ...units.k8s_join.packages.state import DEFAULT_SOURCE, HELD_FILE
+from ...units.nvidia_driver.pinning import exact_pin_advice, is_exact_pin
+from ...units.nvidia_driver.target import branch_of
 from .files import FABRIC_START
 
-PINNING = "nvidia-driver-pinning-"
 MAX_NAMED = 3
 
 
@@ -54,7 +56,7 @@ def _plan(builder: PlanBuilder, host: Host, history: History) -> None:
     of_kubernetes = HELD_FILE.read(host) or ()
     if not (recorded or of_kubernetes or history.applied) or not distribution(host).is_known:
         return
-    names = (*package_globs(host), *companions.GLOBS, f"{PINNING}*", "linux-*", "kernel*", *recorded, *of_kubernetes)
+    names = (*package_globs(host), *companions.GLOBS, f"{PIN}*", "linux-*", "kernel*", *recorded, *of_kubernetes)
     packages = locks.packages_with_locks(host, tuple(dict.fromkeys(names)), CONTAINER_TOOLKIT)
     of_toolkit = locks.locks_of(CONTAINER_TOOLKIT, packages, history)
     of_driver = [lock for lock in locks.managed_locks(packages, history) if lock not in of_toolkit]
@@ -66,12 +68,20 @@ def _plan(builder: PlanBuilder, host: Host, history: History) -> None:
     elif of_driver:
         lifted += of_driver
         _keep_fabric_enabled(builder, host, packages)
-        builder.note("A system update can now change the driver, after which CUDA fails until the next reboot.")
+        builder.note(_updates_note(packages))
     if of_kubelet and not re.search(r"v1\.\d+", host.read(DEFAULT_SOURCE.path(packages.manager)) or ""):
         _keep(builder, packages, of_kubelet, "their source may offer a newer minor release than the cluster has")
     else:
         lifted += of_kubelet
     unlock(builder, packages, history, tuple(lifted))
+
+
+def _updates_note(packages: Packages) -> str:
+    """Replacing a pin takes a download, and an uninstall needs no repository."""
+    exact = next(filter(is_exact_pin, packages.installed), "")
+    if exact:
+        return exact_pin_advice(exact, branch_of(exact.removeprefix(PIN)))
+    return "A system update can now change the driver, after which CUDA fails until the next reboot."
 
 
 def _keep_fabric_enabled(builder: PlanBuilder, host: Host, packages: Packages) -> None:
@@ -123,7 +133,7 @@ def _why_driver_stays(packages: Packages, history: History, own: list[Lock], ver
 
 def _have_different_branches(packages: Packages, driver: list[str], version: str) -> bool:
     """Return whether its name keeps only one of the two on its branch. A dnf stream or NVIDIA's pin keeps both."""
-    if packages.manager.startswith("dnf") or any(name.startswith(PINNING) for name in packages.installed):
+    if packages.manager.startswith("dnf") or any(name.startswith(PIN) for name in packages.installed):
         return False
     branch = re.compile(rf"-({version.partition('.')[0]}|G0\d)(-|$)")
     fabric = [package.name for package in FABRIC.versioned(packages.installed)]

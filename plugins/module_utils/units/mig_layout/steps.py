@@ -106,7 +106,7 @@ def _gpu_step(
         barrier=barrier,
         tries=tries,
         timeout=TIMEOUT_SECONDS,
-    )
+    )._replace(resets_gpu=resets)
 
 
 def destroy_gpu_instances(gpu: Gpu, gis: tuple[int, ...], why: str) -> Step:

@@ -66,8 +66,13 @@ def release_pin(builder: PlanBuilder, branch: str, observed: Packages, history: 
     if is_managed and offers(observed, history, (wanted,)):
         plan_pin(builder, observed, history, wanted)
         return True
-    builder.warn(f"{exact} keeps apt at that version. To get updates, run: apt-get install {wanted}")
+    builder.warn(exact_pin_advice(exact, branch))
     return False
+
+
+def exact_pin_advice(name: str, branch: str) -> str:
+    """Return how to replace an exact pin with that of a branch."""
+    return f"{name} keeps apt at that version. To get updates, run: apt-get install {PIN}{branch}"
 
 
 def plan_pin(builder: PlanBuilder, observed: Packages, history: History, name: str) -> InstallOutcome:

@@ -115,6 +115,9 @@ WALKS = {
     "a change in service is rolled back outside the window": (
         "slurm rolls-back: window closed; set swap-1; rollout xid95@pass"
     ),
+    "a restore begins a layout that came after the failed run's baseline": (
+        "gres: set mig-3g; converge; set mig-off; rollout; xid 95; xid 79; reset; set mig-3g; converge only-mig"
+    ),
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

@@ -96,7 +96,10 @@ def _earlier_standings(host: Host, units: Collection[str]) -> dict[str, Standing
     names = [name for name in restorable(units) if record and (name in before or name in GPU_UNITS)]
     if NVIDIA_DRIVER in units and patch_record.read_record(host).updates_driver:  # which leaves it follow-ups
         names.append(NVIDIA_DRIVER)
-    return {name: before.get(name, UNKNOWN) for name in names}
+    waiting = StateFiles(host).before_waiting()
+    # A converge between a failed run and this one may have brought new settings, which a restore must not begin.
+    current = {name: standing for name, standing in before.items() if standing["waits"] or name not in waiting}
+    return {name: current.get(name, UNKNOWN) for name in names}
 
 
 def _needs_restoring(planned: Outcome, before: Standing) -> bool:

@@ -12,7 +12,7 @@ from .inventory import DRIVER
 from .observe import BAD_DRIVER, STATE
 
 UNVERIFIED = re.compile("has not verified this host|has not been verified")
-EXACT_PIN = r"nvidia-driver-pinning-|package-locks.json units.nvidia-driver.installed"
+EXACT_PIN = r"nvidia-driver-pin|package-locks.json units.nvidia-driver.installed"
 
 
 def works(change, fault):

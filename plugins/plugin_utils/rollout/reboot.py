@@ -310,6 +310,7 @@ class Reboot(Sequence):
             stop_if(facts.probe_error)
             left = {cause: text for cause, text in patch.reboot_causes(facts).items() if cause in record.causes}
             if list(left) == [patch.HEALTH]:
+                self.next_run = NextRun(REBOOT, [IF_NEEDED, AGAIN])  # without that, a run only verifies
                 raise StaysSick(f"The reboot did not recover the GPU: {left[patch.HEALTH]}")
             if KERNEL in left:
                 left[KERNEL] += " Check which boot loader and entry the host uses."

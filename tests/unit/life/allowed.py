@@ -25,6 +25,8 @@ def works(change, fault):
         return "The units have converged. The run warns of the interrupted work that has caused the fault."
     if not change.host.has_scheduler and (output.is_killed or change.name in output.failed):
         return "Nothing can take a host without a scheduler out of service. The run has failed."
+    if not change.host.has_scheduler and re.search(rf"{change.name}: .*needs the rest of its rollout", output.summary):
+        return "Nothing can take a host without a scheduler out of service. The run names its unfinished rollout."
     return ""
 
 

@@ -15,6 +15,7 @@ from tests.unit.rollout.clock import Killed
 
 def power_cut(host):
     interrupted = list(host.interrupted)
+    host.power_cuts += 1
     host.boot()
     host.interrupted = interrupted
 
@@ -28,6 +29,8 @@ class Event:
         self.operations = self.changes = 0
 
     def __call__(self, operation, perform):
+        if self.name == "crash" and operation == "reboot":  # no module runs, and the host boots by itself
+            return perform()
         if self.name in ("crash", "cut"):
             return self._until_change(perform)
         result = perform()

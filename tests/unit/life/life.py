@@ -51,6 +51,7 @@ class Life:
     def _adopt(self, name):
         host, terminal = self.hosts[name], self.terminal
         terminal.select(name)
+        host.power_cuts = 0
         if host.has_scheduler:
             host.set_load("idle")
         terminal.admin.host = host

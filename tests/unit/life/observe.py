@@ -24,6 +24,7 @@ class Snapshot(NamedTuple):
     applied: str
     has_unrecorded_ecc: bool
     boots: int
+    power_cuts: int
     has_database: bool
     has_unfinished_work: bool
 
@@ -71,6 +72,7 @@ def snapshot(host):
         host.text(f"{STATE}/applied.json"),
         is_unrecorded,
         host.boots,
+        host.power_cuts,
         has_database="postgres" in host.pids,
         has_unfinished_work=any(host.exists(f"{STATE}/{name}.json") for name in ("unverified", "paused")),
     )

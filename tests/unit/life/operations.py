@@ -155,6 +155,7 @@ class Operations:
         else:
             life.follow(life.terminal.enter(f"{PREFIX}status"))
         life.follow(self.rollout())
+        uninstall.finish_adoption(life)
         if advice.commands(self.converge()):
             life.follow(life.last)
             self.converge()

@@ -85,7 +85,7 @@ def waits(change):
     is_closed = output.variables.get(f"bcd_{output.playbook}_window", output.variables.get(WINDOW)) == WINDOWS["closed"]
     if not is_closed or output.playbook not in PLAYBOOKS or before.has_unfinished_work:
         return
-    if output.is_killed and after.boots != before.boots:  # by a power cut
+    if after.power_cuts != before.power_cuts:
         return
     if after.boots != before.boots or change.host.interrupted or (after.is_out and not before.is_out):
         yield "the host was disturbed"

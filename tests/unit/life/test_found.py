@@ -118,6 +118,7 @@ WALKS = {
     "a restore begins a layout that came after the failed run's baseline": (
         "gres: set mig-3g; converge; set mig-off; rollout; xid 95; xid 79; reset; set mig-3g; converge only-mig"
     ),
+    "a GPU that outlasts its reboot is only verified again": "docker restarts: xid 79; reboot if-needed xid79@reboot",
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

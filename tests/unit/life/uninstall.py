@@ -12,7 +12,7 @@ from tests.unit.fakes import sick_host
 from tests.unit.lived_in.uninstallation import uninstall
 
 from . import advice
-from .observe import snapshot
+from .observe import STATE, snapshot
 from .properties import Violation
 from .terminal import PREFIX
 
@@ -45,3 +45,11 @@ def leave_and_return(life, name):
     if life.kind == "gres":
         advice.run_slurm_gres()
     sick_host.check(expected_gpus=2)
+
+
+def finish_adoption(life):
+    """Hand Slurm's GPUs to bcd again where a driver change was in the way after the uninstall."""
+    for name, host in life.hosts.items():
+        if life.kind == "gres" and not host.exists(f"{STATE}/slurm-gres.json"):
+            life.terminal.select(name)
+            advice.run_slurm_gres()

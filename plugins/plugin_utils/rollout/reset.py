@@ -11,6 +11,7 @@ from typing import Any
 from ...module_utils.formats.pci_address import normalize_pci_address
 from ...module_utils.nvidia.gpu import describe_unmatched, matches
 from ...module_utils.system.maintenance_state import GIVEN_UP, Event, Place
+from ...module_utils.system.slurm.model import GRES
 from ...module_utils.tenants.model import HOLDS, Kind, Tenant, describe
 from ...module_utils.tenants.table import CLIENTS, Action, Verdict, blockers, likely_to_fail, with_verdict
 from ...module_utils.tenants.waivers import Waivers
@@ -291,6 +292,8 @@ class Reset(Sequence):
         earlier = self.facts.maintenance
         if earlier.begun_by == REBOOT and earlier.has_rebooted:
             self._restore(earlier.units)
+        elif self.facts.slurm_node and GRES in self.facts.slurm_node.purposes:  # slurmd may wait for an edit
+            self._restore([])
         restore_units(self.ops, self.options, self.facts.applied)
         ids = tuple(_ids(self.facts, [*self.gpus, *self.gpus_to_cure()]))
         self.verify(

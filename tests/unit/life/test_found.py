@@ -119,6 +119,9 @@ WALKS = {
         "gres: set mig-3g; converge; set mig-off; rollout; xid 95; xid 79; reset; set mig-3g; converge only-mig"
     ),
     "a GPU that outlasts its reboot is only verified again": "docker restarts: xid 79; reboot if-needed xid79@reboot",
+    "a reset leaves slurmd stopped after the edit that it asked for": (
+        "gres cordons unmonitored: set mig-2g; converge; patch; xid 95; agent"
+    ),
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

@@ -261,7 +261,7 @@ def _changes_driver(unit: UnitResult) -> bool:
 
 
 def _summary(lines: list[str]) -> str:
-    text = join_first((line.rstrip(".") for line in lines), 3, "; ", " (and {} more)")
+    text = join_first((" ".join(line.split()).rstrip(".") for line in lines), 3, "; ", " (and {} more)")
     return sentences(text) or FINISH
 
 

@@ -122,6 +122,9 @@ WALKS = {
     "a reset leaves slurmd stopped after the edit that it asked for": (
         "gres cordons unmonitored: set mig-2g; converge; patch; xid 95; agent"
     ),
+    "nvidia-smi's error breaks the preview's line": (
+        "kubernetes a100 rolls-back: bad-driver; set 595; rollout cut@41; set mig-3g; converge only-mig; rollout"
+    ),
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ...module_utils.engine.codes import DRIVER_PROBLEMS
-from ...module_utils.system.maintenance_state import Need
+from ...module_utils.system.maintenance_state import REBOOT, Need
 from ...module_utils.system.slurm.model import IN_USE
 from ...module_utils.tenants.model import Kind
 from ...module_utils.tenants.table import Action, blockers
@@ -88,6 +88,8 @@ def reboot_state(
         return leave_to_others(state, facts)
     if has_unverified_boot(facts) or Need.PATCH in facts.maintenance.needs:  # only a verification may lift its cordon
         state = state._replace(was_rebooted=True, cordoned=state.cordoned and not state.is_due)
+    elif facts.unverified and facts.maintenance.begun_by == REBOOT:  # it ended before the reboot, maybe with no cordon
+        state = state._replace(cordoned=True)
     if not state.skip_reason and (held := reboot_owners(facts, options)):
         return state._replace(skip_reason=held)
     will_reboot = facts.reboot_reasons or facts.request_reason

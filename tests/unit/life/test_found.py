@@ -125,6 +125,9 @@ WALKS = {
     "nvidia-smi's error breaks the preview's line": (
         "kubernetes a100 rolls-back: bad-driver; set 595; rollout cut@41; set mig-3g; converge only-mig; rollout"
     ),
+    "a run that was killed before its reboot leaves a record that none clears": (
+        "docker pair restarts: patch kill@33; rollout"
+    ),
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

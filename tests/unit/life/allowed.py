@@ -43,8 +43,9 @@ def spares(change, _program):
 
 def waits(change, _finding):
     is_drained = re.search(rf"{change.name}: (Draining|Rolling back|Rebooting)", change.output.text)
-    if change.name in change.output.failed and not (is_drained or change.host.interrupted):
-        return "A host that fails after a change in service takes no new work. Its workloads stay."
+    is_sick = re.search(rf"{change.name}: The host is out of service, and needs a (reboot|GPU)", change.output.summary)
+    if (is_sick or change.name in change.output.failed) and not (is_drained or change.host.interrupted):
+        return "A host that is sick, or fails after a change in service, takes no new work. Its workloads stay."
     return ""
 
 
@@ -65,13 +66,19 @@ def preview(change, unit):
         return "A boot or a new driver resets what a removed unit has left on the GPUs."
     if "Restore if undone" in change.preview.text and _is_restored(change, unit):
         return "The unit only gets back what an interrupted run had cost it, or the power limit that it had recorded."
-    if unit == "gpu-settings" and change.before.has_unrecorded_ecc and change.output.playbook != "converge":
-        return "Any boot or reset applies an ECC mode that a killed run has set, and had no time to record."
+    if change.output.playbook != "converge" and _has_unrecorded_mode(change.before, unit):
+        return "Any boot or reset applies an ECC or MIG mode that a killed run has set. A layout then has to follow."
     if unit == DRIVER and change.before.units[DRIVER][1] == change.after.units[DRIVER][1]:
         return "Any boot loads the driver that is already installed."
     if unit == DRIVER and "bcd_reboot_patch_tasks" in change.output.variables:
         return "No preview knows what the site's own tasks install."
     return ""
+
+
+def _has_unrecorded_mode(before, unit):
+    if unit == "mig-layout":
+        return before.has_pending_mig_mode or "empty" in before.units[unit]
+    return unit == "gpu-settings" and before.has_unrecorded_ecc
 
 
 def _is_restored(change, unit):

@@ -23,6 +23,7 @@ class Snapshot(NamedTuple):
     units: dict
     applied: str
     has_unrecorded_ecc: bool
+    has_pending_mig_mode: bool
     boots: int
     power_cuts: int
     has_database: bool
@@ -64,18 +65,23 @@ def snapshot(host):
         "devices": [name for folder in ("/etc/cdi", "/run/cdi") for name in host.names(folder) if "job_1" in name],
     }
     is_pending = any(card.ecc_pending != card.ecc for card in machine.cards)
-    is_unrecorded = is_pending and "gpu-settings" not in (host.text(f"{STATE}/reboot.json") or "")
+    is_unrecorded = is_pending and not _awaits_reboot(host, "gpu-settings")
     return Snapshot(
         host.is_out,
         frozenset(faults),
         units,
         host.text(f"{STATE}/applied.json"),
         is_unrecorded,
+        any(card.mig_pending != card.mig for card in machine.cards) and not _awaits_reboot(host, "mig-layout"),
         host.boots,
         host.power_cuts,
         has_database="postgres" in host.pids,
         has_unfinished_work=any(host.exists(f"{STATE}/{name}.json") for name in ("unverified", "paused")),
     )
+
+
+def _awaits_reboot(host, unit):
+    return unit in (host.text(f"{STATE}/reboot.json") or "")
 
 
 def uses_dkms(host):

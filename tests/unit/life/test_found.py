@@ -128,6 +128,9 @@ WALKS = {
     "a run that was killed before its reboot leaves a record that none clears": (
         "docker pair restarts: patch kill@33; rollout"
     ),
+    "no run finishes a patch under a half made MIG layout": (
+        "gres a100 locked: set mig-2g; patch crash@18; converge crash@8; power-cut; reboot if-needed"
+    ),
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

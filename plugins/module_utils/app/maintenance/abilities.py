@@ -66,12 +66,12 @@ def _with_devices(host: Host, found: Abilities) -> Abilities:
         return found
     return found._replace(
         mig=dict(Counter(device.profile for gpu in listed_gpus(host) for device in gpu.devices)),
-        offered=dict.fromkeys(_cuda_devices(host), False),
+        offered=dict.fromkeys(cuda_devices(host), False),
         joined=sum(gpu.state == "Completed" and not gpu.is_unregistered for gpu in fabric_states(host)),
     )
 
 
-def _cuda_devices(host: Host) -> dict[str, set[str]]:
+def cuda_devices(host: Host) -> dict[str, set[str]]:
     """Return the UUIDs that CUDA can use, for each GPU that has any."""
     in_mig_mode = [
         gpu.uuid for gpu, row in query_gpu_rows(host) if is_known(row) and row["mig.mode.current"] == "Enabled"
@@ -90,7 +90,7 @@ def _with_offers(host: Host, found: Abilities, text: str) -> Abilities:
     if not found.offered:
         return found
     named = set(UUID.findall(text))
-    offered = {gpu: True for gpu, devices in _cuda_devices(host).items() if devices <= named}
+    offered = {gpu: True for gpu, devices in cuda_devices(host).items() if devices <= named}
     return found._replace(offered={**found.offered, **offered})
 
 
@@ -109,7 +109,7 @@ def _with_kubelet(host: Host, found: Abilities) -> Abilities:
         if GPU_RESOURCE.search(resource) or UUID.search(device)
     ]
     if found.offered:  # a plugin that was not restarted still offers the MIG devices that were destroyed
-        existing = set().union(*_cuda_devices(host).values())
+        existing = set().union(*cuda_devices(host).values())
         healthy = [
             (resource, device)
             for resource, device in healthy

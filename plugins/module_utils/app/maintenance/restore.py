@@ -13,9 +13,10 @@ from ...engine.codes import DISRUPTIONS, Disruption
 from ...engine.host import Host
 from ...engine.outcome import Outcome
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_UNITS, NVIDIA_DRIVER, in_order, restorable
+from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_UNITS, MIG_LAYOUT, NVIDIA_DRIVER, in_order, restorable
 from ...nvidia.driver import library_version, loaded_driver
 from ...system import patch_record
+from ...system.abilities import to_abilities
 from ...system.unverified import Standing, read_unverified
 from ...units import registry
 from ..passes.features import obeying_rollout, refresh_holds, with_slurm
@@ -27,6 +28,7 @@ from ..run.options import Origin
 from ..run.result import render_unit
 from ..run.session import condition_journal
 from ..run.summary import message_of
+from .abilities import cuda_devices
 
 UNKNOWN = Standing(shortfalls=[], waits=True, refusal="")  # as after a mismatch, or an earlier release's run
 
@@ -61,7 +63,7 @@ def restore_units(host: Host, records: StateFiles, units: Collection[str], limit
     for name in in_order(records.applied().keys() & before):
         standing = before[name]
         planned = plan_applied([name], host)[name]  # only now, because restoring one unit may undo the next
-        if not _needs_restoring(planned, standing):
+        if not (_needs_restoring(planned, standing) or _is_half_made(planned, host)):
             unconverged.append(planned)
             continue
         keeps_runtimes = name == CONTAINER_TOOLKIT and standing["waits"]  # a restart that waited keeps waiting
@@ -116,6 +118,14 @@ def _needs_restoring(planned: Outcome, before: Standing) -> bool:
     if before["waits"]:  # the drain has turned its wait into steps, so only a service that went down shows a loss
         return any(condition.type in new for condition in planned.conditions)
     return bool(new)
+
+
+def _is_half_made(planned: Outcome, host: Host) -> bool:
+    """Return whether a layout has left a GPU with no device, as when a boot applies the mode that a killed pass set."""
+    record = read_unverified(host) if planned.unit == MIG_LAYOUT and planned.steps else None
+    if not (record and "baseline" in record):
+        return False
+    return not cuda_devices(host).keys() >= to_abilities(record["baseline"]["abilities"]).offered.keys()
 
 
 def _apply(name: str, host: Host, records: StateFiles, limit: Disruption) -> Outcome:

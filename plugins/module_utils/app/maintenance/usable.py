@@ -137,7 +137,7 @@ def _for_slurm(host: Host) -> dict[str, str]:
     if claim.error:
         raise StepFailed(claim.error)
     inventory = deferred(lambda: {gpu.uuid: resources for gpu, resources in read_inventory(host).items()})
-    shared = deferred(lambda: _node_problem(host, needs_gpus=False) or _gres_problem(host))
+    shared = deferred(lambda: _gres_problem(host) or _node_problem(host, needs_gpus=False))
     problems = {}
     for atom in claim.devices:
         try:
@@ -179,4 +179,4 @@ def _gres_problem(host: Host) -> str:
     planned = gres.UNIT.plan(settings, observed, history)
     if any(step.kind in ("write", "run") for step in planned.steps):
         return f"{observed.path} or slurmd is out of date. Run slurm_gres."
-    return ""
+    return " ".join(wait.message for wait in planned.pending if wait.by_slurm_conf)

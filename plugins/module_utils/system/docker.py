@@ -25,7 +25,6 @@ PID_FILE = "/run/docker.pid"
 VISIBLE_DEVICES = "NVIDIA_VISIBLE_DEVICES"
 NO_REQUEST = ("", "void")  # values of that variable
 MAX_GPUS = 256  # Docker stores any count
-TENSORBOARD_PORT = "6006/tcp"
 CDI_QUERY = ("docker", "info", "--format", "{{json .CDISpecDirs}}")
 RUNTIMES_QUERY = ("docker", "info", "--format", "{{range $name, $_ := .Runtimes}}{{$name}} {{end}}")
 VERSION_QUERY = ("docker", "info", "--format", "{{.ServerVersion}}")
@@ -69,7 +68,7 @@ class Container(NamedTuple):
     has_cdi_names: bool = False  # it uses --gpus, with names that CDI has too
     pid: int = 0  # of its own command
     is_interactive: bool = False
-    is_server: bool = False  # it has a restart policy, or publishes a port other than TensorBoard's
+    ports: frozenset[int] = frozenset()  # its own numbers of the TCP ports that it publishes
     is_frozen: bool = False  # by docker pause
     joins: str = ""  # the name or ID of the container whose network it uses
 
@@ -132,7 +131,7 @@ def to_container(
     capabilities = {name.upper().removeprefix("CAP_") for name in options.get("CapAdd") or ()}
     policy = _restart_policy(options)
     state = config.get("State") or {}
-    ports = set(options.get("PortBindings") or ()) - {TENSORBOARD_PORT}
+    ports = (name.removesuffix("/tcp") for name in options.get("PortBindings") or ())
     network = str(options.get("NetworkMode"))
     return Container(
         id=identifier,
@@ -149,7 +148,7 @@ def to_container(
         has_cdi_names=_has_cdi_names(options),
         pid=state.get("Pid") or 0,
         is_interactive=bool((config.get("Config") or {}).get("OpenStdin")),
-        is_server=policy != "no" or bool(ports),
+        ports=frozenset(int(port) for port in ports if port.isdecimal()),
         is_frozen=bool(state.get("Paused")),
         joins=network.removeprefix("container:") if network.startswith("container:") else "",
     )

@@ -122,7 +122,23 @@ def start_in_notebook(host, parent):
     host.machine.occupy(1, pid, "python3")
 
 
+def start_on_gpu(host, *argv, listens=False, **options):
+    """The table's form is that of proc_net_tcp in the kernel's documentation."""
+    host.run_container("train", "python3", "", "1", computes=True, **options)
+    pid, port = host.pids["python3"], options.get("port", 0)
+    host.put(f"/proc/{pid}/cmdline", "".join(f"{word}\0" for word in ("python3", *argv)))
+    row = f"0: 00000000:{port:04X} 00000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 4711 1 0 100 0 0 10 0"
+    host.put(f"/proc/{pid}/net/tcp", f"sl local_address rem_address st\n{row}\n")
+    if listens:
+        host.links[f"/proc/{pid}/fd/20"] = "socket:[4711]"
+
+
 JOBS = {
+    "retried on failure": partial(start_on_gpu, restart="on-failure"),
+    "another program has the port": partial(start_on_gpu, port=8888),
+    "rendezvous": partial(start_on_gpu, port=29500, listens=True),
+    "launcher": lambda host: start_on_gpu(host, "/usr/local/bin/torchrun", "main.py", restart="unless-stopped"),
+    "script": lambda host: start_on_gpu(host, "src/train_lora.py", restart="always", port=8000, listens=True),
     "--rm": lambda host: host.run_container("train", "python3", "", "1", is_removed_on_exit=True),
     "no server": lambda host: host.run_container("train", "python3", "", "1", computes=True),
     "exec": partial(start_in_notebook, parent="shim of notebook"),
@@ -144,6 +160,14 @@ def test_what_cannot_start_again_keeps_the_host_untouched(host, site, job, kind)
     assert list(run.stats["left_out"]) == ["gpu-01"]
     assert "pause_containers=" not in run.summary
     assert snapshot(host) == before
+
+
+def test_a_server_without_a_restart_policy_is_restarted(host, site):
+    start_on_gpu(host, "serve.py", "--model", "/models/pretrained/llama", port=8000, listens=True)
+    job = driver_change(site)
+    assert "container train" in line(job(check=True, **SWITCH), "Pause")
+    assert_done(job(**SWITCH))
+    assert "python3" in host.pids
 
 
 def test_a_job_is_restarted_once_the_site_names_its_container(host, site):

@@ -17,6 +17,7 @@ from ....system.paused import BYSTANDER, CONTAINER, Entry, Pause, Running
 from ....system.systemd.probe import is_enabled
 from ....tenants.origins import LAUNCHERS
 from . import containers
+from .jobs import ENDLESS, find_command_job
 from .model import CONMON, Process, read_processes
 from .services import attached_names
 
@@ -52,7 +53,7 @@ def _obstacle(host: Host, container: Container, members: Sequence[Process]) -> s
         return "its hold was released"
     if container.is_frozen and not _starts_at_boot(host, container):
         return "it is frozen"
-    if not container.is_server and (job := containers.find_job(host, container, members)):
+    if container.restart_policy not in ENDLESS and (job := find_command_job(host, container, members)):
         return f"it runs the job {job}"
     return ""
 

@@ -21,22 +21,19 @@ from ....system.docker import SNAP, Container, read_containers
 from ....system.paused import CONTAINER, Client, Entry
 from ....system.systemd.probe import is_enabled
 from ....system.systemd.steps import control
+from .jobs import find_job
 from .model import (
     CONMON,
     MONITORS,
     Process,
     Selection,
-    ancestry,
     client_of,
-    find_session_work,
-    gpu_work,
     has_gpu,
     only_monitor,
 )
 
 TIMEOUT = 900.0  # seconds; the container's own stop timeout applies
 SNAP_TOOLKIT = "snap.docker.nvidia-container-toolkit.service"  # a oneshot, which otherwise runs only at boot
-SHELLS = ("sh", "bash", "dash", "zsh", "fish")
 STAYS_STOPPED = ("no", "unless-stopped")  # under the other policies, a boot starts a container that was stopped
 
 
@@ -100,19 +97,6 @@ def _obstacle(host: Host, container: Container) -> str:
         obstacle = f"Container {container.name} could not start again, because no hold has {', '.join(unheld)}."
         return f"{obstacle} Assign its hold again, or stop it yourself."
     return ""
-
-
-def find_job(host: Host, container: Container, members: Sequence[Process]) -> str:
-    """Return a program on a GPU that is someone's job, which a restart of the container would lose, or "".
-
-    That is any in a container which is no server, and one that was started with exec, from a shell or in a notebook.
-    """
-    for process in gpu_work(members):
-        first = ancestry(process, members)[-1]
-        is_from_shell = container.is_interactive and first.program in SHELLS
-        if is_from_shell or first.pid != container.pid or not container.is_server:
-            return process.program
-    return find_session_work(host, members)
 
 
 def _find(host: Host, entry: Entry) -> Container | None:

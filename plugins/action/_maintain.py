@@ -156,6 +156,9 @@ class ActionModule(_section.ActionModule):
             self.variables = self.variables.extended({**found, "ansible_facts": known})
             self.link.variables = dict(self.variables.values)
         options = read_options(self.variables, self.playbook == "rollout", self.playbook)
+        if options.request:  # a template of the date may change during the run
+            options = options._replace(request=self.ledger.read("request", self.host) or options.request)
+            self.ledger.write("request", self.host, options.request)
         if self.playbook == "reboot":  # the plan after the reboot needs these variables
             spec = read_node_spec(self.variables)
             if spec and spec.is_signed and not spec.host:

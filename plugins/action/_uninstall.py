@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from typing import Any
 
@@ -16,6 +17,8 @@ from ..plugin_utils.transport.request import Call
 from ..plugin_utils.variables import InvalidVariable, Variables
 
 DRY_RUN = "bcd_maintenance_dry_run"
+# These would release other hosts' holds, or reboot them.
+UNLIMITED = re.compile(rf"{re.escape(PREFIX)}(converge|health|reboot|reset)(?! --limit)")
 
 
 class ActionModule(ModuleAction):
@@ -33,6 +36,5 @@ class ActionModule(ModuleAction):
             return result
         host = task_vars["inventory_hostname"]
         message = complete_commands(result["msg"], host, bool(self._task.become))
-        for playbook in ("converge", "health"):  # or the advice would release other hosts' holds
-            message = message.replace(PREFIX + playbook, shlex.join((PREFIX + playbook, "--limit", host)))
+        message = UNLIMITED.sub(lambda match: shlex.join((match[0], "--limit", host)), message)
         return {**result, "msg": as_data(message)}

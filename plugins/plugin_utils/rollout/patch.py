@@ -37,10 +37,7 @@ NO_MODULE_YET = (
     "newer one with allowNewKernel: true. Otherwise try again once the repositories have the module."
 )
 IS_LOCAL = "Ansible cannot reboot its own machine. Run the playbook from another one, or reboot the host yourself."
-NEEDS_TASKS = (
-    "The host's patch failed or was interrupted. Run again with bcd_reboot_patch_tasks or bcd_reboot_update_driver. "
-    "To give the patch up, name an empty task file, and leave out bcd_reboot_request and bcd_reboot_if_needed."
-)
+GIVE_UP = "To give the patch up, name an empty task file, and leave out bcd_reboot_request and bcd_reboot_if_needed."
 
 
 def reboot_causes(facts: Facts) -> dict[str, str]:
@@ -120,7 +117,7 @@ def patch_state(host: str, facts: Facts, place: Mapping[str, Any], is_target: bo
     reason = with_hold_advice(lambda assumed: judge(assumed).skip_reason, facts, options)
     state = judge(facts)._replace(skip_reason=reason)
     is_unfinished = facts.request_reason and open_record(facts)
-    if is_unfinished and reason and state.error != NEEDS_TASKS:  # the next host must not become a second canary
+    if is_unfinished and reason and not _tasks_error(facts, options):  # the next host must not become a second canary
         return state._replace(error=sentences("The host's patch is unfinished.", reason))
     return state
 
@@ -147,9 +144,22 @@ def _judge_request(state: HostState, facts: Facts, options: Options) -> HostStat
         state = state._replace(skip_reason=_cdi_reason(facts, options))
     if not (state.skip_reason or options.has_patch) and (why := boot_reason(facts, options)):
         state = state._replace(skip_reason=why, is_refused=True)
-    if facts.patch.phase == PATCHING and not options.has_patch:
-        return state._replace(error=NEEDS_TASKS)
-    return state
+    return state._replace(error=_tasks_error(facts, options) or state.error)
+
+
+def _tasks_error(facts: Facts, options: Options) -> str:
+    """Return why this run's tasks would not finish the host's patch, or ""."""
+    record, problem = facts.patch, "The host's patch failed or was interrupted."
+    if record.phase != PATCHING:
+        return ""
+    if not options.has_patch:
+        return sentences(problem, "Run again with bcd_reboot_patch_tasks or bcd_reboot_update_driver.", GIVE_UP)
+    is_other_request = options.has_request and options.request != record.request
+    if is_other_request and record.tasks not in ("", options.patch_tasks):
+        settings = " ".join(f"-e {setting}" for setting in record.settings())
+        advice = f"Another request's tasks would not finish it. First repeat its own request: {settings}."
+        return sentences(problem, advice, GIVE_UP)
+    return ""
 
 
 def _cdi_reason(facts: Facts, options: Options) -> str:

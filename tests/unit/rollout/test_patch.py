@@ -175,6 +175,35 @@ def test_a_reboot_by_hand_does_not_finish_a_failed_patch(tmp_path):
     assert "patch.yml" in fleet.run("reboot", **PATCH).by_host["a0"]
 
 
+@pytest.mark.parametrize("other", [{"request": "2027-01"}, {"if_needed": True}], ids=str)
+def test_another_requests_tasks_do_not_finish_a_failed_patch(tmp_path, other):
+    fleet = failed_patch(tmp_path)
+    run = fleet.run("reboot", **other, patch_tasks="monthly.yml", argv=COMMAND)
+    assert "would not finish" in run.stats["failed"]["a0"]
+    assert f"-e bcd_reboot_request=2026-12 -e bcd_reboot_patch_tasks={tmp_path}/patch.yml" in run.text
+    assert boots(fleet) == [0, 0]
+    assert not fleet["a0"].takes_work
+
+
+@pytest.mark.parametrize("given", [{"request": "2027-01"}, {"patch_tasks": "fixed.yml"}], ids=str)
+def test_the_same_request_or_the_same_tasks_finish_a_failed_patch(tmp_path, given):
+    fleet = failed_patch(tmp_path)
+    assert fleet.run("reboot", **PATCH | given).stats["rebooted"] == ["a0", "a1"]
+
+
+def test_a_request_that_changes_during_the_run_keeps_its_first_name(tmp_path):
+    """As a template of the date does at a month's end."""
+    fleet = Fleet(tmp_path, 2)
+
+    def change_month(operation, perform):
+        if operation.name == "reboot":
+            fleet.runs[0].variables["bcd_reboot_request"] = "2027-01"
+        return perform()
+
+    assert fleet.run("reboot", **PATCH, hook=change_month).stats["rebooted"] == ["a0", "a1"]
+    assert fleet.run("reboot", **PATCH | {"request": "2027-01"}).stats["rebooted"] == ["a0", "a1"]
+
+
 def test_only_patch_tasks_take_a_host_whose_next_kernel_lacks_the_module(tmp_path):
     fleet = Fleet(tmp_path, 1, facts=NO_MODULE)
     assert "has no NVIDIA module" in fleet.run("reboot", request="x1").stats["failed"]["a0"]

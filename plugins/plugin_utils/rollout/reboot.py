@@ -182,6 +182,8 @@ class Reboot(Sequence):
             if self.stop_fails:
                 if turn == REBOOT:  # someone may have returned it to service meanwhile
                     self.keep_out()
+                elif self.facts.driver.has_mismatch:  # an update has come since the boot that was to be verified
+                    self.next_run = NextRun(REBOOT, [IF_NEEDED, AGAIN])
                 ending: State = REFUSED if isinstance(stop, StaysSick) else FAILED
                 return Outcome(ending, sentences(stop.reason, *self._kept_out(turn)), True)
             return self._skip(stop.state or LEFT_OUT, stop.reason, state)

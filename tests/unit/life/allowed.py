@@ -12,7 +12,7 @@ from .inventory import DRIVER
 from .observe import BAD_DRIVER, STATE
 
 UNVERIFIED = re.compile("has not verified this host|has not been verified")
-UNPINNED = "the driver's branch is not pinned"
+OF_PACKAGES = ("the driver's branch is not pinned", "DCGM's library for the NVSwitches does not match the driver")
 EXACT_PIN = r"nvidia-driver-pin|package-locks.json units.nvidia-driver.installed"
 
 
@@ -24,8 +24,9 @@ def works(change, fault):
         return "The units have converged, and the run names the paused clients and the command that restores them."
     if output.playbook == "converge" and fault in change.before.faults and UNVERIFIED.search(output.text):
         return "The units have converged. The run warns of the interrupted work that has caused the fault."
-    if fault == UNPINNED and fault in change.before.faults and re.search("Not converged: .*nvidia-driver", output.text):
-        return "A killed converge has moved the pin or the stream. The GPUs work, and the run names the driver's unit."
+    names_driver = re.search("Not converged: .*nvidia-driver", output.text)
+    if fault in OF_PACKAGES and fault in change.before.faults and names_driver:
+        return "A killed converge has moved only some packages. The GPUs work, and the run names the driver's unit."
     if not change.host.has_scheduler and (output.is_killed or change.name in output.failed):
         return "Nothing can take a host without a scheduler out of service. The run has failed."
     if not change.host.has_scheduler and re.search(rf"{change.name}: .*needs the rest of its rollout", output.summary):

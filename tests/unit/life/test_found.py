@@ -131,6 +131,7 @@ WALKS = {
     "no run finishes a patch under a half made MIG layout": (
         "gres a100 locked: set mig-2g; patch crash@18; converge crash@8; power-cut; reboot if-needed"
     ),
+    "an update after an unverified boot fails each verification": "docker: set no-ecc; converge; power-cut; update",
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

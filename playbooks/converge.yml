@@ -22,6 +22,8 @@
           ansible.builtin.import_role:
             name: bettercompute.bcd.bcd_converge
             rolespec_validate: false
+          vars:
+            bcd_converge_before_devices: true # so one request has both sections of a NodeSpec
       always:
         - name: Converge the host's device holds
           ansible.builtin.import_role:

@@ -13,35 +13,18 @@
   hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
   tasks:
-    # This comes first because the units of a FleetConfig may depend on the labels in bcd_discovery.
-    - name: Gather the host's facts
-      # With --tags <unit>, every task runs except the one for holds, and the action narrows `only`.
+    # It registers bcd_discovery, bcd_plan and bcd_devices_plan, and fails no host, so that the report has them all.
+    - name: Plan the host's units and device holds
+      # With --tags <unit>, the action narrows `only` and leaves out the holds.
       tags: &bcd_plan_tags "{{ 'always' if ansible_run_tags | bettercompute.bcd.unit_tags else 'untagged' }}"
-      bettercompute.bcd._discover:
-      register: bcd_discovery
-      ignore_errors: true
-      ignore_unreachable: true
+      bettercompute.bcd._plan:
+      check_mode: true
+      register: bcd_planned
 
-    - name: Plan the host's units
+    - name: Register the results where an action cannot
       tags: *bcd_plan_tags
-      bettercompute.bcd._section:
-        plan: true
-        fail_on: never
-      when: not bcd_discovery.get('unreachable') # avoid a second connection timeout
-      check_mode: true
-      register: bcd_plan
-      # The report includes hosts that returned no plan. The last task fails them.
-      ignore_errors: true
-      ignore_unreachable: true
-
-    - name: Plan the host's device holds
-      bettercompute.bcd._devices:
-        plan: true
-      when: not (bcd_discovery.get('unreachable') or bcd_plan.get('unreachable'))
-      check_mode: true
-      register: bcd_devices_plan
-      ignore_errors: true
-      ignore_unreachable: true
+      ansible.builtin.import_tasks:
+        file: "tasks/{{ 'register_plan' if ansible_version.full is version('2.21.0', '<') else 'nothing' }}.yml"
 
     - name: Write the fleet report
       tags: *bcd_plan_tags

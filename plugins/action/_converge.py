@@ -14,6 +14,7 @@ from ..module_utils.app.run.summary import join_messages
 from ..plugin_utils.ansible_internals.actions import without_traces
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.node_spec.reply import with_reply
+from ..plugin_utils.node_spec.source import read_node_spec
 from ..plugin_utils.roles import join
 from ..plugin_utils.roles.failure import fold_failure, wants_brief_failure
 from ..plugin_utils.roles.options import ONLY, read_mode, without_kept
@@ -24,9 +25,12 @@ from ..plugin_utils.templates import as_data
 from ..plugin_utils.terminal.plans import without_state_files
 from ..plugin_utils.terminal.text import sanitize
 from ..plugin_utils.transport.action import add_warnings, skipped
+from ..plugin_utils.transport.batch import Batch
 from ..plugin_utils.transport.request import Call
 from ..plugin_utils.variables import InvalidVariable, Variables, empty_error
-from . import _section
+from . import _devices, _section
+
+BEFORE_DEVICES = "bcd_converge_before_devices"  # set by the shipped playbooks
 
 
 class ActionModule(_section.ActionModule):
@@ -79,6 +83,10 @@ class ActionModule(_section.ActionModule):
             return skipped(_section.NO_UNITS)
         if mode == "tasks" and not is_check:
             result = self._converge_each_unit(options, host)
+        elif _takes_holds_along(host):
+            self.batch = Batch([_devices.first_request(self._task, host)])
+            result = self._run_section("host_section", options, host)
+            self.batch.save(host.values["inventory_hostname"])
         else:
             result = self._run_section("host_section", options, host)
         if not is_check and join.is_due(result):
@@ -115,6 +123,13 @@ class ActionModule(_section.ActionModule):
         with without_traces(self):
             second = self._run_section("host_section", {**options, "secrets": secrets}, host)
         return merge_passes(first, join.without_token(second, token))
+
+
+def _takes_holds_along(host: Variables) -> bool:
+    """Return whether the role bcd_devices follows with the same NodeSpec. Variables could depend on this result."""
+    values = host.values
+    is_whole = set(values.get("ansible_run_tags", ())) <= {"all"} and not values.get("ansible_skip_tags")
+    return bool(values.get(BEFORE_DEVICES)) and is_whole and read_node_spec(host) is not None
 
 
 def _print_pass(host: str, unit: str, result: dict[str, Any]) -> None:

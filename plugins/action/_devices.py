@@ -8,14 +8,16 @@ from __future__ import annotations
 from typing import Any
 
 from ..module_utils.engine.codes import CONDITION_CHANGED
+from ..module_utils.errors import Refused
 from ..module_utils.formats.option_names import rename_options
 from ..plugin_utils.node_spec.reply import with_reply
-from ..plugin_utils.node_spec.source import option_names
+from ..plugin_utils.node_spec.source import option_names, read_node_spec
 from ..plugin_utils.roles import devices
 from ..plugin_utils.roles.options import module_defaults, read_target
 from ..plugin_utils.transport.action import add_warnings, skipped
-from ..plugin_utils.transport.request import Call
-from ..plugin_utils.variables import UNSET, Variables
+from ..plugin_utils.transport.batch import Batch
+from ..plugin_utils.transport.request import Call, Request
+from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 from . import cdi_holds
 
 VARIABLES = {
@@ -39,71 +41,68 @@ class ActionModule(cdi_holds.ActionModule):
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         host = Variables(task_vars, self._templar)
+        self.batch = self.batch or Batch.load(task_vars["inventory_hostname"])
         return with_reply(
             host,
             "devices",
             lambda: self._hold(call, host),
             is_plan=self._task.check_mode,
-            describe=lambda: self._describe(call, host),
+            describe=lambda: self._describe(host),
         )
 
-    def _is_image(self, host: Variables) -> bool:
-        return read_target(self._task.module_defaults, host) not in (UNSET, None, "host")
-
-    def _describe(self, call: Call, host: Variables) -> dict[str, Any]:
+    def _describe(self, host: Variables) -> dict[str, Any]:
         """Return a result with the node's holds, conditions and events. In check mode, this needs no lock."""
-        if self._is_image(host):
+        if _is_image(self._task, host):
             return {}
-        options = {**NO_HOLDS, **devices.journal_options(host, []), "describe_node": True}
+        options = _describing(devices.journal_options(host, []))
         was_check, self._task.check_mode = self._task.check_mode, True
         try:
-            return self._run_holds(call, options, host)
+            return self._run_holds(options, host)
         finally:
             self._task.check_mode = was_check
 
     def _hold(self, call: Call, host: Variables) -> dict[str, Any]:
-        options = devices.read_holds_options(host, self.OPTIONS)
-        if self._is_image(host):
+        options = devices.read_holds_options(host, self.OPTIONS, bool(self._task.check_mode))
+        if _is_image(self._task, host):
             return {**skipped(NOT_IN_IMAGE), "deferred": ["Apply the holds"] if options else []}
         acknowledgement = {} if self._task.check_mode else devices.read_acknowledgement(host)
         if options is None and acknowledgement:
-            return self._acknowledge(call, acknowledgement, host)
+            return self._acknowledge(acknowledgement, host)
         if options is None:
             if not self._task.check_mode and devices.delivers_conditions(host):
-                return self._deliver_conditions(call, host)
+                return self._deliver_conditions(host)
             return skipped("No variable or spec defines holds for this host.")
         if call.args.get("plan"):
-            return self._run_holds(call, options, host)
+            return self._run_holds(options, host)
         fail_on, url = devices.read_fail_on(host), devices.read_events_url(host)
-        result = self._run_holds(call, {**options, **acknowledgement}, host)
+        result = self._run_holds({**options, **acknowledgement}, host)
         if result.get("failed"):
             return result
         if not self._task.check_mode and url is not UNSET and result["events"]:
-            result = self._deliver(call, result, url, host)
+            result = self._deliver(result, url, host)
         message = result.get("msg") or devices.failure_of(result, fail_on)
         return {**result, "failed": True, "msg": message} if message else result
 
-    def _run_holds(self, call: Call, options: dict[str, Any], host: Variables) -> dict[str, Any]:
-        defaults = module_defaults(self._task.module_defaults, "bettercompute.bcd.cdi_holds", host)
-        result = super()._run_task(call._replace(args={**defaults, **options}), dict(host.values))
+    def _run_holds(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
+        result = super()._run_task(_holds_call(self._task, options, host), dict(host.values))
         return dict(rename_options(result, option_names(host, VARIABLES)))
 
-    def _acknowledge(self, call: Call, options: dict[str, Any], host: Variables) -> dict[str, Any]:
+    def _acknowledge(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         """Without assignments there is no section to report a failed step, so it fails the task."""
-        result = self._run_holds(call, {**NO_HOLDS, **options, "describe_node": True}, host)
+        result = self._run_holds(_describing(options), host)
         if "reason" in result and not result.get("failed"):
             return {**result, "failed": True, "msg": JOURNAL_FAILED}
         return result
 
-    def _deliver_conditions(self, call: Call, host: Variables) -> dict[str, Any]:
+    def _deliver_conditions(self, host: Variables) -> dict[str, Any]:
         """Leave any events of holds to whoever manages those."""
-        result = self._run_holds(call, {**NO_HOLDS, "acknowledge": []}, host)
+        result = self._run_holds({**NO_HOLDS, "acknowledge": []}, host)
         events = [event for event in result.get("events", ()) if event["type"] == CONDITION_CHANGED]
         if events and not result.get("failed"):
-            result = self._deliver(call, {**result, "events": events}, devices.read_events_url(host), host)
+            result = self._deliver({**result, "events": events}, devices.read_events_url(host), host)
         return {**result, "failed": True} if result.get("msg") else result
 
-    def _deliver(self, call: Call, result: dict[str, Any], url: str, host: Variables) -> dict[str, Any]:
+    def _deliver(self, result: dict[str, Any], url: str, host: Variables) -> dict[str, Any]:
         """An unreachable endpoint does not fail the host, because the next pass sends unacknowledged events again."""
         from ..plugin_utils.roles.events import post_events  # loads TLS, which most runs do not need
 
@@ -112,8 +111,44 @@ class ActionModule(cdi_holds.ActionModule):
         defaults = module_defaults(self._task.module_defaults, "ansible.builtin.uri", host)
         accepted, warnings = post_events(result["events"], url, host, defaults, environment)
         if accepted:
-            acknowledged = self._run_holds(call, {**NO_HOLDS, "acknowledge": accepted}, host)
+            acknowledged = self._run_holds({**NO_HOLDS, "acknowledge": accepted}, host)
             result = {**result, "changed": result["changed"] or acknowledged.get("changed", False)}
             if acknowledged.get("failed"):
                 result["msg"] = f"Cannot acknowledge the delivered events: {acknowledged.get('msg')}"
         return add_warnings(result, warnings)
+
+
+def first_request(task: Any, host: Variables) -> Request | None:
+    """Return the request with which this action would begin, for an earlier one to send along, or None."""
+    try:
+        if _is_image(task, host):
+            return None
+        check = bool(task.check_mode)
+        options = devices.read_holds_options(host, ActionModule.OPTIONS, check)
+        acknowledgement = {} if check else devices.read_acknowledgement(host)
+        if options is not None:
+            devices.read_fail_on(host)  # an invalid variable must stop the pass
+            devices.read_events_url(host)
+            options = {**options, **acknowledgement}
+        elif acknowledgement:
+            options = _describing(acknowledgement)
+        elif read_node_spec(host) and (check or not devices.delivers_conditions(host)):
+            options, check = _describing(devices.journal_options(host, [])), True
+        else:
+            return None
+        return cdi_holds.normalized(_holds_call(task, options, host)).request(check)
+    except (InvalidVariable, Refused):  # the action reports that
+        return None
+
+
+def _is_image(task: Any, host: Variables) -> bool:
+    return read_target(task.module_defaults, host) not in (UNSET, None, "host")
+
+
+def _describing(options: dict[str, Any]) -> dict[str, Any]:
+    return {**NO_HOLDS, **options, "describe_node": True}
+
+
+def _holds_call(task: Any, options: dict[str, Any], host: Variables) -> Call:
+    defaults = module_defaults(task.module_defaults, "bettercompute.bcd.cdi_holds", host)
+    return Call("cdi_holds", {**defaults, **options}, ActionModule.OPTIONS, ActionModule.RULES)

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from functools import partial
 from typing import Any
 
 from ..module_utils.formats.option_names import rename_options
@@ -38,7 +39,10 @@ class ActionModule(SectionAction):
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         host = Variables(task_vars, self._templar)
-        return with_reply(host, "host", lambda: self._run_with(call.args, task_vars), is_plan=self._task.check_mode)
+        arguments = dict(call.args)
+        is_first = bool(arguments.pop("first", False))  # of the parts of a NodeStatus
+        run = partial(self._run_with, arguments, task_vars)
+        return with_reply(host, "host", run, is_plan=self._task.check_mode, is_first=is_first)
 
     def _run_with(self, arguments: Mapping[str, Any], task_vars: dict[str, Any]) -> Any:
         """Return the result of a pass or a plan with these task arguments."""

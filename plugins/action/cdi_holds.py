@@ -23,10 +23,14 @@ class ActionModule(ProgramAction):
     RULES = RULES
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
-        """Normalize the options first, because Ansible's own validation knows neither camelCase nor sizes."""
-        args = to_json_types(call.args)
         try:
-            normalized = call.args if args is None else normalize_options(args)
+            call = normalized(call)
         except Refused as refusal:
             return {"failed": True, "changed": False, "reason": "Refused", "retryable": False, "msg": refusal.message}
-        return super()._run_task(call._replace(args=normalized), task_vars)
+        return super()._run_task(call, task_vars)
+
+
+def normalized(call: Call) -> Call:
+    """Ansible's own validation knows neither camelCase nor sizes. Raises Refused."""
+    args = to_json_types(call.args)
+    return call if args is None else call._replace(args=normalize_options(args))

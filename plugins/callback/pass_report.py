@@ -208,11 +208,22 @@ class CallbackModule(CallbackBase):
             return True
         if _action(result) == f"{COLLECTION_PREFIX}_converge":
             return self._pass.add_status(host, {**unfold_failure(_part(result, "result")), "failed": failed}, planned)
-        is_plan = _action(result) == f"{COLLECTION_PREFIX}host_plan" or _part(result, "task").args.get("plan") is True
+        if _action(result) == f"{COLLECTION_PREFIX}_plan" and "registered" in _part(result, "result"):
+            self._record_plan(host, _part(result, "result")["registered"])
+            return True
+        is_plan = _action(result) == f"{COLLECTION_PREFIX}host_plan"
         if not _is_bcd_task(result):
             return False
         is_role = _action(result).startswith(f"{COLLECTION_PREFIX}_")
         return self._pass.add(host, _part(result, "result"), planned, is_plan, failed, is_role=is_role)
+
+    def _record_plan(self, host: str, parts: Mapping[str, Any]) -> None:
+        for part in parts.values():
+            is_recorded = self._pass.add(host, part, planned=True, is_plan=True, failed=bool(part.get("failed")))
+            if part.get("unreachable"):
+                self._pass.add_error(host, f"Unreachable: {part['msg']}")
+            elif part.get("failed") and not is_recorded:
+                self._pass.add_error(host, task_error(part) or "The task failed without a message.")
 
     def _record_failure(self, result: Any) -> None:
         if not self._record(result, failed=True) and _is_bcd_task(result):

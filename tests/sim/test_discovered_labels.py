@@ -95,7 +95,7 @@ def test_plan_reboot_and_rollout_see_the_labels_and_report_an_unreachable_host(t
     site = Site(tmp_path, config, {"amd": "amd", "gone": "amd"})
     put_down(site.host("gone"))
     played = site.play("plan")
-    assert played.events()["stats"]["gone-01"]["ignored"] == 1  # it is not tried twice
+    assert of_task(played, "device holds", "gone-01")[0]["registered"]["bcd_plan"]["skipped"]  # it is not tried twice
     assert list(failures(played)) == ["gone-01"]
     hosts = site.fleet.report()["hosts"]
     assert hosts["gone-01"]["state"] == "unreachable"

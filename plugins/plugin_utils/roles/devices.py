@@ -25,13 +25,13 @@ FROM_NODE_SPEC = ("complete", "rejected", "describe_node")
 MODULE_ONLY = ("acknowledge", "fail_on", *FROM_NODE_SPEC)
 
 
-def read_holds_options(host: Variables, spec: Mapping[str, Any]) -> dict[str, Any] | None:
+def read_holds_options(host: Variables, spec: Mapping[str, Any], is_plan: bool = False) -> dict[str, Any] | None:
     """Return the options of cdi_holds, whose argument spec is `spec`, or None if the host's holds are not managed."""
     if node := read_node_spec(host):
         if not node.devices:
             return None
         others = _read_options(host, spec, without=("assignments", "signed_spec"))
-        if not node.host:  # this spares the status a second request
+        if is_plan or not node.host:  # this spares the status a second request
             others["describe_node"] = True
         return {**others, **node.devices, **node.identity()}
     if not any(name in host.values for name in (ASSIGNMENTS, OWN_SPEC, SIGNED_SPEC)):

@@ -45,8 +45,7 @@ def selection(variables: Mapping[str, Any], task_tags: Collection[Any] = ()) -> 
     """
     run_tags, site_tags = set(variables.get("ansible_run_tags", ())), set(task_tags) - OWN_TAGS
     named, skipped = units_named(run_tags), units_named(variables.get("ansible_skip_tags", ()))
-    selects_all = run_tags & {"all", *site_tags, "tagged" if site_tags else "untagged"}
-    if not named or variables.get(ROLE_IS_SELECTED, selects_all):
+    if not named or variables.get(ROLE_IS_SELECTED, _selects_all(run_tags, site_tags)):
         return Selection([], skipped)
     if "never" in site_tags:
         return Selection([], skipped, "The task is tagged never.")
@@ -54,6 +53,16 @@ def selection(variables: Mapping[str, Any], task_tags: Collection[Any] = ()) -> 
     _warn_of_ignored([unit for unit in named if unit not in tagged], variables)
     reason = f"The task has the site's own tags. To select a unit, use a tag such as {PREFIX}{named[0]}."
     return Selection(tagged, skipped, "" if tagged else reason)
+
+
+def runs_untagged(variables: Mapping[str, Any], task_tags: Collection[Any]) -> bool:
+    """Return whether a task would also run without the tag `always`, which it has while --tags names a unit."""
+    run_tags, site_tags = set(variables.get("ansible_run_tags", ())), set(task_tags) - OWN_TAGS
+    return not units_named(run_tags) or _selects_all(run_tags, site_tags)
+
+
+def _selects_all(run_tags: set[Any], site_tags: set[Any]) -> bool:
+    return not run_tags.isdisjoint({"all", *site_tags, "tagged" if site_tags else "untagged"})
 
 
 def _warn_of_ignored(units: list[str], variables: Mapping[str, Any]) -> None:

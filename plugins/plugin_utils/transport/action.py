@@ -29,11 +29,12 @@ from ansible.module_utils.parsing.convert_bool import boolean
 from ...module_utils.installation import TASK_SETS_PROXY
 from ..ansible_internals.actions import has_own_module_runner, has_posix_shell
 from ..templates import is_plain
+from .batch import Batch
 from .commands import CAN_RECEIVE, cache_name, run_kept_program, run_sent_program
 from .module_action import ModuleAction
 from .program import program
 from .progress import SSH_ARGUMENTS
-from .request import Call, encode_request, may_have_started, task_result
+from .request import Call, Request, answer_lines, encode_request, may_have_started, task_result
 
 PROGRAM_PASS = "bcd_program_pass"
 AUTO = "auto"
@@ -49,6 +50,8 @@ DIGEST = PROGRAM.sha256
 class ProgramAction(ModuleAction):
     """Run a module through the program where possible."""
 
+    batch: Batch | None = None
+
     def run(self, tmp: Any = None, task_vars: dict[str, Any] | None = None) -> Any:
         """Run the task and return its result."""
         self._discovery: dict[str, Any] = {}
@@ -57,7 +60,8 @@ class ProgramAction(ModuleAction):
 
     def _send_call(self, call: Call, task_vars: dict[str, Any], wrap_async: bool) -> Any:
         """Return the result of a call, from the program if the host can run it and otherwise from the module."""
-        result = self._try_program(call, task_vars) if self._may_use_program(task_vars) else None
+        then = self.batch.take_waiting() if self.batch else []  # with this call, or not at all
+        result = self._try_program(call, task_vars, then) if self._may_use_program(task_vars) else None
         if result is None:
             return super()._send_call(call, task_vars, wrap_async)
         if "warnings" in result and (host := self._name_in_warnings(task_vars)):
@@ -70,31 +74,39 @@ class ProgramAction(ModuleAction):
             environment[TASK_SETS_PROXY] = "1"
         return environment
 
-    def _try_program(self, call: Call, task_vars: dict[str, Any]) -> dict[str, Any] | None:
+    def _try_program(self, call: Call, task_vars: dict[str, Any], then: list[Request]) -> dict[str, Any] | None:
         """Return the program's result, or None if it has not touched the host."""
-        params = call.params()
-        if params is None:
+        request = call.request(bool(self._task.check_mode))
+        if request is None:
             return None
-        check = bool(self._task.check_mode)
-        request = encode_request(call.module, params, check, DIGEST)
-        setting = self._interpreter_setting(task_vars)
-        name = cache_name(DIGEST, setting)
-        output = self._low_level_execute_command(run_kept_program(name), in_data=request)
-        if not may_have_started(output) and CAN_RECEIVE in output["stdout"]:
-            python = self._discover_python(task_vars) if setting.startswith(AUTO) else setting
-            if not python:
-                return None
-            only_reads = self._only_reads(call) or params.get("lease") == "read"
-            command = run_sent_program(python, "" if only_reads else name)
-            output = self._low_level_execute_command(command, in_data=_program_input() + request)
-        if not may_have_started(output):
+        if self.batch and (answer := self.batch.take_answer(request)):
+            output: Mapping[str, Any] | None = {"rc": 0, "stdout": answer, "stderr": ""}
+        else:
+            only_reads = self._only_reads(call) or request.params.get("lease") == "read"
+            output = self._run_program(encode_request(request, DIGEST, then), only_reads, task_vars)
+        if output is None:
             return None
-        result = task_result(output, call.options, params)
+        if self.batch:
+            self.batch.add_answers(then, answer_lines(output["stdout"])[1:])
+        result = task_result(output, call.options, request.params)
         if not _config("INJECT_INVOCATION", task_vars, default=True):
             del result["invocation"]
         if hasattr(constants, "INJECT_INVOCATION"):  # since ansible-core 2.21, a registered module result has this key
             result["ansible_parsed"] = "module_stdout" not in result
         return result
+
+    def _run_program(self, data: bytes, only_reads: bool, task_vars: dict[str, Any]) -> Mapping[str, Any] | None:
+        """Return the output of the kept program or else of the sent one, or None if neither has started."""
+        setting = self._interpreter_setting(task_vars)
+        name = cache_name(DIGEST, setting)
+        output: Mapping[str, Any] = self._low_level_execute_command(run_kept_program(name), in_data=data)
+        if not may_have_started(output) and CAN_RECEIVE in output["stdout"]:
+            python = self._discover_python(task_vars) if setting.startswith(AUTO) else setting
+            if not python:
+                return None
+            command = run_sent_program(python, "" if only_reads else name)
+            output = self._low_level_execute_command(command, in_data=_program_input() + data)
+        return output if may_have_started(output) else None
 
     def _may_use_program(self, task_vars: Mapping[str, Any]) -> bool:
         """Return whether the program is allowed and can do all that the module would do for this task."""

@@ -10,7 +10,7 @@ and removes secrets from it.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
@@ -25,6 +25,14 @@ NO_RESULT = "The bcd program ended without a result. See module_stdout and modul
 # Ansible acts on these keys in the result of an action. They are never accepted from a host.
 CONTROLLER_KEYS = ("_", "add_host", "add_group", "results")
 SIGNAL_STATUS = 128  # a shell adds this to the number of the signal that ended a command
+
+
+class Request(NamedTuple):
+    """A module's short name, its validated parameters, and whether it runs in check mode."""
+
+    module: str
+    params: Mapping[str, Any]
+    check: bool
 
 
 class Call(NamedTuple):
@@ -43,10 +51,23 @@ class Call(NamedTuple):
         validation = ArgumentSpecValidator(self.options, **self.rules).validate(args)
         return None if validation.error_messages else dict(validation.validated_parameters)
 
+    def request(self, check: bool) -> Request | None:
+        """Return the request for the program, or None if only the module can take the call."""
+        params = self.params()
+        return None if params is None else Request(self.module, params, check)
 
-def encode_request(module: str, params: Mapping[str, Any], check: bool, digest: str) -> bytes:
-    request = {"version": VERSION, "code": digest, "module": module, "params": params, "check": check}
-    return json.dumps(request).encode("ascii")
+
+def encode_request(request: Request, digest: str, then: Sequence[Request] = ()) -> bytes:
+    """Return the program's input. It answers the requests in `then` after the first."""
+    document = {"version": VERSION, "code": digest, **request._asdict()}
+    if then:
+        document["then"] = [later._asdict() for later in then]
+    return json.dumps(document).encode("ascii")
+
+
+def answer_lines(stdout: str) -> list[str]:
+    """Return the line of each answer, in the order of the requests."""
+    return [line for line in stdout.splitlines() if line.startswith(ANSWER_START)]
 
 
 def may_have_started(output: Mapping[str, Any]) -> bool:
@@ -67,7 +88,7 @@ def task_result(output: Mapping[str, Any], options: Mapping[str, Any], params: M
 
 
 def _parse_answer(stdout: str) -> dict[str, Any] | None:
-    line = next((line for line in stdout.splitlines() if line.startswith(ANSWER_START)), "")
+    line = next(iter(answer_lines(stdout)), "")
     try:
         result = {key: value for key, value in json.loads(line)[ANSWER].items() if not key.startswith(CONTROLLER_KEYS)}
         if "ansible_facts" in result:

@@ -15,6 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.modules import cdi_holds, gpu
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.commands import run_kept_program
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import (
     Call,
+    Request,
     encode_request,
     task_result,
 )
@@ -54,7 +55,7 @@ def test_errors_and_warnings_are_left_to_the_module(module, args):
 
 
 def test_the_request_names_the_code():
-    assert json.loads(encode_request("host_plan", {"label": "é\udcff"}, True, "c0de")) == {
+    assert json.loads(encode_request(Request("host_plan", {"label": "é\udcff"}, True), "c0de")) == {
         "version": VERSION,
         "code": "c0de",
         "module": "host_plan",

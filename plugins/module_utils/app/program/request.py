@@ -6,6 +6,9 @@
 A request is a JSON object: the collection's `version`, the digest of its program as `code`, the `module` name, the
 validated `params`, and `check`. The program prints the line STARTED before it touches the host, so the controller knows
 that it may try another route if the line is missing. The last line is a JSON object with the result as `bcd_answer`.
+
+`then` may list further requests, with `module`, `params` and `check`. Each gets such a line, unless the controller
+still has to finish the pass before it.
 """
 
 from __future__ import annotations
@@ -63,15 +66,19 @@ def run(digest: str = "") -> int:
     try:
         request = json.loads(sys.stdin.buffer.read().decode())
         is_same_code = (request["version"], request["code"]) == (VERSION, digest or installed_digest())
-        module, params, check = request["module"], {**request["params"]}, request["check"]
-        is_known = module in HANDLERS
+        calls = [(it["module"], {**it["params"]}, it["check"]) for it in (request, *request.get("then", ()))]
+        is_known = all(module in HANDLERS for module, _params, _check in calls)
     except (AttributeError, ValueError, KeyError, TypeError, RecursionError):
         sys.stderr.write(INVALID_REQUEST)
         return USAGE
     if not (is_same_code and is_known):
         return EXIT_WRONG_VERSION
     _send(STARTED)
-    _send(json.dumps({ANSWER: as_valid_utf8(result_of(module, params, check))}))
+    for module, params, check in calls:
+        result = result_of(module, params, check)
+        _send(json.dumps({ANSWER: as_valid_utf8(result)}))
+        if result.get("declined") or result.get("secrets_needed"):
+            break
     return CONVERGED
 
 

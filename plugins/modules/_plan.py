@@ -7,17 +7,17 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
-module: _discover
-short_description: Gather a host's facts for a plan (private)
-version_added: 1.2.0
+module: _plan
+short_description: Plan a host's units and holds (private)
+version_added: 1.3.0
 description:
-  - Runs M(bettercompute.bcd.host_info), with labels if the host's units depend on them.
+  - Gathers the host's facts and plans its units and holds, in one request unless its units depend on its labels.
   - Only the collection's own roles and playbooks may use this action. It can change in any release.
 author:
   - bettercompute (@bettercompute)
 """
 
 EXAMPLES = r"""
-- name: Gather a host's facts for a plan
-  bettercompute.bcd._discover:
+- name: Plan a host's units and holds
+  bettercompute.bcd._plan:
 """

@@ -9,6 +9,7 @@ with the controller, so the loopback counters see this traffic alone.
 
 from __future__ import annotations
 
+import itertools
 import json
 import subprocess
 import sys
@@ -17,15 +18,20 @@ from pathlib import Path
 
 from tests.bench.measure import ROLE, Figure, medians, run_playbook, write_play
 from tests.real import install
+from tests.real.systemd.gpu_container import DEVICES, UUID
+from tests.real.systemd.nvidia_packages import PROGRAMS
 from tests.tools.paths import TOP
 
 PEERS = TOP / ".build" / "bench-peers"
 SYSCTLS = 30
+DRIVER = "580.95.05"
 SHORT_RUNS = 5  # a round repeats the runs that take a second, because their differences are small
 START_HOST = """
 mount -t tmpfs tmpfs "$2" && cd "$2" && mkdir upper work root
 mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" root
-mount --rbind /dev root/dev
+mount -t tmpfs -o mode=755 tmpfs root/dev
+for node in null zero random urandom tty; do touch root/dev/$node && mount --bind /dev/$node root/dev/$node; done
+mkdir -m 1777 root/dev/shm && ln -s /proc/self/fd root/dev/fd
 mount -t proc proc root/proc
 mount --bind -o ro root/proc/sys root/proc/sys
 ip link set lo up
@@ -39,6 +45,20 @@ chroot root sh -ec '
     /usr/sbin/sshd -o ListenAddress=127.0.0.1
 ' < key.pub
 """
+# One GPU, as far as a hold needs it. $1 has the shell scripts that stand in for NVIDIA's programs.
+ADD_GPU = f"""
+cd "$2" && install "$1/nvidia-smi" "$1/nvidia-modprobe" root/usr/bin
+printf %s "$3" > devices && mount --bind devices root/proc/devices
+mount -t tmpfs tmpfs root/proc/driver
+chroot root sh -ec '
+    cd /usr/lib/x86_64-linux-gnu && touch libnvidia-ml.so.{DRIVER} && ln -s libnvidia-ml.so.{DRIVER} libnvidia-ml.so.1
+    mkdir -p /proc/driver/nvidia/gpus/0000:17:00.0 && cd /proc/driver/nvidia
+    echo "NVRM version: NVIDIA UNIX x86_64 Kernel Module  {DRIVER}  Tue Sep 23 10:11:16 UTC 2025" > version
+    printf "Model: NVIDIA H100 80GB HBM3\\nGPU UUID: {UUID}\\nDevice Minor: 0\\n" > gpus/0000:17:00.0/information
+    nvidia-modprobe -u -c 0
+'
+"""
+HOLD = {"allocation_id": "job_1", "binding": "BINDING_HOLD", "devices": [{"id": UUID}]}
 
 
 def measure(rounds):
@@ -56,7 +76,8 @@ def measure(rounds):
     return [
         Figure("converged host over ssh and sudo, × ping, with pipelining", _ratio(cost, "role", "ping"), at_most=1.05),
         Figure("the same without pipelining", _ratio(cost, "role, copied", "ping, copied"), at_most=1.05),
-        Figure("kB on the wire for it", max(cost["role"]["kB"], cost["role, copied"]["kB"]), at_most=30),
+        Figure("one bind from a NodeSpec, × ping, with pipelining", _ratio(cost, "bind", "ping"), at_most=1.3),
+        Figure("kB on the wire for a converged host", max(cost["role"]["kB"], cost["role, copied"]["kB"]), at_most=30),
         Figure("the same as an ordinary module, × ping, with pipelining", _ratio(cost, "module", "ping")),
         Figure("ping with pipelining, seconds", cost["ping"]["wall"]),
         Figure(
@@ -84,6 +105,7 @@ def _loopback_bytes():
 
 def _measure_inside(root, scratch, rounds):
     subprocess.run(["sh", "-ec", START_HOST, "sh", root, scratch], check=True, stdout=sys.stderr)
+    subprocess.run(["sh", "-ec", ADD_GPU, "sh", PROGRAMS, scratch, DEVICES], check=True, stdout=sys.stderr)
     values = _current_sysctls()
     host = {
         "ansible_host": "127.0.0.1",
@@ -106,7 +128,10 @@ def _measure_inside(root, scratch, rounds):
         "ping, copied": [ping, *no_pipelining],
         "role, copied": [ROLE, *no_pipelining],
         "sysctl": [write_play(scratch / "ours.yml", [{"bettercompute.bcd.sysctl": {"values": values}}])],
+        "bind": [ROLE, "--extra-vars", "bcd_node_spec_file=spec.json bcd_node_spec_complete=true"],
     }
+    short["release"] = short["bind"]  # so that the next round binds again
+    generations = itertools.count(1)
     long = {
         "module": [ROLE, "--extra-vars", "bcd_program_pass=false"],
         "ansible.posix": [write_play(scratch / "peer.yml", [loop])],
@@ -121,8 +146,18 @@ def _measure_inside(root, scratch, rounds):
     }
 
     def run(case, is_warm_up):
+        changes = case in ("bind", "release")
+        spec = {
+            "generation": next(generations),
+            "host": {"sysctl": values},
+            "devices": [HOLD] if case == "bind" else [],
+        }
+        (scratch / "spec.json").write_text(json.dumps(spec))
         before = _loopback_bytes()
-        seconds = run_playbook(scratch, {**short, **long}[case], settings, is_warm_up)
+        seconds = run_playbook(scratch, {**short, **long}[case], settings, is_warm_up or changes)
+        if case == "bind":
+            status = json.loads((scratch / "bcd-status/host.json").read_bytes())
+            assert status["sections"]["devices"]["bound"] == ["job_1"], status
         return {"wall": seconds, "kB": (_loopback_bytes() - before) / 1000}
 
     return {**medians(short, rounds * SHORT_RUNS, run), **medians(long, rounds, run)}

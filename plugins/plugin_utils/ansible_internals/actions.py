@@ -9,6 +9,7 @@ base class. tests/sim/test_ansible_internals.py checks it against the oldest and
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -19,7 +20,7 @@ from ansible.plugins.action import ActionBase
 
 def load_action(parent: Any, name: str, arguments: dict[str, Any]) -> Any:
     """Return another action plugin, with the connection and the task keywords of `parent`."""
-    task = parent._task.copy()
+    task = copy.copy(parent._task)  # its own method also copies every block around it
     task.action, task.args = name, arguments
     return parent._shared_loader_obj.action_loader.get(
         name,

@@ -26,6 +26,8 @@ NO_RESULT = "The bcd program ended without a result. See module_stdout and modul
 CONTROLLER_KEYS = ("_", "add_host", "add_group", "results")
 SIGNAL_STATUS = 128  # a shell adds this to the number of the signal that ended a command
 
+redact("")  # compiles its patterns before Ansible forks, and not in each worker
+
 
 class Request(NamedTuple):
     """A module's short name, its validated parameters, and whether it runs in check mode."""

@@ -378,6 +378,22 @@ def test_a_signed_spec_with_one_section_leaves_the_agent_repairing_the_other(nod
     assert [part["reason"] for part in status["sections"].values()] == [STALE, STALE]
 
 
+def test_a_host_that_kept_no_spec_for_its_units_is_not_called_converged(node, sign):
+    """Release 1.2.0 kept only the last envelope."""
+    node.send(sign(generation=1, host=wire(sysctl="x")), complete=False)
+    node.send(sign(generation=2, devices=[node.hold("a0")]), complete=False)
+    path = "/var/lib/bcd-hostconfig/helper-intent.json"
+    record = json.loads(node.machine.text(path))
+    del record["earlier"]
+    node.machine.put(path, json.dumps(record))
+    status = host_status._plan_sections(host_status.PredictedHost(node.machine))
+    assert status["state"] == "unknown"
+    assert "Sign one with host" in status["kept"]
+
+    node.send(sign(generation=3, host=wire(sysctl="x")), complete=False)
+    assert host_status._plan_sections(host_status.PredictedHost(node.machine))["state"] == "converged"
+
+
 def test_the_agent_verifies_the_earlier_spec_against_the_current_roots(node, sign):
     node.send(sign(generation=1, host=wire(sysctl="x")))
     other = pki.ControlPlane()

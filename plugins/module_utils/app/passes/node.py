@@ -45,7 +45,7 @@ def _short_status() -> dict[str, Any]:
     status: dict[str, Any] = {"holds": hold_facts(host), "health": current_health(PredictedHost(host))}
     predicted = PredictedHost(host)
     with suppress(BcdError, NotKnownYet):  # a section that cannot be planned has no conditions
-        units, holds, _why = accepted_config(predicted)
+        units, holds, *_others = accepted_config(predicted)
         if units is not None:
             status["section"] = run_section(units, True, plans=True)["section"]
         if holds is not None:

@@ -168,10 +168,8 @@ def _plan_sections(host: Host) -> dict[str, Any]:
         status.update(_plan_host(applied.host))
     if applied.devices is not None:
         status["devices"] = _plan_devices(applied.devices)
-    return {
-        **status,
-        "state": _worst_state([part for part in (status["section"], status["devices"]) if part is not None]),
-    }
+    state = _worst_state([part for part in (status["section"], status["devices"]) if part is not None])
+    return {**status, "state": UNKNOWN if applied.is_partial and state == "converged" else state}
 
 
 def _plan_host(options: SectionOptions) -> dict[str, Any]:

@@ -32,6 +32,7 @@ class Sections(NamedTuple):
     host: SectionOptions | None
     devices: HoldsOptions | None
     why: str = ""
+    is_partial: bool = False  # the host has units or holds whose signed spec it did not keep, as in release 1.2.0
 
 
 def from_spec(spec: Mapping[str, Any]) -> Sections:
@@ -112,16 +113,19 @@ def accepted_config(host: Host) -> Sections:
     with_units = memory.earlier if spec.host is None else memory.envelope
     with_holds = memory.earlier if spec.devices is None else memory.envelope
     why = f"signed spec of generation {spec.generation}"
+    lacks_units = with_units is None and bool(records.applied())
+    lacks_holds = with_holds is None and bool(holds.assignments)
     if memory.earlier is not None:
         why += f", and an earlier one for {'host' if spec.host is None else 'devices'}"
-    elif with_units is None and records.applied():
+    elif lacks_units:
         why += ". No signed spec has the applied units, so nothing repairs them. Sign one with host."
-    elif with_holds is None and holds.assignments:
+    elif lacks_holds:
         why += ". No signed spec has the holds, so nothing repairs them. Sign one with devices."
     return Sections(
         with_units and section._replace(signed_spec=with_units, generation=None, node_id=node_id),
         with_holds and holds._replace(signed_spec=with_holds, generation=None, assignments=None, node_id=None),
         why,
+        is_partial=lacks_units or lacks_holds,
     )
 
 

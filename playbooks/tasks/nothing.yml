@@ -4,4 +4,5 @@
 
 # An import of this file costs nothing, whereas Ansible forks even for a task that it skips.
 ---
-[]
+- name: Do nothing
+  block: [] # Ansible warns of a file that is empty

@@ -10,6 +10,7 @@ from typing import Any
 from ..module_utils.engine.codes import CONDITION_CHANGED
 from ..module_utils.errors import Refused
 from ..module_utils.formats.option_names import rename_options
+from ..modules import host_info
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import option_names, read_node_spec
 from ..plugin_utils.roles import devices
@@ -48,6 +49,7 @@ class ActionModule(cdi_holds.ActionModule):
             lambda: self._hold(call, host),
             is_plan=self._task.check_mode,
             describe=lambda: self._describe(host),
+            read_facts=lambda: self._execute(Call("host_info", {}, host_info.OPTIONS, {}), task_vars),
         )
 
     def _describe(self, host: Variables) -> dict[str, Any]:

@@ -13,6 +13,7 @@ import hashlib
 import json
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Optional
 
@@ -40,10 +41,12 @@ def with_reply(
     is_plan: bool,
     is_first: bool = False,
     describe: Describe = None,
+    read_facts: Describe = None,
 ) -> Any:
     """Return the result of `run`, and record it as `part` of the status if the host has a NodeSpec.
 
-    The last task passes `describe`, which queries the host for whatever the status then lacks.
+    The last task passes `describe`, which queries the host for whatever the status then lacks, and
+    `read_facts` for an inventory that its own change has outdated.
     """
     name, source = str(host.values["inventory_hostname"]), "plan" if is_plan else "converge"
     try:
@@ -65,8 +68,18 @@ def with_reply(
         _save_error(path, status, "InvalidSpec", REPLACED)
         raise InvalidSpec(REPLACED)
     result = _run_and_save(run, part, path, status)
+    if read_facts and status["inventory"] and result.get("changed") and not is_plan:
+        _renew_inventory(path, status, read_facts)
     _fill_in(path, status, describe)
     return result
+
+
+def _renew_inventory(path: Path, status: Status, read_facts: Callable[[], Mapping[str, Any]]) -> None:
+    """A scheduler could take a GPU that has just been bound for free, so no inventory is better than the old one."""
+    status["inventory"] = None
+    with suppress(AnsibleError):
+        add_result(status, "inventory", read_facts())
+    _save(path, status)
 
 
 def _fill_in(path: Path, status: Status, describe: Describe) -> None:

@@ -61,8 +61,8 @@ def keeps(change, _unit):
 def preview(change, unit):
     if f"{change.name} (roll back)" in change.preview.text:
         return "The preview names the rollback, which covers every unit."
-    if change.is_signed and f"{change.name}: Rolling back after" in change.output.text:
-        return "A signed rollback applies the spec that the operator has signed for it, which may be older."
+    if f"{change.name}: Rolling back after" in change.output.text and (change.is_signed or _came_later(change, unit)):
+        return "A rollback applies the section from before the rollout, or the spec that was signed for it."
     if unit in ("gpu-settings", "mig-layout") and unit not in change.before.applied:
         return "A boot or a new driver resets what a removed unit has left on the GPUs."
     if "Restore if undone" in change.preview.text and _is_restored(change, unit):
@@ -74,6 +74,12 @@ def preview(change, unit):
     if unit == DRIVER and "bcd_reboot_patch_tasks" in change.output.variables:
         return "No preview knows what the site's own tasks install."
     return ""
+
+
+def _came_later(change, unit):
+    """Return whether a converge has added the unit since the rollout began."""
+    earlier = json.loads(change.host.text(f"{STATE}/rollout.json"))["accepted"]["units"]
+    return unit not in earlier and unit in change.before.applied
 
 
 def _has_unrecorded_mode(before, unit):

@@ -359,7 +359,7 @@ class Reboot(Sequence):
         if self.remaining:
             return
         if plan["unconverged"]:
-            playbook = ROLLOUT if is_disruptive(plan) else "converge"
+            playbook = ROLLOUT if is_disruptive(plan) or self.facts.is_marked else "converge"
             retry = [RETRY] if playbook == ROLLOUT and self.facts.rollout.phase == ROLLED_BACK else []
             self.next_run = NextRun(playbook, retry, f"Not converged: {', '.join(plan['unconverged'])}.")
             self.ops.say(f"No unit needs a reboot any more. Run {playbook} for {', '.join(plan['unconverged'])}.")

@@ -24,6 +24,7 @@ PHRASES = {
     "Finish the rollout": "rollout",
     "reboot the node": "reboot -e bcd_reboot_if_needed=true",
     "Reset it with gpu_reset": "reset",
+    "The status playbook shows what is left": "status",
 }
 
 

@@ -132,6 +132,10 @@ WALKS = {
         "gres a100 locked: set mig-2g; patch crash@18; converge crash@8; power-cut; reboot if-needed"
     ),
     "an update after an unverified boot fails each verification": "docker: set no-ecc; converge; power-cut; update",
+    "a reboot names converge for a change that is held back for a rollout": (
+        "slurm pair signed locked wide updates-driver: xid 79; xid 95; reset crash@9; set 595-locked; "
+        "converge crash@8; patch; rollout; set 580-locked; converge cut@7"
+    ),
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

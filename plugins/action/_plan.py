@@ -79,7 +79,9 @@ class ActionModule(ActionBase):
         """Keep the result as a task would register it. A host that is unreachable gets no second timeout."""
         lost = next((result for result in self.parts.values() if result.get("unreachable")), None)
         if lost:
-            self.parts[part] = lost if part == DISCOVERY else skipped("The host is unreachable.")
+            self.parts[part] = skipped("The host is unreachable.")
+            if part == DISCOVERY:  # programs look for the error there
+                self.parts[UNITS], self.parts[DISCOVERY] = self.parts[DISCOVERY], lost
             return
         try:
             result = dict(run())
@@ -102,6 +104,8 @@ def _merged(parts: Mapping[str, Result]) -> Result:
         merged["warnings"] += result.get("warnings", [])
         diff = result.get("diff") or []
         merged["diff"] += diff if isinstance(diff, list) else [diff]
+    if "ansible_stats" in parts[UNITS]:  # the pending reboots
+        merged["ansible_stats"] = parts[UNITS]["ansible_stats"]
     if parts[DISCOVERY]["failed"] and not parts[UNITS].get("failed"):  # which fails no host
         merged["warnings"].append(f"The report lacks a host's facts. {parts[DISCOVERY].get('msg')}")
     return merged

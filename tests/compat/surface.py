@@ -60,8 +60,10 @@ def find_breaks(old, new, path=()):
 
 
 def _own(entries):
+    """Return the collection's public entries."""
     prefix = f"{COLLECTION}."
-    return [(name.removeprefix(prefix), entry) for name, entry in entries.items() if name.startswith(prefix)]
+    own = [(name.removeprefix(prefix), entry) for name, entry in entries.items() if name.startswith(prefix)]
+    return [(name, entry) for name, entry in own if not name.startswith("_")]
 
 
 def _plugin(entry):

@@ -113,7 +113,9 @@ class Ran:
     @property
     def status(self) -> dict[str, Any]:
         """The last whole-host result."""
-        passes = [f"bettercompute.bcd.{name}" for name in ("host_plan", "host_section", "_converge", "_section")]
+        if plans := self.results("._plan"):
+            return plans[-1]["registered"]["bcd_plan"]
+        passes = [f"bettercompute.bcd.{name}" for name in ("host_plan", "host_section", "_converge")]
         found = [event["result"] for event in self.events["tasks"] if event["action"] in passes]
         last: dict[str, Any] = found[-1]
         return last

@@ -8,6 +8,6 @@ minor_changes:
   - A run warns when it applies an older generation, and a section that is refused for its age has the ``reason``
     ``StaleGeneration``.
   - host_section, host_plan, cdi_holds - add the option ``complete``.
-  - cdi_holds - add the options ``rejected`` and ``describe_node``.
+  - cdi_holds - add the options ``rejected``, ``describe_node`` and ``describe_units``.
 bugfixes:
   - After a signed spec with one section, the agent and ``bcd status`` use the last signed spec that has the other.

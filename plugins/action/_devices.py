@@ -48,15 +48,15 @@ class ActionModule(cdi_holds.ActionModule):
             "devices",
             lambda: self._hold(call, host),
             is_plan=self._task.check_mode,
-            describe=lambda: self._describe(host),
+            describe=lambda with_units: self._describe(host, with_units),
             read_facts=lambda: self._execute(Call("host_info", {}, host_info.OPTIONS, {}), task_vars),
         )
 
-    def _describe(self, host: Variables) -> dict[str, Any]:
+    def _describe(self, host: Variables, with_units: bool) -> dict[str, Any]:
         """Return a result with the node's holds, conditions and events. In check mode, this needs no lock."""
         if _is_image(self._task, host):
             return {}
-        options = _describing(devices.journal_options(host, []))
+        options = _describing(devices.journal_options(host, []), with_units)
         was_check, self._task.check_mode = self._task.check_mode, True
         try:
             return self._run_holds(options, host)
@@ -134,8 +134,8 @@ def first_request(task: Any, host: Variables) -> Request | None:
             options = {**options, **acknowledgement}
         elif acknowledgement:
             options = _describing(acknowledgement)
-        elif read_node_spec(host) and (check or not devices.delivers_conditions(host)):
-            options, check = _describing(devices.journal_options(host, [])), True
+        elif (node := read_node_spec(host)) and (check or not devices.delivers_conditions(host)):
+            options, check = _describing(devices.journal_options(host, []), with_units=not node.host), True
         else:
             return None
         return cdi_holds.normalized(_holds_call(task, options, host)).request(check)
@@ -147,8 +147,8 @@ def _is_image(task: Any, host: Variables) -> bool:
     return read_target(task.module_defaults, host) not in (UNSET, None, "host")
 
 
-def _describing(options: dict[str, Any]) -> dict[str, Any]:
-    return {**NO_HOLDS, **options, "describe_node": True}
+def _describing(options: dict[str, Any], with_units: bool = True) -> dict[str, Any]:
+    return {**NO_HOLDS, **options, "describe_node": True, "describe_units": with_units}
 
 
 def _holds_call(task: Any, options: dict[str, Any], host: Variables) -> Call:

@@ -69,6 +69,11 @@ options:
     type: bool
     default: false
     version_added: 1.3.0
+  describe_units:
+    description: Whether RV(node) has the units' conditions. V(false) spares their plan, if you have just applied them.
+    type: bool
+    default: true
+    version_added: 1.3.0
   passthrough:
     description: GPUs that are reserved for virtual machines through VFIO. They cannot be held.
     type: list

@@ -171,7 +171,7 @@ def test_the_playbook_binds_and_releases_signed_holds(tmp_path: Path) -> None:
     planned = site.play(PLAN, bcd_converge_signed_spec=spec(6, devices=[]))
     assert not planned.failed, planned.errors
     assert planned.results("._plan")[0]["registered"]["bcd_devices_plan"]["released"] == ["alloc_1"]
-    assert planned.status["todo"] == ["kernel-modules", "sysctl"]
+    assert planned.results("._plan")[0]["registered"]["bcd_plan"]["todo"] == ["kernel-modules", "sysctl"]
     assert (site.host.changes(), site.host.read(MEMORY)) == ([], accepted)
 
     # A spec of devices alone leaves the host's configuration alone.

@@ -30,7 +30,7 @@ STATUS_DIR, DEFAULT_DIR = "bcd_node_status_dir", "bcd-status"
 RUN_ID = hashlib.sha256(constants.DEFAULT_LOCAL_TMP.encode()).hexdigest()[:16]  # each run has a new directory
 REPLACED = "The NodeSpec was replaced during the run. Run again to apply the new one."
 
-Describe = Optional[Callable[[], Mapping[str, Any]]]
+Describe = Optional[Callable[[bool], Mapping[str, Any]]]  # it is told whether the status lacks the units' conditions
 
 
 def with_reply(
@@ -41,7 +41,7 @@ def with_reply(
     is_plan: bool,
     is_first: bool = False,
     describe: Describe = None,
-    read_facts: Describe = None,
+    read_facts: Callable[[], Mapping[str, Any]] | None = None,
 ) -> Any:
     """Return the result of `run`, and record it as `part` of the status if the host has a NodeSpec.
 
@@ -87,7 +87,7 @@ def _fill_in(path: Path, status: Status, describe: Describe) -> None:
     if describe is None or is_whole(status):
         return
     try:
-        result = describe()
+        result = describe(not status["sections"].get("host", {}).get("units"))
     except AnsibleError as error:
         result = {"msg": error.message}
     add_observations(status, result)

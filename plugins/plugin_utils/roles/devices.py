@@ -20,7 +20,7 @@ from .units import SIGNED_SPEC
 PREFIX = "bcd_devices_"
 ASSIGNMENTS, OWN_SPEC, EVENTS_URL = (PREFIX + name for name in ("assignments", "signed_spec", "events_url"))
 CONDITION_EVENTS = "bcd_config_condition_events"
-FROM_NODE_SPEC = ("complete", "rejected", "describe_node")
+FROM_NODE_SPEC = ("complete", "rejected", "describe_node", "describe_units")
 # The role acknowledges what it has delivered, and fails only after that.
 MODULE_ONLY = ("acknowledge", "fail_on", *FROM_NODE_SPEC)
 

@@ -48,7 +48,7 @@ def run_holds(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     if options.describe_node:
         from .node import with_node
 
-        return with_node(result)
+        return with_node(result, options.describe_units)
     return result
 
 

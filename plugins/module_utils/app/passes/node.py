@@ -26,10 +26,10 @@ from .next_boot import boot_conditions
 from .section import run_section
 
 
-def with_node(result: Mapping[str, Any]) -> dict[str, Any]:
+def with_node(result: Mapping[str, Any], plans_units: bool = True) -> dict[str, Any]:
     """Return the result with the key `node`, or with a warning if the host cannot be read."""
     try:
-        status = call_helper("host.status") if needs_helper() else _short_status()
+        status = call_helper("host.status") if needs_helper() else _short_status(plans_units)
     except BcdError as error:
         warning = f"Cannot read the host's holds and conditions. {error.message}"
         return with_warnings(result, [*result.get("warnings", ()), warning])
@@ -39,14 +39,14 @@ def with_node(result: Mapping[str, Any]) -> dict[str, Any]:
     return {**result, "node": {"holds": holds, "conditions": _conditions(status)}}
 
 
-def _short_status() -> dict[str, Any]:
+def _short_status(plans_units: bool) -> dict[str, Any]:
     """Return the keys of host_status that have the holds and the conditions. The others take longer to read."""
     host = CachedHost(machine.open_machine())
     status: dict[str, Any] = {"holds": hold_facts(host), "health": current_health(PredictedHost(host))}
     predicted = PredictedHost(host)
     with suppress(BcdError, NotKnownYet):  # a section that cannot be planned has no conditions
         units, holds, *_others = accepted_config(predicted)
-        if units is not None:
+        if units is not None and plans_units:
             status["section"] = run_section(units, True, plans=True)["section"]
         if holds is not None:
             holds = with_signed_options(holds, predicted)

@@ -115,6 +115,7 @@ class HoldsOptions(NamedTuple):
     complete: Annotated[bool, Option(kept=True, sparse=True)] = False
     rejected: Annotated[Entries, Option(kept=True, sparse=True, spec={"options": REJECTED})] = None
     describe_node: Annotated[bool, Option(local=True)] = False
+    describe_units: Annotated[bool, Option(local=True)] = True
     origin: Origin = Origin.OPERATOR
 
 

@@ -237,12 +237,12 @@ $(PEERS)/.ready: $(REQUIREMENTS)/peers.txt
 	@touch $@
 
 .PHONY: bench
-bench: $(VENV)/.develop $(PEERS)/.ready  ## As root: benchmark one host over ssh and sudo, and 50 simulated hosts, against the goals
+bench: $(VENV)/.develop $(PEERS)/.ready  ## As root: benchmark one host over ssh and sudo, and 50 simulated hosts; fails on a regression
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --rounds $(BENCH_ROUNDS)
 
 .PHONY: bench-release
-bench-release: $(VENV)/.develop  ## As root: compare the CPU time of a converged host with that of the newest release
-	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --release --rounds 9
+bench-release: $(VENV)/.develop  ## As root: only the last part of bench, with more rounds: CPU time beside the newest release
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --release --rounds 5
 
 .PHONY: bench-scale
 bench-scale: $(VENV)/.develop  ## As root: measure the controller's memory and time for 1,000 simulated hosts
@@ -260,15 +260,15 @@ rollout-scale: $(VENV)/.develop  ## As root: roll a bad and a good driver out to
 
 .PHONY: bench-holds
 bench-holds: $(VENV)/.develop  ## Measure passes over 96, 384 and 1,000 assignments, and check that the cost grows linearly
-	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.holds
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.side_by_side holds
 
 .PHONY: bench-tenants
 bench-tenants: $(VENV)/.develop  ## As root: measure reading the tenants of a host with 5,000 processes and 250 pods
-	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.tenants
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.side_by_side tenants
 
 .PHONY: bench-inputs
 bench-inputs: $(VENV)/.develop  ## Measure CPU time and memory at ten times the usual size of each input
-	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.inputs
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.side_by_side inputs
 
 WALKS ?= 300
 

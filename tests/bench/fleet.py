@@ -11,13 +11,13 @@ import subprocess
 import sys
 import tempfile
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.wire_section import to_section
 from tests.bench import replay
 from tests.bench.cgroups import GROUPS, Groups
-from tests.bench.measure import ROLE, Figure, medians, run_playbook, write_play
-from tests.compat.versions import RELEASES, extract_release
+from tests.bench.measure import ROLE, Figure, install_release, medians, run_playbook, write_play
 from tests.kubelet.grpc_server import Server
 from tests.sim import twelve_units
 from tests.sim.machine import put
@@ -25,7 +25,7 @@ from tests.sim.machine import put
 HERE = Path(__file__).resolve().parent
 HOSTS = 50
 CHECKOUT, RELEASE = "collections", "release"  # the collection paths, in the scratch directory
-PLAYBOOKS = {"role": ROLE, "plan": "bettercompute.bcd.plan", "status": "bettercompute.bcd.status"}
+PLAYBOOKS = {"converge": ROLE, "plan": "bettercompute.bcd.plan", "status": "bettercompute.bcd.status"}
 FROM_SPEC = "converge from NodeSpec files"
 CONTROLLER_GOALS = {FROM_SPEC: 2.0, "plan": 2.5, "status": 2.0}
 PYTHON = os.path.realpath(sys.executable)  # the hosts' Python, without the virtual environment's packages
@@ -54,14 +54,14 @@ def measure(rounds, hosts=HOSTS):
     def over_empty(case, side):
         return cost[case][side] - cost["empty"][side]
 
-    def ratio(side, case="role"):
+    def ratio(side, case="converge"):
         return over_empty(case, side) / over_empty("trivial", side)
 
     figures = [
         Figure(f"twelve units, {hosts} hosts, × a trivial module: controller", ratio("controller"), at_most=2.0),
         Figure("the same: host", ratio("host"), at_most=1.0),
-        Figure("the same in ms a host: controller", 1000 * over_empty("role", "controller") / hosts),
-        Figure("the same in ms a host: host", 1000 * over_empty("role", "host") / hosts),
+        Figure("the same in ms a host: controller", 1000 * over_empty("converge", "controller") / hosts),
+        Figure("the same in ms a host: host", 1000 * over_empty("converge", "host") / hosts),
     ]
     for case, goal in CONTROLLER_GOALS.items():
         figures.append(Figure(f"{case}, × a trivial module: controller", ratio("controller", case), at_most=goal))
@@ -71,40 +71,43 @@ def measure(rounds, hosts=HOSTS):
 
 def measure_scale():
     """Return the controller's memory and time for 1,000 hosts with 50 forks."""
-    with _fleet(64) as (_scratch, run):
-        run(ROLE, 64, 50, True)
+    with _fleet(64, with_release=True) as (_scratch, run):
+        for version in (RELEASE, CHECKOUT):
+            run(ROLE, 64, 50, True, version=version)
         hundred, thousand = (run(ROLE, count, 50, False) for count in (100, 1000))
+        released = run(ROLE, 1000, 50, False, version=RELEASE)
     return [
         Figure("controller memory at 1,000 hosts, GiB", thousand["peak"] / 2**30, at_most=0.4),
         Figure("controller time a host, 1,000 hosts over 100", thousand["controller"] / 10 / hundred["controller"]),
         Figure("1,000 hosts by the clock, seconds", thousand["wall"]),
+        Figure("controller memory", thousand["peak"] / released["peak"], of_release=True),
+        Figure("controller CPU", thousand["controller"] / released["controller"], of_release=True),
     ]
 
 
 def measure_against_release(rounds, hosts=10):
-    """Return the processor time of a converged pass as a multiple of the newest release's, on the same hosts."""
+    """Return the processor time of each playbook as a multiple of the newest release's, on the same hosts."""
     with _fleet(hosts, with_release=True) as (scratch, run):
-        cases = {
-            "empty": (write_play(scratch / "empty.yml", []), CHECKOUT),
-            CHECKOUT: (ROLE, CHECKOUT),
-            RELEASE: (ROLE, RELEASE),
-        }
+        plays = {**PLAYBOOKS, FROM_SPEC: ROLE}
+        empty = write_play(scratch / "empty.yml", [])
 
-        def run_case(case, is_warm_up):
-            play, version = cases[case]
-            return run(play, hosts, 1, is_warm_up, version=version)
+        def run_case(name, case, is_warm_up):
+            play, version = (empty, CHECKOUT) if case == "empty" else (plays[name], case)
+            return run(play, hosts, 1, is_warm_up, from_spec=name == FROM_SPEC, version=version)
 
-        cost = medians(cases, rounds, run_case)
+        # One playbook after another: the first run with other input saves that, which would count against one side.
+        cost = {name: medians(("empty", CHECKOUT, RELEASE), rounds, partial(run_case, name)) for name in plays}
 
-    def ratio(*sides):
-        empty, checkout, release = (sum(cost[case][side] for side in sides) for case in cases)
+    def ratio(name, *sides):
+        empty, checkout, release = (sum(case[side] for side in sides) for case in cost[name].values())
         return (checkout - empty) / (release - empty)
 
-    return [
-        Figure(f"twelve converged units, × release {RELEASES[-1]}: in all", ratio(*GROUPS), at_most=1.05),
-        Figure("the same: controller", ratio("controller"), at_most=1.05),
-        Figure("the same: host, with the programs that it runs", ratio("host", "tools"), at_most=1.05),
-    ]
+    figures = []
+    for name in plays:
+        goal = 1.05 if name == "converge" else None
+        figures.append(Figure(f"{name}: controller", ratio(name, "controller"), at_most=goal, of_release=True))
+        figures.append(Figure(f"{name}: host and its programs", ratio(name, "host", "tools"), goal, of_release=True))
+    return figures
 
 
 @contextmanager
@@ -159,10 +162,9 @@ def _fleet(tree_count, with_release=False):
             run(playbook, 1, 1, True)
         run(ROLE, 1, 1, True, from_spec=True)
         if with_release:
-            namespace = scratch / RELEASE / "ansible_collections" / "bettercompute"
-            namespace.mkdir(parents=True)
-            extract_release(RELEASES[-1], namespace / "bcd", "meta", "playbooks", "plugins", "roles")
-            run(ROLE, 1, 1, True, version=RELEASE)
+            install_release(scratch / RELEASE)
+            for playbook in PLAYBOOKS.values():
+                run(playbook, 1, 1, True, version=RELEASE)
         answers = replay.recorded(trees[0])
         for name, tree in hosts.trees.items():
             replay.install(tree, json.loads(json.dumps(answers).replace("node-000", name)))

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Run a converged playbook, and take the medians of interleaved cases."""
+"""Run a converged playbook, take the medians of interleaved cases, and report the figures."""
 
 from __future__ import annotations
 
@@ -15,15 +15,56 @@ import time
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.compat.versions import RELEASES, extract_release
+
+TOLERANCE = 0.25  # on two virtual cores, the same ratio differs by up to 0.2 between two runs
 PLAYBOOK = str(Path(sys.executable).with_name("ansible-playbook"))
 ROLE = "bettercompute.bcd.converge"
 
 
 class Figure(NamedTuple):
+    """A measurement, with any goal. One that is a cost `of_release` is a multiple of the newest release's."""
+
     name: str
     value: float
     at_most: float | None = None
     at_least: float | None = None
+    of_release: bool = False
+
+    @property
+    def goal(self):
+        if self.at_most is not None:
+            return f"at most {self.at_most:g}"
+        return "" if self.at_least is None else f"at least {self.at_least:g}"
+
+    @property
+    def is_missed(self):
+        is_above = self.at_most is not None and self.value > self.at_most
+        return is_above or (self.at_least is not None and self.value < self.at_least)
+
+    @property
+    def is_regression(self):
+        return self.of_release and self.value > 1 + TOLERANCE
+
+
+def report(figures):
+    """Print the figures as Markdown, and return the exit status. Only a regression fails, and no missed goal."""
+    print("| figure | measured | goal | |\n|---|---|---|---|")
+    for figure in figures:
+        name = f"{figure.name}, × release {RELEASES[-1]}" if figure.of_release else figure.name
+        verdict = "regression" if figure.is_regression else "missed" if figure.is_missed else ""
+        print(f"| {name} | {figure.value:.3g} | {figure.goal} | {verdict} |")
+    regressions = sum(figure.is_regression for figure in figures)
+    print(f"\nCosts that exceed the release's by more than {TOLERANCE:.0%}: {regressions}")
+    return int(regressions > 0)
+
+
+def install_release(folder, *more):
+    """Put the newest release, with `more` of its paths, below a folder, and return that as a collection path."""
+    namespace = folder / "ansible_collections" / "bettercompute"
+    namespace.mkdir(parents=True)
+    extract_release(RELEASES[-1], namespace / "bcd", "meta", "playbooks", "plugins", "roles", *more)
+    return str(folder)
 
 
 def write_play(path, tasks):

@@ -16,7 +16,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.bench.measure import ROLE, Figure, medians, run_playbook, write_play
+from tests.bench.measure import ROLE, Figure, install_release, medians, run_playbook, write_play
 from tests.real import install
 from tests.real.systemd.gpu_container import DEVICES, UUID
 from tests.real.systemd.nvidia_packages import PROGRAMS
@@ -85,6 +85,8 @@ def measure(rounds):
             over_empty("ansible.posix") / over_empty("sysctl"),
             at_least=25,
         ),
+        Figure("converged host over ssh", _ratio(cost, "role", "role, released"), of_release=True),
+        Figure("one bind over ssh", _ratio(cost, "bind", "bind, released"), of_release=True),
     ]
 
 
@@ -130,7 +132,10 @@ def _measure_inside(root, scratch, rounds):
         "sysctl": [write_play(scratch / "ours.yml", [{"bettercompute.bcd.sysctl": {"values": values}}])],
         "bind": [ROLE, "--extra-vars", "bcd_node_spec_file=spec.json bcd_node_spec_complete=true"],
     }
-    short["release"] = short["bind"]  # so that the next round binds again
+    # Each bind follows a release of the hold.
+    short["unbind"] = short["bind, released"] = short["unbind, released"] = short["bind"]
+    short["role, released"] = short["role"]
+    released = {"ANSIBLE_COLLECTIONS_PATH": install_release(scratch / "release")}
     generations = itertools.count(1)
     long = {
         "module": [ROLE, "--extra-vars", "bcd_program_pass=false"],
@@ -146,16 +151,14 @@ def _measure_inside(root, scratch, rounds):
     }
 
     def run(case, is_warm_up):
-        changes = case in ("bind", "release")
-        spec = {
-            "generation": next(generations),
-            "host": {"sysctl": values},
-            "devices": [HOLD] if case == "bind" else [],
-        }
+        name, _comma, variant = case.partition(", ")
+        devices = [HOLD] if name == "bind" else []
+        spec = {"generation": next(generations), "host": {"sysctl": values}, "devices": devices}
         (scratch / "spec.json").write_text(json.dumps(spec))
+        given = {**settings, **released} if variant == "released" else settings
         before = _loopback_bytes()
-        seconds = run_playbook(scratch, {**short, **long}[case], settings, is_warm_up or changes)
-        if case == "bind":
+        seconds = run_playbook(scratch, {**short, **long}[case], given, is_warm_up or name in ("bind", "unbind"))
+        if name == "bind":
             status = json.loads((scratch / "bcd-status/host.json").read_bytes())
             assert status["sections"]["devices"]["bound"] == ["job_1"], status
         return {"wall": seconds, "kB": (_loopback_bytes() - before) / 1000}

@@ -16,15 +16,12 @@ from pathlib import Path
 
 from tests.bench.cgroups import Groups
 from tests.bench.fleet import JOIN_GROUPS, TRIVIAL_MODULE
-from tests.bench.measure import Figure, write_play
-from tests.bench.run import print_table
-from tests.compat.versions import RELEASES, extract_release
+from tests.bench.measure import Figure, install_release, report, write_play
 from tests.sim import controller, driver_rollout
 from tests.sim.driver_rollout import GOOD, OLD, Pool, section
 
 RESULTS = ("ok:", "changed:", "skipping: [", "included:")
 ROLLOUT = "bettercompute.bcd.rollout"
-WAIT_SECONDS = 15
 
 
 @contextmanager
@@ -74,9 +71,6 @@ def measure(hosts):
         started = time.monotonic()
         change, lines = run(ROLLOUT, GOOD)
         seconds = time.monotonic() - started
-        polling = {
-            strategy: seconds * _polling_cost(run, pool.scratch, strategy) for strategy in ("host_pinned", "linear")
-        }
         _idle, idle_lines = run(ROLLOUT, GOOD)
         calm, _lines = run(ROLLOUT, OLD, ANSIBLE_CONFIG=_calm_config(pool.scratch))
         against_release = _against_release(run, pool.scratch, empty)
@@ -89,10 +83,8 @@ def measure(hosts):
         Figure(f"task results for a driver change, a host of {hosts}", results(lines), at_most=12),
         Figure("lines of default output", len(lines) / hosts, at_most=40),
         Figure("controller CPU for a driver change, seconds a host", (change - empty) / hosts),
-        Figure("the same, × a trivial module", (change - empty) / module),
-        Figure("Ansible alone, waiting as long with the waves' strategy", polling["host_pinned"] / module),
-        Figure("the same wait with the linear strategy", polling["linear"] / module),
-        Figure("the driver change with internal_poll_interval 0.05", (calm - empty) / module, at_most=15),
+        Figure("the same, × a trivial module", (change - empty) / module, at_most=15),
+        Figure("the same with internal_poll_interval 0.05", (calm - empty) / module),
         Figure("the driver change by the clock, seconds", seconds),
         Figure("task results with nothing to do", results(idle_lines), at_most=3),
         *against_release,
@@ -101,10 +93,7 @@ def measure(hosts):
 
 def _against_release(run, scratch, empty):
     """Let the checkout and the newest release each take the same hosts from OLD to GOOD, and from GOOD to OLD."""
-    namespace = scratch / "release" / "ansible_collections" / "bettercompute"
-    namespace.mkdir(parents=True)
-    extract_release(RELEASES[-1], namespace / "bcd", "meta", "playbooks", "plugins", "roles")
-    settings = {"checkout": {}, "release": {"ANSIBLE_COLLECTIONS_PATH": str(scratch / "release")}}
+    settings = {"checkout": {}, "release": {"ANSIBLE_COLLECTIONS_PATH": install_release(scratch / "release")}}
     run(ROLLOUT, OLD, **settings["release"])  # the hosts cache its program
     cpu, lines = Counter(), Counter()
     for name, version in (("release", GOOD), ("checkout", OLD), ("checkout", GOOD), ("release", OLD)):
@@ -112,23 +101,9 @@ def _against_release(run, scratch, empty):
         cpu[name] += seconds - empty
         lines[name] += len(output)
     return [
-        Figure("controller CPU for a driver change, × the newest release", cpu["checkout"] / cpu["release"], at_most=1),
-        Figure("lines of default output, × the newest release", lines["checkout"] / lines["release"], at_most=1),
+        Figure("controller CPU for a driver change", cpu["checkout"] / cpu["release"], at_most=1, of_release=True),
+        Figure("lines of default output", lines["checkout"] / lines["release"], at_most=1, of_release=True),
     ]
-
-
-def _polling_cost(run, scratch, strategy):
-    """Return the CPU seconds that Ansible spends for each second of waiting, in a play without this collection."""
-    cpu, wall = [], []
-    for seconds in (0, WAIT_SECONDS):
-        # Only one host waits. While all forks are busy, the linear strategy would poll ten times as often.
-        tasks = [{"ansible.builtin.raw": f"sleep {seconds}", "when": "inventory_hostname == ansible_play_hosts[0]"}]
-        play = {"hosts": "all", "gather_facts": False, "strategy": strategy, "tasks": tasks}
-        (scratch / "wait.yml").write_text(json.dumps([play]))
-        started = time.monotonic()
-        cpu.append(run(str(scratch / "wait.yml"))[0])
-        wall.append(time.monotonic() - started)
-    return (cpu[1] - cpu[0]) / (wall[1] - wall[0])
 
 
 def _calm_config(scratch):
@@ -147,9 +122,11 @@ def measure_scale(hosts, budget):
         ):
             story(pool, budget)
             print(f"Passed after {time.monotonic() - started:.0f} s: {story.__name__.replace('_', ' ')}", flush=True)
+        most = max(map(len, pool.out_of_service()))
+        assert most <= budget, f"{most} hosts were out of service at once"
         return [
             Figure(f"controller memory for {hosts} hosts, GiB", groups.peak("controller") / 2**30, at_most=0.5),
-            Figure("hosts out of service at once", max(map(len, pool.out_of_service())), at_most=budget),
+            Figure("hosts out of service at once", most, at_most=budget),
         ]
 
 
@@ -159,8 +136,8 @@ def main():
     parser.add_argument("--hosts", type=int, help="10, or with --scale 200")
     parser.add_argument("--budget", type=int, default=20, help="with --scale")
     given = parser.parse_args()
-    return print_table(measure_scale(given.hosts or 200, given.budget) if given.scale else measure(given.hosts or 10))
+    return report(measure_scale(given.hosts or 200, given.budget) if given.scale else measure(given.hosts or 10))
 
 
 if __name__ == "__main__":
-    sys.exit(int(main()))
+    sys.exit(main())

@@ -102,6 +102,12 @@ def settle_kernel_lock(
     return bool(stale)
 
 
+def lacks_kernel_lock(packages: Packages, history: History) -> bool:
+    """Return whether an update could bring a kernel while bcd's lock keeps its prebuilt module back."""
+    images = [package for package in packages.installed.values() if selects_kernel(package.name, packages)]
+    return _needs_lock(packages, history, locks_driver=False) and not all(package.held for package in images)
+
+
 def _needs_lock(packages: Packages, history: History, locks_driver: bool) -> bool:
     """Locks outlast the setting that asked for them. Fabric Manager's counts too, since it may depend on the driver."""
     if packages.distribution.image or not is_prebuilt(packages.installed):

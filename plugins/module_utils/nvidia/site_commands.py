@@ -22,6 +22,7 @@ AT_REBOOT = re.compile(r"(?m)^[ \t]*(@reboot\b.*)")
 TARGETS = ("multi-user.target", "graphical.target", "default.target")
 SCRIPT = re.compile(r"(?m)^(?:ExecStart\w*=|@reboot\b).*?(/[\w./-]+\.sh)\b")
 COMMAND = re.compile(r"nvidia-(?:smi|mig-parted)[ \t][^\n;&|>]*")
+SPEC_OUTPUT = re.compile(r"""nvidia-ctk\b[^\n;&|]* cdi generate\b[^\n;&|]*(?:--output|>)[= ]*["']?(/[\w./-]+)""")
 LIMIT_OPTION = re.compile(r"""\s(?:-pl|--power-limit)[=\s]+["']?([0-9]*)""")
 MIG_OPTION = re.compile(r"\s(-cgi|--create-gpu-instance|-mig 0|apply)\b")
 VOLATILE_OPTION = re.compile(r"\s(-(pl|ac|lgc|lmc|c)|--(power-limit|(applications|lock-\w+)-clocks|compute-mode))\b")
@@ -38,6 +39,17 @@ class SiteCommand(NamedTuple):
 
 def read_site_commands(host: Host, manages_all_gpus: bool) -> tuple[SiteCommand, ...]:
     """Return the commands. One that selects GPUs counts only if bcd manages all, because it may be for the others."""
+    texts = _boot_code(host)
+    commands = (SiteCommand(path, line) for path, text in texts.items() for line in COMMAND.findall(text))
+    return tuple(command for command in commands if manages_all_gpus or not SELECTOR.search(command.line))
+
+
+def find_spec_writers(host: Host) -> list[tuple[str, str]]:
+    """Return each file that generates a CDI spec at boot, with the path of that spec."""
+    return [(path, output) for path, text in _boot_code(host).items() for output in SPEC_OUTPUT.findall(text)]
+
+
+def _boot_code(host: Host) -> dict[str, str]:
     names = host.names(ADMIN_UNIT_DIR)
     folders = [f"{ADMIN_UNIT_DIR}/{target}.wants" for target in TARGETS if f"{target}.wants" in names]
     enabled = {name for folder in folders for name in host.names(folder)}
@@ -48,8 +60,7 @@ def read_site_commands(host: Host, manages_all_gpus: bool) -> tuple[SiteCommand,
         texts[path] = "\n".join(AT_REBOOT.findall(_read_code(host, path)))
     for script in SCRIPT.findall("\n".join(texts.values())):
         texts[script] = _read_code(host, script)
-    commands = (SiteCommand(path, line) for path, text in texts.items() for line in COMMAND.findall(text))
-    return tuple(command for command in commands if manages_all_gpus or not SELECTOR.search(command.line))
+    return texts
 
 
 def find_tuning_files(host: Host, option: re.Pattern[str] = VOLATILE_OPTION) -> list[str]:
@@ -68,6 +79,7 @@ def relevant_lines(text: str) -> list[str]:
 
 def _reduce(code: str) -> list[str]:
     lines = [f"ExecStart={script}" for script in SCRIPT.findall(code)]
+    lines += [f"nvidia-ctk cdi generate --output={output}" for output in SPEC_OUTPUT.findall(code)]
     for command in COMMAND.findall(code):
         options = [match[0] for pattern in (SELECTOR, MIG_OPTION, LIMIT_OPTION) for match in pattern.finditer(command)]
         lines.append("".join((command.split()[0], *options)))

@@ -70,6 +70,12 @@ def vendor_cdi(snapshot: Snapshot) -> Iterator[CheckResult]:
     specs = snapshot.specs
     for problem in specs.duplicates:
         yield CheckResult(FAILURE, f"{problem} Converge container-toolkit with cdi: true, or keep only one file.")
+    for path in specs.rivals:
+        yield CheckResult(
+            WARNING,
+            f"{path} writes a second CDI specification at the next boot, after which no CDI container starts. Converge "
+            "container-toolkit, which then shares that file.",
+        )
     for path, error in (*specs.errors, *specs.broken):
         yield CheckResult(
             WARNING,

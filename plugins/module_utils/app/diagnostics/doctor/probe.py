@@ -41,7 +41,7 @@ from ....installation import (
 )
 from ....nvidia import gpu_operator
 from ....nvidia.cdi.boot_order import VENDOR_SERVICE
-from ....nvidia.cdi.probe import broken_spec_files, describe_duplicates, missing_paths, vendor_specs
+from ....nvidia.cdi.probe import FOLDER, broken_spec_files, describe_duplicates, missing_paths, vendor_specs
 from ....nvidia.claims import EVERY_GPU_HELD, LOST_RELEASES
 from ....nvidia.driver import loaded_driver
 from ....nvidia.fabric import unregistered_gpus
@@ -50,6 +50,7 @@ from ....nvidia.next_boot.check import check_next_boot
 from ....nvidia.next_boot.menu_guard import check_new_menu
 from ....nvidia.pci import gpus as pci_gpus
 from ....nvidia.signed_modules import is_unlisted, signature_problem
+from ....nvidia.site_commands import find_spec_writers
 from ....nvidia.smi.per_gpu import query_gpu_rows
 from ....nvidia.waiting_kernel import waiting_kernel
 from ....system import machine
@@ -58,11 +59,13 @@ from ....system.kernel.secure_boot import signature_requirement
 from ....system.kubernetes.kubelet import find_kubelet
 from ....system.kubernetes.model import JOIN_FILE, KUBELET_CONF, RECORD, TOKEN_FILE
 from ....system.kubernetes.probe import find_cluster
-from ....system.systemd.model import SYSTEMD_RUN_DIR, Service, exit_time_query
+from ....system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, Service, exit_time_query
 from ....system.systemd.probe import has_unit, probe_service, unit_state
 from ....tenants.account import read_tenants
 from ....tenants.model import Kind, describe
 from ....trust.accepted_spec import ACCEPTED_STATE_FILE
+from ....units.container_toolkit.config import OUTPUT
+from ....units.container_toolkit.spec_path import WATCH
 from ....units.fabric_manager.mismatch import mismatch_warnings
 from ....units.fabric_manager.plan import describe_unregistered
 from ....units.hugepages.boot_service import SERVICE as HUGEPAGES
@@ -73,6 +76,7 @@ from ....units.nvidia_driver.probe import read_module_file
 from ..gpu_facts import mig_mode
 from .dcgm import probe_dcgm
 from .driver_components import probe_lost_components
+from .driver_locks import probe_driver_locks
 from .gpu_requests import probe_gpu_requests
 from .runtimes import check_runtimes
 from .state import (
@@ -141,6 +145,7 @@ def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
         gpus=_probe_part(probe_gpus, host),
         waiting_kernel=_probe_part(waiting_kernel, host),
         upgrades=_probe_part(probe_upgrades, host),
+        driver_locks=_probe_part(probe_driver_locks, host),
         lost_components=_probe_part(probe_lost_components, host),
         dcgm=_probe_part(probe_dcgm, host),
         next_boot=_probe_part(check_next_boot, host),
@@ -289,7 +294,15 @@ def probe_specs(host: Host) -> Specs:
         missing_paths=tuple((path, paths) for path, paths in lacking if paths),
         broken=broken_spec_files(host, vendor),
         duplicates=describe_duplicates(vendor),
+        rivals=_rival_writers(host, [spec.path for spec in vendor]),
     )
+
+
+def _rival_writers(host: Host, paths: list[str]) -> tuple[str, ...]:
+    """Releases up to 1.2.0 replaced the site's spec with their own, and had no watch for its return."""
+    if paths != [OUTPUT] or host.exists(f"{ADMIN_UNIT_DIR}/{WATCH}"):
+        return ()
+    return tuple(path for path, output in find_spec_writers(host) if output.startswith(FOLDER) and output != OUTPUT)
 
 
 def probe_operator(host: Host) -> Operator:

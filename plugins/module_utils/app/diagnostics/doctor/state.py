@@ -169,6 +169,7 @@ class Specs(NamedTuple):
     missing_paths: tuple[tuple[str, tuple[str, ...]], ...] = ()
     broken: tuple[tuple[str, str], ...] = ()
     duplicates: tuple[str, ...] = ()  # sentences on devices that several specifications define
+    rivals: tuple[str, ...] = ()  # the site's files that will write a second one at boot
 
 
 class Holds(NamedTuple):
@@ -254,6 +255,7 @@ class Snapshot(NamedTuple):
     gpus: Gpus = Gpus()
     waiting_kernel: str = ""
     upgrades: Upgrades = Upgrades()
+    driver_locks: tuple[str, ...] = ()  # warnings
     lost_components: tuple[str, ...] = ()
     dcgm: Dcgm = Dcgm()
     next_boot: NextBoot = NextBoot()

@@ -64,6 +64,7 @@ def next_kernel(snapshot: Snapshot) -> Iterator[CheckResult]:
 
 UPGRADE_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {
     "driver-upgrades": driver_upgrades,
+    "driver-locks": lambda snapshot: (CheckResult(WARNING, warning) for warning in snapshot.driver_locks),
     "driver-components": lambda snapshot: lost_components(snapshot.lost_components),
     "kernel-updates": kernel_updates,
     "next-kernel": next_kernel,

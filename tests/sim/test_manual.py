@@ -220,7 +220,10 @@ def test_a_fleet_converges_and_previews_its_reboots(reader: Reader) -> None:
     assert row(converged, "gpu-01").startswith("converged ")
     assert "mig-layout" in row(converged, "gpu-01")
 
-    preview, reboot = commands("maintenance: Reboot hosts", "ansible-playbook")
+    preview, reboot = (
+        [word.replace("pool.yml", "fleet.yml") for word in words]
+        for words in commands("maintenance: Reboot hosts", "ansible-playbook")
+    )
     assert preview == [*reboot, "--check"]
     assert "sandbox-fra" in reader.play(preview)
     assert sandbox.read("/sys/devices/system/cpu/isolated").strip() == ""

@@ -24,7 +24,6 @@ from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.lived_in.administrator import Administrator
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.kube_worker import KubeWorker
-from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.pool import Pool
 from tests.unit.lived_in.test_gpu_units import HALVES, on
 
@@ -58,7 +57,12 @@ def pool(monkeypatch, tmp_path):
             cluster = clusters.enter_context(Cluster())
             cluster.token()
             hosts[name] = KubeWorker(cluster)
-        yield Pool(inventory("pool.yml")["vars"]["bcd_pool"], hosts, monkeypatch, tmp_path)
+        workers = Pool(inventory("pool.yml")["vars"]["bcd_pool"], hosts, monkeypatch, tmp_path)
+        earlier = workers.run("rollout", bcd_converge_units={"nvidia-driver": {"branch": "580"}})
+        assert earlier.stats["changed"] == list(hosts)
+        for host in hosts.values():
+            host.next_branch = "595"
+        yield workers
 
 
 def play(pool, words, **more):
@@ -103,17 +107,20 @@ def test_a_bad_driver_stops_at_the_canary_and_converge_holds_it_back(pool):
     assert [wait["reason"] for wait in driver["pending"]] == ["HeldBack"]
 
 
-@on("slurm")
-def test_a_reboot_and_a_reset(host, site, admin):
-    admin.converge({"gpu-settings": {"ecc": False}})
-    run = site.run("reboot")
-    assert_done(run)
-    assert_shown("reboot-done", excerpt(format_lines([*run.said, *run.end["lines"]]), NAME, "^Next"))
+def test_a_reboot_and_a_reset(pool):
+    pool.select(NAME)
+    pool.admin.converge({"nvidia-driver": {"branch": "580"}, "gpu-settings": {"ecc": False}})
+    words = commands("maintenance: Reboot hosts", "ansible-playbook")[-1]
+    run = play(pool, words, bcd_converge_units={"nvidia-driver": {"branch": "580"}})
+    assert run.stats["rebooted"] == [NAME], run.printed
+    assert_shown("reboot-done", excerpt(format_lines([*run.said, *run.end["lines"]]), f"^{NAME}", "^Next"))
 
-    sick_host.xid(host, 0, 119)
-    run = site.run("reset")
-    assert_done(run)
-    assert_shown("reset-done", excerpt(format_lines([*run.said, *run.end["lines"]]), NAME, "^Next"))
+    pool.select(NAME)
+    sick_host.xid(pool.host, 0, 119)
+    [words] = commands("maintenance: Reset GPUs", "ansible-playbook")
+    run = play(pool, words)
+    assert run.stats["reset"] == [NAME], run.printed
+    assert_shown("reset-done", excerpt(format_lines([*run.said, *run.end["lines"]]), f"^{NAME}", "^Next"))
 
 
 @on("slurm")

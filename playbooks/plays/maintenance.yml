@@ -11,20 +11,20 @@
   any_errors_fatal: true # no host has been changed yet
   tasks:
     - name: Assess the hosts
-      bettercompute.bcd._maintain:
+      bettercompute.bcd._maintenance_step:
         step: assess
 
     - name: Plan for all hosts
       run_once: true # noqa: run-once[task] The play is linear.
       block:
         - name: Find the other hosts of the pools
-          bettercompute.bcd._maintain:
+          bettercompute.bcd._maintenance_step:
             step: others
             named: "{{ query('ansible.builtin.inventory_hostnames', bcd_hosts | default('all')) }}"
           register: bcd_run
 
         - name: Probe the other hosts of the pools
-          bettercompute.bcd._maintain:
+          bettercompute.bcd._maintenance_step:
             step: probe
             host: "{{ item }}"
           delegate_to: "{{ item }}"
@@ -32,7 +32,7 @@
           loop: "{{ bcd_run.hosts }}"
 
         - name: Show the waves
-          bettercompute.bcd._maintain:
+          bettercompute.bcd._maintenance_step:
             step: plan
             others: "{{ bcd_run.hosts }}"
           register: bcd_run
@@ -49,7 +49,7 @@
           loop: "{{ bcd_run.files }}"
 
         - name: Take the lease of each pool
-          bettercompute.bcd._maintain:
+          bettercompute.bcd._maintenance_step:
             step: lease
             host: "{{ item }}"
           delegate_to: "{{ item }}"
@@ -61,12 +61,12 @@
       when: bcd_playbook != 'rollout'
 
     - name: Mark the hosts, so that converge holds the change back
-      bettercompute.bcd._maintain:
+      bettercompute.bcd._maintenance_step:
         step: mark
 
     - name: Mark the other hosts of the pools
       run_once: true # noqa: run-once[task] The play is linear.
-      bettercompute.bcd._maintain:
+      bettercompute.bcd._maintenance_step:
         step: mark
         host: "{{ item }}"
       delegate_to: "{{ item }}"
@@ -102,7 +102,7 @@
   tasks:
     - name: Collect the results
       run_once: true # noqa: run-once[task] The play is linear.
-      bettercompute.bcd._maintain:
+      bettercompute.bcd._maintenance_step:
         step: summarize
       register: bcd_run
 
@@ -110,7 +110,7 @@
       block:
         - name: Remove the marks and pauses of unchanged hosts
           run_once: true # noqa: run-once[task] The play is linear.
-          bettercompute.bcd._maintain:
+          bettercompute.bcd._maintenance_step:
             step: unmark
             host: "{{ item }}"
           delegate_to: "{{ item }}"
@@ -124,6 +124,6 @@
       always:
         - name: Report the results
           run_once: true # noqa: run-once[task] The play is linear.
-          bettercompute.bcd._maintain:
+          bettercompute.bcd._maintenance_step:
             step: close
             lines: "{{ bcd_run.lines }}"

@@ -6,7 +6,7 @@
 # other for as long as the turn goes on.
 ---
 - name: Maintain the host
-  bettercompute.bcd._maintain:
+  bettercompute.bcd._maintenance_step:
     step: turn
     error: "{{ bcd_task_error | default({}) }}"
   register: bcd_step

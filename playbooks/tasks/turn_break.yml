@@ -6,7 +6,7 @@
 # host in one branch could otherwise wait forever for a host in the next.
 ---
 - name: Probe the changed hosts
-  bettercompute.bcd._maintain:
+  bettercompute.bcd._maintenance_step:
     step: visit
     host: "{{ item }}"
   delegate_to: "{{ item }}"

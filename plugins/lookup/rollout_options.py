@@ -9,10 +9,13 @@ DOCUMENTATION = r"""
 name: rollout_options
 short_description: Read and check the variables of the rollout playbook
 version_added: 1.0.0
+deprecated:
+  removed_in: 2.0.0
+  why: The playbooks no longer use it.
+  alternative: The playbook C(bettercompute.bcd.rollout).
 description:
   - Returns the host's C(bcd_rollout_*) variables without their prefix, with defaults. Fails if one is invalid or
     cannot be rendered.
-  - Deprecated, because the C(bettercompute.bcd.rollout) playbook no longer uses it. It stays for existing playbooks.
   - The waves follow C(bcd_rollout_max_unavailable), C(bcd_rollout_canary) and C(bcd_rollout_dry_run).
   - A drain follows C(bcd_rollout_kubernetes), C(bcd_rollout_slurm), C(bcd_rollout_drain_tasks),
     C(bcd_rollout_drain_timeout), C(bcd_rollout_slurm_timeout) and C(bcd_rollout_ignore_processes).

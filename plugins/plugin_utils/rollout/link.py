@@ -43,7 +43,7 @@ def describe_run(playbook: str, variables: Mapping[str, Any]) -> str:
 
 
 class ActionLink:
-    """`action` is the action _maintain. `facts` are those of the last probe, for the user's own tasks."""
+    """`action` is the action _maintenance_step. `facts` are those of the last probe, for the user's own tasks."""
 
     def __init__(self, action: Any, ledger: Ledger, host: str, variables: dict[str, Any]) -> None:
         self._action, self._ledger, self._host, self.variables = action, ledger, host, variables

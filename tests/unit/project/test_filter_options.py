@@ -13,9 +13,23 @@ import yaml
 
 from tests.tools.paths import TOP
 
+FOLDER = TOP / "plugins/filter"
 
-@pytest.mark.parametrize("name", sorted(path.stem for path in (TOP / "plugins/filter").glob("[a-z]*.py")))
-def test_the_parameters_are_the_documented_options(name: str) -> None:
-    plugin = import_module(f"ansible_collections.bettercompute.bcd.plugins.filter.{name}")
-    parameters = list(inspect.signature(plugin.FilterModule().filters()[name]).parameters)
-    assert {"_input", *parameters[1:]} == set(yaml.safe_load(plugin.DOCUMENTATION)["options"])
+
+@pytest.mark.parametrize("file", sorted(path.stem for path in FOLDER.glob("[a-z]*.py")))
+def test_the_parameters_are_the_documented_options(file: str) -> None:
+    plugin = import_module(f"ansible_collections.bettercompute.bcd.plugins.filter.{file}")
+    for name, function in plugin.FilterModule().filters().items():
+        if name == file:
+            documentation = yaml.safe_load(plugin.DOCUMENTATION)
+        else:
+            documentation = yaml.safe_load((FOLDER / f"{name}.yml").read_text())["DOCUMENTATION"]
+        parameters = list(inspect.signature(function).parameters)
+        assert {"_input", *parameters[1:]} == set(documentation["options"])
+
+
+def test_no_file_has_the_name_of_a_deprecated_filter() -> None:
+    """Ansible would warn of it in every run that uses any of the collection's filters."""
+    deprecated = yaml.safe_load((TOP / "meta/runtime.yml").read_text())["plugin_routing"]["filter"]
+    assert deprecated.keys() == {path.stem for path in FOLDER.glob("*.yml")}
+    assert not deprecated.keys() & {path.stem for path in FOLDER.glob("*.py")}

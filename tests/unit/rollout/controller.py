@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Run the shipped action _maintain, with its link, ledger and keepers, without Ansible.
+"""Run the shipped action _maintenance_step, with its link, ledger and keepers, without Ansible.
 
 Only their surroundings are replaced: the connection, the clock, the terminal, the ledger's folder and the fork.
 """
@@ -21,7 +21,7 @@ import pytest
 from ansible import constants
 from ansible.errors import AnsibleConnectionFailure
 
-from ansible_collections.bettercompute.bcd.plugins.action import _maintain
+from ansible_collections.bettercompute.bcd.plugins.action import _maintenance_step
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout import keeper, ledger, link
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
 from tests.unit.rollout.clock import Clock
@@ -32,7 +32,7 @@ RUN: ContextVar[Any] = ContextVar("run")  # whose task this thread runs
 SECTION_OPERATIONS = {"host_section": "pass", "host_plan": "plan"}
 
 
-class Action(_maintain.ActionModule):
+class Action(_maintenance_step.ActionModule):
     """One task, whose modules run on a model machine."""
 
     def __init__(self, run: Any) -> None:
@@ -128,10 +128,10 @@ def controller_side(clock: Clock) -> Iterator[None]:
     )
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(constants, "DEFAULT_STDOUT_CALLBACK", "json")  # a program gets each message in full
-        patch.setattr(_maintain, "Ledger", lambda: RUN.get().ledger)
-        patch.setattr(_maintain, "start_keeper", _start_keeper)
-        patch.setattr(_maintain, "sys", CommandLine())
-        patch.setattr(_maintain, "secrets", SimpleNamespace(token_hex=lambda _size: next(RUN.get().tokens)))
+        patch.setattr(_maintenance_step, "Ledger", lambda: RUN.get().ledger)
+        patch.setattr(_maintenance_step, "start_keeper", _start_keeper)
+        patch.setattr(_maintenance_step, "sys", CommandLine())
+        patch.setattr(_maintenance_step, "secrets", SimpleNamespace(token_hex=lambda _size: next(RUN.get().tokens)))
         patch.setattr(link, "Narrator", Transcript)
         patch.setattr(link, "run_process", os.getppid)
         patch.setattr(link, "time", virtual_time)

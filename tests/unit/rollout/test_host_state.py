@@ -12,10 +12,12 @@ from typing import Any
 import pytest
 from ansible.errors import AnsibleFilterError
 
-from ansible_collections.bettercompute.bcd.plugins.filter.reboot_end import reboot_end
-from ansible_collections.bettercompute.bcd.plugins.filter.reboot_plan import reboot_plan
-from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
-from ansible_collections.bettercompute.bcd.plugins.filter.reboot_turns import reboot_turns
+from ansible_collections.bettercompute.bcd.plugins.filter.legacy import (
+    reboot_end,
+    reboot_plan,
+    reboot_stays_up,
+    reboot_turns,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant, unreadable
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import RebootOptions
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.facts import parse_facts

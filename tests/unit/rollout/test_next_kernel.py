@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.filter.reboot_plan import reboot_plan
-from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
+from ansible_collections.bettercompute.bcd.plugins.filter.legacy import reboot_plan, reboot_stays_up
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.legacy.replay import rollout_result
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.legacy.waves import Outcome
 from tests.unit.rollout.fleet import Fleet, at, change

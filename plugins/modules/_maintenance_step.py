@@ -1,13 +1,13 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The documentation of the private action _maintain."""
+"""The documentation of the private action _maintenance_step."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
-module: _maintain
+module: _maintenance_step
 short_description: Run one step of a rollout, reboot or reset (private)
 version_added: 1.1.0
 description:
@@ -42,6 +42,6 @@ author:
 
 EXAMPLES = r"""
 - name: Assess the hosts
-  bettercompute.bcd._maintain:
+  bettercompute.bcd._maintenance_step:
     step: assess
 """

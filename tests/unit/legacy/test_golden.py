@@ -17,7 +17,8 @@ CALLS = [json.loads(line) for line in Path(__file__).with_name("golden.jsonl").r
 
 @pytest.mark.parametrize("call", [call for call in CALLS if "filter" in call], ids=lambda call: call["filter"])
 def test_a_filter_returns_the_recorded_result(call):
-    filters = import_module(f"{PLUGINS}.filter.{call['filter']}").FilterModule().filters()
+    file = "legacy" if call["filter"].startswith(("reboot_", "rollout_")) else call["filter"]
+    filters = import_module(f"{PLUGINS}.filter.{file}").FilterModule().filters()
     result = filters[call["filter"]](*call["args"], **call["kwargs"])
     assert json.loads(json.dumps(result)) == call["result"]
 

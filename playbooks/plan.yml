@@ -21,11 +21,6 @@
       check_mode: true
       register: bcd_planned
 
-    - name: Register the results where an action cannot
-      tags: *bcd_plan_tags
-      ansible.builtin.import_tasks:
-        file: "tasks/{{ 'register_plan' if ansible_version.full is version('2.21.0', '<') else 'nothing' }}.yml"
-
     - name: Write the fleet report
       tags: *bcd_plan_tags
       vars:
@@ -34,7 +29,8 @@
         bcd_report_devices: bcd_devices_plan
         bcd_report_facts: bcd_discovery
       ansible.builtin.import_tasks:
-        file: tasks/report.yml
+        # Two files, because Ansible forks even for a task that it skips.
+        file: "tasks/{{ 'register_and_report' if ansible_version.full is version('2.21.0', '<') else 'report' }}.yml"
 
     - name: Fail hosts whose plan failed or was refused
       tags: *bcd_plan_tags

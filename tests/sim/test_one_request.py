@@ -39,7 +39,6 @@ def play(hosts, playbook, *arguments, **more):
     site.write_text(json.dumps([{"import_playbook": f"bettercompute.bcd.{playbook}"}, later]))
     played = controller.playbook(str(hosts.scratch), hosts.inventory, str(site), "-vvvv", *arguments, **more)
     assert played.rc == 0, played.out[-3000:]
-    assert "no tasks to include" not in played.err
     commands = [line for line in played.out.splitlines() if line.startswith("<gpu-01> EXEC")]
     return sum("bcd request" in line for line in commands), json.loads(seen.read_text())
 

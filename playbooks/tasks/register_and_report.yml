@@ -9,3 +9,7 @@
     bcd_discovery: "{{ bcd_planned.registered.bcd_discovery }}"
     bcd_plan: "{{ bcd_planned.registered.bcd_plan }}"
     bcd_devices_plan: "{{ bcd_planned.registered.bcd_devices_plan | default(omit) }}"
+
+- name: Write the report
+  ansible.builtin.import_tasks:
+    file: report.yml

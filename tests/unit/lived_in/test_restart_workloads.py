@@ -170,6 +170,16 @@ def test_a_server_without_a_restart_policy_is_restarted(host, site):
     assert "python3" in host.pids
 
 
+@pytest.mark.parametrize(("script", "is_paused"), [("serve.py", True), ("train.py", False)])
+def test_an_enabled_service_is_paused_unless_it_trains(host, site, script, is_paused):
+    host.services.add("model.service", active=True)
+    pid = host.spawn("python3", cgroup="/system.slice/model.service")
+    host.put(f"/proc/{pid}/cmdline", f"python3\0{script}\0")
+    host.machine.occupy(1, pid, "python3")
+    preview = driver_change(site)(check=True, **SWITCH)
+    assert ("service model.service" in line(preview, "Pause")) is is_paused
+
+
 def test_a_job_is_restarted_once_the_site_names_its_container(host, site):
     JOBS["no server"](host)
     assert "add train to bcd_rollout_pause_containers" in driver_change(site)(**SWITCH).summary

@@ -15,6 +15,7 @@ from ...engine.outcome import Outcome
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_UNITS, MIG_LAYOUT, NVIDIA_DRIVER, in_order, restorable
 from ...nvidia.driver import library_version, loaded_driver
+from ...nvidia.smi.client import listed_gpus
 from ...system import patch_record
 from ...system.abilities import to_abilities
 from ...system.unverified import Standing, read_unverified
@@ -125,7 +126,8 @@ def _is_half_made(planned: Outcome, host: Host) -> bool:
     record = read_unverified(host) if planned.unit == MIG_LAYOUT and planned.steps else None
     if not (record and "baseline" in record):
         return False
-    return not cuda_devices(host).keys() >= to_abilities(record["baseline"]["abilities"]).offered.keys()
+    empty = {gpu.uuid for gpu in listed_gpus(host)}.difference(cuda_devices(host))  # a GPU that is gone is not empty
+    return not empty.isdisjoint(to_abilities(record["baseline"]["abilities"]).offered)
 
 
 def _apply(name: str, host: Host, records: StateFiles, limit: Disruption) -> Outcome:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Tell someone's job in a container, which a restart would lose, from a server, which it would bring back."""
+"""Tell someone's job, which a restart would lose, from a server, which it would bring back."""
 
 from __future__ import annotations
 
@@ -37,6 +37,18 @@ def find_command_job(host: Host, container: Container, members: Sequence[Process
     return ""
 
 
+def find_training(host: Host, members: Sequence[Process]) -> str:
+    """Return a program on a GPU that a known command for training has started, or ""."""
+    for process in gpu_work(members):
+        if _is_training(host, ancestry(process, members)):
+            return process.program
+    return ""
+
+
+def _is_training(host: Host, line: Sequence[Process]) -> bool:
+    return any(TRAINING.search(host.read(f"/proc/{process.pid}/cmdline") or "") for process in line)
+
+
 def _is_command(container: Container, line: Sequence[Process]) -> bool:
     """Return whether the container's own command has started these processes, and not exec or a user's shell."""
     first = line[-1]
@@ -45,7 +57,7 @@ def _is_command(container: Container, line: Sequence[Process]) -> bool:
 
 def _serves(host: Host, container: Container, line: Sequence[Process]) -> bool:
     """A published port proves nothing by itself: a job may have one for a notebook or a dashboard beside it."""
-    if any(TRAINING.search(host.read(f"/proc/{process.pid}/cmdline") or "") for process in line):
+    if _is_training(host, line):
         return False
     if container.restart_policy in ENDLESS:
         return True

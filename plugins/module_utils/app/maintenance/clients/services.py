@@ -22,6 +22,7 @@ from ....system.systemd.model import ACTIVE_STATES, ADMIN_UNIT_DIR, SYSTEMD_RUN_
 from ....system.systemd.probe import TRANSIENT_DIR, is_active, is_enabled, unit_state
 from ....system.systemd.steps import control
 from ....tenants.origins import LAUNCHERS
+from .jobs import find_training
 from .model import CONMON, Process, Selection, client_of, computes, find_session_work, has_gpu, only_monitor
 
 SUFFIX = ".service"
@@ -58,7 +59,7 @@ def find_services(
             client = client_of(SERVICE, name, members)._replace(
                 pauses=name in named or _is_monitor(name, members),
                 is_up=state in ACTIVE_STATES,
-                job=find_session_work(host, members),
+                job=find_session_work(host, members) or find_training(host, members),
             )
             if _is_workload(host, client):
                 client = client._replace(pauses=selection.covers(name), is_workload=True)

@@ -108,3 +108,22 @@ def test_a_patch_day_that_restarts_docker(host, tmp_path):
     tasks.write_text("- ansible.builtin.command: systemctl restart docker\n")
     run = maintain(host, "reboot", bcd_reboot_request="2026-12", bcd_reboot_patch_tasks=str(tasks))
     assert_all_run(host, run, NEWEST)
+
+
+def test_a_restart_policy_does_not_make_a_job_a_server(host):
+    """A plain file stands in for CUDA's device node, which opens only with a driver."""
+    uses_cuda = "rm -f /dev/nvidia-uvm; exec 3>/dev/nvidia-uvm"
+    for name, port in (("api", 8000), ("trainer", 41237)):
+        options = (f"--name={name}", "--restart=always", f"--device={GPU}", "--network=none", "--stop-signal=KILL")
+        host.run("docker", "run", "--detach", *options, IMAGE, "/bin/sh", "-c", f"{uses_cuda}; exec httpd -f -p {port}")
+    started = host.run("docker inspect --format={{.State.StartedAt}} trainer").stdout
+    change = {"bcd_converge_units": units(version=NEW)}
+
+    skipped = maintain(host, "rollout", **change).messages
+    assert "In container trainer" in skipped
+    assert "In container api" not in skipped
+    assert host.run("docker inspect --format={{.State.StartedAt}} trainer").stdout == started
+
+    host.run("docker rm --force trainer")
+    assert_all_run(host, maintain(host, "rollout", **change), NEW)
+    assert "api" in host.run("docker ps --format={{.Names}}").stdout.split()

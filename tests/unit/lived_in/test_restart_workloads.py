@@ -122,23 +122,41 @@ def start_in_notebook(host, parent):
     host.machine.occupy(1, pid, "python3")
 
 
-def start_on_gpu(host, *argv, listens=False, **options):
+def run_python(host, *argv, listens=0, trains=False):
     """The table's form is that of proc_net_tcp in the kernel's documentation."""
-    host.run_container("train", "python3", "", "1", computes=True, **options)
-    pid, port = host.pids["python3"], options.get("port", 0)
+    pid = host.pids["python3"]
     host.put(f"/proc/{pid}/cmdline", "".join(f"{word}\0" for word in ("python3", *argv)))
-    row = f"0: 00000000:{port:04X} 00000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 4711 1 0 100 0 0 10 0"
+    row = f"0: 00000000:{listens or 8888:04X} 00000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 4711 1 0"
     host.put(f"/proc/{pid}/net/tcp", f"sl local_address rem_address st\n{row}\n")
     if listens:
         host.links[f"/proc/{pid}/fd/20"] = "socket:[4711]"
+    if trains:
+        host.put(f"/proc/{pid}/task/9999/comm", "pt_autograd_0\n")
+
+
+def start_on_gpu(host, *argv, listens=0, trains=False, computes=True, **options):
+    host.run_container("train", "python3", "", "1", computes=computes, **options)
+    run_python(host, *argv, listens=listens, trains=trains)
+
+
+def start_service(host, *argv, **options):
+    host.services.add("model.service", active=True)
+    pid = host.spawn("python3", "/dev/nvidia1", "/dev/nvidia-uvm", cgroup="/system.slice/model.service")
+    host.machine.occupy(1, pid, "python3")
+    run_python(host, *argv, **options)
 
 
 JOBS = {
     "retried on failure": partial(start_on_gpu, restart="on-failure"),
     "another program has the port": partial(start_on_gpu, port=8888),
-    "rendezvous": partial(start_on_gpu, port=29500, listens=True),
+    "rendezvous": partial(start_on_gpu, port=29500, listens=29500),
+    "restart policy": lambda host: start_on_gpu(host, "main.py", restart="unless-stopped"),
+    "nccl": lambda host: start_on_gpu(host, "main.py", restart="always", listens=41237),
+    "metrics": lambda host: start_on_gpu(host, "main.py", restart="always", port=8000, listens=8000, trains=True),
+    "prepares its data": lambda host: start_on_gpu(host, "train.py", computes=False),
+    "enabled service": lambda host: start_service(host, "main.py"),
     "launcher": lambda host: start_on_gpu(host, "/usr/local/bin/torchrun", "main.py", restart="unless-stopped"),
-    "script": lambda host: start_on_gpu(host, "src/train_lora.py", restart="always", port=8000, listens=True),
+    "script": lambda host: start_on_gpu(host, "src/train_lora.py", restart="always", port=8000, listens=8000),
     "--rm": lambda host: host.run_container("train", "python3", "", "1", is_removed_on_exit=True),
     "no server": lambda host: host.run_container("train", "python3", "", "1", computes=True),
     "exec": partial(start_in_notebook, parent="shim of notebook"),
@@ -162,22 +180,39 @@ def test_what_cannot_start_again_keeps_the_host_untouched(host, site, job, kind)
     assert snapshot(host) == before
 
 
-def test_a_server_without_a_restart_policy_is_restarted(host, site):
-    start_on_gpu(host, "serve.py", "--model", "/models/pretrained/llama", port=8000, listens=True)
+@pytest.mark.parametrize("options", [{"port": 8000}, {"restart": "always"}], ids=["published", "behind a proxy"])
+def test_a_server_of_the_site_is_restarted(host, site, options):
+    start_on_gpu(host, "serve.py", "--model", "/models/pretrained/llama", listens=8000, **options)
     job = driver_change(site)
     assert "container train" in line(job(check=True, **SWITCH), "Pause")
     assert_done(job(**SWITCH))
     assert "python3" in host.pids
 
 
-@pytest.mark.parametrize(("script", "is_paused"), [("serve.py", True), ("train.py", False)])
-def test_an_enabled_service_is_paused_unless_it_trains(host, site, script, is_paused):
-    host.services.add("model.service", active=True)
-    pid = host.spawn("python3", cgroup="/system.slice/model.service")
-    host.put(f"/proc/{pid}/cmdline", f"python3\0{script}\0")
-    host.machine.occupy(1, pid, "python3")
-    preview = driver_change(site)(check=True, **SWITCH)
-    assert ("service model.service" in line(preview, "Pause")) is is_paused
+@pytest.mark.parametrize("job", [driver_change, repair])
+@pytest.mark.parametrize(
+    ("script", "port", "is_paused"), [("main.py", 8000, True), ("main.py", 0, False), ("train.py", 8000, False)]
+)
+def test_an_enabled_service_is_paused_only_if_it_serves(host, site, job, script, port, is_paused):
+    run_job = job(site)
+    start_service(host, script, listens=port)
+    assert ("service model.service" in line(run_job(check=True, **SWITCH), "Pause")) is is_paused
+
+
+def test_a_job_does_not_stop_with_the_server_that_it_requires(host, site):
+    host.add_model_server()
+    host.boot()
+    start_service(host, "main.py")
+    host.services.loaded["model.service"] = "[Unit]\nRequires=ollama.service\n"
+    run = driver_change(site)(**SWITCH)
+    assert "Pausing ollama.service would stop model.service too" in run.summary
+    assert "python3" in host.pids
+
+
+def test_a_random_port_makes_no_server_where_the_site_has_widened_their_range(host, site):
+    host.put("/proc/sys/net/ipv4/ip_local_port_range", "1024\t65535\n")
+    start_service(host, "main.py", listens=9123)
+    assert "add model.service to bcd_rollout_pause_services" in driver_change(site)(**SWITCH).summary
 
 
 def test_a_job_is_restarted_once_the_site_names_its_container(host, site):

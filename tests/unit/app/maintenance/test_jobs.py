@@ -34,8 +34,24 @@ def test_the_kernel_lists_a_port_only_for_the_process_that_listens():
         ("python examples/finetune_lora.py", True),
         ("python3 /usr/local/bin/vllm serve /models/pretrained/llama", False),
         ("python3 app.py --weights runs/train/weights/best.pt", False),
+        ("tensorboard --logdir runs/train", False),
         ("/bin/ollama serve", False),
     ],
 )
 def test_a_command_is_training(command, is_training):
     assert bool(jobs.TRAINING.search(command.replace(" ", "\0") + "\0")) is is_training
+
+
+@pytest.mark.parametrize(
+    ("command", "is_server"),
+    [
+        ("/usr/bin/python3 /usr/local/bin/vllm serve llama", True),
+        ("python3 -u -m vllm.entrypoints.openai.api_server --model llama", True),
+        ("/bin/ollama serve", True),
+        ("tritonserver --model-repository=/models", True),
+        ("/usr/bin/python3 /usr/local/bin/vllm run-batch -i prompts.jsonl", False),
+        ("python3 main.py --backend vllm", False),
+    ],
+)
+def test_a_command_is_a_known_server(command, is_server):
+    assert bool(jobs.SERVING.match(command.replace(" ", "\0") + "\0")) is is_server

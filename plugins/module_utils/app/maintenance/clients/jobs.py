@@ -1,7 +1,11 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Tell someone's job, which a restart would lose, from a server, which it would bring back."""
+"""Tell someone's job, which a restart would lose, from a server, which it would bring back.
+
+Sites also give jobs a restart policy or an enabled service. So a program that computes is a job unless it shows that it
+serves: a server that is taken for a job only has to be named, while a job that is taken for a server is lost.
+"""
 
 from __future__ import annotations
 
@@ -10,43 +14,61 @@ from collections.abc import Sequence
 
 from ....engine.host import Host
 from ....system.docker import Container
-from .model import Process, ancestry, find_session_work, gpu_work
+from .model import Process, ancestry, find_session_work, gpu_work, has_gpu
 
 SHELLS = ("sh", "bash", "dash", "zsh", "fish")
 ENDLESS = ("always", "unless-stopped")  # the policies that also repeat a command which has succeeded
-JOB_PORTS = frozenset((6006, 29400, 29500))  # TensorBoard's, and the defaults of PyTorch's rendezvous
-LAUNCHERS = r"torchrun|torch\.distributed\.(run|launch)|deepspeed|accelerate|horovodrun|mpirun|axolotl[.\w]*"
-TRAINING = re.compile(rf"(^|[/\0])({LAUNCHERS}|[-\w]*(train|fine_?tun)[-\w]*\.(py|sh)|(\w+\.)*train)(\0|$)")
+JOB_PORTS = frozenset((5678, 6006, 12355, 29400, 29500))  # debugpy, TensorBoard, and PyTorch's usual rendezvous
+LAUNCHERS = r"torchrun|torch\.distributed\.(run|launch)|deepspeed|accelerate|horovodrun|mpirun|raylet|axolotl[.\w]*"
+TRAINING = re.compile(rf"(^|[/\0])({LAUNCHERS}|[-\w]*(train|fine_?tun)[-\w]*\.(py|sh))(\0|$)|\0(\w+\.)*train(\0|$)")
+# These listen only once they have loaded their model, or in a process beside the one on the GPU.
+SERVERS = (
+    r"vllm(?!\0(run-batch|bench))|vllm[.\w]*\.api_server|sglang\.launch_server|ollama|llama-server|tritonserver"
+    r"|trtllm-serve|text-generation-launcher|text-embeddings-router"
+)
+SERVING = re.compile(rf"([^\0]*python[^\0]*\0(-[^\0]*\0)*)?([^\0]*/)?({SERVERS})\0")
+BACKWARD_THREAD = "pt_autograd_"  # PyTorch starts one for each GPU when it first computes gradients
+FIRST_RANDOM_PORT = 32768  # the default of each network namespace
 LISTENING = "0A"  # the state in /proc/net/tcp
 
 
 def find_job(host: Host, container: Container, members: Sequence[Process]) -> str:
-    """Return a program on a GPU that is someone's job, or "". A user may also have started it inside a server."""
+    """Return a container's program that is someone's job, or "". A user may also have started it inside a server."""
     for process in gpu_work(members):
         if not _is_command(container, ancestry(process, members)):
             return process.program
-    return find_session_work(host, members) or find_command_job(host, container, members)
+    job = find_session_work(host, members) or find_command_job(host, container, members)
+    return job or _find_training(host, members)
 
 
 def find_command_job(host: Host, container: Container, members: Sequence[Process]) -> str:
     """Return a program on a GPU that is a job and would run again with the container, or ""."""
     for process in gpu_work(members):
         line = ancestry(process, members)
-        if _is_command(container, line) and not (find_session_work(host, line) or _serves(host, container, line)):
+        if not _is_command(container, line) or find_session_work(host, line):
+            continue
+        if _is_job(host, line, container.ports, is_permanent=container.restart_policy in ENDLESS):
             return process.program
     return ""
 
 
-def find_training(host: Host, members: Sequence[Process]) -> str:
-    """Return a program on a GPU that a known command for training has started, or ""."""
+def find_service_job(host: Host, members: Sequence[Process]) -> str:
+    """Return a service's program that is someone's job, or ""."""
     for process in gpu_work(members):
-        if _is_training(host, ancestry(process, members)):
+        if _is_job(host, ancestry(process, members), frozenset(), is_permanent=True):
             return process.program
-    return ""
+    return find_session_work(host, members) or _find_training(host, members)
 
 
-def _is_training(host: Host, line: Sequence[Process]) -> bool:
-    return any(TRAINING.search(host.read(f"/proc/{process.pid}/cmdline") or "") for process in line)
+def _find_training(host: Host, members: Sequence[Process]) -> str:
+    """A run that prepares its data has not opened its GPU yet."""
+    if not has_gpu(members):
+        return ""
+    return next((process.program for process in members if TRAINING.search(_command(host, process))), "")
+
+
+def _command(host: Host, process: Process) -> str:
+    return host.read(f"/proc/{process.pid}/cmdline") or ""
 
 
 def _is_command(container: Container, line: Sequence[Process]) -> bool:
@@ -55,14 +77,36 @@ def _is_command(container: Container, line: Sequence[Process]) -> bool:
     return first.pid == container.pid and not (container.is_interactive and first.program in SHELLS)
 
 
-def _serves(host: Host, container: Container, line: Sequence[Process]) -> bool:
-    """A published port proves nothing by itself: a job may have one for a notebook or a dashboard beside it."""
-    if _is_training(host, line):
-        return False
-    if container.restart_policy in ENDLESS:
+def _is_job(host: Host, line: Sequence[Process], published: frozenset[int], is_permanent: bool) -> bool:
+    """Judge a process on a GPU, which comes first in the line of its ancestors.
+
+    What the site keeps running may be a monitor, or serve behind a proxy without a published port.
+    """
+    commands = [_command(host, process) for process in line]
+    if any(map(TRAINING.search, commands)):
         return True
-    ports = container.ports - JOB_PORTS
-    return bool(ports) and any(ports & listening_ports(host, process.pid) for process in line)
+    if any(map(SERVING.match, commands)):  # before the threads, which torch.compile may start too
+        return False
+    if is_permanent and not line[0].uses_cuda:
+        return False
+    if computes_gradients(host, line[0].pid):
+        return True
+    ports = {port for process in line for port in listening_ports(host, process.pid)} - JOB_PORTS
+    if is_permanent and any(port < _first_random_port(host) for port in ports):
+        return False
+    return ports.isdisjoint(published)
+
+
+def _first_random_port(host: Host) -> int:
+    """NCCL, Gloo and MPI listen on ports that the kernel picks."""
+    bounds = (host.read("/proc/sys/net/ipv4/ip_local_port_range") or "").split()
+    return min([FIRST_RANDOM_PORT, *map(int, bounds)])
+
+
+def computes_gradients(host: Host, pid: int) -> bool:
+    """Return whether PyTorch has run a backward pass in the process."""
+    names = (host.read(f"/proc/{pid}/task/{thread}/comm") or "" for thread in host.names(f"/proc/{pid}/task"))
+    return any(name.startswith(BACKWARD_THREAD) for name in names)
 
 
 def listening_ports(host: Host, pid: int) -> set[int]:

@@ -24,6 +24,7 @@ from ....tenants.survey import Survey
 
 MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 CONMON = "conmon"  # Podman has one for each container
+CUDA_NODE = "/dev/nvidia-uvm"
 SESSIONS = re.compile(r"(^|[/\0])(jupyter|marimo|code-server|rserver|sshd|tmux|SCREEN)")  # in a command line
 USER_MANAGER = re.compile(r"/user@(\d+)\.service/")
 
@@ -70,6 +71,7 @@ class Process(NamedTuple):
     has_gpu: bool
     has_node_open: bool
     computes: bool
+    uses_cuda: bool  # also known while nvidia-smi fails
     user: str = ""  # the UID under whose systemd it runs
 
 
@@ -88,6 +90,7 @@ def read_processes(host: Host) -> list[Process]:
     with suppress(BcdError):  # after a driver update, a known monitor is still a monitor
         computing = {app.pid for app in compute_apps(host)}
     openers = {opener.pid for opener in survey.openers}
+    with_cuda = computing | {opener.pid for opener in survey.openers if CUDA_NODE in opener.nodes}
     with_gpu = computing | openers
     for container in find_containers(host):
         if container.has_libraries or not container.sees_all:
@@ -106,6 +109,7 @@ def read_processes(host: Host) -> list[Process]:
             has_gpu=pid in with_gpu,
             has_node_open=pid in openers,
             computes=pid in computing,
+            uses_cuda=pid in with_cuda,
             user=_first_group(USER_MANAGER.search(cgroup)),
         )
         processes.append(process)

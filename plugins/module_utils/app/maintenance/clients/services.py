@@ -22,8 +22,8 @@ from ....system.systemd.model import ACTIVE_STATES, ADMIN_UNIT_DIR, SYSTEMD_RUN_
 from ....system.systemd.probe import TRANSIENT_DIR, is_active, is_enabled, unit_state
 from ....system.systemd.steps import control
 from ....tenants.origins import LAUNCHERS
-from .jobs import find_training
-from .model import CONMON, Process, Selection, client_of, computes, find_session_work, has_gpu, only_monitor
+from .jobs import find_service_job
+from .model import CONMON, Process, Selection, client_of, computes, has_gpu, only_monitor
 
 SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
@@ -59,7 +59,7 @@ def find_services(
             client = client_of(SERVICE, name, members)._replace(
                 pauses=name in named or _is_monitor(name, members),
                 is_up=state in ACTIVE_STATES,
-                job=find_session_work(host, members) or find_training(host, members),
+                job=find_service_job(host, members),
             )
             if _is_workload(host, client):
                 client = client._replace(pauses=selection.covers(name), is_workload=True)
@@ -137,7 +137,8 @@ def _with_dependents(
         prefix = f"{name.removesuffix(SUFFIX)}-"  # as in datadog-agent-trace
         others = [unit for unit in dependents if not unit.startswith(prefix) or has_gpu(groups.get(unit, ()))]
         if with_workloads:
-            others = [unit for unit in others if not _can_restart(host, unit)]
+            kept = [unit for unit, client in clients.items() if not (client.is_workload or client.pauses)]  # jobs
+            others = [unit for unit in others if unit in kept or not _can_restart(host, unit)]
         if _is_transient(host, name):
             obstacle = f"{name} is transient, so it could not be started again. Stop it yourself."
         elif others:

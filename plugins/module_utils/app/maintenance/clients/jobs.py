@@ -14,7 +14,7 @@ from collections.abc import Sequence
 
 from ....engine.host import Host
 from ....system.docker import Container
-from .model import Process, ancestry, find_session_work, gpu_work, has_gpu
+from .model import SESSIONS, Process, ancestry, find_session_work, gpu_work, has_gpu
 
 SHELLS = ("sh", "bash", "dash", "zsh", "fish")
 ENDLESS = ("always", "unless-stopped")  # the policies that also repeat a command which has succeeded
@@ -27,7 +27,9 @@ SERVERS = (
     r"|trtllm-serve|text-generation-launcher|text-embeddings-router"
 )
 SERVING = re.compile(rf"([^\0]*python[^\0]*\0(-[^\0]*\0)*)?([^\0]*/)?({SERVERS})\0")
-BACKWARD_THREAD = "pt_autograd_"  # PyTorch starts one for each GPU when it first computes gradients
+SCRIPT = re.compile(r"[^\0]*(python[\d.]*|sh)\0(-[^\0]*\0)*[^\0]*\.(py|sh)\0")
+TRAINING_THREADS = ("pt_autograd_", "pt_tcpstore")  # PyTorch's, from its first gradient and for its rendezvous
+OTHER_FRAMEWORKS = ("/jaxlib/", "/libtensorflow_framework.")  # whose training has no such sign
 FIRST_RANDOM_PORT = 32768  # the default of each network namespace
 LISTENING = "0A"  # the state in /proc/net/tcp
 
@@ -38,7 +40,7 @@ def find_job(host: Host, container: Container, members: Sequence[Process]) -> st
         if not _is_command(container, ancestry(process, members)):
             return process.program
     job = find_session_work(host, members) or find_command_job(host, container, members)
-    return job or _find_training(host, members)
+    return job or _find_training(host, members) or _find_script(host, container, members)
 
 
 def find_command_job(host: Host, container: Container, members: Sequence[Process]) -> str:
@@ -67,6 +69,27 @@ def _find_training(host: Host, members: Sequence[Process]) -> str:
     return next((process.program for process in members if TRAINING.search(_command(host, process))), "")
 
 
+def _find_script(host: Host, container: Container, members: Sequence[Process]) -> str:
+    """A script that is no part of a server may be before or between its runs on the container's GPU."""
+    scripts = [process for process in members if SCRIPT.match(_command(host, process))]
+    if not (scripts and has_gpu(members)):
+        return ""
+    is_permanent = container.restart_policy in ENDLESS
+    sessions = [process for process in members if SESSIONS.search(_command(host, process))]
+    servers = [
+        process
+        for process in members
+        if SERVING.match(_command(host, process)) or _listens(host, process, container.ports, is_permanent)
+    ]
+    launchers = {parent for server in (*servers, *sessions) for parent in ancestry(server, members)}
+    for script in scripts:
+        parents = set(ancestry(script, members))
+        is_worker = parents.isdisjoint(sessions) and not parents.isdisjoint(servers)
+        if not (script in launchers or is_worker):
+            return script.program
+    return ""
+
+
 def _command(host: Host, process: Process) -> str:
     return host.read(f"/proc/{process.pid}/cmdline") or ""
 
@@ -78,23 +101,23 @@ def _is_command(container: Container, line: Sequence[Process]) -> bool:
 
 
 def _is_job(host: Host, line: Sequence[Process], published: frozenset[int], is_permanent: bool) -> bool:
-    """Judge a process on a GPU, which comes first in the line of its ancestors.
-
-    What the site keeps running may be a monitor, or serve behind a proxy without a published port.
-    """
+    """Judge a process on a GPU, which comes first in the line of its ancestors."""
     commands = [_command(host, process) for process in line]
     if any(map(TRAINING.search, commands)):
         return True
     if any(map(SERVING.match, commands)):  # before the threads, which torch.compile may start too
         return False
-    if is_permanent and not line[0].uses_cuda:
+    if is_permanent and not line[0].uses_cuda:  # such as a monitor
         return False
-    if computes_gradients(host, line[0].pid):
+    if _may_train(host, line[0].pid):
         return True
-    ports = {port for process in line for port in listening_ports(host, process.pid)} - JOB_PORTS
-    if is_permanent and any(port < _first_random_port(host) for port in ports):
-        return False
-    return ports.isdisjoint(published)
+    return not any(_listens(host, process, published, is_permanent) for process in line)
+
+
+def _listens(host: Host, process: Process, published: frozenset[int], is_permanent: bool) -> bool:
+    """What the site keeps running may serve behind a proxy, without a published port."""
+    ports = listening_ports(host, process.pid) - JOB_PORTS
+    return any(port in published or (is_permanent and port < _first_random_port(host)) for port in ports)
 
 
 def _first_random_port(host: Host) -> int:
@@ -103,10 +126,13 @@ def _first_random_port(host: Host) -> int:
     return min([FIRST_RANDOM_PORT, *map(int, bounds)])
 
 
-def computes_gradients(host: Host, pid: int) -> bool:
-    """Return whether PyTorch has run a backward pass in the process."""
+def _may_train(host: Host, pid: int) -> bool:
+    """A training run may have a port too, as for its metrics."""
     names = (host.read(f"/proc/{pid}/task/{thread}/comm") or "" for thread in host.names(f"/proc/{pid}/task"))
-    return any(name.startswith(BACKWARD_THREAD) for name in names)
+    if any(name.startswith(TRAINING_THREADS) for name in names):
+        return True
+    libraries = host.read(f"/proc/{pid}/maps") or ""
+    return any(name in libraries for name in OTHER_FRAMEWORKS)
 
 
 def listening_ports(host: Host, pid: int) -> set[int]:

@@ -61,7 +61,7 @@ def find_services(
                 is_up=state in ACTIVE_STATES,
                 job=find_service_job(host, members),
             )
-            if _is_workload(host, client):
+            if _is_workload(host, client, members):
                 client = client._replace(pauses=selection.covers(name), is_workload=True)
             clients[name] = client
     return _with_dependents(host, clients, groups, selection.workloads)
@@ -87,11 +87,12 @@ def _can_restart(host: Host, name: str) -> bool:
     return name.endswith(SUFFIX) and not is_excluded
 
 
-def _is_workload(host: Host, client: Client) -> bool:
+def _is_workload(host: Host, client: Client, members: Sequence[Process]) -> bool:
     """A service is someone's job if it is still activating, as a oneshot is, or computes without being enabled."""
     if client.pauses or client.job or not client.is_up:
         return False
-    return _can_restart(host, client.name) and (not client.computes or is_enabled(host, client.name))
+    uses_cuda = any(process.uses_cuda for process in members)
+    return _can_restart(host, client.name) and (not uses_cuda or is_enabled(host, client.name))
 
 
 def _unit_name(host: Host, name: str) -> str:

@@ -226,7 +226,8 @@ class Maintenance(NamedTuple):
         settings = []
         if need in (Need.REBOOT, Need.PATCH) and self._has_open_patch:
             settings += self.records.patch.settings()
-        if need is Need.REBOOT:
+        is_unrepaired = need is Need.VERIFICATION and self.begun_by == REBOOT and self.records.has_mismatch
+        if need is Need.REBOOT or is_unrepaired:
             settings += [IF_NEEDED, AGAIN] if self.has_rebooted else [IF_NEEDED]
         return NextRun(PLAYBOOK_FOR.get(need, self.begun_by), settings, reason, self.records.phase == phases.FAILED)
 

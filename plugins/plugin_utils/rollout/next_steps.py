@@ -11,7 +11,7 @@ from ...module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, R
 from ..next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from .advice import ADVISABLE, advised_settings, offered_settings
 from .messages import INCLUDE_IT, first_names
-from .patch import KERNEL_WAITS, NEEDS_REQUEST
+from .patch import KERNEL_WAITS, NEEDS_REQUEST, OWN_REQUEST
 from .plan import Plan
 from .waves import RolloutResult
 from .window import ALWAYS, CLOSED
@@ -76,6 +76,8 @@ class NextSteps:
         """Return whether this run's command serves the host. With IF_NEEDED, it would take other hosts too."""
         if host in self.waiting:
             return True
+        if self.plan.has_patch and OWN_REQUEST in self.open.get(host, ""):
+            return False
         if (self.plan.playbook, run.playbook) == (REBOOT, RESET) and advised_settings([self.open.get(host, "")]):
             return True  # the reboot that takes the place of its reset lacks only those
         is_own = run.playbook == self.plan.playbook and IF_NEEDED not in run.settings

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 from ...module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
@@ -24,6 +25,7 @@ from .holds import kept_devices, with_hold_advice
 from .host_state import has_unverified_boot, next_boot_reason, reboot_state
 from .options import Options
 from .takeover import awaits_cure
+from .task_files import is_empty
 from .tenants import advice_for, outlasting
 from .waiting import with_kept_drain
 from .waves import HostState
@@ -36,6 +38,7 @@ NO_MODULE_YET = (
     "No driver that the settings allow has a prebuilt module for the newest kernel. If version is set, roll out a "
     "newer one with allowNewKernel: true. Otherwise try again once the repositories have the module."
 )
+OWN_REQUEST = "This run would not finish it. First repeat its own request"
 IS_LOCAL = "Ansible cannot reboot its own machine. Run the playbook from another one, or reboot the host yourself."
 GIVE_UP = "To give the patch up, name an empty task file, and leave out bcd_reboot_request and bcd_reboot_if_needed."
 
@@ -152,14 +155,23 @@ def _tasks_error(facts: Facts, options: Options) -> str:
     record, problem = facts.patch, "The host's patch failed or was interrupted."
     if record.phase != PATCHING:
         return ""
+    if record.tasks and not _replaces_tasks(record, options):
+        settings = " ".join(f"-e {setting}" for setting in record.settings())
+        return sentences(problem, f"{OWN_REQUEST}: {settings}.", GIVE_UP)
     if not options.has_patch:
         return sentences(problem, "Run again with bcd_reboot_patch_tasks or bcd_reboot_update_driver.", GIVE_UP)
-    is_other_request = options.has_request and options.request != record.request
-    if is_other_request and record.tasks not in ("", options.patch_tasks):
-        settings = " ".join(f"-e {setting}" for setting in record.settings())
-        advice = f"Another request's tasks would not finish it. First repeat its own request: {settings}."
-        return sentences(problem, advice, GIVE_UP)
     return ""
+
+
+def _replaces_tasks(record: PatchRecord, options: Options) -> bool:
+    """Return whether the run repeats the failed tasks, corrects them for the same request, or gives them up."""
+    if not options.patch_tasks:
+        return False
+    if options.patch_tasks == record.tasks:
+        return True
+    if options.has_request:
+        return options.request == record.request
+    return is_empty(Path(options.patch_tasks))
 
 
 def _cdi_reason(facts: Facts, options: Options) -> str:

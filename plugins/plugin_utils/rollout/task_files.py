@@ -46,6 +46,14 @@ def _file_of(arguments: yaml.Node) -> str:
     return str(arguments.value)
 
 
+def is_empty(path: Path) -> bool:
+    """Return whether the file has no task."""
+    try:
+        return not yaml.safe_load(path.read_bytes())
+    except (OSError, yaml.YAMLError):  # as for Ansible's own tags
+        return False
+
+
 def task_file_problem(path: Path) -> str:
     """Return why Ansible could not include the file, which would end the run with hosts drained, or ""."""
     try:

@@ -146,6 +146,19 @@ def start_service(host, *argv, **options):
     run_python(host, *argv, **options)
 
 
+def start_jax(host):
+    start_on_gpu(host, "main.py", restart="always", listens=8000)
+    library = "/usr/lib/python3/dist-packages/jaxlib/_jax.so"
+    host.put(f"/proc/{host.pids['python3']}/maps", f"7f3c5a000000-7f3c5c000000 r-xp 00000000 08:01 1053 {library}\n")
+
+
+def prepare_in_terminal(host):
+    start_in_notebook(host, "jupyter")
+    host.machine.cards[1].processes.clear()
+    host.sync()
+    run_python(host, "main.py")
+
+
 JOBS = {
     "retried on failure": partial(start_on_gpu, restart="on-failure"),
     "another program has the port": partial(start_on_gpu, port=8888),
@@ -153,7 +166,9 @@ JOBS = {
     "restart policy": lambda host: start_on_gpu(host, "main.py", restart="unless-stopped"),
     "nccl": lambda host: start_on_gpu(host, "main.py", restart="always", listens=41237),
     "metrics": lambda host: start_on_gpu(host, "main.py", restart="always", port=8000, listens=8000, trains=True),
-    "prepares its data": lambda host: start_on_gpu(host, "train.py", computes=False),
+    "jax with metrics": start_jax,
+    "prepares its data": lambda host: start_on_gpu(host, "main.py", computes=False, restart="always"),
+    "prepares in a terminal": prepare_in_terminal,
     "enabled service": lambda host: start_service(host, "main.py"),
     "launcher": lambda host: start_on_gpu(host, "/usr/local/bin/torchrun", "main.py", restart="unless-stopped"),
     "script": lambda host: start_on_gpu(host, "src/train_lora.py", restart="always", port=8000, listens=8000),
@@ -180,7 +195,7 @@ def test_what_cannot_start_again_keeps_the_host_untouched(host, site, job, kind)
     assert snapshot(host) == before
 
 
-@pytest.mark.parametrize("options", [{"port": 8000}, {"restart": "always"}], ids=["published", "behind a proxy"])
+@pytest.mark.parametrize("options", [{"port": 8000}, {"restart": "always"}, {"port": 8000, "computes": False}], ids=str)
 def test_a_server_of_the_site_is_restarted(host, site, options):
     start_on_gpu(host, "serve.py", "--model", "/models/pretrained/llama", listens=8000, **options)
     job = driver_change(site)
@@ -197,6 +212,28 @@ def test_an_enabled_service_is_paused_only_if_it_serves(host, site, job, script,
     run_job = job(site)
     start_service(host, script, listens=port)
     assert ("service model.service" in line(run_job(check=True, **SWITCH), "Pause")) is is_paused
+
+
+def test_a_mismatch_does_not_hide_the_job_of_a_disabled_service(host, site):
+    start_service(host, "main.py", listens=8000)
+    host.play(("systemctl", "disable", "model.service"))
+    assert list(repair(site)(**SWITCH).stats["left_out"]) == ["gpu-01"]
+
+
+def test_a_repair_that_was_killed_before_its_boot_is_advised_again(host, site):
+    def kill_at_reboot(name, perform):
+        if name == "reboot":
+            raise Killed
+        return perform()
+
+    job = repair(site)
+    job(hook=kill_at_reboot, **SWITCH)
+    host.unix += 5000  # the lease ends
+    site.epoch += 5000
+    assert "reboot -e bcd_reboot_if_needed=true" in site.admin.module("host_status")["rollout"]["message"]
+    assert "reboot -e bcd_reboot_if_needed=true" in site.run("reboot", **SWITCH).summary
+    assert_done(job(**SWITCH))
+    assert host.faults() == []
 
 
 def test_a_job_does_not_stop_with_the_server_that_it_requires(host, site):

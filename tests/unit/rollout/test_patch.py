@@ -165,7 +165,7 @@ def test_the_status_shows_a_patch_until_it_is_verified(tmp_path):
 
 def test_giving_a_patch_up_takes_only_its_host_and_does_not_finish_the_request(tmp_path):
     fleet = failed_patch(tmp_path)
-    assert fleet.run("reboot", patch_tasks="patch.yml").stats["rebooted"] == ["a0"]
+    assert fleet.run("reboot", patch_tasks="empty.yml").stats["rebooted"] == ["a0"]
     assert fleet.run("reboot", **PATCH).stats["rebooted"] == ["a0", "a1"]
 
 
@@ -175,14 +175,21 @@ def test_a_reboot_by_hand_does_not_finish_a_failed_patch(tmp_path):
     assert "patch.yml" in fleet.run("reboot", **PATCH).by_host["a0"]
 
 
-@pytest.mark.parametrize("other", [{"request": "2027-01"}, {"if_needed": True}], ids=str)
+@pytest.mark.parametrize("other", [{"request": "2027-01"}, {"if_needed": True}, {}], ids=str)
 def test_another_requests_tasks_do_not_finish_a_failed_patch(tmp_path, other):
     fleet = failed_patch(tmp_path)
+    (tmp_path / "monthly.yml").write_text("- ansible.builtin.command: apt-get dist-upgrade -y\n")
     run = fleet.run("reboot", **other, patch_tasks="monthly.yml", argv=COMMAND)
     assert "would not finish" in run.stats["failed"]["a0"]
-    assert f"-e bcd_reboot_request=2026-12 -e bcd_reboot_patch_tasks={tmp_path}/patch.yml" in run.text
+    next_step = run.text.partition("Next:")[2]
+    assert f"-e bcd_reboot_request=2026-12 -e bcd_reboot_patch_tasks={tmp_path}/patch.yml" in next_step
     assert boots(fleet) == [0, 0]
     assert not fleet["a0"].takes_work
+
+
+def test_an_update_of_the_driver_does_not_stand_in_for_failed_tasks(tmp_path):
+    fleet = failed_patch(tmp_path)
+    assert "would not finish" in fleet.run("reboot", request="2026-12", update_driver=True).stats["failed"]["a0"]
 
 
 @pytest.mark.parametrize("given", [{"request": "2027-01"}, {"patch_tasks": "fixed.yml"}], ids=str)

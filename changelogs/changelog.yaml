@@ -1040,6 +1040,9 @@ releases:
         - nvidia_driver - a warning says when the default of ``open`` changes the
           installed kernel module's flavor. The wait for a reboot says when new GPU
           programs fail until then.
+        - nvidia_driver - start Fabric Manager again after a driver change, also if
+          its unit is applied but not part of the run. Warn of the other units that
+          must be applied again.
         - nvidia_driver - the driver is downloaded before NVIDIA's pinning package
           or dnf's module stream changes. A failed download used to leave them on
           the new branch, so that the next system update could change the driver.
@@ -1061,16 +1064,6 @@ releases:
           Drain it and use ``converge``.
         - rollout - NVIDIA's device plugin, GPU Feature Discovery and dcgm-exporter
           are restarted after a MIG change, so that the Node offers the new devices.
-        - rollout - a run that left out ``fabric-manager``, ``gpu-settings``, ``gpu-sharing``
-          or ``container-toolkit`` no longer leaves them undone by the new driver
-          or MIG layout.
-        - nvidia_driver - start Fabric Manager again after a driver change, also if
-          its unit is applied but not part of the run. Warn of the other units that
-          must be applied again.
-        - rollout - after a failed retry, the printed rollback command no longer applies
-          the change again.
-        - rollout, reboot, reset - on a busy controller, a host no longer fails with
-          "cannot join thread before it is started".
         - rollout - a display server or a monitor no longer prevents the reboot after
           a driver change, which left the host without a working driver.
         - rollout - a driver change no longer loses MIG devices that bcd does not
@@ -1079,8 +1072,13 @@ releases:
         - rollout - a driver change reboots a host whose own boot scripts set power
           limits, clocks or compute modes. Reloading the driver lost those settings
           until the next boot.
+        - rollout - a run that left out ``fabric-manager``, ``gpu-settings``, ``gpu-sharing``
+          or ``container-toolkit`` no longer leaves them undone by the new driver
+          or MIG layout.
         - rollout - a skipped host keeps its mark, so that ``converge`` does not replace
           the driver under its jobs. The option ``ignore_rollout`` overrides that.
+        - rollout - after a failed retry, the printed rollback command no longer applies
+          the change again.
         - rollout - repair an idle host whose driver an unattended upgrade has replaced,
           instead of skipping it.
         - rollout - skip a host whose CDI spec the change would outdate, instead of
@@ -1095,6 +1093,8 @@ releases:
           and its GPUs in Slurm or from any device plugin or DRA driver. ``bcd_rollout_ignore_lost``
           and its namesakes accept a loss. A GPU test that failed before the change
           is a warning.
+        - rollout, reboot, reset - on a busy controller, a host no longer fails with
+          "cannot join thread before it is started".
         - status - name a Docker container instead of giving its ID.
         - status, plan - report ``FabricManagerDown``, ``MPSDown`` and other conditions
           that a pass would end.
@@ -1244,3 +1244,93 @@ releases:
           name: awx_slice
           namespace: null
     release_date: '2026-12-29'
+  1.3.0:
+    changes:
+      breaking_changes:
+        - '**If a host was rolled back**, its driver is still locked and gets no updates.
+          Run ``rollout`` with ``-e bcd_rollout_retry=true``, then converge ``nvidia-driver``
+          with ``hold: false``. ``doctor`` reports that under ``driver-locks``.'
+        - '**If you have** ``hold: true`` **on Ubuntu**, a system update can install
+          a kernel without a driver. Run ``converge``, which now locks the kernel
+          of a prebuilt module too, unless ``holdKernel`` is false. If that kernel
+          has come already, do not reboot by hand. Run ``reboot`` with ``-e bcd_reboot_request=kernel
+          -e bcd_reboot_update_driver=true``. ``doctor`` finds both.'
+        - '**If your own service writes a CDI spec** into ``/etc/cdi``, bcd has added
+          a second one, and no CDI container starts after the next boot. Run ``converge``.
+          ``doctor`` names the service or the two files.'
+        - '**If** ``bootc upgrade`` **refuses a host**, undo bcd''s earlier change
+          with ``rpm-ostree initramfs-etc --untrack``.'
+        - The first ``converge`` may add ``bcd-cdi-watch.path``, ``bcd-fabric-manager.service``,
+          a file in ``/etc/dracut.conf.d`` with a new initramfs, and the kernel headers'
+          metapackage. It locks Ubuntu's whole driver with its Fabric Manager. On
+          Debian, a first driver can bring a newer kernel, unless ``allowNewKernel``
+          is false.
+      bugfixes:
+        - A DKMS driver follows kernel updates, and Fabric Manager follows an updated
+          driver at boot.
+        - A MIG rollout names each Slurm node's new ``Gres=`` before any drain, and
+          waits for it instead of failing.
+        - A change of kernel arguments no longer makes a half-installed kernel the
+          default.
+        - A maintenance playbook takes over a host that another has left, and its
+          ``Next:`` command has the advised settings.
+        - A new MIG layout waits while NVIDIA's device plugin offers the GPU to new
+          pods, unless ``ignoreNewPods`` is set.
+        - A new plain hold waits during maintenance, and ``converge`` fails after
+          an interrupted patch or pause. The roles' ``ignore_rollout`` overrides both.
+        - A reboot request spares the GPU workloads of every host, unless ``bcd_reboot_ignore_processes``
+          is set.
+        - A rollback also restores the driver's package locks and pin.
+        - After a signed spec with one section, the agent still repairs the other.
+        - MPS that waits for its first start no longer cordons its host.
+        - Maintenance restores the units that its work undoes. A GPU unit that it
+          cannot restore fails the host, unless ``bcd_maintenance_ignore_lost`` has
+          ``units``.
+        - Other tasks no longer finish a failed patch. Repeat its request, or give
+          it up with an empty task file.
+        - Package commands wait for other installers, and needrestart restarts no
+          service after them.
+        - The agent no longer installs a driver that needs a reboot, or begins a disruption
+          during maintenance.
+        - '``docker run --gpus`` works on a Docker that started before the toolkit
+          was installed.'
+        - '``gpu_health`` no longer calls a host healthy whose driver does not match
+          its library.'
+      deprecated_features:
+        - Ansible now warns of the ``rollout_*`` and ``reboot_*`` filters and the
+          ``rollout_options`` lookup. They keep working.
+      major_changes:
+        - Every pass reports a next boot that will not work as ``NextBootBroken``.
+          No playbook reboots such a host without ``bcd_reboot_ignore_next_boot``.
+        - The playbook ``uninstall`` removes bcd and leaves a working host.
+        - With ``bcd_node_spec_complete``, a NodeSpec is the node's whole desired
+          state. A spec may be proto3 JSON, and the playbook ``node_specs`` takes
+          specs from an AWX launch.
+        - '``bcd_maintenance_*`` sets an option for ``rollout``, ``reboot`` and ``reset``
+          together. The new options are ``restart_workloads``, ``window``, ``keep_holds``
+          and ``keep_draining``.'
+      minor_changes:
+        - A NodeStatus has ``holds``, ``reason`` and ``skipped``, and describes the
+          whole node.
+        - A joined worker accepts the next minor ``kubernetesVersion``. The manual
+          has the patch tasks for the upgrade.
+        - A run stops at an unknown ``bcd_maintenance_*`` variable, or at a spec in
+          an unread variable such as ``bcd_node_spec``. The message says how to go
+          ahead.
+        - Driver 620, AlmaLinux's signed modules, Proxmox's kernels, bootc images
+          and Docker 29.2 are supported.
+        - Previews and summaries are plain lines. They name reboots, paused workloads
+          and containers that will not come back.
+        - Under Secure Boot, the first run prints the steps that enroll the module's
+          key.
+        - With ``bcd_reset_allow_reboot``, a failed reset goes on to one reboot.
+        - '``bcd_reboot_update_driver`` updates a locked driver within its branch.'
+        - '``bcd_rollout_include_drained`` changes an empty Slurm node that you have
+          drained.'
+      release_summary: Hosts keep working through system updates, boots and one job
+        after another. Maintenance can be set up once and run unattended, a control
+        plane can send whole specs, and bcd can be uninstalled. After the upgrade,
+        run ``doctor``.
+    fragments:
+      - 1.3.0.yml
+    release_date: '2026-12-31'

@@ -8,7 +8,9 @@ plugin_routing:
     reboot_elsewhere:
       deprecation: &unused
         removal_version: 2.0.0
-        warning_text: The playbooks no longer use it. Run bettercompute.bcd.rollout or bettercompute.bcd.reboot instead.
+        warning_text: >-
+          The playbooks no longer use it. Run bettercompute.bcd.rollout or bettercompute.bcd.reboot instead.
+          It will keep working; the notice of removal is one that Ansible requires.
     reboot_end:
       deprecation: *unused
     reboot_plan:

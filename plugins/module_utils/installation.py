@@ -26,5 +26,5 @@ FABRIC_REPAIR_SERVICE = "bcd-fabric-manager.service"
 HOLDS_SERVICE = "bcd-holds.service"
 ENROLL = "the enroll playbook"
 
-VERSION = "1.2.0"  # as in galaxy.yml
+VERSION = "1.3.0"  # as in galaxy.yml
 VERSION_MISMATCH_FIX = "install the collection's version of the helper with the bcd_helper role"

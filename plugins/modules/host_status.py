@@ -59,7 +59,7 @@ version:
   description: The version of the collection or C(bcd) program that produced the status.
   returned: always
   type: str
-  sample: 1.2.0
+  sample: 1.3.0
 root:
   description: Whether the status was collected as root.
   returned: always

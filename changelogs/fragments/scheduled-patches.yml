@@ -1,3 +1,0 @@
----
-minor_changes:
-  - The manual has a systemd timer and an AWX schedule for a monthly patch day.

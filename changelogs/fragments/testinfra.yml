@@ -1,3 +1,0 @@
----
-bugfixes:
-  - testinfra's ``package``, ``service``, ``file`` and ``sysctl`` work on the simulated hosts.

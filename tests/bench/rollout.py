@@ -112,9 +112,22 @@ def _calm_config(scratch):
 
 
 def measure_scale(hosts, budget):
-    """Play the stories of tests/sim/driver_rollout.py, with a fork for each place in the budget."""
+    """Let the checkout and the newest release each take a pool of its own."""
+    peak, most = _play_stories(hosts, budget, is_release=False)
+    released, _most = _play_stories(hosts, budget, is_release=True)
+    return [
+        Figure(f"controller memory for {hosts} hosts, GiB", peak / 2**30, at_most=0.5),
+        Figure("controller memory", peak / released, of_release=True),
+        Figure("hosts out of service at once", most, at_most=budget),
+    ]
+
+
+def _play_stories(hosts, budget, is_release):
+    """Return the controller's peak memory in tests/sim/driver_rollout.py, and the most hosts out of service at once."""
     with counted_pool(hosts) as (pool, groups):
-        pool.environment.update(ANSIBLE_CONFIG=_calm_config(pool.scratch), ANSIBLE_FORKS=str(budget))
+        pool.environment["ANSIBLE_FORKS"] = str(budget)
+        if is_release:
+            pool.environment["ANSIBLE_COLLECTIONS_PATH"] = install_release(pool.scratch / "release")
         started = time.monotonic()
         for story in (
             driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back,
@@ -124,10 +137,7 @@ def measure_scale(hosts, budget):
             print(f"Passed after {time.monotonic() - started:.0f} s: {story.__name__.replace('_', ' ')}", flush=True)
         most = max(map(len, pool.out_of_service()))
         assert most <= budget, f"{most} hosts were out of service at once"
-        return [
-            Figure(f"controller memory for {hosts} hosts, GiB", groups.peak("controller") / 2**30, at_most=0.5),
-            Figure("hosts out of service at once", most, at_most=budget),
-        ]
+        return groups.peak("controller"), most
 
 
 def main():

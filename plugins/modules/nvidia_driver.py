@@ -113,6 +113,11 @@ notes:
     need different flavors.
   - The module does not upgrade within a branch just because a newer version is available. It does switch to a version
     that something else has installed beside the loaded one.
+  - If NVIDIA's packages need a newer C(dkms), as on Debian 12 and Ubuntu 22.04 and 24.04, it is upgraded, and a
+    rollback keeps it. Ubuntu's signed modules stay if the new driver has them. NVIDIA's pinning package changes only
+    once the driver is downloaded.
+  - From branch 620, the daemons of Fabric Manager and IMEX change within a branch only if their dependencies require
+    it. After a return to an earlier branch, rpm systems may keep their unused libraries.
   - If an interrupted upgrade left driver packages at mixed versions, they are aligned to O(version) if given, otherwise
     to the version of a locked package, otherwise to the newest installed version.
   - If the kernel requires signed modules, modules signed by the distribution are preferred. An unsigned module is

@@ -10,6 +10,7 @@ from functools import partial
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.plain_lines import format_lines
+from tests.manual import units_of
 from tests.shown_output import assert_shown, excerpt
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.container_host import DAEMON
@@ -60,7 +61,7 @@ def test_a_job_finishes_in_one_run_and_all_containers_run(host, site, database, 
 
 @pytest.mark.usefixtures("database")
 def test_the_manuals_preview(site):
-    preview = driver_change(site)(check=True, **SWITCH)
+    preview = site.run("rollout", section=units_of("server.yml"), check=True, **SWITCH)
     assert_shown("restart-workloads", format_lines(excerpt(preview.printed, "^Drain", until="^pool").splitlines()))
 
 

@@ -112,12 +112,14 @@ def _reboot_remedy(unit: UnitResult, caller: Caller) -> Remedy | None:
         return Remedy("Do not reboot yet. Once the next boot is repaired, run again with")
     if caller.is_local:
         return Remedy("Ansible cannot reboot its own machine. Reboot it yourself, then run again with")
-    return Remedy("To reboot, run", "reboot")
+    # A plain reboot would end a training run, and leave containers without a restart policy stopped.
+    return Remedy("To reboot, run", "reboot", ("-e", "bcd_reboot_restart_workloads=true"))
 
 
 def _held_back_remedy(unit: UnitResult) -> Remedy:
     if is_held_for_rollout(unit):
-        return Remedy("To apply it without the rollout, add", arguments=("-e", "bcd_converge_ignore_rollout=true"))
+        text = "Finish the rollout. To apply the change without its drain, which can break running workloads, add"
+        return Remedy(text, arguments=("-e", "bcd_converge_ignore_rollout=true"))
     role = "bcd_devices" if unit["unit"] == DEVICES else "bcd_converge"
     limit = "gpu" if any(step["disruption"] == "gpu" for step in steps_left(unit)) else "service"
     return Remedy("To allow this once, add", arguments=("-e", f"{role}_max_disruption={limit}"))

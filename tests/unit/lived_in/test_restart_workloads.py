@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 
 import pytest
@@ -15,6 +16,7 @@ from tests.shown_output import assert_shown, excerpt
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.container_host import DAEMON
 from tests.unit.fakes.tenants import start_container
+from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch, snapshot
 from tests.unit.lived_in.system_update import system_update
 from tests.unit.lived_in.test_gpu_units import on
@@ -245,6 +247,16 @@ def test_a_job_does_not_stop_with_the_server_that_it_requires(host, site):
     run = driver_change(site)(**SWITCH)
     assert "Pausing ollama.service would stop model.service too" in run.summary
     assert "python3" in host.pids
+
+
+def test_the_reboot_that_converge_advises_spares_a_job_and_starts_the_database(host, site, database):
+    advice = printed(site.admin.converge({"kernel-arguments": {"arguments": ["pci=realloc"]}}))
+    settings = dict(re.findall(r"-e (\w+)=(\w+)", advice))
+    start_on_gpu(host, "main.py")
+    assert list(site.run("reboot", **settings).stats["left_out"]) == ["gpu-01"]
+    host.play(("docker", "stop", "train"))
+    assert_done(site.run("reboot", **settings))
+    assert database.program in host.pids
 
 
 def test_a_random_port_makes_no_server_where_the_site_has_widened_their_range(host, site):

@@ -56,7 +56,7 @@ def test_the_reboot_command_keeps_the_node_specs(monkeypatch, given):
 def test_a_reboot_is_offered_only_when_it_would_help(monkeypatch):
     monkeypatch.setattr(context, "CLIARGS", SHIPPED)
     (line,) = describe_for_task({"units": [unit("RebootRequired")]}, "a", Caller(becomes=True))
-    assert line.endswith("ansible-playbook -i hosts.yml --become bettercompute.bcd.reboot --limit a")
+    assert "ansible-playbook -i hosts.yml --become bettercompute.bcd.reboot --limit a -e " in line
     unapplied = {"units": [unit("RebootRequired", step="Write a file")]}
     assert describe_for_task(unapplied, "a") == ["a waits: cpu: It waits."]
     assert describe_for_task(unapplied, "a", only=["sysctl"]) == []

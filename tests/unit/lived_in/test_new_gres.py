@@ -59,6 +59,18 @@ def test_the_preview_names_the_gres_that_the_second_run_needs(host, site, admin,
         assert not admin.module("host_status")["rollout"]
 
 
+def test_a_reboot_before_the_edit_does_not_start_slurmd(host, site):
+    section = {**HALVES, "kernel-arguments": {"arguments": ["pci=realloc"]}}
+    boots = host.boots
+    assert not site.run("rollout", section=section).has_failed
+    assert host.boots == boots + 1
+    assert host.services.state.get("slurmd.service") != "active"
+    set_gres(host, "gpu:3g.40gb:4")
+    assert_done(site.run("rollout", section=section))
+    host.boot()
+    assert host.services.state["slurmd.service"] == "active"
+
+
 def test_a_new_driver_does_not_hide_the_gres(host, site):
     section = {**HALVES, "nvidia-driver": {"branch": host.next_branch}}
     run = site.run("rollout", section=section)

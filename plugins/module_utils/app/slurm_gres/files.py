@@ -21,6 +21,9 @@ BEGIN = "# BEGIN bettercompute.bcd: edits inside this block are replaced.\n"
 END = "# END bettercompute.bcd\n"
 DISABLED = "# Disabled by bettercompute.bcd: "
 DROP_IN = f"{ADMIN_UNIT_DIR}/{SERVICE}.d/bcd-gres.conf"
+# Its condition names the file itself, so its removal needs no reload.
+PAUSE = f"{ADMIN_UNIT_DIR}/{SERVICE}.d/bcd-paused.conf"
+PAUSE_TEXT = f"# bcd starts slurmd once slurm.conf has the node's new Gres.\n[Unit]\nConditionPathExists=!{PAUSE}\n"
 PROLOG = "bcd-task-prolog"  # beside gres.conf
 
 BLOCK = re.compile(f"^{re.escape(BEGIN)}.*?^{re.escape(END[:-1])}$\n?", re.MULTILINE | re.DOTALL)

@@ -196,6 +196,8 @@ class _Change:
         """Start slurmd and resume the node. A removal then ends with the state file."""
         # Its start check may have failed on a device that has returned since.
         has_failed = self.observed.slurmd == "failed" and node and self.choice.given
+        if self.observed.is_paused:
+            self.builder.add(remove(files.PAUSE, f"Let {SERVICE} start again"))
         if (self.goal.stopped or has_failed) and not self._start_slurmd(node):
             return
         if node and GRES in node.purposes:
@@ -270,6 +272,9 @@ class _Change:
             plan_daemon_reload(builder, observed.systemd, (), is_due, self.history)
 
     def _wait_for_controller(self, node: SlurmNode, outdated: str, gres: str) -> None:
+        """A slurmd that a boot starts would register as invalid, and slurmctld would take the drain over."""
+        if self.goal.stopped and not self.observed.is_paused:
+            self.builder.add(write(files.PAUSE, files.PAUSE_TEXT, f"Keep {SERVICE} from starting at boot"))
         change = f"Set Gres={gres} for the node" if gres else "Remove the GPUs from the node's Gres"
         stopped = " Until then, the node stays drained and bcd leaves slurmd stopped." if self.goal.stopped else ""
         self.builder.wait_for_slurm_conf(

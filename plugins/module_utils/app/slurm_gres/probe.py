@@ -32,7 +32,7 @@ from ...tenants.account import read_tenants
 from ...tenants.model import Kind, Tenant
 from ...tenants.table import Action
 from .devices import Choice, Inventory, Resource, choose_free, follow_layouts, read_inventory, with_owners
-from .files import DROP_IN, PROLOG, block_uuids, gpu_lines
+from .files import DROP_IN, PAUSE, PROLOG, block_uuids, gpu_lines
 from .location import Location, beside, read_location
 from .record import Record, read_record
 from .type_names import Site, adopt, check_types, read_site, rename
@@ -78,6 +78,7 @@ class State(NamedTuple):
     site: Site = Site()  # read only if there is no state file
     systemd: Systemd = Systemd(False)
     slurmd: str = ""  # the service's ActiveState, or "" without one
+    is_paused: bool = False  # no boot starts slurmd
     smi: str = ""
     time: int = 0
     has_old_program: bool = False  # release 1.0.0 is installed, whose passes write the default type names
@@ -134,6 +135,7 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
         site=Site() if record else deferred(lambda: read_site(host, path, location.slurm_conf, slurm.node)),
         systemd=systemd,
         slurmd=slurmd,
+        is_paused=host.exists(PAUSE),
         smi=host.which(SMI) or f"/usr/bin/{SMI}",
         time=host.time(),
         has_old_program=bool(settings.path) and is_launcher_of_1_0_0(host.read(SCRIPT) or ""),

@@ -28,6 +28,7 @@ Result = dict[str, Any]
 UNITS, HOLDS = "bcd_plan", "bcd_devices_plan"
 # Ansible imports an action before it forks the workers, and so these with it.
 PARTS = {DISCOVERY: host_info, UNITS: _section, HOLDS: _devices}
+TASK_STATES = ("failed", "unreachable", "skipped", "rc", "exception")
 
 
 class ActionModule(ActionBase):
@@ -97,15 +98,15 @@ class ActionModule(ActionBase):
 
 def _merged(parts: Mapping[str, Result]) -> Result:
     """Return all that Ansible shows or keeps of the parts. It would set no variable for a failed or lost host."""
-    merged: Result = {"changed": False, "ansible_facts": {}, "warnings": [], "diff": [], "registered": parts}
+    # Programs that read a run's events find the plan of the units by its keys.
+    merged = {key: value for key, value in parts[UNITS].items() if key not in TASK_STATES}
+    merged.update(changed=False, ansible_facts={}, warnings=[], diff=[], registered=parts)
     for result in parts.values():
         merged["changed"] |= result["changed"]
         merged["ansible_facts"].update(result.get("ansible_facts", {}))
         merged["warnings"] += result.get("warnings", [])
         diff = result.get("diff") or []
         merged["diff"] += diff if isinstance(diff, list) else [diff]
-    if "ansible_stats" in parts[UNITS]:  # the pending reboots
-        merged["ansible_stats"] = parts[UNITS]["ansible_stats"]
     if parts[DISCOVERY]["failed"] and not parts[UNITS].get("failed"):  # which fails no host
         merged["warnings"].append(f"The report lacks a host's facts. {parts[DISCOVERY].get('msg')}")
     return merged

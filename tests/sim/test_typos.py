@@ -90,6 +90,8 @@ def test_the_roles_leave_the_running_host_alone_under_the_units_default_target(t
 def test_each_playbook_warns_once(tmp_path, playbook):
     fleet = build(tmp_path, {"one": SYSCTL, "two": SYSCTL})
     extra = {"bcd_device_assignments": "x"}
+    if playbook == "uninstall":
+        extra["bcd_hosts"] = "all"
     if playbook == "node_specs":
         extra["bcd_node_specs_base64"] = encode_specs({name: {"host": []} for name in ("one-01", "two-01")})
     played = fleet.play(playbook, "--check", "-e", json.dumps(extra), variables={"CONTROLLER_HOST": ""})

@@ -1247,19 +1247,26 @@ releases:
   1.3.0:
     changes:
       breaking_changes:
-        - '**If a host was rolled back**, its driver is still locked and gets no updates.
-          Run ``rollout`` with ``-e bcd_rollout_retry=true``, then converge ``nvidia-driver``
-          with ``hold: false``. ``doctor`` reports that under ``driver-locks``.'
+        - '**If a host was rolled back**, its driver is locked and gets no updates.
+          While ``doctor`` reports its failed rollout, name a working driver in the
+          inventory, and run ``rollout`` with ``-e bcd_rollout_retry=true``. If you
+          retried before the upgrade, ``doctor`` reports ``driver-locks``. Then converge
+          ``nvidia-driver`` with ``hold: false``, or with ``hold: true`` to keep the
+          locks.'
         - '**If you have** ``hold: true`` **on Ubuntu**, a system update can install
           a kernel without a driver. Run ``converge``, which now locks the kernel
-          of a prebuilt module too, unless ``holdKernel`` is false. If that kernel
-          has come already, do not reboot by hand. Run ``reboot`` with ``-e bcd_reboot_request=kernel
-          -e bcd_reboot_update_driver=true``. ``doctor`` finds both.'
+          of a prebuilt module too, unless ``holdKernel`` is false. For the kernel''s
+          security fixes, or if it has come already, run ``reboot`` with ``--limit``
+          and ``-e bcd_reboot_request=NAME -e bcd_reboot_update_driver=true``. Do
+          not reboot by hand. ``doctor`` finds both cases.'
         - '**If your own service writes a CDI spec** into ``/etc/cdi``, bcd has added
           a second one, and no CDI container starts after the next boot. Run ``converge``.
           ``doctor`` names the service or the two files.'
         - '**If** ``bootc upgrade`` **refuses a host**, undo bcd''s earlier change
           with ``rpm-ostree initramfs-etc --untrack``.'
+        - New guards may stop a job that ran before, such as a MIG change under NVIDIA's
+          device plugin, ``converge`` after an interrupted patch, or a run with an
+          unknown ``bcd_maintenance_*`` variable. Each message says how to go ahead.
         - The first ``converge`` may add ``bcd-cdi-watch.path``, ``bcd-fabric-manager.service``,
           a file in ``/etc/dracut.conf.d`` with a new initramfs, and the kernel headers'
           metapackage. It locks Ubuntu's whole driver with its Fabric Manager. On
@@ -1270,6 +1277,7 @@ releases:
           driver at boot.
         - A MIG rollout names each Slurm node's new ``Gres=`` before any drain, and
           waits for it instead of failing.
+        - A boot no longer starts slurmd on a node that waits for its new ``Gres=``.
         - A change of kernel arguments no longer makes a half-installed kernel the
           default.
         - A maintenance playbook takes over a host that another has left, and its
@@ -1314,9 +1322,8 @@ releases:
           whole node.
         - A joined worker accepts the next minor ``kubernetesVersion``. The manual
           has the patch tasks for the upgrade.
-        - A run stops at an unknown ``bcd_maintenance_*`` variable, or at a spec in
-          an unread variable such as ``bcd_node_spec``. The message says how to go
-          ahead.
+        - A run stops at a spec in an unread variable, such as ``bcd_node_spec``,
+          instead of applying the inventory.
         - Driver 620, AlmaLinux's signed modules, Proxmox's kernels, bootc images
           and Docker 29.2 are supported.
         - Previews and summaries are plain lines. They name reboots, paused workloads

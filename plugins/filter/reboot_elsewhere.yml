@@ -9,7 +9,7 @@ DOCUMENTATION:
   deprecated:
     removed_in: 2.0.0
     why: The playbooks no longer use it.
-    alternative: The playbook C(bettercompute.bcd.reboot).
+    alternative: The playbook bettercompute.bcd.reboot.
   description:
     - Returns the hosts that C(--limit) or C(bcd_hosts) excludes from the run, but that count towards a pool's
       disruption

@@ -9,7 +9,7 @@ DOCUMENTATION:
   deprecated:
     removed_in: 2.0.0
     why: The playbooks no longer use it.
-    alternative: The playbook C(bettercompute.bcd.reboot).
+    alternative: The playbook bettercompute.bcd.reboot.
   description:
     - Combines the C(bcd_reboot_outcome) variables of all hosts into statistics and messages.
   positional: variables

@@ -9,7 +9,7 @@ DOCUMENTATION:
   deprecated:
     removed_in: 2.0.0
     why: The playbooks no longer use it.
-    alternative: The playbook C(bettercompute.bcd.reboot).
+    alternative: The playbook bettercompute.bcd.reboot.
   description:
     - Groups hosts into waves so that no pool exceeds its disruption budget, and spreads each pool's waves across its
       sites.

@@ -9,7 +9,7 @@ DOCUMENTATION:
   deprecated:
     removed_in: 2.0.0
     why: The playbooks no longer use it.
-    alternative: The playbook C(bettercompute.bcd.reboot).
+    alternative: The playbook bettercompute.bcd.reboot.
   description:
     - Repeats the checks of P(bettercompute.bcd.reboot_plan#filter) just before a host is cordoned and rebooted, because
       the plan may be hours old.

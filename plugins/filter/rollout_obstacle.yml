@@ -9,7 +9,7 @@ DOCUMENTATION:
   deprecated:
     removed_in: 2.0.0
     why: The playbooks no longer use it.
-    alternative: The playbook C(bettercompute.bcd.rollout).
+    alternative: The playbook bettercompute.bcd.rollout.
   description:
     - Finds the holds, virtual machines, Slurm jobs, GPU pods and GPU processes that remain after a drain.
   positional: options

@@ -9,7 +9,7 @@ DOCUMENTATION:
   deprecated:
     removed_in: 2.0.0
     why: The playbooks no longer use it.
-    alternative: The playbook C(bettercompute.bcd.rollout).
+    alternative: The playbook bettercompute.bcd.rollout.
   description:
     - Judges the units that a pass applied.
   options:

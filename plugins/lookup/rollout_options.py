@@ -12,7 +12,7 @@ version_added: 1.0.0
 deprecated:
   removed_in: 2.0.0
   why: The playbooks no longer use it.
-  alternative: The playbook C(bettercompute.bcd.rollout).
+  alternative: The playbook bettercompute.bcd.rollout.
 description:
   - Returns the host's C(bcd_rollout_*) variables without their prefix, with defaults. Fails if one is invalid or
     cannot be rendered.

@@ -101,7 +101,7 @@ def test_a_mig_change_of_the_pool_takes_two_runs(cluster):
     given = {**MIG, "bcd_rollout_max_unavailable": "100%"}
     first = host.roll_out(*cluster.nodes, **given)
     assert first["failed"] == {}
-    cluster.nodes[0].reboot()  # with the old slurm.conf
+    cluster.nodes[0].run("systemctl daemon-reload; systemctl start slurmd; sleep 3")  # as a boot does
     set_gres(cluster, **advised_gres(first))
     second = host.roll_out(*cluster.nodes, **given)
     assert second["changed"] == ["node1", "node2"], second

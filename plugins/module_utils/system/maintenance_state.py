@@ -225,7 +225,7 @@ class Maintenance(NamedTuple):
             return self._rollout_run()._replace(reason=reason)
         settings = []
         if need in (Need.REBOOT, Need.PATCH) and self._has_open_patch:
-            settings += self.records.patch.settings()
+            settings += self.records.patch.settings_to_repeat()
         is_unrepaired = need is Need.VERIFICATION and self.begun_by == REBOOT and self.records.has_mismatch
         if need is Need.REBOOT or is_unrepaired:
             settings += [IF_NEEDED, AGAIN] if self.has_rebooted else [IF_NEEDED]

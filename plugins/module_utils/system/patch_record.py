@@ -48,6 +48,12 @@ class PatchRecord(NamedTuple):
             values.update(update_driver="true")
         return [f"bcd_reboot_{name}={value}" for name, value in values.items() if PLAIN.fullmatch(value)]
 
+    def settings_to_repeat(self) -> list[str]:
+        """Also unset the request of the command or the inventory, which an unnamed patch's tasks would finish."""
+        if self.phase == PATCHING and self.tasks and not self.request:
+            return ["bcd_reboot_request=", *self.settings()]
+        return self.settings()
+
 
 def _decode(fields: Fields) -> PatchRecord:
     record = PatchRecord(**{name: fields[name] for name in SHAPE})

@@ -156,7 +156,7 @@ def _tasks_error(facts: Facts, options: Options) -> str:
     if record.phase != PATCHING:
         return ""
     if record.tasks and not _replaces_tasks(record, options):
-        settings = " ".join(f"-e {setting}" for setting in record.settings())
+        settings = " ".join(f"-e {setting}" for setting in record.settings_to_repeat())
         return sentences(problem, f"{OWN_REQUEST}: {settings}.", GIVE_UP)
     if not options.has_patch:
         return sentences(problem, "Run again with bcd_reboot_patch_tasks or bcd_reboot_update_driver.", GIVE_UP)

@@ -21,7 +21,7 @@ from ...module_utils.system.maintenance_state import (
     NextRun,
     Place,
 )
-from ...module_utils.system.patch_record import PATCHED, PatchRecord
+from ...module_utils.system.patch_record import PATCHED, PATCHING, PatchRecord
 from ...module_utils.system.rollout_record import ROLLED_BACK
 from ..sentences import sentences
 from . import patch
@@ -257,7 +257,8 @@ class Reboot(Sequence):
     def _patch(self, update: str) -> Facts:
         """Update the driver and run the site's tasks. Return a fresh probe, or raise Stop if it cannot reboot."""
         record = patch.new_record(self.facts, self.options)
-        self._save(record)
+        if self.options.has_request or self.facts.patch.phase != PATCHING:  # giving a patch up may fail too
+            self._save(record)
         if update:  # first, because the old driver may not build for the kernel that the tasks install
             self.ops.say(update)
             self._update_driver("install")

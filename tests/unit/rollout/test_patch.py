@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.maintenance_status import read_rollout
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system import patch_record
 from tests.unit.rollout.fleet import FAILURE, Fleet, at, change
 from tests.unit.rollout.machine import CONTAINER, HOLD, JOB, NEW, POD, PROCESS, REBOOT_REASON, XID
 from tests.unit.rollout.test_fault_sweep import FAULTS, fail, kill_after, uncordon
@@ -185,6 +186,23 @@ def test_another_requests_tasks_do_not_finish_a_failed_patch(tmp_path, other):
     assert f"-e bcd_reboot_request=2026-12 -e bcd_reboot_patch_tasks={tmp_path}/patch.yml" in next_step
     assert boots(fleet) == [0, 0]
     assert not fleet["a0"].takes_work
+
+
+def test_a_failed_attempt_to_give_a_patch_up_keeps_its_request(tmp_path):
+    fleet = failed_patch(tmp_path)
+    assert fleet.run("reboot", patch_tasks="empty.yml", hook=at("empty.yml", change(facts=NO_MODULE))).stats["failed"]
+    assert fleet.run("reboot", **PATCH, hook=at("patch.yml", change(facts={}))).stats["rebooted"] == ["a0", "a1"]
+
+
+def test_the_advice_for_an_unnamed_patch_does_not_finish_the_months_request(tmp_path):
+    fleet = Fleet(tmp_path, 1)
+    record = patch_record.PatchRecord(patch_record.PATCHING, tasks=f"{tmp_path}/fix.yml")
+    fleet["a0"].disk.put(patch_record.PATH, patch_record.FILE.render(record))
+    run = fleet.run("reboot", **PATCH, argv=[*COMMAND, "-e", "bcd_reboot_request=2026-12"])
+    command = run.text.partition("Next:")[2].partition("Then:")[0]
+    settings = dict(word.split("=") for word in command.split() if "=" in word)
+    assert fleet.run("reboot", **PATCH, **settings).stats["rebooted"] == ["a0"]
+    assert "patch.yml" in fleet.run("reboot", **PATCH).by_host["a0"]
 
 
 def test_an_update_of_the_driver_does_not_stand_in_for_failed_tasks(tmp_path):

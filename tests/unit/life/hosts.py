@@ -53,7 +53,7 @@ class Docker(Apt, DockerServer):
         """The tenant creates its container once the hold is bound, and removes it before the release."""
         if is_assigned and not self.tenant:
             tenant = Container(
-                "tenant", "triton", "cdi", self.machine.cards[1].uuid, True, "always", kind="bcd.dev/gpu"
+                "tenant", "tritonserver", "cdi", self.machine.cards[1].uuid, True, "always", kind="bcd.dev/gpu"
             )
             if self._gpus_for(tenant):
                 self.tenant = tenant

@@ -60,9 +60,13 @@ def works(change):
         yield from sorted(after.faults - before.faults)
 
 
+def has_switch(output):
+    return output.variables.get(f"bcd_{output.playbook}_restart_workloads", output.variables.get(SWITCH))
+
+
 def spares(change):
     output = change.output
-    if output.variables.get(SWITCH) and output.playbook in PLAYBOOKS and not change.host.has_scheduler:
+    if has_switch(output) and output.playbook in PLAYBOOKS and not change.host.has_scheduler:
         return []  # its workloads are containers, and `works` checks that they run again
     asked = output.variables.get(f"bcd_{output.playbook}_pause_containers", "").split(",")
     return [program for program in change.host.interrupted if change.host.owner_of(program) not in asked]
@@ -72,7 +76,7 @@ def returns(change):
     output, before, after = change.output, change.before, change.after
     if output.playbook not in PLAYBOOKS or output.is_killed or after.has_database or not before.has_database:
         return
-    if output.variables.get(SWITCH):
+    if has_switch(output):
         yield "the database is down"
     if change.preview and not re.search("Will not come back.*database", change.preview.text):
         yield "the preview omits the database"

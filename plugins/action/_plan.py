@@ -25,7 +25,8 @@ from ..plugin_utils.variables import Variables
 from . import _devices, _section, host_info
 
 Result = dict[str, Any]
-UNITS, HOLDS = "bcd_plan", "bcd_devices_plan"
+UNITS = "bcd_plan"
+HOLDS = "bcd_devices_plan"
 # Ansible imports an action before it forks the workers, and so these with it.
 PARTS = {DISCOVERY: host_info, UNITS: _section, HOLDS: _devices}
 TASK_STATES = ("failed", "unreachable", "skipped", "rc", "exception")

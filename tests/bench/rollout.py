@@ -127,6 +127,7 @@ def _play_stories(hosts, budget, is_release):
     with counted_pool(hosts) as (pool, groups):
         pool.environment["ANSIBLE_FORKS"] = str(budget)
         if is_release:
+            pool.runs_release = True
             pool.environment["ANSIBLE_COLLECTIONS_PATH"] = install_release(pool.scratch / "release")
         started = time.monotonic()
         for story in (

@@ -1267,11 +1267,11 @@ releases:
         - New guards may stop a job that ran before, such as a MIG change under NVIDIA's
           device plugin, ``converge`` after an interrupted patch, or a run with an
           unknown ``bcd_maintenance_*`` variable. Each message says how to go ahead.
-        - The first ``converge`` may add ``bcd-cdi-watch.path``, ``bcd-fabric-manager.service``,
-          a file in ``/etc/dracut.conf.d`` with a new initramfs, and the kernel headers'
-          metapackage. It locks Ubuntu's whole driver with its Fabric Manager. On
-          Debian, a first driver can bring a newer kernel, unless ``allowNewKernel``
-          is false.
+        - The first ``converge`` updates ``bcd-holds.service``. It may add ``bcd-cdi-watch.path``,
+          ``bcd-fabric-manager.service``, a file in ``/etc/dracut.conf.d`` with a
+          new initramfs, and the kernel headers' metapackage. It locks Ubuntu's whole
+          driver with its Fabric Manager. On Debian, a first driver can bring a newer
+          kernel, unless ``allowNewKernel`` is false.
       bugfixes:
         - A DKMS driver follows kernel updates, and Fabric Manager follows an updated
           driver at boot.

@@ -13,7 +13,7 @@ import pytest
 
 from tests.compat.hosts import GPU0, GPU1, read_files, write_config
 from tests.compat.marks import newest_in_ci
-from tests.compat.test_upgrade import CDI_WATCH, HOLDS_AT_BOOT, INDEX_NAMES
+from tests.compat.test_upgrade import CDI_WATCH, HOLDS_AT_BOOT, INDEX_NAMES, NAMES_RELEASE
 from tests.compat.versions import RELEASES, simulated
 from tests.sim import slurm
 from tests.sim.host import SimulatedHost
@@ -77,7 +77,7 @@ def test_its_records_stay_in_force(release, current, tmp_path):
     assert [failure["allocation_id"] for failure in after["cdi_holds"]["failures"]] == ["late"]
     assert read_files(tree).keys() == files.keys() | HOLDS_AT_BOOT | CDI_WATCH
     changed = {path for path, digest in read_files(tree).items() if digest != files.get(path, digest)}
-    assert changed - INDEX_NAMES == {"/var/lib/metrics/bcd.prom"}
+    assert changed - INDEX_NAMES - NAMES_RELEASE == {"/var/lib/metrics/bcd.prom"}
 
     run(current, tree, rollout_state={"state": "absent"}, slurm_node={"state": "resumed"})
     assert not slurm.node(host.tree)["drain"]

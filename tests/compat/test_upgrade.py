@@ -73,6 +73,8 @@ CDI_WATCH = {
 }
 DRACUT = {"/etc/dracut.conf.d/bcd.conf"}  # nor did they configure dracut
 INDEX_NAMES = {"/etc/cdi/nvidia.json", "/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env"}
+# A comment in it names the release of its program, which each release replaces.
+NAMES_RELEASE = {"/etc/systemd/system/bcd-holds.service"}
 # The host sections that the release signs, by generation. Generation 7 is applied.
 SIGNED = {6: {"sysctl": {"vm.swappiness": 1}}, 7: KERNEL_HOST["bcd_converge_units"], 8: {}}
 
@@ -204,7 +206,7 @@ def test_converge_only_adds_the_boot_services_and_the_names_by_index(release, fl
         if host == "signed-01":
             added = DRACUT
         assert after.keys() - before.keys() == added, host
-        assert {path for path in before if after.get(path) != before[path]} <= INDEX_NAMES, host
+        assert {path for path in before if after.get(path) != before[path]} <= INDEX_NAMES | NAMES_RELEASE, host
         assert bool(converge.stats[host]["changed"]) == bool(added), host
     units = [unit for result in converge.results("gpu-01") for unit in result.get("units") or ()]
     assert {step["disruption"] for unit in units for step in unit["steps"]} == {"none"}

@@ -49,10 +49,15 @@ class PatchRecord(NamedTuple):
         return [f"bcd_reboot_{name}={value}" for name, value in values.items() if PLAIN.fullmatch(value)]
 
     def settings_to_repeat(self) -> list[str]:
-        """Also unset the request of the command or the inventory, which an unnamed patch's tasks would finish."""
-        if self.phase == PATCHING and self.tasks and not self.request:
-            return ["bcd_reboot_request=", *self.settings()]
-        return self.settings()
+        """Also override another request and other tasks, which the command or the inventory may have."""
+        settings = self.settings()
+        if self.phase != PATCHING or not self.tasks:
+            return settings
+        if not self.request:
+            settings.insert(0, "bcd_reboot_request=")
+        if not PLAIN.fullmatch(self.tasks):
+            settings.append("bcd_reboot_patch_tasks=ITS_TASK_FILE")
+        return settings
 
 
 def _decode(fields: Fields) -> PatchRecord:

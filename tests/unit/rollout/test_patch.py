@@ -205,6 +205,14 @@ def test_the_advice_for_an_unnamed_patch_does_not_finish_the_months_request(tmp_
     assert "patch.yml" in fleet.run("reboot", **PATCH).by_host["a0"]
 
 
+def test_the_advice_asks_for_a_task_file_whose_path_it_cannot_print(tmp_path):
+    fleet = Fleet(tmp_path, 1)
+    record = patch_record.PatchRecord(patch_record.PATCHING, request="upgrade", tasks="/my site/upgrade.yml")
+    fleet["a0"].disk.put(patch_record.PATH, patch_record.FILE.render(record))
+    run = fleet.run("reboot", **PATCH, argv=COMMAND)
+    assert "-e bcd_reboot_patch_tasks=ITS_TASK_FILE" in run.text.partition("Next:")[2]
+
+
 def test_an_update_of_the_driver_does_not_stand_in_for_failed_tasks(tmp_path):
     fleet = failed_patch(tmp_path)
     assert "would not finish" in fleet.run("reboot", request="2026-12", update_driver=True).stats["failed"]["a0"]

@@ -68,7 +68,6 @@ class Container(NamedTuple):
     has_cdi_names: bool = False  # it uses --gpus, with names that CDI has too
     pid: int = 0  # of its own command
     is_interactive: bool = False
-    ports: frozenset[int] = frozenset()  # its own numbers of the TCP ports that it publishes
     is_frozen: bool = False  # by docker pause
     joins: str = ""  # the name or ID of the container whose network it uses
 
@@ -131,7 +130,6 @@ def to_container(
     capabilities = {name.upper().removeprefix("CAP_") for name in options.get("CapAdd") or ()}
     policy = _restart_policy(options)
     state = config.get("State") or {}
-    ports = (name.removesuffix("/tcp") for name in options.get("PortBindings") or ())
     network = str(options.get("NetworkMode"))
     return Container(
         id=identifier,
@@ -148,7 +146,6 @@ def to_container(
         has_cdi_names=_has_cdi_names(options),
         pid=state.get("Pid") or 0,
         is_interactive=bool((config.get("Config") or {}).get("OpenStdin")),
-        ports=frozenset(int(port) for port in ports if port.isdecimal()),
         is_frozen=bool(state.get("Paused")),
         joins=network.removeprefix("container:") if network.startswith("container:") else "",
     )

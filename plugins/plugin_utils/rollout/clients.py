@@ -87,7 +87,10 @@ def _advise_names(clients: list[Client], options: Options) -> str:
 
 def _describe_job(client: Client, options: Options) -> str:
     """This names no -e, so that the next command does not end the job."""
-    variable = options.variable(f"pause_{client.kind}s")
+    option = f"pause_{client.kind}s"
+    variable = SHARED + option
+    if named := getattr(options, option):  # the playbook's own list would override the shared one
+        variable += f" or {options.variable(option)}, beside {named[0]},"
     return (
         f"In {client.kind} {client.name}, {client.job} looks like someone's job, which a pause would lose. Let it end, "
         f"or add {client.name} to {variable} if it may restart."

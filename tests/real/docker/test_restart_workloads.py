@@ -110,17 +110,18 @@ def test_a_patch_day_that_restarts_docker(host, tmp_path):
     assert_all_run(host, run, NEWEST)
 
 
-def test_a_restart_policy_does_not_make_a_job_a_server(host):
+def test_neither_a_restart_policy_nor_a_port_makes_a_job_a_server(host):
     """A plain file stands in for CUDA's device node, which opens only with a driver."""
     uses_cuda = "rm -f /dev/nvidia-uvm; exec 3>/dev/nvidia-uvm"
-    for name, port in (("api", 8000), ("trainer", 41237)):
+    for name, script in (("api", "/server.sh"), ("trainer", "/embed.sh")):
+        command = f"{uses_cuda}; echo 'httpd -f -p 8000; exit' > {script}; exec /bin/sh {script}"
         options = (f"--name={name}", "--restart=always", f"--device={GPU}", "--network=none", "--stop-signal=KILL")
-        host.run("docker", "run", "--detach", *options, IMAGE, "/bin/sh", "-c", f"{uses_cuda}; exec httpd -f -p {port}")
+        host.run("docker", "run", "--detach", *options, IMAGE, "/bin/sh", "-c", command)
     started = host.run("docker inspect --format={{.State.StartedAt}} trainer").stdout
     change = {"bcd_converge_units": units(version=NEW)}
 
     skipped = maintain(host, "rollout", **change).messages
-    assert "In container trainer" in skipped
+    assert "In container trainer, sh embed.sh" in skipped
     assert "In container api" not in skipped
     assert host.run("docker inspect --format={{.State.StartedAt}} trainer").stdout == started
 

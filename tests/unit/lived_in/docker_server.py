@@ -50,7 +50,6 @@ class Container:
     library: str = ""  # the version of the driver's libraries that were mounted at its start
     kind: str = "nvidia.com/gpu"
     is_removed_on_exit: bool = False
-    port: int = 0  # published
 
     @property
     def id(self):
@@ -197,7 +196,6 @@ class DockerServer(LivedInHost):
         host_config = {
             "DeviceRequests": [container.request] if container.device else None,
             "AutoRemove": container.is_removed_on_exit,
-            "PortBindings": {f"{container.port}/tcp": [{"HostPort": "80"}]} if container.port else {},
             "Runtime": "runc",
             "Privileged": False,
             "CapAdd": ["SYS_ADMIN"] if container.program == EXPORTER else None,

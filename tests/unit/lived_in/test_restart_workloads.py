@@ -125,21 +125,36 @@ def start_in_notebook(host, parent):
     host.machine.occupy(1, pid, "python3")
 
 
-def run_python(host, *argv, listens=0, trains=False):
-    """The table's form is that of proc_net_tcp in the kernel's documentation."""
+def set_command(host, pid, *argv):
+    host.put(f"/proc/{pid}/cmdline", "".join(f"{word}\0" for word in argv))
+
+
+def run_python(host, *argv, trains=False):
     pid = host.pids["python3"]
-    host.put(f"/proc/{pid}/cmdline", "".join(f"{word}\0" for word in ("python3", *argv)))
-    row = f"0: 00000000:{listens or 8888:04X} 00000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 4711 1 0"
-    host.put(f"/proc/{pid}/net/tcp", f"sl local_address rem_address st\n{row}\n")
-    if listens:
-        host.links[f"/proc/{pid}/fd/20"] = "socket:[4711]"
+    set_command(host, pid, "python3", *argv)
     if trains:
         host.put(f"/proc/{pid}/task/9999/comm", "pt_autograd_0\n")
 
 
-def start_on_gpu(host, *argv, listens=0, trains=False, computes=True, **options):
+def start_on_gpu(host, *argv, trains=False, computes=True, **options):
     host.run_container("train", "python3", "", "1", computes=computes, **options)
-    run_python(host, *argv, listens=listens, trains=trains)
+    run_python(host, *argv, trains=trains)
+
+
+def start_pair(host, parent, child, in_service=False):
+    """Only the child computes."""
+    if in_service:
+        host.services.add("model.service", active=True)
+        cgroup = "/system.slice/model.service"
+        host.spawn("python3", cgroup=cgroup)
+    else:
+        container = host.run_container("train", "python3", "", "1", restart="always")
+        cgroup = f"/system.slice/docker-{container.id}.scope"
+    set_command(host, host.pids["python3"], *parent.split())
+    pid = host.spawn("python3.12", "/dev/nvidia1", "/dev/nvidia-uvm", cgroup=cgroup)
+    host.put(f"/proc/{pid}/stat", f"{pid} (python3.12) S {host.pids['python3']}" + " 1" * 49)
+    set_command(host, pid, *child.split())
+    host.machine.occupy(1, pid, "python3.12")
 
 
 def start_service(host, *argv, **options):
@@ -149,9 +164,9 @@ def start_service(host, *argv, **options):
     run_python(host, *argv, **options)
 
 
-def start_jax(host):
-    start_on_gpu(host, "main.py", restart="always", listens=8000)
-    library = "/usr/lib/python3/dist-packages/jaxlib/_jax.so"
+def start_with_library(host, name):
+    start_on_gpu(host, "server.py", restart="always")
+    library = f"/usr/lib/python3/dist-packages/{name}"
     host.put(f"/proc/{host.pids['python3']}/maps", f"7f3c5a000000-7f3c5c000000 r-xp 00000000 08:01 1053 {library}\n")
 
 
@@ -164,17 +179,19 @@ def prepare_in_terminal(host):
 
 JOBS = {
     "retried on failure": partial(start_on_gpu, restart="on-failure"),
-    "another program has the port": partial(start_on_gpu, port=8888),
-    "rendezvous": partial(start_on_gpu, port=29500, listens=29500),
-    "restart policy": lambda host: start_on_gpu(host, "main.py", restart="unless-stopped"),
-    "nccl": lambda host: start_on_gpu(host, "main.py", restart="always", listens=41237),
-    "metrics": lambda host: start_on_gpu(host, "main.py", restart="always", port=8000, listens=8000, trains=True),
-    "jax with metrics": start_jax,
+    "restart policy": lambda host: start_on_gpu(host, "embed.py", "--metrics-port", "8000", restart="unless-stopped"),
+    "trains on request": lambda host: start_on_gpu(host, "-m", "uvicorn", "main:app", restart="always", trains=True),
+    "jax": partial(start_with_library, name="jaxlib/_jax.so"),
+    "tensorflow": partial(start_with_library, name="tensorflow/libtensorflow_framework.so.2"),
+    "started by a server": lambda host: start_pair(host, "python3 -m uvicorn main:app", "python3 embed.py"),
+    "feeds its own server": lambda host: start_pair(host, "python3 evaluate.py", "vllm serve llama"),
+    "does so in a service": lambda host: start_pair(host, "python3 evaluate.py", "vllm serve llama", in_service=True),
+    "module prepares": lambda host: start_on_gpu(host, "-m", "corpus.embed", computes=False, restart="always"),
     "prepares its data": lambda host: start_on_gpu(host, "main.py", computes=False, restart="always"),
     "prepares in a terminal": prepare_in_terminal,
     "enabled service": lambda host: start_service(host, "main.py"),
     "launcher": lambda host: start_on_gpu(host, "/usr/local/bin/torchrun", "main.py", restart="unless-stopped"),
-    "script": lambda host: start_on_gpu(host, "src/train_lora.py", restart="always", port=8000, listens=8000),
+    "script": lambda host: start_on_gpu(host, "src/train_lora.py", restart="always"),
     "--rm": lambda host: host.run_container("train", "python3", "", "1", is_removed_on_exit=True),
     "no server": lambda host: host.run_container("train", "python3", "", "1", computes=True),
     "exec": partial(start_in_notebook, parent="shim of notebook"),
@@ -198,27 +215,40 @@ def test_what_cannot_start_again_keeps_the_host_untouched(host, site, job, kind)
     assert snapshot(host) == before
 
 
-@pytest.mark.parametrize("options", [{"port": 8000}, {"restart": "always"}, {"port": 8000, "computes": False}], ids=str)
+@pytest.mark.parametrize("options", [{}, {"restart": "always"}, {"computes": False}], ids=str)
 def test_a_server_of_the_site_is_restarted(host, site, options):
-    start_on_gpu(host, "serve.py", "--model", "/models/pretrained/llama", listens=8000, **options)
+    start_on_gpu(host, "serve.py", "--model", "/models/pretrained/llama", **options)
     job = driver_change(site)
     assert "container train" in line(job(check=True, **SWITCH), "Pause")
     assert_done(job(**SWITCH))
     assert "python3" in host.pids
 
 
-@pytest.mark.parametrize("job", [driver_change, repair])
+@pytest.mark.parametrize("in_service", [False, True])
 @pytest.mark.parametrize(
-    ("script", "port", "is_paused"), [("main.py", 8000, True), ("main.py", 0, False), ("train.py", 8000, False)]
+    ("parent", "child"),
+    [
+        ("python3 -m uvicorn main:app --workers 2", "python3 -c spawn_main() --multiprocessing-fork"),
+        ("/bin/bash /entrypoint.sh", "vllm serve llama"),
+        ("python3 /usr/bin/supervisord", "python3 -m gunicorn main:app"),
+    ],
 )
-def test_an_enabled_service_is_paused_only_if_it_serves(host, site, job, script, port, is_paused):
+def test_a_server_is_paused_with_its_wrapper_and_its_workers(host, site, parent, child, in_service):
+    start_pair(host, parent, child, in_service)
+    name = "service model.service" if in_service else "container train"
+    assert name in line(driver_change(site)(check=True, **SWITCH), "Pause")
+
+
+@pytest.mark.parametrize("job", [driver_change, repair])
+@pytest.mark.parametrize(("script", "is_paused"), [("server.py", True), ("main.py", False), ("train_server.py", False)])
+def test_an_enabled_service_is_paused_only_if_it_serves(host, site, job, script, is_paused):
     run_job = job(site)
-    start_service(host, script, listens=port)
+    start_service(host, script)
     assert ("service model.service" in line(run_job(check=True, **SWITCH), "Pause")) is is_paused
 
 
 def test_a_mismatch_does_not_hide_the_job_of_a_disabled_service(host, site):
-    start_service(host, "main.py", listens=8000)
+    start_service(host, "server.py")
     host.play(("systemctl", "disable", "model.service"))
     assert list(repair(site)(**SWITCH).stats["left_out"]) == ["gpu-01"]
 
@@ -259,16 +289,25 @@ def test_the_reboot_that_converge_advises_spares_a_job_and_starts_the_database(h
     assert database.program in host.pids
 
 
-def test_a_random_port_makes_no_server_where_the_site_has_widened_their_range(host, site):
-    host.put("/proc/sys/net/ipv4/ip_local_port_range", "1024\t65535\n")
-    start_service(host, "main.py", listens=9123)
-    assert "add model.service to bcd_rollout_pause_services" in driver_change(site)(**SWITCH).summary
+@pytest.mark.parametrize("job", [driver_change, repair, patch])
+def test_a_server_that_looks_like_a_job_is_named_once_for_all_playbooks(host, site, job):
+    start_on_gpu(host, "/srv/app.py", "--token", "hunter2")
+    run_job = job(site)
+    summary = run_job(**SWITCH).summary
+    assert "python3 app.py looks like" in summary
+    assert "add train to bcd_maintenance_pause_containers if" in summary
+    assert "hunter2" not in summary
+
+    named = {"bcd_maintenance_pause_containers": ["train"], **SWITCH}
+    assert not line(run_job(check=True, **named), "Will not come back after a reboot")
+    assert_done(run_job(**named))
+    assert "python3" in host.pids
 
 
-def test_a_job_is_restarted_once_the_site_names_its_container(host, site):
-    JOBS["no server"](host)
-    assert "add train to bcd_rollout_pause_containers" in driver_change(site)(**SWITCH).summary
-    assert_done(driver_change(site)(pause_containers="train", **SWITCH))
+def test_the_advice_for_a_job_leads_to_the_list_that_is_in_effect(host, site):
+    start_on_gpu(host, "app.py")
+    summary = driver_change(site)(pause_containers="notebook", **SWITCH).summary
+    assert "or bcd_rollout_pause_containers, beside notebook," in summary
 
 
 def test_a_reset_pauses_only_the_users_of_its_gpu(host, site):

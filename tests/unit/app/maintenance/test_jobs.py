@@ -5,23 +5,9 @@
 
 from __future__ import annotations
 
-import os
-import socket
-
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients import jobs
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
-
-
-@pytest.mark.real_machine
-def test_the_kernel_lists_a_port_only_for_the_process_that_listens():
-    host = machine.open_machine()
-    with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as client:
-        port = server.getsockname()[1]
-        assert port in jobs.listening_ports(host, os.getpid())
-        assert client.getsockname()[1] not in jobs.listening_ports(host, os.getpid())
-        assert port not in jobs.listening_ports(host, os.getppid())
 
 
 @pytest.mark.parametrize(
@@ -54,4 +40,25 @@ def test_a_command_is_training(command, is_training):
     ],
 )
 def test_a_command_is_a_known_server(command, is_server):
-    assert bool(jobs.SERVING.match(command.replace(" ", "\0") + "\0")) is is_server
+    assert bool(jobs.MODEL_SERVER.match(command.replace(" ", "\0") + "\0")) is is_server
+
+
+@pytest.mark.parametrize(
+    ("command", "is_server"),
+    [
+        ("/usr/local/bin/python3.12 /usr/local/bin/uvicorn main:app --port 8000", True),
+        ("python3 -m gunicorn -b unix:/run/api.sock main:app", True),
+        ("python3 /opt/venv/bin/flask --app main run", True),
+        ("python3 /opt/venv/bin/bentoml serve .", True),
+        ("python -u src/api_server.py", True),
+        ("python3 -m llama_cpp.server", True),
+        ("/app/whisper-server -m base.bin", True),
+        ("python3 /opt/venv/bin/flask --app main embed-all", False),
+        ("python3 observer.py", False),
+        ("python3 /srv/server/embed.py --metrics-port 8000", False),
+        ("python3 evaluate.py --target server", False),
+        ("python3 app.py", False),
+    ],
+)
+def test_a_command_is_an_application_server(command, is_server):
+    assert bool(jobs.APPLICATION_SERVER.match(command.replace(" ", "\0") + "\0")) is is_server

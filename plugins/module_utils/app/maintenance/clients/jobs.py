@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Tell someone's job, which a restart would lose, from a server, which it would bring back.
 
-Sites also give jobs a restart policy or an enabled service. So a program that computes is a job unless it shows that it
-serves: a server that is taken for a job only has to be named, while a job that is taken for a server is lost.
+Sites also give jobs a restart policy, an enabled service or a port for their metrics. So a program is a job unless its
+command is a server's: a server that is taken for a job only has to be named, while a job that is taken for one is lost.
 """
 
 from __future__ import annotations
@@ -18,29 +18,34 @@ from .model import SESSIONS, Process, ancestry, find_session_work, gpu_work, has
 
 SHELLS = ("sh", "bash", "dash", "zsh", "fish")
 ENDLESS = ("always", "unless-stopped")  # the policies that also repeat a command which has succeeded
-JOB_PORTS = frozenset((5678, 6006, 12355, 29400, 29500))  # debugpy, TensorBoard, and PyTorch's usual rendezvous
 LAUNCHERS = r"torchrun|torch\.distributed\.(run|launch)|deepspeed|accelerate|horovodrun|mpirun|raylet|axolotl[.\w]*"
 TRAINING = re.compile(rf"(^|[/\0])({LAUNCHERS}|[-\w]*(train|fine_?tun)[-\w]*\.(py|sh))(\0|$)|\0(\w+\.)*train(\0|$)")
-# These listen only once they have loaded their model, or in a process beside the one on the GPU.
-SERVERS = (
-    r"vllm(?!\0(run-batch|bench))|vllm[.\w]*\.api_server|sglang\.launch_server|ollama|llama-server|tritonserver"
-    r"|trtllm-serve|text-generation-launcher|text-embeddings-router"
+DIRECTORY = r"([^\0]*/)?"
+INTERPRETER = rf"{DIRECTORY}(python[\d.]*|julia|{'|'.join(SHELLS)})\0(-(?!\w*c\0)[^\0]+\0)*"  # with options, except -c
+PROGRAM = rf"({INTERPRETER})?{DIRECTORY}"
+SCRIPT = re.compile(rf"{INTERPRETER}(?!-){DIRECTORY}(?P<name>[^\0]+)\0")
+SCRIPT_FILE = re.compile(r"[-.\w]+\.(py|sh|jl)")
+WRAPPER = re.compile(rf"{PROGRAM}({'|'.join(SHELLS)}|supervisord)\0")
+MODEL_SERVER = re.compile(
+    rf"{PROGRAM}(vllm(?!\0(run-batch|bench))|vllm[.\w]*\.api_server|sglang\.launch_server|ollama|llama-server"
+    r"|tritonserver|trtllm-serve|text-generation-launcher|text-embeddings-router)\0"
 )
-SERVING = re.compile(rf"([^\0]*python[^\0]*\0(-[^\0]*\0)*)?([^\0]*/)?({SERVERS})\0")
-SCRIPT = re.compile(r"[^\0]*(python[\d.]*|sh)\0(-[^\0]*\0)*[^\0]*\.(py|sh)\0")
+# These run the site's own code. With setproctitle, gunicorn's command is "gunicorn: master [app]".
+APPLICATION_SERVER = re.compile(
+    rf"{PROGRAM}(uvicorn|gunicorn(:[^\0]*)?|hypercorn|granian|daphne|uwsgi|fastapi|flask(\0[^\0]*)*\0run"
+    r"|gradio|streamlit|([-.\w]+[-._])?server?(\.py|\.sh)?|[-.\w]+\0serve)\0"
+)
 TRAINING_THREADS = ("pt_autograd_", "pt_tcpstore")  # PyTorch's, from its first gradient and for its rendezvous
 OTHER_FRAMEWORKS = ("/jaxlib/", "/libtensorflow_framework.")  # whose training has no such sign
-FIRST_RANDOM_PORT = 32768  # the default of each network namespace
-LISTENING = "0A"  # the state in /proc/net/tcp
 
 
 def find_job(host: Host, container: Container, members: Sequence[Process]) -> str:
     """Return a container's program that is someone's job, or "". A user may also have started it inside a server."""
     for process in gpu_work(members):
         if not _is_command(container, ancestry(process, members)):
-            return process.program
+            return _describe(host, process)
     job = find_session_work(host, members) or find_command_job(host, container, members)
-    return job or _find_training(host, members) or _find_script(host, container, members)
+    return job or _find_training(host, members) or _find_script(host, members)
 
 
 def find_command_job(host: Host, container: Container, members: Sequence[Process]) -> str:
@@ -49,16 +54,19 @@ def find_command_job(host: Host, container: Container, members: Sequence[Process
         line = ancestry(process, members)
         if not _is_command(container, line) or find_session_work(host, line):
             continue
-        if _is_job(host, line, container.ports, is_permanent=container.restart_policy in ENDLESS):
-            return process.program
+        if _is_job(host, line, is_permanent=container.restart_policy in ENDLESS):
+            return _describe(host, process)
     return ""
 
 
 def find_service_job(host: Host, members: Sequence[Process]) -> str:
     """Return a service's program that is someone's job, or ""."""
     for process in gpu_work(members):
-        if _is_job(host, ancestry(process, members), frozenset(), is_permanent=True):
-            return process.program
+        if _is_job(host, ancestry(process, members), is_permanent=True):
+            return _describe(host, process)
+    for container in sorted({process.container for process in members if process.container or process.uses_cuda}):
+        if script := _find_script(host, [process for process in members if process.container == container]):
+            return script
     return find_session_work(host, members) or _find_training(host, members)
 
 
@@ -66,32 +74,37 @@ def _find_training(host: Host, members: Sequence[Process]) -> str:
     """A run that prepares its data has not opened its GPU yet."""
     if not has_gpu(members):
         return ""
-    return next((process.program for process in members if TRAINING.search(_command(host, process))), "")
+    return next((_describe(host, process) for process in members if TRAINING.search(_command(host, process))), "")
 
 
-def _find_script(host: Host, container: Container, members: Sequence[Process]) -> str:
-    """A script that is no part of a server may be before or between its runs on the container's GPU."""
-    scripts = [process for process in members if SCRIPT.match(_command(host, process))]
-    if not (scripts and has_gpu(members)):
+def _find_script(host: Host, members: Sequence[Process]) -> str:
+    """A script that is no part of a server may be between its runs on the GPU, or may feed a server of its own."""
+    if not has_gpu(members):
         return ""
-    is_permanent = container.restart_policy in ENDLESS
-    sessions = [process for process in members if SESSIONS.search(_command(host, process))]
-    servers = [
-        process
-        for process in members
-        if SERVING.match(_command(host, process)) or _listens(host, process, container.ports, is_permanent)
-    ]
-    launchers = {parent for server in (*servers, *sessions) for parent in ancestry(server, members)}
-    for script in scripts:
-        parents = set(ancestry(script, members))
-        is_worker = parents.isdisjoint(sessions) and not parents.isdisjoint(servers)
-        if not (script in launchers or is_worker):
-            return script.program
+    commands = {process: _command(host, process) for process in members}
+    sessions = [process for process in members if SESSIONS.search(commands[process])]
+    servers = [it for it in members if MODEL_SERVER.match(commands[it]) or APPLICATION_SERVER.match(commands[it])]
+    above = {parent for server in (*servers, *sessions) for parent in ancestry(server, members)}
+    parts = {*servers, *sessions, *(process for process in above if WRAPPER.match(commands[process]))}
+    for process in members:
+        if SCRIPT.match(commands[process]) and process not in parts:
+            parents = set(ancestry(process, members))
+            is_worker = parents.isdisjoint(sessions) and not parents.isdisjoint(servers)
+            if not is_worker:
+                return _describe(host, process)
     return ""
 
 
 def _command(host: Host, process: Process) -> str:
     return host.read(f"/proc/{process.pid}/cmdline") or ""
+
+
+def _describe(host: Host, process: Process) -> str:
+    """Name the script too, but no other argument, which may be a secret."""
+    script = SCRIPT.match(_command(host, process))
+    if script and SCRIPT_FILE.fullmatch(script["name"]) and not script["name"].startswith(process.program):
+        return f"{process.program} {script['name']}"
+    return process.program
 
 
 def _is_command(container: Container, line: Sequence[Process]) -> bool:
@@ -100,48 +113,32 @@ def _is_command(container: Container, line: Sequence[Process]) -> bool:
     return first.pid == container.pid and not (container.is_interactive and first.program in SHELLS)
 
 
-def _is_job(host: Host, line: Sequence[Process], published: frozenset[int], is_permanent: bool) -> bool:
+def _is_job(host: Host, line: Sequence[Process], is_permanent: bool) -> bool:
     """Judge a process on a GPU, which comes first in the line of its ancestors."""
     commands = [_command(host, process) for process in line]
     if any(map(TRAINING.search, commands)):
         return True
-    if any(map(SERVING.match, commands)):  # before the threads, which torch.compile may start too
+    if any(map(MODEL_SERVER.match, commands)):  # before the threads, which torch.compile may start too
         return False
     if is_permanent and not line[0].uses_cuda:  # such as a monitor
         return False
-    if _may_train(host, line[0].pid):
-        return True
-    return not any(_listens(host, process, published, is_permanent) for process in line)
+    return _may_train(host, line[0].pid) or not _is_application(commands)
 
 
-def _listens(host: Host, process: Process, published: frozenset[int], is_permanent: bool) -> bool:
-    """What the site keeps running may serve behind a proxy, without a published port."""
-    ports = listening_ports(host, process.pid) - JOB_PORTS
-    return any(port in published or (is_permanent and port < _first_random_port(host)) for port in ports)
-
-
-def _first_random_port(host: Host) -> int:
-    """NCCL, Gloo and MPI listen on ports that the kernel picks."""
-    bounds = (host.read("/proc/sys/net/ipv4/ip_local_port_range") or "").split()
-    return min([FIRST_RANDOM_PORT, *map(int, bounds)])
+def _is_application(commands: Sequence[str]) -> bool:
+    """A server's workers are forks, or run `python -c`. Another script below it is a job that it has started."""
+    for command in commands:
+        if APPLICATION_SERVER.match(command):
+            return True
+        if SCRIPT.match(command):
+            break
+    return False
 
 
 def _may_train(host: Host, pid: int) -> bool:
-    """A training run may have a port too, as for its metrics."""
+    """An application may train on request."""
     names = (host.read(f"/proc/{pid}/task/{thread}/comm") or "" for thread in host.names(f"/proc/{pid}/task"))
     if any(name.startswith(TRAINING_THREADS) for name in names):
         return True
     libraries = host.read(f"/proc/{pid}/maps") or ""
     return any(name in libraries for name in OTHER_FRAMEWORKS)
-
-
-def listening_ports(host: Host, pid: int) -> set[int]:
-    """Return the TCP ports on which the process itself listens, in its own network namespace."""
-    opened = host.links_in(f"/proc/{pid}/fd")
-    ports = set()
-    for table in ("tcp", "tcp6"):
-        for row in (host.read(f"/proc/{pid}/net/{table}") or "").splitlines()[1:]:
-            _slot, local, _remote, state, *others = row.split()
-            if state == LISTENING and f"socket:[{others[5]}]" in opened:
-                ports.add(int(local.rpartition(":")[2], 16))
-    return ports

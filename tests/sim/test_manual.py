@@ -9,13 +9,14 @@ import json
 import re
 import subprocess
 import sys
+import textwrap
 from pathlib import Path
 
 import pytest
 import yaml
 
 from tests.cluster.control_plane import Cluster
-from tests.manual import FILES, commands
+from tests.manual import FILES, commands, texts
 from tests.shown_output import assert_shown, excerpt
 from tests.sim import controller, fleet
 from tests.sim.host import SimulatedHost
@@ -168,6 +169,11 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     assert f"{spec['kind']}={spec['devices'][0]['name']}" in podman
     [status] = reader.play_all("workloads: Find out who has a GPU")
     assert re.search(r"-000000000000 +MIG off.*\n.*hold job_42", status), status
+    assert_shown("gpu-owners", textwrap.dedent(excerpt(status, "^ *GPUs", r"^ {0,2}[A-Za-z]|^$")))
+
+    [limit] = texts("gpus: Set power limits and ECC", "yaml")
+    limited = reader.play(commands("README", "ansible-playbook")[0], "-e", json.dumps(yaml.safe_load(limit)))
+    assert_shown("power-plan", excerpt(limited, " would:$", r"^\S|^$|^ +/etc/"))
 
     reader.save("host_vars/gpu-01.yml")
     _plan, converge = commands("gpus: Change the MIG layout", "ansible-playbook")

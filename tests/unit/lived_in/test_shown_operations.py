@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.plain_lines import format_lines
 from tests.cluster.control_plane import Cluster
-from tests.manual import FILES, commands
+from tests.manual import FILES, commands, texts, units_of
 from tests.shown_output import assert_shown, excerpt
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.gres_host import Node, gres
@@ -108,10 +108,12 @@ def test_a_bad_driver_stops_at_the_canary_and_converge_holds_it_back(pool):
 
 
 def test_a_reboot_and_a_reset(pool):
+    play(pool, commands(ROLLOUT, "ansible-playbook")[-1])
     pool.select(NAME)
-    pool.admin.converge({"nvidia-driver": {"branch": "580"}, "gpu-settings": {"ecc": False}})
+    overrides = yaml.safe_load(texts("maintenance: Reboot hosts", "yaml")[0])["bcd_converge_overrides"]
+    pool.admin.converge({**units_of("pool.yml"), **overrides})
     words = commands("maintenance: Reboot hosts", "ansible-playbook")[-1]
-    run = play(pool, words, bcd_converge_units={"nvidia-driver": {"branch": "580"}})
+    run = play(pool, words)
     assert run.stats["rebooted"] == [NAME], run.printed
     assert_shown("reboot-done", excerpt(format_lines([*run.said, *run.end["lines"]]), f"^{NAME}", "^Next"))
 
@@ -124,14 +126,10 @@ def test_a_reboot_and_a_reset(pool):
 
 
 @on("slurm")
-def test_the_plans_of_a_power_limit_and_of_mps(site, admin):
-    def steps(units):
-        return excerpt("\n".join(pass_report(admin.plan(units), planned=True)), "would:$", r"^\S|^ +/etc/")
-
-    limit = {"select": {"model": "*H100*"}, "powerLimitWatts": 500}
-    assert_shown("power-plan", steps({"gpu-settings": {"ecc": True, "gpus": [limit]}}))
+def test_the_plan_of_mps(site, admin):
     site.run_module("slurm_node", False, {"state": "drained", "timeout": 60})
-    assert_shown("mps-plan", steps({"gpu-sharing": {"mode": "mps", "replicas": 8}}))
+    report = pass_report(admin.plan({"gpu-sharing": {"mode": "mps", "replicas": 8}}), planned=True)
+    assert_shown("mps-plan", excerpt("\n".join(report), "would:$", r"^\S|^ +/etc/"))
 
 
 def test_gres_conf_waits_for_slurmctld(tmp_path):
@@ -141,7 +139,7 @@ def test_gres_conf_waits_for_slurmctld(tmp_path):
 
 @on("docker")
 def test_a_model_server_skips_its_host(site):
-    run = site.run("rollout", section=inventory("pool.yml")["vars"]["bcd_converge_units"])
+    run = site.run("rollout", section=units_of("server.yml"))
     assert_shown("rollout-skipped", excerpt(format_lines(run.end["lines"]), "^Skipped", "^Next"))
 
 
@@ -179,8 +177,15 @@ def test_verify(host, site):
 
 @on("kubernetes")
 @pytest.mark.usefixtures("admin")
-def test_the_doctor(host):
+def test_the_doctor_finds_the_kubelet(host):
     assert_shown("doctor-kubelet", excerpt(format_lines(doctor_result()["report"]), "^ok +kubelet ", UNINDENTED))
+
+
+@on("docker")
+def test_the_doctor_after_a_system_update(host, site):
+    variables = inventory("server.yml")["vars"]
+    del variables["ansible_become"]
+    assert site.run("rollout", **variables).stats["changed"] == [NAME]
     host.upgrade_driver()
     *findings, total = doctor_result()["report"]
     mismatch = excerpt(format_lines(findings), "^warning +gpus ", UNINDENTED)

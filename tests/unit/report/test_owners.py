@@ -27,7 +27,6 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.files imp
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import host_lines
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from tests.kubelet.pods import Container, Pod
-from tests.shown_output import assert_shown, excerpt
 from tests.unit.app.helper import helped
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.hold_host import KUBERNETES, add_kubelet, assign, hold_host, part, uuids
@@ -277,10 +276,3 @@ def test_an_account_that_cannot_see_other_processes_sees_no_free_gpu(host):
     host.user = 1000
     host.unreadable.add("/proc/66/fd")
     assert usage() == [["health unknown; owner unknown"]] * 2
-
-
-def test_the_manual_quotes_the_status(host, tenants):
-    tenants.kubernetes_hold()
-    tenants.pod()
-    part(host, 1, "3g.40gb", "3g.40gb")
-    assert_shown("gpu-owners", excerpt("\n".join(status.status_result()["report"]), "^GPUs", "^(?! )"))

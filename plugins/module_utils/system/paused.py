@@ -45,6 +45,7 @@ class Client(NamedTuple):
     is_up: bool = True  # it is not in a restart loop
     computes: bool = False
     restarts: bool = False  # a pod that lists the devices only when it starts
+    is_outdated: bool = False  # a device plugin that still offers an earlier MIG layout
     is_workload: bool = False  # restart_workloads covers it, and nothing else would pause it
     job: str = ""  # the program in it that a pause would lose
 

@@ -326,6 +326,8 @@ class Sequence:
 
     def resume(self, runs_tasks: bool = True) -> None:
         """Undo the drain, and wait until the schedulers have the host again, unless it needs another playbook."""
+        # Under the cordon of an earlier run, converge may have changed the layout.
+        self.must_restore |= any(client.is_outdated for client in self.facts.clients)
         self.restore_clients()
         if self.remaining:
             self.stays_out = True

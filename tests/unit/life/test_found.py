@@ -136,6 +136,9 @@ WALKS = {
         "slurm pair signed locked wide updates-driver: xid 79; xid 95; reset crash@9; set 595-locked; "
         "converge crash@8; patch; rollout; set 580-locked; converge cut@7"
     ),
+    "a Node is uncordoned while its plugin offers the old MIG layout": (
+        "operator unmonitored keeps-draining: load long; patch kill@drained; set mig-2g; converge only-mig; reboot"
+    ),
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

@@ -114,6 +114,7 @@ def restore_clients(host: Host) -> Pause:
     """End the pause, and return it. Raises StepFailed after trying every client; those that failed stay recorded."""
     pause = read_pause(host)
     if not pause.entries:
+        pods.end_outdated_plugins(host)
         return pause
     local = [*pause.of_kind(CONTAINER), *pause.of_kind(SERVICE)]
     errors = _restore_pods(host, pause)

@@ -74,10 +74,12 @@ def find_pods(host: Host, processes: Sequence[Process]) -> list[Client]:
     # A site's DaemonSet may select one of the Operator's labels merely to find the GPU Nodes.
     working = json.dumps([found.spec for found, members in pods if _is_workload(found, members)])
     labels = [label for label in PAUSE_LABELS if label == SITE_LABEL or f'"{label}"' not in working]
+    outdated = set(outdated_plugins(host))
     clients = []
     for found, members in pods:
         pod = found.pod
         client = client_of(POD, pod.name, members)._replace(id=pod.static_uid or pod.uid)
+        client = client._replace(is_outdated=not outdated.isdisjoint(client.pids))
         lists_once = found.is_gpu_plugin() or any(is_among(member.program, LIST_DEVICES_ONCE) for member in members)
         if label := next(filter(found.selects, labels), ""):
             clients.append(client._replace(pauses=True, setting=label))

@@ -67,7 +67,6 @@ class Container(NamedTuple):
     installation: Installation = PACKAGE
     has_cdi_names: bool = False  # it uses --gpus, with names that CDI has too
     pid: int = 0  # of its own command
-    is_interactive: bool = False
     is_frozen: bool = False  # by docker pause
     joins: str = ""  # the name or ID of the container whose network it uses
 
@@ -145,7 +144,6 @@ def to_container(
         installation=installation,
         has_cdi_names=_has_cdi_names(options),
         pid=state.get("Pid") or 0,
-        is_interactive=bool((config.get("Config") or {}).get("OpenStdin")),
         is_frozen=bool(state.get("Paused")),
         joins=network.removeprefix("container:") if network.startswith("container:") else "",
     )

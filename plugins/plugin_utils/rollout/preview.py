@@ -21,7 +21,8 @@ from ...module_utils.formats.text import join_first
 from ...module_utils.system.paused import HOLD
 from ...module_utils.tenants.model import describe
 from ...module_utils.tenants.table import Action, blockers
-from .clients import without_paused
+from ..sentences import sentences
+from .clients import pause_advice, without_paused
 from .facts import Facts
 from .guards import applies_layout
 from .needs import selected
@@ -94,10 +95,12 @@ def second_reboot_lines(following: Iterable[str]) -> Lines:
 def job_lines(facts: Facts, options: Options) -> Lines:
     """Return the jobs outside a scheduler that the host has to wait for."""
     is_scheduled = options.slurm and facts.slurm_node and facts.slurm_node.jobs
-    text = describe(local_jobs(without_paused(facts.tenants, facts)))
+    jobs = local_jobs(without_paused(facts.tenants, facts))
+    text = describe(jobs)
     if not text or is_scheduled or options.ignore_processes:
         return ()
-    return (("Wait", f"{text}. If that outlasts {options.drain_timeout} seconds, the host is skipped."),)
+    limit = f"If that outlasts {options.drain_timeout} seconds, the host is skipped."
+    return (("Wait", sentences(text, limit, pause_advice(jobs, facts, options))),)
 
 
 def workload_lines(facts: Facts, options: Options, pauses: bool, reboots: bool, waits: bool = True) -> Lines:

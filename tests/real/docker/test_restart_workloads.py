@@ -128,3 +128,16 @@ def test_neither_a_restart_policy_nor_a_port_makes_a_job_a_server(host):
     host.run("docker rm --force trainer")
     assert_all_run(host, maintain(host, "rollout", **change), NEW)
     assert "api" in host.run("docker ps --format={{.Names}}").stdout.split()
+
+
+def test_a_server_that_a_user_left_running_is_not_the_containers_own(host):
+    """Both servers end up as a child of sleep, and only the first would start again."""
+    serve = "echo 'httpd -f -p 8000; exit' > /server.sh; /bin/sh /server.sh > /dev/null 2>&1 &"
+    for name, start in (("own", serve), ("workbench", "")):
+        options = (f"--name={name}", f"--device={GPU}", "--network=none", "--stop-signal=KILL")
+        host.run("docker", "run", "--detach", *options, IMAGE, "/bin/sh", "-c", f"{start} exec sleep 9999")
+    host.docker_exec("workbench", serve)
+
+    preview = maintain(host, "rollout", "--check", bcd_converge_units=units(version=NEWEST)).messages
+    assert "In container workbench, sh server.sh" in preview
+    assert "container own" not in preview

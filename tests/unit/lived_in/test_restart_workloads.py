@@ -141,8 +141,8 @@ def start_on_gpu(host, *argv, trains=False, computes=True, **options):
     run_python(host, *argv, trains=trains)
 
 
-def start_pair(host, parent, child, in_service=False):
-    """Only the child computes."""
+def start_pair(host, parent, child, in_service=False, computes=True, session=1):
+    """Only the child may compute. The parent's session is 1."""
     if in_service:
         host.services.add("model.service", active=True)
         cgroup = "/system.slice/model.service"
@@ -151,10 +151,12 @@ def start_pair(host, parent, child, in_service=False):
         container = host.run_container("train", "python3", "", "1", restart="always")
         cgroup = f"/system.slice/docker-{container.id}.scope"
     set_command(host, host.pids["python3"], *parent.split())
-    pid = host.spawn("python3.12", "/dev/nvidia1", "/dev/nvidia-uvm", cgroup=cgroup)
-    host.put(f"/proc/{pid}/stat", f"{pid} (python3.12) S {host.pids['python3']}" + " 1" * 49)
+    nodes = ("/dev/nvidia1", "/dev/nvidia-uvm") if computes else ()
+    pid = host.spawn("python3.12", *nodes, cgroup=cgroup)
+    host.put(f"/proc/{pid}/stat", f"{pid} (python3.12) S {host.pids['python3']} 1 {session}" + " 1" * 47)
     set_command(host, pid, *child.split())
-    host.machine.occupy(1, pid, "python3.12")
+    if computes:
+        host.machine.occupy(1, pid, "python3.12")
 
 
 def start_service(host, *argv, **options):
@@ -186,6 +188,10 @@ JOBS = {
     "started by a server": lambda host: start_pair(host, "python3 -m uvicorn main:app", "python3 embed.py"),
     "feeds its own server": lambda host: start_pair(host, "python3 evaluate.py", "vllm serve llama"),
     "does so in a service": lambda host: start_pair(host, "python3 evaluate.py", "vllm serve llama", in_service=True),
+    "server left by exec": lambda host: start_pair(host, "sleep infinity", "vllm serve llama", session=4711),
+    "idle server from a shell": lambda host: start_pair(host, "bash", "ollama serve", computes=False),
+    "notebook from a shell": lambda host: start_pair(host, "-bash", "python3 /bin/jupyter-lab", computes=False),
+    "in jupyter's home": lambda host: start_on_gpu(host, "/home/jupyter/prepare.py", computes=False),
     "module prepares": lambda host: start_on_gpu(host, "-m", "corpus.embed", computes=False, restart="always"),
     "prepares its data": lambda host: start_on_gpu(host, "main.py", computes=False, restart="always"),
     "prepares in a terminal": prepare_in_terminal,
@@ -247,6 +253,22 @@ def test_an_enabled_service_is_paused_only_if_it_serves(host, site, job, script,
     assert ("service model.service" in line(run_job(check=True, **SWITCH), "Pause")) is is_paused
 
 
+@pytest.mark.parametrize(
+    "part", ["-m ipykernel_launcher -f k.json", "-m pylsp", "/bin/tensorboard", "/etc/jupyter/docker_healthcheck.py"]
+)
+def test_an_idle_notebook_is_paused_with_its_parts(host, site, part):
+    start_pair(host, "python3 /bin/jupyter-lab", f"python3 {part}", computes=False)
+    assert "container train" in line(driver_change(site)(check=True, **SWITCH), "Pause")
+
+
+def test_a_training_run_without_a_gpu_is_named_and_does_not_start_over(host, site):
+    host.run_container("train", "python3", "", "")
+    run_python(host, "train.py")
+    job = patch(site, **SWITCH)
+    assert "because it runs the job python3 train.py" in line(job(check=True), "Will not come back after a reboot")
+    assert "container train" in line(job(), "Did not come back")
+
+
 def test_a_mismatch_does_not_hide_the_job_of_a_disabled_service(host, site):
     start_service(host, "server.py")
     host.play(("systemctl", "disable", "model.service"))
@@ -293,6 +315,7 @@ def test_the_reboot_that_converge_advises_spares_a_job_and_starts_the_database(h
 def test_a_server_that_looks_like_a_job_is_named_once_for_all_playbooks(host, site, job):
     start_on_gpu(host, "/srv/app.py", "--token", "hunter2")
     run_job = job(site)
+    assert "add train to bcd_maintenance_pause_containers" in run_job(check=True, **SWITCH).printed
     summary = run_job(**SWITCH).summary
     assert "python3 app.py looks like" in summary
     assert "add train to bcd_maintenance_pause_containers if" in summary

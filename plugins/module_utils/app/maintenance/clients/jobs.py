@@ -9,52 +9,45 @@ command is a server's: a server that is taken for a job only has to be named, wh
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 
 from ....engine.host import Host
 from ....system.docker import Container
-from .model import SESSIONS, Process, ancestry, find_session_work, gpu_work, has_gpu
+from .commands import (
+    APPLICATION_SERVER,
+    HEALTH_CHECK,
+    MODEL_SERVER,
+    NOTEBOOK_PART,
+    SCRIPT,
+    TRAINING,
+    WRAPPER,
+    describe,
+    is_server,
+    is_session,
+)
+from .model import Process, ancestry, gpu_work, has_gpu
 
-SHELLS = ("sh", "bash", "dash", "zsh", "fish")
 ENDLESS = ("always", "unless-stopped")  # the policies that also repeat a command which has succeeded
-LAUNCHERS = r"torchrun|torch\.distributed\.(run|launch)|deepspeed|accelerate|horovodrun|mpirun|raylet|axolotl[.\w]*"
-TRAINING = re.compile(rf"(^|[/\0])({LAUNCHERS}|[-\w]*(train|fine_?tun)[-\w]*\.(py|sh))(\0|$)|\0(\w+\.)*train(\0|$)")
-DIRECTORY = r"([^\0]*/)?"
-INTERPRETER = rf"{DIRECTORY}(python[\d.]*|julia|{'|'.join(SHELLS)})\0(-(?!\w*c\0)[^\0]+\0)*"  # with options, except -c
-PROGRAM = rf"({INTERPRETER})?{DIRECTORY}"
-SCRIPT = re.compile(rf"{INTERPRETER}(?!-){DIRECTORY}(?P<name>[^\0]+)\0")
-SCRIPT_FILE = re.compile(r"[-.\w]+\.(py|sh|jl)")
-WRAPPER = re.compile(rf"{PROGRAM}({'|'.join(SHELLS)}|supervisord)\0")
-MODEL_SERVER = re.compile(
-    rf"{PROGRAM}(vllm(?!\0(run-batch|bench))|vllm[.\w]*\.api_server|sglang\.launch_server|ollama|llama-server"
-    r"|tritonserver|trtllm-serve|text-generation-launcher|text-embeddings-router)\0"
-)
-# These run the site's own code. With setproctitle, gunicorn's command is "gunicorn: master [app]".
-APPLICATION_SERVER = re.compile(
-    rf"{PROGRAM}(uvicorn|gunicorn(:[^\0]*)?|hypercorn|granian|daphne|uwsgi|fastapi|flask(\0[^\0]*)*\0run"
-    r"|gradio|streamlit|([-.\w]+[-._])?server?(\.py|\.sh)?|[-.\w]+\0serve)\0"
-)
+PLACEHOLDERS = ("sleep", "tail")  # the usual commands of a container for development
 TRAINING_THREADS = ("pt_autograd_", "pt_tcpstore")  # PyTorch's, from its first gradient and for its rendezvous
 OTHER_FRAMEWORKS = ("/jaxlib/", "/libtensorflow_framework.")  # whose training has no such sign
 
 
 def find_job(host: Host, container: Container, members: Sequence[Process]) -> str:
-    """Return a container's program that is someone's job, or "". A user may also have started it inside a server."""
-    for process in gpu_work(members):
-        if not _is_command(container, ancestry(process, members)):
+    """Return a container's program that is someone's job, or "". So is a server that would not start again."""
+    if not has_gpu(members):
+        return find_command_job(host, container, members)
+    for process in (*gpu_work(members), *_servers(host, members)):
+        if not _is_command(host, container, ancestry(process, members)):
             return _describe(host, process)
-    job = find_session_work(host, members) or find_command_job(host, container, members)
-    return job or _find_training(host, members) or _find_script(host, members)
+    return find_command_job(host, container, members) or _find_training(host, members) or _find_script(host, members)
 
 
 def find_command_job(host: Host, container: Container, members: Sequence[Process]) -> str:
-    """Return a program on a GPU that is a job and would run again with the container, or ""."""
-    for process in gpu_work(members):
+    """Return a program that is a job and would run again with the container, or ""."""
+    for process in (*gpu_work(members), *_training(host, members)):
         line = ancestry(process, members)
-        if not _is_command(container, line) or find_session_work(host, line):
-            continue
-        if _is_job(host, line, is_permanent=container.restart_policy in ENDLESS):
+        if _is_command(host, container, line) and _is_job(host, line, container.restart_policy in ENDLESS):
             return _describe(host, process)
     return ""
 
@@ -62,36 +55,42 @@ def find_command_job(host: Host, container: Container, members: Sequence[Process
 def find_service_job(host: Host, members: Sequence[Process]) -> str:
     """Return a service's program that is someone's job, or ""."""
     for process in gpu_work(members):
-        if _is_job(host, ancestry(process, members), is_permanent=True):
+        line = ancestry(process, members)
+        if _is_from_session(host, line) or _is_job(host, line, is_permanent=True):
             return _describe(host, process)
-    for container in sorted({process.container for process in members if process.container or process.uses_cuda}):
-        if script := _find_script(host, [process for process in members if process.container == container]):
-            return script
-    return find_session_work(host, members) or _find_training(host, members)
+    own = [process for process in members if not process.container]
+    script = _find_script(host, own) if any(process.uses_cuda for process in own) else ""
+    return script or _find_training(host, members)
+
+
+def _servers(host: Host, members: Sequence[Process]) -> list[Process]:
+    return [process for process in members if is_server(_command(host, process))]
+
+
+def _training(host: Host, members: Sequence[Process]) -> list[Process]:
+    return [process for process in members if TRAINING.search(_command(host, process))]
 
 
 def _find_training(host: Host, members: Sequence[Process]) -> str:
     """A run that prepares its data has not opened its GPU yet."""
-    if not has_gpu(members):
-        return ""
-    return next((_describe(host, process) for process in members if TRAINING.search(_command(host, process))), "")
+    return next((_describe(host, process) for process in _training(host, members)), "")
 
 
 def _find_script(host: Host, members: Sequence[Process]) -> str:
     """A script that is no part of a server may be between its runs on the GPU, or may feed a server of its own."""
-    if not has_gpu(members):
-        return ""
-    commands = {process: _command(host, process) for process in members}
-    sessions = [process for process in members if SESSIONS.search(commands[process])]
-    servers = [it for it in members if MODEL_SERVER.match(commands[it]) or APPLICATION_SERVER.match(commands[it])]
-    above = {parent for server in (*servers, *sessions) for parent in ancestry(server, members)}
-    parts = {*servers, *sessions, *(process for process in above if WRAPPER.match(commands[process]))}
+    servers = _servers(host, members)
+    sessions = [process for process in members if is_session(_command(host, process))]
+    above = {parent for server in (*servers, *sessions) for parent in ancestry(server, members)[1:]}
     for process in members:
-        if SCRIPT.match(commands[process]) and process not in parts:
-            parents = set(ancestry(process, members))
-            is_worker = parents.isdisjoint(sessions) and not parents.isdisjoint(servers)
-            if not is_worker:
-                return _describe(host, process)
+        command = _command(host, process)
+        if not SCRIPT.match(command) or process in servers or NOTEBOOK_PART.match(command):
+            continue
+        line = ancestry(process, members)
+        is_wrapper = process in above and WRAPPER.match(command)
+        is_worker = any(parent in servers for parent in line) and not _is_from_session(host, line)
+        is_check = any(HEALTH_CHECK.match(_command(host, parent)) for parent in line)
+        if not (is_wrapper or is_worker or is_check):
+            return _describe(host, process)
     return ""
 
 
@@ -100,17 +99,25 @@ def _command(host: Host, process: Process) -> str:
 
 
 def _describe(host: Host, process: Process) -> str:
-    """Name the script too, but no other argument, which may be a secret."""
-    script = SCRIPT.match(_command(host, process))
-    if script and SCRIPT_FILE.fullmatch(script["name"]) and not script["name"].startswith(process.program):
-        return f"{process.program} {script['name']}"
-    return process.program
+    return describe(process.program, _command(host, process))
 
 
-def _is_command(container: Container, line: Sequence[Process]) -> bool:
-    """Return whether the container's own command has started these processes, and not exec or a user's shell."""
-    first = line[-1]
-    return first.pid == container.pid and not (container.is_interactive and first.program in SHELLS)
+def _is_from_session(host: Host, line: Sequence[Process]) -> bool:
+    return any(is_session(_command(host, parent)) for parent in line[1:])
+
+
+def _is_command(host: Host, container: Container, line: Sequence[Process]) -> bool:
+    """Return whether the container's own command has started these processes, and not exec or a user."""
+    if line[-1].pid != container.pid or _is_from_session(host, line):
+        return False
+    return len(line) == 1 or not _is_adopted(line[-2], line[-1])
+
+
+def _is_adopted(child: Process, first: Process) -> bool:
+    """What a user leaves running becomes a child of the container's first process, but keeps the session ID of exec."""
+    if child.session_id == child.pid:  # after setsid, which supervisors call too
+        return first.program in PLACEHOLDERS
+    return child.session_id != first.session_id
 
 
 def _is_job(host: Host, line: Sequence[Process], is_permanent: bool) -> bool:

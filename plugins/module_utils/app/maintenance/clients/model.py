@@ -25,7 +25,6 @@ from ....tenants.survey import Survey
 MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 CONMON = "conmon"  # Podman has one for each container
 CUDA_NODE = "/dev/nvidia-uvm"
-SESSIONS = re.compile(r"(^|[/\0])(jupyter|marimo|code-server|rserver|sshd|tmux|SCREEN)")  # in a command line
 USER_MANAGER = re.compile(r"/user@(\d+)\.service/")
 
 
@@ -64,6 +63,7 @@ class Process(NamedTuple):
 
     pid: int
     parent: int
+    session_id: int
     program: str
     service: str
     container: str
@@ -102,6 +102,7 @@ def read_processes(host: Host) -> list[Process]:
         process = Process(
             pid=pid,
             parent=int(_first_group(re.match(r" \S (\d+)", status)) or 0),
+            session_id=int(_first_group(re.match(r" \S \d+ \d+ (\d+)", status)) or 0),
             program=program_name(host, str(pid)),
             service=_first_group(SERVICE_CGROUP.search(cgroup)),
             container=_first_group(CONTAINER_ID.search(cgroup)),
@@ -142,15 +143,6 @@ def ancestry(process: Process, members: Sequence[Process]) -> list[Process]:
 def gpu_work(members: Sequence[Process]) -> list[Process]:
     """Return the processes that use a GPU and are no monitors. An open node counts, for when nvidia-smi fails."""
     return [it for it in members if (it.computes or it.has_node_open) and not is_service_program(it.program)]
-
-
-def find_session_work(host: Host, members: Sequence[Process]) -> str:
-    """Return a program on a GPU that a user has started from a notebook or a terminal, or ""."""
-    for process in gpu_work(members):
-        commands = (host.read(f"/proc/{parent.pid}/cmdline") or "" for parent in ancestry(process, members)[1:])
-        if any(map(SESSIONS.search, commands)):
-            return process.program
-    return ""
 
 
 def only_monitor(members: Sequence[Process], programs: frozenset[str] = MONITORS) -> bool:

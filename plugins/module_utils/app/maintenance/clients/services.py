@@ -59,7 +59,7 @@ def find_services(
             client = client_of(SERVICE, name, members)._replace(
                 pauses=name in named or _is_monitor(name, members),
                 is_up=state in ACTIVE_STATES,
-                job=find_service_job(host, members),
+                job=next((it.job for it in attached if it.job), "") or find_service_job(host, members),
             )
             if _is_workload(host, client, members):
                 client = client._replace(pauses=selection.covers(name), is_workload=True)

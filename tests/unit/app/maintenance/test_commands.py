@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients import jobs
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients import commands
 
 
 @pytest.mark.parametrize(
@@ -25,7 +25,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
     ],
 )
 def test_a_command_is_training(command, is_training):
-    assert bool(jobs.TRAINING.search(command.replace(" ", "\0") + "\0")) is is_training
+    assert bool(commands.TRAINING.search(command.replace(" ", "\0") + "\0")) is is_training
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_a_command_is_training(command, is_training):
     ],
 )
 def test_a_command_is_a_known_server(command, is_server):
-    assert bool(jobs.MODEL_SERVER.match(command.replace(" ", "\0") + "\0")) is is_server
+    assert bool(commands.MODEL_SERVER.match(command.replace(" ", "\0") + "\0")) is is_server
 
 
 @pytest.mark.parametrize(
@@ -61,4 +61,18 @@ def test_a_command_is_a_known_server(command, is_server):
     ],
 )
 def test_a_command_is_an_application_server(command, is_server):
-    assert bool(jobs.APPLICATION_SERVER.match(command.replace(" ", "\0") + "\0")) is is_server
+    assert bool(commands.APPLICATION_SERVER.match(command.replace(" ", "\0") + "\0")) is is_server
+
+
+@pytest.mark.parametrize(
+    ("command", "text"),
+    [
+        ("python3 -u /srv/embed.py --token hunter2", "python3 embed.py"),
+        ("python3 -m corpus.embed", "python3 corpus.embed"),
+        ("python3 -c hunter2", "python3"),
+        ("bash /sweep.sh hunter2", "bash sweep.sh"),
+        ("bash -s hunter2", "bash"),
+    ],
+)
+def test_a_description_has_the_script_and_no_argument(command, text):
+    assert commands.describe(command.split()[0], command.replace(" ", "\0") + "\0") == text

@@ -34,7 +34,7 @@ TO_580 = {"branch": "580"}
 class Key:
     def __init__(self, name="DKMS module signing key"):
         private = ec.generate_private_key(ec.SECP256R1())
-        subject = x509.Name.from_rfc4514_string(f"CN={name}")
+        subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
         now = datetime.datetime.now(datetime.timezone.utc)
         identifier = x509.SubjectKeyIdentifier.from_public_key(private.public_key())
         serial = x509.random_serial_number()

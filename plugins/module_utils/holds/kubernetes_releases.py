@@ -240,7 +240,12 @@ def read_releases(host: Host) -> ReleasesFile:
 def pod_users(host: Host, devices: tuple[str, ...]) -> dict[str, str]:
     """Describe the pods that keep each device from being released, by id; "" for a free device."""
     tenants = read_tenants(host, Action.FINISH_RELEASE) if devices else ()
-    return {device: describe(blockers(tenants, Action.FINISH_RELEASE, (device,)), 2) for device in devices}
+    gpus = {device: parent_gpu(device) or device for device in devices}
+    by_gpu = {gpu: blockers(tenants, Action.FINISH_RELEASE, (gpu,)) for gpu in set(gpus.values())}
+    return {
+        device: describe((tenant for tenant in by_gpu[gpu] if tenant.has_any((device,))), 2)
+        for device, gpu in gpus.items()
+    }
 
 
 def unknown_users(host: Host, known: tuple[str, ...]) -> str:

@@ -69,6 +69,7 @@ class Container(NamedTuple):
     pid: int = 0  # of its own command
     is_frozen: bool = False  # by docker pause
     joins: str = ""  # the name or ID of the container whose network it uses
+    health_check: tuple[str, ...] = ()  # CMD or CMD-SHELL, and a command that may have secrets
 
 
 def reads_cdi(answer: Answer) -> bool | None:
@@ -130,6 +131,7 @@ def to_container(
     policy = _restart_policy(options)
     state = config.get("State") or {}
     network = str(options.get("NetworkMode"))
+    check = (config.get("Config") or {}).get("Healthcheck") or {}
     return Container(
         id=identifier,
         name=config.get("Name", "").removeprefix("/") or identifier[:12],
@@ -146,6 +148,7 @@ def to_container(
         pid=state.get("Pid") or 0,
         is_frozen=bool(state.get("Paused")),
         joins=network.removeprefix("container:") if network.startswith("container:") else "",
+        health_check=tuple(check.get("Test") or ()),
     )
 
 

@@ -57,6 +57,14 @@ class Running(NamedTuple):
     id: str
     starts_at_boot: bool = False
     obstacle: str = ""  # why bcd cannot start it again, as a clause
+    job: str = ""  # the program in it that a pause would lose
+
+
+class Work(NamedTuple):
+    """An item of the fact `work`: a program that a user has started by hand, with its children."""
+
+    name: str  # "rsync in container notebook"
+    pids: Sequence[int]
 
 
 class Entry(NamedTuple):

@@ -66,7 +66,8 @@ def _lasting_use(facts: Facts, options: Options, needs: Needs) -> str:
     restarts_docker = CONTAINER_TOOLKIT in needs.waiting
     may_stop_them = options.drain_tasks or facts.node or facts.slurm_node
     if restarts_docker and not may_stop_them and (containers := blockers(tenants, Action.RESTART_DOCKER)):
-        return f"Docker must restart, but {describe(containers)}. {RESTART_DOCKER_ADVICE}."
+        advice = pause_advice(containers, facts, options) if options.restart_workloads else ""
+        return sentences(f"Docker must restart, but {describe(containers)}", advice, RESTART_DOCKER_ADVICE)
     if not options.drain_tasks and (reserved := needs.slurm_reservations(facts.tenants)):
         return f"The change needs a GPU that no drain frees: {describe(reserved)}."
     owners = blockers(tenants, Action.ROLLOUT, waivers=waivers)

@@ -38,7 +38,7 @@ class NextSteps:
         self.awaits_window = any(reason.startswith(CLOSED) for reason in self.open.values())
         self.advised = advised_settings(self.open.values())
 
-    def lines(self, has_stopped_containers: bool = False) -> list[str]:
+    def lines(self, has_losses: bool = False) -> list[str]:
         """Return the commands in the order to run them, and then the alternatives."""
         if self.plan.dry and self.plan.queue:
             command = repeat_without_dry_run(self.argv, self.plan.playbook, *self.advised)
@@ -53,8 +53,8 @@ class NextSteps:
             steps.append("update the kernels that are kept back, as described above.")
         if self.plan.notes.get(NEEDS_REQUEST, {}).keys() - self.runs.keys():
             steps.append(f"to reboot the hosts that need it, run {repeat_command(self.argv, IF_NEEDED)}")
-        if has_stopped_containers:
-            steps.append("start or recreate the containers that did not come back, if you need them.")
+        if has_losses:
+            steps.append("start what did not come back, if you need it.")
         if not steps:
             status = repeat_with_playbook(self.argv, self.plan.playbook, "status")
             steps.append(f"nothing is left to do. To check the fleet, run {status}")

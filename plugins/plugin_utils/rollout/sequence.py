@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection
 from ...module_utils.formats.text import join_first
 from ...module_utils.nvidia.clients import MIG_MANAGER_LABEL
 from ...module_utils.system.maintenance_state import TRANSITIONS, Event, Need, NextRun, Place
+from ...module_utils.system.paused import Work
 from ...module_utils.system.unverified import Unverified
 from ..sentences import sentences
 from .clients import selection
@@ -26,8 +27,9 @@ from .verification import await_devices, condition, had_mig_devices, known_sympt
 from .waiting import new_kept_drain, owns_drain
 from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, PARTIAL, REFUSED, WAITING, Outcome
 from .window import OutsideWindow, closed_reason
-from .workloads import MAX_NAMES, describe_not_back
+from .workloads import MAX_NAMES, describe_ended, describe_not_back, ended_by_pause
 
+MAX_PAUSES = 3
 RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
 
 
@@ -54,6 +56,8 @@ class Sequence:
         self.next_run: NextRun | None = None  # if the turn has found a need that no record shows
         self.awaited_jobs = ""  # describes those that have outlasted the drain
         self.not_back = ""  # describes the containers that a reboot has ended
+        self.at_stake: list[Work] = []  # in the clients that the latest probe would pause
+        self.ended: list[Work] = []  # by a pause or a reboot
         self.gpus: list[str] = []  # to reset
         self.rejected_pods: dict[str, list[str]] = {"before": [], "after": []}
         self.condition: Result = {}  # at the return to service; see verification.condition
@@ -75,7 +79,7 @@ class Sequence:
             return Outcome(WAITING if state.waiting else LEFT_OUT, str(closed), is_unavailable=is_out)
 
     def _with_next_run(self, outcome: Outcome) -> Outcome:
-        outcome = outcome._replace(not_back=self.not_back)
+        outcome = outcome._replace(not_back=sentences(describe_ended(self.ended), self.not_back))
         if outcome.state == DONE and not outcome.is_unavailable:
             return outcome
         facts = parse_facts(self.ops.once(lambda link: probe(link, diagnoses=True)))
@@ -180,14 +184,22 @@ class Sequence:
                 return facts.probe_error
             return obstacle(facts)
 
-        facts = poll_facts(self.ops, awaited, timeout)
-        stop_if(facts.probe_error or self.back_in_service(facts) or obstacle(facts))
-        self._note_clients(facts)
-        return facts
+        missed: list[str] = []
+        for _attempt in range(MAX_PAUSES):
+            facts = poll_facts(self.ops, awaited, timeout)
+            stop_if(facts.probe_error or self.back_in_service(facts) or obstacle(facts))
+            self._note_clients(facts)
+            # The pause has spared a workload whose job has ended since, or someone has started another.
+            missed = [f"{it.kind} {it.name}" for it in facts.clients if it.is_workload and it.pauses]
+            if not (self.is_pausing and missed):
+                return facts
+            self.pause_clients()
+        raise Stop(f"Jobs keep starting in {join_first(missed, MAX_NAMES)}. Run again when they have ended.")
 
     # GPU clients
 
     def _note_clients(self, facts: Facts) -> None:
+        self.at_stake = ended_by_pause(facts)
         self.has_clients |= any(client.pauses or client.restarts for client in facts.clients)
         self.has_clients |= self.options.restart_workloads and bool(facts.containers)
         paused = (*facts.paused, *(client.setting for client in facts.clients))
@@ -199,6 +211,7 @@ class Sequence:
         if self.has_clients or self.must_restore or self.options.pause_services or self.options.pause_containers:
             self.must_restore = True
             self._change_clients("pause", timeout)
+            self.ended += self.at_stake
 
     def restore_clients(self) -> None:
         """End this run's pause, or an earlier one's. Raises Stop."""
@@ -284,6 +297,7 @@ class Sequence:
             raise Stop(f"Cannot probe the host after the reboot: {after.failure or NO_ANSWER}")
         if after.boot_id in ("", facts.boot_id):
             raise Stop(f"The host did not reboot: its boot ID is still {facts.boot_id}. Check its console.")
+        self.ended += facts.work
         if self.is_pausing:  # the boot may have started a client that was down before
             self._note_clients(after)
             self.pause_clients(self.options.ready_timeout)

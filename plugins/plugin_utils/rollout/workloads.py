@@ -8,13 +8,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from ...module_utils.formats.text import join_first
-from ...module_utils.system.paused import CONTAINER, Client, Running
+from ...module_utils.system.paused import CONTAINER, Client, Running, Work
 from ...module_utils.tenants.model import Kind, Tenant
 from ..roles.maintenance_settings import SHARED
 from ..sentences import sentences
 from .clients import client_of
 from .facts import Facts
 from .options import Options
+from .tenants import local_jobs
 
 NOT_BACK = "Did not come back"
 SWITCH = f"{SHARED}restart_workloads"
@@ -28,8 +29,10 @@ def with_all_containers_paused(facts: Facts, options: Options) -> tuple[Facts, O
     stopping = {tenant.name for tenant in facts.tenants if tenant.kind is Kind.CONTAINER}
     stopping -= {client.id[:12] for client in facts.clients}
     others = [container for container in facts.containers if container.id[:12] in stopping and not container.obstacle]
-    clients = (Client(CONTAINER, it.name, it.id, containers=[it.id[:12]], pauses=True) for it in others)
-    names = (*options.pause_containers, *(container.name for container in others))
+    clients = (
+        Client(CONTAINER, it.name, it.id, containers=[it.id[:12]], pauses=not it.job, job=it.job) for it in others
+    )
+    names = (*options.pause_containers, *(container.name for container in others if not container.job))
     return facts._replace(clients=(*facts.clients, *clients)), options._replace(pause_containers=names)
 
 
@@ -50,6 +53,24 @@ def _ended_by_reboot(facts: Facts, pauses: bool) -> list[Running]:
     return [container for container in facts.containers if not (container.starts_at_boot or container.id in paused)]
 
 
+def ended_by_pause(facts: Facts) -> list[Work]:
+    """Return the users' work in the clients that pause, as a named one does regardless."""
+    pids = {pid for client in facts.clients if client.pauses for pid in client.pids}
+    return [work for work in facts.work if not pids.isdisjoint(work.pids)]
+
+
+def _work_ended_by_reboot(facts: Facts, pauses: bool, waits: bool) -> list[Work]:
+    gone = {pid for client in facts.clients if waits or (pauses and client.pauses) for pid in client.pids}
+    gone.update(tenant.pid for tenant in local_jobs(facts.tenants) if waits)
+    return [work for work in facts.work if gone.isdisjoint(work.pids)]
+
+
+def describe_ended(work: Iterable[Work]) -> str:
+    """Name the programs, or return ""."""
+    names = sorted({it.name for it in work})
+    return f"{join_first(names, MAX_NAMES)}, which someone started by hand" if names else ""
+
+
 def describe_restarted(facts: Facts, options: Options) -> str:
     """Name the containers that keep running until a reboot, and that bcd starts after it, or return ""."""
     names = [it.name for it in _ended_by_reboot(facts, pauses=True) if options.restart_workloads and not it.obstacle]
@@ -57,13 +78,15 @@ def describe_restarted(facts: Facts, options: Options) -> str:
 
 
 def describe_lost(facts: Facts, options: Options, pauses: bool, waits: bool) -> str:
-    """Name the containers that nothing starts after a reboot, or return "". A run that `waits` ends none with a GPU."""
+    """Name what nothing starts after a reboot, or return "". A run that `waits` ends nothing with a GPU."""
     awaited = {client.id for client in facts.clients if waits}
     ended = [container for container in _ended_by_reboot(facts, pauses) if container.id not in awaited]
     texts = [f"container {it.name}, because {it.obstacle}" for it in ended if it.obstacle]
     names = [it.name for it in ended if not (it.obstacle or options.restart_workloads)]
     if names:
         texts.insert(0, f"{_named(names)}, which nothing starts at boot")
+    if work := describe_ended(_work_ended_by_reboot(facts, pauses, waits)):
+        texts.append(work)
     advice = f"With {SWITCH}: true, bcd starts {join_first(names, MAX_NAMES)} again." if names else ""
     return sentences("; ".join(texts), advice)
 

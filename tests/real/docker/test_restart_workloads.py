@@ -8,11 +8,14 @@ The driver's packages, modprobe and nvidia-smi are stand-ins here. There is no l
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.real.busybox import IMAGE
-from tests.real.container import SHUTDOWN, run_with_reboots
+from tests.real.container import SHUTDOWN, run_with_reboots, wait_until
 from tests.real.docker.host import DockerHost
+from tests.real.install import conda
 from tests.real.systemd import gpu_container
 from tests.real.systemd.nvidia_packages import LIBRARIES
 from tests.real.systemd.playbooks import Login
@@ -28,6 +31,29 @@ QUADLET = f"[Container]\nImage={IMAGE}\nContainerName=embedder\nAddDevice={GPU}\
 WITH_GPU = {"docker": ("model", "notebook"), "podman": ("renderer", "embedder")}
 WITHOUT_GPU = {"docker": "database", "podman": "cache"}
 SIDECARS = {"proxy": "model", "agent": "database"}
+IPYKERNELS = (6, 7)
+BUSY_CELLS = {
+    "computes": "while True: pass",
+    "downloads": "import socket; pair = socket.socketpair(); pair[0].settimeout(9999); pair[0].recv(1)",
+    "awaits": "import asyncio; await asyncio.sleep(9999)",
+    "has-a-thread": "import threading; threading.Thread(target=exec, args=['while True: pass']).start()",
+}
+RUN_CELL = """
+import json, os, sys, time, urllib.request, jupyter_client
+for kind in ("terminals", "kernels"):
+    started = json.load(urllib.request.urlopen(f"http://127.0.0.1:8888/api/{kind}?token=test", b"{}"))
+client = jupyter_client.BlockingKernelClient()
+client.load_connection_file(jupyter_client.find_connection_file(started["id"]))
+client.start_channels()
+client.wait_for_ready()
+client.execute("open('/begun', 'w').close()\\n" + sys.argv[1])
+while not os.path.exists("/begun"):
+    time.sleep(0.1)
+"""
+
+
+def jupyter(ipykernel):
+    return conda("jupyter", "jupyter_server=2", f"ipykernel={ipykernel}", "python=3.12")
 
 
 def units(**driver):
@@ -55,7 +81,9 @@ def start_workloads(host):
 
 @pytest.fixture(scope="module")
 def host():
-    with DockerHost(**gpu_container.options()) as running:
+    options = gpu_container.options()
+    options["binds"].update((str(prefix), prefix) for prefix in map(jupyter, IPYKERNELS))
+    with DockerHost(**options) as running:
         gpu_container.plug_in(running)
         running.write("/usr/local/sbin/shutdown", SHUTDOWN, 0o755)
         running.run("ln -sf /usr/local/sbin/shutdown /usr/sbin/shutdown")
@@ -130,14 +158,67 @@ def test_neither_a_restart_policy_nor_a_port_makes_a_job_a_server(host):
     assert "api" in host.run("docker ps --format={{.Names}}").stdout.split()
 
 
-def test_a_server_that_a_user_left_running_is_not_the_containers_own(host):
-    """Both servers end up as a child of sleep, and only the first would start again."""
-    serve = "echo 'httpd -f -p 8000; exit' > /server.sh; /bin/sh /server.sh > /dev/null 2>&1 &"
-    for name, start in (("own", serve), ("workbench", "")):
-        options = (f"--name={name}", f"--device={GPU}", "--network=none", "--stop-signal=KILL")
-        host.run("docker", "run", "--detach", *options, IMAGE, "/bin/sh", "-c", f"{start} exec sleep 9999")
-    host.docker_exec("workbench", serve)
+@pytest.fixture
+def start(host):
+    """Start a GPU container that has the host's programs, and is removed after the test."""
+    started = []
 
-    preview = maintain(host, "rollout", "--check", bcd_converge_units=units(version=NEWEST)).messages
-    assert "In container workbench, sh server.sh" in preview
-    assert "container own" not in preview
+    def run(runtime, name, script, *options):
+        started.append((runtime, name))
+        options += tuple(f"--volume={folder}:{folder}:ro" for folder in ("/usr/bin", "/lib", "/lib64"))
+        options += (f"--name={name}", f"--device={GPU}", "--network=none", "--stop-signal=KILL")
+        limits = ["--ulimit=host"] if runtime == "podman" else []
+        host.run(runtime, "run", "--detach", *options, *limits, IMAGE, "/bin/sh", "-c", script)
+
+    yield run
+    for runtime, name in started:
+        host.run(runtime, "rm", "--force", name)
+
+
+def jobs_in(host):
+    preview = maintain(host, "rollout", "--check", bcd_converge_units=units(version=OLD)).messages
+    return dict(re.findall(r"In container (\S+), (.+?) looks like", preview))
+
+
+@pytest.mark.parametrize("runtime", ["docker", "podman"])
+def test_what_a_user_has_started_is_not_the_containers_own(host, start, runtime):
+    serve = "echo 'httpd -f -p 8000; exit' > /server.sh; /bin/sh /server.sh > /dev/null 2>&1 &"
+    start(runtime, "own", f"setsid /usr/bin/flock /lock sleep 9999 & {serve} exec sleep 9999")
+    start(runtime, "checked", "sleep 9999", "--health-cmd=sleep 600", "--health-interval=1s", "--health-timeout=999s")
+    by_hand = {
+        "left": serve,
+        "copies": "mkfifo /pipe; exec /usr/bin/dd if=/pipe",
+        "detached": "sleep 11; mkfifo /pipe; setsid /usr/bin/dd if=/pipe & sleep 1; touch /detached",
+        "loops": "echo 'while :; do /usr/bin/true; done' > /typed; exec bash -i < /typed",
+        "prompt": "exec bash",
+    }
+    for name, script in by_hand.items():
+        start(runtime, name, "exec tail -f /dev/null")
+        terminal = ["--interactive", "--tty"] if name == "prompt" else []
+        host.run(runtime, "exec", "--detach", *terminal, name, "/bin/sh", "-c", script)
+    is_detached = (runtime, "exec", "detached", "/usr/bin/test", "-e", "/detached")
+    wait_until(lambda: host.run(*is_detached, check=False).returncode == 0, "the late daemon")
+
+    jobs = jobs_in(host)
+    assert jobs.pop("loops") in ("bash", "true")
+    assert jobs == {"left": "sh server.sh", "copies": "dd", "detached": "dd"}
+    assert "sleep 600" in host.run(runtime, "top", "checked").stdout
+    assert "bash" in host.run(runtime, "top", "prompt").stdout
+
+
+@pytest.mark.parametrize("ipykernel", IPYKERNELS)
+def test_a_real_notebook_is_spared_only_while_a_cell_runs(host, start, ipykernel):
+    prefix = jupyter(ipykernel)
+    serve = f"exec nice {prefix}/bin/jupyter-server --allow-root --ip=127.0.0.1 --IdentityProvider.token=test"
+    for name, cell in {"idle": "print(1)", **BUSY_CELLS}.items():
+        start("docker", name, serve, f"--volume={prefix}:{prefix}:ro", "--env=SHELL=/usr/bin/bash")
+        wait_until(lambda name=name: "is running at" in host.run("docker", "logs", name).stderr, "Jupyter")
+        host.run("docker", "exec", name, f"{prefix}/bin/python", "-c", RUN_CELL, cell)
+    assert jobs_in(host) == dict.fromkeys(BUSY_CELLS, "python3.12 ipykernel_launcher")
+
+
+def test_a_reboot_names_the_program_that_it_ends_in_a_container_without_a_gpu(host):
+    host.run("docker exec --detach database /bin/sh -c 'exec sleep 9999'")
+    lost = "sh in container database, which someone started by hand."
+    assert f"host: {lost}" in maintain(host, "reboot", "--check", bcd_reboot_request="2027-01").messages
+    assert f"Did not come back (1): host: {lost}" in maintain(host, "reboot", bcd_reboot_request="2027-01").messages

@@ -50,6 +50,7 @@ class Container:
     library: str = ""  # the version of the driver's libraries that were mounted at its start
     kind: str = "nvidia.com/gpu"
     is_removed_on_exit: bool = False
+    health_check: tuple = ()
 
     @property
     def id(self):
@@ -180,6 +181,9 @@ class DockerServer(LivedInHost):
 
     def _halt(self, container):
         self.end(container.program)
+        for program, pid in list(self.pids.items()):
+            if container.id in (self.text(f"/proc/{pid}/cgroup") or ""):
+                self.end(program)
         self.end(f"shim of {container.name}")
         self.files.pop(f"/run/systemd/transient/docker-{container.id}.scope", None)
         container.has_gpu = False
@@ -193,6 +197,8 @@ class DockerServer(LivedInHost):
             "Config": {"Env": [f"HF_TOKEN=DummyHub{SECRET}", "NVIDIA_VISIBLE_DEVICES=all"]},  # as in CUDA's images
             "HasBeenManuallyStopped": container.is_stopped,
         }
+        if container.health_check:
+            config["Config"]["Healthcheck"] = {"Test": container.health_check}
         host_config = {
             "DeviceRequests": [container.request] if container.device else None,
             "AutoRemove": container.is_removed_on_exit,

@@ -253,14 +253,6 @@ def test_an_enabled_service_is_paused_only_if_it_serves(host, site, job, script,
     assert ("service model.service" in line(run_job(check=True, **SWITCH), "Pause")) is is_paused
 
 
-@pytest.mark.parametrize(
-    "part", ["-m ipykernel_launcher -f k.json", "-m pylsp", "/bin/tensorboard", "/etc/jupyter/docker_healthcheck.py"]
-)
-def test_an_idle_notebook_is_paused_with_its_parts(host, site, part):
-    start_pair(host, "python3 /bin/jupyter-lab", f"python3 {part}", computes=False)
-    assert "container train" in line(driver_change(site)(check=True, **SWITCH), "Pause")
-
-
 def test_a_training_run_without_a_gpu_is_named_and_does_not_start_over(host, site):
     host.run_container("train", "python3", "", "")
     run_python(host, "train.py")

@@ -28,6 +28,7 @@ from .cdi_specs import fragile_cdi_specs
 from .clients.bystanders import find_running
 from .clients.model import selection_of
 from .clients.pause import find_clients
+from .clients.work import find_work
 from .mig_persistence import mig_returns_at_boot
 from .usable import unusable
 
@@ -46,6 +47,7 @@ def probe_host(host: Host, params: Mapping[str, Any]) -> dict[str, Any]:
         "reload_harm": lambda context: describe_cut_off(context.host),
         "clients": lambda context: [client._asdict() for client in find_clients(context.host, selection_of(params))],
         "containers": lambda context: [it._asdict() for it in find_running(context.host)],
+        "work": lambda context: [it._asdict() for it in find_work(context.host)],
         "paused": lambda context: read_pause(context.host).names(),
     }
     if params["diagnoses"] and (host.exists(unverified.PATH) or _is_quarantined(facts)):

@@ -15,11 +15,10 @@ from ....system import podman
 from ....system.docker import PACKAGE, SNAP, Container
 from ....system.paused import BYSTANDER, CONTAINER, Entry, Pause, Running
 from ....system.systemd.probe import is_enabled
-from ....tenants.origins import LAUNCHERS
 from . import containers
-from .jobs import ENDLESS, find_command_job
+from .jobs import ENDLESS, find_command_job, find_job
 from .model import CONMON, Process, read_processes
-from .services import attached_names
+from .services import run_by_services
 
 BOOT_SERVICES = {PACKAGE: "docker.service", podman.PODMAN: podman.BOOT_SERVICE}
 
@@ -29,15 +28,14 @@ def find_running(host: Host) -> list[Running]:
     if not (host.which(PACKAGE.client) or host.which(podman.PODMAN.client) or host.exists(SNAP.client)):
         return []
     processes = read_processes(host)
-    in_services = [process for process in processes if process.service and not LAUNCHERS.match(process.service)]
-    attached = attached_names(host, in_services)
+    attached = run_by_services(host, processes)
     of_root = containers.running_containers(host)
     found = []
     for container in sorted(of_root, key=lambda it: (bool(it.joins), it.name)):  # the order to start them
         members = containers.members_of(container, processes)
         if container.name not in attached and not any(process.pod for process in members):
-            obstacle = _obstacle(host, container, members)
-            found.append(Running(container.name, container.id, _starts_at_boot(host, container), obstacle))
+            obstacle, job = _obstacle(host, container, members), find_job(host, container, members)
+            found.append(Running(container.name, container.id, _starts_at_boot(host, container), obstacle, job))
     known = {container.id[:12] for container in of_root}
     rootless = {it.container: it.user for it in processes if it.container and it.user and it.program != CONMON}
     for short_id, user in rootless.items():

@@ -6,8 +6,13 @@
 from __future__ import annotations
 
 import re
+import shlex
+from collections.abc import Sequence
+from contextlib import suppress
 
-SHELLS = "sh|bash|dash|zsh|fish"
+from ....tenants.gpu_containers import INITS
+
+SHELLS = "sh|ash|bash|dash|zsh|fish"
 DIRECTORY = r"([^\0]*/)?"
 OPTIONS = r"(-(?!\w*c\0)[^\0]+\0)*"  # except -c
 INTERPRETER = rf"{DIRECTORY}(python[\d.]*|julia|{SHELLS})\0{OPTIONS}"
@@ -19,15 +24,28 @@ def _program(names: str) -> re.Pattern[str]:
 
 
 LAUNCHERS = r"torchrun|torch\.distributed\.(run|launch)|deepspeed|accelerate|horovodrun|mpirun|raylet|axolotl[.\w]*"
-# These two are searched in all arguments, because a false match only protects a workload.
+# This is searched in all arguments, because a launcher may come after a wrapper such as `conda run`.
 TRAINING = re.compile(rf"(^|[/\0])({LAUNCHERS}|[-\w]*(train|fine_?tun)[-\w]*\.(py|sh))(\0|$)|\0(\w+\.)*train(\0|$)")
-TERMINAL = re.compile(rf"(^|[/\0])(code-server|rserver|sshd|tmux|SCREEN)|^-?{DIRECTORY}({SHELLS})\0{OPTIONS}$")
+
+CODE_SERVER = rf"{DIRECTORY}node\0{OPTIONS}[^\0]*/code-server"
+TERMINAL = re.compile(rf"{DIRECTORY}(rserver|sshd|tmux|SCREEN)|{CODE_SERVER}")
+SHELL = re.compile(rf"-?{DIRECTORY}({SHELLS})\0(--(init-file|rcfile)\0[^\0]+\0)?{OPTIONS}$")  # an interactive one
+# These have no work of their own. `sshd: alice` is a connection, and `runc init` the first moment of a health check.
+HELPER = re.compile(
+    rf"{DIRECTORY}(tmux|screen|SCREEN|su|sudo|login|ssh-agent|gpg-agent|runc|crun)[:\0]|sshd(-\w+)?: [^/]|{CODE_SERVER}"
+    r"|.*\0-c\0from [.\w]+\.resource_tracker import "
+)
+VIEWER = _program("top|htop|btop|watch|less|man|tail|journalctl|nvidia-smi")
+PASSIVE = _program("|".join((SHELLS, "sleep", "tail", *INITS)))  # as a container's command, they only keep it running
 
 SCRIPT = re.compile(rf"{INTERPRETER}(?!-){DIRECTORY}(?P<name>[^\0]+)\0")
 WRAPPER = _program(f"{SHELLS}|supervisord")
 NOTEBOOK = _program(r"jupyter[-_]?(lab|labhub|notebook|server|hub|hub-singleuser)|notebook|marimo")
-NOTEBOOK_PART = _program(r"ipykernel(_launcher)?|pylsp|[-\w]+-lang(uage-)?server|tensorboard")
-HEALTH_CHECK = _program(r"(docker_)?health[-_]?check\.(py|sh)")
+KERNEL = _program("ipykernel(_launcher)?")
+NOTEBOOK_PART = re.compile(
+    rf"({INTERPRETER}|{DIRECTORY}node\0)?{DIRECTORY}"
+    r"(pylsp|[-\w]+-lang(uage-)?server(/[^\0]*)?|tensorboard|configurable-http-proxy|jupyterhub_idle_culler)\0"
+)
 MODEL_SERVER = _program(
     r"vllm(?!\0(run-batch|bench))|vllm[.\w]*\.api_server|sglang\.launch_server|ollama(?!\0(list|ls|ps))|llama-server"
     r"|tritonserver|trtllm-serve|text-generation-launcher|text-embeddings-router"
@@ -47,7 +65,16 @@ def is_server(command: str) -> bool:
 
 def is_session(command: str) -> bool:
     """Return whether users start programs from this one."""
-    return bool(NOTEBOOK.match(command) or TERMINAL.search(command))
+    return bool(NOTEBOOK.match(command) or TERMINAL.match(command) or SHELL.match(command))
+
+
+def is_health_check(command: str, test: Sequence[str]) -> bool:
+    """Return whether this is a container's Healthcheck.Test. A shell may replace itself with a simple command."""
+    forms = [test[1:]]
+    if test[1:] and test[0] == "CMD-SHELL":
+        with suppress(ValueError):
+            forms.append(shlex.split(test[1]))
+    return any(words and command.endswith("\0".join((*words, ""))) for words in forms)
 
 
 def describe(program: str, command: str) -> str:

@@ -31,6 +31,7 @@ from .model import (
     has_gpu,
     only_monitor,
 )
+from .services import run_by_services
 
 TIMEOUT = 900.0  # seconds; the container's own stop timeout applies
 SNAP_TOOLKIT = "snap.docker.nvidia-container-toolkit.service"  # a oneshot, which otherwise runs only at boot
@@ -50,6 +51,7 @@ def members_of(container: Container, processes: Sequence[Process]) -> list[Proce
 def find_containers(host: Host, processes: Sequence[Process], selection: Selection) -> list[Client]:
     """Return the running containers that have a GPU or are named, and after them the sidecars of the paused ones."""
     running = sorted(running_containers(host), key=lambda container: container.name)
+    attached = run_by_services(host, processes)
     clients: dict[str, Client] = {}
     sidecars: dict[str, Client] = {}
     for container in running:
@@ -57,7 +59,7 @@ def find_containers(host: Host, processes: Sequence[Process], selection: Selecti
         is_named = _is_among(container, selection.containers)
         if any(process.pod for process in members) or not (is_named or has_gpu(members)):
             continue
-        client = _client(host, container, members)
+        client = _client(host, container, members, container.name in attached)
         # These would keep the network of the stopped container, and could not start at boot without it.
         joined = [_client(host, it, members_of(it, processes)) for it in running if _is_among(container, [it.joins])]
         if client.obstacle or is_named or only_monitor(members, MONITORS | {"nv-hostengine"}):
@@ -79,13 +81,13 @@ def _is_among(container: Container, names: Sequence[str]) -> bool:
     return not {container.name, container.id, container.id[:12]}.isdisjoint(names)
 
 
-def _client(host: Host, container: Container, members: Sequence[Process]) -> Client:
+def _client(host: Host, container: Container, members: Sequence[Process], has_service: bool = False) -> Client:
     return client_of(CONTAINER, container.name, members)._replace(
         id=container.id,
         setting=container.restart_policy,
         is_up=not container.is_restarting,
         obstacle=_obstacle(host, container),
-        job=find_job(host, container, members),
+        job=find_job(host, container, members, has_service),
     )
 
 

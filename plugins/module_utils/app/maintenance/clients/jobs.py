@@ -13,123 +13,97 @@ from collections.abc import Sequence
 
 from ....engine.host import Host
 from ....system.docker import Container
-from .commands import (
-    APPLICATION_SERVER,
-    HEALTH_CHECK,
-    MODEL_SERVER,
-    NOTEBOOK_PART,
-    SCRIPT,
-    TRAINING,
-    WRAPPER,
-    describe,
-    is_server,
-    is_session,
-)
-from .model import Process, ancestry, gpu_work, has_gpu
+from .commands import APPLICATION_SERVER, MODEL_SERVER, PASSIVE, SCRIPT, SHELL, TRAINING, WRAPPER, is_server, is_session
+from .idle import is_idle
+from .model import Process, gpu_work, has_gpu
+from .trees import ContainerTree, Tree
 
 ENDLESS = ("always", "unless-stopped")  # the policies that also repeat a command which has succeeded
-PLACEHOLDERS = ("sleep", "tail")  # the usual commands of a container for development
 TRAINING_THREADS = ("pt_autograd_", "pt_tcpstore")  # PyTorch's, from its first gradient and for its rendezvous
 OTHER_FRAMEWORKS = ("/jaxlib/", "/libtensorflow_framework.")  # whose training has no such sign
 
 
-def find_job(host: Host, container: Container, members: Sequence[Process]) -> str:
+def find_job(host: Host, container: Container, members: Sequence[Process], has_service: bool = False) -> str:
     """Return a container's program that is someone's job, or "". So is a server that would not start again."""
-    if not has_gpu(members):
-        return find_command_job(host, container, members)
-    for process in (*gpu_work(members), *_servers(host, members)):
-        if not _is_command(host, container, ancestry(process, members)):
-            return _describe(host, process)
-    return find_command_job(host, container, members) or _find_training(host, members) or _find_script(host, members)
+    tree = ContainerTree(host, container, members)
+    is_permanent = has_service or container.restart_policy in ENDLESS
+    jobs = [*started_by_hand(tree), *_own_jobs(tree, is_permanent)]
+    if has_gpu(members):
+        jobs += _scripts(tree)
+        if not is_permanent:
+            jobs += _batch_programs(tree)
+    return _describe_first(tree, jobs)
 
 
 def find_command_job(host: Host, container: Container, members: Sequence[Process]) -> str:
     """Return a program that is a job and would run again with the container, or ""."""
-    for process in (*gpu_work(members), *_training(host, members)):
-        line = ancestry(process, members)
-        if _is_command(host, container, line) and _is_job(host, line, container.restart_policy in ENDLESS):
-            return _describe(host, process)
-    return ""
+    tree = ContainerTree(host, container, members)
+    return _describe_first(tree, _own_jobs(tree, container.restart_policy in ENDLESS))
 
 
 def find_service_job(host: Host, members: Sequence[Process]) -> str:
     """Return a service's program that is someone's job, or ""."""
-    for process in gpu_work(members):
-        line = ancestry(process, members)
-        if _is_from_session(host, line) or _is_job(host, line, is_permanent=True):
-            return _describe(host, process)
-    own = [process for process in members if not process.container]
-    script = _find_script(host, own) if any(process.uses_cuda for process in own) else ""
-    return script or _find_training(host, members)
+    tree = Tree(host, members)
+    jobs = [*started_by_hand(tree), *_own_jobs(tree, is_permanent=True)]
+    if any(process.uses_cuda for process in members):
+        jobs += _scripts(tree)
+    return _describe_first(tree, jobs)
 
 
-def _servers(host: Host, members: Sequence[Process]) -> list[Process]:
-    return [process for process in members if is_server(_command(host, process))]
+def started_by_hand(tree: Tree) -> list[Process]:
+    """Return the processes of users that are at work, or have data on a GPU."""
+    on_gpu = set(gpu_work(tree.members))
+    of_users = [it for it in tree.members if tree.is_by_hand(it) or SHELL.match(tree.command(it))]
+    return [process for process in of_users if process in on_gpu or not is_idle(tree, process)]
 
 
-def _training(host: Host, members: Sequence[Process]) -> list[Process]:
-    return [process for process in members if TRAINING.search(_command(host, process))]
+def _describe_first(tree: Tree, jobs: Sequence[Process]) -> str:
+    return next(map(tree.describe, gpu_work(jobs) or jobs), "")
 
 
-def _find_training(host: Host, members: Sequence[Process]) -> str:
-    """A run that prepares its data has not opened its GPU yet."""
-    return next((_describe(host, process) for process in _training(host, members)), "")
+def _own_jobs(tree: Tree, is_permanent: bool) -> list[Process]:
+    """A training run that prepares its data has not opened its GPU yet."""
+    training = [process for process in tree.members if TRAINING.search(tree.command(process))]
+    own = [process for process in (*gpu_work(tree.members), *training) if not tree.is_by_hand(process)]
+    return [process for process in own if _is_job(tree, process, is_permanent)]
 
 
-def _find_script(host: Host, members: Sequence[Process]) -> str:
+def _servers(tree: Tree) -> set[Process]:
+    return {process for process in tree.members if is_server(tree.command(process))}
+
+
+def _scripts(tree: Tree) -> list[Process]:
     """A script that is no part of a server may be between its runs on the GPU, or may feed a server of its own."""
-    servers = _servers(host, members)
-    sessions = [process for process in members if is_session(_command(host, process))]
-    above = {parent for server in (*servers, *sessions) for parent in ancestry(server, members)[1:]}
-    for process in members:
-        command = _command(host, process)
-        if not SCRIPT.match(command) or process in servers or NOTEBOOK_PART.match(command):
-            continue
-        line = ancestry(process, members)
+    servers = _servers(tree)
+    sessions = [process for process in tree.members if is_session(tree.command(process))]
+    above = {parent for server in (*servers, *sessions) for parent in tree.line(server)[1:]}
+    scripts = []
+    for process in tree.members:
+        command = tree.command(process)
         is_wrapper = process in above and WRAPPER.match(command)
-        is_worker = any(parent in servers for parent in line) and not _is_from_session(host, line)
-        is_check = any(HEALTH_CHECK.match(_command(host, parent)) for parent in line)
-        if not (is_wrapper or is_worker or is_check):
-            return _describe(host, process)
-    return ""
+        if SCRIPT.match(command) and not is_wrapper and servers.isdisjoint(tree.line(process)):
+            scripts.append(process)
+    return [script for script in scripts if not is_idle(tree, script)]
 
 
-def _command(host: Host, process: Process) -> str:
-    return host.read(f"/proc/{process.pid}/cmdline") or ""
+def _batch_programs(tree: Tree) -> list[Process]:
+    """Beside a server, an unknown program is its proxy or its cache. Alone, it is what the container was run for."""
+    if _servers(tree):
+        return []
+    commands = {process: tree.command(process) for process in tree.members if not is_idle(tree, process)}
+    return [it for it, text in commands.items() if not (PASSIVE.match(text) or WRAPPER.match(text) or is_session(text))]
 
 
-def _describe(host: Host, process: Process) -> str:
-    return describe(process.program, _command(host, process))
-
-
-def _is_from_session(host: Host, line: Sequence[Process]) -> bool:
-    return any(is_session(_command(host, parent)) for parent in line[1:])
-
-
-def _is_command(host: Host, container: Container, line: Sequence[Process]) -> bool:
-    """Return whether the container's own command has started these processes, and not exec or a user."""
-    if line[-1].pid != container.pid or _is_from_session(host, line):
-        return False
-    return len(line) == 1 or not _is_adopted(line[-2], line[-1])
-
-
-def _is_adopted(child: Process, first: Process) -> bool:
-    """What a user leaves running becomes a child of the container's first process, but keeps the session ID of exec."""
-    if child.session_id == child.pid:  # after setsid, which supervisors call too
-        return first.program in PLACEHOLDERS
-    return child.session_id != first.session_id
-
-
-def _is_job(host: Host, line: Sequence[Process], is_permanent: bool) -> bool:
-    """Judge a process on a GPU, which comes first in the line of its ancestors."""
-    commands = [_command(host, process) for process in line]
+def _is_job(tree: Tree, process: Process, is_permanent: bool) -> bool:
+    """Judge a process on a GPU by its own command and those of its ancestors."""
+    commands = [tree.command(member) for member in tree.line(process)]
     if any(map(TRAINING.search, commands)):
         return True
     if any(map(MODEL_SERVER.match, commands)):  # before the threads, which torch.compile may start too
         return False
-    if is_permanent and not line[0].uses_cuda:  # such as a monitor
+    if is_permanent and not process.uses_cuda:  # such as a monitor
         return False
-    return _may_train(host, line[0].pid) or not _is_application(commands)
+    return _may_train(tree.host, process.pid) or not _is_application(commands)
 
 
 def _is_application(commands: Sequence[str]) -> bool:

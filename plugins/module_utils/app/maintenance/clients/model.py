@@ -26,6 +26,8 @@ MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 CONMON = "conmon"  # Podman has one for each container
 CUDA_NODE = "/dev/nvidia-uvm"
 USER_MANAGER = re.compile(r"/user@(\d+)\.service/")
+LOGIN = re.compile(r"/user-(\d+\.slice/(?:.*/)?(?:session-\d+|(?:tmux|vte)-spawn-[-\w]+))\.scope")
+STATUS = re.compile(r" (?P<state>\S) (?P<parent>\d+) \d+ (?P<session>\d+)(?: \S+){15} (?P<started>\d+)")
 
 
 class Selection(NamedTuple):
@@ -64,6 +66,7 @@ class Process(NamedTuple):
     pid: int
     parent: int
     session_id: int
+    started: int
     program: str
     service: str
     container: str
@@ -73,6 +76,24 @@ class Process(NamedTuple):
     computes: bool
     uses_cuda: bool  # also known while nvidia-smi fails
     user: str = ""  # the UID under whose systemd it runs
+    login: str = ""  # the cgroup of its login or terminal, from the UID on
+
+
+class Status(NamedTuple):
+    """The fields of /proc/PID/stat. A process that has ended has the defaults."""
+
+    is_running: bool = False
+    parent: int = 0
+    session_id: int = 0
+    started: int = 0  # in hundredths of a second since the boot
+
+
+def read_status(host: Host, folder: str) -> Status:
+    """Return the status of the process or thread that has this folder in /proc."""
+    fields = STATUS.match((host.read(f"{folder}/stat") or "").rpartition(")")[2])
+    if not fields:
+        return Status()
+    return Status(fields["state"] == "R", int(fields["parent"]), int(fields["session"]), int(fields["started"]))
 
 
 def client_of(kind: str, name: str, members: Sequence[Process]) -> Client:
@@ -98,11 +119,12 @@ def read_processes(host: Host) -> list[Process]:
     processes = []
     for pid in map(int, filter(str.isdecimal, host.names("/proc"))):
         cgroup = host.read(f"/proc/{pid}/cgroup") or ""
-        status = (host.read(f"/proc/{pid}/stat") or "").rpartition(")")[2]
+        status = read_status(host, f"/proc/{pid}")
         process = Process(
             pid=pid,
-            parent=int(_first_group(re.match(r" \S (\d+)", status)) or 0),
-            session_id=int(_first_group(re.match(r" \S \d+ \d+ (\d+)", status)) or 0),
+            parent=status.parent,
+            session_id=status.session_id,
+            started=status.started,
             program=program_name(host, str(pid)),
             service=_first_group(SERVICE_CGROUP.search(cgroup)),
             container=_first_group(CONTAINER_ID.search(cgroup)),
@@ -112,6 +134,7 @@ def read_processes(host: Host) -> list[Process]:
             computes=pid in computing,
             uses_cuda=pid in with_cuda,
             user=_first_group(USER_MANAGER.search(cgroup)),
+            login=_first_group(LOGIN.search(cgroup)),
         )
         processes.append(process)
     return processes
@@ -129,15 +152,6 @@ def has_gpu(members: Sequence[Process]) -> bool:
 def computes(members: Sequence[Process]) -> bool:
     """Return whether nvidia-smi lists one of the processes."""
     return any(process.computes for process in members)
-
-
-def ancestry(process: Process, members: Sequence[Process]) -> list[Process]:
-    """Return the process and its ancestors among the members, the oldest last."""
-    by_pid = {member.pid: member for member in members}
-    line = [process]
-    while (parent := by_pid.get(line[-1].parent)) and parent not in line:
-        line.append(parent)
-    return line
 
 
 def gpu_work(members: Sequence[Process]) -> list[Process]:

@@ -27,6 +27,7 @@ from .model import CONMON, Process, Selection, client_of, computes, has_gpu, onl
 
 SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
+RUNNING_STATES = (*ACTIVE_STATES, "activating")  # a oneshot is activating until it ends
 KNOWN = tuple(services_of(Role.MONITOR, Role.AGENT))
 DISPLAY_MANAGER = re.compile(r"(gdm3?|lightdm|sddm|display-manager)\.service")
 ESSENTIAL = ("crio.", "libvirtd.", "bcd-")  # like the next two, the run or its verification needs these
@@ -49,17 +50,18 @@ def find_services(
         if _is_needed(name):
             continue
         own = groups.get(name, [])
-        attached = [container for container in containers if container.name in attached_names(host, own)]
+        attached = [container for container in containers if container.name in _attached_names(host, own)]
         pids = {pid for container in attached for pid in container.pids}
         members = [*own, *(process for process in processes if process.pid in pids)]
         if name not in named and not has_gpu(members):
             continue
+        outside = [process for process in own if process.pid not in pids]
         state = unit_state(host, name)
-        if state in (*ACTIVE_STATES, "activating"):
+        if state in RUNNING_STATES:
             client = client_of(SERVICE, name, members)._replace(
                 pauses=name in named or _is_monitor(name, members),
                 is_up=state in ACTIVE_STATES,
-                job=next((it.job for it in attached if it.job), "") or find_service_job(host, members),
+                job=next((it.job for it in attached if it.job), "") or find_service_job(host, outside),
             )
             if _is_workload(host, client, members):
                 client = client._replace(pauses=selection.covers(name), is_workload=True)
@@ -119,7 +121,12 @@ def _by_service(processes: Sequence[Process]) -> dict[str, list[Process]]:
     return groups
 
 
-def attached_names(host: Host, members: Sequence[Process]) -> list[str]:
+def run_by_services(host: Host, processes: Sequence[Process]) -> list[str]:
+    """Return the names of the containers that a service starts again."""
+    return _attached_names(host, [it for it in processes if it.service and not LAUNCHERS.match(it.service)])
+
+
+def _attached_names(host: Host, members: Sequence[Process]) -> list[str]:
     """Return the containers that these processes run, as `docker run --name` and `docker start --attach` do."""
     names = []
     for process in members:
@@ -134,12 +141,14 @@ def _with_dependents(
     """systemd stops a service's dependents with it, but does not start them again. Only its own parts go unasked."""
     selected = [name for name, client in clients.items() if client.pauses]
     for name in selected:
-        dependents = [unit for unit in _active_dependents(host, name) if unit not in selected]
+        states = RUNNING_STATES if clients[name].is_workload else ACTIVE_STATES
+        dependents = [unit for unit in _dependents(host, name, states) if unit not in selected]
         prefix = f"{name.removesuffix(SUFFIX)}-"  # as in datadog-agent-trace
         others = [unit for unit in dependents if not unit.startswith(prefix) or has_gpu(groups.get(unit, ()))]
         if with_workloads:
             kept = [unit for unit, client in clients.items() if not (client.is_workload or client.pauses)]  # jobs
-            others = [unit for unit in others if unit in kept or not _can_restart(host, unit)]
+            kept += [unit for unit in dependents if unit not in clients and _has_job(host, unit, groups.get(unit, ()))]
+            others = [unit for unit in dependents if unit in kept or (unit in others and not _can_restart(host, unit))]
         if _is_transient(host, name):
             obstacle = f"{name} is transient, so it could not be started again. Stop it yourself."
         elif others:
@@ -152,11 +161,15 @@ def _with_dependents(
     return list(clients.values())
 
 
-def _active_dependents(host: Host, name: str) -> list[str]:
+def _has_job(host: Host, name: str, members: Sequence[Process]) -> bool:
+    return not is_active(host, name) or bool(find_service_job(host, members))
+
+
+def _dependents(host: Host, name: str, states: Sequence[str]) -> list[str]:
     found, queue = [name], [name]
     while queue:
         for unit in host.ask(dependents_query(queue.pop())).out.split():
-            if unit not in found and is_active(host, unit):
+            if unit not in found and unit_state(host, unit) in states:
                 found.append(unit)
                 queue.append(unit)
     return found[1:]

@@ -116,10 +116,11 @@ def test_a_reboot_names_the_work_that_has_no_gpu(host, site):
     add(host, LOGIN, "rsync -a a b", add(host, LOGIN, "-bash"))
     service = "/system.slice/jupyter.service"
     add(host, service, KERNEL, add(host, service, LAB))
+    add(host, service, "wget store/a", session=4711, started=HOUR)  # by nohup
     host.links["/proc/self"] = str(add(host, LOGIN.replace("-7", "-8"), "python3 AnsiballZ.py"))
     lost = (
         ": pg_dump in container bench, python3 ipykernel_launcher in service jupyter.service, rsync in a login of "
-        "user 1000, which someone started by hand."
+        "user 1000, wget in service jupyter.service, which someone started by hand."
     )
     assert "nothing is left to do" in driver_change(site)(**SWITCH).summary  # it only reloads
     job = patch(site, **SWITCH)

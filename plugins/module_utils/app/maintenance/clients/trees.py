@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 
 from ....engine.host import Host
 from ....system.docker import Container
@@ -44,7 +45,13 @@ class Tree:
 
     def is_by_hand(self, process: Process) -> bool:
         """Return whether a user has started the process, so that a restart would not bring it back."""
-        return self._has_session(self.line(process)[1:])
+        line = self.line(process)
+        has_left_terminal = self._has_users and line[-1].session_id != self.members[0].session_id
+        return has_left_terminal or self._has_session(line[1:])
+
+    @cached_property
+    def _has_users(self) -> bool:
+        return self._has_session(self.members)
 
     def _has_session(self, processes: Sequence[Process]) -> bool:
         return any(is_session(self.command(process)) for process in processes)
@@ -80,4 +87,4 @@ class ContainerTree(Tree):
         if is_daemon and PASSIVE.match(self.command(first)):
             return child.started - first.started > ENTRYPOINT_TICKS or self._has_session(below[1:])
         is_adopted = not is_daemon and child.session_id != first.session_id
-        return is_adopted or super().is_by_hand(process)
+        return is_adopted or self._has_session([*below[1:], first])

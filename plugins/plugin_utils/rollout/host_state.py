@@ -84,7 +84,7 @@ def reboot_state(
     if state.is_refused and facts.error("node"):
         advice = "To reboot without a cordon or drain, set bcd_reboot_cordon=false and bcd_reboot_drain=false."
         state = state._replace(skip_reason=sentences(state.skip_reason, advice))
-    if not reboot_may_take(facts):
+    if not reboot_may_take(facts, options.again):
         return leave_to_others(state, facts)
     if has_unverified_boot(facts) or Need.PATCH in facts.maintenance.needs:  # only a verification may lift its cordon
         state = state._replace(was_rebooted=True, cordoned=state.cordoned and not state.is_due)

@@ -165,7 +165,7 @@ class Pool:
         if outcome.state == PARTIAL:
             self.unavailable[host] = "unfinished"
         elif outcome.is_unavailable:
-            self.unavailable[host] = outcome.reason or "out of service"
+            self.unavailable[host] = "out of service"  # its own line has the reason
         else:
             self.unavailable.pop(host, None)
         if outcome.state == FAILED:

@@ -30,14 +30,16 @@ def rollout_may_take(facts: Facts, changes_driver: bool) -> bool:
         if state.cure is Need.RESET and not state.has_rebooted:  # the patch's driver has not caused that
             return False
         return changes_driver or Need.CHANGE in state.needs
-    return not awaits_cure(state)
+    return not (awaits_cure(state) or state.is_given_up)
 
 
-def reboot_may_take(facts: Facts) -> bool:
+def reboot_may_take(facts: Facts, again: bool) -> bool:
     """A reboot cannot verify a rollout's change, so on such a host it only cures a GPU or repeats its own tasks."""
     state = facts.maintenance
     if state.is_half_changed:
         return bool(facts.request_reason and (state.cure or facts.patch.phase == PATCHING))
+    if state.is_given_up and not again:  # as the canary, it would stop its pool
+        return False
     if state.begun_by in ("", REBOOT) or Need.PATCH in state.needs:
         return True
     if awaits_cure(state) or Need.CHANGE in state.needs:  # only a request spares the work that the other run awaits

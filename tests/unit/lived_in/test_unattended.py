@@ -12,7 +12,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused import SERVICE, Entry, Pause, save_pause
 from tests.unit.fakes import sick_host
 from tests.unit.lived_in.host import LivedInHost
-from tests.unit.lived_in.maintenance import assert_done, assert_works, snapshot
+from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch, snapshot
 from tests.unit.lived_in.test_gpu_units import on
 from tests.unit.lived_in.test_long_jobs import JOBS, end_job
 from tests.unit.lived_in.test_takeover import after, follow
@@ -77,6 +77,10 @@ def test_a_host_that_stays_sick_is_left_alone_until_its_repair(host, site, admin
     assert scheduled().has_failed
     for _night in range(2):
         site.run("reboot", if_needed=True, hook=stay_sick)
+        for other in (patch(site), driver_change(site)):
+            run = other(hook=stay_sick)
+            assert not run.has_failed
+            assert "Check the hardware" in run.stats["left_out"]["gpu-01"]
         later = scheduled()
         assert later.has_failed
         assert not later.changed

@@ -70,6 +70,7 @@ class Container(NamedTuple):
     is_frozen: bool = False  # by docker pause
     joins: str = ""  # the name or ID of the container whose network it uses
     health_check: tuple[str, ...] = ()  # CMD or CMD-SHELL, and a command that may have secrets
+    has_crashed: bool = False  # it is down, or waits for its restart, after an error
 
 
 def reads_cdi(answer: Answer) -> bool | None:
@@ -149,6 +150,7 @@ def to_container(
         is_frozen=bool(state.get("Paused")),
         joins=network.removeprefix("container:") if network.startswith("container:") else "",
         health_check=tuple(check.get("Test") or ()),
+        has_crashed=bool(state.get("ExitCode") and (state.get("Restarting") or not _is_running(config))),
     )
 
 

@@ -58,6 +58,7 @@ class Running(NamedTuple):
     starts_at_boot: bool = False
     obstacle: str = ""  # why bcd cannot start it again, as a clause
     job: str = ""  # the program in it that a pause would lose
+    is_up: bool = True  # it is not in a crash loop
 
 
 class Work(NamedTuple):
@@ -65,6 +66,7 @@ class Work(NamedTuple):
 
     name: str  # "rsync in container notebook"
     pids: Sequence[int]
+    outlasts_pause: bool = False  # a service that is not enabled, which only a reboot loses
 
 
 class Entry(NamedTuple):

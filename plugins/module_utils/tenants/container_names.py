@@ -36,7 +36,7 @@ class ContainerNames:
             name = self.of_docker(found[1])
         text = f"{name or f'of process {pid}'} ({program})"
         if user := USER_SLICE.search(cgroup):
-            return f"{text} of user {self._login(user[1])}"
+            return f"{text} of user {self.account(user[1])}"
         return text
 
     @cached_property
@@ -53,7 +53,7 @@ class ContainerNames:
                 return name[1]
         return ""
 
-    def _login(self, uid: str) -> str:
+    def account(self, uid: str) -> str:
         """Return a local account's name, or else the number: a directory service may hang."""
         with suppress(BcdError, NotKnownYet):
             if account := re.search(rf"(?m)^([^:\n]+):[^:\n]*:{uid}:", self.host.read("/etc/passwd") or ""):

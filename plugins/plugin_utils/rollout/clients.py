@@ -67,7 +67,8 @@ def pause_advice(tenants: Iterable[Tenant], facts: Facts, options: Options) -> s
     advice = [
         _advise_names([client for client in possible if not client.job], options),
         *(client.obstacle for client in clients),
-        *(_describe_job(client, options) for client in possible if client.job),
+        *(f"In {it.kind} {it.name}, {it.job} looks like someone's job." for it in possible if it.job),
+        *(_advise_on_jobs(kind, possible, options) for kind in (SERVICE, CONTAINER)),
     ]
     return sentences(*dict.fromkeys(advice))
 
@@ -85,13 +86,13 @@ def _advise_names(clients: list[Client], options: Options) -> str:
     return advice
 
 
-def _describe_job(client: Client, options: Options) -> str:
+def _advise_on_jobs(kind: str, clients: list[Client], options: Options) -> str:
     """This names no -e, so that the next command does not end the job."""
-    option = f"pause_{client.kind}s"
+    names = ", ".join(dict.fromkeys(client.name for client in clients if client.job and client.kind == kind))
+    if not names:
+        return ""
+    option = f"pause_{kind}s"
     variable = SHARED + option
     if named := getattr(options, option):  # the playbook's own list would override the shared one
         variable += f" or {options.variable(option)}, beside {named[0]},"
-    return (
-        f"In {client.kind} {client.name}, {client.job} looks like someone's job, which a pause would lose. Let it end, "
-        f"or add {client.name} to {variable} if it may restart."
-    )
+    return f"Let that work end, or add {names} to {variable} if a restart may lose it."

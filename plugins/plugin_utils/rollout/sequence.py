@@ -79,7 +79,8 @@ class Sequence:
             return Outcome(WAITING if state.waiting else LEFT_OUT, str(closed), is_unavailable=is_out)
 
     def _with_next_run(self, outcome: Outcome) -> Outcome:
-        outcome = outcome._replace(not_back=sentences(describe_ended(self.ended), self.not_back))
+        losses = filter(None, (describe_ended(self.ended), self.not_back))
+        outcome = outcome._replace(not_back=sentences("; ".join(losses)))
         if outcome.state == DONE and not outcome.is_unavailable:
             return outcome
         facts = parse_facts(self.ops.once(lambda link: probe(link, diagnoses=True)))

@@ -56,7 +56,7 @@ def _ended_by_reboot(facts: Facts, pauses: bool) -> list[Running]:
 def ended_by_pause(facts: Facts) -> list[Work]:
     """Return the users' work in the clients that pause, as a named one does regardless."""
     pids = {pid for client in facts.clients if client.pauses for pid in client.pids}
-    return [work for work in facts.work if not pids.isdisjoint(work.pids)]
+    return [work for work in facts.work if not (work.outlasts_pause or pids.isdisjoint(work.pids))]
 
 
 def _work_ended_by_reboot(facts: Facts, pauses: bool, waits: bool) -> list[Work]:
@@ -98,7 +98,7 @@ def describe_not_back(facts: Facts, options: Options) -> str:
         return ""
     if error := facts.error("containers"):
         return f"Cannot tell: {error}"
-    running = {container.name for container in facts.containers}
+    running = {container.name for container in facts.containers if container.is_up}
     names = [name for name in record["baseline"].get("containers") or () if name not in running]
     if not names:
         return ""

@@ -217,8 +217,36 @@ def test_a_real_notebook_is_spared_only_while_a_cell_runs(host, start, ipykernel
     assert jobs_in(host) == dict.fromkeys(BUSY_CELLS, "python3.12 ipykernel_launcher")
 
 
-def test_a_reboot_names_the_program_that_it_ends_in_a_container_without_a_gpu(host):
+def test_a_reboot_names_what_it_ends_for_good(host):
+    for name, wants in (("forgotten", ""), ("wanted", ""), ("enabled", "Wants=wanted.service")):
+        unit = f"[Unit]\n{wants}\n[Service]\nExecStart=sleep 9999\n{INSTALL}"
+        host.write(f"/etc/systemd/system/{name}.service", unit)
+    host.run("systemctl enable --now enabled; systemctl start forgotten; systemd-run --unit=job sleep 9999")
     host.run("docker exec --detach database /bin/sh -c 'exec sleep 9999'")
-    lost = "sh in container database, which someone started by hand."
+    lost = "service forgotten.service, service job.service, sh in container database, which someone started by hand."
     assert f"host: {lost}" in maintain(host, "reboot", "--check", bcd_reboot_request="2027-01").messages
     assert f"Did not come back (1): host: {lost}" in maintain(host, "reboot", bcd_reboot_request="2027-01").messages
+
+
+def test_a_container_that_crashes_after_the_reboot_fails_the_host(host):
+    """Each counts its starts. `recovers` fails a few times, as an application does until its database is back."""
+    cases = {
+        "loops": ("always", "[ $starts = 1 ] || exit 1"),
+        "dies": ("no", "[ $starts = 1 ] || { sleep 2; exit 1; }"),
+        "finishes": ("no", "[ $starts = 1 ] || exit 0"),
+        "recovers": ("always", "[ $starts = 1 ] || [ $starts -gt 9 ] || exit 1"),
+    }
+    for name, (policy, check) in cases.items():
+        script = f"echo >> /starts; starts=$(wc -l < /starts); {check}; exec sleep 9999"
+        options = (f"--name={name}", f"--restart={policy}", "--network=none", "--stop-signal=KILL")
+        host.run("docker", "run", "--detach", *options, IMAGE, "/bin/sh", "-c", script)
+    request = {"bcd_reboot_request": "2027-02"}
+
+    failed = run_with_reboots(lambda: Login(host).play("reboot", **INVENTORY, **request), host)
+    assert failed.rc == 2
+    assert set(re.findall(r"Container (\S+) does not stay up", failed.messages)) == {"loops", "dies"}
+
+    host.run("docker rm --force loops dies")
+    assert (
+        "Did not come back (1): host: containers dies, finishes, loops." in maintain(host, "reboot", **request).messages
+    )

@@ -51,6 +51,7 @@ class Container:
     kind: str = "nvidia.com/gpu"
     is_removed_on_exit: bool = False
     health_check: tuple = ()
+    is_crashing: bool = False
 
     @property
     def id(self):
@@ -197,6 +198,9 @@ class DockerServer(LivedInHost):
             "Config": {"Env": [f"HF_TOKEN=DummyHub{SECRET}", "NVIDIA_VISIBLE_DEVICES=all"]},  # as in CUDA's images
             "HasBeenManuallyStopped": container.is_stopped,
         }
+        if container.is_crashing:
+            config["State"].update(Restarting=True, ExitCode=1, Pid=0)
+            self.end(container.program)
         if container.health_check:
             config["Config"]["Healthcheck"] = {"Test": container.health_check}
         host_config = {

@@ -63,6 +63,7 @@ BUSY = {
     "over ssh": lambda host: bench(host, "/usr/sbin/sshd -D", "sshd:~root@pts/0", "-bash", "tar xf /tmux/a.tar"),
     "left by nohup": lambda host: bench(host, "tail -f /dev/null", "wget store/a", session=4711),
     "late daemon": lambda host: bench(host, "tini -- start", "ollama serve", session=None, started=HOUR),
+    "between two runs": lambda host: bench(host, "bash /sweep.sh", "sleep 60"),
     "loop": loop_in_first_shell,
     "cell computes": lambda host: bench(host, LAB, KERNEL, call="running\n"),
     "cell awaits": lambda host: bench(host, LAB, KERNEL, call=IN_AWAIT),
@@ -76,6 +77,8 @@ IDLE = {
     "zombie": lambda host: set_command(host, bench(host, "sleep infinity", "wget store/a", session=4711)),
     "ssh": lambda host: bench(host, "tini -- /usr/sbin/sshd -D", "/usr/sbin/sshd -D", "sshd:~root@pts/0", "-bash"),
     "entrypoint's daemon": lambda host: bench(host, "bash", "/usr/sbin/sshd", session=None, started=200),
+    "entrypoint sleeps": lambda host: bench(host, "docker-init -- /start.sh", "bash /start.sh", "sleep infinity"),
+    "entrypoint tails": lambda host: bench(host, "bash /start.sh", "tail -f /dev/null"),
     "check": lambda host: bench(host, "ollama serve", "curl -f localhost/health", by_exec=True, container=CHECKED),
     "kernel": lambda host: bench(host, LAB, KERNEL, "python3 -c from~multiprocessing.resource_tracker~import~main"),
     "language server": lambda host: bench(host, LAB, "python3 -m pylsp"),
@@ -114,6 +117,7 @@ def test_the_pause_of_a_named_container_names_what_it_ends(host, site, job):
 def test_a_reboot_names_the_work_that_has_no_gpu(host, site):
     bench(host, "postgres", "pg_dump", gpu="", by_exec=True)
     add(host, LOGIN, "rsync -a a b", add(host, LOGIN, "-bash"))
+    add(host, LOGIN, "docker compose logs -f")
     service = "/system.slice/jupyter.service"
     add(host, service, KERNEL, add(host, service, LAB))
     add(host, service, "wget store/a", session=4711, started=HOUR)  # by nohup

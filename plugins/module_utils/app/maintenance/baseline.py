@@ -56,7 +56,7 @@ def add_baseline(host: Host, tests_gpus: bool, spared: list[str], units: list[st
 def _container_names(host: Host, errors: list[str]) -> list[str]:
     """A rootless container has no name by which to know it after a boot."""
     try:
-        return [container.name for container in find_running(host) if container.id]
+        return [container.name for container in find_running(host) if container.id and container.is_up]
     except BcdError as error:
         errors.append(error.message)
         return []

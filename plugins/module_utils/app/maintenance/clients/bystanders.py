@@ -6,10 +6,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 
 from ....engine.host import Host
-from ....errors import BcdError
 from ....holds.maintenance import unheld_devices
 from ....system import podman
 from ....system.docker import PACKAGE, SNAP, Container
@@ -35,7 +33,8 @@ def find_running(host: Host) -> list[Running]:
         members = containers.members_of(container, processes)
         if container.name not in attached and not any(process.pod for process in members):
             obstacle, job = _obstacle(host, container, members), find_job(host, container, members)
-            found.append(Running(container.name, container.id, _starts_at_boot(host, container), obstacle, job))
+            starts, is_up = _starts_at_boot(host, container), not container.has_crashed
+            found.append(Running(container.name, container.id, starts, obstacle, job, is_up))
     known = {container.id[:12] for container in of_root}
     rootless = {it.container: it.user for it in processes if it.container and it.user and it.program != CONMON}
     for short_id, user in rootless.items():
@@ -67,20 +66,20 @@ def new_entries(host: Host, running: Sequence[Running], paused: Sequence[Entry])
     """Return an entry for each container that is not paused. Even a restart policy may fail at boot."""
     paused_ids = {entry.id for entry in paused}
     others = (it for it in running if not (it.obstacle or it.id in paused_ids))
-    return [Entry(BYSTANDER, container.name, container.id, _epoch(host)) for container in others]
+    return [Entry(BYSTANDER, container.name, container.id, _epoch(host), container.is_up) for container in others]
 
 
 def interrupted(host: Host, pause: Pause) -> list[Entry]:
     """Return the bystanders that a restart of the host or of Docker has left down. Any other has finished its work."""
+    entries = restarted(host, pause)
+    running = {entry for entry, container in containers.find_all(host, entries).items() if container.is_running}
+    return [entry for entry in entries if entry not in running]
+
+
+def restarted(host: Host, pause: Pause) -> list[Entry]:
+    """Return the bystanders under which the host or Docker has restarted."""
     paused = {entry.id for entry in pause.of_kind(CONTAINER)}  # by a later run
-    entries = (entry for entry in pause.of_kind(BYSTANDER) if entry.id not in paused)
-    return [entry for entry in entries if entry.setting != _epoch(host) and not _is_running(host, entry)]
-
-
-def _is_running(host: Host, entry: Entry) -> bool:
-    with suppress(BcdError):  # its start reports that
-        return containers.is_running(host, entry)
-    return False
+    return [entry for entry in pause.of_kind(BYSTANDER) if entry.id not in paused and entry.setting != _epoch(host)]
 
 
 def _epoch(host: Host) -> str:

@@ -35,7 +35,10 @@ HELPER = re.compile(
     rf"{DIRECTORY}(tmux|screen|SCREEN|su|sudo|login|ssh-agent|gpg-agent|runc|crun)[:\0]|sshd(-\w+)?: [^/]|{CODE_SERVER}"
     r"|.*\0-c\0from [.\w]+\.resource_tracker import "
 )
-VIEWER = _program("top|htop|btop|watch|less|man|tail|journalctl|nvidia-smi")
+VIEWER = _program(
+    r"top|htop|btop|watch|less|man|tail|journalctl|nvidia-smi|(docker|podman)([-\0]compose)?\0(exec|attach|logs|stats)"
+)
+PLACEHOLDER = _program(r"sleep\0(inf(inity)?|\d{5,}|\d+d)|tail(\0[^\0]+)*\0-[fF]")  # an entrypoint's last line
 PASSIVE = _program("|".join((SHELLS, "sleep", "tail", *INITS)))  # as a container's command, they only keep it running
 
 SCRIPT = re.compile(rf"{INTERPRETER}(?!-){DIRECTORY}(?P<name>[^\0]+)\0")

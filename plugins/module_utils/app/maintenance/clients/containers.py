@@ -10,10 +10,11 @@ Older versions of Podman cannot change it, so a container that a boot starts is 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from ....engine.host import Host
 from ....engine.step import run
-from ....errors import StepFailed
+from ....errors import BcdError, StepFailed
 from ....holds.maintenance import unheld_devices
 from ....nvidia.smi.client import listed_gpus
 from ....system import podman
@@ -34,6 +35,8 @@ from .model import (
 from .services import run_by_services
 
 TIMEOUT = 900.0  # seconds; the container's own stop timeout applies
+STABLE_SECONDS = 10  # after which Docker regards a start as successful
+MAX_LOOKS = 9  # Docker's delay between two restarts grows to a minute
 SNAP_TOOLKIT = "snap.docker.nvidia-container-toolkit.service"  # a oneshot, which otherwise runs only at boot
 STAYS_STOPPED = ("no", "unless-stopped")  # under the other policies, a boot starts a container that was stopped
 
@@ -159,3 +162,36 @@ def require_running(host: Host, entry: Entry) -> None:
     if container and (container.is_restarting or not container.is_running):
         logs = f"{container.installation.client} logs {entry.name}"
         raise StepFailed(f"Container {entry.name} did not stay up after its pause. Check {logs}.")
+
+
+def find_crashes(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
+    """Return an error for each container that worked before its restart, and does not stay up now.
+
+    One with a restart policy may only have lacked its database or its model server, so it gets time.
+    """
+    watched = find_all(host, [entry for entry in entries if entry.was_up])
+    for _look in range(MAX_LOOKS):
+        if not any(container.is_running for container in watched.values()):
+            break
+        host.sleep(STABLE_SECONDS)
+        now = find_all(host, list(watched))
+        watched = {entry: container for entry, container in now.items() if _has_failed(watched[entry], container)}
+    return {
+        entry: f"Container {it.name} does not stay up. Check {it.installation.client} logs {it.name}, or remove it."
+        for entry, it in watched.items()
+        if it.is_running or it.has_crashed
+    }
+
+
+def _has_failed(before: Container, now: Container) -> bool:
+    return now.has_crashed or now.pid not in (0, before.pid)
+
+
+def find_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, Container]:
+    """Return the containers that exist and can be read."""
+    found = {}
+    for entry in entries:
+        with suppress(BcdError):  # its start reports that
+            if container := _find(host, entry):
+                found[entry] = container
+    return found

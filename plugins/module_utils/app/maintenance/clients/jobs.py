@@ -13,7 +13,18 @@ from collections.abc import Sequence
 
 from ....engine.host import Host
 from ....system.docker import Container
-from .commands import APPLICATION_SERVER, MODEL_SERVER, PASSIVE, SCRIPT, SHELL, TRAINING, WRAPPER, is_server, is_session
+from .commands import (
+    APPLICATION_SERVER,
+    MODEL_SERVER,
+    PASSIVE,
+    PLACEHOLDER,
+    SCRIPT,
+    SHELL,
+    TRAINING,
+    WRAPPER,
+    is_server,
+    is_session,
+)
 from .idle import is_idle
 from .model import Process, gpu_work, has_gpu
 from .trees import ContainerTree, Tree
@@ -76,7 +87,8 @@ def _scripts(tree: Tree) -> list[Process]:
     """A script that is no part of a server may be between its runs on the GPU, or may feed a server of its own."""
     servers = _servers(tree)
     sessions = [process for process in tree.members if is_session(tree.command(process))]
-    above = {parent for server in (*servers, *sessions) for parent in tree.line(server)[1:]}
+    placeholders = [process for process in tree.members if PLACEHOLDER.match(tree.command(process))]
+    above = {parent for lasting in (*servers, *sessions, *placeholders) for parent in tree.line(lasting)[1:]}
     scripts = []
     for process in tree.members:
         command = tree.command(process)

@@ -26,7 +26,7 @@ MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 CONMON = "conmon"  # Podman has one for each container
 CUDA_NODE = "/dev/nvidia-uvm"
 USER_MANAGER = re.compile(r"/user@(\d+)\.service/")
-LOGIN = re.compile(r"/user-(\d+\.slice/(?:.*/)?(?:session-\d+|(?:tmux|vte)-spawn-[-\w]+))\.scope")
+LOGIN = re.compile(r"/user-(\d+\.slice/(?:.*/)?(?:session-\d+|(?:tmux-spawn|vte-spawn|run)-[-\w]+))\.(scope|service)")
 STATUS = re.compile(r" (?P<state>\S) (?P<parent>\d+) \d+ (?P<session>\d+)(?: \S+){15} (?P<started>\d+)")
 
 
@@ -76,7 +76,7 @@ class Process(NamedTuple):
     computes: bool
     uses_cuda: bool  # also known while nvidia-smi fails
     user: str = ""  # the UID under whose systemd it runs
-    login: str = ""  # the cgroup of its login or terminal, from the UID on
+    login: str = ""  # the cgroup of its login, terminal or systemd-run --user, from the UID on
 
 
 class Status(NamedTuple):

@@ -126,6 +126,9 @@ def restore_clients(host: Host) -> Pause:
     if local:
         for entry, error in _start_all(host, local).items():
             errors[entry] = holds.describe_missing(host, entry, pause.playbook) or error
+    started = (*bystanders.restarted(host, pause), *pause.of_kind(CONTAINER))
+    unwatched = [entry for entry in started if not (entry.computed or entry in errors)]
+    errors.update(containers.find_crashes(host, unwatched))
     remaining = [entry._replace(has_failed=True) for entry in errors]
     if has_mismatch(host):  # these have started without their GPUs, so the repair has to restart them
         remaining += [entry for entry in local if entry not in errors]

@@ -18,8 +18,15 @@ from ....errors import StepFailed
 from ....nvidia.clients import Role, services_of
 from ....system.kubernetes.layouts import LAYOUTS
 from ....system.paused import SERVICE, Client, Entry
-from ....system.systemd.model import ACTIVE_STATES, ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, dependents_query, property_query
-from ....system.systemd.probe import TRANSIENT_DIR, is_active, is_enabled, unit_state
+from ....system.systemd.model import (
+    ACTIVE_STATES,
+    ADMIN_UNIT_DIR,
+    SYSTEMD_RUN_DIR,
+    UNIT_DIRS,
+    dependents_query,
+    property_query,
+)
+from ....system.systemd.probe import TRANSIENT_DIR, is_active, is_enabled, is_enabled_by_link, unit_state
 from ....system.systemd.steps import control
 from ....tenants.origins import LAUNCHERS
 from .jobs import find_service_job
@@ -28,6 +35,8 @@ from .model import CONMON, Process, Selection, client_of, computes, has_gpu, onl
 SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
 RUNNING_STATES = (*ACTIVE_STATES, "activating")  # a oneshot is activating until it ends
+AUTOMATIC = re.compile(r"dbus-:|[0-9a-f]{64}")  # the transient services of D-Bus and of Podman's health checks
+STARTERS = "UnitFileState,WantedBy,RequiredBy,BoundBy,TriggeredBy,BusName"
 KNOWN = tuple(services_of(Role.MONITOR, Role.AGENT))
 DISPLAY_MANAGER = re.compile(r"(gdm3?|lightdm|sddm|display-manager)\.service")
 ESSENTIAL = ("crio.", "libvirtd.", "bcd-")  # like the next two, the run or its verification needs these
@@ -81,6 +90,18 @@ def _is_needed(name: str) -> bool:
 
 def _is_transient(host: Host, name: str) -> bool:
     return host.exists(f"{TRANSIENT_DIR}/{name}")
+
+
+def is_started_by_hand(host: Host, name: str) -> bool:
+    """Return whether a running service comes from systemd-run, or could be enabled and nothing else starts it."""
+    if _is_needed(name) or AUTOMATIC.match(name):
+        return False
+    if _is_transient(host, name):
+        return True
+    can_be_enabled = any("\nWantedBy=" in (host.read(f"{folder}/{name}") or "") for folder in UNIT_DIRS)
+    if not can_be_enabled or is_enabled_by_link(host, name):
+        return False
+    return host.ask(property_query(name, STARTERS)).out.split() == ["disabled"]
 
 
 def _can_restart(host: Host, name: str) -> bool:

@@ -51,7 +51,7 @@ class Client(NamedTuple):
 
 
 class Running(NamedTuple):
-    """An item of the fact `containers`: one that runs, and that neither a service nor the kubelet has started."""
+    """An item of the fact `containers`: one that runs outside a pod."""
 
     name: str
     id: str

@@ -221,19 +221,23 @@ def test_a_reboot_names_what_it_ends_for_good(host):
     for name, wants in (("forgotten", ""), ("wanted", ""), ("enabled", "Wants=wanted.service")):
         unit = f"[Unit]\n{wants}\n[Service]\nExecStart=sleep 9999\n{INSTALL}"
         host.write(f"/etc/systemd/system/{name}.service", unit)
-    host.run("systemctl enable --now enabled; systemctl start forgotten; systemd-run --unit=job sleep 9999")
+    host.write("/etc/containers/systemd/queue.container", f"[Container]\nImage={IMAGE}\nPodmanArgs=--ulimit=host\n")
+    host.run("systemctl enable --now enabled; systemctl start forgotten queue; systemd-run --unit=job sleep 9999")
     host.run("docker exec --detach database /bin/sh -c 'exec sleep 9999'")
-    lost = "service forgotten.service, service job.service, sh in container database, which someone started by hand."
-    assert f"host: {lost}" in maintain(host, "reboot", "--check", bcd_reboot_request="2027-01").messages
-    assert f"Did not come back (1): host: {lost}" in maintain(host, "reboot", bcd_reboot_request="2027-01").messages
+    services = "service forgotten.service, service job.service, service queue.service"
+    lost = f"host: {services}, sh in container database, which someone started by hand"
+    assert lost in maintain(host, "reboot", "--check", bcd_reboot_request="2027-01").messages
+    summary = maintain(host, "reboot", bcd_reboot_request="2027-01").messages
+    assert f"Did not come back (1): {lost}; container systemd-queue." in summary
 
 
 def test_a_container_that_crashes_after_the_reboot_fails_the_host(host):
-    """Each counts its starts. `recovers` fails a few times, as an application does until its database is back."""
+    """Each counts its starts. The last two fail at first, as an application does until its database is back."""
     cases = {
         "loops": ("always", "[ $starts = 1 ] || exit 1"),
         "dies": ("no", "[ $starts = 1 ] || { sleep 2; exit 1; }"),
         "finishes": ("no", "[ $starts = 1 ] || exit 0"),
+        "early": ("no", "[ $starts != 2 ] || exit 1"),
         "recovers": ("always", "[ $starts = 1 ] || [ $starts -gt 9 ] || exit 1"),
     }
     for name, (policy, check) in cases.items():

@@ -22,7 +22,7 @@ BOOT_SERVICES = {PACKAGE: "docker.service", podman.PODMAN: podman.BOOT_SERVICE}
 
 
 def find_running(host: Host) -> list[Running]:
-    """Return the running containers, except those that return with their service or their pod. Raises BcdError."""
+    """Return the running containers, except those of pods. Raises BcdError."""
     if not (host.which(PACKAGE.client) or host.which(podman.PODMAN.client) or host.exists(SNAP.client)):
         return []
     processes = read_processes(host)
@@ -31,10 +31,14 @@ def find_running(host: Host) -> list[Running]:
     found = []
     for container in sorted(of_root, key=lambda it: (bool(it.joins), it.name)):  # the order to start them
         members = containers.members_of(container, processes)
-        if container.name not in attached and not any(process.pod for process in members):
-            obstacle, job = _obstacle(host, container, members), find_job(host, container, members)
-            starts, is_up = _starts_at_boot(host, container), not container.has_crashed
-            found.append(Running(container.name, container.id, starts, obstacle, job, is_up))
+        if any(process.pod for process in members):
+            continue
+        running = Running(container.name, container.id, is_up=not container.has_crashed)
+        if container.name in attached:
+            found.append(running._replace(starts_at_boot=True, obstacle="only its service may start it"))
+            continue
+        obstacle, job = _obstacle(host, container, members), find_job(host, container, members)
+        found.append(running._replace(starts_at_boot=_starts_at_boot(host, container), obstacle=obstacle, job=job))
     known = {container.id[:12] for container in of_root}
     rootless = {it.container: it.user for it in processes if it.container and it.user and it.program != CONMON}
     for short_id, user in rootless.items():

@@ -36,6 +36,7 @@ from .services import run_by_services
 
 TIMEOUT = 900.0  # seconds; the container's own stop timeout applies
 STABLE_SECONDS = 10  # after which Docker regards a start as successful
+MAX_STARTS = 3
 MAX_LOOKS = 9  # Docker's delay between two restarts grows to a minute
 SNAP_TOOLKIT = "snap.docker.nvidia-container-toolkit.service"  # a oneshot, which otherwise runs only at boot
 STAYS_STOPPED = ("no", "unless-stopped")  # under the other policies, a boot starts a container that was stopped
@@ -164,14 +165,19 @@ def require_running(host: Host, entry: Entry) -> None:
         raise StepFailed(f"Container {entry.name} did not stay up after its pause. Check {logs}.")
 
 
-def find_crashes(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
+def await_stable(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
     """Return an error for each container that worked before its restart, and does not stay up now.
 
-    One with a restart policy may only have lacked its database or its model server, so it gets time.
+    It may only have come before its database, so it gets time, and without a restart policy a few more starts.
     """
     watched = find_all(host, [entry for entry in entries if entry.was_up])
-    for _look in range(MAX_LOOKS):
-        if not any(container.is_running for container in watched.values()):
+    for look in range(MAX_LOOKS):
+        down = [entry for entry, it in watched.items() if it.has_crashed and not it.is_running and look < MAX_STARTS]
+        for entry in down:
+            with suppress(StepFailed):  # it still counts as crashed
+                start(host, entry)
+        watched.update(find_all(host, down))
+        if not (down or any(container.is_running for container in watched.values())):
             break
         host.sleep(STABLE_SECONDS)
         now = find_all(host, list(watched))

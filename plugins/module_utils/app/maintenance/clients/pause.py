@@ -123,19 +123,19 @@ def restore_clients(host: Host) -> Pause:
     ended = bystanders.interrupted(host, pause)
     for entry in ended:  # first, because a server may need its database
         errors.update(_attempt([entry], containers.start, host, entry))
-    if local:
-        for entry, error in _start_all(host, local).items():
+    others = [entry for entry in bystanders.restarted(host, pause) if entry not in errors]
+    if local or others:
+        for entry, error in _start_all(host, local, others).items():
             errors[entry] = holds.describe_missing(host, entry, pause.playbook) or error
-    started = (*bystanders.restarted(host, pause), *pause.of_kind(CONTAINER))
-    unwatched = [entry for entry in started if not (entry.computed or entry in errors)]
-    errors.update(containers.find_crashes(host, unwatched))
     remaining = [entry._replace(has_failed=True) for entry in errors]
     if has_mismatch(host):  # these have started without their GPUs, so the repair has to restart them
         remaining += [entry for entry in local if entry not in errors]
     save_pause(host, pause._replace(entries=tuple(remaining)))
     if errors:
         # The API server may return soon. A program that crashes would only pass by chance.
-        raise StepFailed(" ".join(dict.fromkeys(errors.values())), retryable=errors.keys().isdisjoint(local))
+        raise StepFailed(
+            " ".join(dict.fromkeys(errors.values())), retryable=errors.keys().isdisjoint((*local, *others))
+        )
     return pause._replace(entries=tuple(entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended))
 
 
@@ -159,8 +159,8 @@ def _attempt(entries: Sequence[Entry], operation: Callable[..., None], *argument
     return {}
 
 
-def _start_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
-    """Start services and containers, and return the errors."""
+def _start_all(host: Host, entries: Sequence[Entry], others: Sequence[Entry]) -> dict[Entry, str]:
+    """Start services and containers, and return the errors. The `others` have started, and must stay up too."""
     errors = {}
     for entry in entries:  # all of them first, because one may require another
         errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].allow_start, host, entry))
@@ -170,6 +170,8 @@ def _start_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
             errors.update(error)
     host.sleep(SETTLE_SECONDS)
     errors.update(_watch_servers(host, [entry for entry in entries if entry.computed and entry not in errors]))
+    unwatched = [entry for entry in entries if entry.kind == CONTAINER and not (entry.computed or entry in errors)]
+    errors.update(containers.await_stable(host, [*others, *unwatched]))
     for entry in entries:
         if entry.was_up and entry not in errors:
             errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].require_running, host, entry))

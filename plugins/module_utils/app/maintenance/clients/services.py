@@ -36,6 +36,7 @@ SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
 RUNNING_STATES = (*ACTIVE_STATES, "activating")  # a oneshot is activating until it ends
 AUTOMATIC = re.compile(r"dbus-:|[0-9a-f]{64}")  # the transient services of D-Bus and of Podman's health checks
+GENERATED_DIR = "/run/systemd/generator"
 STARTERS = "UnitFileState,WantedBy,RequiredBy,BoundBy,TriggeredBy,BusName"
 KNOWN = tuple(services_of(Role.MONITOR, Role.AGENT))
 DISPLAY_MANAGER = re.compile(r"(gdm3?|lightdm|sddm|display-manager)\.service")
@@ -99,9 +100,10 @@ def is_started_by_hand(host: Host, name: str) -> bool:
     if _is_transient(host, name):
         return True
     can_be_enabled = any("\nWantedBy=" in (host.read(f"{folder}/{name}") or "") for folder in UNIT_DIRS)
-    if not can_be_enabled or is_enabled_by_link(host, name):
+    is_generated = host.exists(f"{GENERATED_DIR}/{name}")  # as from a Quadlet
+    if not (can_be_enabled or is_generated) or is_enabled_by_link(host, name):
         return False
-    return host.ask(property_query(name, STARTERS)).out.split() == ["disabled"]
+    return host.ask(property_query(name, STARTERS)).out.split() in (["disabled"], ["generated"])
 
 
 def _can_restart(host: Host, name: str) -> bool:

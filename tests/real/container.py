@@ -163,7 +163,7 @@ class Container:
     def reboot(self):
         """Shut down in order and boot again, with a new boot id, an empty /run and a new network namespace."""
         os.kill(self.pid, signal.SIGRTMIN + 4)  # systemd's signal for poweroff
-        self._unshare.wait(timeout=300)
+        wait_until(self._has_shut_down, f"{self.name} to shut down", timeout=300)
         self.stop()
         self.start()
 
@@ -201,6 +201,14 @@ class Container:
             "ansible_python_interpreter": "/usr/bin/python3",
             "container_enter": str(self.enter),
         }
+
+    def _has_shut_down(self):
+        """systemd's last SIGSTOP also stops the nsenter of a command, whose zombie would keep the namespace alive."""
+        for path in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                if (path / "cmdline").read_bytes().startswith(f"nsenter\0--target\0{self.pid}\0".encode()):
+                    os.kill(int(path.name), signal.SIGCONT)
+        return self._unshare.poll() is not None
 
     def _children(self):
         if self._unshare.poll() is not None:

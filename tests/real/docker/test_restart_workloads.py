@@ -44,7 +44,7 @@ for kind in ("terminals", "kernels"):
     started = json.load(urllib.request.urlopen(f"http://127.0.0.1:8888/api/{kind}?token=test", b"{}"))
 client = jupyter_client.BlockingKernelClient()
 client.load_connection_file(jupyter_client.find_connection_file(started["id"]))
-client.start_channels()
+client.start_channels(hb=False)  # a kernel that starts slowly would count as dead
 client.wait_for_ready()
 client.execute("open('/begun', 'w').close()\\n" + sys.argv[1])
 while not os.path.exists("/begun"):

@@ -134,7 +134,6 @@ class Reboot(Sequence):
     """Drain the host, patch it on request, reboot it, apply the units that waited, verify it and return it."""
 
     record: PatchRecord | None = None  # of the request in progress
-    unconverged: tuple[str, ...] = ()  # the units that were so at the verification
 
     def probe_first(self) -> Facts:
         """Return the first probe."""
@@ -361,7 +360,6 @@ class Reboot(Sequence):
         if self.remaining:
             return
         if plan["unconverged"]:
-            self.unconverged = tuple(plan["unconverged"])
             playbook = ROLLOUT if is_disruptive(plan) or self.facts.is_marked else "converge"
             retry = [RETRY] if playbook == ROLLOUT and self.facts.rollout.phase == ROLLED_BACK else []
             self.next_run = NextRun(playbook, retry, f"Not converged: {', '.join(plan['unconverged'])}.")
@@ -380,10 +378,6 @@ class Reboot(Sequence):
 
     def _return(self, turn: str) -> Outcome:
         outcome = self.release(Outcome(DONE, waiting_kernel=self._waiting_kernel(), next_run=self.next_run))
-        # A kubelet that has failed its first start after the boot runs by now.
-        may_have_settled = outcome.state == DONE and self.has_node and self.unconverged
-        if may_have_settled and plan_again(self.ops, self.options, list(self.unconverged)).get("unconverged") == []:
-            self.next_run, outcome = None, outcome._replace(next_run=None)
         if outcome.state == REFUSED:  # an update that breaks the kubelet would break the next host's too
             outcome = outcome._replace(state=FAILED if self.record or self.options.has_request else STUCK)
         lost = [pod for pod in self.rejected_pods["after"] if pod not in self.rejected_pods["before"]]

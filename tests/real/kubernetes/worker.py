@@ -105,8 +105,8 @@ class Worker(Container):
         for path in ("/var/lib/kubelet", "/srv"):  # on a real worker these are on a disk, not on an overlay
             disk = f"/var/lib/containers{path}"
             self.run(f"mkdir -p {disk} {path}; mount --bind --make-private {disk} {path}; mount --make-shared {path}")
-        while self._files:  # only at the first boot, because a join edits containerd's
-            self.write(*self._files.popitem())
+        for path, text in self._files.items():
+            self.write(path, text)
         urls = (self.cluster.url, self.cluster.ipv6_url)
         allowed = ",".join(f"{url}#sha256:{self.cluster.pin}" for url in urls)
         self.write("/etc/bcd/config.toml", f'[kubernetes]\nallowed_clusters = "{allowed}"\n')

@@ -87,6 +87,8 @@ def describe_lost(facts: Facts, options: Options, pauses: bool, waits: bool) -> 
         texts.insert(0, f"{_named(names)}, which nothing starts at boot")
     if work := describe_ended(_work_ended_by_reboot(facts, pauses, waits)):
         texts.append(work)
+    if error := facts.error("work"):
+        texts.append(f"any program of a user, which cannot be listed: {error}")
     advice = f"With {SWITCH}: true, bcd starts {join_first(names, MAX_NAMES)} again." if names else ""
     return sentences("; ".join(texts), advice)
 

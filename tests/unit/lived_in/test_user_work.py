@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable
 from tests.unit.fakes.container_host import DAEMON
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch, snapshot
 from tests.unit.lived_in.test_gpu_units import on
@@ -130,6 +131,18 @@ def test_a_reboot_names_the_work_that_has_no_gpu(host, site):
     job = patch(site, **SWITCH)
     assert line(job(check=True), "Will not come back after a reboot").endswith(lost)
     assert line(job(), "Did not come back").endswith(lost)
+
+
+def test_the_preview_says_if_it_cannot_read_the_users_programs(host, site, monkeypatch):
+    pid, read = add(host, LOGIN, "-bash"), host.read
+
+    def deny_children(path):
+        if path == f"/proc/{pid}/task/{pid}/children":
+            raise Unreadable(f"Cannot read {path}.")
+        return read(path)
+
+    monkeypatch.setattr(host, "read", deny_children)
+    assert "cannot be listed" in line(patch(site, **SWITCH)(check=True), "Will not come back after a reboot")
 
 
 def test_docker_is_not_restarted_under_a_users_work(host, site):

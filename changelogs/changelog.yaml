@@ -1315,8 +1315,8 @@ releases:
           state. A spec may be proto3 JSON, and the playbook ``node_specs`` takes
           specs from an AWX launch.
         - '``bcd_maintenance_*`` sets an option for ``rollout``, ``reboot`` and ``reset``
-          together. The new options are ``restart_workloads``, ``window``, ``keep_holds``
-          and ``keep_draining``.'
+          together. The new options are ``restart_workloads``, ``stable_time``, ``window``,
+          ``keep_holds`` and ``keep_draining``.'
       minor_changes:
         - A NodeStatus has ``holds``, ``reason`` and ``skipped``, and describes the
           whole node.

@@ -129,7 +129,7 @@ class ActionModule(_section.ActionModule):
             options = Options(playbook=self.playbook)
             entry = Entry(state_of(self.host, parse_facts(probed), place, True, options), problem=error.message)
         if parse_facts(probed).paused:
-            self.ledger.write("paused", self.host, True)
+            self.ledger.write("paused", self.host, clients.patience(options))
         self.ledger.write("entry", self.host, entry)
         self.ledger.write("options", self.host, {name: getattr(options, name) for name in POOL_OPTIONS})
         return {"ansible_facts": self._facts(published_facts(probed))}
@@ -327,7 +327,8 @@ class ActionModule(_section.ActionModule):
             self._unmark()
         if self.host not in leftovers["pauses"]:
             return {}
-        if problem := problem_of(self.link.module("_maintenance", {"lease": "read", "clients": "restore"})):
+        given = {"lease": "read", "clients": "restore", **self.ledger.read("paused", self.host)}
+        if problem := problem_of(self.link.module("_maintenance", given)):
             return {"failed": True, "msg": defuse_templates(f"Cannot restore {self.host}'s GPU clients: {problem}")}
         return {"changed": self.link.has_changed}
 

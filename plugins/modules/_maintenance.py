@@ -120,6 +120,21 @@ options:
     description: Whether the clients include the pods of DaemonSets.
     type: bool
     default: true
+  stable_time:
+    description: The seconds for which a workload must stay up after its start. With 0, none is watched.
+    type: int
+    default: 0
+  ready_timeout:
+    description: The seconds in which a container must pass its health check again.
+    type: int
+    default: 0
+  ended:
+    description: The work that the run ends, which is added to the record of unverified work.
+    type: dict
+  losses:
+    description: Whether to return the workloads of the baseline that have not come back.
+    type: bool
+    default: false
 author:
   - bettercompute (@bettercompute)
 """
@@ -163,6 +178,10 @@ OPTIONS = {
     "pause_workloads": {"type": "bool", "default": False},
     "spared": {"type": "list", "elements": "str", "default": []},
     "pause_pods": {"type": "bool", "default": True},
+    "stable_time": {"type": "int", "default": 0},
+    "ready_timeout": {"type": "int", "default": 0},
+    "ended": {"type": "dict"},
+    "losses": {"type": "bool", "default": False},
 }
 
 

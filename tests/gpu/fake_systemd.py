@@ -269,6 +269,8 @@ def _show(services: Services, units: list[str], options: list[str]) -> Answer:
             "NeedDaemonReload": "yes" if services.stale(unit) else "no",
             "Result": "exit-code" if state == "failed" else "success",
             "RequiredBy": " ".join(name for name, text in services.loaded.items() if f"Requires={unit}" in text),
+            "NRestarts": "0",
+            "InactiveExitTimestampMonotonic": "1",
             "BoundBy": "",
             "ConsistsOf": "",
             "MainPID": "4711" if state == "active" else "0",

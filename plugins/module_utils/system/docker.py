@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 
 from ..engine.host import Host
 from ..engine.observations import Answer
+from ..errors import StepFailed
 from ..formats.version import release_in
 from .container_runtime import CDI_SPEC_DIR, NVIDIA
 from .systemd.probe import is_active
@@ -25,6 +26,7 @@ PID_FILE = "/run/docker.pid"
 VISIBLE_DEVICES = "NVIDIA_VISIBLE_DEVICES"
 NO_REQUEST = ("", "void")  # values of that variable
 MAX_GPUS = 256  # Docker stores any count
+NANOSECONDS = 1e9
 CDI_QUERY = ("docker", "info", "--format", "{{json .CDISpecDirs}}")
 RUNTIMES_QUERY = ("docker", "info", "--format", "{{range $name, $_ := .Runtimes}}{{$name}} {{end}}")
 VERSION_QUERY = ("docker", "info", "--format", "{{.ServerVersion}}")
@@ -71,6 +73,9 @@ class Container(NamedTuple):
     joins: str = ""  # the name or ID of the container whose network it uses
     health_check: tuple[str, ...] = ()  # CMD or CMD-SHELL, and a command that may have secrets
     has_crashed: bool = False  # it is down, or waits for its restart, after an error
+    restarts: int = 0  # by its policy
+    health_delay: float = 0  # the seconds after its start by which its health check is meant to have passed
+    is_one_off: bool = False  # from docker compose run
 
 
 def reads_cdi(answer: Answer) -> bool | None:
@@ -108,6 +113,19 @@ def daemon_option(host: Host, name: str, pid_file: str = PID_FILE) -> str | None
     return None
 
 
+def is_healthy(host: Host, container: Container) -> bool | None:
+    """Return whether a running container passes its health check, or None without one. Raises StepFailed.
+
+    Docker does not write each result to its files. Podman takes the same query.
+    """
+    if not container.health_check[1:]:
+        return None
+    answer = host.ask((container.installation.client, "ps", "--quiet", "--no-trunc", "--filter=health=healthy"))
+    if answer.rc:
+        raise StepFailed(f"Cannot read the health of container {container.name}: {answer.err.strip()}")
+    return container.id in answer.out.split()
+
+
 def read_containers(host: Host) -> Iterator[Container]:
     """Yield the containers of the system's daemons. Raises Unreadable if only root could tell."""
     yield from _read_containers(host, PACKAGE)
@@ -133,6 +151,7 @@ def to_container(
     state = config.get("State") or {}
     network = str(options.get("NetworkMode"))
     check = (config.get("Config") or {}).get("Healthcheck") or {}
+    labels = (config.get("Config") or {}).get("Labels") or {}
     return Container(
         id=identifier,
         name=config.get("Name", "").removeprefix("/") or identifier[:12],
@@ -151,6 +170,9 @@ def to_container(
         joins=network.removeprefix("container:") if network.startswith("container:") else "",
         health_check=tuple(check.get("Test") or ()),
         has_crashed=bool(state.get("ExitCode") and (state.get("Restarting") or not _is_running(config))),
+        restarts=config.get("RestartCount") or 0,
+        health_delay=((check.get("StartPeriod") or 0) + (check.get("Interval") or 0)) / NANOSECONDS,
+        is_one_off=labels.get("com.docker.compose.oneoff") == "True",
     )
 
 

@@ -15,6 +15,9 @@ from ..engine.step import remove
 PATH = f"{STATE}/paused.json"
 SERVICE, CONTAINER, LABEL, POD, HOLD = "service", "container", "label", "pod", "hold"
 BYSTANDER = "bystander"  # a container that keeps running, and is started again if a reboot ends it
+BY_HAND = "which someone started by hand"
+INTERRUPTED = "whose unsaved progress is lost"
+NO_AUTOSTART = "for which libvirt has no autostart"
 ENTRY_SHAPE = {
     "kind": str,
     "name": str,
@@ -23,6 +26,8 @@ ENTRY_SHAPE = {
     "was_up": bool,
     "computed": bool,
     "has_failed": bool,
+    "is_watched": (bool, None),
+    "was_healthy": (bool, None),
 }
 SHAPE = {"playbook": str, "boot_id": str, "driver": str, "devices": [str], "entries": [ENTRY_SHAPE]}
 IF_REMOVED = (
@@ -58,15 +63,16 @@ class Running(NamedTuple):
     starts_at_boot: bool = False
     obstacle: str = ""  # why bcd cannot start it again, as a clause
     job: str = ""  # the program in it that a pause would lose
-    is_up: bool = True  # it is not in a crash loop
 
 
 class Work(NamedTuple):
-    """An item of the fact `work`: a program that a user has started by hand, with its children."""
+    """An item of the fact `work`: a program with its children, which a restart would lose."""
 
     name: str  # "rsync in container notebook"
     pids: Sequence[int]
-    outlasts_pause: bool = False  # a service that is not enabled, which only a reboot loses
+    outlasts_pause: bool = False  # only a reboot loses it
+    why: str = BY_HAND
+    is_in_login: bool = False
 
 
 class Entry(NamedTuple):
@@ -79,6 +85,8 @@ class Entry(NamedTuple):
     was_up: bool = True  # if not, it was already failing, and need not stay up
     computed: bool = False
     has_failed: bool = False  # a run has reported that it could not be restored
+    is_watched: bool = False  # it was stable, and must be so again
+    was_healthy: bool = False
 
 
 class Pause(NamedTuple):
@@ -100,7 +108,7 @@ class Pause(NamedTuple):
 
 
 def _decode(fields: Fields) -> Pause:
-    entries = tuple(Entry(*(entry[key] for key in Entry._fields)) for entry in fields["entries"])
+    entries = tuple(Entry(*(entry.get(key, False) for key in Entry._fields)) for entry in fields["entries"])
     return Pause(fields["playbook"], fields["boot_id"], fields["driver"], tuple(fields["devices"]), entries)
 
 

@@ -20,7 +20,7 @@ BASELINE_SHAPE = (
         "abilities": abilities.SHAPE,
         "failed": [str],
         "units": ({str: STANDING_SHAPE}, None),
-        "containers": ([str], None),
+        "workloads": ({"containers": {str: bool}, "rootless": [str], "services": [str], "guests": [str]}, None),
     },
     None,
 )
@@ -32,6 +32,7 @@ SHAPE = {
     "baseline": BASELINE_SHAPE,
     "takes_holds": (bool, None),
     "given_up": (str, None),
+    "ended": ({str: str}, None),
 }
 IF_REMOVED = "a later run may then return the host to service without verifying it"
 
@@ -44,9 +45,18 @@ class Standing(TypedDict):
     refusal: str
 
 
+class Workloads(TypedDict):
+    """The names of what ran outside the schedulers."""
+
+    containers: dict[str, bool]  # with whether they passed a health check
+    rootless: list[str]
+    services: list[str]
+    guests: list[str]
+
+
 class _WithUnits(TypedDict, total=False):
     units: dict[str, Standing]  # those that could be planned before the work
-    containers: list[str]  # the names of those that ran
+    workloads: Workloads
 
 
 class Baseline(_WithUnits):
@@ -60,6 +70,7 @@ class _WithBaseline(TypedDict, total=False):
     baseline: Baseline  # from the end of the drain on
     takes_holds: bool  # the change is over, and the site's own tasks may bind holds
     given_up: str  # the ID of the boot in which a GPU was still sick after its reset and its reboot
+    ended: dict[str, str]  # the `name` and `why` of the work that a pause or a reboot has ended
 
 
 class Unverified(_WithBaseline):
@@ -81,6 +92,8 @@ def _decode(fields: Fields) -> Unverified:
         record["takes_holds"] = True
     if fields.get("given_up"):
         record["given_up"] = fields["given_up"]
+    if fields.get("ended"):
+        record["ended"] = fields["ended"]
     return record
 
 

@@ -83,6 +83,7 @@ SETTINGS = (
     Setting("verify_gpus", "flag"),
     Setting("ignore_lost", "losses"),
     Setting("ready_timeout", "time"),
+    Setting("stable_time", "time"),
     Setting("verify_tasks", "tasks"),
     Setting("resume_tasks", "tasks"),
 )

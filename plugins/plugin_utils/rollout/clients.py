@@ -30,6 +30,11 @@ def selection(options: Options) -> dict[str, Any]:
     }
 
 
+def patience(options: Options) -> dict[str, Any]:
+    """Return the options of the module _maintenance for the watch over restarted workloads."""
+    return {"stable_time": options.stable_time, "ready_timeout": options.ready_timeout, "playbook": options.playbook}
+
+
 def left_paused(ledger: Ledger) -> list[str]:
     """Return the hosts that an earlier run left paused, and that this run has not taken through a turn."""
     plan = ledger.plan()

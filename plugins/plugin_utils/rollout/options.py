@@ -56,6 +56,7 @@ class Options(NamedTuple):
     drain_timeout: int = 300
     slurm_timeout: int = 3600
     ready_timeout: int = 300
+    stable_time: int = 60
     drain_tasks: str = ""
     verify_tasks: str = ""
     resume_tasks: str = ""
@@ -105,6 +106,11 @@ class Options(NamedTuple):
     def has_request(self) -> bool:
         """Whether the reboot playbook takes more than the hosts with a waiting unit."""
         return self.if_needed or bool(self.request)
+
+    @property
+    def pauses_workloads(self) -> bool:
+        """Whether the site has asked to pause more than the known monitors."""
+        return bool(self.restart_workloads or self.pause_services or self.pause_containers)
 
     @property
     def task_files(self) -> tuple[str, ...]:

@@ -79,8 +79,7 @@ def with_due_reboots(ops: Operations, facts: Facts, options: Options) -> Facts:
 
 def pauses_clients(facts: Facts, options: Options) -> bool:
     """A unit's reboot alone ends the clients anyway, and may leave pods that need their device plugin."""
-    is_asked = options.pause_services or options.pause_containers or kept_devices(facts)
-    return bool(facts.request_reason or options.restart_workloads or is_asked)
+    return bool(facts.request_reason or options.pauses_workloads or kept_devices(facts))
 
 
 def describe_turn(facts: Facts, options: Options, is_due: bool) -> Lines:
@@ -230,6 +229,7 @@ class Reboot(Sequence):
 
         self.move(Event.CHANGE)
         if patch.runs_patch(self.facts, self.options):
+            self.losses.expect(it for it in facts.work if not it.is_in_login)  # an update restarts its services
             facts = self._patch(update)
         if self.record and not facts.reboot_reasons:
             self.reboot(facts, self.record.request or "maintenance")

@@ -13,12 +13,13 @@ from ...module_utils.system.maintenance_state import TRANSITIONS, Event, Need, N
 from ...module_utils.system.paused import Work
 from ...module_utils.system.unverified import Unverified
 from ..sentences import sentences
-from .clients import selection
+from .clients import patience, selection
 from .drain import Drain, JobsRemain
 from .facts import Facts, parse_facts
 from .guards import back_in_service
 from .holds import allow_new_holds
 from .host_state import next_boot_reason
+from .losses import Losses
 from .operations import Displaced, Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .probes import poll_facts, probe, read_facts, require_lease
@@ -27,7 +28,7 @@ from .verification import await_devices, condition, had_mig_devices, known_sympt
 from .waiting import new_kept_drain, owns_drain
 from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, PARTIAL, REFUSED, WAITING, Outcome
 from .window import OutsideWindow, closed_reason
-from .workloads import MAX_NAMES, describe_ended, describe_not_back, ended_by_pause
+from .workloads import MAX_NAMES, all_work, ended_by_pause
 
 MAX_PAUSES = 3
 RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
@@ -55,9 +56,8 @@ class Sequence:
         self.stays_out = False  # someone else, a health check or another need keeps the host out of service
         self.next_run: NextRun | None = None  # if the turn has found a need that no record shows
         self.awaited_jobs = ""  # describes those that have outlasted the drain
-        self.not_back = ""  # describes the containers that a reboot has ended
+        self.losses = Losses(operations)
         self.at_stake: list[Work] = []  # in the clients that the latest probe would pause
-        self.ended: list[Work] = []  # by a pause or a reboot
         self.gpus: list[str] = []  # to reset
         self.rejected_pods: dict[str, list[str]] = {"before": [], "after": []}
         self.condition: Result = {}  # at the return to service; see verification.condition
@@ -70,6 +70,7 @@ class Sequence:
             self.has_slurm = self.drains_slurm = self.options.slurm and bool(self.facts.slurm_node)
             self.must_restore = bool(self.facts.paused or self.facts.error("paused"))
             self._note_clients(self.facts)
+            self.losses.take_over(self.facts)
             return self._with_next_run(self._end_pause(self.take(turn)))
         except Displaced as displaced:
             return Outcome(FAILED, str(displaced), True)
@@ -79,11 +80,11 @@ class Sequence:
             return Outcome(WAITING if state.waiting else LEFT_OUT, str(closed), is_unavailable=is_out)
 
     def _with_next_run(self, outcome: Outcome) -> Outcome:
-        losses = filter(None, (describe_ended(self.ended), self.not_back))
-        outcome = outcome._replace(not_back=sentences("; ".join(losses)))
         if outcome.state == DONE and not outcome.is_unavailable:
-            return outcome
+            return outcome._replace(not_back=self.losses.describe())
         facts = parse_facts(self.ops.once(lambda link: probe(link, diagnoses=True)))
+        self.losses.drop_survivors(facts)
+        outcome = outcome._replace(not_back=self.losses.describe())
         if facts.probe_error:  # its error may be the loss of the host
             return outcome._replace(is_unavailable=True)
         return outcome._replace(next_run=self.next_run or next_run_after(self.options.playbook, facts))
@@ -131,7 +132,7 @@ class Sequence:
 
     def drain(self, heeds_pool: bool = True) -> None:
         """Take the host out of every scheduler. No job is ended. With `heeds_pool`, give up once the pool stops."""
-        if self.options.pause_services or self.options.pause_containers or self.options.restart_workloads:
+        if self.options.pauses_workloads:
             stop_if(
                 self.facts.error("clients") or self.facts.error("containers"),
                 REFUSED,
@@ -211,8 +212,8 @@ class Sequence:
         self.is_pausing = True
         if self.has_clients or self.must_restore or self.options.pause_services or self.options.pause_containers:
             self.must_restore = True
+            self.losses.expect(self.at_stake)
             self._change_clients("pause", timeout)
-            self.ended += self.at_stake
 
     def restore_clients(self) -> None:
         """End this run's pause, or an earlier one's. Raises Stop."""
@@ -224,7 +225,7 @@ class Sequence:
                 self.ops.say(f"Restored {join_first(result['clients'], MAX_NAMES)}")
 
     def _change_clients(self, verb: str, timeout: int) -> Result:
-        given = {"lease": "hold", "clients": verb, "playbook": self.options.playbook, **selection(self.options)}
+        given = {"lease": "hold", "clients": verb, **selection(self.options), **patience(self.options)}
 
         def attempt(link: Link) -> tuple[Result, str]:
             link.say(f"Waiting to {verb} the GPU clients", prints=False)
@@ -265,6 +266,8 @@ class Sequence:
         )
         if earlier and "baseline" in earlier:
             record["baseline"] = earlier["baseline"]
+        if self.losses.ended:
+            record["ended"] = dict(self.losses.ended)
         result = self.ops.module("_maintenance", unverified=record)
         stop_if(problem_of(result), REFUSED, "Cannot record the work on the host: ")
 
@@ -291,6 +294,7 @@ class Sequence:
         stop_if(next_boot_reason(facts, self.options.for_reboot()), REFUSED)
         timeout = self.options.reboot_timeout
         reasons = purpose or ", ".join(facts.reboot_reasons or facts.rebooted_for)
+        self.losses.expect(all_work(facts))
         self.ops.say(f"Rebooting for {reasons}")
         stop_if(problem_of(self.ops.once(lambda link: link.reboot(f"Rebooted for {reasons}", timeout))))
         after = read_facts(self.ops)
@@ -298,7 +302,6 @@ class Sequence:
             raise Stop(f"Cannot probe the host after the reboot: {after.failure or NO_ANSWER}")
         if after.boot_id in ("", facts.boot_id):
             raise Stop(f"The host did not reboot: its boot ID is still {facts.boot_id}. Check its console.")
-        self.ended += facts.work
         if self.is_pausing:  # the boot may have started a client that was down before
             self._note_clients(after)
             self.pause_clients(self.options.ready_timeout)
@@ -331,7 +334,7 @@ class Sequence:
         self.ops.user_tasks("verification", self.options.verify_tasks)
         after = await_devices(self.ops, self.options, self.facts, is_strict_on, units)
         self.condition = condition(after)
-        self.not_back = describe_not_back(after, self.options)
+        self.losses.settle(after, self.options, has_paused=self.has_clients or bool(self.facts.paused))
 
     def test_gpus(self, is_drained: bool) -> None:
         """Raise Stop if CUDA has a new failure."""

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from ...module_utils.system.maintenance_state import NextRun
 from ..sentences import sentences
+from .losses import NOT_BACK
 from .messages import IN_SUMMARY, describe_groups, describe_notes, describe_reboots, failure_messages, first_names
 from .next_steps import NextSteps
 from .patch import KERNEL_WAITS
@@ -18,7 +19,6 @@ from .plan import Plan
 from .schedule import QUEUED, Pool
 from .waves import DONE, FAILED, LEFT_OUT, PARTIAL, PLAYBOOKS, STUCK, VERIFY, WAITING, Outcome, RolloutResult
 from .window import CLOSED
-from .workloads import NOT_BACK
 
 DROPPED = "Ansible dropped the host, as it does with one that becomes unreachable during your own tasks."
 

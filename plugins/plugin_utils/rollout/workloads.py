@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 
 from ...module_utils.formats.text import join_first
 from ...module_utils.system.paused import CONTAINER, Client, Running, Work
@@ -17,7 +17,6 @@ from .facts import Facts
 from .options import Options
 from .tenants import local_jobs
 
-NOT_BACK = "Did not come back"
 SWITCH = f"{SHARED}restart_workloads"
 MAX_NAMES = 20
 
@@ -53,22 +52,37 @@ def _ended_by_reboot(facts: Facts, pauses: bool) -> list[Running]:
     return [container for container in facts.containers if not (container.starts_at_boot or container.id in paused)]
 
 
+def all_work(facts: Facts) -> list[Work]:
+    """Return the work that a restart would lose, with an item for any that the probe could not read."""
+    if error := facts.error("work"):
+        pids = [pid for client in facts.clients for pid in client.pids]
+        return [Work("any program of a user", pids, why=f"which cannot be listed: {error}")]
+    return list(facts.work)
+
+
 def ended_by_pause(facts: Facts) -> list[Work]:
-    """Return the users' work in the clients that pause, as a named one does regardless."""
+    """Return the work in the clients that pause, as a named one does regardless."""
     pids = {pid for client in facts.clients if client.pauses for pid in client.pids}
-    return [work for work in facts.work if not (work.outlasts_pause or pids.isdisjoint(work.pids))]
+    return [work for work in all_work(facts) if not (work.outlasts_pause or pids.isdisjoint(work.pids))]
 
 
 def _work_ended_by_reboot(facts: Facts, pauses: bool, waits: bool) -> list[Work]:
     gone = {pid for client in facts.clients if waits or (pauses and client.pauses) for pid in client.pids}
     gone.update(tenant.pid for tenant in local_jobs(facts.tenants) if waits)
-    return [work for work in facts.work if gone.isdisjoint(work.pids)]
+    return [work for work in all_work(facts) if facts.error("work") or gone.isdisjoint(work.pids)]
 
 
 def describe_ended(work: Iterable[Work]) -> str:
     """Name the programs, or return ""."""
-    names = sorted({it.name for it in work})
-    return f"{join_first(names, MAX_NAMES)}, which someone started by hand" if names else ""
+    return describe_by_clause({it.name: it.why for it in work})
+
+
+def describe_by_clause(clauses: Mapping[str, str]) -> str:
+    """Join the names that have the same clause, which may be empty."""
+    groups: dict[str, list[str]] = {}
+    for name in sorted(clauses):
+        groups.setdefault(clauses[name], []).append(name)
+    return "; ".join(", ".join(filter(None, (join_first(groups[it], MAX_NAMES), it))) for it in sorted(groups))
 
 
 def describe_restarted(facts: Facts, options: Options) -> str:
@@ -87,22 +101,7 @@ def describe_lost(facts: Facts, options: Options, pauses: bool, waits: bool) -> 
         texts.insert(0, f"{_named(names)}, which nothing starts at boot")
     if work := describe_ended(_work_ended_by_reboot(facts, pauses, waits)):
         texts.append(work)
-    if error := facts.error("work"):
-        texts.append(f"any program of a user, which cannot be listed: {error}")
+    if error := facts.error("containers"):
+        texts.append(f"any container, which cannot be listed: {error}")
     advice = f"With {SWITCH}: true, bcd starts {join_first(names, MAX_NAMES)} again." if names else ""
     return sentences("; ".join(texts), advice)
-
-
-def describe_not_back(facts: Facts, options: Options) -> str:
-    """Name the containers that ran before the host's reboot and do not run now, or return ""."""
-    record = facts.unverified
-    if not record or "baseline" not in record or record["boot_id"] == facts.boot_id:
-        return ""
-    if error := facts.error("containers"):
-        return f"Cannot tell: {error}"
-    running = {container.name for container in facts.containers if container.is_up}
-    names = [name for name in record["baseline"].get("containers") or () if name not in running]
-    if not names:
-        return ""
-    advice = "" if options.restart_workloads else f"Next time, set {SWITCH}: true."
-    return sentences(_named(names), advice)

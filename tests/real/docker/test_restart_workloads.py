@@ -8,6 +8,7 @@ The driver's packages, modprobe and nvidia-smi are stand-ins here. There is no l
 
 from __future__ import annotations
 
+import json
 import re
 
 import pytest
@@ -23,7 +24,11 @@ from tests.real.systemd.playbooks import Login
 pytestmark = pytest.mark.matrix
 OLD, NEW, NEWEST = "580.95.05", "580.105.08", "590.44.01"
 GPU = "nvidia.com/gpu=all"
-INVENTORY = {"bcd_maintenance_restart_workloads": True, "bcd_maintenance_verify_gpus": False}
+INVENTORY = {
+    "bcd_maintenance_restart_workloads": True,
+    "bcd_maintenance_verify_gpus": False,
+    "bcd_maintenance_stable_time": 5,
+}
 INSTALL = "[Install]\nWantedBy=multi-user.target\n"
 HARDWARE = "[Unit]\nDefaultDependencies=no\nBefore=sysinit.target\n[Service]\nType=oneshot\nExecStart=sh -e /root/gpu\n"
 PODMAN = "[containers]\npids_limit = 0\nnetns = 'none'\n[engine]\nruntime = 'runc'\n"
@@ -224,33 +229,61 @@ def test_a_reboot_names_what_it_ends_for_good(host):
     host.write("/etc/containers/systemd/queue.container", f"[Container]\nImage={IMAGE}\nPodmanArgs=--ulimit=host\n")
     host.run("systemctl enable --now enabled; systemctl start forgotten queue; systemd-run --unit=job sleep 9999")
     host.run("docker exec --detach database /bin/sh -c 'exec sleep 9999'")
+    host.write("/root/compose.json", json.dumps({"services": {"app": {"image": IMAGE, "network_mode": "none"}}}))
+    host.run("docker compose --file=/root/compose.json run --detach --name=migration app")
     services = "service forgotten.service, service job.service, service queue.service"
-    lost = f"host: {services}, sh in container database, which someone started by hand"
-    assert lost in maintain(host, "reboot", "--check", bcd_reboot_request="2027-01").messages
+    host.write("/etc/systemd/system/wanted.service", "[Service]\nExecStart=false\n")  # as by an update
+    lost = f"{services}, sh in container database, which someone started by hand."
+    assert (
+        f"host: container migration, because it is from docker compose run; {lost}"
+        in maintain(host, "reboot", "--check", bcd_reboot_request="2027-01").messages
+    )
     summary = maintain(host, "reboot", bcd_reboot_request="2027-01").messages
-    assert f"Did not come back (1): {lost}; container systemd-queue." in summary
+    down = "container migration, container systemd-queue, service wanted.service"
+    assert f"Did not come back (1): host: {down}; {lost}" in summary
 
 
-def test_a_container_that_crashes_after_the_reboot_fails_the_host(host):
+def counting(check, file="/starts"):
+    return f"echo >> {file}; starts=$(wc -l < {file}); {check}; exec sleep 9999"
+
+
+def test_a_workload_that_is_worse_after_the_reboot_fails_the_host(host):
     """Each counts its starts. The last two fail at first, as an application does until its database is back."""
+    crashes_late = "[ $starts = 1 ] || { sleep 15; exit 1; }"
     cases = {
         "loops": ("always", "[ $starts = 1 ] || exit 1"),
+        "late": ("always", crashes_late),
         "dies": ("no", "[ $starts = 1 ] || { sleep 2; exit 1; }"),
         "finishes": ("no", "[ $starts = 1 ] || exit 0"),
+        "never-worked": ("always", "sleep 2; exit 1"),
         "early": ("no", "[ $starts != 2 ] || exit 1"),
         "recovers": ("always", "[ $starts = 1 ] || [ $starts -gt 9 ] || exit 1"),
     }
+    common = ("--detach", "--network=none", "--stop-signal=KILL")
     for name, (policy, check) in cases.items():
-        script = f"echo >> /starts; starts=$(wc -l < /starts); {check}; exec sleep 9999"
-        options = (f"--name={name}", f"--restart={policy}", "--network=none", "--stop-signal=KILL")
-        host.run("docker", "run", "--detach", *options, IMAGE, "/bin/sh", "-c", script)
-    request = {"bcd_reboot_request": "2027-02"}
+        options = (f"--name={name}", f"--restart={policy}")
+        host.run("docker", "run", *common, *options, IMAGE, "/bin/sh", "-c", counting(check))
+    for runtime, limits in (("docker", ()), ("podman", ("--ulimit=host",))):
+        for name, seconds in (("sick", 9999), ("slow", 40)):
+            script = counting(f"rm -f /ready; [ $starts = 1 ] || sleep {seconds}; touch /ready")
+            options = (f"--name={name}-{runtime}", "--health-cmd=cat /ready", "--health-interval=3s", *limits)
+            host.run(runtime, "run", *common, *options, IMAGE, "/bin/sh", "-c", script)
+        wait_until(lambda runtime=runtime: host.run(runtime, "ps").stdout.count("(healthy)") == 2, "the health checks")
+    host.write("/root/api", counting(crashes_late, "/root/starts"))
+    host.write("/etc/systemd/system/api.service", f"[Service]\nExecStart=sh /root/api\nRestart=always\n{INSTALL}")
+    host.run("systemctl enable --now api")
+    request = {"bcd_reboot_request": "2027-02", "bcd_reboot_pause_services": "api", "bcd_reboot_ready_timeout": 60}
 
-    failed = run_with_reboots(lambda: Login(host).play("reboot", **INVENTORY, **request), host)
+    failed = run_with_reboots(
+        lambda: Login(host).play("reboot", **INVENTORY, **request, bcd_reboot_stable_time=25), host
+    )
     assert failed.rc == 2
-    assert set(re.findall(r"Container (\S+) does not stay up", failed.messages)) == {"loops", "dies"}
+    crashed = re.findall(r"(\S+) (?:does|did) not stay up", failed.messages)
+    assert set(crashed) == {"loops", "late", "dies", "api.service"}
+    assert set(re.findall(r"(\S+) has not become healthy", failed.messages)) == {"sick-docker", "sick-podman"}
 
-    host.run("docker rm --force loops dies")
+    host.run("docker rm --force loops dies late")
+    accepted = maintain(host, "reboot", **request, bcd_reboot_stable_time=0).messages
     assert (
-        "Did not come back (1): host: containers dies, finishes, loops." in maintain(host, "reboot", **request).messages
+        "Did not come back (1): host: container dies, container finishes, container late, container loops" in accepted
     )

@@ -15,9 +15,9 @@ def shown_units(
 ) -> Answer:
     """As systemctl(1) prints properties: a line each, `Name=value`, and an empty line between two units."""
     (wanted,) = (word.partition("=")[2].split(",") for word in argv if word.startswith("--property="))
-    assert set(wanted) <= {"ActiveState", "NeedDaemonReload"}, argv
     blocks = []
     for name in argv[argv.index("--") + 1 :]:
         known = {"ActiveState": state(name), "NeedDaemonReload": "yes" if behind(name) else "no"}
+        known.update(SubState="", NRestarts="0", InactiveExitTimestampMonotonic="1")
         blocks.append("".join(f"{key}={known[key]}\n" for key in wanted))
     return Answer(0, "\n".join(blocks))

@@ -13,6 +13,7 @@ from __future__ import annotations
 import hashlib
 import json
 from dataclasses import dataclass
+from math import inf
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes.container_host import CONFIG, DAEMON
@@ -52,6 +53,12 @@ class Container:
     is_removed_on_exit: bool = False
     health_check: tuple = ()
     is_crashing: bool = False
+    lifetime: float = inf  # the seconds after each start at which it exits with an error
+    healthy_after: float = 0
+    start_period: int = 0
+    started_at: float = 0
+    exit_code: int = 0
+    restarts: int = 0
 
     @property
     def id(self):
@@ -113,6 +120,9 @@ class DockerServer(LivedInHost):
     def _docker(self, _host, argv):
         if argv[1] in ("stop", "start", "update"):
             return self._control(argv[1], argv[2:-1], argv[-1])
+        if argv[1] == "ps":
+            ready = (it for it in self.containers if self.now - it.started_at >= it.healthy_after)
+            return Answer(0, "".join(f"{it.id}\n" for it in ready if it.health_check and it.program in self.pids))
         folders = ["/etc/cdi", "/var/run/cdi"] if self.has_cdi else []
         answers = {"LiveRestoreEnabled": "false", "CDISpecDirs": json.dumps(folders), "Runtimes": "nvidia runc "}
         answers["ServerVersion"] = self.versions["docker"]
@@ -145,6 +155,15 @@ class DockerServer(LivedInHost):
             if runs and container.starts_with_docker:
                 self.start(container)
 
+    def settle(self):
+        for container in self.containers:
+            if container.program in self.pids and self.now - container.started_at >= container.lifetime:
+                container.exit_code = 1
+                self._halt(container)
+                if container.restart != "no":
+                    container.restarts += 1
+                    self.start(container)
+
     def owner_of(self, program):
         return next((it.name for it in self.containers if it.program == program), program)
 
@@ -159,7 +178,7 @@ class DockerServer(LivedInHost):
         self._halt(container)
         cards, scope = self._gpus_for(container) if container.device else [], f"docker-{container.id}.scope"
         container.is_stopped, container.has_gpu = False, bool(cards)
-        container.library = self.machine.library
+        container.library, container.started_at, container.exit_code = self.machine.library, self.now, 0
         if container.device and not cards:
             return
         nodes = ["/dev/nvidiactl", *(f"/dev/nvidia{card.minor}" for card in cards)] if cards else []
@@ -197,12 +216,17 @@ class DockerServer(LivedInHost):
             "State": {"Running": container.program in self.pids, "Pid": self.pids.get(container.program, 0)},
             "Config": {"Env": [f"HF_TOKEN=DummyHub{SECRET}", "NVIDIA_VISIBLE_DEVICES=all"]},  # as in CUDA's images
             "HasBeenManuallyStopped": container.is_stopped,
+            "RestartCount": container.restarts,
         }
+        config["State"]["ExitCode"] = container.exit_code
         if container.is_crashing:
             config["State"].update(Restarting=True, ExitCode=1, Pid=0)
             self.end(container.program)
         if container.health_check:
-            config["Config"]["Healthcheck"] = {"Test": container.health_check}
+            config["Config"]["Healthcheck"] = {
+                "Test": container.health_check,
+                "StartPeriod": container.start_period * 10**9,
+            }
         host_config = {
             "DeviceRequests": [container.request] if container.device else None,
             "AutoRemove": container.is_removed_on_exit,

@@ -13,6 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
     restore_clients,
 )
 from tests.unit.fakes.container_host import silent
+from tests.unit.lived_in.maintenance import PATIENCE
 
 from . import toolkit
 from .maintenance import assert_done, attempt, driver_change, patch
@@ -47,7 +48,7 @@ def test_the_snaps_containers_are_paused_and_get_a_new_spec(host):
     assert "ffmpeg" not in host.pids
     assert "/snap/bin/docker" in str(host.calls)
     host.remove("/run/cdi/nvidia.yaml")
-    restore_clients(host)
+    restore_clients(host, PATIENCE)
     assert host.faults() == []
 
 
@@ -77,7 +78,7 @@ def test_the_dra_driver_outlasts_the_pods_whose_claims_it_releases(host):
     pause_clients(host, Selection(), "rollout")
     assert holders == []
     assert "compute-domain-kubelet-plugin" not in host.pids
-    restore_clients(host)
+    restore_clients(host, PATIENCE)
     assert host.labels == before
 
 

@@ -21,6 +21,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Re
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused import PATH, read_pause
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.lived_in.kube_worker import DAEMON_SETS, PLUGIN
+from tests.unit.lived_in.maintenance import PATIENCE
 from tests.unit.lived_in.test_gpu_units import HALVES, on
 
 NAMED = Selection(["gdm", "absent"], ["notebook", "llm-serve-1"])
@@ -41,7 +42,7 @@ def test_a_kill_at_any_step_leaves_nothing_paused(host, then):
         host.kill_at = len(host.calls) + step
         try:
             pause_clients(host, NAMED, "rollout")
-            restore_clients(host)
+            restore_clients(host, PATIENCE)
             break
         except Killed:
             host.kill_at = 0
@@ -49,7 +50,7 @@ def test_a_kill_at_any_step_leaves_nothing_paused(host, then):
             host.boot()
         if then == "pause":
             pause_clients(host, Selection(), "reset")
-        restore_clients(host)
+        restore_clients(host, PATIENCE)
         host.settle()
 
         assert host.faults() == [], step
@@ -108,7 +109,7 @@ def test_a_label_that_the_site_sets_during_the_pause_stays(host):
     host.boot()
     assert not {"netdata", *DAEMON_SETS} & host.pids.keys()
     host.labels[PLUGIN_LABEL] = "false"
-    restore_clients(host)
+    restore_clients(host, PATIENCE)
     assert host.labels[PLUGIN_LABEL] == "false"
 
 
@@ -118,12 +119,12 @@ def test_a_plain_daemon_set_is_restarted_only_for_new_devices(host, admin):
     host.restart_plugin()
     host.drain()
     pause_clients(host, Selection(), "rollout")
-    restore_clients(host)
+    restore_clients(host, PATIENCE)
     assert host.deletions[PLUGIN] == 0
 
     pause_clients(host, Selection(), "rollout")
     assert [unit["state"] for unit in admin.converge(HALVES)["units"]] == ["converged"]
-    restore_clients(host)
+    restore_clients(host, PATIENCE)
     assert [host.deletions[name] for name in DAEMON_SETS] == [1, 1, 1]
     assert len(host.offered_devices) == 4
 
@@ -133,7 +134,7 @@ def test_a_client_that_does_not_start_stays_recorded_and_is_shown(host, admin):
     pause_clients(host, NAMED, "reset")
     host.containers[0].device = "7"
     with pytest.raises(StepFailed, match="notebook"):
-        restore_clients(host)
+        restore_clients(host, PATIENCE)
     assert host.faults() == ["notebook has no GPU"]
     assert read_pause(host).names() == ["container notebook"]
     admin.inspect()
@@ -141,7 +142,7 @@ def test_a_client_that_does_not_start_stays_recorded_and_is_shown(host, admin):
         assert "A reset has not restored these GPU clients: container notebook." in dict(admin.outputs)[name]
 
     host.containers[0].device = "all"
-    restore_clients(host)
+    restore_clients(host, PATIENCE)
     assert host.faults() == []
     assert not host.exists(PATH)
 
@@ -163,9 +164,9 @@ def test_a_container_that_is_pruned_during_its_pause_is_reported_once(host):
     for path in [path for path in host.files if pruned.id in path]:
         del host.files[path]
     with pytest.raises(StepFailed, match="notebook was removed") as raised:
-        restore_clients(host)
+        restore_clients(host, PATIENCE)
     assert not raised.value.retryable
-    restore_clients(host)
+    restore_clients(host, PATIENCE)
     assert not host.exists(PATH)
 
 
@@ -188,7 +189,7 @@ def test_the_plugin_is_restarted_also_without_the_api_server(host, admin):
     host.drain()
     pause_clients(host, Selection(pods=False), "rollout")
     assert [unit["state"] for unit in admin.converge(HALVES)["units"]] == ["converged"]
-    restore_clients(host)
+    restore_clients(host, PATIENCE)
     assert host.deletions[PLUGIN] == 0
     assert len(host.offered_devices) == 4
 
@@ -220,7 +221,7 @@ def test_a_server_that_does_not_compute_again_must_stay_up(host, crashes):
     server.computes, host.sleep = False, sleep
     if crashes:
         with pytest.raises(StepFailed, match="llm-serve-1 exits before it uses a GPU"):
-            restore_clients(host)
+            restore_clients(host, PATIENCE)
     else:
-        restore_clients(host)
+        restore_clients(host, PATIENCE)
     assert host.exists(PATH) is crashes

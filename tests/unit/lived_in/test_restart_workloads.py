@@ -80,20 +80,6 @@ def test_without_the_switch_a_database_is_named_before_and_after(host, site, dat
     assert "nothing is left to do" not in run.summary
 
 
-@pytest.mark.parametrize(
-    ("settings", "was_crashing", "text"),
-    [
-        (SWITCH, False, "Failed (1): gpu-01: Cannot restore the GPU clients: Container database does not stay up."),
-        ({"pause_containers": "notebook,llm-serve-1,transcoder"}, False, "come back (1): gpu-01: container database"),
-        (SWITCH, True, "nothing is left to do"),
-    ],
-)
-def test_a_new_crash_loop_is_no_success(host, site, settings, was_crashing, text):
-    database = host.run_container("database", "postgres", "", "", restart="always", is_crashing=was_crashing)
-    database.is_crashing = True  # from its next start on
-    assert text in patch(site, **settings)().summary
-
-
 def test_a_later_run_starts_the_database_after_a_kill(host, site, database):
     def kill_after_reboot(name, perform):
         result = perform()

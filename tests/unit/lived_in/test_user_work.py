@@ -133,7 +133,7 @@ def test_a_reboot_names_the_work_that_has_no_gpu(host, site):
     assert line(job(), "Did not come back").endswith(lost)
 
 
-def test_the_preview_says_if_it_cannot_read_the_users_programs(host, site, monkeypatch):
+def test_a_run_says_if_it_cannot_read_the_users_programs(host, site, monkeypatch):
     pid, read = add(host, LOGIN, "-bash"), host.read
 
     def deny_children(path):
@@ -142,7 +142,11 @@ def test_the_preview_says_if_it_cannot_read_the_users_programs(host, site, monke
         return read(path)
 
     monkeypatch.setattr(host, "read", deny_children)
-    assert "cannot be listed" in line(patch(site, **SWITCH)(check=True), "Will not come back after a reboot")
+    job = patch(site, **SWITCH)
+    preview = job(check=True)
+    assert "cannot be listed" in line(preview, "Will not come back")
+    assert "cannot be listed" in line(preview, "Will not come back after a reboot")
+    assert "cannot be listed" in line(job(), "Did not come back")
 
 
 def test_docker_is_not_restarted_under_a_users_work(host, site):

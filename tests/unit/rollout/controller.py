@@ -74,6 +74,8 @@ def _operation_name(call: Call) -> str:
                 "applied",
                 "kept_drain",
                 "layout",
+                "ended",
+                "losses",
                 "lease",
             )
             if key in call.args

@@ -29,7 +29,7 @@ def test_a_driver_change_drains_reboots_verifies_and_returns_the_host(tmp_path):
         *("probe", "plan", "driver", "rollout_state draining", "unverified"),
         *("slurm_node drained", "kube_node cordoned", "probe", "kube_node drained", "drain.yml", "baseline"),
         *("probe", "rollout_state applying", "pass", "probe", "reboot", "probe"),
-        *("probe", "pass", "gpu_verify", "probe", "unverified", "verify.yml", "probe"),
+        *("probe", "pass", "gpu_verify", "probe", "unverified", "verify.yml", "probe", "losses"),
         *("resume.yml", "kube_node schedulable", "slurm_node resumed", "unverified", "rollout_state done"),
     ]
     assert f"a0: Changing nvidia-driver: {OLD} to {NEW}." in run.said

@@ -18,7 +18,7 @@ from ...system import unverified
 from ...system.unverified import Baseline, failed_tests
 from ..diagnostics.verify.run import Options, verify
 from .abilities import read_abilities
-from .clients.bystanders import find_running
+from .losses import read_workloads
 from .restore import read_standings
 
 
@@ -48,15 +48,9 @@ def add_baseline(host: Host, tests_gpus: bool, spared: list[str], units: list[st
     if "baseline" not in record:
         record["baseline"], errors = read_baseline(host, tests_gpus, spared)
         record["baseline"]["units"] = read_standings(units, host)
-        record["baseline"]["containers"] = _container_names(CachedHost(host), errors)
+        try:
+            record["baseline"]["workloads"] = read_workloads(CachedHost(host))
+        except BcdError as error:
+            errors.append(error.message)
         unverified.FILE.save(host, record)
     return {"baseline": record["baseline"], "unreadable": errors}
-
-
-def _container_names(host: Host, errors: list[str]) -> list[str]:
-    """A rootless container has no name by which to know it after a boot."""
-    try:
-        return [container.name for container in find_running(host) if container.id and container.is_up]
-    except BcdError as error:
-        errors.append(error.message)
-        return []

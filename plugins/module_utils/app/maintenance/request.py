@@ -77,6 +77,11 @@ def _answer_queries(host: machine.Host, params: Mapping[str, Any]) -> dict[str, 
         result["gres"] = forecast_gres(PredictedHost(host), params["layout"])
     if params["applied"]:
         result["applied"] = StateFiles(host).applied()
+    if params["losses"]:
+        from .clients.stability import patience_of
+        from .losses import find_losses
+
+        result["losses"] = find_losses(host, patience_of(params))
     return result
 
 
@@ -94,6 +99,9 @@ def _work_under_lease(host: machine.Host, params: Mapping[str, Any]) -> dict[str
     if params["omitted"]:
         with host_lock(host, "rollout"):
             save_owners(StateFiles(host), dict.fromkeys(params["omitted"], OMITTED))
+    if params["ended"] and (record := unverified.read_unverified(host)):
+        record["ended"] = params["ended"]
+        unverified.FILE.save(host, record)
     if params["clients"]:
         from .clients.pause import change_clients
 

@@ -113,9 +113,9 @@ def property_query(name: str, keys: str) -> tuple[str, ...]:
     return ("systemctl", "show", f"--property={keys}", "--value", name)
 
 
-def show_query(names: tuple[str, ...]) -> tuple[str, ...]:
+def show_query(names: tuple[str, ...], keys: str = "ActiveState,NeedDaemonReload") -> tuple[str, ...]:
     """Return the query for several units. It prints `Property=value` lines, with an empty line between units."""
-    return ("systemctl", "show", "--property=ActiveState,NeedDaemonReload", "--", *names)
+    return ("systemctl", "show", f"--property={keys}", "--", *names)
 
 
 def dependents_query(name: str) -> tuple[str, ...]:

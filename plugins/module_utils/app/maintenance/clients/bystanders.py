@@ -33,7 +33,7 @@ def find_running(host: Host) -> list[Running]:
         members = containers.members_of(container, processes)
         if any(process.pod for process in members):
             continue
-        running = Running(container.name, container.id, is_up=not container.has_crashed)
+        running = Running(container.name, container.id)
         if container.name in attached:
             found.append(running._replace(starts_at_boot=True, obstacle="only its service may start it"))
             continue
@@ -50,6 +50,8 @@ def find_running(host: Host) -> list[Running]:
 def _obstacle(host: Host, container: Container, members: Sequence[Process]) -> str:
     if container.is_removed_on_exit:
         return "it was started with --rm"
+    if container.is_one_off:
+        return "it is from docker compose run"
     if unheld_devices(host, container.devices):
         return "its hold was released"
     if container.is_frozen and not _starts_at_boot(host, container):
@@ -70,7 +72,7 @@ def new_entries(host: Host, running: Sequence[Running], paused: Sequence[Entry])
     """Return an entry for each container that is not paused. Even a restart policy may fail at boot."""
     paused_ids = {entry.id for entry in paused}
     others = (it for it in running if not (it.obstacle or it.id in paused_ids))
-    return [Entry(BYSTANDER, container.name, container.id, _epoch(host), container.is_up) for container in others]
+    return [Entry(BYSTANDER, container.name, container.id, _epoch(host)) for container in others]
 
 
 def interrupted(host: Host, pause: Pause) -> list[Entry]:

@@ -18,7 +18,7 @@ from ....errors import BcdError, StepFailed
 from ....holds.maintenance import unheld_devices
 from ....nvidia.smi.client import listed_gpus
 from ....system import podman
-from ....system.docker import SNAP, Container, read_containers
+from ....system.docker import SNAP, Container, is_healthy, read_containers
 from ....system.paused import CONTAINER, Client, Entry
 from ....system.systemd.probe import is_enabled
 from ....system.systemd.steps import control
@@ -28,16 +28,15 @@ from .model import (
     MONITORS,
     Process,
     Selection,
+    Vitals,
     client_of,
     has_gpu,
     only_monitor,
+    read_age,
 )
 from .services import run_by_services
 
 TIMEOUT = 900.0  # seconds; the container's own stop timeout applies
-STABLE_SECONDS = 10  # after which Docker regards a start as successful
-MAX_STARTS = 3
-MAX_LOOKS = 9  # Docker's delay between two restarts grows to a minute
 SNAP_TOOLKIT = "snap.docker.nvidia-container-toolkit.service"  # a oneshot, which otherwise runs only at boot
 STAYS_STOPPED = ("no", "unless-stopped")  # under the other policies, a boot starts a container that was stopped
 
@@ -110,6 +109,16 @@ def _find(host: Host, entry: Entry) -> Container | None:
     return next(iter(in_docker or podman.inspect(host, [entry.id])), None)
 
 
+def _find_successor(host: Host, entry: Entry) -> Container | None:
+    """Return the container, or else the one that Compose or a service has created in its place."""
+    if entry.id and (container := _find(host, entry)):
+        return container
+    named = [container for container in read_containers(host) if container.name == entry.name]
+    if host.exists(podman.ALIVE) and not any(container.is_running for container in named):
+        named = [it for it in podman.inspect(host, [entry.name]) if it.name == entry.name] or named
+    return next(iter(named), None)
+
+
 def _docker(host: Host, container: Container, verb: str, *options: str) -> None:
     command = (container.installation.client, verb, *options, container.id)
     host.apply(run(command, f"{verb.title()} container {container.name}", timeout=TIMEOUT))
@@ -156,8 +165,7 @@ def is_running(host: Host, entry: Entry) -> bool:
 
 def require_running(host: Host, entry: Entry) -> None:
     """Raise StepFailed if the container is down. Its loss is reported once."""
-    recreated = (container for container in read_containers(host) if container.name == entry.name)
-    container = _find(host, entry) or next(recreated, None)
+    container = _find_successor(host, entry)
     if container is None and not entry.has_failed:
         raise StepFailed(f"Container {entry.name} was removed during its pause, as by docker prune. Create it again.")
     if container and (container.is_restarting or not container.is_running):
@@ -165,32 +173,28 @@ def require_running(host: Host, entry: Entry) -> None:
         raise StepFailed(f"Container {entry.name} did not stay up after its pause. Check {logs}.")
 
 
-def await_stable(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
-    """Return an error for each container that worked before its restart, and does not stay up now.
-
-    It may only have come before its database, so it gets time, and without a restart policy a few more starts.
-    """
-    watched = find_all(host, [entry for entry in entries if entry.was_up])
-    for look in range(MAX_LOOKS):
-        down = [entry for entry, it in watched.items() if it.has_crashed and not it.is_running and look < MAX_STARTS]
-        for entry in down:
-            with suppress(StepFailed):  # it still counts as crashed
-                start(host, entry)
-        watched.update(find_all(host, down))
-        if not (down or any(container.is_running for container in watched.values())):
-            break
-        host.sleep(STABLE_SECONDS)
-        now = find_all(host, list(watched))
-        watched = {entry: container for entry, container in now.items() if _has_failed(watched[entry], container)}
-    return {
-        entry: f"Container {it.name} does not stay up. Check {it.installation.client} logs {it.name}, or remove it."
-        for entry, it in watched.items()
-        if it.is_running or it.has_crashed
-    }
+def read_vitals(host: Host, entry: Entry) -> Vitals:
+    """Return how the container is doing, or the one that has its name now. Raises BcdError."""
+    container = _find_successor(host, entry)
+    if container is None:
+        return Vitals()
+    logs = f"{container.installation.client} logs {container.name}"
+    if container.is_restarting or not (container.is_running and _has_process(host, container)):
+        return Vitals(container.is_restarting, container.is_running or container.has_crashed, logs=logs)
+    return Vitals(
+        is_running=True,
+        run=str(container.pid),
+        age=read_age(host, container.pid),
+        restarts=container.restarts,
+        is_healthy=is_healthy(host, container),
+        health_delay=container.health_delay,
+        logs=logs,
+    )
 
 
-def _has_failed(before: Container, now: Container) -> bool:
-    return now.has_crashed or now.pid not in (0, before.pid)
+def _has_process(host: Host, container: Container) -> bool:
+    """Until Docker has started, its files are those from before the boot."""
+    return container.installation == podman.PODMAN or container.id in (host.read(f"/proc/{container.pid}/cgroup") or "")
 
 
 def find_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, Container]:

@@ -68,14 +68,18 @@ def started_by_hand(tree: Tree) -> list[Process]:
     return [process for process in of_users if process in on_gpu or not is_idle(tree, process)]
 
 
+def training_runs(tree: Tree) -> list[Process]:
+    """Return the processes whose commands look like training."""
+    return [process for process in tree.members if TRAINING.search(tree.command(process))]
+
+
 def _describe_first(tree: Tree, jobs: Sequence[Process]) -> str:
     return next(map(tree.describe, gpu_work(jobs) or jobs), "")
 
 
 def _own_jobs(tree: Tree, is_permanent: bool) -> list[Process]:
     """A training run that prepares its data has not opened its GPU yet."""
-    training = [process for process in tree.members if TRAINING.search(tree.command(process))]
-    own = [process for process in (*gpu_work(tree.members), *training) if not tree.is_by_hand(process)]
+    own = [process for process in (*gpu_work(tree.members), *training_runs(tree)) if not tree.is_by_hand(process)]
     return [process for process in own if _is_job(tree, process, is_permanent)]
 
 

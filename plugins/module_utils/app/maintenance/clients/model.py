@@ -24,6 +24,7 @@ from ....tenants.survey import Survey
 
 MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 CONMON = "conmon"  # Podman has one for each container
+LOOP_SECONDS = 120  # a workload that has restarted by itself within this time may be in a crash loop
 CUDA_NODE = "/dev/nvidia-uvm"
 USER_MANAGER = re.compile(r"/user@(\d+)\.service/")
 LOGIN = re.compile(r"/user-(\d+\.slice/(?:.*/)?(?:session-\d+|(?:tmux-spawn|vte-spawn|run)-[-\w]+))\.(scope|service)")
@@ -86,6 +87,31 @@ class Status(NamedTuple):
     parent: int = 0
     session_id: int = 0
     started: int = 0  # in hundredths of a second since the boot
+
+
+class Vitals(NamedTuple):
+    """How a service or container is doing. One that has finished or was removed has the defaults."""
+
+    is_running: bool = False  # or waits for its restart
+    has_crashed: bool = False
+    run: str = ""  # differs after each start, and is empty while it is down
+    age: float = 0  # the seconds since that start
+    restarts: int = 0
+    is_healthy: bool | None = None  # None without a health check
+    health_delay: float = 0
+    logs: str = ""  # the command that shows them
+
+    @property
+    def is_stable(self) -> bool:
+        """Whether it is up, and in no crash loop."""
+        return bool(self.run) and (bool(self.is_healthy) or not self.restarts or self.age >= LOOP_SECONDS)
+
+
+def read_age(host: Host, pid: int) -> float:
+    """Return the seconds since the process started, or 0 if that is unknown."""
+    uptime = re.match(r"\d+", host.read("/proc/uptime") or "")
+    started = read_status(host, f"/proc/{pid}").started
+    return max(int(uptime[0]) - started / 100, 0) if uptime and started else 0
 
 
 def read_status(host: Host, folder: str) -> Status:

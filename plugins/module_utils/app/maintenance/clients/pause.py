@@ -32,7 +32,8 @@ from ....system.paused import (
 )
 from ....units.mig_layout.site import outdated_plugins
 from . import bystanders, containers, holds, pods, services
-from .model import Selection, read_processes, selection_of
+from .model import Selection, Vitals, read_processes, selection_of
+from .stability import Patience, await_stable, describe_problems, patience_of, read_vitals
 
 NAME = re.compile(r"\w[\w:.@\\-]*")
 LOCAL_KINDS = {SERVICE: services, CONTAINER: containers}
@@ -45,7 +46,7 @@ def change_clients(host: Host, params: Mapping[str, Any]) -> dict[str, Any]:
     if params["clients"] == "pause":
         pause = pause_clients(host, selection_of(params), params["playbook"])
     else:
-        pause = restore_clients(host)
+        pause = restore_clients(host, patience_of(params))
     return {"changed": bool(pause.entries), "clients": pause.names()}
 
 
@@ -81,8 +82,11 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
         return earlier
     if not earlier.entries:
         pause = Pause(playbook, host.boot_id(), _driver_version(host), _device_uuids(host))
+    new = [*found, *others]
+    if others or selection.services or selection.containers or any(it.is_workload and it.pauses for it in clients):
+        new = _with_expectations(CachedHost(host), new)  # monitors alone are not worth a minute on each host
     entries: dict[tuple[str, str, str], Entry] = {}
-    for entry in (*earlier.entries, *found, *others):  # the first has the site's own setting
+    for entry in (*earlier.entries, *new):  # the first has the site's own setting
         entries.setdefault((entry.kind, entry.name, entry.id), entry)
     pause = pause._replace(entries=tuple(entries.values()))
     if pause != earlier:
@@ -94,6 +98,14 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     pods.await_exit(host, [client for client in clients if client.pauses])
     _require_stopped(host, [entry for entry in found if entry.kind in LOCAL_KINDS])
     return pause
+
+
+def _with_expectations(host: Host, entries: Sequence[Entry]) -> list[Entry]:
+    result = []
+    for entry in entries:
+        vitals = read_vitals(host, entry) if entry.kind in (*LOCAL_KINDS, BYSTANDER) else Vitals()
+        result.append(entry._replace(is_watched=entry.was_up and vitals.is_stable, was_healthy=bool(vitals.is_healthy)))
+    return result
 
 
 def _require_stopped(host: Host, entries: Sequence[Entry]) -> None:
@@ -110,7 +122,7 @@ def _entry(client: Client) -> Entry:
     return Entry(client.kind, client.name, client.id, client.setting, client.is_up, client.computes)
 
 
-def restore_clients(host: Host) -> Pause:
+def restore_clients(host: Host, patience: Patience) -> Pause:
     """End the pause, and return it. Raises StepFailed after trying every client; those that failed stay recorded."""
     pause = read_pause(host)
     if not pause.entries:
@@ -125,7 +137,7 @@ def restore_clients(host: Host) -> Pause:
         errors.update(_attempt([entry], containers.start, host, entry))
     others = [entry for entry in bystanders.restarted(host, pause) if entry not in errors]
     if local or others:
-        for entry, error in _start_all(host, local, others).items():
+        for entry, error in _start_all(host, local, others, patience).items():
             errors[entry] = holds.describe_missing(host, entry, pause.playbook) or error
     remaining = [entry._replace(has_failed=True) for entry in errors]
     if has_mismatch(host):  # these have started without their GPUs, so the repair has to restart them
@@ -159,7 +171,7 @@ def _attempt(entries: Sequence[Entry], operation: Callable[..., None], *argument
     return {}
 
 
-def _start_all(host: Host, entries: Sequence[Entry], others: Sequence[Entry]) -> dict[Entry, str]:
+def _start_all(host: Host, entries: Sequence[Entry], others: Sequence[Entry], patience: Patience) -> dict[Entry, str]:
     """Start services and containers, and return the errors. The `others` have started, and must stay up too."""
     errors = {}
     for entry in entries:  # all of them first, because one may require another
@@ -170,12 +182,13 @@ def _start_all(host: Host, entries: Sequence[Entry], others: Sequence[Entry]) ->
             errors.update(error)
     host.sleep(SETTLE_SECONDS)
     errors.update(_watch_servers(host, [entry for entry in entries if entry.computed and entry not in errors]))
-    unwatched = [entry for entry in entries if entry.kind == CONTAINER and not (entry.computed or entry in errors)]
-    errors.update(containers.await_stable(host, [*others, *unwatched]))
+    watched = [entry for entry in (*others, *entries) if entry.is_watched and entry not in errors]
+    problems = await_stable(host, watched, patience, [it for it in watched if it.kind != SERVICE and not it.computed])
     for entry in entries:
         if entry.was_up and entry not in errors:
             errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].require_running, host, entry))
-    return errors
+    problems = {entry: problem for entry, problem in problems.items() if entry not in errors}
+    return {**errors, **describe_problems(host, problems, patience.playbook)}
 
 
 def _watch_servers(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:

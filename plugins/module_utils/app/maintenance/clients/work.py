@@ -1,21 +1,26 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The work that users have started by hand anywhere on the host, which nothing starts again once it is ended."""
+"""The work that a restart would lose: what users have started by hand, training runs, and virtual machines."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Collection, Sequence
 
 from ....engine.host import Host
-from ....system.paused import Work
+from ....system.paused import BY_HAND, INTERRUPTED, NO_AUTOSTART, Work
 from ....tenants.container_names import ContainerNames
+from ....tenants.libvirt import DOMAINS
 from ....tenants.origins import LAUNCHERS
+from ....tenants.qemu import running_domains
 from .containers import members_of, running_containers
-from .jobs import started_by_hand
+from .jobs import started_by_hand, training_runs
 from .model import Process, read_processes
 from .services import is_started_by_hand
 from .trees import ContainerTree, LoginTree, Tree
+
+UNDRAINED_LAUNCHERS = re.compile(r"(crond?|atd|user)[@.]")
 
 
 def find_work(host: Host) -> list[Work]:
@@ -27,30 +32,51 @@ def find_work(host: Host) -> list[Work]:
         found += _work_in(f"container {container.name}", tree)
     for name, members in _logins_and_services(host, processes).items():
         if members[0].login:
-            user = ContainerNames(host).account(name.partition(".")[0])
-            found += _work_in(f"a login of user {user}", LoginTree(host, members))
-            continue
-        found += _work_in(f"service {name}", Tree(host, members))
-        if is_started_by_hand(host, name):
-            found.append(Work(f"service {name}", [process.pid for process in members], outlasts_pause=True))
+            place = f"a login of user {ContainerNames(host).account(name.partition('.')[0])}"
+            found += [work._replace(is_in_login=True) for work in _work_in(place, LoginTree(host, members))]
+        else:
+            found += _work_in_service(name, Tree(host, members))
+    for name, pid in find_guests(host, processes).items():
+        if not host.exists(f"{DOMAINS}/autostart/{name}.xml"):
+            found.append(Work(f"virtual machine {name}", [pid], outlasts_pause=True, why=NO_AUTOSTART))
+    return found
+
+
+def find_guests(host: Host, processes: Sequence[Process]) -> dict[str, int]:
+    """Return the PID of each virtual machine that is no part of a pod, container, service or login."""
+    alone = {it.pid for it in processes if not (it.pod or it.container or it.service or it.login)}
+    return {domain.names[0]: domain.pid for domain in running_domains(host) if domain.pid in alone}
+
+
+def _work_in_service(name: str, tree: Tree) -> list[Work]:
+    place = f"service {name}"
+    if LAUNCHERS.match(name):
+        return _programs(place, tree, training_runs(tree), INTERRUPTED) if UNDRAINED_LAUNCHERS.match(name) else []
+    found = _work_in(place, tree)
+    if is_started_by_hand(tree.host, name):
+        found.append(Work(place, [process.pid for process in tree.members], outlasts_pause=True))
     return found
 
 
 def _work_in(place: str, tree: Tree) -> list[Work]:
-    working = set(started_by_hand(tree))
+    own_training = {process for process in training_runs(tree) if not tree.is_by_hand(process)}
+    by_hand = _programs(place, tree, set(started_by_hand(tree)), BY_HAND)
+    return [*by_hand, *_programs(place, tree, own_training, INTERRUPTED)]
+
+
+def _programs(place: str, tree: Tree, working: Collection[Process], why: str) -> list[Work]:
     programs: dict[Process, list[int]] = {}
     for process in sorted(working):
         oldest = [parent for parent in tree.line(process) if parent in working][-1]
         programs.setdefault(oldest, []).append(process.pid)
-    return [Work(f"{tree.describe(program)} in {place}", pids) for program, pids in programs.items()]
+    return [Work(f"{tree.describe(program)} in {place}", pids, why=why) for program, pids in programs.items()]
 
 
 def _logins_and_services(host: Host, processes: Sequence[Process]) -> dict[str, list[Process]]:
     """Leave out the one in which bcd runs."""
     groups: dict[str, list[Process]] = {}
     for process in processes:
-        is_service = process.service and not LAUNCHERS.match(process.service)
-        if (process.login or is_service) and not process.container:
+        if (process.login or process.service) and not process.container:
             groups.setdefault(process.login or process.service, []).append(process)
     own_pid = host.link("/proc/self")
     return {name: members for name, members in groups.items() if all(str(it.pid) != own_pid for it in members)}

@@ -1,0 +1,147 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Watch containers and services after their start, until each has worked for a while or has had its chance.
+
+bcd does not know which of them needs which. So one may crash at first, and for as long as another still loads.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from ....engine.cached_host import CachedHost
+from ....engine.host import Host
+from ....errors import BcdError
+from ....system.paused import SERVICE, Entry
+from . import containers, services
+from .model import LOOP_SECONDS, Vitals
+
+POLL_SECONDS = 5
+GRACE_SECONDS = 90  # Docker's delay between two restarts grows to a minute
+START_INTERVAL = 30  # seconds between bcd's starts of a container that has no restart policy
+CRASHES, UNHEALTHY, UNREADABLE = "does not stay up", "has not become healthy", "cannot be checked"
+
+
+class Patience(NamedTuple):
+    """For how many seconds a workload must stay up, where 0 turns the watch off, and may take to become healthy."""
+
+    stable_time: int
+    ready_timeout: int
+    playbook: str  # whose variables these are
+
+
+def patience_of(params: Mapping[str, Any]) -> Patience:
+    """Return the patience in the options of the module _maintenance."""
+    return Patience(params["stable_time"], params["ready_timeout"], params["playbook"])
+
+
+def read_vitals(host: Host, entry: Entry) -> Vitals:
+    """Return how a service or container is doing. Raises BcdError."""
+    if entry.kind == SERVICE:
+        return services.read_vitals(host, entry)
+    return containers.read_vitals(host, entry)
+
+
+class _Watch:
+    """What has been seen of one workload."""
+
+    def __init__(self, entry: Entry, patience: Patience, may_start: bool) -> None:
+        self.entry, self.patience, self.may_start = entry, patience, may_start
+        self.vitals = Vitals()
+        self.is_readable = True
+        self.started_at = self.failed_at = self.next_start = 0.0  # by the host's clock
+        self.age = 0.0
+        self.longest_run = 0.0  # that has ended, and which the next one has to outlast
+
+    def look(self, host: Host) -> None:
+        now, before = host.clock(), self.vitals
+        try:
+            self.vitals, self.is_readable = read_vitals(host, self.entry), True
+        except BcdError:
+            self.failed_at, self.is_readable = now, False
+            return
+        is_new_run = self.vitals.run != before.run
+        if self.vitals.has_crashed or (before.run and is_new_run):
+            self.failed_at = now
+            self.longest_run = min(max(self.longest_run, self.age), LOOP_SECONDS)
+        if is_new_run:
+            self.started_at = now - self.vitals.age
+        self.age = now - self.started_at if self.vitals.run else 0
+
+    def start_again(self, host: Host) -> None:
+        is_down = self.vitals.has_crashed and not self.vitals.is_running
+        if self.may_start and is_down and host.clock() >= self.next_start:
+            self.next_start = host.clock() + START_INTERVAL
+            with suppress(BcdError):  # it still counts as crashed
+                containers.start(host, self.entry)
+
+    @property
+    def problem(self) -> str:
+        """A workload that has finished or was removed has none."""
+        if not self.is_readable:
+            return UNREADABLE
+        if self.vitals.has_crashed or (self.vitals.run and self.age < self.longest_run + self.patience.stable_time):
+            return CRASHES
+        return UNHEALTHY if self._lacks_health else ""
+
+    @property
+    def _lacks_health(self) -> bool:
+        return self.entry.was_healthy and self.vitals.is_healthy is False
+
+    @property
+    def may_become_healthy(self) -> bool:
+        """A server that loads its model may be unhealthy before it is healthy."""
+        return self._lacks_health and self.age < self.vitals.health_delay + self.patience.ready_timeout
+
+    @property
+    def is_loading(self) -> bool:
+        return self.is_readable and self.may_become_healthy and self.age > 2 * self.longest_run + POLL_SECONDS
+
+    def may_recover(self, now: float, grace_end: float) -> bool:
+        if not self.problem or self.failed_at > grace_end:
+            return False
+        if self.problem == UNHEALTHY:
+            return self.may_become_healthy or now < grace_end
+        return self.vitals.is_running or self.may_start or not self.is_readable
+
+
+def await_stable(
+    host: Host, entries: Sequence[Entry], patience: Patience, startable: Collection[Entry] = ()
+) -> dict[Entry, str]:
+    """Return the problem of each workload that has one. The `startable` containers are started after a crash."""
+    if not patience.stable_time:
+        return {}
+    watches = [_Watch(entry, patience, entry in startable) for entry in entries]
+    began = host.clock()
+    grace_end = began + GRACE_SECONDS
+    while True:
+        moment = CachedHost(host)
+        for watch in watches:
+            watch.look(moment)
+            if watch.is_loading and watch.started_at < began + GRACE_SECONDS + patience.ready_timeout:
+                grace_end = host.clock() + GRACE_SECONDS
+        waiting = [watch for watch in watches if watch.may_recover(host.clock(), grace_end)]
+        if not waiting:
+            return {watch.entry: watch.problem for watch in watches if watch.problem}
+        for watch in waiting:
+            watch.start_again(host)
+        host.sleep(POLL_SECONDS)
+
+
+def describe_problems(host: Host, problems: Mapping[Entry, str], playbook: str) -> dict[Entry, str]:
+    """Return an error for each, with the advice after the last one."""
+    errors = {}
+    for entry, problem in problems.items():
+        errors[entry] = f"{'Service' if entry.kind == SERVICE else 'Container'} {entry.name} {problem}."
+        try:
+            errors[entry] += f" Check {read_vitals(host, entry).logs}."
+        except BcdError as error:
+            errors[entry] += f" {error.message}"
+    for entry in list(errors)[-1:]:
+        if UNHEALTHY in problems.values():
+            errors[entry] += f" For a slow start, raise bcd_{playbook}_ready_timeout."
+        errors[entry] += f" To skip this check, set bcd_{playbook}_stable_time to 0 for one run."
+    return errors

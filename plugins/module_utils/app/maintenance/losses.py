@@ -1,0 +1,81 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What ran on a host before its maintenance, and which of that has not come back."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from ...engine.cached_host import CachedHost
+from ...engine.host import Host
+from ...system import unverified
+from ...system.paused import CONTAINER, SERVICE, Entry
+from ...system.systemd.model import SYSTEMD_RUN_DIR
+from ...system.unverified import Workloads
+from .clients import services
+from .clients.bystanders import find_running
+from .clients.model import read_processes
+from .clients.stability import POLL_SECONDS, Patience, await_stable, read_vitals
+from .clients.work import find_guests
+
+
+def read_workloads(host: Host) -> Workloads:
+    """Return the workloads that work now. Raises BcdError."""
+    running, processes = find_running(host), read_processes(host)
+    vitals = {it.name: read_vitals(host, Entry(CONTAINER, it.name, it.id)) for it in running if it.id}
+    units = {process.service for process in processes if process.service and not (process.pod or process.container)}
+    if not host.exists(SYSTEMD_RUN_DIR):
+        units.clear()
+    return Workloads(
+        containers={name: bool(it.is_healthy) for name, it in vitals.items() if it.is_stable},
+        rootless=[container.name for container in running if not container.id],
+        services=sorted(units.difference(services.having_crashed(host, sorted(units)))),
+        guests=sorted(find_guests(host, processes)),
+    )
+
+
+def find_losses(host: Host, patience: Patience) -> dict[str, str]:
+    """Return the workloads of the baseline that do not work now, each with a clause or "". Raises BcdError.
+
+    Without a reboot, one that has ended without an error was not ended by the maintenance.
+    """
+    record = unverified.read_unverified(host)
+    if not record or "workloads" not in record.get("baseline", ()):
+        return {}
+    before, has_rebooted = record["baseline"]["workloads"], record["boot_id"] != host.boot_id()
+    losses = dict.fromkeys(_await_boot(host, before, patience) if has_rebooted else (), "")
+    entries = [Entry(CONTAINER, name, was_healthy=was_healthy) for name, was_healthy in before["containers"].items()]
+    entries += [Entry(SERVICE, name) for name in services.having_crashed(host, before["services"])]
+    problems = await_stable(host, entries, patience)
+    moment = CachedHost(host)
+    for entry in entries:
+        vitals = read_vitals(moment, entry)
+        if vitals.is_running and entry in problems:
+            losses[f"{entry.kind} {entry.name}"] = f"which {problems[entry]}"
+        elif vitals.has_crashed or (has_rebooted and not vitals.is_running):
+            losses[f"{entry.kind} {entry.name}"] = ""
+    return losses
+
+
+def _await_boot(host: Host, before: Workloads, patience: Patience) -> list[str]:
+    """Give the boot time to start everything. Return the guests and the rootless containers that it has not."""
+    deadline = host.clock() + patience.stable_time
+    while before["containers"] or before["rootless"] or before["guests"]:
+        now = read_workloads(CachedHost(host))
+        missing = [f"virtual machine {name}" for name in before["guests"] if name not in now["guests"]]
+        missing += [f"container {name}" for name in _missing_rootless(before["rootless"], now["rootless"])]
+        is_complete = not missing and now["containers"].keys() >= before["containers"].keys()
+        if is_complete or host.clock() >= deadline:
+            return missing
+        host.sleep(POLL_SECONDS)
+    return []
+
+
+def _missing_rootless(before: Collection[str], now: Collection[str]) -> list[str]:
+    """These are named by their ID and their user. A user's service may have created them again, with new IDs."""
+
+    def count(names: Collection[str], like: str) -> int:
+        return sum(name.split()[-1] == like.rsplit(maxsplit=1)[-1] for name in names)
+
+    return [name for name in before if name not in now and count(now, name) < count(before, name)]

@@ -28,6 +28,7 @@ ENTRY_SHAPE = {
     "has_failed": bool,
     "is_watched": (bool, None),
     "was_healthy": (bool, None),
+    "listened": (bool, None),
 }
 SHAPE = {"playbook": str, "boot_id": str, "driver": str, "devices": [str], "entries": [ENTRY_SHAPE]}
 IF_REMOVED = (
@@ -53,6 +54,7 @@ class Client(NamedTuple):
     is_outdated: bool = False  # a device plugin that still offers an earlier MIG layout
     is_workload: bool = False  # restart_workloads covers it, and nothing else would pause it
     job: str = ""  # the program in it that a pause would lose
+    uses_cuda: bool = False  # also known while nvidia-smi fails
 
 
 class Running(NamedTuple):
@@ -87,6 +89,7 @@ class Entry(NamedTuple):
     has_failed: bool = False  # a run has reported that it could not be restored
     is_watched: bool = False  # it was stable, and must be so again
     was_healthy: bool = False
+    listened: bool = False  # on a TCP port, which stands in for a health check
 
 
 class Pause(NamedTuple):

@@ -180,6 +180,13 @@ def start(host):
         host.run(runtime, "rm", "--force", name)
 
 
+def test_a_run_lasts_until_a_server_has_loaded_its_model(host, start):
+    serve = "echo '[ -e /ran ] && sleep 40; touch /ran /loaded; httpd -f -p 8000; exit' > /server.sh"
+    start("docker", "loads", f"rm -f /loaded /dev/nvidia-uvm; exec 3>/dev/nvidia-uvm; {serve}; exec /bin/sh /server.sh")
+    assert "nothing is left to do" in maintain(host, "reboot", bcd_reboot_request="loads").messages
+    host.docker_exec("loads", "cat /loaded")
+
+
 def jobs_in(host):
     preview = maintain(host, "rollout", "--check", bcd_converge_units=units(version=OLD)).messages
     return dict(re.findall(r"In container (\S+), (.+?) looks like", preview))
@@ -247,7 +254,7 @@ def counting(check, file="/starts"):
     return f"echo >> {file}; starts=$(wc -l < {file}); {check}; exec sleep 9999"
 
 
-def test_a_workload_that_is_worse_after_the_reboot_fails_the_host(host):
+def test_a_workload_that_is_worse_after_the_reboot_fails_the_host(host, tmp_path):
     """Each counts its starts. The last two fail at first, as an application does until its database is back."""
     crashes_late = "[ $starts = 1 ] || { sleep 15; exit 1; }"
     cases = {
@@ -271,8 +278,17 @@ def test_a_workload_that_is_worse_after_the_reboot_fails_the_host(host):
         wait_until(lambda runtime=runtime: host.run(runtime, "ps").stdout.count("(healthy)") == 2, "the health checks")
     host.write("/root/api", counting(crashes_late, "/root/starts"))
     host.write("/etc/systemd/system/api.service", f"[Service]\nExecStart=sh /root/api\nRestart=always\n{INSTALL}")
-    host.run("systemctl enable --now api")
+    host.write("/root/ready", "")
+    checked = "Volume=/root:/root\nHealthCmd=cat /root/ready\nHealthInterval=3s\n[Install]"
+    host.write(
+        "/etc/containers/systemd/ranker.container", QUADLET.replace("embedder", "ranker").replace("[Install]", checked)
+    )
+    host.run("systemctl enable --now api; systemctl start ranker")
+    wait_until(lambda: host.run("podman ps").stdout.count("(healthy)") == 3, "the Quadlet's check")
+    tasks = tmp_path / "patch.yml"
+    tasks.write_text("- ansible.builtin.file: {path: /root/ready, state: absent}\n")
     request = {"bcd_reboot_request": "2027-02", "bcd_reboot_pause_services": "api", "bcd_reboot_ready_timeout": 60}
+    request["bcd_reboot_patch_tasks"] = str(tasks)
 
     failed = run_with_reboots(
         lambda: Login(host).play("reboot", **INVENTORY, **request, bcd_reboot_stable_time=25), host
@@ -280,7 +296,8 @@ def test_a_workload_that_is_worse_after_the_reboot_fails_the_host(host):
     assert failed.rc == 2
     crashed = re.findall(r"(\S+) (?:does|did) not stay up", failed.messages)
     assert set(crashed) == {"loops", "late", "dies", "api.service"}
-    assert set(re.findall(r"(\S+) has not become healthy", failed.messages)) == {"sick-docker", "sick-podman"}
+    unhealthy = re.findall(r"(\S+) has not become healthy", failed.messages)
+    assert set(unhealthy) == {"sick-docker", "sick-podman", "ranker.service"}
 
     host.run("docker rm --force loops dies late")
     accepted = maintain(host, "reboot", **request, bcd_reboot_stable_time=0).messages

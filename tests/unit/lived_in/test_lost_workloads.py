@@ -21,6 +21,7 @@ from tests.unit.rollout.clock import Killed
 pytestmark = [pytest.mark.slow, on("docker")]
 NAMED = {"pause_containers": "notebook,llm-serve-1,transcoder"}
 FINISHED = "nothing is left to do"
+LISTENER = "   0: 00000000:{port:04X} 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1\n"
 FAULTS = {
     "crashes at once": ({"is_crashing": True}, "stay up"),
     "crashes late": ({"lifetime": 45}, "stay up"),
@@ -117,6 +118,28 @@ def test_what_was_broken_before_is_no_failure(host, site, fault):
 def test_a_large_model_gets_the_time_that_the_site_allows(site, server, start_period, timeout, text):
     hook = changing(server, healthy_after=1000, start_period=start_period)
     assert text in driver_change(site)(hook=hook, ready_timeout=timeout, **SWITCH).summary
+
+
+@pytest.mark.parametrize(
+    ("fields", "text"),
+    [
+        ({"healthy_after": 600}, FINISHED),
+        ({"healthy_after": inf}, "has not opened its port"),
+        ({"healthy_after": 600, "lifetime": 200}, "stay up"),
+    ],
+)
+def test_without_a_health_check_a_server_is_watched_until_it_listens(host, site, fields, text):
+    server, settle = host.containers[1], host.settle
+
+    def listen():
+        settle()
+        if pid := host.pids.get(server.program):
+            port = 8000 if host.now - server.started_at >= server.healthy_after else 29500
+            host.put(f"/proc/{pid}/net/tcp", LISTENER.format(port=port))
+            host.links[f"/proc/{pid}/fd/9"] = "socket:[4711]"
+
+    host.settle = listen
+    assert text in driver_change(site)(hook=changing(server, **fields), **SWITCH).summary
 
 
 @pytest.mark.parametrize("policy", ["no", "always"])

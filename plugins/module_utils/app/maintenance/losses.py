@@ -16,7 +16,8 @@ from ...system.unverified import Workloads
 from .clients import services
 from .clients.bystanders import find_running
 from .clients.model import read_processes
-from .clients.stability import POLL_SECONDS, Patience, await_stable, read_vitals
+from .clients.readiness import read_vitals
+from .clients.stability import POLL_SECONDS, Patience, await_stable
 from .clients.work import find_guests
 
 

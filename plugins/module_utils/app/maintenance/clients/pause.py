@@ -32,8 +32,9 @@ from ....system.paused import (
 )
 from ....units.mig_layout.site import outdated_plugins
 from . import bystanders, containers, holds, pods, services
-from .model import Selection, Vitals, read_processes, selection_of
-from .stability import Patience, await_stable, describe_problems, patience_of, read_vitals
+from .model import Selection, read_processes, selection_of
+from .readiness import with_expectations
+from .stability import Patience, await_stable, describe_problems, patience_of
 
 NAME = re.compile(r"\w[\w:.@\\-]*")
 LOCAL_KINDS = {SERVICE: services, CONTAINER: containers}
@@ -84,7 +85,7 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
         pause = Pause(playbook, host.boot_id(), _driver_version(host), _device_uuids(host))
     new = [*found, *others]
     if others or selection.services or selection.containers or any(it.is_workload and it.pauses for it in clients):
-        new = _with_expectations(CachedHost(host), new)  # monitors alone are not worth a minute on each host
+        new = _with_expectations(CachedHost(host), new, clients)  # monitors alone are not worth a minute on each host
     entries: dict[tuple[str, str, str], Entry] = {}
     for entry in (*earlier.entries, *new):  # the first has the site's own setting
         entries.setdefault((entry.kind, entry.name, entry.id), entry)
@@ -100,12 +101,9 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     return pause
 
 
-def _with_expectations(host: Host, entries: Sequence[Entry]) -> list[Entry]:
-    result = []
-    for entry in entries:
-        vitals = read_vitals(host, entry) if entry.kind in (*LOCAL_KINDS, BYSTANDER) else Vitals()
-        result.append(entry._replace(is_watched=entry.was_up and vitals.is_stable, was_healthy=bool(vitals.is_healthy)))
-    return result
+def _with_expectations(host: Host, entries: Sequence[Entry], clients: Sequence[Client]) -> list[Entry]:
+    by_entry, kinds = {_entry(client): client for client in clients}, (*LOCAL_KINDS, BYSTANDER)
+    return [with_expectations(host, it, by_entry.get(it)) if it.kind in kinds else it for it in entries]
 
 
 def _require_stopped(host: Host, entries: Sequence[Entry]) -> None:

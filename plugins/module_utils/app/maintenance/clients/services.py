@@ -76,7 +76,7 @@ def find_services(
                 is_up=state in ACTIVE_STATES,
                 job=next((it.job for it in attached if it.job), "") or find_service_job(host, outside),
             )
-            if _is_workload(host, client, members):
+            if _is_workload(host, client):
                 client = client._replace(pauses=selection.covers(name), is_workload=True)
             clients[name] = client
     return _with_dependents(host, clients, groups, selection.workloads)
@@ -115,12 +115,11 @@ def _can_restart(host: Host, name: str) -> bool:
     return name.endswith(SUFFIX) and not is_excluded
 
 
-def _is_workload(host: Host, client: Client, members: Sequence[Process]) -> bool:
+def _is_workload(host: Host, client: Client) -> bool:
     """A service is someone's job if it is still activating, as a oneshot is, or computes without being enabled."""
     if client.pauses or client.job or not client.is_up:
         return False
-    uses_cuda = any(process.uses_cuda for process in members)
-    return _can_restart(host, client.name) and (not uses_cuda or is_enabled(host, client.name))
+    return _can_restart(host, client.name) and (not client.uses_cuda or is_enabled(host, client.name))
 
 
 def _unit_name(host: Host, name: str) -> str:

@@ -16,8 +16,9 @@ from ....engine.cached_host import CachedHost
 from ....engine.host import Host
 from ....errors import BcdError
 from ....system.paused import SERVICE, Entry
-from . import containers, services
+from . import containers
 from .model import LOOP_SECONDS, Vitals
+from .readiness import read_vitals
 
 POLL_SECONDS = 5
 GRACE_SECONDS = 90  # Docker's delay between two restarts grows to a minute
@@ -36,13 +37,6 @@ class Patience(NamedTuple):
 def patience_of(params: Mapping[str, Any]) -> Patience:
     """Return the patience in the options of the module _maintenance."""
     return Patience(params["stable_time"], params["ready_timeout"], params["playbook"])
-
-
-def read_vitals(host: Host, entry: Entry) -> Vitals:
-    """Return how a service or container is doing. Raises BcdError."""
-    if entry.kind == SERVICE:
-        return services.read_vitals(host, entry)
-    return containers.read_vitals(host, entry)
 
 
 class _Watch:
@@ -89,7 +83,7 @@ class _Watch:
 
     @property
     def _lacks_health(self) -> bool:
-        return self.entry.was_healthy and self.vitals.is_healthy is False
+        return (self.entry.was_healthy or self.entry.listened) and self.vitals.is_healthy is False
 
     @property
     def may_become_healthy(self) -> bool:
@@ -135,7 +129,8 @@ def describe_problems(host: Host, problems: Mapping[Entry, str], playbook: str) 
     """Return an error for each, with the advice after the last one."""
     errors = {}
     for entry, problem in problems.items():
-        errors[entry] = f"{'Service' if entry.kind == SERVICE else 'Container'} {entry.name} {problem}."
+        text = "has not opened its port" if problem == UNHEALTHY and entry.listened else problem
+        errors[entry] = f"{'Service' if entry.kind == SERVICE else 'Container'} {entry.name} {text}."
         try:
             errors[entry] += f" Check {read_vitals(host, entry).logs}."
         except BcdError as error:

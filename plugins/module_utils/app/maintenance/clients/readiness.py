@@ -1,0 +1,74 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Tell whether a workload serves: by the health checks of its containers or, for a CUDA server, by its port."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from ....engine.host import Host
+from ....system.docker import is_healthy
+from ....system.paused import SERVICE, Client, Entry
+from . import containers, services
+from .model import Selection, Vitals, read_processes
+
+LISTENER = re.compile(r"^ *\d+: \w+:(?P<port>\w+) \S+ 0A(?: +\S+){5} +(?P<inode>\d+)", re.MULTILINE)
+# A server's workers find each other on these before they load the model.
+RENDEZVOUS_PORT, FIRST_RANDOM_PORT = 29500, 32768
+LOAD_SECONDS = 900
+
+
+def with_expectations(host: Host, entry: Entry, client: Client | None) -> Entry:
+    """Add what the workload does now, and has to do again. A bystander has no client. Raises BcdError."""
+    vitals = _own_vitals(host, entry)
+    if client and entry.kind == SERVICE:
+        vitals = _with_health(host, vitals, client)
+    entry = entry._replace(is_watched=entry.was_up and vitals.is_stable, was_healthy=bool(vitals.is_healthy))
+    if client and client.uses_cuda and not (client.job or entry.was_healthy):
+        return entry._replace(listened=_listens(host, client.pids))
+    return entry
+
+
+def read_vitals(host: Host, entry: Entry) -> Vitals:
+    """Return how a workload is doing, with its health by the entry's expectations. Raises BcdError."""
+    vitals = _own_vitals(host, entry)
+    if vitals.run and entry.listened:
+        return vitals._replace(is_healthy=_listens(host, _client(host, entry).pids), health_delay=LOAD_SECONDS)
+    if vitals.run and entry.was_healthy and entry.kind == SERVICE:
+        return _with_health(host, vitals, _client(host, entry))
+    return vitals
+
+
+def _own_vitals(host: Host, entry: Entry) -> Vitals:
+    if entry.kind == SERVICE:
+        return services.read_vitals(host, entry)
+    return containers.read_vitals(host, entry)
+
+
+def _client(host: Host, entry: Entry) -> Client:
+    """One that is down has no processes."""
+    processes = read_processes(host)
+    named = Selection(services=[entry.name]) if entry.kind == SERVICE else Selection(containers=[entry.name])
+    found = containers.find_containers(host, processes, named)
+    if entry.kind == SERVICE:
+        found = services.find_services(host, processes, named, found)
+    return next((client for client in found if client.name == entry.name), Client(entry.kind, entry.name))
+
+
+def _with_health(host: Host, vitals: Vitals, service: Client) -> Vitals:
+    """A service is as healthy as the containers that it runs."""
+    own = [it for it in containers.running_containers(host) if it.id[:12] in service.containers]
+    results = {is_healthy(host, container) for container in own} - {None}
+    return vitals._replace(is_healthy=results == {True}, health_delay=max((it.health_delay for it in own), default=0))
+
+
+def _listens(host: Host, pids: Sequence[int]) -> bool:
+    for pid in pids:
+        files = host.links_in(f"/proc/{pid}/fd")
+        table = "".join(host.read(f"/proc/{pid}/net/{name}") or "" for name in ("tcp", "tcp6"))
+        ports = {int(it["port"], 16) for it in LISTENER.finditer(table) if f"socket:[{it['inode']}]" in files}
+        if any(port < FIRST_RANDOM_PORT for port in ports - {RENDEZVOUS_PORT}):
+            return True
+    return False

@@ -74,6 +74,7 @@ WALKS = {
     "a newer inventory fails a reboot": "kubernetes cordons: xid 79; agent; load idle; set 580; converge; set 595",
     "a resumed rollout names no unit": "gres rolls-back: bad-driver; set 595; rollout first kill@20; next",
     "downloads outlast a rollout that was given up": "gres pair: set 595-locked; rollout rollback crash@15; set 580",
+    "a monitor is restored while no driver is loaded": "gres locked: set 595-locked; rollout crash@47; reset",
     "converge after a crashed reset": "slurm: set mps; rollout; xid 95; reset crash@23; reboot; converge",
     "a cure begins a patch": "slurm updates-driver: set 595; rollout xid79@gpu_verify; next",
     "a reboot's preview omits a unit that was only accepted": (

@@ -13,10 +13,12 @@ from typing import Any
 from ....engine.cached_host import CachedHost
 from ....engine.host import Host
 from ....errors import BcdError, Refused, StepFailed
+from ....nvidia import pci
 from ....nvidia.clients import DEPLOY
 from ....nvidia.driver import DRIVER, has_mismatch
 from ....nvidia.gpu_operator import TOOLKIT
 from ....nvidia.smi.client import listed_gpus
+from ....system.maintenance_state import ROLLOUT
 from ....system.paused import (
     BYSTANDER,
     CONTAINER,
@@ -30,6 +32,7 @@ from ....system.paused import (
     read_pause,
     save_pause,
 )
+from ....system.unverified import read_unverified
 from ....units.mig_layout.site import outdated_plugins
 from . import bystanders, containers, holds, pods, services
 from .model import Selection, read_processes, selection_of
@@ -138,7 +141,7 @@ def restore_clients(host: Host, patience: Patience) -> Pause:
         for entry, error in _start_all(host, local, others, patience).items():
             errors[entry] = holds.describe_missing(host, entry, pause.playbook) or error
     remaining = [entry._replace(has_failed=True) for entry in errors]
-    if has_mismatch(host):  # these have started without their GPUs, so the repair has to restart them
+    if has_mismatch(host) or _awaits_driver(host, pause):  # these lack their GPUs, so the repair has to restart them
         remaining += [entry for entry in local if entry not in errors]
     save_pause(host, pause._replace(entries=tuple(remaining)))
     if errors:
@@ -147,6 +150,13 @@ def restore_clients(host: Host, patience: Patience) -> Pause:
             " ".join(dict.fromkeys(errors.values())), retryable=errors.keys().isdisjoint((*local, *others))
         )
     return pause._replace(entries=tuple(entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended))
+
+
+def _awaits_driver(host: Host, pause: Pause) -> bool:
+    """Return whether a rollout has unloaded the driver, and not loaded the next one."""
+    if not pause.driver or _driver_version(host) or read_unverified(host) is None:
+        return False
+    return pause.playbook == ROLLOUT and not all(gpu.is_on_vfio for gpu in pci.gpus(host))
 
 
 def _restore_pods(host: Host, pause: Pause) -> dict[Entry, str]:

@@ -7,7 +7,7 @@
 - name: Plan the waves
   hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
-  strategy: ansible.builtin.linear
+  strategy: linear # under its full name, ansible.posix.json overwrites the preview with the next task
   any_errors_fatal: true # no host has been changed yet
   tasks:
     - name: Assess the hosts

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 
 import pytest
 
+from tests.real.install import debian_files
 from tests.sim.few_hosts import SYSCTL, build, of_task, state_of
 from tests.sim.marks import in_namespace
 from tests.sim.test_runner import Awx
@@ -70,6 +72,20 @@ def test_a_json_callback_gets_the_lines_and_the_errors_in_the_results(hosts):
     assert "  wave 1: build-01" in of_task(played, "Show the waves", "build-01")[0]["msg"]
     assert LOG in of_task(played, "Fail the hosts that had errors", "build-01")[0]["msg"]
     assert any(LOG in line for line in of_task(played, "Report the results", "build-01")[0]["msg"])
+
+
+@pytest.mark.matrix
+def test_the_json_callback_of_ansible_posix_has_the_preview_and_the_summary(hosts):
+    [plugin] = debian_files("ansible", "trixie", "ansible").glob("usr/lib/**/ansible/posix/plugins/callback/json.py")
+    folder = hosts.scratch / "callbacks"
+    folder.mkdir()
+    shutil.copy(plugin, folder / "posix_json.py")
+    variables = {"ANSIBLE_STDOUT_CALLBACK": "posix_json", "ANSIBLE_CALLBACK_PLUGINS": str(folder)}
+    variables["ANSIBLE_DEPRECATION_WARNINGS"] = "false"  # of the plugin's own imports
+    plays = json.loads(hosts.play("reboot", *PATCH, variables=variables).out)["plays"]
+    results = {it["task"]["name"]: it["hosts"].get("build-01") for play in plays for it in play["tasks"]}
+    assert "  wave 1: build-01" in results["Show the waves"]["msg"]
+    assert any(LOG in line for line in results["Report the results"]["msg"])
 
 
 def test_a_refused_run_states_its_problem_once(tmp_path, stock):

@@ -17,6 +17,7 @@ SERVICE, CONTAINER, LABEL, POD, HOLD = "service", "container", "label", "pod", "
 BYSTANDER = "bystander"  # a container that keeps running, and is started again if a reboot ends it
 BY_HAND = "which someone started by hand"
 INTERRUPTED = "whose unsaved progress is lost"
+OF_USER = "which a boot starts only if it is enabled and its user lingers"
 NO_AUTOSTART = "for which libvirt has no autostart"
 ENTRY_SHAPE = {
     "kind": str,

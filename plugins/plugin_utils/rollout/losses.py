@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ...module_utils.system.paused import BY_HAND, CONTAINER, NO_AUTOSTART, Work
+from ...module_utils.system.paused import CONTAINER, INTERRUPTED, NO_AUTOSTART, Work
 from ..sentences import sentences
 from .clients import patience
 from .facts import Facts
@@ -45,10 +45,10 @@ class Losses:
             stop_if(problem_of(result), prefix="Cannot record the work on the host: ")
 
     def drop_survivors(self, facts: Facts) -> None:
-        """Forget the work that was not ended after all, or that its user has started again."""
+        """Forget the work that was not ended after all, or that someone has started again."""
         pids = {pid for work in self._expected for pid in work.pids if facts.boot_id == self._boot_id}
         for work in facts.work:
-            if work.why == BY_HAND or not pids.isdisjoint(work.pids):
+            if work.why != INTERRUPTED or not pids.isdisjoint(work.pids):
                 self.ended.pop(work.name, None)
 
     def settle(self, facts: Facts, options: Options, has_paused: bool) -> None:

@@ -228,7 +228,7 @@ class Sequence:
         given = {"lease": "hold", "clients": verb, **selection(self.options), **patience(self.options)}
 
         def attempt(link: Link) -> tuple[Result, str]:
-            link.say(f"Waiting to {verb} the GPU clients", prints=False)
+            link.say(f"Waiting for the GPU clients to {'stop' if verb == 'pause' else 'work again'}", prints=False)
             result = require_lease(link.module("_maintenance", given))
             if result.get("retryable") is False:
                 return result, ""

@@ -210,6 +210,21 @@ def test_a_rootless_container_is_named_unless_its_user_has_another_in_its_place(
     assert line(run, "Did not come back").endswith(": container aaaaaaaaaaaa of user 1000.")
 
 
+def test_users_services_and_logins_without_an_audit_id_are_named(host, site):
+    folder = "/user.slice/user-1000.slice/user@1000.service/app.slice"
+    for name in ("bot", "sync", "dbus"):
+        add(host, f"{folder}/{name}.service", name)
+    host.put("/usr/lib/systemd/user/dbus.service", "")
+    add(host, LOGIN.replace("-7", "-c1"), "gnome-shell")
+    host.put("/run/systemd/sessions/c1", "TYPE=wayland\nCLASS=greeter\n")
+    add(host, LOGIN.replace("-7", "-c2"), "rsync -a a b")
+    run = patch(site, **SWITCH)(hook=after("reboot", lambda: add(host, f"{folder}/sync.service", "sync")))
+    assert line(run, "Did not come back").endswith(
+        ": service bot.service of user 1000, which a boot starts only if it is enabled and its user lingers; "
+        "rsync in a login of user 1000, which someone started by hand."
+    )
+
+
 @pytest.mark.parametrize(("job", "operation"), [(patch, "reboot"), (driver_change, "gpu_verify")])
 def test_a_resumed_run_names_what_the_killed_one_has_ended(host, site, job, operation):
     bench(host, "bash", "make")

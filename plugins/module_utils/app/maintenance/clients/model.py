@@ -27,7 +27,8 @@ CONMON = "conmon"  # Podman has one for each container
 LOOP_SECONDS = 120  # a workload that has restarted by itself within this time may be in a crash loop
 CUDA_NODE = "/dev/nvidia-uvm"
 USER_MANAGER = re.compile(r"/user@(\d+)\.service/")
-LOGIN = re.compile(r"/user-(\d+\.slice/(?:.*/)?(?:session-\d+|(?:tmux-spawn|vte-spawn|run)-[-\w]+))\.(scope|service)")
+USER_SERVICE = re.compile(r"/user@\d+\.service/(?:[^/\n]+\.slice/)*([^/\n]+\.service)")
+LOGIN = re.compile(r"/user-(\d+\.slice/(?:.*/)?(?:session-c?\d+|(?:tmux-spawn|vte-spawn|run)-[-\w]+))\.(scope|service)")
 STATUS = re.compile(r" (?P<state>\S) (?P<parent>\d+) \d+ (?P<session>\d+)(?: \S+){15} (?P<started>\d+)")
 
 
@@ -78,6 +79,7 @@ class Process(NamedTuple):
     uses_cuda: bool  # also known while nvidia-smi fails
     user: str = ""  # the UID under whose systemd it runs
     login: str = ""  # the cgroup of its login, terminal or systemd-run --user, from the UID on
+    user_service: str = ""
 
 
 class Status(NamedTuple):
@@ -160,6 +162,7 @@ def read_processes(host: Host) -> list[Process]:
             uses_cuda=pid in with_cuda,
             user=_first_group(USER_MANAGER.search(cgroup)),
             login=_first_group(LOGIN.search(cgroup)),
+            user_service=_first_group(USER_SERVICE.search(cgroup)),
         )
         processes.append(process)
     return processes

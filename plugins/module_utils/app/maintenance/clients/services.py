@@ -36,7 +36,7 @@ from .model import CONMON, Process, Selection, Vitals, client_of, computes, has_
 SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
 RUNNING_STATES = (*ACTIVE_STATES, "activating")  # a oneshot is activating until it ends
-AUTOMATIC = re.compile(r"dbus-:|[0-9a-f]{64}")  # the transient services of D-Bus and of Podman's health checks
+AUTOMATIC = re.compile(r"dbus-:|app-.*@|[0-9a-f]{64}")  # those of D-Bus, of desktops and of Podman's health checks
 GENERATED_DIR = "/run/systemd/generator"
 STARTERS = "UnitFileState,WantedBy,RequiredBy,BoundBy,TriggeredBy,BusName"
 STARTED = "InactiveExitTimestampMonotonic"

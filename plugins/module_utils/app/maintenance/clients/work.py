@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection, Sequence
 
 from ....engine.host import Host
-from ....system.paused import BY_HAND, INTERRUPTED, NO_AUTOSTART, Work
+from ....system.paused import BY_HAND, INTERRUPTED, NO_AUTOSTART, OF_USER, Work
 from ....tenants.container_names import ContainerNames
 from ....tenants.libvirt import DOMAINS
 from ....tenants.origins import LAUNCHERS
@@ -17,10 +17,12 @@ from ....tenants.qemu import running_domains
 from .containers import members_of, running_containers
 from .jobs import started_by_hand, training_runs
 from .model import Process, read_processes
-from .services import is_started_by_hand
+from .services import AUTOMATIC, is_started_by_hand
 from .trees import ContainerTree, LoginTree, Tree
 
-UNDRAINED_LAUNCHERS = re.compile(r"(crond?|atd|user)[@.]")
+UNDRAINED_LAUNCHERS = re.compile(r"(crond?|atd)\.")
+USER_UNIT_DIRS = ("/usr/lib/systemd/user", "/etc/systemd/user")
+SESSIONS = "/run/systemd/sessions"
 
 
 def find_work(host: Host) -> list[Work]:
@@ -32,20 +34,43 @@ def find_work(host: Host) -> list[Work]:
         found += _work_in(f"container {container.name}", tree)
     for name, members in _logins_and_services(host, processes).items():
         if members[0].login:
-            place = f"a login of user {ContainerNames(host).account(name.partition('.')[0])}"
-            found += [work._replace(is_in_login=True) for work in _work_in(place, LoginTree(host, members))]
+            found += _work_in_login(name, LoginTree(host, members))
         else:
             found += _work_in_service(name, Tree(host, members))
     for name, pid in find_guests(host, processes).items():
         if not host.exists(f"{DOMAINS}/autostart/{name}.xml"):
             found.append(Work(f"virtual machine {name}", [pid], outlasts_pause=True, why=NO_AUTOSTART))
-    return found
+    return found + _users_services(host, processes)
 
 
 def find_guests(host: Host, processes: Sequence[Process]) -> dict[str, int]:
     """Return the PID of each virtual machine that is no part of a pod, container, service or login."""
     alone = {it.pid for it in processes if not (it.pod or it.container or it.service or it.login)}
     return {domain.names[0]: domain.pid for domain in running_domains(host) if domain.pid in alone}
+
+
+def _work_in_login(name: str, tree: Tree) -> list[Work]:
+    session = name.partition("/session-")[2]
+    if session and "\nCLASS=greeter" in (tree.host.read(f"{SESSIONS}/{session}") or ""):
+        return []
+    user = ContainerNames(tree.host).account(name.partition(".")[0])
+    return [work._replace(is_in_login=True) for work in _work_in(f"a login of user {user}", tree)]
+
+
+def _users_services(host: Host, processes: Sequence[Process]) -> list[Work]:
+    """Return those that no package has. Only a home folder shows which are enabled, and its server may hang."""
+    groups: dict[tuple[str, str], list[Process]] = {}
+    for process in processes:
+        if process.user_service and not (process.login or AUTOMATIC.match(process.user_service)):
+            groups.setdefault((process.user, process.user_service), []).append(process)
+    found = []
+    for (uid, name), members in groups.items():
+        file = re.sub(r"@.*\.", "@.", name)
+        if not any(host.exists(f"{folder}/{it}") for folder in USER_UNIT_DIRS for it in (name, file)):
+            place = f"service {name} of user {ContainerNames(host).account(uid)}"
+            found.append(Work(place, [process.pid for process in members], why=OF_USER))
+            found += _work_in(place, Tree(host, [process for process in members if not process.container]))
+    return found
 
 
 def _work_in_service(name: str, tree: Tree) -> list[Work]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from ..engine.host import Host
@@ -76,6 +76,9 @@ class Container(NamedTuple):
     restarts: int = 0  # by its policy
     health_delay: float = 0  # the seconds after its start by which its health check is meant to have passed
     is_one_off: bool = False  # from docker compose run
+    project: str = ""  # the folder of its Compose project
+    is_new: bool = False  # it has never run
+    addresses: Mapping[str, tuple[int, ...]] = {}  # of IPv4, by network
 
 
 def reads_cdi(answer: Answer) -> bool | None:
@@ -173,7 +176,16 @@ def to_container(
         restarts=config.get("RestartCount") or 0,
         health_delay=((check.get("StartPeriod") or 0) + (check.get("Interval") or 0)) / NANOSECONDS,
         is_one_off=labels.get("com.docker.compose.oneoff") == "True",
+        project=labels.get("com.docker.compose.project.working_dir", ""),
+        is_new=str(state.get("StartedAt")).startswith("0001-"),
+        addresses=_addresses(config),
     )
+
+
+def _addresses(config: dict[str, Any]) -> dict[str, tuple[int, ...]]:
+    networks = (config.get("NetworkSettings") or {}).get("Networks") or {}
+    numbers = {name: re.findall(r"\d+", (network or {}).get("IPAddress") or "") for name, network in networks.items()}
+    return {name: tuple(map(int, parts)) for name, parts in numbers.items() if parts}
 
 
 def _has_cdi_names(options: dict[str, Any]) -> bool:

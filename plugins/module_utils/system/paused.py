@@ -108,7 +108,8 @@ class Pause(NamedTuple):
 
     def names(self) -> list[str]:
         """Return the entries as messages name them."""
-        return [f"{CONTAINER if entry.kind == BYSTANDER else entry.kind} {entry.name}" for entry in self.entries]
+        names = (f"{CONTAINER if entry.kind == BYSTANDER else entry.kind} {entry.name}" for entry in self.entries)
+        return list(dict.fromkeys(names))  # a boot may have created a container again
 
 
 def _decode(fields: Fields) -> Pause:

@@ -54,7 +54,7 @@ class NextSteps:
         if self.plan.notes.get(NEEDS_REQUEST, {}).keys() - self.runs.keys():
             steps.append(f"to reboot the hosts that need it, run {repeat_command(self.argv, IF_NEEDED)}")
         if has_losses:
-            steps.append("start what did not come back, if you need it.")
+            steps.append("start or repair what did not come back, if you need it.")
         if not steps:
             status = repeat_with_playbook(self.argv, self.plan.playbook, "status")
             steps.append(f"nothing is left to do. To check the fleet, run {status}")

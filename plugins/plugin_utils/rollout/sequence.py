@@ -49,6 +49,7 @@ class Sequence:
         self.is_pausing = False
         self.pauses_mig_manager = False
         self.must_restore = False  # the host may have the record of a pause
+        self.restore_failure = ""  # one that another attempt would only repeat
         self.facts = Facts()
         self.begun = Facts()  # the same, without an earlier record of unverified work that `begin` has replaced
         self.has_node = self.cordons = self.has_slurm = self.drains_slurm = False
@@ -235,12 +236,15 @@ class Sequence:
             return result, problem_of(result)
 
         result = self.ops.until(attempt, timeout)
-        stop_if(problem_of(result), REFUSED, f"Cannot {verb} the GPU clients: ")
+        failure = problem_of(result) and f"Cannot {verb} the GPU clients: {problem_of(result)}"
+        self.restore_failure = failure if verb == "restore" and result.get("retryable") is False else ""
+        stop_if(failure, REFUSED)
         return result
 
     def _end_pause(self, outcome: Outcome) -> Outcome:
         """A host that stays out of service gets its clients back too: its monitors are needed most now."""
         try:
+            stop_if(self.restore_failure)
             self.restore_clients()
         except Stop as stop:
             if stop.reason not in outcome.reason:

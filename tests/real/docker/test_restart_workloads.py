@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 import re
+from contextlib import contextmanager
 
 import pytest
 
@@ -84,10 +85,10 @@ def start_workloads(host):
     host.run(f"podman run --detach --ulimit=host --name=cache {IMAGE}")
 
 
-@pytest.fixture(scope="module")
-def host():
+@contextmanager
+def converged_host(binds):
     options = gpu_container.options()
-    options["binds"].update((str(prefix), prefix) for prefix in map(jupyter, IPYKERNELS))
+    options["binds"].update(binds)
     with DockerHost(**options) as running:
         gpu_container.plug_in(running)
         running.write("/usr/local/sbin/shutdown", SHUTDOWN, 0o755)
@@ -99,6 +100,12 @@ def host():
         for driver in ({"version": OLD}, {"branch": "580", "hold": False}):
             run = Login(running).converge(units(**driver))
             assert run.state == "CONVERGED", run.messages
+        yield running
+
+
+@pytest.fixture(scope="module")
+def host():
+    with converged_host({str(prefix): prefix for prefix in map(jupyter, IPYKERNELS)}) as running:
         start_workloads(running)
         yield running
 
@@ -230,7 +237,11 @@ def test_a_real_notebook_is_spared_only_while_a_cell_runs(host, start, ipykernel
 
 
 def test_a_reboot_names_what_it_ends_for_good(host):
-    for name, wants in (("forgotten", ""), ("wanted", ""), ("enabled", "Wants=wanted.service")):
+    for name, wants in (
+        ("forgotten", ""),
+        ("wanted", ""),
+        ("enabled", "Requires=wanted.service\nAfter=wanted.service"),
+    ):
         unit = f"[Unit]\n{wants}\n[Service]\nExecStart=sleep 9999\n{INSTALL}"
         host.write(f"/etc/systemd/system/{name}.service", unit)
     host.write("/etc/containers/systemd/queue.container", f"[Container]\nImage={IMAGE}\nPodmanArgs=--ulimit=host\n")
@@ -239,15 +250,16 @@ def test_a_reboot_names_what_it_ends_for_good(host):
     host.write("/root/compose.json", json.dumps({"services": {"app": {"image": IMAGE, "network_mode": "none"}}}))
     host.run("docker compose --file=/root/compose.json run --detach --name=migration app")
     services = "service forgotten.service, service job.service, service queue.service"
-    host.write("/etc/systemd/system/wanted.service", "[Service]\nExecStart=false\n")  # as by an update
+    host.write("/etc/systemd/system/wanted.service", "[Service]\nType=oneshot\nExecStart=false\n")  # as by an update
     lost = f"{services}, sh in container database, which someone started by hand."
     assert (
         f"host: container migration, because it is from docker compose run; {lost}"
         in maintain(host, "reboot", "--check", bcd_reboot_request="2027-01").messages
     )
     summary = maintain(host, "reboot", bcd_reboot_request="2027-01").messages
-    down = "container migration, container systemd-queue, service wanted.service"
-    assert f"Did not come back (1): host: {down}; {lost}" in summary
+    down = "container migration, container systemd-queue"
+    failed = "service enabled.service, service wanted.service, which has failed"
+    assert f"Did not come back (1): host: {down}; {failed}; {lost}" in summary
 
 
 def counting(check, file="/starts"):

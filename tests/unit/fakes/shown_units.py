@@ -19,5 +19,6 @@ def shown_units(
     for name in argv[argv.index("--") + 1 :]:
         known = {"ActiveState": state(name), "NeedDaemonReload": "yes" if behind(name) else "no"}
         known.update(SubState="", NRestarts="0", InactiveExitTimestampMonotonic="1")
+        known.update(WantedBy="", Job="", ConditionTimestampMonotonic="1")
         blocks.append("".join(f"{key}={known[key]}\n" for key in wanted))
     return Answer(0, "\n".join(blocks))

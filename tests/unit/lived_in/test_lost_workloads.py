@@ -173,7 +173,8 @@ def test_a_service_that_fails_at_boot_is_named(host, site):
     host.services.add("postgresql.service", active=True)
     add(host, "/system.slice/postgresql.service", "postgres")
     hook = after("reboot", lambda: host.services.state.update({"postgresql.service": "failed"}))
-    assert line(patch(site, **SWITCH)(hook=hook), "Did not come back").endswith(": service postgresql.service.")
+    lost = line(patch(site, **SWITCH)(hook=hook), "Did not come back")
+    assert lost.endswith(": service postgresql.service, which has failed.")
 
 
 @pytest.mark.parametrize("place", ["container bench", "service tune.service", "service cron.service"])

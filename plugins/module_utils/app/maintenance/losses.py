@@ -11,12 +11,11 @@ from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...system import unverified
 from ...system.paused import CONTAINER, SERVICE, Entry
-from ...system.systemd.model import SYSTEMD_RUN_DIR
 from ...system.unverified import Workloads
-from .clients import services
 from .clients.bystanders import find_running
 from .clients.model import read_processes
 from .clients.readiness import read_vitals
+from .clients.service_vitals import find_stable, having_crashed
 from .clients.stability import POLL_SECONDS, Patience, await_stable
 from .clients.work import find_guests
 
@@ -25,13 +24,10 @@ def read_workloads(host: Host) -> Workloads:
     """Return the workloads that work now. Raises BcdError."""
     running, processes = find_running(host), read_processes(host)
     vitals = {it.name: read_vitals(host, Entry(CONTAINER, it.name, it.id)) for it in running if it.id}
-    units = {process.service for process in processes if process.service and not (process.pod or process.container)}
-    if not host.exists(SYSTEMD_RUN_DIR):
-        units.clear()
     return Workloads(
         containers={name: bool(it.is_healthy) for name, it in vitals.items() if it.is_stable},
         rootless=[container.name for container in running if not container.id],
-        services=sorted(units.difference(services.having_crashed(host, sorted(units)))),
+        services=find_stable(host, processes),
         guests=sorted(find_guests(host, processes)),
     )
 
@@ -47,7 +43,7 @@ def find_losses(host: Host, patience: Patience) -> dict[str, str]:
     before, has_rebooted = record["baseline"]["workloads"], record["boot_id"] != host.boot_id()
     losses = dict.fromkeys(_await_boot(host, before, patience) if has_rebooted else (), "")
     entries = [Entry(CONTAINER, name, was_healthy=was_healthy) for name, was_healthy in before["containers"].items()]
-    entries += [Entry(SERVICE, name) for name in services.having_crashed(host, before["services"])]
+    entries += [Entry(SERVICE, name) for name in having_crashed(host, before["services"])]
     problems = await_stable(host, entries, patience)
     moment = CachedHost(host)
     for entry in entries:
@@ -55,7 +51,7 @@ def find_losses(host: Host, patience: Patience) -> dict[str, str]:
         if vitals.is_running and entry in problems:
             losses[f"{entry.kind} {entry.name}"] = f"which {problems[entry]}"
         elif vitals.has_crashed or (has_rebooted and not vitals.is_running):
-            losses[f"{entry.kind} {entry.name}"] = ""
+            losses[f"{entry.kind} {entry.name}"] = "which has failed" if entry.kind == SERVICE else ""
     return losses
 
 

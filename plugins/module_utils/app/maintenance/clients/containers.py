@@ -144,7 +144,7 @@ def allow_start(host: Host, entry: Entry) -> None:
 
 def start(host: Host, entry: Entry) -> None:
     """Start the container. Raises StepFailed."""
-    container = _find(host, entry)
+    container = _find_successor(host, entry)
     if container is None:
         return
     try:
@@ -159,7 +159,7 @@ def start(host: Host, entry: Entry) -> None:
 
 def is_running(host: Host, entry: Entry) -> bool:
     """Return whether the container runs."""
-    container = _find(host, entry)
+    container = _find_successor(host, entry)
     return bool(container and container.is_running)
 
 
@@ -202,6 +202,6 @@ def find_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, Container]:
     found = {}
     for entry in entries:
         with suppress(BcdError):  # its start reports that
-            if container := _find(host, entry):
+            if container := _find_successor(host, entry):
                 found[entry] = container
     return found

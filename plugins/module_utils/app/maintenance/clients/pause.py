@@ -34,7 +34,8 @@ from ....system.paused import (
 )
 from ....system.unverified import read_unverified
 from ....units.mig_layout.site import outdated_plugins
-from . import bystanders, containers, holds, pods, services
+from . import bystanders, compose, containers, holds, pods, services
+from .addresses import Proxies, in_address_order
 from .model import Selection, read_processes, selection_of
 from .readiness import with_expectations
 from .stability import Patience, await_stable, describe_problems, patience_of
@@ -77,8 +78,9 @@ def find_clients(real: Host, selection: Selection) -> list[Client]:
 def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     """Pause the clients, in addition to those of an earlier pause, and wait until they are gone. Raises BcdError."""
     earlier = pause = read_pause(host)
+    compose.await_start(host, earlier)
     clients = find_clients(host, selection)
-    found = [_entry(client) for client in clients if client.pauses or client.restarts]
+    found = in_address_order(host, [_entry(client) for client in clients if client.pauses or client.restarts])
     others: list[Entry] = []
     if selection.workloads:
         others = bystanders.new_entries(host, bystanders.find_running(CachedHost(host)), found)
@@ -189,9 +191,12 @@ def _start_all(host: Host, entries: Sequence[Entry], others: Sequence[Entry], pa
         if entry.was_up:
             errors.update(error)
     host.sleep(SETTLE_SECONDS)
+    proxies = Proxies(host)
+    proxies.refresh()
     errors.update(_watch_servers(host, [entry for entry in entries if entry.computed and entry not in errors]))
     watched = [entry for entry in (*others, *entries) if entry.is_watched and entry not in errors]
-    problems = await_stable(host, watched, patience, [it for it in watched if it.kind != SERVICE and not it.computed])
+    startable = [entry for entry in watched if entry.kind != SERVICE and not entry.computed]
+    problems = await_stable(host, watched, patience, startable, proxies.refresh)
     for entry in entries:
         if entry.was_up and entry not in errors:
             errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].require_running, host, entry))

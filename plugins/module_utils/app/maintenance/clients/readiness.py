@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from ....engine.host import Host
 from ....system.docker import is_healthy
 from ....system.paused import SERVICE, Client, Entry
-from . import containers, services
+from . import containers, service_vitals, services
 from .model import Selection, Vitals, read_processes
 
 LISTENER = re.compile(r"^ *\d+: \w+:(?P<port>\w+) \S+ 0A(?: +\S+){5} +(?P<inode>\d+)", re.MULTILINE)
@@ -43,7 +43,7 @@ def read_vitals(host: Host, entry: Entry) -> Vitals:
 
 def _own_vitals(host: Host, entry: Entry) -> Vitals:
     if entry.kind == SERVICE:
-        return services.read_vitals(host, entry)
+        return service_vitals.read_vitals(host, entry)
     return containers.read_vitals(host, entry)
 
 

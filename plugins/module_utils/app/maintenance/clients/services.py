@@ -25,13 +25,13 @@ from ....system.systemd.model import (
     UNIT_DIRS,
     dependents_query,
     property_query,
-    show_query,
 )
 from ....system.systemd.probe import TRANSIENT_DIR, is_active, is_enabled, is_enabled_by_link, unit_state
 from ....system.systemd.steps import control
 from ....tenants.origins import LAUNCHERS
+from . import compose
 from .jobs import find_service_job
-from .model import CONMON, Process, Selection, Vitals, client_of, computes, has_gpu, only_monitor
+from .model import CONMON, Process, Selection, client_of, computes, has_gpu, only_monitor
 
 SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
@@ -39,8 +39,6 @@ RUNNING_STATES = (*ACTIVE_STATES, "activating")  # a oneshot is activating until
 AUTOMATIC = re.compile(r"dbus-:|app-.*@|[0-9a-f]{64}")  # those of D-Bus, of desktops and of Podman's health checks
 GENERATED_DIR = "/run/systemd/generator"
 STARTERS = "UnitFileState,WantedBy,RequiredBy,BoundBy,TriggeredBy,BusName"
-STARTED = "InactiveExitTimestampMonotonic"
-MICROSECONDS = 1e6
 KNOWN = tuple(services_of(Role.MONITOR, Role.AGENT))
 DISPLAY_MANAGER = re.compile(r"(gdm3?|lightdm|sddm|display-manager)\.service")
 ESSENTIAL = ("crio.", "libvirtd.", "bcd-")  # like the next two, the run or its verification needs these
@@ -69,10 +67,11 @@ def find_services(
         if name not in named and not has_gpu(members):
             continue
         outside = [process for process in own if process.pid not in pids]
+        has_named_containers = bool(attached) and all(it.name in selection.containers for it in attached)
         state = unit_state(host, name)
         if state in RUNNING_STATES:
             client = client_of(SERVICE, name, members)._replace(
-                pauses=name in named or _is_monitor(name, members),
+                pauses=name in named or has_named_containers or _is_monitor(name, members),
                 is_up=state in ACTIVE_STATES,
                 job=next((it.job for it in attached if it.job), "") or find_service_job(host, outside),
             )
@@ -85,7 +84,7 @@ def find_services(
 def _is_monitor(name: str, members: Sequence[Process]) -> bool:
     if name.removesuffix(SUFFIX) in KNOWN and not computes(members):
         return True
-    return only_monitor([process for process in members if process.program not in RUNNERS])
+    return only_monitor([process for process in members if process.program not in (*RUNNERS, "docker-compose")])
 
 
 def _is_needed(name: str) -> bool:
@@ -157,6 +156,8 @@ def _attached_names(host: Host, members: Sequence[Process]) -> list[str]:
     for process in members:
         if pattern := RUNNERS.get(process.program):
             names += re.findall(pattern, host.read(f"/proc/{process.pid}/cmdline") or "")[:1]
+        if process.program.startswith(("docker", "python")):
+            names += compose.ending_with(host, process.pid)
     return names
 
 
@@ -234,35 +235,6 @@ def require_running(host: Host, entry: Entry) -> None:
     """Raise StepFailed if the service is down."""
     if not is_active(host, entry.name) and _is_installed(host, entry):
         raise StepFailed(f"{entry.name} did not stay up after its pause. Check journalctl -u {entry.name}.")
-
-
-def read_vitals(host: Host, entry: Entry) -> Vitals:
-    """Return how the service is doing. Raises StepFailed."""
-    return _read_all_vitals(host, [entry.name])[entry.name]
-
-
-def having_crashed(host: Host, names: Sequence[str]) -> list[str]:
-    """Return the services that have failed, or may be in a crash loop. Raises StepFailed."""
-    vitals = _read_all_vitals(host, names) if names else {}
-    return [name for name, it in vitals.items() if it.has_crashed or (it.is_running and not it.is_stable)]
-
-
-def _read_all_vitals(host: Host, names: Sequence[str]) -> dict[str, Vitals]:
-    answer = host.ask(show_query(tuple(names), f"ActiveState,SubState,NRestarts,{STARTED}"))
-    blocks = answer.out.strip().split("\n\n")
-    if answer.rc or len(blocks) != len(names):
-        raise StepFailed(f"Cannot read the state of the services: {answer.err.strip()}")
-    return {name: _to_vitals(host, name, dict(re.findall(r"(\w+)=(.*)", text))) for name, text in zip(names, blocks)}
-
-
-def _to_vitals(host: Host, name: str, values: Mapping[str, str]) -> Vitals:
-    state, started = values.get("ActiveState"), values.get(STARTED) or "0"
-    has_crashed = state == "failed" or values.get("SubState", "").startswith("auto-restart")
-    vitals = Vitals(state in (*RUNNING_STATES, "deactivating"), has_crashed, logs=f"journalctl -u {name}")
-    if has_crashed or not vitals.is_running:
-        return vitals
-    age = max(host.clock() - int(started) / MICROSECONDS, 0)
-    return vitals._replace(run=started, age=age, restarts=int(values.get("NRestarts") or 0))
 
 
 def _is_installed(host: Host, entry: Entry) -> bool:

@@ -8,7 +8,7 @@ bcd does not know which of them needs which. So one may crash at first, and for 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -103,7 +103,11 @@ class _Watch:
 
 
 def await_stable(
-    host: Host, entries: Sequence[Entry], patience: Patience, startable: Collection[Entry] = ()
+    host: Host,
+    entries: Sequence[Entry],
+    patience: Patience,
+    startable: Collection[Entry] = (),
+    after_look: Callable[[], None] = lambda: None,
 ) -> dict[Entry, str]:
     """Return the problem of each workload that has one. The `startable` containers are started after a crash."""
     if not patience.stable_time:
@@ -117,6 +121,7 @@ def await_stable(
             watch.look(moment)
             if watch.is_loading and watch.started_at < began + GRACE_SECONDS + patience.ready_timeout:
                 grace_end = host.clock() + GRACE_SECONDS
+        after_look()
         waiting = [watch for watch in watches if watch.may_recover(host.clock(), grace_end)]
         if not waiting:
             return {watch.entry: watch.problem for watch in watches if watch.problem}
@@ -135,7 +140,8 @@ def describe_problems(host: Host, problems: Mapping[Entry, str], playbook: str) 
             errors[entry] += f" Check {read_vitals(host, entry).logs}."
         except BcdError as error:
             errors[entry] += f" {error.message}"
-    for entry in list(errors)[-1:]:
+    last = list(errors.values())[-1:]  # a container that was created again has two entries
+    for entry in [entry for entry, error in errors.items() if error in last]:
         if UNHEALTHY in problems.values():
             errors[entry] += f" For a slow start, raise bcd_{playbook}_ready_timeout."
         errors[entry] += f" To skip this check, set bcd_{playbook}_stable_time to 0 for one run."

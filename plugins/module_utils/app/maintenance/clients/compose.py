@@ -1,0 +1,71 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Compose projects that a service or a script starts. `compose up` ends if the containers that it waits for stop."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+
+from ....engine.host import Host
+from ....system import podman
+from ....system.docker import Container, read_containers
+from ....system.paused import CONTAINER, Pause
+from ....system.unverified import read_unverified
+
+UP = re.compile(r"(^|/)docker[-\0]compose\0(.*\0)?up\0")
+DETACHED = re.compile(r"\0(-d|--detach|--wait)\0")
+FILE = re.compile(r"\0(?:-f\0|--file[=\0])([^\0]+)")
+POLL_SECONDS = 2
+CREATE_SECONDS = 90  # for a boot to create the containers that `compose down` has removed
+START_SECONDS = 900
+
+
+def _command(host: Host, pid: int | str) -> str:
+    return host.read(f"/proc/{pid}/cmdline") or ""
+
+
+def _attached_project(host: Host, pid: int | str) -> list[Container]:
+    """Return the containers of a `compose up` that stays in the foreground."""
+    command = _command(host, pid)
+    if not UP.search(command) or DETACHED.search(command):
+        return []
+    file = FILE.search(command)
+    folder = posixpath.join(host.link(f"/proc/{pid}/cwd") or "/", posixpath.dirname(file[1]) if file else "")
+    return [it for it in read_containers(host) if it.project == posixpath.normpath(folder) and not it.is_one_off]
+
+
+def ending_with(host: Host, pid: int) -> list[str]:
+    """Return the names of the process's containers, if all have GPUs, so that their pause would end it."""
+    running = [container for container in _attached_project(host, pid) if container.is_running]
+    return [it.name for it in running] if all(it.devices or it.uses_variable for it in running) else []
+
+
+def await_start(host: Host, pause: Pause) -> None:
+    """After a boot, let Compose finish its start before the containers are paused again. Raises BcdError."""
+    entries = [entry for entry in pause.of_kind(CONTAINER) if not entry.has_failed]
+    if not entries or pause.boot_id == host.boot_id():
+        return
+    in_podman = {container.id for container in podman.inspect(host, [entry.id for entry in entries])}
+    paused = {entry.name for entry in entries if entry.id not in in_podman}
+    began = host.clock()
+    while host.clock() - began < START_SECONDS:
+        is_missing = not paused <= {container.name for container in read_containers(host)}
+        if not (_is_starting(host, paused) or (is_missing and host.clock() - began < CREATE_SECONDS)):
+            return
+        host.sleep(POLL_SECONDS)
+
+
+def _is_starting(host: Host, paused: set[str]) -> bool:
+    record = read_unverified(host)
+    ran = record["baseline"]["workloads"]["containers"] if record and "workloads" in record.get("baseline", ()) else {}
+    for pid in filter(str.isdecimal, host.names("/proc")):
+        command = _command(host, pid)
+        if UP.search(command) and DETACHED.search(command):
+            return True
+        project = [container for container in _attached_project(host, pid) if container.name in ran]
+        is_unpaused = any(it.name in paused and (it.is_running or it.is_new) for it in project)
+        if is_unpaused and not all(container.is_running for container in project):
+            return True
+    return False

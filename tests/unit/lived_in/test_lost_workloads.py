@@ -10,6 +10,7 @@ from math import inf
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.tenants import end_process, start_guest
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch
@@ -152,6 +153,19 @@ def test_a_front_end_may_crash_until_the_model_has_loaded(host, site, server, po
 
     host.settle = need_server
     assert FINISHED in patch(site, **SWITCH)(hook=changing(server, healthy_after=280), ready_timeout=300).summary
+    assert front.program in host.pids
+
+
+def test_a_container_that_is_linked_to_a_paused_one_starts_after_it(host, site):
+    front, docker = host.run_container("front", "node", "", ""), host.programs["docker"]
+
+    def need_server(_host, argv):
+        if argv[1:] == ("start", front.id) and "vllm" not in host.pids:
+            return Answer(1, "", "Cannot link to a non running container")
+        return docker(host, argv)
+
+    host.programs["docker"] = need_server
+    assert FINISHED in patch(site, **SWITCH)().summary
     assert front.program in host.pids
 
 

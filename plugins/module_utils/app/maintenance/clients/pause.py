@@ -135,13 +135,17 @@ def restore_clients(host: Host, patience: Patience) -> Pause:
     errors = _restore_pods(host, pause)
     if kept := pause.of_kind(HOLD):
         errors.update(holds.restore(host, kept))
-    ended = bystanders.interrupted(host, pause)
+    ended, unstarted = bystanders.interrupted(host, pause), {}
     for entry in ended:  # first, because a server may need its database
-        errors.update(_attempt([entry], containers.start, host, entry))
-    others = [entry for entry in bystanders.restarted(host, pause) if entry not in errors]
-    if local or others:
-        for entry, error in _start_all(host, local, others, patience).items():
-            errors[entry] = holds.describe_missing(host, entry, pause.playbook) or error
+        unstarted.update(_attempt([entry], containers.start, host, entry))
+    failed = _start_all(host, local)
+    for entry in unstarted:  # it may be linked to a container that has started since
+        failed.update(_attempt([entry], containers.start, host, entry))
+    others = bystanders.restarted(host, pause)
+    if started := [entry for entry in (*others, *local) if entry not in failed]:
+        failed.update(_watch_all(host, started, patience))
+    for entry, error in failed.items():
+        errors[entry] = holds.describe_missing(host, entry, pause.playbook) or error
     remaining = [entry._replace(has_failed=True) for entry in errors]
     if has_mismatch(host) or _awaits_driver(host, pause):  # these lack their GPUs, so the repair has to restart them
         remaining += [entry for entry in local if entry not in errors]
@@ -149,7 +153,7 @@ def restore_clients(host: Host, patience: Patience) -> Pause:
     if errors:
         # The API server may return soon. A program that crashes would only pass by chance.
         raise StepFailed(
-            " ".join(dict.fromkeys(errors.values())), retryable=errors.keys().isdisjoint((*local, *others))
+            " ".join(dict.fromkeys(errors.values())), retryable=errors.keys().isdisjoint((*local, *started))
         )
     return pause._replace(entries=tuple(entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended))
 
@@ -181,8 +185,8 @@ def _attempt(entries: Sequence[Entry], operation: Callable[..., None], *argument
     return {}
 
 
-def _start_all(host: Host, entries: Sequence[Entry], others: Sequence[Entry], patience: Patience) -> dict[Entry, str]:
-    """Start services and containers, and return the errors. The `others` have started, and must stay up too."""
+def _start_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
+    """Start services and containers, and return the errors."""
     errors = {}
     for entry in entries:  # all of them first, because one may require another
         errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].allow_start, host, entry))
@@ -190,15 +194,20 @@ def _start_all(host: Host, entries: Sequence[Entry], others: Sequence[Entry], pa
         error = _attempt([entry], LOCAL_KINDS[entry.kind].start, host, entry)
         if entry.was_up:
             errors.update(error)
+    return errors
+
+
+def _watch_all(host: Host, entries: Sequence[Entry], patience: Patience) -> dict[Entry, str]:
+    """Return an error for each started workload that does not work as it did. A bystander may finish."""
     host.sleep(SETTLE_SECONDS)
     proxies = Proxies(host)
     proxies.refresh()
-    errors.update(_watch_servers(host, [entry for entry in entries if entry.computed and entry not in errors]))
-    watched = [entry for entry in (*others, *entries) if entry.is_watched and entry not in errors]
+    errors = _watch_servers(host, [entry for entry in entries if entry.computed])
+    watched = [entry for entry in entries if entry.is_watched and entry not in errors]
     startable = [entry for entry in watched if entry.kind != SERVICE and not entry.computed]
     problems = await_stable(host, watched, patience, startable, proxies.refresh)
     for entry in entries:
-        if entry.was_up and entry not in errors:
+        if entry.kind in LOCAL_KINDS and entry.was_up and entry not in errors:
             errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].require_running, host, entry))
     problems = {entry: problem for entry, problem in problems.items() if entry not in errors}
     return {**errors, **describe_problems(host, problems, patience.playbook)}

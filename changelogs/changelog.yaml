@@ -1286,6 +1286,8 @@ releases:
           pods, unless ``ignoreNewPods`` is set.
         - A new plain hold waits during maintenance, and ``converge`` fails after
           an interrupted patch or pause. The roles' ``ignore_rollout`` overrides both.
+        - A paused workload that crashes or is no longer healthy afterwards fails
+          its host, unless ``bcd_maintenance_stable_time`` is 0.
         - A reboot request spares the GPU workloads of every host, unless ``bcd_reboot_ignore_processes``
           is set.
         - A rollback also restores the driver's package locks and pin.

@@ -258,7 +258,7 @@ def test_a_reboot_names_what_it_ends_for_good(host):
     )
     summary = maintain(host, "reboot", bcd_reboot_request="2027-01").messages
     down = "container migration, container systemd-queue"
-    failed = "service enabled.service, service wanted.service, which has failed"
+    failed = "service enabled.service, service wanted.service, which failed"
     assert f"Did not come back (1): host: {down}; {failed}; {lost}" in summary
 
 

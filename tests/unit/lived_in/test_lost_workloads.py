@@ -188,7 +188,7 @@ def test_a_service_that_fails_at_boot_is_named(host, site):
     add(host, "/system.slice/postgresql.service", "postgres")
     hook = after("reboot", lambda: host.services.state.update({"postgresql.service": "failed"}))
     lost = line(patch(site, **SWITCH)(hook=hook), "Did not come back")
-    assert lost.endswith(": service postgresql.service, which has failed.")
+    assert lost.endswith(": service postgresql.service, which failed.")
 
 
 @pytest.mark.parametrize("place", ["container bench", "service tune.service", "service cron.service"])

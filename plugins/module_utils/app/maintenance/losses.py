@@ -51,7 +51,7 @@ def find_losses(host: Host, patience: Patience) -> dict[str, str]:
         if vitals.is_running and entry in problems:
             losses[f"{entry.kind} {entry.name}"] = f"which {problems[entry]}"
         elif vitals.has_crashed or (has_rebooted and not vitals.is_running):
-            losses[f"{entry.kind} {entry.name}"] = "which has failed" if entry.kind == SERVICE else ""
+            losses[f"{entry.kind} {entry.name}"] = "which failed" if entry.kind == SERVICE else ""
     return losses
 
 

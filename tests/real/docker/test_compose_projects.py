@@ -29,9 +29,11 @@ PROXIES = {
     "haproxy": ("/usr/sbin/haproxy -W -db -f /site/haproxy", "listen web\nbind :80\nserver model model:8000\n"),
 }
 SERVE = "echo 'sleep 20; echo answer > /index.html; httpd -f -p 8000; exit' > /server.sh"
+NEEDS_MODEL = {"model": {"condition": "service_healthy"}}
 STARTS = {
     "detached": "Type=oneshot\nRemainAfterExit=yes\nExecStart=docker compose up -d\nExecStop=docker compose down",
     "attached": "ExecStart=docker compose up\nExecStop=docker compose down\nRestart=always",
+    "aborts": "ExecStart=docker compose up --abort-on-container-exit\nExecStop=docker compose down",
     "kept": "ExecStart=docker compose up",
 }
 
@@ -49,8 +51,7 @@ def model():
 def proxy(name):
     volumes = [f"/proxies{path}:{path}:ro" for path in ("/usr", "/lib", "/lib64", "/etc/passwd", "/etc/group")]
     script = f"mkdir -p /var/lib/nginx; exec {PROXIES[name][0]}"
-    needs = {"model": {"condition": "service_healthy"}}
-    return service(name, script, volumes=[*volumes, "/site:/site"], depends_on=needs)
+    return service(name, script, volumes=[*volumes, "/site:/site"], depends_on=NEEDS_MODEL)
 
 
 @pytest.fixture(scope="module")
@@ -98,6 +99,15 @@ def test_proxies_find_the_model_after_its_pause(host):
     change_driver(host)
     assert address(host, "model") != before
     assert [name for name in PROXIES if not answers(host, name)] == []
+
+
+def test_a_worker_that_exits_without_its_model_is_started_again(host):
+    script = "while wget -q -O /dev/null http://model:8000/; do sleep 1; done; exit 1"
+    worker = service("worker", script, depends_on=NEEDS_MODEL)
+    host.write("/site/compose.yml", json.dumps({"services": model() | worker}))
+    host.run("cd /site; docker compose up -d")
+    change_driver(host)
+    assert "worker" in host.run("docker ps --format={{.Names}}").stdout.split()
 
 
 @pytest.mark.parametrize(("start", "is_alone"), [*((start, False) for start in STARTS), ("attached", True)])

@@ -75,17 +75,25 @@ def new_entries(host: Host, running: Sequence[Running], paused: Sequence[Entry])
     return [Entry(BYSTANDER, container.name, container.id, _epoch(host)) for container in others]
 
 
-def interrupted(host: Host, pause: Pause) -> list[Entry]:
-    """Return the bystanders that a restart of the host or of Docker has left down. Any other has finished its work."""
-    entries = restarted(host, pause)
+def affected(host: Host, pause: Pause) -> list[Entry]:
+    """Return the bystanders under which the host or Docker has restarted, and those in a paused one's project.
+
+    One that has exited without an error or was stopped by hand has finished its work.
+    """
+    paused = pause.of_kind(CONTAINER)
+    entries = [entry for entry in pause.of_kind(BYSTANDER) if all(entry.id != it.id for it in paused)]
+    if not entries:
+        return []
+    projects = {container.project for container in containers.find_all(host, paused).values()} - {""}
+    siblings = {entry: it for entry, it in containers.find_all(host, entries).items() if it.project in projects}
+    needed = {entry for entry, it in siblings.items() if it.is_running or (it.has_crashed and not it.is_kept)}
+    return [entry for entry in entries if entry.setting != _epoch(host) or entry in needed or entry.has_failed]
+
+
+def not_running(host: Host, entries: Sequence[Entry]) -> list[Entry]:
+    """Return the bystanders that are down."""
     running = {entry for entry, container in containers.find_all(host, entries).items() if container.is_running}
     return [entry for entry in entries if entry not in running]
-
-
-def restarted(host: Host, pause: Pause) -> list[Entry]:
-    """Return the bystanders under which the host or Docker has restarted."""
-    paused = {entry.id for entry in pause.of_kind(CONTAINER)}  # by a later run
-    return [entry for entry in pause.of_kind(BYSTANDER) if entry.id not in paused and entry.setting != _epoch(host)]
 
 
 def _epoch(host: Host) -> str:

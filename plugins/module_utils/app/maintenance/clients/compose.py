@@ -16,6 +16,7 @@ from ....system.unverified import read_unverified
 
 UP = re.compile(r"(^|/)docker[-\0]compose\0(.*\0)?up\0")
 DETACHED = re.compile(r"\0(-d|--detach|--wait)\0")
+ABORTS = re.compile(r"\0--(abort-on-container-|exit-code-from)")
 FILE = re.compile(r"\0(?:-f\0|--file[=\0])([^\0]+)")
 POLL_SECONDS = 2
 CREATE_SECONDS = 90  # for a boot to create the containers that `compose down` has removed
@@ -37,9 +38,11 @@ def _attached_project(host: Host, pid: int | str) -> list[Container]:
 
 
 def ending_with(host: Host, pid: int) -> list[str]:
-    """Return the names of the process's containers, if all have GPUs, so that their pause would end it."""
+    """Return the names of the process's containers, if the pause of those with GPUs would end it."""
     running = [container for container in _attached_project(host, pid) if container.is_running]
-    return [it.name for it in running] if all(it.devices or it.uses_variable for it in running) else []
+    has_gpu = [bool(container.devices or container.uses_variable) for container in running]
+    ends = all(has_gpu) or (any(has_gpu) and ABORTS.search(_command(host, pid)))
+    return [container.name for container in running] if ends else []
 
 
 def await_start(host: Host, pause: Pause) -> None:

@@ -76,6 +76,13 @@ def find_containers(host: Host, processes: Sequence[Process], selection: Selecti
     return [*(client for client in clients.values() if client.id not in sidecars), *sidecars.values()]
 
 
+def with_attached(host: Host, processes: Sequence[Process], clients: Sequence[Client]) -> list[Client]:
+    """Add the other containers that services run. They would stop with their service, and may have jobs."""
+    names = set(run_by_services(host, processes)) - {client.name for client in clients}
+    others = [container for container in running_containers(host) if container.name in names]
+    return [*clients, *(_client(host, it, members_of(it, processes), has_service=True) for it in others)]
+
+
 def _can_restart(client: Client) -> bool:
     return not (client.obstacle or client.job)
 

@@ -67,7 +67,7 @@ def find_clients(real: Host, selection: Selection) -> list[Client]:
         return kept
     processes = read_processes(host)
     found = containers.find_containers(host, processes, selection)
-    clients = services.find_services(host, processes, selection, found)
+    clients = services.find_services(host, processes, selection, containers.with_attached(host, processes, found))
     attached = {container for service in clients for container in service.containers}
     clients += [client for client in found if client.id[:12] not in attached]  # its service would start it again
     if selection.pods and has_driver:
@@ -135,13 +135,13 @@ def restore_clients(host: Host, patience: Patience) -> Pause:
     errors = _restore_pods(host, pause)
     if kept := pause.of_kind(HOLD):
         errors.update(holds.restore(host, kept))
-    ended, unstarted = bystanders.interrupted(host, pause), {}
+    others = bystanders.affected(host, pause)
+    ended, unstarted = bystanders.not_running(host, others), {}
     for entry in ended:  # first, because a server may need its database
         unstarted.update(_attempt([entry], containers.start, host, entry))
     failed = _start_all(host, local)
     for entry in unstarted:  # it may be linked to a container that has started since
         failed.update(_attempt([entry], containers.start, host, entry))
-    others = bystanders.restarted(host, pause)
     if started := [entry for entry in (*others, *local) if entry not in failed]:
         failed.update(_watch_all(host, started, patience))
     for entry, error in failed.items():

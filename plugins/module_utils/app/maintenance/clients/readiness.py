@@ -53,7 +53,7 @@ def _client(host: Host, entry: Entry) -> Client:
     named = Selection(services=[entry.name]) if entry.kind == SERVICE else Selection(containers=[entry.name])
     found = containers.find_containers(host, processes, named)
     if entry.kind == SERVICE:
-        found = services.find_services(host, processes, named, found)
+        found = services.find_services(host, processes, named, containers.with_attached(host, processes, found))
     return next((client for client in found if client.name == entry.name), Client(entry.kind, entry.name))
 
 

@@ -67,7 +67,8 @@ def find_services(
         if name not in named and not has_gpu(members):
             continue
         outside = [process for process in own if process.pid not in pids]
-        has_named_containers = bool(attached) and all(it.name in selection.containers for it in attached)
+        on_gpus = [it.name for it in attached if has_gpu([member for member in members if member.pid in it.pids])]
+        has_named_containers = bool(on_gpus) and set(on_gpus).issubset(selection.containers)
         state = unit_state(host, name)
         if state in RUNNING_STATES:
             client = client_of(SERVICE, name, members)._replace(

@@ -74,7 +74,13 @@ def test_a_rollback_gives_it_the_earlier_driver(host, tmp_path):
     tasks = tmp_path / "verify.yml"
     library = f"{LIBRARIES}/libnvidia-ml.so.{NEW}"  # an earlier mount leaves an empty file
     tasks.write_text(f"- ansible.builtin.command: docker exec held /bin/sh -c '[ -s {library} ]'\n")
-    given = {"keep_holds": True, "pause_containers": "held", "rollback": True, "verify_tasks": str(tasks)}
+    given = {
+        "keep_holds": True,
+        "pause_containers": "held",
+        "rollback": True,
+        "stable_time": 5,
+        "verify_tasks": str(tasks),
+    }
     run = roll_out(host, NEWEST, **{f"bcd_rollout_{name}": value for name, value in given.items()})
     assert "rolled back and verified" in run.messages, run.messages
     assert NEWEST in host.read("/var/log/dpkg.log")

@@ -59,6 +59,7 @@ class Container:
     started_at: float = 0
     exit_code: int = 0
     restarts: int = 0
+    project: str = ""
 
     @property
     def id(self):
@@ -219,6 +220,8 @@ class DockerServer(LivedInHost):
             "RestartCount": container.restarts,
         }
         config["State"]["ExitCode"] = container.exit_code
+        if container.project:
+            config["Config"]["Labels"] = {"com.docker.compose.project.working_dir": container.project}
         if container.is_crashing:
             config["State"].update(Restarting=True, ExitCode=1, Pid=0)
             self.end(container.program)

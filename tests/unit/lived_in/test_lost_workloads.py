@@ -10,6 +10,8 @@ from math import inf
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.model import Selection
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.pause import find_clients
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.tenants import end_process, start_guest
@@ -17,6 +19,7 @@ from tests.unit.lived_in.maintenance import assert_done, driver_change, patch
 from tests.unit.lived_in.test_gpu_units import on
 from tests.unit.lived_in.test_restart_workloads import SWITCH, line, repair
 from tests.unit.lived_in.test_user_work import CHECKED, LOGIN, add, bench
+from tests.unit.lived_in.test_verification import after
 from tests.unit.rollout.clock import Killed
 
 pytestmark = [pytest.mark.slow, on("docker")]
@@ -28,16 +31,6 @@ FAULTS = {
     "crashes late": ({"lifetime": 45}, "stay up"),
     "unhealthy": ({"healthy_after": inf}, "has not become healthy"),
 }
-
-
-def after(operation, effect):
-    def hook(name, perform):
-        result = perform()
-        if name == operation:
-            effect()
-        return result
-
-    return hook
 
 
 def changing(container, **fields):
@@ -173,6 +166,24 @@ def test_a_front_end_that_crashes_during_a_reload_is_named(host, site):
     front = host.run_container("front", "node", "", "")
     run = driver_change(site)(hook=changing(front, lifetime=1), **SWITCH)
     assert line(run, "Did not come back").endswith(": container front.")
+
+
+@pytest.mark.parametrize(
+    ("option", "named", "paused"),
+    [
+        ("", ["llm-serve-1"], {"llm-serve-1", "gpu-metrics"}),
+        ("", ["llm-serve-1", "notebook", "transcoder"], {"site.service"}),
+        ("--abort-on-container-exit", ["llm-serve-1"], set()),
+    ],
+)
+def test_names_pause_no_more_of_a_project_in_the_foreground_than_they_must(host, option, named, paused):
+    for container in host.containers:
+        container.project = "/site"
+        host.start(container)
+    host.services.add("site.service", active=True)
+    add(host, "/system.slice/site.service", f"docker compose -f /site/compose.yml up {option}")
+    clients = find_clients(host, Selection(containers=named))
+    assert {client.name for client in clients if client.pauses} == {"netdata.service", *paused}
 
 
 def test_monitors_alone_are_not_watched(host, site):

@@ -45,6 +45,12 @@ def ending_with(host: Host, pid: int) -> list[str]:
     return [container.name for container in running] if ends else []
 
 
+def outlasts_one(host: Host, pid: int) -> bool:
+    """Return whether this is a `compose up` that goes on while any of its containers does."""
+    command = _command(host, pid)
+    return bool(UP.search(command)) and not ABORTS.search(command)
+
+
 def await_start(host: Host, pause: Pause) -> None:
     """After a boot, let Compose finish its start before the containers are paused again. Raises BcdError."""
     entries = [entry for entry in pause.of_kind(CONTAINER) if not entry.has_failed]

@@ -69,6 +69,9 @@ def find_clients(real: Host, selection: Selection) -> list[Client]:
     found = containers.find_containers(host, processes, selection)
     clients = services.find_services(host, processes, selection, containers.with_attached(host, processes, found))
     attached = {container for service in clients for container in service.containers}
+    for service in clients:
+        if not service.pauses and any(compose.outlasts_one(host, pid) for pid in service.pids):
+            attached -= {it.id[:12] for it in found if it.pauses and not it.is_workload} & set(service.containers)
     clients += [client for client in found if client.id[:12] not in attached]  # its service would start it again
     if selection.pods and has_driver:
         clients += pods.find_pods(host, processes)

@@ -67,12 +67,11 @@ def find_services(
         if name not in named and not has_gpu(members):
             continue
         outside = [process for process in own if process.pid not in pids]
-        on_gpus = [it.name for it in attached if has_gpu([member for member in members if member.pid in it.pids])]
-        has_named_containers = bool(on_gpus) and set(on_gpus).issubset(selection.containers)
         state = unit_state(host, name)
         if state in RUNNING_STATES:
+            is_named = name in named or _has_named_containers(attached, members, selection)
             client = client_of(SERVICE, name, members)._replace(
-                pauses=name in named or has_named_containers or _is_monitor(name, members),
+                pauses=is_named or _is_monitor(name, members),
                 is_up=state in ACTIVE_STATES,
                 job=next((it.job for it in attached if it.job), "") or find_service_job(host, outside),
             )
@@ -80,6 +79,13 @@ def find_services(
                 client = client._replace(pauses=selection.covers(name), is_workload=True)
             clients[name] = client
     return _with_dependents(host, clients, groups, selection.workloads)
+
+
+def _has_named_containers(attached: Sequence[Client], members: Sequence[Process], selection: Selection) -> bool:
+    """Return whether the site has named each of a service's GPU containers that is no monitor."""
+    groups = {it.name: [process for process in members if process.pid in it.pids] for it in attached}
+    names = {name for name, group in groups.items() if has_gpu(group) and not only_monitor(group)}
+    return bool(names) and names.issubset(selection.containers)
 
 
 def _is_monitor(name: str, members: Sequence[Process]) -> bool:

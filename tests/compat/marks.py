@@ -7,13 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.compat.versions import RELEASES
-
 
 def newest_in_ci(releases):
     """Return a parameter for each release. CI runs the newest, and `make test-matrix` the others too."""
     *older, newest = releases
     return [*(pytest.param(commit, marks=pytest.mark.matrix) for commit in older), newest]
-
-
-every_release_in_ci = pytest.mark.parametrize("release", RELEASES, indirect=True)

@@ -1,7 +1,10 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The working tree keeps the public interface of every release."""
+"""The working tree keeps the public interface of every release.
+
+CI compares it with the newest, which has passed the same comparison with the others.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,6 @@ import copy
 
 import pytest
 
-from tests.compat.marks import every_release_in_ci
 from tests.compat.surface import find_breaks, read_options, read_surface
 from tests.compat.versions import extract_release
 from tests.source.variable_names import documented_names, warnings_about
@@ -25,13 +27,11 @@ def working(current):
     return read_surface(current)
 
 
-@every_release_in_ci
 def test_nothing_public_was_removed_or_changed(released, working):
     breaks = list(find_breaks(released, working))
     assert not breaks, "\n".join(breaks)
 
 
-@every_release_in_ci
 def test_every_part_of_the_interface_is_read(released):
     assert all(released.values())
     assert released["module"]["cdi_holds"]["options"]["assignments"]["options"]["allocation_id"]["required"]
@@ -43,7 +43,6 @@ def test_every_part_of_the_interface_is_read(released):
     assert "--json" in released["program"]["subcommands"]["status"]
 
 
-@every_release_in_ci
 def test_every_variable_that_the_release_documented_is_known(release):
     names = documented_names(release.source)
     assert "bcd_converge_units" in names

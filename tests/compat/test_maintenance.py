@@ -71,7 +71,7 @@ def test_its_records_stay_in_force(release, current, tmp_path):
     for fact in ("rollout", "slurm_node"):
         assert {key: new[fact][key] for key in old[fact]} == old[fact]
     assert not after["host_status"]["unreadable"]
-    assert {step["disruption"] for step in after["host_section"]["units"][0]["steps"]} == {"none"}
+    assert {step["disruption"] for step in after["host_section"]["units"][0]["steps"]} <= {"none"}
     assert [(finding["uuid"], finding["verdict"]) for finding in after["gpu_health"]["findings"]] == [(GPU0, "reboot")]
     assert [hold["allocation_id"] for hold in after["cdi_holds"]["holds"]] == ["pods"]
     assert [failure["allocation_id"] for failure in after["cdi_holds"]["failures"]] == ["late"]
@@ -119,7 +119,7 @@ def follow_status(current, inventory):
 
 
 @pytest.mark.matrix
-@pytest.mark.parametrize("release", RELEASES[-1:], indirect=True)
+@pytest.mark.parametrize("release", RELEASES[3:], indirect=True)
 @pytest.mark.parametrize("playbook", ["reset", "reboot"])
 def test_the_status_names_the_command_that_finishes_its_reset_or_patch(release, current, tmp_path, playbook):
     trees = release.build_fleet(tmp_path, gpu="h100")

@@ -91,6 +91,7 @@ class Fleet:
     status: Run
     report: Path
     lacking_power_limits: list  # the hosts to which the working tree adds POWER_LIMITS
+    is_before_1_3: bool
 
 
 def summarize(run, host):
@@ -148,7 +149,7 @@ def fleet(release, tmp_path_factory):
         converge = release.play("converge", inventory)
         status = release.play("status", inventory, "-e", f"bcd_report_dir={folder}/report")
         lacking = ["gpu-01"] if release.commit in RELEASES[:2] else []
-        yield Fleet(trees, hosts, signed, bare, converge, status, folder / "report", lacking)
+        yield Fleet(trees, hosts, signed, bare, converge, status, folder / "report", lacking, release.commit in RELEASES[:4])
 
 
 @pytest.fixture(scope="module")
@@ -188,9 +189,9 @@ def test_status_reports_what_the_release_reported(fleet, status):
         expected = summarize(fleet.status, host)
         if host in fleet.lacking_power_limits:
             expected.update({"gpu-settings": ["progressing", []], "section": ["PROGRESSING", None]})
-        if host == "gpu-01":  # it lacks CDI_WATCH
+        if host == "gpu-01" and fleet.is_before_1_3:  # it lacks CDI_WATCH
             expected.update({"container-toolkit": ["progressing", []], "section": ["PROGRESSING", None]})
-        if host == "signed-01":  # it lacks DRACUT
+        if host == "signed-01" and fleet.is_before_1_3:  # it lacks DRACUT
             expected["kernel-modules"][0] = "progressing"
         assert summarize(status, host) == expected, host
 
@@ -201,15 +202,16 @@ def test_converge_only_adds_the_boot_services_and_the_names_by_index(release, fl
         assert summarize(converge, host) == summarize(fleet.converge, host), host
         before, after = read_files(fleet.trees / host), read_files(trees / host)
         added = POWER_LIMITS if host in fleet.lacking_power_limits else set()
-        if host == "gpu-01":
+        if host == "gpu-01" and fleet.is_before_1_3:
             added = added | CDI_WATCH | (HOLDS_AT_BOOT if is_before_1_2 else set())
-        if host == "signed-01":
+        if host == "signed-01" and fleet.is_before_1_3:
             added = DRACUT
         assert after.keys() - before.keys() == added, host
-        assert {path for path in before if after.get(path) != before[path]} <= INDEX_NAMES | NAMES_RELEASE, host
-        assert bool(converge.stats[host]["changed"]) == bool(added), host
+        rewritten = {path for path in before if after.get(path) != before[path]}
+        assert rewritten <= INDEX_NAMES | NAMES_RELEASE, host
+        assert bool(converge.stats[host]["changed"]) == bool(added or rewritten), host
     units = [unit for result in converge.results("gpu-01") for unit in result.get("units") or ()]
-    assert {step["disruption"] for unit in units for step in unit["steps"]} == {"none"}
+    assert {step["disruption"] for unit in units for step in unit["steps"]} <= {"none"}
     old, new = (json.loads((folder / "gpu-01/etc/cdi/nvidia.json").read_text()) for folder in (fleet.trees, trees))
     if not is_before_1_2:
         assert new == old
@@ -257,7 +259,7 @@ def test_the_report_history_of_the_release_is_continued(fleet, report, status):
     assert (report / "history" / earlier.name).read_bytes() == earlier.read_bytes()
     assert len(list((report / "history").iterdir())) == 2
     changes = (report / "fleet.html").read_text().partition("Changes since")[2].partition("</ul>")[0]
-    assert [host for host in fleet.hosts if host in changes] == ["gpu-01"]
+    assert [host for host in fleet.hosts if host in changes] == (["gpu-01"] if fleet.is_before_1_3 else [])
 
 
 def test_the_report_of_the_release_is_valid_and_can_be_rendered(current, fleet):

@@ -25,6 +25,7 @@ RELEASES = [
     "9e28f783",  # 1.0.0
     "19e96ed8",  # 1.1.0
     "412c3381",  # 1.2.0
+    "af9f8aa9",  # 1.3.0
 ]
 
 CHECKOUT = Path(__file__).resolve().parents[2]

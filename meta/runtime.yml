@@ -4,34 +4,6 @@
 ---
 requires_ansible: ">=2.16.0"
 plugin_routing:
-  filter:
-    reboot_elsewhere:
-      deprecation: &unused
-        removal_version: 2.0.0
-        warning_text: >-
-          The playbooks no longer use it. Run bettercompute.bcd.rollout or bettercompute.bcd.reboot instead.
-          It will keep working; the notice of removal is one that Ansible requires.
-    reboot_end:
-      deprecation: *unused
-    reboot_plan:
-      deprecation: *unused
-    reboot_stays_up:
-      deprecation: *unused
-    reboot_turns:
-      deprecation: *unused
-    rollout_assess:
-      deprecation: *unused
-    rollout_obstacle:
-      deprecation: *unused
-    rollout_pass:
-      deprecation: *unused
-    rollout_plan:
-      deprecation: *unused
-    rollout_report:
-      deprecation: *unused
-  lookup:
-    rollout_options:
-      deprecation: *unused
   # For the AWX inventory sync, which must fail in an image without this collection
   inventory:
     _ini:

@@ -1,10 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The deprecated filters. Each has its documentation in the YAML file of its name.
-
-Ansible loads every file to find one filter, and would warn of each file that has a deprecated filter's name.
-"""
+"""The superseded filters. Each has its documentation in the YAML file of its name."""
 
 from __future__ import annotations
 

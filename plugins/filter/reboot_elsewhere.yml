@@ -6,11 +6,8 @@ DOCUMENTATION:
   name: reboot_elsewhere
   short_description: Find the pool members that are outside a rolling reboot
   version_added: 0.1.0
-  deprecated:
-    removed_in: 2.0.0
-    why: The playbooks no longer use it.
-    alternative: The playbook bettercompute.bcd.reboot.
   description:
+    - Superseded by the playbook C(bettercompute.bcd.reboot), which does not use it. It keeps working.
     - Returns the hosts that C(--limit) or C(bcd_hosts) excludes from the run, but that count towards a pool's
       disruption
       budget.

@@ -6,11 +6,8 @@ DOCUMENTATION:
   name: reboot_end
   short_description: Summarize the outcome of a rolling reboot
   version_added: 0.1.0
-  deprecated:
-    removed_in: 2.0.0
-    why: The playbooks no longer use it.
-    alternative: The playbook bettercompute.bcd.reboot.
   description:
+    - Superseded by the playbook C(bettercompute.bcd.reboot), which does not use it. It keeps working.
     - Combines the C(bcd_reboot_outcome) variables of all hosts into statistics and messages.
   positional: variables
   options:

@@ -6,11 +6,8 @@ DOCUMENTATION:
   name: reboot_plan
   short_description: Plan the waves of a rolling reboot
   version_added: 0.1.0
-  deprecated:
-    removed_in: 2.0.0
-    why: The playbooks no longer use it.
-    alternative: The playbook bettercompute.bcd.reboot.
   description:
+    - Superseded by the playbook C(bettercompute.bcd.reboot), which does not use it. It keeps working.
     - Groups hosts into waves so that no pool exceeds its disruption budget, and spreads each pool's waves across its
       sites.
     - Reads each host's pool from C(bcd_pool) and its site from C(bcd_site). Hosts without a pool form one pool

@@ -6,11 +6,8 @@ DOCUMENTATION:
   name: reboot_stays_up
   short_description: Check whether a host must be skipped just before its reboot
   version_added: 0.1.0
-  deprecated:
-    removed_in: 2.0.0
-    why: The playbooks no longer use it.
-    alternative: The playbook bettercompute.bcd.reboot.
   description:
+    - Superseded by the playbook C(bettercompute.bcd.reboot), which does not use it. It keeps working.
     - Repeats the checks of P(bettercompute.bcd.reboot_plan#filter) just before a host is cordoned and rebooted, because
       the plan may be hours old.
   options:

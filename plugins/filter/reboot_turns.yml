@@ -6,11 +6,8 @@ DOCUMENTATION:
   name: reboot_turns
   short_description: Decide the action for each host in a reboot wave
   version_added: 0.1.0
-  deprecated:
-    removed_in: 2.0.0
-    why: The playbooks no longer use it.
-    alternative: The playbook bettercompute.bcd.reboot.
   description:
+    - Superseded by the playbook C(bettercompute.bcd.reboot), which does not use it. It keeps working.
     - Recalculates each pool's disruption budget from the C(bcd_reboot_outcome) variables of the earlier waves.
     - After a host fails, no more hosts in its pool are rebooted.
   positional: variables, batch

@@ -6,11 +6,8 @@ DOCUMENTATION:
   name: rollout_assess
   short_description: Decide what a rollout does with a host
   version_added: 1.0.0
-  deprecated:
-    removed_in: 2.0.0
-    why: The playbooks no longer use it.
-    alternative: The playbook bettercompute.bcd.rollout.
   description:
+    - Superseded by the playbook C(bettercompute.bcd.rollout), which does not use it. It keeps working.
     - Decides from a host's facts and plan whether it needs a change and a drain, and whether it may start.
   positional: plan, options
   options:

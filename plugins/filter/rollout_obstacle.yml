@@ -6,11 +6,8 @@ DOCUMENTATION:
   name: rollout_obstacle
   short_description: Check that nothing uses a drained host
   version_added: 1.0.0
-  deprecated:
-    removed_in: 2.0.0
-    why: The playbooks no longer use it.
-    alternative: The playbook bettercompute.bcd.rollout.
   description:
+    - Superseded by the playbook C(bettercompute.bcd.rollout), which does not use it. It keeps working.
     - Finds the holds, virtual machines, Slurm jobs, GPU pods and GPU processes that remain after a drain.
   positional: options
   options:

@@ -6,11 +6,8 @@ DOCUMENTATION:
   name: rollout_pass
   short_description: Decide what follows from a pass in a rollout
   version_added: 1.0.0
-  deprecated:
-    removed_in: 2.0.0
-    why: The playbooks no longer use it.
-    alternative: The playbook bettercompute.bcd.rollout.
   description:
+    - Superseded by the playbook C(bettercompute.bcd.rollout), which does not use it. It keeps working.
     - Judges the units that a pass applied.
   options:
     _input:

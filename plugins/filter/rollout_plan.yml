@@ -6,11 +6,8 @@ DOCUMENTATION:
   name: rollout_plan
   short_description: Plan the waves of a rollout
   version_added: 1.0.0
-  deprecated:
-    removed_in: 2.0.0
-    why: The playbooks no longer use it.
-    alternative: The playbook bettercompute.bcd.rollout.
   description:
+    - Superseded by the playbook C(bettercompute.bcd.rollout), which does not use it. It keeps working.
     - Plans a canary and then doubling waves in each pool, from the variables that the playbook's first play sets.
   positional: variables
   options:

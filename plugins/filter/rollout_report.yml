@@ -6,11 +6,8 @@ DOCUMENTATION:
   name: rollout_report
   short_description: Describe the progress or the result of a rollout
   version_added: 1.0.0
-  deprecated:
-    removed_in: 2.0.0
-    why: The playbooks no longer use it.
-    alternative: The playbook bettercompute.bcd.rollout.
   description:
+    - Superseded by the playbook C(bettercompute.bcd.rollout), which does not use it. It keeps working.
     - Combines the outcomes of the hosts into statistics and messages.
   positional: variables
   options:

@@ -9,11 +9,8 @@ DOCUMENTATION = r"""
 name: rollout_options
 short_description: Read and check the variables of the rollout playbook
 version_added: 1.0.0
-deprecated:
-  removed_in: 2.0.0
-  why: The playbooks no longer use it.
-  alternative: The playbook bettercompute.bcd.rollout.
 description:
+  - Superseded by the playbook C(bettercompute.bcd.rollout), which does not use it. It keeps working.
   - Returns the host's C(bcd_rollout_*) variables without their prefix, with defaults. Fails if one is invalid or
     cannot be rendered.
   - The waves follow C(bcd_rollout_max_unavailable), C(bcd_rollout_canary) and C(bcd_rollout_dry_run).

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A rollout's plan and report from a playbook's variables, for the deprecated filters."""
+"""A rollout's plan and report from a playbook's variables, for the superseded filters."""
 
 from __future__ import annotations
 

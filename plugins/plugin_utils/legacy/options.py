@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The result of the lookup rollout_options, which the deprecated filters take."""
+"""The result of the lookup rollout_options, which the superseded filters take."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Decide each wave from the outcomes of the earlier ones, for the deprecated filters. The playbooks use schedule.py."""
+"""Decide each wave from the outcomes of the earlier ones, for the superseded filters. The playbooks use schedule.py."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ A host's action is its "turn" in the plan. `reboot`, `change` and `reset` use th
 a host that was rebooted earlier, `release` uncordons one that an earlier run cordoned, and `roll back` restores one
 that failed. These make nothing unavailable, so they always run, and first, because a failure there stops the pool.
 
-The plan is a mapping of plain values, which the deprecated filters return:
+The plan is a mapping of plain values, which the superseded filters return:
 
     waves      hosts by wave, in order; queue, the same in one list; sizes, how many each wave has
     turns      host in the queue -> its turn

@@ -26,10 +26,3 @@ def test_the_parameters_are_the_documented_options(file: str) -> None:
             documentation = yaml.safe_load((FOLDER / f"{name}.yml").read_text())["DOCUMENTATION"]
         parameters = list(inspect.signature(function).parameters)
         assert {"_input", *parameters[1:]} == set(documentation["options"])
-
-
-def test_no_file_has_the_name_of_a_deprecated_filter() -> None:
-    """Ansible would warn of it in every run that uses any of the collection's filters."""
-    deprecated = yaml.safe_load((TOP / "meta/runtime.yml").read_text())["plugin_routing"]["filter"]
-    assert deprecated.keys() == {path.stem for path in FOLDER.glob("*.yml")}
-    assert not deprecated.keys() & {path.stem for path in FOLDER.glob("*.py")}

@@ -37,13 +37,13 @@ options:
     description:
       - The host's complete section, in the format of O(bettercompute.bcd.host_section#module:units). Alternative
         spellings are normalized before signing, because hosts parse the signed body strictly.
-      - V({}) removes all units. If omitted, the spec does not manage units.
+      - V({}) removes all units. If omitted, the spec does not manage units, unless it is O(complete).
       - At least one of O(host) and O(devices) is required.
     type: dict
   devices:
     description:
       - The complete list of allocations to hold, in the format of O(bettercompute.bcd.cdi_holds#module:assignments).
-      - V([]) releases all holds. If omitted, the spec does not manage holds.
+      - V([]) releases all holds. If omitted, the spec does not manage holds, unless it is O(complete).
     type: list
     elements: dict
     suboptions:
@@ -110,6 +110,17 @@ options:
       instance_id:
         description: Accepted and ignored.
         type: str
+  complete:
+    description:
+      - Whether to sign the spec as the node's whole desired state. B(An omitted section is then empty), so the host
+        removes all its units or releases all its holds.
+      - An invalid assignment is signed with a warning. It fails alone on the host, with V(invalid-assignment), and a
+        hold of its ID stays. It must still have the required options and their types.
+      - Adding this option changes the content, so increase O(generation). An installed helper or agent must be of
+        release 1.3.0 or later.
+    type: bool
+    default: false
+    version_added: 1.4.0
   private_key:
     description:
       - The signer's unencrypted private key, as PEM text (for example from a vaulted variable) or as the path of a PEM
@@ -228,6 +239,7 @@ OPTIONS = {
     "generation": {"type": "int", "required": True},
     "host": {"type": "dict"},
     "devices": {"type": "list", "elements": "dict", "options": ASSIGNMENT_OPTIONS},
+    "complete": {"type": "bool", "default": False},
     "private_key": {"type": "str", "required": True, "no_log": True},
     "certificates": {"type": "list", "elements": "str", "required": True},
     "trust_bundle": {"type": "dict"},

@@ -50,8 +50,9 @@ def render_desired_state(
     generation: int,
     host: Mapping[str, Mapping[str, Any]] | None,
     devices: Sequence[Mapping[str, Any]] | None,
+    complete: bool = False,
 ) -> bytes:
-    """Return the canonical body of a desired state. A part that is None is left unmanaged.
+    """Return the canonical body of a desired state. A part that is None is left unmanaged, or if `complete` empty.
 
     Raises Refused for a body that hosts would reject.
     """
@@ -62,6 +63,8 @@ def render_desired_state(
     if host is None and devices is None:
         raise Refused("The spec has neither host nor devices. Set at least one of them.")
     body: dict[str, Any] = {"kind": "DesiredState", "node_id": node_id, "generation": generation}
+    if complete:
+        body["complete"] = True
     if host is not None:
         body["host"] = [{"unit": unit, "settings": _canonical_text(unit, host[unit])} for unit in in_order(host)]
     if devices is not None:

@@ -15,12 +15,13 @@ from ...engine.host import Host
 from ...errors import BcdError, Refused
 from ...formats.strict_json import excerpt
 from ...holds import assignment
+from ...holds.rejected import split_assignments
 from ...trust import signing
 from ...trust.envelope import render_envelope
 from ...units import registry
 from ...units.normalize import normalize_units
 from ..run.agreement import without_nulls
-from ..run.result import error_result
+from ..run.result import error_result, with_warnings
 
 PEM = "-----BEGIN "  # openssl may print something above it
 
@@ -36,12 +37,14 @@ def sign_result(params: Mapping[str, Any]) -> dict[str, Any]:
 def _sign(params: Mapping[str, Any], local_host: Host) -> dict[str, Any]:
 
     host, devices = params["host"], None if params["devices"] is None else without_nulls(params["devices"])
+    is_complete = bool(params.get("complete"))
     try:
-        _check(host, devices)  # valid input is signed as written: a host refuses a second body for one generation
+        _check_units(host)  # valid input is signed as written: a host refuses a second body for one generation
     except Refused:
         host = host and normalize_units(host)
-        _check(host, devices)
-    text = signing.render_desired_state(params["node_id"], params["generation"], host, devices)
+        _check_units(host)
+    warnings = _check_devices(devices or [], is_complete)
+    text = signing.render_desired_state(params["node_id"], params["generation"], host, devices, is_complete)
     given = [
         _read_certificate(local_host, f"certificates[{index}]", certificate)
         for index, certificate in enumerate(params["certificates"])
@@ -53,18 +56,26 @@ def _sign(params: Mapping[str, Any], local_host: Host) -> dict[str, Any]:
         params["trust_bundle"],
         local_host.time(),
     )
-    return {"changed": False, "envelope": render_envelope(signed.envelope), "root_sha256": signed.root_sha256}
+    result = {"changed": False, "envelope": render_envelope(signed.envelope), "root_sha256": signed.root_sha256}
+    return with_warnings(result, warnings)
 
 
-def _check(host: Mapping[str, Any] | None, devices: Sequence[Mapping[str, Any]] | None) -> None:
-    """Raise Refused, naming the first invalid unit or assignment."""
+def _check_units(host: Mapping[str, Any] | None) -> None:
+    """Raise Refused, naming the first invalid unit."""
     if host is not None:
         for name, settings in wire.from_mapping(host).items():
             if isinstance(settings, Refused):
                 raise settings
             registry.unit(name).check(dict(settings))
-    if devices is not None:
+
+
+def _check_devices(devices: Sequence[Mapping[str, Any]], is_complete: bool) -> list[str]:
+    """Return a warning for each assignment that will fail alone. Raise Refused if hosts would refuse them all."""
+    if not is_complete:
         assignment.check({"assignments": list(devices)})
+        return []
+    _valid, rejected = split_assignments(devices)
+    return [f"The host will fail the assignment {excerpt(it['allocation_id'])}: {it['problem']}" for it in rejected]
 
 
 def is_key_file(given: str) -> bool:

@@ -62,6 +62,18 @@ def test_ordinary_spellings_are_normalized_before_signing() -> None:
     assert written["envelope"]["body"] == clean["envelope"]["body"]
 
 
+def test_only_a_complete_spec_says_so_in_its_body() -> None:
+    released = b'{"generation":7,"host":[],"kind":"DesiredState","node_id":"node-1"}'
+    plain, complete = (sign_result(asked(host={}, complete=it))["envelope"]["body"] for it in (False, True))
+    assert base64.b64decode(plain) == released
+    assert json.loads(base64.b64decode(complete)) == {**json.loads(released), "complete": True}
+
+
+def test_a_complete_spec_still_needs_valid_units_and_ids() -> None:
+    assert "hugepages" in refusal(complete=True, host={"hugepages": {"pages2m": -1}})
+    assert "no allocation_id" in refusal(complete=True, devices=[{**HOLD, "allocation_id": ""}])
+
+
 def test_valid_settings_are_signed_as_written() -> None:
     body = base64.b64decode(sign_result(asked(host={"cpu": {"isolate": " 2-3"}}))["envelope"]["body"])
     assert b'\\" 2-3\\"' in body

@@ -21,6 +21,23 @@
       check_mode: true
       register: bcd_planned
 
+    # A program that reads the run's events expects one for an error, and one for the holds. Neither task connects.
+    - name: Report a host that could not be planned
+      tags: *bcd_plan_tags
+      bettercompute.bcd._show:
+        result: "{{ bcd_planned.registered[bcd_planned.failed_part] }}"
+      when: bcd_planned.failed_part is not none
+      ignore_errors: true # noqa: ignore-errors The last task fails the host.
+      ignore_unreachable: true
+
+    - name: Plan the host's device holds
+      bettercompute.bcd._show:
+        result: "{{ bcd_planned.registered.bcd_devices_plan }}"
+      when: "'bcd_devices_plan' in bcd_planned.registered"
+      check_mode: true
+      ignore_errors: true # noqa: ignore-errors The last task fails the host.
+      ignore_unreachable: true
+
     - name: Write the fleet report
       tags: *bcd_plan_tags
       vars:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The private action of the playbook plan. It does the work of three tasks, because each task costs a fork."""
+"""The private action of the playbook plan. It gets the facts and both plans in one request."""
 
 from __future__ import annotations
 
@@ -101,13 +101,14 @@ def _merged(parts: Mapping[str, Result]) -> Result:
     """Return all that Ansible shows or keeps of the parts. It would set no variable for a failed or lost host."""
     # Programs that read a run's events find the plan of the units by its keys.
     merged = {key: value for key, value in parts[UNITS].items() if key not in TASK_STATES}
-    merged.update(changed=False, ansible_facts={}, warnings=[], diff=[], registered=parts)
+    merged.update(changed=False, ansible_facts={}, warnings=[], registered=parts)
+    merged.setdefault("diff", [])
     for result in parts.values():
         merged["changed"] |= result["changed"]
         merged["ansible_facts"].update(result.get("ansible_facts", {}))
         merged["warnings"] += result.get("warnings", [])
-        diff = result.get("diff") or []
-        merged["diff"] += diff if isinstance(diff, list) else [diff]
+    errors = [name for name in (UNITS, DISCOVERY) if parts[name].get("failed") or parts[name].get("unreachable")]
+    merged["failed_part"] = errors[0] if errors else None
     if parts[DISCOVERY]["failed"] and not parts[UNITS].get("failed"):  # which fails no host
         merged["warnings"].append(f"The report lacks a host's facts. {parts[DISCOVERY].get('msg')}")
     return merged

@@ -13,19 +13,24 @@ from ansible.plugins.action import ActionBase
 from ..plugin_utils.roles.failure import wants_brief_failure
 from ..plugin_utils.terminal.plain_lines import SHOWN_ABOVE, of_host, show
 
+NOT_REPEATED = ("warnings", "deprecations", "exception", "failed_when_result")  # Ansible would act on them again
+
 
 class ActionModule(ActionBase):
-    """Return `msg` or `error` in the result's `msg`, as debug and fail do. This needs no connection."""
+    """Return `msg` or `error` as debug and fail do, or repeat a `result`. This needs no connection."""
 
     _requires_connection = False
 
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         super().run(tmp, task_vars)
         args = self._task.args
+        result = {key: value for key, value in args.get("result", {}).items() if key not in NOT_REPEATED}
+        if args.get("error") and wants_brief_failure():
+            return {"failed": True, "msg": SHOWN_ABOVE}
         if args.get("error"):
-            return {"failed": True, "msg": SHOWN_ABOVE if wants_brief_failure() else args["error"]}
+            return {**result, "failed": True, "msg": args["error"]}
         if "msg" not in args:
-            return {}
+            return result
         lines = _lines_of(args["msg"])
         if args.get("host"):
             lines = of_host(args["host"], lines)

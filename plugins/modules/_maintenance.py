@@ -56,6 +56,9 @@ options:
     description: Whether to return the last applied settings.
     type: bool
     default: false
+  spec_units:
+    description: The options of a pass without units. Returns the control plane's units that it would apply instead.
+    type: dict
   omitted:
     description: The waiting units that the rollout's section lacks, which the agent must not begin.
     type: list
@@ -111,6 +114,16 @@ options:
     description: Whether every service and container that can be started again is paused, or started after a reboot.
     type: bool
     default: false
+  servers:
+    description: The names and shell patterns of the services and containers that the site has declared servers.
+    type: list
+    elements: str
+    default: []
+  jobs:
+    description: The same for its jobs.
+    type: list
+    elements: str
+    default: []
   spared:
     description: The services and containers that O(pause_workloads) does not pause.
     type: list
@@ -161,6 +174,7 @@ OPTIONS = {
     "check_health": {"type": "bool", "default": False},
     "rebooted": {"type": "bool", "default": False},
     "applied": {"type": "bool", "default": False},
+    "spec_units": {"type": "dict"},
     "omitted": {"type": "list", "elements": "str"},
     "unverified": {"type": "dict"},
     "layout": {"type": "dict"},
@@ -176,6 +190,8 @@ OPTIONS = {
     "pause_containers": {"type": "list", "elements": "str", "default": []},
     "pause_holds": {"type": "bool", "default": False},
     "pause_workloads": {"type": "bool", "default": False},
+    "servers": {"type": "list", "elements": "str", "default": []},
+    "jobs": {"type": "list", "elements": "str", "default": []},
     "spared": {"type": "list", "elements": "str", "default": []},
     "pause_pods": {"type": "bool", "default": True},
     "stable_time": {"type": "int", "default": 0},

@@ -32,6 +32,13 @@ RUNTIMES_QUERY = ("docker", "info", "--format", "{{range $name, $_ := .Runtimes}
 VERSION_QUERY = ("docker", "info", "--format", "{{.ServerVersion}}")
 GPUS_BY_CDI_SINCE = (29, 2)
 CDI_NAME = r"all|\d+(:\d+)?|(GPU|MIG)-[0-9a-f-]{36}"  # the hook also takes other names, such as a short UUID
+WORKLOAD_LABEL = "bcd.dev/workload"
+SCHEDULERS = {  # by the label that each gives its containers
+    "com.docker.swarm.task.id": "Swarm",
+    "com.hashicorp.nomad.alloc_id": "Nomad",
+    "com.amazonaws.ecs.task-arn": "ECS",
+    "io.kubernetes.docker.type": "Kubernetes",
+}
 PARSED_KEYS = ("Name", "Runtime", "Privileged", "CapAdd", "DeviceRequests", "RestartPolicy", "HasBeenManuallyStopped")
 
 
@@ -79,6 +86,8 @@ class Container(NamedTuple):
     project: str = ""  # the folder of its Compose project
     is_new: bool = False  # it has never run
     addresses: Mapping[str, tuple[int, ...]] = {}  # of IPv4, by network
+    workload_label: str | None = None
+    scheduler: str = ""  # which alone may stop and start it
 
 
 def reads_cdi(answer: Answer) -> bool | None:
@@ -179,6 +188,8 @@ def to_container(
         project=labels.get("com.docker.compose.project.working_dir", ""),
         is_new=str(state.get("StartedAt")).startswith("0001-"),
         addresses=_addresses(config),
+        workload_label=labels.get(WORKLOAD_LABEL),
+        scheduler=next((name for label, name in SCHEDULERS.items() if labels.get(label)), ""),
     )
 
 

@@ -15,6 +15,7 @@ from ..engine.step import remove
 PATH = f"{STATE}/paused.json"
 SERVICE, CONTAINER, LABEL, POD, HOLD = "service", "container", "label", "pod", "hold"
 BYSTANDER = "bystander"  # a container that keeps running, and is started again if a reboot ends it
+SERVER, JOB = "server", "job"  # what a site may declare a workload to be
 BY_HAND = "which someone started by hand"
 INTERRUPTED = "whose unsaved progress is lost"
 OF_USER = "which a boot starts only if it is enabled and its user lingers"
@@ -31,7 +32,14 @@ ENTRY_SHAPE = {
     "was_healthy": (bool, None),
     "listened": (bool, None),
 }
-SHAPE = {"playbook": str, "boot_id": str, "driver": str, "devices": [str], "entries": [ENTRY_SHAPE]}
+SHAPE = {
+    "playbook": str,
+    "boot_id": str,
+    "driver": str,
+    "devices": [str],
+    "entries": [ENTRY_SHAPE],
+    "addresses": ([{"container": str, "network": str, "ip": str}], None),
+}
 IF_REMOVED = (
     "then remove /etc/systemd/system/*.d/bcd-paused.conf, start the paused services and containers, and set the Node's "
     "labels from paused-for-bcd to true"
@@ -56,6 +64,8 @@ class Client(NamedTuple):
     is_workload: bool = False  # restart_workloads covers it, and nothing else would pause it
     job: str = ""  # the program in it that a pause would lose
     uses_cuda: bool = False  # also known while nvidia-smi fails
+    declared: str = ""  # SERVER or JOB
+    may_be_server: bool = False  # its `job` is only a guess, which a declaration would overrule
 
 
 class Running(NamedTuple):
@@ -66,6 +76,16 @@ class Running(NamedTuple):
     starts_at_boot: bool = False
     obstacle: str = ""  # why bcd cannot start it again, as a clause
     job: str = ""  # the program in it that a pause would lose
+    scheduler: str = ""  # such as Swarm
+    has_invalid_label: bool = False
+
+
+class Proxy(NamedTuple):
+    """An item of the fact `proxies`: a container with nginx or HAProxy."""
+
+    name: str
+    peers: Sequence[str]  # the short IDs of the containers on its networks
+    has_paused_peer: bool  # from an earlier run
 
 
 class Work(NamedTuple):
@@ -93,6 +113,14 @@ class Entry(NamedTuple):
     listened: bool = False  # on a TCP port, which stands in for a health check
 
 
+class Address(NamedTuple):
+    """An address that a proxy may have resolved a container's name to."""
+
+    container: str
+    network: str
+    ip: str
+
+
 class Pause(NamedTuple):
     """`boot_id`, the version of the `driver` and the UUIDs of the `devices` are from the start of the pause."""
 
@@ -101,6 +129,7 @@ class Pause(NamedTuple):
     driver: str = ""
     devices: tuple[str, ...] = ()
     entries: tuple[Entry, ...] = ()
+    addresses: tuple[Address, ...] = ()  # on the networks of the paused containers
 
     def of_kind(self, kind: str) -> list[Entry]:
         """Return the entries of one kind."""
@@ -112,13 +141,26 @@ class Pause(NamedTuple):
         return list(dict.fromkeys(names))  # a boot may have created a container again
 
 
+def advise_drain(scheduler: str) -> str:
+    """Return the obstacle of a container that belongs to another scheduler."""
+    return (
+        f"Only {scheduler} may stop and start its tasks. Drain the host in bcd_maintenance_drain_tasks, and return it "
+        "in bcd_maintenance_resume_tasks."
+    )
+
+
 def _decode(fields: Fields) -> Pause:
     entries = tuple(Entry(*(entry.get(key, False) for key in Entry._fields)) for entry in fields["entries"])
-    return Pause(fields["playbook"], fields["boot_id"], fields["driver"], tuple(fields["devices"]), entries)
+    addresses = tuple(Address(it["container"], it["network"], it["ip"]) for it in fields.get("addresses") or ())
+    return Pause(fields["playbook"], fields["boot_id"], fields["driver"], tuple(fields["devices"]), entries, addresses)
 
 
 def _encode(pause: Pause) -> Fields:
-    return {**pause._asdict(), "entries": [entry._asdict() for entry in pause.entries]}
+    return {
+        **pause._asdict(),
+        "entries": [entry._asdict() for entry in pause.entries],
+        "addresses": [address._asdict() for address in pause.addresses],
+    }
 
 
 FILE = StateFile(PATH, shape=SHAPE, decode=_decode, encode=_encode, if_lost=IF_REMOVED)

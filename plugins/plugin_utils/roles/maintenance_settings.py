@@ -12,7 +12,19 @@ from typing import Literal, NamedTuple
 
 Playbook = Literal["rollout", "reboot", "reset"]
 Kind = Literal[
-    "flag", "time", "timeout", "limit", "canary", "kubernetes", "names", "losses", "tasks", "request", "gpus", "window"
+    "flag",
+    "time",
+    "timeout",
+    "limit",
+    "canary",
+    "kubernetes",
+    "names",
+    "patterns",
+    "losses",
+    "tasks",
+    "request",
+    "gpus",
+    "window",
 ]
 
 SHARED = "bcd_maintenance_"
@@ -57,6 +69,8 @@ SETTINGS = (
     Setting("keep_draining", "flag"),
     Setting("include_drained", "flag", ("rollout",)),
     Setting("restart_workloads", "flag"),
+    Setting("servers", "patterns"),
+    Setting("jobs", "patterns"),
     Setting("pause_services", "names"),
     Setting("pause_containers", "names"),
     Setting("keep_holds", "flag"),

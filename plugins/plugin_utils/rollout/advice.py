@@ -10,15 +10,17 @@ that can cost a workload is not one of them.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from .options import Options
 from .settings import NAME
 
 NAME_LISTS = ("pause_services", "pause_containers")
 ADVISABLE = (*NAME_LISTS, "keep_holds", "restart_workloads")
+CARRIED = (*ADVISABLE, "servers", "jobs")  # from the typed command to that of another playbook
 COLLECTED = (*ADVISABLE, "include_drained")  # which only a rollout has
 SETTING = re.compile(rf"-e (bcd_[a-z]+_(?:{'|'.join(COLLECTED)}))=({NAME.pattern}(?:,{NAME.pattern})*) ")
+NAMED = re.compile(rf"\s*\bbcd_[a-z]+_({'|'.join(NAME_LISTS)})=\S*")
 # These cost a reboot or idle GPUs, so they get a command of their own.
 OFFERED = {"keep_draining": "keep the busy hosts drained until a later run", "allow_reboot": "reboot the hosts instead"}
 
@@ -29,13 +31,21 @@ def advise(options: Options, values: Mapping[str, str], purpose: str) -> str:
     return f"Add {settings} to {purpose}."
 
 
-def advised_settings(reasons: Iterable[str]) -> list[str]:
-    """Return NAME=VALUE for each advised variable. A list has the names of all hosts."""
-    values: dict[str, list[str]] = {}
-    for reason in reasons:
-        for name, value in SETTING.findall(reason):
-            values.setdefault(name, []).extend(value.split(","))
-    return [f"{name}={','.join(dict.fromkeys(items))}" for name, items in values.items()]
+def advised_settings(reason: str) -> tuple[str, ...]:
+    """Return NAME=VALUE for each variable that one host's reason advises."""
+    return tuple(dict.fromkeys(f"{name}={value}" for name, value in SETTING.findall(reason)))
+
+
+def without_names(argv: Sequence[str]) -> list[str]:
+    """Return a command line without the clients that it names. On another host, their namesakes may run jobs."""
+    words: list[str] = []
+    for word in argv:
+        rest = NAMED.sub("", word)
+        if rest or not word:
+            words.append(rest)
+        else:
+            words.pop()  # its -e
+    return words
 
 
 def offered_settings(playbook: str, reasons: Iterable[str]) -> dict[str, str]:
@@ -46,10 +56,10 @@ def offered_settings(playbook: str, reasons: Iterable[str]) -> dict[str, str]:
 
 
 def lasting_settings(options: Options) -> list[str]:
-    """Return NAME=VALUE for the options without which the next run would skip a host, or end its drain."""
+    """Return NAME=VALUE for the options without which the next run would skip a host, or end its drain or a job."""
     settings = []
-    for option in (*COLLECTED, "keep_draining"):
+    for option in (*CARRIED, "include_drained", "keep_draining"):
         if value := getattr(options, option):
-            text = ",".join(value) if option in NAME_LISTS else "true"
+            text = ",".join(value) if isinstance(value, tuple) else "true"
             settings.append(f"{options.variable(option)}={text}")
     return settings

@@ -5,10 +5,11 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 from typing import Any
 
-from ...module_utils.system.paused import CONTAINER, HOLD, POD, SERVICE, Client
+from ...module_utils.system.paused import CONTAINER, HOLD, JOB, POD, SERVICE, Client
 from ...module_utils.tenants.model import Kind, Tenant
 from ..roles.maintenance_settings import SHARED
 from ..sentences import sentences
@@ -26,6 +27,8 @@ def selection(options: Options) -> dict[str, Any]:
         "pause_pods": options.kubernetes != "ignore",
         "pause_holds": options.keep_holds,
         "pause_workloads": options.restart_workloads,
+        "servers": list(options.servers),
+        "jobs": list(options.jobs),
         "spared": list(options.spared),
     }
 
@@ -69,35 +72,51 @@ def pause_advice(tenants: Iterable[Tenant], facts: Facts, options: Options) -> s
     """Return what would have these tenants paused, or "". A setting repeats the names that it already has."""
     clients = [client for tenant in tenants if (client := client_of(tenant, facts)) and not client.pauses]
     possible = [client for client in clients if not client.obstacle]
+    jobs = [client for client in possible if client.job]
     advice = [
-        _advise_names([client for client in possible if not client.job], options),
+        _advise_pause([client for client in possible if not client.job], options),
         *(client.obstacle for client in clients),
-        *(f"In {it.kind} {it.name}, {it.job} looks like someone's job." for it in possible if it.job),
-        *(_advise_on_jobs(kind, possible, options) for kind in (SERVICE, CONTAINER)),
+        *map(_describe_job, jobs),
+        _advise_declaration([client.name for client in jobs if client.may_be_server], options),
+        *(_advise_waiting(client, options) for client in jobs if not client.may_be_server),
     ]
     return sentences(*dict.fromkeys(advice))
 
 
-def _advise_names(clients: list[Client], options: Options) -> str:
+def _advise_pause(clients: list[Client], options: Options) -> str:
+    """Advise the switch, which spares a job that starts later, and names only for what it does not cover."""
     settings = {}
+    if any(client.is_workload for client in clients) and not options.restart_workloads:
+        settings["restart_workloads"] = "true"
     for kind, given in ((SERVICE, options.pause_services), (CONTAINER, options.pause_containers)):
-        if names := [client.name for client in clients if client.kind == kind]:
+        if names := [client.name for client in clients if client.kind == kind and not client.is_workload]:
             settings[f"pause_{kind}s"] = ",".join(dict.fromkeys([*given, *names]))
     if not settings:
         return ""
-    advice = advise(options, settings, "stop them for the work and start them again")
-    if all(client.is_workload for client in clients):
-        return f"{advice} With {SHARED}restart_workloads: true in the inventory, they need no names."
+    stopping = ", ".join(dict.fromkeys(client.name for client in clients))
+    advice = advise(options, settings, f"pause {stopping} for the work")
+    if "restart_workloads" in settings:
+        return f"{advice} For every run, set {SHARED}restart_workloads: true in the inventory."
     return advice
 
 
-def _advise_on_jobs(kind: str, clients: list[Client], options: Options) -> str:
-    """This names no -e, so that the next command does not end the job."""
-    names = ", ".join(dict.fromkeys(client.name for client in clients if client.job and client.kind == kind))
+def _describe_job(client: Client) -> str:
+    if client.declared == JOB:
+        return f"The {client.kind} {client.name} is declared a job."
+    return f"In {client.kind} {client.name}, {client.job} looks like someone's job."
+
+
+def _advise_declaration(names: list[str], options: Options) -> str:
+    """Return the inventory's line for these servers. Only their owner can tell, so no command includes it."""
     if not names:
         return ""
-    option = f"pause_{kind}s"
-    variable = SHARED + option
-    if named := getattr(options, option):  # the playbook's own list would override the shared one
-        variable += f" or {options.variable(option)}, beside {named[0]},"
-    return f"Let that work end, or add {names} to {variable} if a restart may lose it."
+    servers = json.dumps(list(dict.fromkeys([*options.servers, *names])))
+    lines = f"{options.servers_variable}: {servers}"
+    if not options.restart_workloads:
+        lines += f" and {SHARED}restart_workloads: true"
+    return f"Let a job end. For a server, set {lines} in this host's variables."
+
+
+def _advise_waiting(client: Client, options: Options) -> str:
+    override = options.variable(f"pause_{client.kind}s")
+    return f"Let that work end: the override, {override}, would lose it."

@@ -34,6 +34,7 @@ from .takeover import next_run_after
 from .tenants import with_servers_paused
 from .waves import HostState
 from .window import closed_reason
+from .workloads import label_warning
 
 
 class Entry(NamedTuple):
@@ -50,6 +51,7 @@ class Entry(NamedTuple):
     marks: Mapping[str, Any] = {}
     change: str = ""
     kept: str = ""
+    warning: str = ""  # for the plan, even if the host gets no turn
     is_marked: bool = False
     phase: str = ""
     other_run: str = ""
@@ -149,6 +151,7 @@ def _assess_for_playbook(ops: Operations, host: str, facts: Facts, place: Mappin
         has_patch=options.has_patch,
         request=options.request,
         variables=lasting_settings(options),
+        warning=label_warning(facts),
     )
     if options.playbook == "reboot":
         return entry._replace(

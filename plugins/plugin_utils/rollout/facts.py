@@ -15,7 +15,7 @@ from ...module_utils.system.abilities import Abilities, to_abilities
 from ...module_utils.system.kept_drain import KeptDrain
 from ...module_utils.system.maintenance_state import Maintenance, Records, Symptom
 from ...module_utils.system.patch_record import PatchRecord
-from ...module_utils.system.paused import Client, Running, Work
+from ...module_utils.system.paused import Client, Proxy, Running, Work
 from ...module_utils.system.rollout_record import APPLYING
 from ...module_utils.system.unverified import Unverified
 from ...module_utils.tenants.model import Kind, Tenant, from_facts, unreadable
@@ -157,6 +157,7 @@ class Facts(NamedTuple):
     tenants: tuple[Tenant, ...] = ()
     clients: tuple[Client, ...] = ()
     containers: tuple[Running, ...] = ()
+    proxies: tuple[Proxy, ...] = ()
     work: tuple[Work, ...] = ()
     paused: Sequence[str] = ()  # the clients that a run has yet to restore
     fragile_cdi_specs: tuple[str, ...] = ()  # those that an update of the system may outdate for good
@@ -260,6 +261,7 @@ def parse_facts(probed: Result) -> Facts:
         gpus=GpuFact.parse_list(values.get("gpus")),
         tenants=_tenants(values.get("tenants", ()), errors.get("tenants", ())),
         clients=tuple(Client(**client) for client in values.get("clients") or ()),
+        proxies=tuple(Proxy(**proxy) for proxy in values.get("proxies") or ()),
         containers=tuple(Running(**container) for container in values.get("containers") or ()),
         work=tuple(Work(**work) for work in values.get("work") or ()),
         fragile_cdi_specs=tuple(values.get("fragile_cdi_specs") or ()),

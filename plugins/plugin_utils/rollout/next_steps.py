@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from ...module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, RESET, RETRY, ROLL_BACK, ROLLOUT, NextRun
 from ..next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
-from .advice import ADVISABLE, advised_settings, offered_settings
+from .advice import CARRIED, advised_settings, offered_settings, without_names
 from .messages import INCLUDE_IT, first_names
 from .patch import KERNEL_WAITS, NEEDS_REQUEST, OWN_REQUEST
 from .plan import Plan
@@ -36,7 +36,10 @@ class NextSteps:
         self.ended = result.ended
         self.open = {**result.left_out, **result.failed}
         self.awaits_window = any(reason.startswith(CLOSED) for reason in self.open.values())
-        self.advised = advised_settings(self.open.values())
+        remedies = {host: advised_settings(self.open.get(host, "")) for host in plan.pool_of}
+        is_shared = len(set(remedies.values())) == 1
+        self.advised = next(iter(remedies.values())) if is_shared else ()  # for every host of the run
+        self.remedies = {host: settings for host, settings in remedies.items() if settings and not is_shared}
 
     def lines(self, has_losses: bool = False) -> list[str]:
         """Return the commands in the order to run them, and then the alternatives."""
@@ -44,9 +47,16 @@ class NextSteps:
             command = repeat_without_dry_run(self.argv, self.plan.playbook, *self.advised)
             steps = [f"this was a dry run. To begin, run {command}"]
         else:
-            steps = [*self._other_playbooks(), *self._own_playbook()]
+            # An unfinished host may block the others.
+            unfinished = [host for host, run in self.runs.items() if self._is_repeat(host, run)]
+            steps = [
+                *self._other_playbooks(),
+                *self._remedy_steps([host for host in self.remedies if host in unfinished]),
+                *self._own_playbook(),
+                *self._remedy_steps([host for host in self.remedies if host not in unfinished]),
+            ]
         if not steps and self.plan.held_back:
-            command = repeat_command(self.argv, limit=self.plan.held_back)
+            command = self._repeat_for(self.plan.held_back)
             work = "rollout" if self.plan.playbook == ROLLOUT else "request"
             steps.append(f"to finish the {work} on {first_names(self.plan.held_back)}, run {command}")
         if not steps and KERNEL_WAITS in self.plan.notes:
@@ -59,6 +69,23 @@ class NextSteps:
             status = repeat_with_playbook(self.argv, self.plan.playbook, "status")
             steps.append(f"nothing is left to do. To check the fleet, run {status}")
         return [f"Next: {steps[0]}", *(f"Then: {step}" for step in steps[1:]), *self._alternatives()]
+
+    def _repeat_for(self, limit: Sequence[str], *settings: str) -> str:
+        """Return this run's command with another limit, if any. Names and advice reach no host outside the run."""
+        if self.plan.pool_of.keys() >= set(limit):
+            return repeat_command(self.argv, *settings, *self.advised, limit=limit)
+        return repeat_command(without_names(self.argv), *settings, limit=limit)
+
+    def _remedy_steps(self, hosts: Sequence[str]) -> list[str]:
+        """Return one command for each group of hosts with the same remedy."""
+        groups: dict[tuple[str, ...], list[str]] = {}
+        for host in hosts:
+            settings = self.remedies[host]
+            run = self.runs.get(host)
+            if run and self._is_repeat(host, run) and not self.plan.has_patch:
+                settings = (*run.settings, *settings)
+            groups.setdefault(settings, []).append(host)
+        return [f"for {first_names(it)}, run {self._repeat_for(it, *settings)}" for settings, it in groups.items()]
 
     def _other_playbooks(self) -> list[str]:
         groups: dict[tuple[str, tuple[str, ...]], list[str]] = {}
@@ -78,7 +105,7 @@ class NextSteps:
             return True
         if self.plan.has_patch and OWN_REQUEST in self.open.get(host, ""):
             return False
-        if (self.plan.playbook, run.playbook) == (REBOOT, RESET) and advised_settings([self.open.get(host, "")]):
+        if (self.plan.playbook, run.playbook) == (REBOOT, RESET) and advised_settings(self.open.get(host, "")):
             return True  # the reboot that takes the place of its reset lacks only those
         is_own = run.playbook == self.plan.playbook and IF_NEEDED not in run.settings
         return is_own and (host in self.plan.pool_of or RETRY in run.settings)
@@ -87,29 +114,30 @@ class NextSteps:
         """Return the command of a playbook for only these hosts."""
         limit = [] if self.plan.pool_of.keys() == set(hosts) else hosts
         if playbook == self.plan.playbook:
-            return repeat_command(self.argv, *settings, *self.advised, limit=limit)
-        shared = ADVISABLE if playbook in (ROLLOUT, REBOOT, RESET) else ()
-        return repeat_with_playbook(self.argv, self.plan.playbook, playbook, settings, shared, limit)
+            return self._repeat_for(limit, *settings)
+        argv = self.argv if self.plan.pool_of.keys() >= set(hosts) else without_names(self.argv)
+        shared = CARRIED if playbook in (ROLLOUT, REBOOT, RESET) else ()
+        return repeat_with_playbook(argv, self.plan.playbook, playbook, settings, shared, limit)
 
     def _own_playbook(self) -> list[str]:
         own = {host: run for host, run in self.runs.items() if self._is_repeat(host, run)}
         culprits = [host for host, run in own.items() if RETRY in run.settings] + self._restorable()
         if culprits and self.plan.pool_of.keys().isdisjoint(culprits):
             names = first_names(list(dict.fromkeys(culprits)))
-            command = repeat_command(self.argv, *self.advised, RETRY, limit=sorted(set(culprits)))
+            command = self._repeat_for(sorted(set(culprits)), RETRY)
             return [
                 f"run the rollout on {names} too. Only that clears the failure: fix the cause, then run {command}",
                 f"run {repeat_command(self.argv, *self.advised)}",
             ]
         if culprits:
             return [f"fix the host or the section, then run {repeat_command(self.argv, *self.advised, RETRY)}"]
-        if not (own or any(map(self._needs_repeat, self.open))):
+        if self.remedies.keys() >= {*own, *filter(self._needs_repeat, self.open)}:
             return []
         if all(host in self.waiting for host in (*own, *self.open)):
             event = "the window is open" if self.awaits_window else "the jobs have ended"
             return [f"when {event}, run {repeat_command(self.argv)}"]
         settings = [] if self.plan.has_patch else [setting for run in own.values() for setting in run.settings]
-        command = repeat_command(self.argv, *settings, *self.advised, limit=self._wider_limit())
+        command = self._repeat_for(self._wider_limit(), *settings)
         return [f"resolve the reasons above, then run {command}"]
 
     def _wider_limit(self) -> list[str]:

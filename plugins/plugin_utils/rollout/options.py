@@ -17,7 +17,7 @@ from ...module_utils.limits import check_verify_options
 from ...module_utils.nvidia.gpu import Select
 from ...module_utils.tenants.waivers import Waivers, requested_waivers
 from ...modules.gpu_verify import OPTIONS as VERIFY_SPEC
-from ..roles.maintenance_settings import Playbook
+from ..roles.maintenance_settings import SHARED, Playbook
 from ..roles.options import read_choice, read_selected_units
 from ..roles.signed_spec import read_unverified
 from ..roles.units import leaves_units_alone, manages_units, missing_section_error, read_section, units_of_section
@@ -83,6 +83,9 @@ class Options(NamedTuple):
     pause_services: tuple[str, ...] = ()
     pause_containers: tuple[str, ...] = ()
     restart_workloads: bool = False
+    servers: tuple[str, ...] = ()
+    servers_variable: str = f"{SHARED}servers"  # the one that is in effect
+    jobs: tuple[str, ...] = ()
     spared: tuple[str, ...] = ()  # the workloads that are not in the way of a reset
     fail_on_skipped: bool = False
     is_local: bool = False  # Ansible refuses to reboot through this connection
@@ -153,9 +156,13 @@ class Options(NamedTuple):
         return f"bcd_{self.playbook}_{option}"
 
 
-def read_options(variables: Variables, with_section: bool, playbook: Playbook = "rollout") -> Options:
-    """Return the host's options. Raises InvalidVariable."""
+def read_options(
+    variables: Variables, with_section: bool, playbook: Playbook = "rollout", units: Mapping[str, Any] | None = None
+) -> Options:
+    """Return the host's options. `units` replace the section in the variables. Raises InvalidVariable."""
     given = read_settings(variables, playbook)
+    if variables.get(own_servers := f"bcd_{playbook}_servers") is not UNSET:
+        given["servers_variable"] = own_servers
     if given.get("keep_draining"):
         given.setdefault("wait_for_jobs", True)
     if playbook == "reboot":
@@ -163,7 +170,7 @@ def read_options(variables: Variables, with_section: bool, playbook: Playbook = 
     else:
         given.update(verify=_verify_options(variables))
     if with_section:
-        given.update((name, value) for name, value in _section(variables).items() if value is not UNSET)
+        given.update((name, value) for name, value in _section(variables, units).items() if value is not UNSET)
     options = Options(playbook=playbook, **given)
     if options.verify and options.verify_gpus:
         _check_verify_options(options.verify)
@@ -190,10 +197,10 @@ def read_max_disruption(variables: Variables) -> str:
     return read_choice(variables, "bcd_converge_max_disruption", ("none", "service", "gpu"), "gpu")
 
 
-def _section(variables: Variables) -> dict[str, Any]:
+def _section(variables: Variables, units: Mapping[str, Any] | None) -> dict[str, Any]:
     if leaves_units_alone(variables):
         return {"has_section": False, "max_disruption": read_max_disruption(variables)}
-    section = read_section(variables)
+    section = read_section(variables) if units is None else {"units": units}
     if not section:
         raise missing_section_error(variables)
     specs = {"spec": section.get("signed_spec"), "rollback_spec": variables.get(ROLLBACK_SPEC)}

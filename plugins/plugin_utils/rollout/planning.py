@@ -93,6 +93,7 @@ def _describe_plan(plan: Plan, targets: Mapping[str, Entry]) -> list[str]:
         lines = ["This run takes no host."]
     elif not lines:
         lines = [f"No {ACTIONS[plan.playbook]} is needed on {count_hosts(len(targets))}."]
+    lines += describe_groups("Warning", {host: entry.warning for host, entry in targets.items() if entry.warning})
     return lines + describe_groups("Kept", {host: entry.kept for host, entry in targets.items() if entry.kept})
 
 

@@ -28,7 +28,7 @@ from .guards import applies_layout
 from .needs import selected
 from .options import Options
 from .tenants import is_stopped_by_units, local_jobs, outlasting
-from .workloads import MAX_NAMES, describe_ended, describe_lost, describe_restarted, ended_by_pause
+from .workloads import MAX_NAMES, describe_ended, describe_lost, describe_proxies, describe_restarted, ended_by_pause
 
 Lines = tuple[tuple[str, str], ...]  # each with its label
 
@@ -107,6 +107,7 @@ def workload_lines(facts: Facts, options: Options, pauses: bool, reboots: bool, 
     """Return what the run pauses, and what a reboot would do to the other containers."""
     paused = [f"{it.kind} {it.name}" for it in facts.clients if pauses and it.pauses and it.kind != HOLD]
     texts = {"Pause": f"{join_first(paused, MAX_NAMES)}." if paused else ""}
+    texts["May reload"] = describe_proxies(facts, pauses)
     if pauses:
         texts["Will not come back"] = sentences(describe_ended(ended_by_pause(facts)))
     if reboots:

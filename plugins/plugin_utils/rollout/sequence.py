@@ -58,6 +58,7 @@ class Sequence:
         self.next_run: NextRun | None = None  # if the turn has found a need that no record shows
         self.awaited_jobs = ""  # describes those that have outlasted the drain
         self.losses = Losses(operations)
+        self.reloaded: set[str] = set()  # the containers of proxies
         self.at_stake: list[Work] = []  # in the clients that the latest probe would pause
         self.gpus: list[str] = []  # to reset
         self.rejected_pods: dict[str, list[str]] = {"before": [], "after": []}
@@ -81,6 +82,7 @@ class Sequence:
             return Outcome(WAITING if state.waiting else LEFT_OUT, str(closed), is_unavailable=is_out)
 
     def _with_next_run(self, outcome: Outcome) -> Outcome:
+        outcome = outcome._replace(reloaded=", ".join(f"container {name}" for name in sorted(self.reloaded)))
         if outcome.state == DONE and not outcome.is_unavailable:
             return outcome._replace(not_back=self.losses.describe())
         facts = parse_facts(self.ops.once(lambda link: probe(link, diagnoses=True)))
@@ -222,6 +224,7 @@ class Sequence:
         if self.must_restore:
             result = self._change_clients("restore", RETRY_SECONDS)
             self.must_restore = False
+            self.reloaded.update(result["reloaded"])
             if result["clients"]:
                 self.ops.say(f"Restored {join_first(result['clients'], MAX_NAMES)}")
 

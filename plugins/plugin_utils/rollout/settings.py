@@ -25,8 +25,9 @@ from .task_files import task_file_problem
 from .window import parse_windows
 
 NAME = re.compile(r"\w[\w.@:\\-]*")  # of a service or a container
+PATTERN = re.compile(r"([\w.@:\\*?-]|\[!?[\w.-]+\])+")
 REQUEST = re.compile(r"\w[\w.:+-]{0,79}", re.ASCII)
-EMPTY: dict[Kind, Any] = {"names": (), "losses": (), "tasks": "", "request": ""}
+EMPTY: dict[Kind, Any] = {"names": (), "patterns": (), "losses": (), "tasks": "", "request": ""}
 
 
 def read_settings(variables: Variables, playbook: Playbook) -> dict[str, Any]:
@@ -76,13 +77,13 @@ def _limit(value: Any, name: str) -> str:
     return str(value)
 
 
-def _names(value: Any, name: str) -> tuple[str, ...]:
+def _names(value: Any, name: str, form: re.Pattern[str] = NAME, noun: str = "names") -> tuple[str, ...]:
     """Parse a list of names. The command line and AWX's surveys give it as text."""
     names = value.replace(",", " ").split() if isinstance(value, str) else value
     if not isinstance(names, (list, tuple)) or not all(
-        isinstance(item, str) and NAME.fullmatch(item) for item in names
+        isinstance(item, str) and form.fullmatch(item) for item in names
     ):
-        raise ValueError(f"Invalid {name} {value!r}: use a list of names, or names separated by commas.")
+        raise ValueError(f"Invalid {name} {value!r}: use a list of {noun}, or names separated by commas.")
     return tuple(dict.fromkeys(map(str, names)))
 
 
@@ -133,6 +134,7 @@ PARSERS: dict[Kind, Callable[[Any, str], Any]] = {
     "canary": _canary,
     "kubernetes": _kubernetes,
     "names": _names,
+    "patterns": partial(_names, form=PATTERN, noun="names and shell patterns"),
     "losses": _losses,
     "tasks": _task_file,
     "request": _request,

@@ -97,6 +97,7 @@ def summarize(plan: Plan, pools: Mapping[str, Pool], limit: str, argv: Sequence[
     not_back = {host: outcome.not_back for host, outcome in outcomes.items() if outcome.not_back}
     lines = [
         *_describe_changes(plan, result, outcomes),
+        *describe_groups("Reloaded", {host: f"{end.reloaded}." for host, end in outcomes.items() if end.reloaded}),
         *describe_groups(NOT_BACK, not_back),
         *describe_groups("Failed", _with_remains(result.failed, outcomes)),
         *describe_groups("Waiting", draining),

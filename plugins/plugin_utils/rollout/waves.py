@@ -97,6 +97,7 @@ class Outcome(NamedTuple):
     waiting_kernel: str = ""
     next_run: Sequence[Any] | None = None  # a NextRun
     not_back: str = ""
+    reloaded: str = ""  # the proxies
 
 
 class RolloutResult(NamedTuple):

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 
 from ...module_utils.formats.text import join_first
-from ...module_utils.system.paused import CONTAINER, Client, Running, Work
+from ...module_utils.system.docker import WORKLOAD_LABEL
+from ...module_utils.system.paused import CONTAINER, Client, Running, Work, advise_drain
 from ...module_utils.tenants.model import Kind, Tenant
 from ..roles.maintenance_settings import SHARED
 from ..sentences import sentences
@@ -28,11 +29,15 @@ def with_all_containers_paused(facts: Facts, options: Options) -> tuple[Facts, O
     stopping = {tenant.name for tenant in facts.tenants if tenant.kind is Kind.CONTAINER}
     stopping -= {client.id[:12] for client in facts.clients}
     others = [container for container in facts.containers if container.id[:12] in stopping and not container.obstacle]
-    clients = (
-        Client(CONTAINER, it.name, it.id, containers=[it.id[:12]], pauses=not it.job, job=it.job) for it in others
-    )
+    clients = [_as_client(it)._replace(pauses=not it.job) for it in others]
+    tasks = [container for container in facts.containers if container.id[:12] in stopping and container.scheduler]
+    clients += [_as_client(it)._replace(obstacle=advise_drain(it.scheduler)) for it in tasks]
     names = (*options.pause_containers, *(container.name for container in others if not container.job))
     return facts._replace(clients=(*facts.clients, *clients)), options._replace(pause_containers=names)
+
+
+def _as_client(container: Running) -> Client:
+    return Client(CONTAINER, container.name, container.id, containers=[container.id[:12]], job=container.job)
 
 
 def with_others_spared(facts: Facts, options: Options, in_the_way: Iterable[Tenant]) -> tuple[Facts, Options]:
@@ -45,6 +50,21 @@ def with_others_spared(facts: Facts, options: Options, in_the_way: Iterable[Tena
 
 def _named(names: Collection[str]) -> str:
     return f"container{'s' if len(names) > 1 else ''} {join_first(list(names), MAX_NAMES)}"
+
+
+def label_warning(facts: Facts) -> str:
+    """Name the containers whose label has an unknown value, or return ""."""
+    names = [container.name for container in facts.containers if container.has_invalid_label]
+    if not names:
+        return ""
+    return f"The label {WORKLOAD_LABEL} of {_named(names)} has an unknown value, and counts as job. Use server or job."
+
+
+def describe_proxies(facts: Facts, pauses: bool) -> str:
+    """Name the proxies that the end of this pause or an earlier one may reload, or return ""."""
+    pausing = {short_id for client in facts.clients if pauses and client.pauses for short_id in client.containers}
+    names = sorted(it.name for it in facts.proxies if it.has_paused_peer or not pausing.isdisjoint(it.peers))
+    return f"{_named(names)}, if a container on the same network returns with another address." if names else ""
 
 
 def _ended_by_reboot(facts: Facts, pauses: bool) -> list[Running]:

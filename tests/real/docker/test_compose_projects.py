@@ -81,10 +81,11 @@ def address(host, name):
 def finish(host, playbook, **variables):
     messages = maintain(host, playbook, **variables).messages
     assert "nothing is left to do" in messages, messages
+    return messages
 
 
 def change_driver(host):
-    finish(host, "rollout", bcd_converge_units=units(version=next(DRIVERS)))
+    return finish(host, "rollout", bcd_converge_units=units(version=next(DRIVERS)))
 
 
 def test_proxies_find_the_model_after_its_pause(host):
@@ -92,11 +93,11 @@ def test_proxies_find_the_model_after_its_pause(host):
     host.write("/site/compose.yml", json.dumps({"services": model() | notebook | proxy("nginx") | proxy("haproxy")}))
     host.run("cd /site; docker compose up -d notebook; docker compose up -d")
     before = address(host, "model")
-    change_driver(host)
+    assert "Reloaded" not in change_driver(host)
     assert address(host, "model") == before
 
     host.run("docker rm --force notebook")  # whose address is the lowest
-    change_driver(host)
+    assert "Reloaded (1): host: container haproxy, container nginx." in change_driver(host)
     assert address(host, "model") != before
     assert [name for name in PROXIES if not answers(host, name)] == []
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from math import inf
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
@@ -60,6 +60,8 @@ class Container:
     exit_code: int = 0
     restarts: int = 0
     project: str = ""
+    labels: dict = field(default_factory=dict)
+    addresses: dict = field(default_factory=dict)  # by network
 
     @property
     def id(self):
@@ -127,7 +129,7 @@ class DockerServer(LivedInHost):
         folders = ["/etc/cdi", "/var/run/cdi"] if self.has_cdi else []
         answers = {"LiveRestoreEnabled": "false", "CDISpecDirs": json.dumps(folders), "Runtimes": "nvidia runc "}
         answers["ServerVersion"] = self.versions["docker"]
-        return Answer(0, next(f"{text}\n" for field, text in answers.items() if f".{field}" in argv[-1]))
+        return Answer(0, next(f"{text}\n" for key, text in answers.items() if f".{key}" in argv[-1]))
 
     def _control(self, verb, options, name):
         container = next((it for it in self.containers if it.name == name or it.id.startswith(name)), None)
@@ -220,8 +222,10 @@ class DockerServer(LivedInHost):
             "RestartCount": container.restarts,
         }
         config["State"]["ExitCode"] = container.exit_code
+        config["Config"]["Labels"] = dict(container.labels)
         if container.project:
-            config["Config"]["Labels"] = {"com.docker.compose.project.working_dir": container.project}
+            config["Config"]["Labels"]["com.docker.compose.project.working_dir"] = container.project
+        config["NetworkSettings"] = {"Networks": {name: {"IPAddress": ip} for name, ip in container.addresses.items()}}
         if container.is_crashing:
             config["State"].update(Restarting=True, ExitCode=1, Pid=0)
             self.end(container.program)

@@ -45,6 +45,8 @@ def attempt(host, job, *settings):
         assert list(run.advice[0]) == [f"bcd_{run.playbook}_{setting}"], run.summary
         given.update(run.advice[0])
     run = job(**given)
+    if "restart_workloads" in settings:  # `assert_works` checks that they run again
+        return run
     named = str([value for name, value in run.given.items() if "pause_" in name])
     assert [program for program in host.interrupted if host.owner_of(program) not in named] == []
     return run

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.slow
 
 def settings_for(host):
     """No scheduler moves Docker's workloads, so the administrator must name them."""
-    return ["pause_containers"] if isinstance(host, DockerServer) else []
+    return ["restart_workloads"] if isinstance(host, DockerServer) else []
 
 
 def reset_settings_for(host):
@@ -95,7 +95,7 @@ def test_mig_mode_of_an_a100_which_needs_a_reset(host, site):
 def test_mig_change_under_containers(host, site):
     before = host.site_state()
     section = {"mig-layout": {"gpus": [{"select": {"index": 1}, "layout": "all-3g.40gb"}]}}
-    assert_done(attempt(host, partial(site.run, "rollout", section=section), "pause_containers"))
+    assert_done(attempt(host, partial(site.run, "rollout", section=section), "restart_workloads"))
     assert_works(site, before)
     assert host.machine.instances(1) == ["3g.40gb"] * 2
 

@@ -80,7 +80,7 @@ def test_idle_clients_do_not_stop_a_job(host, site, job):
 def test_a_reset_names_the_service_of_an_unknown_monitor(host, site):
     add_agent(host)
     before = host.site_state()
-    assert_done(attempt(host, partial(site.run, "reset", gpus=["0"]), "pause_services"))
+    assert_done(attempt(host, partial(site.run, "reset", gpus=["0"]), "restart_workloads"))
     assert_works(site, before)
 
 
@@ -105,7 +105,7 @@ def test_the_printed_command_recovers_a_half_changed_host(host, site, way):
 def test_a_model_server_is_paused_on_request(host, site, job):
     host.add_model_server()
     before = host.site_state()
-    assert_done(attempt(host, job(site), "pause_services"))
+    assert_done(attempt(host, job(site), "restart_workloads"))
     assert "ollama" in host.pids
     assert_works(site, before)
 
@@ -307,7 +307,7 @@ def test_a_setting_that_was_never_applied_does_not_fail_a_requested_reboot(site)
 def test_a_request_spares_a_server_although_a_unit_waits_for_the_reboot(host, site, admin):
     assert admin.converge({"gpu-settings": {"ecc": False}})["reboot_required"]
     host.add_model_server()
-    assert_done(attempt(host, partial(site.run, "reboot", request="firmware"), "pause_services"))
+    assert_done(attempt(host, partial(site.run, "reboot", request="firmware"), "restart_workloads"))
 
 
 @on("operator")

@@ -303,28 +303,6 @@ def test_the_reboot_that_converge_advises_spares_a_job_and_starts_the_database(h
     assert database.program in host.pids
 
 
-@pytest.mark.parametrize("job", [driver_change, repair, patch])
-def test_a_server_that_looks_like_a_job_is_named_once_for_all_playbooks(host, site, job):
-    start_on_gpu(host, "/srv/app.py", "--token", "hunter2")
-    run_job = job(site)
-    assert "add train to bcd_maintenance_pause_containers" in run_job(check=True, **SWITCH).printed
-    summary = run_job(**SWITCH).summary
-    assert "python3 app.py looks like" in summary
-    assert "add train to bcd_maintenance_pause_containers if" in summary
-    assert "hunter2" not in summary
-
-    named = {"bcd_maintenance_pause_containers": ["train"], **SWITCH}
-    assert not line(run_job(check=True, **named), "Will not come back after a reboot")
-    assert_done(run_job(**named))
-    assert "python3" in host.pids
-
-
-def test_the_advice_for_a_job_leads_to_the_list_that_is_in_effect(host, site):
-    start_on_gpu(host, "app.py")
-    summary = driver_change(site)(pause_containers="notebook", **SWITCH).summary
-    assert "or bcd_rollout_pause_containers, beside notebook," in summary
-
-
 def test_a_reset_pauses_only_the_users_of_its_gpu(host, site):
     sick_host.xid(host, 1, 119)
     server = host.pids["vllm"]

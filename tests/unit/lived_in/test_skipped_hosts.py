@@ -83,7 +83,8 @@ def test_a_layout_names_the_service_of_an_unknown_monitor(host, site, changes_dr
     add_agent(host)
     section = {**new_driver(host), **SECOND_GPU} if changes_driver else SECOND_GPU
     rollout = partial(site.run, "rollout", section=section, pause_containers=CONTAINERS)
-    assert f"-e bcd_rollout_pause_services={AGENT}" in skip_reason(rollout())
+    assert "-e bcd_rollout_restart_workloads=true" in skip_reason(rollout())
+    assert AGENT in rollout(restart_workloads=True, check=True).printed
     assert rollout(pause_services=AGENT).stats["changed"] == [NAME]
     assert host.faults() == []
 

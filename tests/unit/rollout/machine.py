@@ -102,7 +102,7 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
         patch.setattr(rollout_state, "require_source", lambda driver, *_args: current().offer(driver["version"]))
         patch.setattr(facts, "find_clients", lambda *_args: current().find_clients())
         patch.setattr(pause, "pause_clients", lambda *_args: current().pause_clients())
-        patch.setattr(pause, "restore_clients", lambda *_args: current().restore_clients())
+        patch.setattr(pause, "restore_clients", lambda *_args: (current().restore_clients(), []))
         patch.setattr(rollback, "converge_section", converge)
         patch.setattr(rollback, "render_unit", lambda unit: unit)
         patch.setattr(state_format.StateFile, "_checked_fields", _parse_once)

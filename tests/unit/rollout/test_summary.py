@@ -126,12 +126,9 @@ def test_the_command_of_another_playbook_takes_only_the_sick_host_and_pauses_the
     assert second == f"Then: fix the host or the section, then run {shlex.join(argv)} -e bcd_rollout_retry=true"
 
 
-def test_the_advice_of_all_hosts_is_merged_and_an_override_is_left_to_the_operator():
-    reasons = [
-        "Add -e bcd_reset_pause_services=vllm.service -e bcd_reset_pause_containers=a,b to stop them.",
-        "Add -e bcd_reset_pause_containers=b,c to stop them, or -e bcd_reset_ignore_containers=true to go ahead.",
-    ]
-    assert advised_settings(reasons) == ["bcd_reset_pause_services=vllm.service", "bcd_reset_pause_containers=a,b,c"]
+def test_an_override_is_left_to_the_operator():
+    reason = "Add -e bcd_reset_pause_containers=b,c to stop them, or -e bcd_reset_ignore_containers=true to go ahead."
+    assert advised_settings(reason) == ("bcd_reset_pause_containers=b,c",)
 
 
 def test_the_architecture_shows_every_transition():

@@ -25,6 +25,7 @@ from ..run import reset_record
 from ..run.desired import accepted_config, unit_names
 from .abilities import read_abilities
 from .cdi_specs import fragile_cdi_specs
+from .clients.addresses import find_proxies
 from .clients.bystanders import find_running
 from .clients.model import selection_of
 from .clients.pause import find_clients
@@ -36,6 +37,7 @@ from .usable import unusable
 def probe_host(host: Host, params: Mapping[str, Any]) -> dict[str, Any]:
     """Return the facts of host_info with `availability`, and those that only maintenance needs."""
     facts = info_result(True, params["labels"], host)["ansible_facts"]["bcd"]
+    selection = selection_of(params)
     readers: dict[str, FactReader] = {
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "patch": lambda context: patch_record.read_record(context.host)._asdict(),
@@ -45,9 +47,10 @@ def probe_host(host: Host, params: Mapping[str, Any]) -> dict[str, Any]:
         "mig_returns": lambda context: mig_returns_at_boot(context.host),
         "tuning_files": lambda context: find_tuning_files(context.host),
         "reload_harm": lambda context: describe_cut_off(context.host),
-        "clients": lambda context: [client._asdict() for client in find_clients(context.host, selection_of(params))],
-        "containers": lambda context: [it._asdict() for it in find_running(context.host)],
-        "work": lambda context: [it._asdict() for it in find_work(context.host)],
+        "clients": lambda context: [client._asdict() for client in find_clients(context.host, selection)],
+        "containers": lambda context: [it._asdict() for it in find_running(context.host, selection.declarations)],
+        "proxies": lambda context: [it._asdict() for it in find_proxies(context.host)],
+        "work": lambda context: [it._asdict() for it in find_work(context.host, selection.declarations)],
         "paused": lambda context: read_pause(context.host).names(),
     }
     if params["diagnoses"] and (host.exists(unverified.PATH) or _is_quarantined(facts)):

@@ -13,6 +13,7 @@ from ...system import unverified
 from ...system.paused import CONTAINER, SERVICE, Entry
 from ...system.unverified import Workloads
 from .clients.bystanders import find_running
+from .clients.declarations import Declarations
 from .clients.model import read_processes
 from .clients.readiness import read_vitals
 from .clients.service_vitals import find_stable, having_crashed
@@ -22,7 +23,9 @@ from .clients.work import find_guests
 
 def read_workloads(host: Host) -> Workloads:
     """Return the workloads that work now. Raises BcdError."""
-    running, processes = find_running(host), read_processes(host)
+    # A scheduler replaces its tasks under new names, and maybe on another host.
+    running = [container for container in find_running(host, Declarations()) if not container.scheduler]
+    processes = read_processes(host)
     vitals = {it.name: read_vitals(host, Entry(CONTAINER, it.name, it.id)) for it in running if it.id}
     return Workloads(
         containers={name: bool(it.is_healthy) for name, it in vitals.items() if it.is_stable},

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from ....engine.cached_host import CachedHost
@@ -14,9 +14,9 @@ from ....engine.host import Host
 from ....engine.step import run
 from ....errors import BcdError
 from ....system.docker import Container
-from ....system.paused import CONTAINER, Entry
+from ....system.paused import CONTAINER, Address, Client, Entry, Proxy, read_pause
 from .containers import members_of, running_containers
-from .model import read_processes, read_status
+from .model import Process, read_processes, read_status
 
 # At SIGHUP, these keep their connections, and their old configuration if the new one is invalid.
 MASTER = re.compile(r"nginx: master process|([^\0]*/)?haproxy\0(.*\0)?-W")
@@ -32,30 +32,77 @@ def in_address_order(host: Host, entries: Sequence[Entry]) -> list[Entry]:
     return [*ordered, *(entry for entry in entries if entry.id not in addresses)]
 
 
-class Proxies:
-    """Reloads the proxies in containers after each start of another container on their networks."""
+def _addresses(container: Container) -> list[Address]:
+    return [Address(container.name, it, ".".join(map(str, container.addresses[it]))) for it in _networks(container)]
 
-    def __init__(self, host: Host) -> None:
+
+def _networks(container: Container) -> set[str]:
+    return container.addresses.keys() - WITHOUT_NAMES
+
+
+def read_addresses(host: Host, clients: Sequence[Client]) -> set[Address]:
+    """Return all addresses on the networks of the containers that pause. Raises BcdError."""
+    pausing = {short_id for client in clients if client.pauses for short_id in client.containers}
+    running = running_containers(host) if pausing else []
+    networks = {network for it in running if it.id[:12] in pausing for network in _networks(it)}
+    return {address for it in running for address in _addresses(it) if address.network in networks}
+
+
+def _masters(host: Host, container: Container, processes: Sequence[Process]) -> list[Process]:
+    """Return the master processes of the container's proxies, unless it belongs to a scheduler."""
+    members = [] if container.scheduler else members_of(container, processes)
+    proxies = {it.pid: it for it in members if MASTER.match(host.read(f"/proc/{it.pid}/cmdline") or "")}
+    return [proxy for proxy in proxies.values() if proxy.parent not in proxies]
+
+
+def find_proxies(host: Host) -> list[Proxy]:
+    """Return the containers that a restore may reload. Raises BcdError."""
+    running = [container for container in running_containers(host) if _networks(container)]
+    if not running:
+        return []
+    processes = read_processes(host)
+    paused_networks = {address.network for address in read_pause(host).addresses}
+    proxies = []
+    for container in running:
+        if _masters(host, container, processes):
+            networks = _networks(container)
+            peers = [it.id[:12] for it in running if networks & _networks(it)]
+            proxies.append(Proxy(container.name, peers, has_paused_peer=bool(networks & paused_networks)))
+    return proxies
+
+
+class Proxies:
+    """Reloads the proxies on each network on which a container no longer has its recorded address."""
+
+    def __init__(self, host: Host, recorded: Sequence[Address]) -> None:
         self._host = host
-        self._seen: set[int] = set()
+        self.reloaded: set[str] = set()  # the names of their containers
+        # A container has several if a boot has started it during the pause.
+        self._known: dict[tuple[str, str], set[str]] = {}
+        for address in recorded:
+            self._known.setdefault((address.container, address.network), set()).add(address.ip)
 
     def refresh(self) -> None:
-        """Handle the starts since the last call. After an error, such as a proxy's exit, the next call tries again."""
+        """Handle the changes since the last call. After an error, such as a proxy's exit, the next call tries again."""
+        if not self._known:
+            return
         host = CachedHost(self._host)
         with suppress(BcdError):
-            running = [it for it in running_containers(host) if it.addresses.keys() - WITHOUT_NAMES]
-            if started := [container for container in running if container.pid not in self._seen]:
-                self._reload(host, running, started)
-            self._seen = {container.pid for container in running}
+            running = running_containers(host)
+            moved = {address: it.pid for it in running for address in _addresses(it) if self._is_new(address)}
+            if moved:
+                self._reload(host, running, moved)
+            self._known.update(((it.container, it.network), {it.ip}) for it in moved)
 
-    def _reload(self, host: Host, running: Sequence[Container], started: Sequence[Container]) -> None:
+    def _is_new(self, address: Address) -> bool:
+        return any(ip != address.ip for ip in self._known.get((address.container, address.network), ()))
+
+    def _reload(self, host: Host, running: Sequence[Container], moved: Mapping[Address, int]) -> None:
         processes = read_processes(host)
         for container in running:
-            networks = container.addresses.keys() - WITHOUT_NAMES
-            peers = [it for it in started if not networks.isdisjoint(it.addresses)]
-            latest = max((read_status(host, f"/proc/{it.pid}").started for it in peers), default=0)
-            members = members_of(container, processes)
-            proxies = {it.pid: it for it in members if MASTER.match(host.read(f"/proc/{it.pid}/cmdline") or "")}
-            for proxy in proxies.values():
-                if proxy.parent not in proxies and proxy.started < latest:
+            pids = [pid for address, pid in moved.items() if address.network in container.addresses]
+            latest = max((read_status(host, f"/proc/{pid}").started for pid in pids), default=0)
+            for proxy in _masters(host, container, processes):
+                if proxy.started < latest:
                     self._host.apply(run(("kill", "-HUP", str(proxy.pid)), f"Reload container {container.name}"))
+                    self.reloaded.add(container.name)

@@ -14,6 +14,7 @@ from ....system.docker import PACKAGE, SNAP, Container
 from ....system.paused import BYSTANDER, CONTAINER, Entry, Pause, Running
 from ....system.systemd.probe import is_enabled
 from . import containers
+from .declarations import Declarations, has_invalid_label
 from .jobs import ENDLESS, find_command_job, find_job
 from .model import CONMON, Process, read_processes
 from .services import run_by_services
@@ -21,23 +22,28 @@ from .services import run_by_services
 BOOT_SERVICES = {PACKAGE: "docker.service", podman.PODMAN: podman.BOOT_SERVICE}
 
 
-def find_running(host: Host) -> list[Running]:
+def find_running(host: Host, declarations: Declarations) -> list[Running]:
     """Return the running containers, except those of pods. Raises BcdError."""
     if not (host.which(PACKAGE.client) or host.which(podman.PODMAN.client) or host.exists(SNAP.client)):
         return []
     processes = read_processes(host)
     attached = run_by_services(host, processes)
     of_root = containers.running_containers(host)
+    declared = containers.declared_containers(host, of_root, processes, declarations)
     found = []
     for container in sorted(of_root, key=lambda it: (bool(it.joins), it.name)):  # the order to start them
         members = containers.members_of(container, processes)
         if any(process.pod for process in members):
             continue
-        running = Running(container.name, container.id)
-        if container.name in attached:
-            found.append(running._replace(starts_at_boot=True, obstacle="only its service may start it"))
+        running = Running(
+            container.name, container.id, scheduler=container.scheduler, has_invalid_label=has_invalid_label(container)
+        )
+        if container.scheduler or container.name in attached:
+            owner = container.scheduler or "its service"
+            found.append(running._replace(starts_at_boot=True, obstacle=f"only {owner} may start it"))
             continue
-        obstacle, job = _obstacle(host, container, members), find_job(host, container, members)
+        obstacle = _obstacle(host, container, members, declared[container.id])
+        job = find_job(host, container, members, declared[container.id])
         found.append(running._replace(starts_at_boot=_starts_at_boot(host, container), obstacle=obstacle, job=job))
     known = {container.id[:12] for container in of_root}
     rootless = {it.container: it.user for it in processes if it.container and it.user and it.program != CONMON}
@@ -47,7 +53,7 @@ def find_running(host: Host) -> list[Running]:
     return found
 
 
-def _obstacle(host: Host, container: Container, members: Sequence[Process]) -> str:
+def _obstacle(host: Host, container: Container, members: Sequence[Process], declared: str) -> str:
     if container.is_removed_on_exit:
         return "it was started with --rm"
     if container.is_one_off:
@@ -56,7 +62,7 @@ def _obstacle(host: Host, container: Container, members: Sequence[Process]) -> s
         return "its hold was released"
     if container.is_frozen and not _starts_at_boot(host, container):
         return "it is frozen"
-    if container.restart_policy not in ENDLESS and (job := find_command_job(host, container, members)):
+    if container.restart_policy not in ENDLESS and (job := find_command_job(host, container, members, declared)):
         return f"it runs the job {job}"
     return ""
 

@@ -37,6 +37,11 @@ def _attached_project(host: Host, pid: int | str) -> list[Container]:
     return [it for it in read_containers(host) if it.project == posixpath.normpath(folder) and not it.is_one_off]
 
 
+def project_of(host: Host, pid: int) -> list[str]:
+    """Return the names of the containers that the process runs as `compose up` in the foreground."""
+    return [container.name for container in _attached_project(host, pid)]
+
+
 def ending_with(host: Host, pid: int) -> list[str]:
     """Return the names of the process's containers, if the pause of those with GPUs would end it."""
     running = [container for container in _attached_project(host, pid) if container.is_running]

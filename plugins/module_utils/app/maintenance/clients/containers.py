@@ -19,10 +19,11 @@ from ....holds.maintenance import unheld_devices
 from ....nvidia.smi.client import listed_gpus
 from ....system import podman
 from ....system.docker import SNAP, Container, is_healthy, read_containers
-from ....system.paused import CONTAINER, Client, Entry
+from ....system.paused import CONTAINER, JOB, Client, Entry, advise_drain
 from ....system.systemd.probe import is_enabled
 from ....system.systemd.steps import control
-from .jobs import find_job
+from .declarations import Declarations
+from .jobs import find_job, may_be_server
 from .model import (
     CONMON,
     MONITORS,
@@ -34,7 +35,8 @@ from .model import (
     only_monitor,
     read_age,
 )
-from .services import run_by_services
+from .services import owning_services, run_by_services
+from .trees import ContainerTree
 
 TIMEOUT = 900.0  # seconds; the container's own stop timeout applies
 SNAP_TOOLKIT = "snap.docker.nvidia-container-toolkit.service"  # a oneshot, which otherwise runs only at boot
@@ -51,10 +53,19 @@ def members_of(container: Container, processes: Sequence[Process]) -> list[Proce
     return [process for process in processes if process.container == container.id[:12] and process.program != CONMON]
 
 
+def declared_containers(
+    host: Host, running: Sequence[Container], processes: Sequence[Process], declarations: Declarations
+) -> dict[str, str]:
+    """Return SERVER, JOB or "" for the ID of each container."""
+    services = owning_services(host, processes)
+    return {it.id: declarations.of_container(it, services.get(it.name, "")) for it in running}
+
+
 def find_containers(host: Host, processes: Sequence[Process], selection: Selection) -> list[Client]:
     """Return the running containers that have a GPU or are named, and after them the sidecars of the paused ones."""
     running = sorted(running_containers(host), key=lambda container: container.name)
     attached = run_by_services(host, processes)
+    declared = declared_containers(host, running, processes, selection.declarations)
     clients: dict[str, Client] = {}
     sidecars: dict[str, Client] = {}
     for container in running:
@@ -62,11 +73,15 @@ def find_containers(host: Host, processes: Sequence[Process], selection: Selecti
         is_named = _is_among(container, selection.containers)
         if any(process.pod for process in members) or not (is_named or has_gpu(members)):
             continue
-        client = _client(host, container, members, container.name in attached)
+        client = _client(host, container, members, declared[container.id], container.name in attached)
         # These would keep the network of the stopped container, and could not start at boot without it.
-        joined = [_client(host, it, members_of(it, processes)) for it in running if _is_among(container, [it.joins])]
-        if client.obstacle or is_named or only_monitor(members, MONITORS | {"nv-hostengine"}):
+        joining = [it for it in running if _is_among(container, [it.joins])]
+        joined = [_client(host, it, members_of(it, processes), declared[it.id]) for it in joining]
+        is_monitor = client.declared != JOB and only_monitor(members, MONITORS | {"nv-hostengine"})
+        if client.obstacle or is_named or is_monitor:
             clients[client.id] = client._replace(pauses=not client.obstacle)
+        elif busy := next((it for it in joined if it.job), None):
+            clients[client.id] = client._replace(job=f"{busy.job} of its sidecar {busy.name}", may_be_server=False)
         elif container.is_frozen or not all(map(_can_restart, (client, *joined))):
             clients[client.id] = client
         else:
@@ -76,11 +91,15 @@ def find_containers(host: Host, processes: Sequence[Process], selection: Selecti
     return [*(client for client in clients.values() if client.id not in sidecars), *sidecars.values()]
 
 
-def with_attached(host: Host, processes: Sequence[Process], clients: Sequence[Client]) -> list[Client]:
+def with_attached(
+    host: Host, processes: Sequence[Process], clients: Sequence[Client], declarations: Declarations
+) -> list[Client]:
     """Add the other containers that services run. They would stop with their service, and may have jobs."""
     names = set(run_by_services(host, processes)) - {client.name for client in clients}
     others = [container for container in running_containers(host) if container.name in names]
-    return [*clients, *(_client(host, it, members_of(it, processes), has_service=True) for it in others)]
+    declared = declared_containers(host, others, processes, declarations)
+    attached = [_client(host, it, members_of(it, processes), declared[it.id], has_service=True) for it in others]
+    return [*clients, *attached]
 
 
 def _can_restart(client: Client) -> bool:
@@ -91,17 +110,25 @@ def _is_among(container: Container, names: Sequence[str]) -> bool:
     return not {container.name, container.id, container.id[:12]}.isdisjoint(names)
 
 
-def _client(host: Host, container: Container, members: Sequence[Process], has_service: bool = False) -> Client:
+def _client(
+    host: Host, container: Container, members: Sequence[Process], declared: str, has_service: bool = False
+) -> Client:
+    job = find_job(host, container, members, declared, has_service)
+    is_guess = bool(job) and not (declared or container.is_one_off)
     return client_of(CONTAINER, container.name, members)._replace(
         id=container.id,
         setting=container.restart_policy,
         is_up=not container.is_restarting,
         obstacle=_obstacle(host, container),
-        job=find_job(host, container, members, has_service),
+        job=job,
+        declared=declared,
+        may_be_server=is_guess and may_be_server(ContainerTree(host, container, members)),
     )
 
 
 def _obstacle(host: Host, container: Container) -> str:
+    if container.scheduler:
+        return advise_drain(container.scheduler)
     if container.is_removed_on_exit:
         obstacle = f"Container {container.name} was started with --rm, so a pause would delete it."
         return f"{obstacle} Stop it yourself, or recreate it without --rm."

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Tell someone's job, which a restart would lose, from a server, which it would bring back.
 
-Sites also give jobs a restart policy, an enabled service or a port for their metrics. So a program is a job unless its
-command is a server's: a server that is taken for a job only has to be named, while a job that is taken for one is lost.
+The site's declaration decides. Without one, a program is a job unless its command is a known server's: a server that is
+taken for a job only has to be declared, while a job that is taken for a server is lost.
 """
 
 from __future__ import annotations
@@ -13,8 +13,11 @@ from collections.abc import Sequence
 
 from ....engine.host import Host
 from ....system.docker import Container
+from ....system.paused import JOB, SERVER
+from ....tenants.gpu_containers import INITS
 from .commands import (
     APPLICATION_SERVER,
+    KERNEL,
     MODEL_SERVER,
     PASSIVE,
     PLACEHOLDER,
@@ -30,13 +33,18 @@ from .model import Process, gpu_work, has_gpu
 from .trees import ContainerTree, Tree
 
 ENDLESS = ("always", "unless-stopped")  # the policies that also repeat a command which has succeeded
-TRAINING_THREADS = ("pt_autograd_", "pt_tcpstore")  # PyTorch's, from its first gradient and for its rendezvous
+GRADIENT_THREAD = "pt_autograd_"  # PyTorch's, from its first gradient
+RENDEZVOUS_THREAD = "pt_tcpstore"  # which a server on several GPUs has too
 OTHER_FRAMEWORKS = ("/jaxlib/", "/libtensorflow_framework.")  # whose training has no such sign
 
 
-def find_job(host: Host, container: Container, members: Sequence[Process], has_service: bool = False) -> str:
+def find_job(
+    host: Host, container: Container, members: Sequence[Process], declared: str, has_service: bool = False
+) -> str:
     """Return a container's program that is someone's job, or "". So is a server that would not start again."""
     tree = ContainerTree(host, container, members)
+    if declared:
+        return _find_declared_job(tree, declared)
     is_permanent = has_service or container.restart_policy in ENDLESS
     jobs = [*started_by_hand(tree), *_own_jobs(tree, is_permanent)]
     if has_gpu(members):
@@ -46,19 +54,42 @@ def find_job(host: Host, container: Container, members: Sequence[Process], has_s
     return _describe_first(tree, jobs)
 
 
-def find_command_job(host: Host, container: Container, members: Sequence[Process]) -> str:
+def find_command_job(host: Host, container: Container, members: Sequence[Process], declared: str) -> str:
     """Return a program that is a job and would run again with the container, or ""."""
     tree = ContainerTree(host, container, members)
+    if declared:
+        return describe_main(tree) if declared == JOB else ""
     return _describe_first(tree, _own_jobs(tree, container.restart_policy in ENDLESS))
 
 
-def find_service_job(host: Host, members: Sequence[Process]) -> str:
+def find_service_job(host: Host, members: Sequence[Process], declared: str) -> str:
     """Return a service's program that is someone's job, or ""."""
     tree = Tree(host, members)
+    if declared:
+        return _find_declared_job(tree, declared)
     jobs = [*started_by_hand(tree), *_own_jobs(tree, is_permanent=True)]
     if any(process.uses_cuda for process in members):
         jobs += _scripts(tree)
     return _describe_first(tree, jobs)
+
+
+def _find_declared_job(tree: Tree, declared: str) -> str:
+    if declared == JOB:
+        return describe_main(tree)
+    kernels = [process for process in tree.members if KERNEL.match(tree.command(process))]
+    busy_kernels = [kernel for kernel in kernels if kernel.uses_cuda or not is_idle(tree, kernel)]
+    return _describe_first(tree, [*started_by_hand(tree), *busy_kernels, *training_runs(tree, SERVER)])
+
+
+def describe_main(tree: Tree) -> str:
+    """Name the workload's program on a GPU, or else its oldest."""
+    return _describe_first(tree, tree.members) or "its command"
+
+
+def may_be_server(tree: Tree) -> bool:
+    """Return whether the workload shows neither a training run nor a user's program."""
+    has_training_command = any(_training_words(tree.command(process)) for process in tree.members)
+    return not (has_training_command or _find_declared_job(tree, SERVER))
 
 
 def started_by_hand(tree: Tree) -> list[Process]:
@@ -68,9 +99,42 @@ def started_by_hand(tree: Tree) -> list[Process]:
     return [process for process in of_users if process in on_gpu or not is_idle(tree, process)]
 
 
-def training_runs(tree: Tree) -> list[Process]:
-    """Return the processes whose commands look like training."""
+def training_runs(tree: Tree, declared: str = "") -> list[Process]:
+    """Return the processes that look like training. In a declared job, all do."""
+    if declared == JOB:
+        return tree.members
+    if declared == SERVER:
+        own_words = {word for command in _own_commands(tree) for word in _training_words(command)}
+        return [process for process in tree.members if _trains_in_server(tree, process, own_words)]
     return [process for process in tree.members if TRAINING.search(tree.command(process))]
+
+
+def _own_commands(tree: Tree) -> list[str]:
+    """Return the workload's first command and, while that only wraps one other, the wrapped one."""
+    commands = []
+    level = tree.members[:1]
+    while len(level) == 1:
+        [process] = level
+        commands.append(tree.command(process))
+        is_wrapper = process.program in INITS or WRAPPER.match(commands[-1])
+        if process.uses_cuda or not is_wrapper:
+            break
+        level = [child for child in tree.members if child.parent == process.pid and child != process]
+    return commands
+
+
+def _training_words(command: str) -> set[str]:
+    """Return the launchers and scripts in a command that suggest training. Servers run on Ray too."""
+    return {word.rpartition("/")[2] for word in command.split("\0") if TRAINING.search(f"\0{word}")} - {"raylet"}
+
+
+def _trains_in_server(tree: Tree, process: Process, own_words: set[str]) -> bool:
+    """Return whether a declared server's process trains. Its workers may repeat the words of its own command."""
+    if _training_words(tree.command(process)) - own_words:
+        return True
+    # A model server may have that thread from torch.compile.
+    is_model_server = any(MODEL_SERVER.match(tree.command(member)) for member in tree.line(process))
+    return not is_model_server and _has_thread(tree.host, process.pid, GRADIENT_THREAD)
 
 
 def _describe_first(tree: Tree, jobs: Sequence[Process]) -> str:
@@ -132,10 +196,14 @@ def _is_application(commands: Sequence[str]) -> bool:
     return False
 
 
+def _has_thread(host: Host, pid: int, *prefixes: str) -> bool:
+    names = (host.read(f"/proc/{pid}/task/{thread}/comm") or "" for thread in host.names(f"/proc/{pid}/task"))
+    return any(name.startswith(prefixes) for name in names)
+
+
 def _may_train(host: Host, pid: int) -> bool:
     """An application may train on request."""
-    names = (host.read(f"/proc/{pid}/task/{thread}/comm") or "" for thread in host.names(f"/proc/{pid}/task"))
-    if any(name.startswith(TRAINING_THREADS) for name in names):
+    if _has_thread(host, pid, GRADIENT_THREAD, RENDEZVOUS_THREAD):
         return True
     libraries = host.read(f"/proc/{pid}/maps") or ""
     return any(name in libraries for name in OTHER_FRAMEWORKS)

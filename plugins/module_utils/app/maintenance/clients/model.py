@@ -21,6 +21,7 @@ from ....tenants.container_names import CONTAINER_ID
 from ....tenants.gpu_containers import INITS
 from ....tenants.origins import SERVICE as SERVICE_CGROUP
 from ....tenants.survey import Survey
+from .declarations import Declarations
 
 MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 CONMON = "conmon"  # Podman has one for each container
@@ -44,6 +45,7 @@ class Selection(NamedTuple):
     holds: bool = False
     workloads: bool = False
     spared: Sequence[str] = ()
+    declarations: Declarations = Declarations()
 
     def covers(self, name: str) -> bool:
         """Return whether a workload may be paused although the site has not named it."""
@@ -59,6 +61,7 @@ def selection_of(params: Mapping[str, Any]) -> Selection:
         holds=params["pause_holds"],
         workloads=params["pause_workloads"],
         spared=params["spared"],
+        declarations=Declarations(params["servers"], params["jobs"]),
     )
 
 

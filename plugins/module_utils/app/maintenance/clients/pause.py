@@ -35,7 +35,7 @@ from ....system.paused import (
 from ....system.unverified import read_unverified
 from ....units.mig_layout.site import outdated_plugins
 from . import bystanders, compose, containers, holds, pods, services
-from .addresses import Proxies, in_address_order
+from .addresses import Proxies, in_address_order, read_addresses
 from .model import Selection, read_processes, selection_of
 from .readiness import with_expectations
 from .stability import Patience, await_stable, describe_problems, patience_of
@@ -48,11 +48,12 @@ WARM_UP_SECONDS = 90  # for a server to reach CUDA; one that loads its model on 
 
 def change_clients(host: Host, params: Mapping[str, Any]) -> dict[str, Any]:
     """Pause or restore the clients, as the options of the module _maintenance say. Raises BcdError."""
+    reloaded: list[str] = []
     if params["clients"] == "pause":
         pause = pause_clients(host, selection_of(params), params["playbook"])
     else:
-        pause = restore_clients(host, patience_of(params))
-    return {"changed": bool(pause.entries), "clients": pause.names()}
+        pause, reloaded = restore_clients(host, patience_of(params))
+    return {"changed": bool(pause.entries), "clients": pause.names(), "reloaded": reloaded}
 
 
 def find_clients(real: Host, selection: Selection) -> list[Client]:
@@ -67,7 +68,8 @@ def find_clients(real: Host, selection: Selection) -> list[Client]:
         return kept
     processes = read_processes(host)
     found = containers.find_containers(host, processes, selection)
-    clients = services.find_services(host, processes, selection, containers.with_attached(host, processes, found))
+    with_attached = containers.with_attached(host, processes, found, selection.declarations)
+    clients = services.find_services(host, processes, selection, with_attached)
     attached = {container for service in clients for container in service.containers}
     for service in clients:
         if not service.pauses and any(compose.outlasts_one(host, pid) for pid in service.pids):
@@ -80,13 +82,13 @@ def find_clients(real: Host, selection: Selection) -> list[Client]:
 
 def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     """Pause the clients, in addition to those of an earlier pause, and wait until they are gone. Raises BcdError."""
-    earlier = pause = read_pause(host)
+    earlier = pause = _read_own_pause(host)
     compose.await_start(host, earlier)
     clients = find_clients(host, selection)
     found = in_address_order(host, [_entry(client) for client in clients if client.pauses or client.restarts])
     others: list[Entry] = []
     if selection.workloads:
-        others = bystanders.new_entries(host, bystanders.find_running(CachedHost(host)), found)
+        others = bystanders.new_entries(host, bystanders.find_running(CachedHost(host), selection.declarations), found)
     if not (found or others or earlier.entries):
         return earlier
     if not earlier.entries:
@@ -97,7 +99,8 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     entries: dict[tuple[str, str, str], Entry] = {}
     for entry in (*earlier.entries, *new):  # the first has the site's own setting
         entries.setdefault((entry.kind, entry.name, entry.id), entry)
-    pause = pause._replace(entries=tuple(entries.values()))
+    addresses = read_addresses(host, clients).union(pause.addresses)
+    pause = pause._replace(entries=tuple(entries.values()), addresses=tuple(sorted(addresses)))
     if pause != earlier:
         save_pause(host, pause)
     pods.pause(host, [entry.name for entry in pause.of_kind(LABEL)])
@@ -106,6 +109,16 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
             backend.pause(host, entry)
     pods.await_exit(host, [client for client in clients if client.pauses])
     _require_stopped(host, [entry for entry in found if entry.kind in LOCAL_KINDS])
+    return pause
+
+
+def _read_own_pause(host: Host) -> Pause:
+    """Return the pause, after removing the tasks of other schedulers, which release 1.3.0 recorded too."""
+    pause = read_pause(host)
+    found = containers.find_all(CachedHost(host), [*pause.of_kind(CONTAINER), *pause.of_kind(BYSTANDER)])
+    if tasks := [entry for entry, container in found.items() if container.scheduler]:
+        pause = pause._replace(entries=tuple(entry for entry in pause.entries if entry not in tasks))
+        save_pause(host, pause)
     return pause
 
 
@@ -128,12 +141,16 @@ def _entry(client: Client) -> Entry:
     return Entry(client.kind, client.name, client.id, client.setting, client.is_up, client.computes)
 
 
-def restore_clients(host: Host, patience: Patience) -> Pause:
-    """End the pause, and return it. Raises StepFailed after trying every client; those that failed stay recorded."""
-    pause = read_pause(host)
+def restore_clients(host: Host, patience: Patience) -> tuple[Pause, list[str]]:
+    """End the pause. Return it, and the names of the reloaded proxies.
+
+    Raises StepFailed after trying every client; those that failed stay recorded.
+    """
+    pause = _read_own_pause(host)
     if not pause.entries:
         pods.end_outdated_plugins(host)
-        return pause
+        return pause, []
+    proxies = Proxies(host, pause.addresses)
     local = [*pause.of_kind(CONTAINER), *pause.of_kind(SERVICE)]
     errors = _restore_pods(host, pause)
     if kept := pause.of_kind(HOLD):
@@ -146,19 +163,20 @@ def restore_clients(host: Host, patience: Patience) -> Pause:
     for entry in unstarted:  # it may be linked to a container that has started since
         failed.update(_attempt([entry], containers.start, host, entry))
     if started := [entry for entry in (*others, *local) if entry not in failed]:
-        failed.update(_watch_all(host, started, patience))
+        failed.update(_watch_all(host, started, patience, proxies))
     for entry, error in failed.items():
         errors[entry] = holds.describe_missing(host, entry, pause.playbook) or error
     remaining = [entry._replace(has_failed=True) for entry in errors]
     if has_mismatch(host) or _awaits_driver(host, pause):  # these lack their GPUs, so the repair has to restart them
         remaining += [entry for entry in local if entry not in errors]
     save_pause(host, pause._replace(entries=tuple(remaining)))
+    reloaded = sorted(proxies.reloaded)
     if errors:
+        messages = [*dict.fromkeys(errors.values()), *(f"Container {name} was reloaded." for name in reloaded)]
         # The API server may return soon. A program that crashes would only pass by chance.
-        raise StepFailed(
-            " ".join(dict.fromkeys(errors.values())), retryable=errors.keys().isdisjoint((*local, *started))
-        )
-    return pause._replace(entries=tuple(entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended))
+        raise StepFailed(" ".join(messages), retryable=errors.keys().isdisjoint((*local, *started)))
+    restored = tuple(entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended)
+    return pause._replace(entries=restored), reloaded
 
 
 def _awaits_driver(host: Host, pause: Pause) -> bool:
@@ -200,10 +218,9 @@ def _start_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
     return errors
 
 
-def _watch_all(host: Host, entries: Sequence[Entry], patience: Patience) -> dict[Entry, str]:
+def _watch_all(host: Host, entries: Sequence[Entry], patience: Patience, proxies: Proxies) -> dict[Entry, str]:
     """Return an error for each started workload that does not work as it did. A bystander may finish."""
     host.sleep(SETTLE_SECONDS)
-    proxies = Proxies(host)
     proxies.refresh()
     errors = _watch_servers(host, [entry for entry in entries if entry.computed])
     watched = [entry for entry in entries if entry.is_watched and entry not in errors]

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Tell whether a workload serves: by the health checks of its containers or, for a CUDA server, by its port."""
+"""Tell whether a workload serves: by the health checks of its containers or, for a server, by its port."""
 
 from __future__ import annotations
 
@@ -10,9 +10,11 @@ from collections.abc import Sequence
 
 from ....engine.host import Host
 from ....system.docker import is_healthy
-from ....system.paused import SERVICE, Client, Entry
+from ....system.paused import SERVER, SERVICE, Client, Entry
 from . import containers, service_vitals, services
+from .jobs import training_runs
 from .model import Selection, Vitals, read_processes
+from .trees import ContainerTree, Tree
 
 LISTENER = re.compile(r"^ *\d+: \w+:(?P<port>\w+) \S+ 0A(?: +\S+){5} +(?P<inode>\d+)", re.MULTILINE)
 # A server's workers find each other on these before they load the model.
@@ -26,9 +28,22 @@ def with_expectations(host: Host, entry: Entry, client: Client | None) -> Entry:
     if client and entry.kind == SERVICE:
         vitals = _with_health(host, vitals, client)
     entry = entry._replace(is_watched=entry.was_up and vitals.is_stable, was_healthy=bool(vitals.is_healthy))
-    if client and client.uses_cuda and not (client.job or entry.was_healthy):
-        return entry._replace(listened=_listens(host, client.pids))
+    if client and (client.uses_cuda or client.declared == SERVER) and not entry.was_healthy:
+        return entry._replace(listened=_listens(host, _returning_pids(host, client)))
     return entry
+
+
+def _returning_pids(host: Host, client: Client) -> list[int]:
+    """Return the processes that a restart brings back: neither a user's programs nor training runs."""
+    members = [process for process in read_processes(host) if process.pid in client.pids]
+    own = [it for it in containers.running_containers(host) if it.id[:12] in client.containers]
+    trees: list[Tree] = [ContainerTree(host, it, containers.members_of(it, members)) for it in own]
+    trees.append(Tree(host, [process for process in members if not process.container]))
+    pids = []
+    for tree in trees:
+        training = training_runs(tree, client.declared)
+        pids += [it.pid for it in tree.members if not (it in training or tree.is_by_hand(it))]
+    return pids
 
 
 def read_vitals(host: Host, entry: Entry) -> Vitals:
@@ -53,7 +68,8 @@ def _client(host: Host, entry: Entry) -> Client:
     named = Selection(services=[entry.name]) if entry.kind == SERVICE else Selection(containers=[entry.name])
     found = containers.find_containers(host, processes, named)
     if entry.kind == SERVICE:
-        found = services.find_services(host, processes, named, containers.with_attached(host, processes, found))
+        found = containers.with_attached(host, processes, found, named.declarations)
+        found = services.find_services(host, processes, named, found)
     return next((client for client in found if client.name == entry.name), Client(entry.kind, entry.name))
 
 

@@ -17,7 +17,7 @@ from ....engine.step import remove, write
 from ....errors import StepFailed
 from ....nvidia.clients import Role, services_of
 from ....system.kubernetes.layouts import LAYOUTS
-from ....system.paused import SERVICE, Client, Entry
+from ....system.paused import JOB, SERVER, SERVICE, Client, Entry
 from ....system.systemd.model import (
     ACTIVE_STATES,
     ADMIN_UNIT_DIR,
@@ -30,8 +30,10 @@ from ....system.systemd.probe import TRANSIENT_DIR, is_active, is_enabled, is_en
 from ....system.systemd.steps import control
 from ....tenants.origins import LAUNCHERS
 from . import compose
-from .jobs import find_service_job
+from .declarations import Declarations
+from .jobs import describe_main, find_service_job, may_be_server
 from .model import CONMON, Process, Selection, client_of, computes, has_gpu, only_monitor
+from .trees import Tree
 
 SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
@@ -70,15 +72,41 @@ def find_services(
         state = unit_state(host, name)
         if state in RUNNING_STATES:
             is_named = name in named or _has_named_containers(attached, members, selection)
+            declared = _declared(name, attached, outside, selection.declarations)
             client = client_of(SERVICE, name, members)._replace(
-                pauses=is_named or _is_monitor(name, members),
+                pauses=is_named or (declared != JOB and _is_monitor(name, members)),
                 is_up=state in ACTIVE_STATES,
-                job=next((it.job for it in attached if it.job), "") or find_service_job(host, outside),
+                declared=declared,
             )
-            if _is_workload(host, client):
+            client = _with_job(host, client, attached, outside)
+            if not (client.pauses or client.job) and _can_restart(host, name):
                 client = client._replace(pauses=selection.covers(name), is_workload=True)
             clients[name] = client
-    return _with_dependents(host, clients, groups, selection.workloads)
+    return _with_dependents(host, clients, groups, selection, containers)
+
+
+def _declared(name: str, attached: Sequence[Client], outside: Sequence[Process], declarations: Declarations) -> str:
+    """Return what a service is declared to be, itself or through the containers that it runs."""
+    of_containers = {container.declared for container in attached}
+    if JOB in of_containers:
+        return JOB
+    only_runs_server = SERVER in of_containers and not has_gpu(outside)
+    return declarations.of_service(name) or (SERVER if only_runs_server else "")
+
+
+def _with_job(host: Host, client: Client, attached: Sequence[Client], outside: Sequence[Process]) -> Client:
+    """Add the program that a pause of the service would lose. `outside` are its processes in no container."""
+    tree = Tree(host, outside)
+    busy = [container for container in attached if container.job]
+    job = busy[0].job if busy else find_service_job(host, outside, client.declared)
+    if not _can_restart(host, client.name):
+        return client._replace(job=job)
+    if not client.is_up:  # a oneshot is activating until it ends
+        return client._replace(job=job or describe_main(tree))
+    if client.uses_cuda and not (job or client.declared or is_enabled(host, client.name)):
+        job = describe_main(tree)
+    is_guess = bool(job) and client.declared != JOB and all(container.may_be_server for container in busy)
+    return client._replace(job=job, may_be_server=is_guess and may_be_server(tree))
 
 
 def _has_named_containers(attached: Sequence[Client], members: Sequence[Process], selection: Selection) -> bool:
@@ -121,13 +149,6 @@ def _can_restart(host: Host, name: str) -> bool:
     return name.endswith(SUFFIX) and not is_excluded
 
 
-def _is_workload(host: Host, client: Client) -> bool:
-    """A service is someone's job if it is still activating, as a oneshot is, or computes without being enabled."""
-    if client.pauses or client.job or not client.is_up:
-        return False
-    return _can_restart(host, client.name) and (not client.uses_cuda or is_enabled(host, client.name))
-
-
 def _unit_name(host: Host, name: str) -> str:
     """Add the suffix, and resolve an alias such as display-manager."""
     name = name.removesuffix(SUFFIX) + SUFFIX
@@ -157,6 +178,16 @@ def run_by_services(host: Host, processes: Sequence[Process]) -> list[str]:
     return _attached_names(host, [it for it in processes if it.service and not LAUNCHERS.match(it.service)])
 
 
+def owning_services(host: Host, processes: Sequence[Process]) -> dict[str, str]:
+    """Return the service that runs each container, by the container's name. It may outlast the container."""
+    owners = {}
+    for process in processes:
+        if process.service and not LAUNCHERS.match(process.service):
+            names = [*_attached_names(host, [process]), *compose.project_of(host, process.pid)]
+            owners.update(dict.fromkeys(names, process.service))
+    return owners
+
+
 def _attached_names(host: Host, members: Sequence[Process]) -> list[str]:
     """Return the containers that these processes run, as `docker run --name` and `docker start --attach` do."""
     names = []
@@ -169,21 +200,33 @@ def _attached_names(host: Host, members: Sequence[Process]) -> list[str]:
 
 
 def _with_dependents(
-    host: Host, clients: dict[str, Client], groups: Mapping[str, list[Process]], with_workloads: bool
+    host: Host,
+    clients: dict[str, Client],
+    groups: Mapping[str, list[Process]],
+    selection: Selection,
+    containers: Sequence[Client],
 ) -> list[Client]:
     """systemd stops a service's dependents with it, but does not start them again. Only its own parts go unasked."""
     selected = [name for name, client in clients.items() if client.pauses]
+    job_containers = {container.name for container in containers if container.declared == JOB}
+
+    def is_declared_job(unit: str) -> bool:
+        runs_job = not job_containers.isdisjoint(_attached_names(host, groups.get(unit, ())))
+        return runs_job or selection.declarations.of_service(unit) == JOB
+
     for name in selected:
         states = RUNNING_STATES if clients[name].is_workload else ACTIVE_STATES
         dependents = [unit for unit in _dependents(host, name, states) if unit not in selected]
         prefix = f"{name.removesuffix(SUFFIX)}-"  # as in datadog-agent-trace
         others = [unit for unit in dependents if not unit.startswith(prefix) or has_gpu(groups.get(unit, ()))]
-        if with_workloads:
-            kept = [unit for unit, client in clients.items() if not (client.is_workload or client.pauses)]  # jobs
-            kept += [unit for unit in dependents if unit not in clients and _has_job(host, unit, groups.get(unit, ()))]
-            others = [unit for unit in dependents if unit in kept or (unit in others and not _can_restart(host, unit))]
+        jobs = set(filter(is_declared_job, dependents))
+        if selection.workloads:
+            jobs.update(it for it in dependents if _has_job(host, it, clients.get(it), groups.get(it, ()), selection))
+            others = [unit for unit in others if not _can_restart(host, unit)]
         if _is_transient(host, name):
             obstacle = f"{name} is transient, so it could not be started again. Stop it yourself."
+        elif jobs:
+            obstacle = f"Pausing {name} would stop {', '.join(sorted(jobs))} too. Let that end, or declare it a server."
         elif others:
             obstacle = f"Pausing {name} would stop {', '.join(others)} too. Add that to the services to pause."
         else:
@@ -194,8 +237,11 @@ def _with_dependents(
     return list(clients.values())
 
 
-def _has_job(host: Host, name: str, members: Sequence[Process]) -> bool:
-    return not is_active(host, name) or bool(find_service_job(host, members))
+def _has_job(host: Host, name: str, client: Client | None, members: Sequence[Process], selection: Selection) -> bool:
+    """Return whether a dependent must not stop. Only one with a GPU is a client."""
+    if client:
+        return not (client.is_workload or client.pauses)
+    return not is_active(host, name) or bool(find_service_job(host, members, selection.declarations.of_service(name)))
 
 
 def _dependents(host: Host, name: str, states: Sequence[str]) -> list[str]:

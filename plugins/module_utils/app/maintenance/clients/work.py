@@ -14,7 +14,8 @@ from ....tenants.container_names import ContainerNames
 from ....tenants.libvirt import DOMAINS
 from ....tenants.origins import LAUNCHERS
 from ....tenants.qemu import running_domains
-from .containers import members_of, running_containers
+from .containers import declared_containers, members_of, running_containers
+from .declarations import Declarations
 from .jobs import started_by_hand, training_runs
 from .model import Process, read_processes
 from .services import AUTOMATIC, is_started_by_hand
@@ -25,18 +26,20 @@ USER_UNIT_DIRS = ("/usr/lib/systemd/user", "/etc/systemd/user")
 SESSIONS = "/run/systemd/sessions"
 
 
-def find_work(host: Host) -> list[Work]:
+def find_work(host: Host, declarations: Declarations) -> list[Work]:
     """Return that work, outside the schedulers, which a drain empties. Raises BcdError."""
     processes = [process for process in read_processes(host) if not process.pod]
     found = []
-    for container in running_containers(host):
+    running = running_containers(host)
+    declared = declared_containers(host, running, processes, declarations)
+    for container in running:
         tree = ContainerTree(host, container, members_of(container, processes))
-        found += _work_in(f"container {container.name}", tree)
+        found += _work_in(f"container {container.name}", tree, declared[container.id])
     for name, members in _logins_and_services(host, processes).items():
         if members[0].login:
             found += _work_in_login(name, LoginTree(host, members))
         else:
-            found += _work_in_service(name, Tree(host, members))
+            found += _work_in_service(name, Tree(host, members), declarations.of_service(name))
     for name, pid in find_guests(host, processes).items():
         if not host.exists(f"{DOMAINS}/autostart/{name}.xml"):
             found.append(Work(f"virtual machine {name}", [pid], outlasts_pause=True, why=NO_AUTOSTART))
@@ -73,18 +76,18 @@ def _users_services(host: Host, processes: Sequence[Process]) -> list[Work]:
     return found
 
 
-def _work_in_service(name: str, tree: Tree) -> list[Work]:
+def _work_in_service(name: str, tree: Tree, declared: str) -> list[Work]:
     place = f"service {name}"
     if LAUNCHERS.match(name):
         return _programs(place, tree, training_runs(tree), INTERRUPTED) if UNDRAINED_LAUNCHERS.match(name) else []
-    found = _work_in(place, tree)
+    found = _work_in(place, tree, declared)
     if is_started_by_hand(tree.host, name):
         found.append(Work(place, [process.pid for process in tree.members], outlasts_pause=True))
     return found
 
 
-def _work_in(place: str, tree: Tree) -> list[Work]:
-    own_training = {process for process in training_runs(tree) if not tree.is_by_hand(process)}
+def _work_in(place: str, tree: Tree, declared: str = "") -> list[Work]:
+    own_training = {process for process in training_runs(tree, declared) if not tree.is_by_hand(process)}
     by_hand = _programs(place, tree, set(started_by_hand(tree)), BY_HAND)
     return [*by_hand, *_programs(place, tree, own_training, INTERRUPTED)]
 

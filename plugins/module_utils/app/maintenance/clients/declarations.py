@@ -1,0 +1,45 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the site has declared its workloads to be, in the inventory or with a container's label."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from fnmatch import fnmatchcase
+from typing import NamedTuple
+
+from ....system.docker import Container
+from ....system.paused import JOB, SERVER
+
+
+class Declarations(NamedTuple):
+    """The names and shell patterns of the servers and the jobs. A workload that is both is a job."""
+
+    servers: Sequence[str] = ()
+    jobs: Sequence[str] = ()
+
+    def of_service(self, unit: str) -> str:
+        """Return SERVER, JOB or ""."""
+        return self._of_names(unit, unit.removesuffix(".service"))
+
+    def of_container(self, container: Container, service: str = "") -> str:
+        """Return SERVER, JOB or "", by the container's name, its label and the service that runs it."""
+        declared = {self._of_names(container.name), container.workload_label}
+        if service:
+            declared.add(self.of_service(service))
+        if JOB in declared or has_invalid_label(container):
+            return JOB
+        # `docker compose run` gives a server's labels to another command.
+        return SERVER if SERVER in declared and not container.is_one_off else ""
+
+    def _of_names(self, *names: str) -> str:
+        for kind, patterns in ((JOB, self.jobs), (SERVER, self.servers)):
+            if any(fnmatchcase(name, pattern) for name in names for pattern in patterns):
+                return kind
+        return ""
+
+
+def has_invalid_label(container: Container) -> bool:
+    """Return whether the container has bcd's label with an unknown value."""
+    return container.workload_label not in (None, SERVER, JOB)

@@ -5,7 +5,9 @@
 # The plays of rollout, reboot and reset; bcd_playbook says which. Every decision is in plugins/plugin_utils/rollout.
 ---
 - name: Plan the waves
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
+  hosts: >-
+    {{ query('bettercompute.bcd._launch_hosts', among=bcd_hosts | default('all'))
+       if lookup('bettercompute.bcd._check_hosts') }}
   gather_facts: false
   strategy: linear # under its full name, ansible.posix.json overwrites the preview with the next task
   any_errors_fatal: true # no host has been changed yet

@@ -26,6 +26,17 @@ bcd_awx_template:
   ask_variables_on_launch: false
   ask_limit_on_launch: true
   job_slice_count: "{{ bcd_awx.slices }}"
+# AWX accepts only a survey's variables unless the template prompts for variables. A slice would return only some
+# statuses, and a limit would leave out the plays on localhost.
+bcd_awx_only_specs:
+  job_slice_count: 1
+  ask_job_type_on_launch: true
+  ask_limit_on_launch: false
+  ask_inventory_on_launch: false
+  ask_credential_on_launch: false
+  ask_scm_branch_on_launch: false
+  ask_tags_on_launch: false
+  ask_skip_tags_on_launch: false
 bcd_awx_path: "{{ bcd_awx.playbooks | regex_replace('/*$', '/') if bcd_awx.playbooks else '' }}"
 bcd_awx_attached: "{{ bcd_awx.credentials | map('regex_replace', '^', '@credentials:') }}"
 bcd_awx_attached_for_root: "{{ bcd_awx.root_credentials | map('regex_replace', '^', '@credentials:') }}"
@@ -240,8 +251,7 @@ bcd_awx_levels:
         - "{{ bcd_awx_question_rollback }}"
         - "{{ bcd_awx_question_retry }}"
 
-    # AWX accepts only a survey's variables unless the template prompts for variables. A slice would return only some
-    # statuses, and a limit would leave out the plays on localhost.
+    # Specs can reconfigure any host, so they have templates of their own, with their own permissions.
     - id: template:node_specs
       kind: job_templates
       declared: "{{ bcd_awx.node_specs }}"
@@ -249,12 +259,36 @@ bcd_awx_levels:
         name: "{{ bcd_awx.name }} node specs"
         organization: "@organization"
       fields: >-
-        {{ bcd_awx_template | combine({
+        {{ bcd_awx_template | combine(bcd_awx_only_specs, {
            'description': 'Applies the NodeSpecs of the launch, and returns the statuses as artifacts',
-           'playbook': bcd_awx_path ~ 'node_specs.yml', 'job_slice_count': 1, 'ask_job_type_on_launch': true,
-           'ask_limit_on_launch': false, 'ask_inventory_on_launch': false, 'ask_credential_on_launch': false,
-           'ask_scm_branch_on_launch': false, 'ask_tags_on_launch': false, 'ask_skip_tags_on_launch': false}) }}
+           'playbook': bcd_awx_path ~ 'node_specs.yml'}) }}
       credentials: "{{ bcd_awx_attached }}"
+      survey: ["{{ bcd_awx_question_node_specs }}"]
+
+    - id: template:node_specs_reboot
+      kind: job_templates
+      declared: "{{ bcd_awx.node_specs }}"
+      find:
+        name: "{{ bcd_awx.name }} node specs reboot"
+        organization: "@organization"
+      fields: >-
+        {{ bcd_awx_template | combine(bcd_awx_only_specs, {
+           'description': 'Reboots the hosts of the launch that need it, and verifies them against their NodeSpecs',
+           'playbook': bcd_awx_path ~ 'reboot.yml', 'become_enabled': true}) }}
+      credentials: "{{ bcd_awx_attached_for_root }}"
+      survey: ["{{ bcd_awx_question_node_specs }}"]
+
+    - id: template:node_specs_rollout
+      kind: job_templates
+      declared: "{{ bcd_awx.node_specs and bcd_awx.rollout }}"
+      find:
+        name: "{{ bcd_awx.name }} node specs rollout"
+        organization: "@organization"
+      fields: >-
+        {{ bcd_awx_template | combine(bcd_awx_only_specs, {
+           'description': 'Rolls the units in the NodeSpecs of the launch out: a canary first, then growing waves',
+           'playbook': bcd_awx_path ~ 'rollout.yml', 'become_enabled': true}) }}
+      credentials: "{{ bcd_awx_attached_for_root }}"
       survey: ["{{ bcd_awx_question_node_specs }}"]
 
   # The workflow nodes and the schedule. A host that fails to converge does not block the others' reboots;

@@ -67,7 +67,7 @@ bcd_awx_stale: >-
          and bcd_awx_used_playbooks | difference(bcd_awx_before.results[1].json | default([])) != []) }}
 bcd_awx_used_playbooks: >-
   {{ bcd_awx_table | flatten | selectattr('kind', '==', 'job_templates') | rejectattr('optional', 'defined')
-     | rejectattr('id', '==', '' if bcd_awx.rollout else 'template:rollout')
+     | rejectattr('id', 'in', [] if bcd_awx.rollout else ['template:rollout', 'template:node_specs_rollout'])
      | rejectattr('id', '==', '' if bcd_awx.node_specs else 'template:node_specs') | map(attribute='fields.playbook') }}
 # The optional templates whose playbooks the synced project lacks.
 bcd_awx_unavailable: >-

@@ -117,7 +117,7 @@ bcd_awx_question_dcgm:
   required: false
   choices: "0\n1\n2\n3\n4"
 
-# The only question of its template, and so required. AWX encrypts a password and hides it in the job's details. There
+# The only question of its templates, and so required. AWX encrypts a password and hides it in the job's details. There
 # is no `max`, because AWX's refusal of a long answer quotes the answer. The playbook checks the size.
 bcd_awx_question_node_specs:
   question_name: NodeSpecs

@@ -13,13 +13,14 @@ from dataclasses import asdict
 from typing import Any
 
 from ansible.errors import AnsibleActionFail
+from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.utils.display import Display
 
 from ..plugin_utils.ansible_internals.actions import load_action, remove_temporary_directory
 from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.next_command import typed_words
-from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec
+from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec, spec_options
 from ..plugin_utils.roles.failure import wants_brief_failure
 from ..plugin_utils.roles.maintenance_settings import SHARED
 from ..plugin_utils.roles.names import check_names
@@ -155,7 +156,7 @@ class ActionModule(_section.ActionModule):
             known = {**self.variables.values.get("ansible_facts", {}), **found}
             self.variables = self.variables.extended({**found, "ansible_facts": known})
             self.link.variables = dict(self.variables.values)
-        options = read_options(self.variables, self.playbook == "rollout", self.playbook)
+        options = read_options(self.variables, self.playbook == "rollout", self.playbook, self._spec_units())
         if options.request:  # a template of the date may change during the run
             options = options._replace(request=self.ledger.read("request", self.host) or options.request)
             self.ledger.write("request", self.host, options.request)
@@ -171,6 +172,23 @@ class ActionModule(_section.ActionModule):
             options = options._replace(has_section=bool(section))
         is_local = getattr(self._connection, "transport", "") == "local"
         return options._replace(is_local=is_local, max_disruption=read_max_disruption(self.variables))
+
+    def _spec_units(self) -> Mapping[str, Any] | None:
+        """Return the units that a control plane last sent, for a rollout that has none of its own, or None."""
+        if self.playbook != "rollout" or read_node_spec(self.variables):
+            return None
+        section = read_section(self.variables)
+        if any(section.values()):
+            return None
+        if self.args["step"] == "assess":
+            takes_over = boolean(self.variables.get("bcd_converge_take_over"), strict=False)
+            question = {**section, **spec_options(self.variables), "take_over": takes_over}
+            result = self.link.module("_maintenance", {"spec_units": question})
+            if problem := problem_of(result):
+                raise InvalidVariable(f"The inventory has no units, and the host's cannot be read. {problem}")
+            self.ledger.write("spec-units", self.host, result["spec_units"])
+        units: Mapping[str, Any] | None = self.ledger.read("spec-units", self.host)
+        return units
 
     def _facts(self, facts: Mapping[str, Any]) -> Result:
         """Return the facts that host_info would set, for the user's own tasks."""

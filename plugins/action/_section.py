@@ -13,10 +13,10 @@ from ..module_utils.formats.option_names import rename_options
 from ..modules.host_section import OPTIONS, RULES
 from ..plugin_utils.fleet.discovery import PLANNING
 from ..plugin_utils.node_spec.reply import with_reply
-from ..plugin_utils.node_spec.source import option_names, read_node_spec
+from ..plugin_utils.node_spec.source import option_names, spec_options
 from ..plugin_utils.roles.options import MODULE_ONLY, module_defaults, read_section_options, read_target
 from ..plugin_utils.roles.tags import Selection, describe_skipped, selection
-from ..plugin_utils.roles.units import leaves_units_alone, manages_units, units_of_section
+from ..plugin_utils.roles.units import leaves_units_alone, manages_units, missing_section_error, units_of_section
 from ..plugin_utils.terminal.plans import without_state_files
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
@@ -67,14 +67,18 @@ class ActionModule(SectionAction):
         options = read_section_options(host, names, tags)
         if "target" in names and (target := read_target(self._task.module_defaults, host)) is not UNSET:
             options["target"] = target
-        if spec := read_node_spec(host):
-            options.update({name: value for name, value in spec.identity().items() if name in names})
-        if "units" not in names or "generation" not in names:  # the pass does not apply the spec's section
-            options.pop("complete", None)
+        if options.get("units", UNSET) is None and options.get("target") == "image":
+            raise missing_section_error(host)
+        options.update({name: value for name, value in spec_options(host).items() if name in names})
+        only_verifies = "units" not in names or "generation" not in names  # as the plan after a reboot does
+        if only_verifies and options.pop("complete", None):
+            options.setdefault("node_spec", "given")
         return options
 
     def _run_section(self, module: str, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         """Run a module as a task of its own would: with its module_defaults and behind the MIG gate."""
         args = {**module_defaults(self._task.module_defaults, f"bettercompute.bcd.{module}", host), **options}
         result = super()._run_task(Call(module, args, OPTIONS, RULES), dict(host.values))
+        if result.get("declined") and options.get("units", UNSET) is None:
+            raise missing_section_error(host)
         return dict(rename_options(result, option_names(host, VARIABLES)))

@@ -5,11 +5,9 @@
 
 from __future__ import annotations
 
-import re
-import shlex
 from typing import Any
 
-from ..plugin_utils.next_command import PREFIX, complete_commands
+from ..plugin_utils.next_command import complete_commands
 from ..plugin_utils.roles.names import TRUE
 from ..plugin_utils.templates import as_data
 from ..plugin_utils.transport.module_action import ModuleAction
@@ -18,7 +16,7 @@ from ..plugin_utils.variables import InvalidVariable, Variables
 
 DRY_RUN = "bcd_maintenance_dry_run"
 # These would release other hosts' holds, or reboot them.
-UNLIMITED = re.compile(rf"{re.escape(PREFIX)}(converge|health|reboot|reset)(?! --limit)")
+LIMITED = ("converge", "health", "reboot", "reset")
 
 
 class ActionModule(ModuleAction):
@@ -35,6 +33,5 @@ class ActionModule(ModuleAction):
         if "msg" not in result:
             return result
         host = task_vars["inventory_hostname"]
-        message = complete_commands(result["msg"], host, bool(self._task.become))
-        message = UNLIMITED.sub(lambda match: shlex.join((match[0], "--limit", host)), message)
+        message = complete_commands(result["msg"], host, bool(self._task.become), LIMITED)
         return {**result, "msg": as_data(message)}

@@ -12,6 +12,8 @@ version_added: 1.3.0
 description:
   - Private to this collection's playbooks, which call it in a play's C(hosts).
   - Returns the names in C(bcd_node_specs_base64) that are hosts of the inventory, so that none acts as a pattern.
+  - With C(among), returns those that match this pattern, and fails for an unknown name. A run without that variable
+    gets the pattern itself.
 author:
   - bettercompute (@bettercompute)
 """
@@ -32,9 +34,10 @@ from typing import Any
 
 from ansible import context
 from ansible.errors import AnsibleLookupError
+from ansible.plugins.loader import lookup_loader
 from ansible.plugins.lookup import LookupBase
 
-from ..plugin_utils.node_spec.launch import read_launch
+from ..plugin_utils.node_spec.launch import SPECS, read_launch
 from ..plugin_utils.variables import InvalidVariable
 
 NO_HOSTS = ["!all"]  # Ansible refuses an empty list
@@ -47,8 +50,17 @@ class LookupModule(LookupBase):
         """Return the hosts in the inventory's order, or raise."""
         if context.CLIARGS.get("syntax"):
             return NO_HOSTS
+        among = kwargs.get("among")
+        patterns = list(among) if isinstance(among, list) else [among]
+        if "among" in kwargs and SPECS not in variables:
+            return patterns
         try:
             launch = read_launch(variables)
         except InvalidVariable as error:
             raise AnsibleLookupError(error.message) from None
-        return [name for name in variables["groups"]["all"] if name in launch] or NO_HOSTS
+        hosts = variables["groups"]["all"]
+        if "among" in kwargs:
+            if unknown := sorted(launch.keys() - set(hosts)):
+                raise AnsibleLookupError(f"The inventory has no host {unknown[0]!a}. Use its inventory name.")
+            hosts = lookup_loader.get("ansible.builtin.inventory_hostnames", self._loader).run(patterns, variables)
+        return [name for name in hosts if name in launch] or NO_HOSTS

@@ -48,6 +48,25 @@ options:
     type: bool
     default: false
     version_added: 1.3.0
+  node_spec:
+    description:
+      - How the input relates to a control plane's NodeSpecs. The roles set this.
+      - V(given) means that it comes from a NodeSpec, as O(complete) and O(signed_spec) imply. Other input keeps the
+        holds that complete specs have brought.
+      - V(acknowledgement) is for a complete spec that only acknowledges events. At the accepted generation, the
+        accepted holds apply in its place.
+      - V(expected) means that the run has no spec, although the site sends complete ones. It protects a host whose last
+        spec came through release 1.3.0.
+    type: str
+    choices: [given, acknowledgement, expected]
+    version_added: 1.4.0
+  take_over:
+    description:
+      - Whether input without a spec replaces the holds that complete specs have brought, and removes those that it
+        lacks. The host then forgets that a control plane owned them.
+    type: bool
+    default: false
+    version_added: 1.4.0
   rejected:
     description:
       - The allocations whose assignments the caller found invalid, and left out of O(assignments).

@@ -118,7 +118,7 @@ secrets_needed:
   type: list
   elements: str
 declined:
-  description: V(true) if the pass was skipped because the unit in O(if_converged) has not converged.
+  description: V(true) if the pass was skipped, as the unit in O(if_converged) has not converged or O(units) is null.
   returned: when the pass was skipped
   type: bool
 health:

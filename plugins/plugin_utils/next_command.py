@@ -5,6 +5,7 @@
 
 A message either repeats the typed command, or passes this run's inventories and files to another playbook. The first
 must be whole, so it is left out if any word may be a secret. The second leaves out only those words.
+A job of AWX or ansible-runner has no command line that anyone could repeat, so its messages name variables.
 """
 
 from __future__ import annotations
@@ -32,12 +33,26 @@ CHECK, LIMIT = ("--check", "-C"), ("--limit", "-l")
 MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|reboot|reset|maintenance)_(\w+)=(.*)")
 # Any other extra variable may be a secret.
 PRINTABLE = re.compile(r"@\S+|(\s*bcd_(hosts|(rollout|reboot|reset|maintenance|verify)_(?!\w*spec)\w+)=[^\s{]*)+\s*")
+HOSTS_COMMAND = re.compile(re.escape(COMMAND) + r"(\w+)((?: -e (?:'[^']*'|[\w@%+=:,./-]*[\w%=]))*)")
 MAY_HOLD_SECRET = re.compile(r"-[^-]*e|--e|--ssh|--s[cf]")  # any spelling of -e, and the arguments of ssh
+
+
+def is_launched() -> bool:
+    """Return whether ansible-runner started the run, as it does for AWX."""
+    return "AWX_ISOLATED_DATA_DIR" in os.environ
+
+
+def describe_arguments(words: Sequence[str]) -> str:
+    """Return pairs of -e or --limit and a value as the user has to pass them."""
+    if not is_launched():
+        return shlex.join(words)
+    settings = [f"bcd_hosts={value}" if flag in LIMIT else value for flag, value in zip(words[::2], words[1::2])]
+    return " and ".join(settings)
 
 
 def typed_words(argv: Sequence[str], variables: Mapping[str, Any]) -> Sequence[str]:
     """Return the command line, or no words if a program such as AWX started the run."""
-    if "awx_job_id" in variables or os.path.basename(argv[0]) != PROGRAM:
+    if "awx_job_id" in variables or is_launched() or os.path.basename(argv[0]) != PROGRAM:
         return ()
     return argv
 
@@ -50,7 +65,7 @@ def repeat_command(argv: Sequence[str], *settings: str, limit: Sequence[str] = (
         if limit:  # Ansible takes the last one, however it is spelt
             words = [word for before, word in zip(["", *words], words) if before not in LIMIT and word not in LIMIT]
         return shlex.join([*words, *more])
-    return _described("the same command again", more)
+    return _described("the same job again" if is_launched() else "the same command again", more)
 
 
 def _arguments(settings: Sequence[str], limit: Sequence[str]) -> list[str]:
@@ -119,7 +134,7 @@ def _settings_for(playbook: str, value: str, shared: Collection[str]) -> str:
 
 
 def _described(command: str, more: Sequence[str]) -> str:
-    return f"{command}, adding {shlex.join(more)}" if more else command
+    return f"{command}, adding {describe_arguments(more)}" if more else command
 
 
 def _is_printable(argv: Sequence[str]) -> bool:
@@ -129,8 +144,10 @@ def _is_printable(argv: Sequence[str]) -> bool:
     return all(PRINTABLE.fullmatch(value) for flag, value in zip(argv, argv[1:]) if flag in EXTRA_VARS)
 
 
-def playbook_command(playbook: str, becomes: bool) -> list[str]:
-    """Return the words that run a playbook with this run's inventories, files of extra variables and NodeSpecs."""
+def playbook_command(playbook: str, becomes: bool, more: Sequence[str] = ()) -> str:
+    """Return the command that runs a playbook with this run's inventories, files and NodeSpecs, and `more`."""
+    if is_launched():
+        return _described(f"the {playbook} playbook", more)
     words = [PROGRAM]
     inventories = list(context.CLIARGS.get("inventory") or ())
     if inventories != list(constants.DEFAULT_HOST_LIST):
@@ -142,13 +159,22 @@ def playbook_command(playbook: str, becomes: bool) -> list[str]:
     words += _node_spec_arguments()
     if becomes:
         words.append("--become")
-    return [*words, PREFIX + playbook]
+    return shlex.join([*words, PREFIX + playbook, *more])
 
 
-def complete_commands(text: str, host: str, becomes: bool) -> str:
-    """Add this run's inventories and files to the commands in a host's message, and limit a reboot to that host."""
-    text = text.replace(COMMAND, shlex.join(playbook_command("", becomes)))
-    return text.replace(f"-e {IF_NEEDED}", shlex.join(("--limit", host, "-e", IF_NEEDED)))
+def complete_commands(text: str, host: str, becomes: bool, limited: Collection[str] = ()) -> str:
+    """Add this run's inventories and files to the commands in a host's message.
+
+    A reboot on request and the `limited` playbooks take only that host.
+    """
+
+    def complete(match: re.Match[str]) -> str:
+        playbook, more = match[1], shlex.split(match[2])
+        if playbook in limited or IF_NEEDED in more:
+            more = ["--limit", host, *more]
+        return playbook_command(playbook, becomes, more)
+
+    return HOSTS_COMMAND.sub(complete, text)
 
 
 def has_only_files() -> bool:

@@ -106,6 +106,15 @@ def test_check_converge_hold_status_and_release(login):
 
 
 @pytest.mark.matrix
+@pytest.mark.parametrize("login", ["released helper"], indirect=True)
+def test_a_partial_node_spec(login, tmp_path):
+    spec = tmp_path / "spec.json"
+    spec.write_text(json.dumps({"host": {"sysctl": {"vm.swappiness": 21}}, "devices": []}))
+    login.play("converge", bcd_node_spec_file=str(spec))
+    assert login.read("/proc/sys/vm/swappiness") == "21\n"
+
+
+@pytest.mark.matrix
 def test_unit_modules_facts_and_doctor(login):
     sysctl = {"bettercompute.bcd.sysctl": {"values": {"vm.swappiness": 30}}}
     tasks = [

@@ -319,6 +319,7 @@ def test_the_playbook_creates_the_template_for_node_specs(awx: Awx, tmp_path: Pa
     played = setup(filled(awx), tmp_path, bcd_awx_node_specs="true")
     assert played.rc == 0, played.out
     assert named(awx, "job_templates", "node specs")["playbook"] == "node_specs.yml"
+    assert named(awx, "job_templates", "node specs rollout")["playbook"] == "rollout.yml"
     assert declare(awx, levels_of("node specs"), check=True) == []
 
 

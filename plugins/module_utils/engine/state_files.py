@@ -70,6 +70,7 @@ ACCEPTED_INPUT = _declare(
         "owners": {str: str},
         "newest": {str: NUMBER},
         "newest_units": TEXT,
+        "from_spec": {str: {"generation": NUMBER, "listed": [str], "owned": [str]}},
         "listed": ([str], None),
         "own": ([str], None),
         "numbering": ({str: [str]}, None),

@@ -18,6 +18,7 @@ HAD_NO_EFFECT = re.compile(r"booted with(out)? the argument|although the kernel 
 CONFIG_NAMES = ("/etc/bcd/config.toml", "root's config.toml")  # other programs have a config.toml too
 NOT_SHAREABLE = " does not take exclusive: false, because"
 EVENT_BACKLOG = "wait to be acknowledged, and bcd helper adds none"
+NO_NODE_SPEC = re.compile(r"\bnode_spec\b")  # a helper names the fields that it does not know
 FOLDER_OF_1_0_0 = '"/usr/lib/bcd/1.0.0'  # in the launcher; a digest may follow
 
 
@@ -48,6 +49,11 @@ def is_event_backlog(refusal: str) -> bool:
 def is_exclusive_only(refusal: str) -> bool:
     """Return whether the helper of 1.0.0 or 1.1.0 refused exclusive: false for a unit."""
     return NOT_SHAREABLE in refusal
+
+
+def lacks_node_spec(refusal: str) -> bool:
+    """Return whether a helper up to 1.3.0 refused a request for its field node_spec."""
+    return bool(NO_NODE_SPEC.search(refusal))
 
 
 def add_newer_keys(answer: dict[str, Any]) -> None:

@@ -38,12 +38,17 @@ class NodeSpec(NamedTuple):
     acknowledge: list[str] | None = None
     sha256: str | None = None
     is_complete: bool = False
+    is_bare: bool = False  # it acknowledges events, and its sections are empty only because it omits them
     skipped: tuple[str, ...] = ()  # the sections for other subsystems
     warnings: tuple[str, ...] = ()
 
     def identity(self) -> dict[str, Any]:
-        """Return those of the options `node_id`, `generation` and `complete` that the spec sets."""
+        """Return those of the options `node_id`, `generation`, `complete` and `node_spec` that the spec sets."""
         options = {"node_id": self.node_id, "generation": self.generation, "complete": self.is_complete or None}
+        if self.is_bare:
+            options["node_spec"] = "acknowledgement"
+        elif not (self.is_complete or self.is_signed):
+            options["node_spec"] = "given"
         return dict(without_nulls(options))
 
 
@@ -59,7 +64,10 @@ def parse_node_spec(data: bytes, is_complete: bool = False) -> NodeSpec:
     if acknowledge is not None and not _is_list_of(acknowledge, str):
         raise Refused("acknowledge must be a list of event ids.")
     is_signed = any(name in fields for name in envelope.FIELDS)
-    spec = _parse_signed(fields, is_complete) if is_signed else _parse_unsigned(fields, is_complete)
+    if is_signed:
+        spec = _parse_signed(fields, is_complete)
+    else:
+        spec = _parse_unsigned(fields, is_complete, acknowledges=acknowledge is not None)
     if not spec.host and not spec.devices and acknowledge is None:
         raise Refused("The spec requests nothing. Add host, devices or acknowledge.")
     return spec._replace(acknowledge=acknowledge, sha256=hashlib.sha256(data).hexdigest())
@@ -87,7 +95,7 @@ def _parse_signed(fields: Mapping[str, Any], is_complete: bool) -> NodeSpec:
     return spec
 
 
-def _parse_unsigned(fields: Mapping[str, Any], is_complete: bool) -> NodeSpec:
+def _parse_unsigned(fields: Mapping[str, Any], is_complete: bool, *, acknowledges: bool) -> NodeSpec:
     if unknown := sorted(fields.keys() - KEYS):
         raise Refused(f"Unknown key {excerpt(unknown[0])!r}. Valid keys: {', '.join(KEYS)}.")
     if fields.get("kind", "") not in ("", *envelope.SPEC_KINDS):
@@ -99,18 +107,28 @@ def _parse_unsigned(fields: Mapping[str, Any], is_complete: bool) -> NodeSpec:
         {},
         _parse_node_id(fields.get("node_id")),
         _parse_generation(fields.get("generation")),
-        is_complete=is_complete or fields.get("complete", False),
+        is_complete=_is_complete(fields, default=is_complete),
         skipped=envelope.skipped_sections(fields),
     )
+    is_bare = acknowledges and "host" not in fields and "devices" not in fields
+    if is_bare and not spec.generation:
+        return spec._replace(is_complete=False)
     if spec.is_complete:
         if not spec.generation:  # an empty message has 0, and would empty the host
             raise Refused("A complete spec needs a generation of 1 or more.")
+        spec = spec._replace(is_bare=is_bare)
         fields = {"host": [], "devices": [], **fields}
     if "host" in fields:
         spec.host.update(_host_option(fields["host"], spec.is_complete))
     if "devices" in fields:
         spec.devices.update(_devices_options(fields["devices"], spec.is_complete))
     return spec
+
+
+def _is_complete(fields: Mapping[str, Any], *, default: bool) -> bool:
+    if default and "host" in fields and "devices" in fields:  # protobuf may write every field, and false if not set
+        return True
+    return bool(fields.get("complete", default))
 
 
 def _parse_node_id(value: Any) -> str | None:

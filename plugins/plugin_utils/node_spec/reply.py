@@ -46,7 +46,7 @@ def with_reply(
     """Return the result of `run`, and record it as `part` of the status if the host has a NodeSpec.
 
     The last task passes `describe`, which queries the host for whatever the status then lacks, and
-    `read_facts` for an inventory that its own change has outdated.
+    `read_facts` for an inventory that a plan lacks, or that its own change has outdated.
     """
     name, source = str(host.values["inventory_hostname"]), "plan" if is_plan else "converge"
     try:
@@ -68,15 +68,17 @@ def with_reply(
         _save_error(path, status, "InvalidSpec", REPLACED)
         raise InvalidSpec(REPLACED)
     result = _run_and_save(run, part, path, status)
-    if read_facts and status["inventory"] and result.get("changed") and not is_plan:
+    is_missing = is_plan and not status["inventory"]
+    is_outdated = not is_plan and status["inventory"] and result.get("changed")
+    if read_facts and (is_missing or is_outdated):
         _renew_inventory(path, status, read_facts)
     _fill_in(path, status, describe)
     return result
 
 
 def _renew_inventory(path: Path, status: Status, read_facts: Callable[[], Mapping[str, Any]]) -> None:
-    """A scheduler could take a GPU that has just been bound for free, so no inventory is better than the old one."""
-    status["inventory"] = None
+    """Replace the status's inventory with the host's current facts."""
+    status["inventory"] = None  # better than an old one, in which a GPU that has just been bound is free
     with suppress(AnsibleError):
         add_result(status, "inventory", read_facts())
     _save(path, status)

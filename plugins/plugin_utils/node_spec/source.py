@@ -48,6 +48,13 @@ def read_node_spec(host: Variables) -> NodeSpec | None:
     return spec
 
 
+def spec_options(host: Variables) -> dict[str, Any]:
+    """Return the options that tell a host of the run's NodeSpec, or of its absence. Raises InvalidVariable."""
+    if spec := read_node_spec(host):
+        return spec.identity()
+    return {"node_spec": "expected"} if _is_complete(host) else {}
+
+
 def spec_path(host: Variables) -> Path | None:
     """Return the path of the host's NodeSpec, if that is a file. Raises InvalidVariable."""
     if SPECS in host.values:
@@ -76,11 +83,15 @@ def read_path(host: Variables, name: str) -> Path | None:
 
 def option_names(host: Variables, variables: dict[str, str]) -> dict[str, str]:
     """Return the names of a role's options for its messages. A NodeSpec replaces some of the role's variables."""
-    if SPECS in host.values:
-        return {**variables, "signed_spec": SPECS, "assignments": "devices"}
-    if SPEC_DIR not in host.values and SPEC_FILE not in host.values:
+    if not any(source in host.values for source in (SPECS, SPEC_DIR, SPEC_FILE)):
         return variables
-    return {**variables, "signed_spec": SPEC_FILE, "assignments": "devices"}
+    return {
+        **variables,
+        "signed_spec": SPECS if SPECS in host.values else SPEC_FILE,
+        "assignments": "devices",
+        # Both sections then have the same message, which the status shows once.
+        "allow_older_generation": "bcd_converge_allow_older_generation and bcd_devices_allow_older_generation",
+    }
 
 
 def pin_node_spec(host: Variables, copy: Path) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from typing import Any
 from ansible.module_utils.parsing.convert_bool import boolean
 
 from ...module_utils.app.run.summary import FAIL_ON
-from ..node_spec.source import read_node_spec
+from ..node_spec.source import read_node_spec, spec_options
 from ..variables import UNSET, InvalidVariable, Variables
 from .options import read_choice
 from .signed_spec import read_unverified
@@ -20,7 +20,7 @@ from .units import SIGNED_SPEC
 PREFIX = "bcd_devices_"
 ASSIGNMENTS, OWN_SPEC, EVENTS_URL = (PREFIX + name for name in ("assignments", "signed_spec", "events_url"))
 CONDITION_EVENTS = "bcd_config_condition_events"
-FROM_NODE_SPEC = ("complete", "rejected", "describe_node", "describe_units")
+FROM_NODE_SPEC = ("complete", "node_spec", "rejected", "describe_node", "describe_units")
 # The role acknowledges what it has delivered, and fails only after that.
 MODULE_ONLY = ("acknowledge", "fail_on", *FROM_NODE_SPEC)
 
@@ -40,7 +40,7 @@ def read_holds_options(host: Variables, spec: Mapping[str, Any], is_plan: bool =
     if OWN_SPEC not in host.values and (shared := host.get(SIGNED_SPEC)) not in (None, UNSET):
         options["signed_spec"] = shared
     if "assignments" in options:
-        return options
+        return {**options, **spec_options(host)}
     body = read_unverified(options.get("signed_spec"))
     # An unreadable signed spec counts as managed, so that the host refuses it.
     return options if "signed_spec" in options and (not body or "devices" in body) else None

@@ -11,7 +11,6 @@ from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
 
-from ..node_spec.guess import refuse_guessed_spec
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .maintenance_settings import ALL, OWN_NAMES, SHARED, SHARED_NAMES
 
@@ -28,11 +27,11 @@ INPUTS = {
         kubelet_node_name kubelet_root_dir kubelet_runtime_socket members metrics_directory no_proxy proxy python
         signing_key join_pin join_record""",
     "bcd_converge": """allow_older_generation fail_on force_leave generation ignore_rollout join_token keep_units known
-        label max_disruption mode node_id only overrides secrets signed_spec site target units wire_units""",
+        label max_disruption mode node_id only overrides secrets signed_spec site take_over target units wire_units""",
     "bcd_device_plugin": "api gpu_resource grpcio_package kubelet_services mig_resource slot_resource state",
     "bcd_devices": """allow_older_generation assignments events_ca_path events_headers events_url fail_on generation
         ignore_rollout instances max_cdi_version max_disruption node_id passthrough signed_spec signing_key
-        slot_count""",
+        slot_count take_over""",
     "bcd_doctor": "capture_dir fail_on",
     "bcd_enroll": "agent helper",
     "bcd_fleet": "discovery",
@@ -80,7 +79,6 @@ def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[
                 _refuse_lost_setting(variables, name, playbook)
             if not is_dry:
                 _refuse_lost_input(variables, name)
-                refuse_guessed_spec(variables, name, is_maintenance=bool(playbook))
             warnings.append(_describe_unknown(name, playbook))
     return [warning for warning in warnings if warning]
 
@@ -150,12 +148,18 @@ def _refuse_lost_input(variables: Variables, name: str) -> None:
 
 def _refuse_lost_setting(variables: Variables, name: str, playbook: str) -> None:
     """Raise InvalidVariable for a misspelt shared setting or window. Nobody reads a scheduled run's warnings."""
-    meant = _intended_names(name, playbook)
-    matters = name.startswith(SHARED) or any(it.startswith(SHARED) or it.endswith("_window") for it in meant)
+    meant = [known for known in _intended_names(name, playbook) if _names_same_setting(name, known)]
+    matters = any(name.startswith(SHARED) or it.startswith(SHARED) or it.endswith("_window") for it in meant)
     if not matters or is_empty(variables.values[name]):
         return
-    guess = f"Did you mean {' or '.join(meant)}? " if meant else ""
+    guess = f"Did you mean {' or '.join(meant)}? "
     raise InvalidVariable(f"Unknown variable {name}. {guess}If it is your own, rename it, or run with -e {name}=''.")
+
+
+def _names_same_setting(name: str, known: str) -> bool:
+    """Return whether the names are alike after their prefixes. A site may have its own bcd_maintenance_contact."""
+    setting, known_setting = (it.lower().split("_", 2)[-1] for it in (name, known))
+    return _letters(name) == _letters(known) or bool(get_close_matches(setting, [known_setting], 1, 0.75))
 
 
 def _is_in_use(variables: Variables, name: str) -> bool:

@@ -15,22 +15,23 @@ from ...module_utils.formats.coercion import to_list
 from ...module_utils.units.normalize import normalize_unit_name
 from ..variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from .tags import Selection, selection
-from .units import missing_section_error, read_section, units_of_section
+from .units import read_section, units_of_section
 
 PREFIX = "bcd_converge_"
 KNOWN, ONLY = "bcd_converge_known", "bcd_converge_only"
 SECTION = ("units", "wire_units", "signed_spec")
-MODULE_ONLY = ("fail_on_secrets", "if_converged", "complete")
+MODULE_ONLY = ("fail_on_secrets", "if_converged", "complete", "node_spec")
 # A helper refuses a name in `only` that it does not know. Every release knows these.
 FIRST_UNITS = """kernel-modules sysctl hugepages cpu iommu nvidia-driver fabric-manager gpu-settings mig-layout
     gpu-sharing container-toolkit k8s-join"""
 
 
 def read_section_options(variables: Variables, names: Collection[str], tags: Selection) -> dict[str, Any]:
-    """Return these options of host_section, each from its variable. Raises InvalidVariable."""
+    """Return these options of host_section, each from its variable. Raises InvalidVariable.
+
+    Without a section, `units` is null. Only a host that a control plane owns accepts that.
+    """
     section = read_section(variables) if "units" in names else {}
-    if "units" in names and not section:
-        raise missing_section_error(variables)
     readers = {
         "known": lambda: read_known_units(variables),
         "only": lambda: _apply_tags(_read_only(variables), tags, section),
@@ -40,6 +41,8 @@ def read_section_options(variables: Variables, names: Collection[str], tags: Sel
         value = readers[name]() if name in readers else variables.get(PREFIX + name)
         if value is not UNSET and value is not None:
             options[name] = value
+    if "units" in names and not section:
+        return {**options, "units": None, "node_spec": "expected"}
     if "only" in options:
         options["only"] = without_kept(options["only"], {**options, **section})
     return {**options, **{name: value for name, value in section.items() if value is not None}}

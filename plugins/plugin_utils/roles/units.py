@@ -112,7 +112,7 @@ def units_of_section(section: Mapping[str, Any]) -> dict[str, Any]:
         if "wire_units" in section:
             entries = _wire_entries(section["wire_units"])
             return {entry["unit"]: decode(entry["unit"], entry["settings"]) for entry in entries}
-        if "units" in section:
+        if section.get("units") is not None:
             return normalize_units(section["units"])
     except Refused as error:
         raise InvalidVariable(f"Invalid units: {error.message}") from None

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, NamedTuple
 
@@ -17,7 +16,7 @@ from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT
 from ..fleet.gate_names import WAITS
-from ..next_command import PREFIX, has_only_files, playbook_command
+from ..next_command import PREFIX, describe_arguments, has_only_files, playbook_command
 from .text import sanitize
 
 DEVICES = "devices"
@@ -36,8 +35,8 @@ class Remedy(NamedTuple):
         """Return the sentence for these hosts. `becomes` is whether the run's tasks have the keyword become."""
         words = ["--limit", ",".join(hosts), *self.arguments]
         if self.playbook:
-            words = [*playbook_command(self.playbook, becomes), *words]
-        return f"{self.text}: {shlex.join(words)}"
+            return f"{self.text}: {playbook_command(self.playbook, becomes, words)}"
+        return f"{self.text}: {describe_arguments(words)}"
 
 
 class Caller(NamedTuple):

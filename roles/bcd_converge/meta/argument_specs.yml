@@ -139,6 +139,12 @@ argument_specs:
             unit or setting, or changes the driver, the MIG layout or GPU sharing. Never applies to a signed spec.
           - Defaults to V(false). Set it for a single run with C(-e).
         type: bool
+      bcd_converge_take_over:
+        description:
+          - Whether the variables replace the units that complete NodeSpecs have brought, and remove those that they
+            lack. Otherwise a run without a spec keeps them.
+          - Defaults to V(false). Set it for a single run with C(-e), when a host leaves its control plane.
+        type: bool
       bcd_converge_signed_spec:
         description:
           - A signed spec for this host, as returned by M(bettercompute.bcd.sign_spec). It provides the section and the

@@ -109,6 +109,12 @@ argument_specs:
             hold. Never applies to a signed spec.
           - Defaults to V(false). Set it for a single run with C(-e).
         type: bool
+      bcd_devices_take_over:
+        description:
+          - Whether the variables replace the holds that complete NodeSpecs have brought, and remove those that they
+            lack. Otherwise a run without a spec keeps them.
+          - Defaults to V(false). Set it for a single run with C(-e), when a host leaves its control plane.
+        type: bool
       bcd_devices_passthrough:
         description: GPUs that are reserved for virtual machines through VFIO. They cannot be held.
         type: list

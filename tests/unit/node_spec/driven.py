@@ -13,6 +13,7 @@ from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 from jsonschema import Draft202012Validator
 
 from ansible_collections.bettercompute.bcd.plugins.action import _converge, _devices
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.node_spec import source
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.action import ProgramAction
@@ -22,6 +23,7 @@ from tests.unit.app.run.guarded import GuardedHost
 from tests.unit.fakes.hold_host import uuids
 
 STATUS = Draft202012Validator(json.loads((TOP / "docs/node-status.schema.json").read_bytes()))
+read_inventory = info.inventory
 ACTIONS = {"host": (_converge, "host_section"), "devices": (_devices, "cdi_holds")}
 
 
@@ -35,12 +37,14 @@ class DrivenHost(GuardedHost):
 
     def __init__(self, monkeypatch, folder):
         super().__init__(monkeypatch)
+        monkeypatch.setattr(info, "inventory", read_inventory)
         self.folder, self.requests = folder, []
         monkeypatch.setattr(ProgramAction, "_run_task", lambda action, call, _variables: self._answer(action, call))
+        monkeypatch.setattr(_devices.ActionModule, "_execute", lambda action, call, _vars: self._answer(action, call))
 
     def _answer(self, action, call):
         self.requests.append(call.module)
-        validated = ArgumentSpecValidator(action.OPTIONS).validate(call.args)
+        validated = ArgumentSpecValidator(call.options).validate(call.args)
         assert not validated.error_messages
         result = result_of(call.module, validated.validated_parameters, action._task.check_mode)
         return {**result, "failed": True} if "msg" in result else result
@@ -50,20 +54,25 @@ class DrivenHost(GuardedHost):
         device = uuids(self.machine)[int(name[1]) if gpu is None else gpu]
         return {"allocation_id": name, "binding": "BINDING_HOLD", "devices": [{"id": device}], **more}
 
+    def role(self, part, check=False, **variables):
+        """Run the task for "host" or "devices" with these variables, and return its result."""
+        plugin, module = ACTIONS[part]
+        action = object.__new__(plugin.ActionModule)
+        action._task = SimpleNamespace(check_mode=check, tags=[], module_defaults=None, args={}, delegate_to=None)
+        action._templar = None
+        call = Call(module, {}, action.OPTIONS, action.RULES)
+        return action._run_task(call, {"inventory_hostname": "node-1", **variables})
+
     def task(self, part, spec, run="run", check=False, complete=True, **variables):
         """Run the task for "host" or "devices", and return the status. Each `run` has its own files."""
         folder = self.folder / run
         folder.mkdir(exist_ok=True)
         (folder / "node-1.json").write_bytes(spec if isinstance(spec, bytes) else json.dumps(spec).encode())
         source._load.cache_clear()
-        variables.update(inventory_hostname="node-1", bcd_node_spec_complete=complete)
+        variables.update(bcd_node_spec_complete=complete)
         variables.update(bcd_node_spec_dir=str(folder), bcd_node_status_dir=str(folder / "status"))
-        plugin, module = ACTIONS[part]
-        action = object.__new__(plugin.ActionModule)
-        action._task = SimpleNamespace(check_mode=check, tags=[], module_defaults=None, args={}, delegate_to=None)
-        action._templar = None
         with suppress(source.InvalidSpec):
-            action._run_task(Call(module, {}, action.OPTIONS, action.RULES), variables)
+            self.role(part, check, **variables)
         status = json.loads((folder / "status/node-1.json").read_bytes())
         STATUS.validate(status)
         return status

@@ -73,7 +73,7 @@ def test_the_last_hold_and_unit_go_although_protobuf_omits_empty_lists(node, sty
     assert status["holds"] == []
     assert not node.holds()
     assert not any(node.units().values())
-    assert len(node.requests) == 4
+    assert node.requests == ["host_section", "cdi_holds", "host_info"] * 2
 
 
 @pytest.mark.parametrize("style", STYLES)
@@ -110,7 +110,6 @@ def test_rejected_assignments_beside_a_signed_spec_keep_no_hold(node, sign):
         *(protojson(style) for style in STYLES),
         b"",
         b'{"generation": "2", "devi',
-        {"acknowledge": []},
         {"host": [], "devices": []},
         {"generation": 2, "device": []},
         {"generation": 2, "devices": None},
@@ -167,6 +166,7 @@ def test_the_advised_variables_start_the_generations_over(node):
     message = node.send(spec)["message"]
     allow = {f"bcd_{role}_allow_older_generation": True for role in ("converge", "devices")}
     assert all(name in message for name in allow)
+    assert message.count("is older than") == 1
     assert node.send(spec, **allow)["state"] == "CONVERGED"
     assert node.send({"generation": 2})["state"] == "CONVERGED"
 

@@ -62,7 +62,12 @@ def test_a_file_from_windows_in_protobuf_spelling_is_read(node, encoding):
     text = json.dumps({**BOTH, "nodeId": "one", "generation": "7"}, indent=2, ensure_ascii=False)
     host = node(text.replace("\n", "\r\n").encode(encoding))
     assert read_section(host) == {"wire_units": WIRE}
-    assert read_holds_options(host, OPTIONS) == {"assignments": [HOLD], "generation": 7, "node_id": "one"}
+    assert read_holds_options(host, OPTIONS) == {
+        "assignments": [HOLD],
+        "generation": 7,
+        "node_id": "one",
+        "node_spec": "given",
+    }
 
 
 def test_variables_do_not_fill_in_a_missing_section(node):

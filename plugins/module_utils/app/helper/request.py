@@ -265,7 +265,8 @@ def _section(fields: dict[str, Any]) -> SectionRequest:
     plans, check = fields.pop("plans"), fields.pop("check")
     if fields["units"] is not None and fields["wire_units"] is not None:
         raise Refused(f"{op}: units and wire_units are mutually exclusive.")
-    if fields["units"] is None and fields["wire_units"] is None and fields["signed_spec"] is None:
+    options = from_params(SectionOptions, fields)
+    if not options.has_section and options.node_spec != "expected":
         raise Refused(f"{op}: One of units, wire_units or signed_spec is required.")
     for entry in fields["wire_units"] or ():
         if not isinstance(entry, dict) or set(entry) != {"unit", "settings"}:
@@ -274,7 +275,7 @@ def _section(fields: dict[str, Any]) -> SectionRequest:
             )
     named = [entry["unit"] for entry in fields["wire_units"] or ()]
     _check_unit_names([*(fields["units"] or ()), *named, *(fields["known"] or ()), *(fields["only"] or ())])
-    return SectionRequest(from_params(SectionOptions, fields), plans, check)
+    return SectionRequest(options, plans, check)
 
 
 def _devices(fields: dict[str, Any]) -> DevicesRequest:

@@ -19,7 +19,7 @@ from ...engine.host import Host
 from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
 from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused, RefusedByConfig, StepFailed, Unreadable
-from ...formats.released_wording import add_newer_keys, is_event_backlog, is_exclusive_only
+from ...formats.released_wording import add_newer_keys, is_event_backlog, is_exclusive_only, lacks_node_spec
 from ...installation import SOCKET, VERSION_MISMATCH_FIX
 from ..run.join_token import join_settings
 from ..run.options import HoldsOptions, SectionOptions, SingleUnitRequest
@@ -154,6 +154,8 @@ def _call(
             _masked(response, context) if context.secrets else response, op, RESULT_KEYS.get(op, {"changed": bool})
         )
     except Refused as error:
+        if request.get("node_spec") == "given" and lacks_node_spec(error.message):  # it takes any input for a spec
+            return _call({name: value for name, value in request.items() if name != "node_spec"}, context, token)
         raise type(error)(context.masked(error.message)) from None
     except StepFailed as error:
         raise StepFailed(context.masked(error.message), error.retryable) from None

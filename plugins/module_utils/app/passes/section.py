@@ -14,10 +14,11 @@ from ...engine.lease import read_lease
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE, ROLLOUT_PLAN, UNVERIFIED_RECORD
-from ...errors import BcdError, StaleGeneration
+from ...errors import BcdError, Refused, StaleGeneration
 from ...trust.config import HEALTH_TABLE
 from ...units import registry
 from ..run.finished import HOST, Pass
+from ..run.guard import may_have_control_plane
 from ..run.option_records import from_params
 from ..run.options import SectionOptions
 from ..run.order import Catalog
@@ -68,6 +69,7 @@ def run_section(
     except BcdError as error:
         host = PredictedHost(machine.open_machine())
         finished = finish((), error, options, host, StateFiles(host))
+        finished = finished._replace(declined=isinstance(error, Refused) and not options.has_section)
     result = report(
         finished,
         options.fail_on,
@@ -93,6 +95,10 @@ def converge_section(
     units = with_slurm(catalog or registry.unit)
     try:
         refuse_unbooted_image(host)
+        if may_have_control_plane(options, records):
+            from ..run.spec_fallback import with_accepted_units
+
+            options = with_accepted_units(options, host, records)
         with obeying_rollout(units, host, records, options.origin, options.ignore_rollout) as gated:
             finished = reconcile_section(options, gated, host, records)
     except BcdError as error:

@@ -5,8 +5,8 @@
 
 The file has `units` (wire settings by unit), `host` and `devices` (the options beside them), `limits` (the
 max_disruption of single units) and `newest` (the newest accepted generation, where `host` or `devices` has another).
-root_lists.py keeps its `listed` and `own`, numbering.py its `numbering`, ownership.py its `owners`, and
-generations.py its `newest_units`.
+root_lists.py keeps its `listed` and `own`, numbering.py its `numbering`, ownership.py its `owners`,
+generations.py its `newest_units`, and spec_record.py its `from_spec`.
 
 A unit's new settings are written once they are planned without a refusal and before the first step, together with the
 limit and generation that they came with. Everything else is written at the end of a run in which nothing was refused.

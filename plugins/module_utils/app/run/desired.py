@@ -47,8 +47,8 @@ def from_spec(spec: Mapping[str, Any]) -> Sections:
     if "devices" in spec and not (isinstance(devices, list) and all(isinstance(each, dict) for each in devices)):
         raise UsageError("devices in the spec must be a list of assignments. Use [] to release all holds.")
     return Sections(
-        SectionOptions(units=host) if "host" in spec else None,
-        HoldsOptions(assignments=devices) if "devices" in spec else None,
+        SectionOptions(units=host, node_spec="given") if "host" in spec else None,
+        HoldsOptions(assignments=devices, node_spec="given") if "devices" in spec else None,
     )
 
 

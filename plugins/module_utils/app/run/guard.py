@@ -89,6 +89,13 @@ def is_ordered_by_node(options: SectionOptions | HoldsOptions) -> bool:
     return options.complete and options.signed_spec is None and not options.origin.is_replay
 
 
+def may_have_control_plane(options: SectionOptions | HoldsOptions, records: StateFiles) -> bool:
+    """Return whether spec_record.py has to judge the input. Other hosts do not import it."""
+    if options.origin.is_replay:
+        return False
+    return options.complete or options.node_spec == "expected" or "from_spec" in records.accepted_input()
+
+
 def older_warnings(options: SectionOptions | HoldsOptions, part: str, records: StateFiles) -> list[str]:
     """Return the warning for a run that applies an older generation of "host" or "devices"."""
     if not is_older(options, part, records):

@@ -135,11 +135,9 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     complete spec, before any hold changes.
     """
     older: list[str] = []
+    warnings: list[str] = []
     if options.assignments is not None:
-        if guard.is_ordered_by_node(options):
-            from .generations import admit_holds
-
-            admit_holds(options, records)
+        options, warnings = _admit_input(options, records)
         older = guard.older_warnings(options, "devices", records)
     selections = Selections(lambda: records.accepted_input().get("selections") or {})
     given = options = _resolved(options, host, selections)
@@ -151,7 +149,8 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     signing.prepare(settings)
     events = visible_events(host) if host.predicted else ()  # before the prediction adds any
     conditions = condition_journal(host, records)
-    warnings = conditions.recover() if conditions else []
+    if conditions:
+        warnings += conditions.recover()
     rounds = _RecordRounds()
     outcome = converge(Goal(unit.with_hook(rounds), settings), host, records, options.max_disruption)
     outcome = _with_earlier_plans(outcome, rounds.plans)
@@ -182,6 +181,18 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
         is_stale=bool(older) and is_refused(outcome),
     )
     return _with_observed_generation(finished, options.generation, host)
+
+
+def _admit_input(options: HoldsOptions, records: StateFiles) -> tuple[HoldsOptions, list[str]]:
+    """Return the options that a control plane's earlier specs allow, and warnings. Raises Refused."""
+    if not guard.may_have_control_plane(options, records):
+        return options, []
+    from .generations import admit_holds
+    from .spec_fallback import with_accepted_holds
+
+    if guard.is_ordered_by_node(options):
+        admit_holds(options, records)
+    return with_accepted_holds(options, records)
 
 
 def _sign_events(signing: Signing, options: HoldsOptions, host: Host, records: StateFiles) -> None:

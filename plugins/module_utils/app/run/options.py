@@ -17,6 +17,7 @@ from .option_records import Option
 
 Limit = Literal["none", "service", "gpu"]
 FailOn = Literal["terminal", "failed", "progressing", "never"]
+SpecRole = Literal["given", "acknowledgement", "expected"]
 Entries = Optional[Sequence[Mapping[str, Any]]]
 
 ANY_DISRUPTION: Limit = "gpu"
@@ -92,7 +93,14 @@ class SectionOptions(NamedTuple):
     fail_on_secrets: Annotated[bool, Option(spec={"no_log": False})] = False
     label: Optional[str] = None
     complete: bool = False
+    node_spec: Optional[SpecRole] = None
+    take_over: bool = False
     origin: Origin = Origin.OPERATOR
+
+    @property
+    def has_section(self) -> bool:
+        """Whether any option gives a section, even an empty one."""
+        return any(source is not None for source in (self.units, self.wire_units, self.signed_spec))
 
 
 class HoldsOptions(NamedTuple):
@@ -114,6 +122,8 @@ class HoldsOptions(NamedTuple):
     fail_on: Annotated[FailOn, Option(local=True)] = "never"
     complete: Annotated[bool, Option(kept=True, sparse=True)] = False
     rejected: Annotated[Entries, Option(kept=True, sparse=True, spec={"options": REJECTED})] = None
+    node_spec: Optional[SpecRole] = None
+    take_over: bool = False
     describe_node: Annotated[bool, Option(local=True)] = False
     describe_units: Annotated[bool, Option(local=True)] = True
     origin: Origin = Origin.OPERATOR

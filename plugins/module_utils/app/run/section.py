@@ -48,7 +48,7 @@ class SectionRun(NamedTuple):
     observed: int | None
     inventory: dict[str, Any] | None = None  # the host's facts, if the pass changed it
     agent: dict[str, Any] | None = None  # the agent's unreported repairs
-    declined: bool = False  # the precondition `if_converged` was not met
+    declined: bool = False  # the run has no section, or the precondition `if_converged` was not met
     warnings: tuple[str, ...] = ()
     health: dict[str, Any] | None = None  # the health check of a monitored host
     rollout: Mapping[str, Any] | None = None  # an unfinished or failed rollout
@@ -92,11 +92,14 @@ class _SectionPass:
         catalog = with_allowed_sources(catalog, host, records, origin, self.sharing.inherited)
         self.catalog = with_numbering(catalog, records)
         self.is_signed = False
+        self.protected: list[str] = []  # the units of a complete spec that other input lacks
 
     def run(self) -> SectionRun:
         warnings = config_warnings(self.host)
         try:
-            scope = self._find_scope(self._read_section())
+            section = self._read_section()
+            warnings += self._protect_spec_units(section)
+            scope = self._find_scope(section)
             self._check_options(scope)
             if unmet := self._unmet_precondition(scope):
                 self._disregard_generation()
@@ -110,7 +113,7 @@ class _SectionPass:
             warnings += older
             finished = self._finish(outcomes, None)._replace(kept=scope.kept, settings=scope.named)
         except BcdError as error:
-            finished = self._finish((), error)
+            finished = self._finish((), error)._replace(declined=not self.options.has_section)
         return finished._replace(warnings=tuple(warnings))
 
     def _finish(self, outcomes: tuple[Outcome, ...], error: BcdError | None) -> SectionRun:
@@ -149,12 +152,28 @@ class _SectionPass:
             self._disregard_generation()
             raise
 
+    def _protect_spec_units(self, section: Mapping[str, Any]) -> list[str]:
+        """Set `protected`, and return the warning about it. Raises Refused."""
+        if not guard.may_have_control_plane(self.options, self.records):
+            return []
+        from .spec_record import admit, kept_warning
+
+        try:
+            self.protected = admit("host", section.keys(), self.options, self.records)
+        except BcdError:
+            self._disregard_generation()
+            raise
+        if not self.protected or self.options.keep_units:
+            return []
+        return [kept_warning(self.protected)]
+
     def _find_scope(self, section: Mapping[str, Any]) -> _Scope:
         named, listed = section, set(section)
         if not self.options.origin.is_replay:  # the agent's copy of the section is merged already
             named = self.sharing.for_section(section, self.is_signed)
         ownership = Ownership(self.options, listed, self.catalog, self.records)
-        kept = set(ownership.kept)
+        kept = {*ownership.kept, *self.protected}
+        named = {unit: settings for unit, settings in named.items() if unit not in self.protected}
         requests = summary.unit_requests(named, {*self.records.applied(), *(self.options.known or ())} - kept)
         leaving = _leaving_units(requests, listed, self.records)
         scope = _Scope(named, requests, leaving, kept, ownership)
@@ -271,7 +290,7 @@ class _SectionPass:
             if accepted_input.is_left_to_rollout(request, outcomes[request.unit], records)
         ]
         units = [unit for unit in outcomes if unit not in held]
-        if options.only is None and not held:
+        if options.only is None and not (held or self.protected):
             accepted_input.remember_section(options, units, staying, guard.resets_generation(options), records)
         elif selected := _selected(options, units):
             accepted_input.remember_units(options.max_disruption, selected, records, options)
@@ -343,7 +362,8 @@ def _options_from_spec(options: SectionOptions, intent: Any) -> tuple[SectionOpt
     is_given = options.units is not None or options.wire_units is not None
     units = agreed_section(intent.host, _requested_units(options) if is_given else None)
     generation = agreed_generation(intent.generation, options.generation)
-    return options._replace(units=units, wire_units=None, generation=generation), units
+    is_complete = options.complete or intent.complete
+    return options._replace(units=units, wire_units=None, generation=generation, complete=is_complete), units
 
 
 def _requested_units(options: SectionOptions) -> dict[str, Any]:

@@ -149,7 +149,9 @@ def fleet(release, tmp_path_factory):
         converge = release.play("converge", inventory)
         status = release.play("status", inventory, "-e", f"bcd_report_dir={folder}/report")
         lacking = ["gpu-01"] if release.commit in RELEASES[:2] else []
-        yield Fleet(trees, hosts, signed, bare, converge, status, folder / "report", lacking, release.commit in RELEASES[:4])
+        yield Fleet(
+            trees, hosts, signed, bare, converge, status, folder / "report", lacking, release.commit in RELEASES[:4]
+        )
 
 
 @pytest.fixture(scope="module")

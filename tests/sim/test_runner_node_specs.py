@@ -145,9 +145,8 @@ def test_a_job_fails_with_a_status_if_its_only_host_is_lost(awx, name, state):
         ("node_specs", {SPECS: "A" * (2**20 + 4)}, "the limit is 1048576"),
         ("node_specs", {SPECS: "{{ 6 * 7 }}"}, "is not base64"),
         ("converge", {SPECS: encode_specs({"gpu-99": SPEC})}, "has no NodeSpec for gpu-01"),
-        ("converge", {"bcd_node_spec": SPEC}, "Unknown variable bcd_node_spec"),
     ],
-    ids=["none", "too large", "a template", "another host's", "a guess"],
+    ids=["none", "too large", "a template", "another host's"],
 )
 def test_a_launch_without_a_usable_spec_changes_no_host(awx, playbook, variables, message):
     job = awx.run(playbook, **variables)

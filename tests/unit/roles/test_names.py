@@ -139,26 +139,12 @@ CONVERGE = {"playbook_dir": str(TOP / "playbooks"), "ansible_role_name": "better
 
 
 @pytest.mark.parametrize("name", ["bcd_node_spec", "bcd_node_specs", "bcd_nodespec", "bcd_node_spec_base64"])
-@pytest.mark.parametrize("value", [{"host": []}, {"gpu-01": {"devices": []}}, '{"host": []}', "eyJob3N0", "a/b.json"])
-def test_a_spec_in_a_guessed_variable_stops_the_playbooks_that_would_apply_the_inventory(name, value):
-    with pytest.raises(InvalidVariable, match=f"Unknown variable {name}: .* or run with -e {name}=''"):
-        check({**CONVERGE, name: value}, "")
-    with pytest.raises(InvalidVariable, match="bcd_node_specs_base64"):
-        check({"playbook_dir": CONVERGE["playbook_dir"], name: value}, "rollout")
+@pytest.mark.parametrize("playbook", ["", "rollout"])
+def test_a_spec_in_a_sites_own_variable_only_warns(name, playbook):
+    [warning] = check({**CONVERGE, name: {"host": []}}, playbook)
+    assert f"Unknown variable {name} is ignored." in warning
 
 
-@pytest.mark.parametrize(
-    "more",
-    [
-        {"bcd_node_spec": ""},
-        {"bcd_node_spec": "dgx-h100"},
-        {"bcd_node_spec": {"rack": 4}},
-        {"bcd_converge_units": "{{ bcd_node_spec.host }}"},
-        {"bcd_node_spec_dir": "specs"},
-        {"playbook_dir": "/site"},
-        {"ansible_role_name": "bettercompute.bcd.bcd_config"},
-        {"ansible_check_mode": True},
-    ],
-)
-def test_a_sites_own_use_of_that_name_goes_on(more):
-    assert len(check({**CONVERGE, "bcd_node_spec": {"host": []}, **more}, "")) <= 1
+@pytest.mark.parametrize("own", ["contact", "slack", "responsible_team", "mode", "day"])
+def test_a_sites_own_variable_about_maintenance_only_warns(own):
+    assert len(check({f"bcd_maintenance_{own}": "ops"}, "reboot")) == 1

@@ -10,6 +10,7 @@ from typing import Any
 from ..module_utils.engine.codes import CONDITION_CHANGED
 from ..module_utils.errors import Refused
 from ..module_utils.formats.option_names import rename_options
+from ..module_utils.holds.planned import planned_changes
 from ..modules import host_info
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import option_names, read_node_spec
@@ -23,7 +24,7 @@ from . import cdi_holds
 
 VARIABLES = {
     name: f"bcd_devices_{name}"
-    for name in cdi_holds.ActionModule.OPTIONS.keys() - {"acknowledge", *devices.FROM_NODE_SPEC}
+    for name in cdi_holds.ActionModule.OPTIONS.keys() - {"acknowledge", "planned_changes", *devices.FROM_NODE_SPEC}
 }
 JOURNAL_FAILED = "Cannot read or update the event journal. To find the cause, run the doctor playbook."
 NOT_IN_IMAGE = "Holds need the running host, so target: image leaves them alone."
@@ -75,15 +76,26 @@ class ActionModule(cdi_holds.ActionModule):
                 return self._deliver_conditions(host)
             return skipped("No variable or spec defines holds for this host.")
         if call.args.get("plan"):
-            return self._run_holds(options, host)
+            return self._run_after_units(options, host, "bcd_plan")
         fail_on, url = devices.read_fail_on(host), devices.read_events_url(host)
-        result = self._run_holds({**options, **acknowledgement}, host)
+        result = self._run_after_units({**options, **acknowledgement}, host, "bcd_converge_status")
         if result.get("failed"):
             return result
         if not self._task.check_mode and url is not UNSET and result["events"]:
             result = self._deliver(result, url, host)
         message = result.get("msg") or devices.failure_of(result, fail_on)
         return {**result, "failed": True, "msg": message} if message else result
+
+    def _run_after_units(self, options: dict[str, Any], host: Variables, registered: str) -> dict[str, Any]:
+        """Run the pass. In check mode, allow for the changes in the units' result, which is a `registered` variable."""
+        has_holds = options.get("assignments") or options.get("signed_spec")
+        if self._task.check_mode and has_holds:
+            units = host.values.get(registered, {}).get("units") or ()
+            if changes := planned_changes(units):
+                result = self._run_holds({**options, "planned_changes": changes}, host)
+                if result.get("reason") != "Refused":  # as by an older helper
+                    return result
+        return self._run_holds(options, host)
 
     def _run_holds(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         result = super()._run_task(_holds_call(self._task, options, host), dict(host.values))

@@ -66,6 +66,7 @@ class ActionModule(ActionBase):
         if not labels:
             self._discover(info, host, is_first=False)
         if has_holds:
+            host = host.extended({UNITS: as_data(self.parts[UNITS])})
             self._add(HOLDS, partial(self._run, HOLDS, {"plan": True}, host))
 
     def _discover(self, options: Result, host: Variables, is_first: bool) -> None:

@@ -83,6 +83,21 @@ options:
         description: Why its assignment is invalid.
         type: str
         required: true
+  planned_changes:
+    description:
+      - The units that would change the host before this task. Only check mode uses it, and the roles set it.
+      - A new hold that depends on one of them neither binds nor fails. It gets a step with C(known_after).
+    type: list
+    elements: dict
+    version_added: 1.4.0
+    suboptions:
+      unit:
+        description: The name of the unit, such as V(mig-layout).
+        type: str
+        required: true
+      gpu:
+        description: For V(mig-layout), the UUID of a GPU whose layout would change. Defaults to every GPU.
+        type: str
   describe_node:
     description: Whether to return RV(node). This plans the host's last accepted configuration.
     type: bool

@@ -202,6 +202,12 @@ pending:
   returned: always
   type: list
   elements: dict
+planned_gpus:
+  description: The UUIDs of the GPUs whose layout would change.
+  returned: in check mode when there are any, unless the host runs an older helper
+  type: list
+  elements: str
+  version_added: 1.4.0
 blocked_by:
   description: Who uses the GPUs whose layout has to wait.
   returned: when the unit waits for such GPUs, unless the host runs an older helper

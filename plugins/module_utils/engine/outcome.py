@@ -59,6 +59,7 @@ class StepResult(NamedTuple):
     done: bool
     known_after: str | None = None
     resets_gpu: bool = False
+    gpu: str = ""  # the UUID of the GPU that a predicted command would change
 
     @property
     def later(self) -> bool:

@@ -430,7 +430,9 @@ class _Pass:
         """Clear the step's follow-ups, read its result back and record it."""
         self.applied_this_round.add(step.key)
         is_done = not self.host.predicted
-        self.results.append(StepResult(step.action, step.disruption, is_done, resets_gpu=step.resets_gpu))
+        is_gpu_command = step.kind == "run" and step.group.startswith("GPU-")
+        gpu = step.group if is_gpu_command and not is_done else ""
+        self.results.append(StepResult(step.action, step.disruption, is_done, resets_gpu=step.resets_gpu, gpu=gpu))
         if step.note:
             self.step_notes.append(step.note)
         if step.warning:

@@ -52,6 +52,7 @@ class ConditionEntry(TypedDict):
 
 class _OptionalUnitKeys(TypedDict, total=False):
     advice: list[str]
+    planned_gpus: list[str]  # of mig-layout in check mode
     # After a failure
     reason: FailureReason
     retryable: bool

@@ -58,6 +58,13 @@ class Instance(NamedTuple):
     hugepages: bool = False  # backed by huge pages
 
 
+class PlannedChange(NamedTuple):
+    """A unit that would change the host before the holds are bound. `gpu` is "" for any GPU."""
+
+    unit: str
+    gpu: str = ""
+
+
 class Section(NamedTuple):
     """The complete desired set of holds. Any hold that neither `assignments` nor `rejected` names is released."""
 
@@ -72,6 +79,7 @@ class Section(NamedTuple):
     ignore_rollout: bool = False
     complete: bool = False  # it comes from a complete spec
     rejected: Mapping[str, str] = {}  # allocation -> why its assignment is invalid
+    planned: tuple[PlannedChange, ...] = ()
 
 
 LIMITS_FIELDS = (
@@ -97,6 +105,7 @@ INSTANCE_FIELDS = (
     Field("hugepages", "hugepages", (bool,)),
 )
 REJECTED_FIELDS = (Field("allocation_id", "allocation_id", (str,)), Field("problem", "problem", (str,)))
+PLANNED_FIELDS = (Field("unit", "unit", (str,)), Field("gpu", "gpu", (str,)))
 FIELDS = (
     Field("assignments", "assignments", (list,), ASSIGNMENT_FIELDS),
     Field("generation", "generation", (int,)),
@@ -109,12 +118,14 @@ FIELDS = (
     Field("ignore_rollout", "ignore_rollout", (bool,)),
     Field("complete", "complete", (bool,)),
     Field("rejected", "rejected", (list,), REJECTED_FIELDS),
+    Field("planned_changes", "planned_changes", (list,), PLANNED_FIELDS),
 )
 REQUIRED = {
     "assignments": ("allocation_id", "binding", "devices"),
     "passthrough": ("gpu", "instance"),
     "instances": ("id",),
     "rejected": ("allocation_id", "problem"),
+    "planned_changes": ("unit",),
 }
 ALLOCATION = re.compile(r"[A-Za-z0-9_]{1,80}")
 # Variables that bcd sets. BCD_DEVICE_ID is the edit of a device that has none in NVIDIA's spec.
@@ -160,6 +171,7 @@ def check(given: Mapping[str, Any]) -> Section:
         wire.get("ignore_rollout", False),
         wire.get("complete", False),
         {entry["allocation_id"]: entry["problem"] for entry in wire.get("rejected", ())},
+        tuple(PlannedChange(**entry) for entry in wire.get("planned_changes", ())),
     )
 
 

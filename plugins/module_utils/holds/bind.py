@@ -5,15 +5,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 
 from ..engine.outcome import Advice
 from ..engine.predicted_host import is_known
 from ..engine.step import fail, write
-from ..errors import NotReady, StepFailed
+from ..engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, NVIDIA_DRIVER, VFIO
+from ..errors import NotKnownYet, NotReady, StepFailed
 from ..health.assessment import affects, describe
 from ..nvidia.claims import UNREADABLE_RELEASES
-from ..nvidia.gpu import GPU
+from ..nvidia.gpu import GPU, is_slot, parent_gpu
 from ..tenants import model as tenancy
 from ..tenants.table import Action, Verdict, with_verdict
 from . import cdi_spec, slices
@@ -25,6 +27,7 @@ from .env_file import env_error, env_notes
 from .keep import PlanContext, fill_from_assignment, finish_bind, plan_slice, render_spec
 from .kubernetes_releases import awaiting_bind
 from .passthrough import passthrough_owners
+from .planned import first_planned, split_devices
 from .record import HOLD_FILES, record_path
 from .state import BINDING, RELEASES, Held, Outage, State
 
@@ -106,7 +109,12 @@ class Binder:
 
     def _bind(self, wanted: Assignment) -> Failure | None:
         """Plan one hold or its wait, or return the failure of the first check that it does not pass."""
-        resolved = self._resolve(wanted)
+        if failure := self._unsupported(wanted):
+            return failure
+        with self._unknown_until(NVIDIA_DRIVER, VFIO):
+            cards = self._context.cards()
+        devices, awaited_unit = split_devices(wanted.devices, cards, self._context.observed)
+        resolved = resolve_devices(devices, cards, self._context.section.slots)
         if isinstance(resolved, Failure):
             return resolved
         conflict = self._conflict(wanted)
@@ -124,6 +132,8 @@ class Binder:
             raise StepFailed(error)
         obstacle = obstacle or self._booking.admit(wanted.limits)
         if isinstance(obstacle, Failure):
+            if first_planned(self._context.observed, HUGEPAGES):  # its pools also decide how much memory is left
+                self._postpone(wanted, HUGEPAGES)
             return obstacle
         if obstacle:
             self._leaving.add(wanted.allocation, wanted.devices)
@@ -132,11 +142,30 @@ class Binder:
                 "NotReady", f"{wanted.allocation}: {obstacle}. It will be bound after that release finishes."
             )
             return None
+        if awaited_unit:
+            self._postpone(wanted, awaited_unit)
         self._firm_claims().add(wanted.allocation, wanted.devices)
         if is_new and wanted.binding != KUBERNETES:
-            self._require_runtime(wanted)
+            with self._unknown_until(CONTAINER_TOOLKIT):
+                self._require_runtime(wanted)
         self._plan_steps(wanted, resolved)
         return None
+
+    def _postpone(self, wanted: Assignment, unit: str) -> None:
+        """Claim the hold's devices on known GPUs, and raise NotKnownYet."""
+        self._firm_claims().add(wanted.allocation, [device for device in wanted.devices if parent_gpu(device.id)])
+        raise NotKnownYet(unit)
+
+    @contextmanager
+    def _unknown_until(self, *units: str) -> Iterator[None]:
+        """Turn a wait or a retryable error into NotKnownYet if one of these units has a planned change."""
+        try:
+            yield
+        except (NotReady, StepFailed) as error:
+            unit = first_planned(self._context.observed, *units)
+            if unit and (isinstance(error, NotReady) or error.retryable):
+                raise NotKnownYet(unit) from None
+            raise
 
     def _require_runtime(self, wanted: Assignment) -> None:
         """Raise NotReady if no container could use the hold."""
@@ -215,17 +244,15 @@ class Binder:
             claims.add_every(allocation)
         return claims
 
-    def _resolve(self, wanted: Assignment) -> tuple[ResolvedDevice, ...] | Failure:
-        """Resolve the devices, after all checks except those for conflicts and host memory."""
+    def _unsupported(self, wanted: Assignment) -> Failure | None:
+        """Return the failure of an assignment that cannot be bound, whichever devices the host has."""
         if wanted.binding not in BINDINGS:
             return Failure("unsupported-binding", f"binding {wanted.binding} is not supported")
         if not self._context.observed.root:
             return Failure("node-unprivileged", UNPRIVILEGED)
         if wanted.allocation not in self._context.observed.held and (unsafe := env_error(wanted)):
             return Failure("unsupported-env", unsafe)
-        return unsupported_device(wanted.devices) or resolve_devices(
-            wanted.devices, self._context.cards(), self._context.section.slots
-        )
+        return unsupported_device(wanted.devices)
 
     def _plan_steps(self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...]) -> None:
         """Plan the slice, state file, CDI spec, env file, event and final state file, in that order.
@@ -244,8 +271,10 @@ class Binder:
             context.journal.free_time(wanted.allocation, context.section.generation, observed.time),
             BINDING,
         )
-        spec, ceiling = render_spec(context, held, resolved)
-        require_usable(held, resolved, observed, ceiling, chosen=bool(context.section.ceiling))
+        for_slots = [GPU_SHARING] if any(is_slot(device.id) for device in held.devices) else []
+        with self._unknown_until(*for_slots, CONTAINER_TOOLKIT, NVIDIA_DRIVER):
+            spec, ceiling = render_spec(context, held, resolved)
+            require_usable(held, resolved, observed, ceiling, chosen=bool(context.section.ceiling))
         env = cdi_spec.render_env_file(held, [device.visible for device in resolved], observed.mps)
         plan_slice(context, held)
         name = held.allocation

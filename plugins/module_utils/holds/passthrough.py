@@ -14,11 +14,13 @@ from collections.abc import Mapping
 from ..engine.host import Host
 from ..engine.plan import PlanBuilder
 from ..engine.step import remove
+from ..engine.unit_names import VFIO
 from ..formats.pci_address import normalize_pci_address
 from ..nvidia.pci import gpus
 from ..tenants.guests import ON_VFIO, PASSTHROUGH_FILE, RECORD, PassedGpu
 from ..tenants.qemu import Domain
 from .assignment import Section
+from .planned import first_planned
 from .state import State
 
 GROUP = "VFIO passthrough"  # the space keeps it distinct from allocation ids
@@ -26,16 +28,17 @@ GROUP = "VFIO passthrough"  # the space keeps it distinct from allocation ids
 
 def passthrough_owners(section: Section, observed: State) -> Mapping[str, str]:
     """Return the instance that has each passed-through GPU, by UUID. A running machine overrides the section."""
+    taken = () if first_planned(observed, VFIO) else observed.taken  # the unit may return them
     by_gpu = dict(section.passthrough)
     cards = {normalize_pci_address(card.pci): card.uuid for card in observed.cards if card.pci}
     by_gpu.update(
         {
             cards[normalize_pci_address(address)]: ON_VFIO
-            for address in (*observed.vfio, *(gpu.pci for gpu in observed.taken))
+            for address in (*observed.vfio, *(gpu.pci for gpu in taken))
             if normalize_pci_address(address) in cards
         }
     )
-    by_gpu.update({gpu.uuid: ON_VFIO for gpu in observed.taken if gpu.uuid and gpu.uuid not in by_gpu})
+    by_gpu.update({gpu.uuid: ON_VFIO for gpu in taken if gpu.uuid and gpu.uuid not in by_gpu})
     by_gpu.update({passed.gpu: passed.instance for passed in desired_record(section, observed) if passed.started})
     for domain in observed.domains:
         name = _instance_name(domain, section)

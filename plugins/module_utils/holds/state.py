@@ -15,7 +15,7 @@ from ..nvidia.gpu import Card, Gpu
 from ..tenants.guests import PassedGpu
 from ..tenants.model import Tenant
 from ..tenants.qemu import Domain
-from .assignment import HOLD, Device, Limits
+from .assignment import HOLD, Device, Limits, PlannedChange
 
 BINDING, BOUND = "binding", "bound"  # a hold becomes bound after its AllocationBound event is journaled
 
@@ -161,3 +161,4 @@ class State(NamedTuple):
     findings: tuple[Finding, ...] = ()  # those that keep new holds off a GPU
     outage: Outage = Outage()
     plugin_conditions: tuple[Condition, ...] = ()  # those of the running device plugin
+    planned: tuple[PlannedChange, ...] = ()  # only in check mode

@@ -52,6 +52,7 @@ ASSIGNMENT = {
     "instance_id": {"type": "str"},
 }
 REJECTED = {"allocation_id": {"type": "str", "required": True}, "problem": {"type": "str", "required": True}}
+PLANNED_CHANGE = {"unit": {"type": "str", "required": True}, "gpu": {"type": "str"}}
 PASSTHROUGH = {"gpu": {"type": "str", "required": True}, "instance": {"type": "str", "required": True}}
 INSTANCE = {"id": {"type": "str", "required": True}, "memory_bytes": {"type": "int"}, "hugepages": {"type": "bool"}}
 
@@ -124,6 +125,7 @@ class HoldsOptions(NamedTuple):
     rejected: Annotated[Entries, Option(kept=True, sparse=True, spec={"options": REJECTED})] = None
     node_spec: Optional[SpecRole] = None
     take_over: bool = False
+    planned_changes: Annotated[Entries, Option(spec={"options": PLANNED_CHANGE})] = None
     describe_node: Annotated[bool, Option(local=True)] = False
     describe_units: Annotated[bool, Option(local=True)] = True
     origin: Origin = Origin.OPERATOR

@@ -12,6 +12,7 @@ from ...engine.codes import FailureReason, Removal
 from ...engine.outcome import Failure, Outcome, Pending, StepResult
 from ...engine.results import StepEntry, UnitResult, WaitEntry
 from ...engine.state_files import StateFiles
+from ...engine.unit_names import MIG_LAYOUT
 from ...errors import BcdError, NotReady, Refused, RefusedByConfig, StepFailed
 from ...formats.redaction import redact
 from ...formats.text import group_similar, join_first, without_cpu_numbers
@@ -40,6 +41,8 @@ def render(outcome: Outcome) -> UnitResult:
     }
     if advice := outcome.advice:
         result["advice"] = advice
+    if outcome.unit == MIG_LAYOUT and (gpus := {step.gpu for step in outcome.steps if step.gpu}):
+        result["planned_gpus"] = sorted(gpus)
     if failure := outcome.failure:
         result.update({"reason": failure.reason, "retryable": failure.retryable, "msg": failure.message})
         if failure.by_config:

@@ -1,0 +1,71 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The units' planned changes that a new hold may depend on. In check mode, the host does not have them yet."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from ..engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
+from ..nvidia.gpu import GPU, MIG, Card, Gpu, is_gpu, parent_gpu
+from .assignment import Device
+from .state import State
+
+UNITS = (HUGEPAGES, VFIO, NVIDIA_DRIVER, GPU_SHARING, CONTAINER_TOOLKIT)  # beside mig-layout
+
+
+def planned_changes(units: Iterable[Mapping[str, Any]]) -> list[dict[str, str]]:
+    """Return the option `planned_changes` for the units' results. A unit that only waits changes nothing."""
+    changes = []
+    for result in units:
+        unit, steps = result["unit"], result["steps"]
+        if not result["changed"] or any(step["done"] for step in steps):
+            continue
+        if unit == MIG_LAYOUT and "planned_gpus" in result:
+            changes += [{"unit": unit, "gpu": gpu} for gpu in result["planned_gpus"]]
+        elif unit in UNITS or (unit == MIG_LAYOUT and any("known_after" in step for step in steps)):
+            changes.append({"unit": unit})
+    return changes
+
+
+def first_planned(observed: State, *units: str) -> str:
+    """Return the first of these units that has a planned change, or ""."""
+    planned = {change.unit for change in observed.planned}
+    return next((unit for unit in units if unit in planned), "")
+
+
+def split_devices(devices: Sequence[Device], cards: Mapping[str, Card], observed: State) -> tuple[list[Device], str]:
+    """Return the devices that can be checked now, and a unit that will create or replace any of the devices, or "".
+
+    A future MIG device is checked as its GPU.
+    """
+    checkable, awaited = [], ""
+    for device in devices:
+        gpu = parent_gpu(device.id)
+        unit = _changing_unit(gpu, cards, observed)
+        awaited = awaited or unit
+        if not unit:
+            checkable.append(device)
+        elif gpu and gpu in cards:
+            checkable.append(Device(gpu, GPU) if device.device_class == MIG else device)
+    return checkable, awaited
+
+
+def _changing_unit(gpu: str | None, cards: Mapping[str, Card], observed: State) -> str:
+    if gpu is None:  # a MIG UUID may be on any GPU
+        return first_planned(observed, MIG_LAYOUT)
+    if first_planned(observed, VFIO) and any(_may_be(gpu, taken, cards) for taken in observed.taken):
+        return VFIO
+    if gpu not in cards:
+        return ""
+    gets_layout = any(change.unit == MIG_LAYOUT and change.gpu in ("", gpu) for change in observed.planned)
+    return MIG_LAYOUT if gets_layout else ""
+
+
+def _may_be(gpu: str, taken: Gpu, cards: Mapping[str, Card]) -> bool:
+    """Return whether a UUID or an unresolved selector may mean this GPU of the vfio unit."""
+    if taken.uuid and is_gpu(gpu):
+        return gpu == taken.uuid
+    return gpu not in cards

@@ -50,7 +50,7 @@ class LookupModule(LookupBase):
         """Return the hosts in the inventory's order, or raise."""
         if context.CLIARGS.get("syntax"):
             return NO_HOSTS
-        among = kwargs.get("among")
+        among = kwargs.get("among", [])
         patterns = list(among) if isinstance(among, list) else [among]
         if "among" in kwargs and SPECS not in variables:
             return patterns

@@ -34,6 +34,7 @@ MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|reboot|reset|maintenance)_(\w+)=
 # Any other extra variable may be a secret.
 PRINTABLE = re.compile(r"@\S+|(\s*bcd_(hosts|(rollout|reboot|reset|maintenance|verify)_(?!\w*spec)\w+)=[^\s{]*)+\s*")
 HOSTS_COMMAND = re.compile(re.escape(COMMAND) + r"(\w+)((?: -e (?:'[^']*'|[\w@%+=:,./-]*[\w%=]))*)")
+NAMES_WORKLOADS = re.compile(r"bcd_[a-z]+_(pause_services|pause_containers|servers|jobs)=")
 MAY_HOLD_SECRET = re.compile(r"-[^-]*e|--e|--ssh|--s[cf]")  # any spelling of -e, and the arguments of ssh
 
 
@@ -165,12 +166,12 @@ def playbook_command(playbook: str, becomes: bool, more: Sequence[str] = ()) -> 
 def complete_commands(text: str, host: str, becomes: bool, limited: Collection[str] = ()) -> str:
     """Add this run's inventories and files to the commands in a host's message.
 
-    A reboot on request and the `limited` playbooks take only that host.
+    The command takes only that host if it reboots on request, names workloads, or has a `limited` playbook.
     """
 
     def complete(match: re.Match[str]) -> str:
         playbook, more = match[1], shlex.split(match[2])
-        if playbook in limited or IF_NEEDED in more:
+        if playbook in limited or IF_NEEDED in more or any(map(NAMES_WORKLOADS.match, more)):
             more = ["--limit", host, *more]
         return playbook_command(playbook, becomes, more)
 

@@ -18,7 +18,7 @@ def test_the_switch_protects_its_units_and_holds(current, tmp_path):
     release = Version(
         extract_release(RELEASES[4], tmp_path / "source"), tmp_path, CHECKOUT / "tests/compat/release.cfg"
     )
-    trees = release.build_fleet(tmp_path / "fleet", gpu="h100", worker="worker")
+    trees = release.build_fleet(tmp_path / "fleet", gpu="h100", worker="worker-bare")
     hosts = ("gpu-01", "worker-01")
 
     def converge(version, specs=None, **variables):

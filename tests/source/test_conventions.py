@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import re
 
+import yaml
+
 from tests.tools.paths import TOP
 
 
@@ -21,7 +23,7 @@ def test_every_playbook_for_hosts_starts_with_the_check():
     for path in set(TOP.glob("playbooks/*.yml")) - {TOP / "playbooks/awx_setup.yml"}:
         imported = re.search(r"import_playbook: (\S+)", path.read_text())
         text = (path.parent / imported[1] if imported else path).read_text()
-        first = next(line for line in text.splitlines() if line.startswith("  hosts:"))
+        first = yaml.safe_load(text)[0]["hosts"]
         assert "lookup('bettercompute.bcd._check_hosts'" in first, path
 
 

@@ -59,7 +59,7 @@ class StepResult(NamedTuple):
     done: bool
     known_after: str | None = None
     resets_gpu: bool = False
-    gpu: str = ""  # the UUID of the GPU that a predicted command would change
+    gpu: str = ""  # the UUID of the GPU that the command changes
 
     @property
     def later(self) -> bool:

@@ -431,7 +431,7 @@ class _Pass:
         self.applied_this_round.add(step.key)
         is_done = not self.host.predicted
         is_gpu_command = step.kind == "run" and step.group.startswith("GPU-")
-        gpu = step.group if is_gpu_command and not is_done else ""
+        gpu = step.group if is_gpu_command else ""
         self.results.append(StepResult(step.action, step.disruption, is_done, resets_gpu=step.resets_gpu, gpu=gpu))
         if step.note:
             self.step_notes.append(step.note)

@@ -15,7 +15,16 @@ from tests.tools.paths import TOP
 ROLE = TOP / "roles" / "bcd_devices"
 ROLE_ONLY = {"fail_on", "events_url", "events_headers", "events_ca_path"}
 # The role acknowledges what it delivered, and fails only after that. A NodeSpec sets the others.
-MODULE_ONLY = {"acknowledge", "fail_on", "complete", "rejected", "planned_changes", "describe_node", "describe_units"}
+MODULE_ONLY = {
+    "acknowledge",
+    "fail_on",
+    "complete",
+    "node_spec",
+    "rejected",
+    "planned_changes",
+    "describe_node",
+    "describe_units",
+}
 
 
 def load(path: str) -> Any:

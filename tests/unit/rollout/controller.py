@@ -72,6 +72,7 @@ def _operation_name(call: Call) -> str:
                 "patch",
                 "driver",
                 "applied",
+                "spec_units",
                 "kept_drain",
                 "layout",
                 "ended",

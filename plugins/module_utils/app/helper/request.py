@@ -266,7 +266,7 @@ def _section(fields: dict[str, Any]) -> SectionRequest:
     if fields["units"] is not None and fields["wire_units"] is not None:
         raise Refused(f"{op}: units and wire_units are mutually exclusive.")
     options = from_params(SectionOptions, fields)
-    if not options.has_section and options.node_spec != "expected":
+    if not (options.has_section or options.needs_control_plane):
         raise Refused(f"{op}: One of units, wire_units or signed_spec is required.")
     for entry in fields["wire_units"] or ():
         if not isinstance(entry, dict) or set(entry) != {"unit", "settings"}:

@@ -69,7 +69,7 @@ def run_section(
     except BcdError as error:
         host = PredictedHost(machine.open_machine())
         finished = finish((), error, options, host, StateFiles(host))
-        finished = finished._replace(declined=isinstance(error, Refused) and not options.has_section)
+        finished = finished._replace(declined=isinstance(error, Refused) and options.needs_control_plane)
     result = report(
         finished,
         options.fail_on,

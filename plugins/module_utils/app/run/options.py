@@ -103,6 +103,11 @@ class SectionOptions(NamedTuple):
         """Whether any option gives a section, even an empty one."""
         return any(source is not None for source in (self.units, self.wire_units, self.signed_spec))
 
+    @property
+    def needs_control_plane(self) -> bool:
+        """Whether the run asks for nothing but a control plane's accepted units. Other hosts decline it."""
+        return self.node_spec == "expected" and not self.has_section
+
 
 class HoldsOptions(NamedTuple):
     """The options of cdi_holds, which documents them."""

@@ -41,7 +41,7 @@ def render(outcome: Outcome) -> UnitResult:
     }
     if advice := outcome.advice:
         result["advice"] = advice
-    if outcome.unit == MIG_LAYOUT and (gpus := {step.gpu for step in outcome.steps if step.gpu}):
+    if outcome.unit == MIG_LAYOUT and (gpus := {step.gpu for step in outcome.steps if step.gpu and not step.done}):
         result["planned_gpus"] = sorted(gpus)
     if failure := outcome.failure:
         result.update({"reason": failure.reason, "retryable": failure.retryable, "msg": failure.message})

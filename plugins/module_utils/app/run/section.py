@@ -113,7 +113,7 @@ class _SectionPass:
             warnings += older
             finished = self._finish(outcomes, None)._replace(kept=scope.kept, settings=scope.named)
         except BcdError as error:
-            finished = self._finish((), error)._replace(declined=not self.options.has_section)
+            finished = self._finish((), error)._replace(declined=self.options.needs_control_plane)
         return finished._replace(warnings=tuple(warnings))
 
     def _finish(self, outcomes: tuple[Outcome, ...], error: BcdError | None) -> SectionRun:

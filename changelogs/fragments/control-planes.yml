@@ -8,6 +8,7 @@ bugfixes:
     spec, only ``bcd_node_spec_complete`` protects it. On a host with the helper, run ``enroll`` first.
   - >-
     With ``bcd_node_spec_complete``, a spec may only acknowledge events, and ``"complete": false`` counts. Other content
-    at the accepted generation removes no unit or hold without ``allow_older_generation``.
+    at the accepted generation removes no unit or hold without ``allow_older_generation``. A spec with
+    ``acknowledge`` empties a node that has units only if it also says ``"host": []``.
   - The NodeStatus of a check run has the host's ``inventory``.
   - In a job of AWX or ansible-runner, advice names variables instead of a command line.

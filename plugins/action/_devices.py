@@ -70,7 +70,7 @@ class ActionModule(cdi_holds.ActionModule):
             return {**skipped(NOT_IN_IMAGE), "deferred": ["Apply the holds"] if options else []}
         acknowledgement = {} if self._task.check_mode else devices.read_acknowledgement(host)
         if options is None and acknowledgement:
-            return self._acknowledge(acknowledgement, host)
+            return _acknowledged(self._run_holds(_describing(acknowledgement), host))
         if options is None:
             if not self._task.check_mode and devices.delivers_conditions(host):
                 return self._deliver_conditions(host)
@@ -81,6 +81,8 @@ class ActionModule(cdi_holds.ActionModule):
         result = self._run_after_units({**options, **acknowledgement}, host, "bcd_converge_status")
         if result.get("failed"):
             return result
+        if "section" not in result:
+            return _acknowledged(result)
         if not self._task.check_mode and url is not UNSET and result["events"]:
             result = self._deliver(result, url, host)
         message = result.get("msg") or devices.failure_of(result, fail_on)
@@ -100,13 +102,6 @@ class ActionModule(cdi_holds.ActionModule):
     def _run_holds(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         result = super()._run_task(_holds_call(self._task, options, host), dict(host.values))
         return dict(rename_options(result, option_names(host, VARIABLES)))
-
-    def _acknowledge(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
-        """Without assignments there is no section to report a failed step, so it fails the task."""
-        result = self._run_holds(_describing(options), host)
-        if "reason" in result and not result.get("failed"):
-            return {**result, "failed": True, "msg": JOURNAL_FAILED}
-        return result
 
     def _deliver_conditions(self, host: Variables) -> dict[str, Any]:
         """Leave any events of holds to whoever manages those."""
@@ -153,6 +148,13 @@ def first_request(task: Any, host: Variables) -> Request | None:
         return cdi_holds.normalized(_holds_call(task, options, host)).request(check)
     except (InvalidVariable, Refused):  # the action reports that
         return None
+
+
+def _acknowledged(result: dict[str, Any]) -> dict[str, Any]:
+    """Return the task's result for an acknowledgement, which has no section to report a failed step."""
+    if "reason" in result and not result.get("failed"):
+        return {**result, "failed": True, "msg": JOURNAL_FAILED}
+    return result
 
 
 def _is_image(task: Any, host: Variables) -> bool:

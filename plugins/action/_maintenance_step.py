@@ -13,14 +13,13 @@ from dataclasses import asdict
 from typing import Any
 
 from ansible.errors import AnsibleActionFail
-from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.utils.display import Display
 
 from ..plugin_utils.ansible_internals.actions import load_action, remove_temporary_directory
 from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.next_command import typed_words
-from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec, spec_options
+from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec
 from ..plugin_utils.roles.failure import wants_brief_failure
 from ..plugin_utils.roles.maintenance_settings import SHARED
 from ..plugin_utils.roles.names import check_names
@@ -29,6 +28,7 @@ from ..plugin_utils.roles.tags import selection
 from ..plugin_utils.roles.units import read_section, units_of_section
 from ..plugin_utils.rollout import clients, turn
 from ..plugin_utils.rollout.budget import parse_limit
+from ..plugin_utils.rollout.control_plane import NEEDS_SPEC, SpecUnits, query_spec_units
 from ..plugin_utils.rollout.entry import Entry, assess_host, first_probe, outside_entry, state_of
 from ..plugin_utils.rollout.facts import Facts, parse_facts, published_facts
 from ..plugin_utils.rollout.host_state import pools_of
@@ -144,7 +144,11 @@ class ActionModule(_section.ActionModule):
             return Entry(
                 state_of(self.host, Facts(failure=error.message), place, True, options), is_dry=options.dry_run
             )
-        return assess_host(ops, self.host, facts, place, whole)
+        entry = assess_host(ops, self.host, facts, place, whole)
+        sent = self._spec_units()
+        if sent and sent.warning:
+            return entry._replace(keeps_mark=True, notes={**entry.notes, NEEDS_SPEC: sent.warning})
+        return entry._replace(keeps_mark=not whole.has_section)
 
     def _options(self) -> Options:
         """Return the host's options, with what its section means for them. Raises InvalidVariable."""
@@ -156,7 +160,12 @@ class ActionModule(_section.ActionModule):
             known = {**self.variables.values.get("ansible_facts", {}), **found}
             self.variables = self.variables.extended({**found, "ansible_facts": known})
             self.link.variables = dict(self.variables.values)
-        options = read_options(self.variables, self.playbook == "rollout", self.playbook, self._spec_units())
+        if self.playbook == "rollout" and self.args["step"] == "assess":
+            self.ledger.write("spec-units", self.host, query_spec_units(self.link, self.variables))
+        if sent := self._spec_units():
+            options = sent.options(self.variables)
+        else:
+            options = read_options(self.variables, self.playbook == "rollout", self.playbook)
         if options.request:  # a template of the date may change during the run
             options = options._replace(request=self.ledger.read("request", self.host) or options.request)
             self.ledger.write("request", self.host, options.request)
@@ -173,22 +182,9 @@ class ActionModule(_section.ActionModule):
         is_local = getattr(self._connection, "transport", "") == "local"
         return options._replace(is_local=is_local, max_disruption=read_max_disruption(self.variables))
 
-    def _spec_units(self) -> Mapping[str, Any] | None:
-        """Return the units that a control plane last sent, for a rollout that has none of its own, or None."""
-        if self.playbook != "rollout" or read_node_spec(self.variables):
-            return None
-        section = read_section(self.variables)
-        if any(section.values()):
-            return None
-        if self.args["step"] == "assess":
-            takes_over = boolean(self.variables.get("bcd_converge_take_over"), strict=False)
-            question = {**section, **spec_options(self.variables), "take_over": takes_over}
-            result = self.link.module("_maintenance", {"spec_units": question})
-            if problem := problem_of(result):
-                raise InvalidVariable(f"The inventory has no units, and the host's cannot be read. {problem}")
-            self.ledger.write("spec-units", self.host, result["spec_units"])
-        units: Mapping[str, Any] | None = self.ledger.read("spec-units", self.host)
-        return units
+    def _spec_units(self) -> SpecUnits | None:
+        fields = self.ledger.read("spec-units", self.host)
+        return SpecUnits(**fields) if fields else None
 
     def _facts(self, facts: Mapping[str, Any]) -> Result:
         """Return the facts that host_info would set, for the user's own tasks."""

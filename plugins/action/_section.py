@@ -13,10 +13,17 @@ from ..module_utils.formats.option_names import rename_options
 from ..modules.host_section import OPTIONS, RULES
 from ..plugin_utils.fleet.discovery import PLANNING
 from ..plugin_utils.node_spec.reply import with_reply
-from ..plugin_utils.node_spec.source import option_names, spec_options
+from ..plugin_utils.node_spec.source import option_names
 from ..plugin_utils.roles.options import MODULE_ONLY, module_defaults, read_section_options, read_target
 from ..plugin_utils.roles.tags import Selection, describe_skipped, selection
-from ..plugin_utils.roles.units import leaves_units_alone, manages_units, missing_section_error, units_of_section
+from ..plugin_utils.roles.units import (
+    lacks_pool_config,
+    leaves_units_alone,
+    manages_units,
+    missing_section_error,
+    section_source,
+    units_of_section,
+)
 from ..plugin_utils.terminal.plans import without_state_files
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
@@ -67,12 +74,14 @@ class ActionModule(SectionAction):
         options = read_section_options(host, names, tags)
         if "target" in names and (target := read_target(self._task.module_defaults, host)) is not UNSET:
             options["target"] = target
-        if options.get("units", UNSET) is None and options.get("target") == "image":
+        source = section_source(host)
+        needs_section = options.get("target") == "image" or (lacks_pool_config(host) and not source)
+        if needs_section and options.get("units", UNSET) is None:
             raise missing_section_error(host)
-        options.update({name: value for name, value in spec_options(host).items() if name in names})
+        options.update({name: value for name, value in source.items() if name in names})
         only_verifies = "units" not in names or "generation" not in names  # as the plan after a reboot does
-        if only_verifies and options.pop("complete", None):
-            options.setdefault("node_spec", "given")
+        if only_verifies and (options.pop("complete", None) or "units" not in names):
+            options["node_spec"] = "given"
         return options
 
     def _run_section(self, module: str, options: dict[str, Any], host: Variables) -> dict[str, Any]:

@@ -90,12 +90,11 @@ options:
       - How the input relates to a control plane's NodeSpecs. The roles set this.
       - V(given) means that it comes from a NodeSpec, as O(complete) and O(signed_spec) imply. Other input keeps the
         units that complete specs have brought, and without any units it applies the accepted ones.
-      - V(acknowledgement) is for a complete spec that only acknowledges events. At the accepted generation, the
-        accepted units apply in its place.
       - V(expected) means that the run has no spec, although the site sends complete ones. It protects a host whose last
         spec came through release 1.3.0.
+      - V(overrides) means the same, and that the units are only overrides, which such a host leaves to its next spec.
     type: str
-    choices: [given, acknowledgement, expected]
+    choices: [given, expected, overrides]
     version_added: 1.4.0
   take_over:
     description:

@@ -53,8 +53,8 @@ options:
       - How the input relates to a control plane's NodeSpecs. The roles set this.
       - V(given) means that it comes from a NodeSpec, as O(complete) and O(signed_spec) imply. Other input keeps the
         holds that complete specs have brought.
-      - V(acknowledgement) is for a complete spec that only acknowledges events. At the accepted generation, the
-        accepted holds apply in its place.
+      - V(acknowledgement) is for a complete spec that acknowledges events and omits both sections. It releases the
+        holds only on a host without units, and only with a new generation.
       - V(expected) means that the run has no spec, although the site sends complete ones. It protects a host whose last
         spec came through release 1.3.0.
     type: str

@@ -125,7 +125,7 @@ def test_the_loop_needs_only_specs_and_no_other_template_undoes_it(tmp_path):
     assert states(plane.send(options="--check")) == {"CONVERGED"}
 
 
-def test_an_operator_finishes_an_accepted_change_and_clears_a_failed_one_without_specs(tmp_path):
+def test_without_specs_an_operator_rolls_back_and_finishes_an_accepted_change_but_lets_no_bad_one_through(tmp_path):
     plane = ControlPlane(tmp_path)
     plane.desire(nvidia_driver={"branch": "580"})
     plane.send()
@@ -137,8 +137,17 @@ def test_an_operator_finishes_an_accepted_change_and_clears_a_failed_one_without
     assert plane.drivers() == [BAD, OLD]
 
     plane.launch("rollout", bcd_rollout_rollback="true", status="failed")
-    plane.launch("rollout", bcd_rollout_retry="true")
+    retried = plane.awx.run("rollout", bcd_rollout_retry="true")
+    print(retried.printed())
+    assert "run the rollout with their NodeSpecs" in retried.printed()
+    plane.launch("node specs", plane.specs)
     assert plane.drivers() == [OLD, OLD]
+
+    plane.desire(nvidia_driver={"branch": "580"})
+    plane.awx.inventory["all"].setdefault("vars", {})["bcd_rollout_retry"] = True
+    plane.launch("node specs rollout", plane.specs)
+    del plane.awx.inventory["all"]["vars"]["bcd_rollout_retry"]
+    assert states(plane.send()) == {"CONVERGED"}
 
     plane.desire(nvidia_driver=driver(GOOD))
     limited = {"bcd_node_spec_complete": True, "bcd_converge_max_disruption": "none"}

@@ -38,7 +38,7 @@ class NodeSpec(NamedTuple):
     acknowledge: list[str] | None = None
     sha256: str | None = None
     is_complete: bool = False
-    is_bare: bool = False  # it acknowledges events, and its sections are empty only because it omits them
+    is_bare: bool = False  # it acknowledges events, has a generation, and omits both sections
     skipped: tuple[str, ...] = ()  # the sections for other subsystems
     warnings: tuple[str, ...] = ()
 
@@ -116,7 +116,8 @@ def _parse_unsigned(fields: Mapping[str, Any], is_complete: bool, *, acknowledge
     if spec.is_complete:
         if not spec.generation:  # an empty message has 0, and would empty the host
             raise Refused("A complete spec needs a generation of 1 or more.")
-        spec = spec._replace(is_bare=is_bare)
+        if is_bare:  # it never removes a unit, and the host decides on the holds
+            return spec._replace(devices={"assignments": []}, is_bare=True)
         fields = {"host": [], "devices": [], **fields}
     if "host" in fields:
         spec.host.update(_host_option(fields["host"], spec.is_complete))

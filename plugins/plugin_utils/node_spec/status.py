@@ -66,6 +66,8 @@ def add_result(status: Status, part: str, result: Mapping[str, Any]) -> None:
     if "section" not in result or part not in status["sections"]:
         if result.get("failed"):
             add_error(status, "TaskFailed", str(result.get("msg")))
+        elif "events" in result:  # the host has taken the spec for a mere acknowledgement
+            status["sections"].pop(part, None)
         return
     section = _host_section(result) if part == "host" else _devices_section(result)
     if result.get("failed") and result["msg"] not in section["message"]:  # such as a join token that is not set

@@ -14,7 +14,7 @@ from ...module_utils.engine.wire import decode
 from ...module_utils.errors import Refused
 from ...module_utils.formats.coercion import normalize_keys
 from ...module_utils.units.normalize import merge_units, normalize_units
-from ..node_spec.source import SPEC_DIR, read_node_spec
+from ..node_spec.source import SPEC_DIR, read_node_spec, spec_options
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .signed_spec import read_unverified
 
@@ -47,6 +47,15 @@ def read_section(variables: Variables) -> dict[str, Any]:
     return {name: value for name, value in options.items() if value is not UNSET}
 
 
+def section_source(variables: Variables) -> dict[str, Any]:
+    """Return the options that tell a host how its section relates to NodeSpecs. Raises InvalidVariable."""
+    options = spec_options(variables)
+    if options.get("node_spec") != "expected" or not read_overrides(variables):
+        return options
+    has_only_overrides = _read_units(variables, has_wire_units=WIRE_UNITS in variables.values) == {}
+    return {"node_spec": "overrides"} if has_only_overrides else options
+
+
 def read_overrides(variables: Variables) -> dict[Any, Any]:
     """Return the overrides by canonical unit name, {} if there are none. Raises InvalidVariable."""
     overrides = variables.get_parsed(OVERRIDES)
@@ -75,7 +84,7 @@ def missing_section_error(variables: Variables) -> InvalidVariable:
     """Return the error for a host that has no source of units."""
     if leaves_units_alone(variables):
         return InvalidVariable("The host's NodeSpec has no host section, so it defines no units.")
-    if "bcd_pool" in variables.values and "bcd_pool_config" not in variables.values:
+    if lacks_pool_config(variables):
         fix = (
             f"The host has bcd_pool {variables.get('bcd_pool')}, but the FleetConfig was read before the host's "
             "inventory source, or not at all. List it after that source (-i hosts.yml -i fleet.yml)."
@@ -87,6 +96,11 @@ def missing_section_error(variables: Variables) -> InvalidVariable:
     else:
         fix = f"Set it to the host's units, or to {{}} to remove every unit, or set {SIGNED_SPEC}."
     return InvalidVariable(f"{UNITS} is not defined. {fix}")
+
+
+def lacks_pool_config(variables: Variables) -> bool:
+    """Return whether the host names a pool, but no FleetConfig has given it that pool's units."""
+    return "bcd_pool" in variables.values and "bcd_pool_config" not in variables.values
 
 
 def leaves_units_alone(variables: Variables) -> bool:

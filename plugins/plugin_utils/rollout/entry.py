@@ -74,6 +74,7 @@ class Entry(NamedTuple):
     omitted: tuple[str, ...] = ()  # the units that wait on the host, and that the section lacks
     request: str = ""  # of this run
     finished_requests: Sequence[str] = ()  # of a host outside the run
+    keeps_mark: bool = False  # the run lacks the section that could finish or withdraw the marked change
 
 
 def to_entry(fields: list[Any]) -> Entry:

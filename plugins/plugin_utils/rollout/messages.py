@@ -120,7 +120,7 @@ def describe_groups(label: str, texts: Mapping[str, str]) -> list[str]:
 
 
 def describe_notes(plan: Plan) -> list[str]:
-    """Name the hosts that the reboot playbook takes only with another request."""
+    """Name the hosts that need another request, or other input."""
     return [line for label, texts in plan.notes.items() for line in describe_groups(label, texts)]
 
 

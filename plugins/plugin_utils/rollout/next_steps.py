@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from ...module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, RESET, RETRY, ROLL_BACK, ROLLOUT, NextRun
 from ..next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from .advice import CARRIED, advised_settings, offered_settings, without_names
+from .control_plane import NEEDS_SPEC
 from .messages import INCLUDE_IT, first_names
 from .patch import KERNEL_WAITS, NEEDS_REQUEST, OWN_REQUEST
 from .plan import Plan
@@ -63,6 +64,8 @@ class NextSteps:
             steps.append("update the kernels that are kept back, as described above.")
         if self.plan.notes.get(NEEDS_REQUEST, {}).keys() - self.runs.keys():
             steps.append(f"to reboot the hosts that need it, run {repeat_command(self.argv, IF_NEEDED)}")
+        if hosts := list(self.plan.notes.get(NEEDS_SPEC, ())):
+            steps.append(f"for {first_names(hosts)}, run the rollout with their NodeSpecs.")
         if has_losses:
             steps.append("start or repair what did not come back, if you need it.")
         if not steps:

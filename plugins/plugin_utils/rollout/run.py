@@ -56,7 +56,7 @@ def conclude(ledger: Ledger, limit: str = "", argv: Sequence[str] = ()) -> Concl
     unmark = []
     for host in (*reachable, *outside):
         entry = entry_of(ledger, host)
-        if needs_unmarking(plan, pools[entry.state.pool], entry, failed_pools):
+        if not entry.keeps_mark and needs_unmarking(plan, pools[entry.state.pool], entry, failed_pools):
             unmark.append(host)
     # A host that does not fail comes along, or Ansible would skip the later plays of a playbook that imports this one.
     failing = [host for host in reachable if host in summary.errors]

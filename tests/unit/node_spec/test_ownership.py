@@ -76,7 +76,7 @@ def test_an_inventory_adds_and_removes_only_its_own(node):
     units = node.role("host", bcd_converge_units=OWN_UNIT)
     holds = node.role("devices", bcd_devices_assignments=[node.hold("a1")])
     assert present(node) == {"sysctl", "k8s-join", "mig-layout", "a0", "a1"}
-    assert "Keeping k8s-join, sysctl" in units["warnings"][0]
+    assert "k8s-join, sysctl" in units["warnings"][0]
     assert "bcd_converge_take_over" in units["warnings"][0]
     assert "bcd_devices_take_over" in holds["warnings"][0]
 
@@ -96,6 +96,15 @@ def test_the_advised_variables_hand_the_host_to_the_inventory_for_good(node, has
 
     node.role("host", bcd_converge_units={}, **switch)
     assert present(node) == set()
+
+
+def test_overrides_alone_do_not_replace_the_settings_of_a_spec(fresh):
+    inventory = {"bcd_converge_units": {}, "bcd_converge_overrides": OWN_UNIT, "bcd_node_spec_complete": True}
+    fresh.role("host", **inventory)
+    assert present(fresh) == {"mig-layout"}
+
+    fresh.send({"generation": 1, "host": wire(mig_layout="x")})
+    assert not fresh.role("host", **inventory)["changed"]
 
 
 def test_the_switch_protects_a_host_without_the_record(node):
@@ -146,7 +155,7 @@ def test_a_host_that_requires_signatures_repairs_its_signed_units_and_takes_no_o
 
 
 @pytest.mark.parametrize("has_record", [True, False])
-@pytest.mark.parametrize("more", [{}, {"generation": 41}, {"complete": True}, {"generation": 42, "complete": False}])
+@pytest.mark.parametrize("more", [{}, {"complete": True}, *({"generation": number} for number in (40, 41, 42))])
 def test_an_acknowledgement_removes_only_its_events(node, more, has_record):
     [event] = node.send({"acknowledge": []})["events"]
     if not has_record:
@@ -160,15 +169,25 @@ def test_an_acknowledgement_removes_only_its_events(node, more, has_record):
     assert_intact(node)
 
 
-def test_an_acknowledgement_after_a_rollout_keeps_the_holds_of_the_earlier_generation(node):
-    node.section(wire_units=UNITS, generation=42, complete=True, ignore_rollout=True)
-    assert node.send({"generation": 42, "acknowledge": []})["observed_generation"] == 41
-    assert_intact(node)
+@pytest.mark.parametrize("advised", [{}, {"host": [], "acknowledge": []}])
+def test_an_acknowledgement_with_a_new_generation_says_how_to_empty_the_node(node, advised):
+    status = node.send({"generation": 42, "acknowledge": []})
+    assert status["observed_generation"] is None
+    assert 'without acknowledge, or with "host": []' in status["warnings"][0]
 
-
-def test_a_newer_empty_spec_may_acknowledge_too(node):
-    assert node.send({"generation": 42, "acknowledge": []})["state"] == "CONVERGED"
+    assert node.send({"generation": 42, **advised})["observed_generation"] == 42
     assert present(node) == set()
+
+
+def test_protobuf_releases_the_last_hold_of_a_node_without_units_while_it_acknowledges(fresh):
+    [event] = fresh.send({"generation": 1, "devices": [fresh.hold("a0")]})["events"]
+    fresh.send({"generation": 1, "acknowledge": []})
+    assert fresh.holds() == {"a0"}
+
+    status = fresh.send({"generation": 2, "acknowledge": [event["id"]]})
+
+    assert status["observed_generation"] == 2
+    assert [event["type"] for event in status["events"]] == ["AllocationReleased"]
 
 
 @pytest.mark.parametrize("has_record", [True, False])
@@ -181,6 +200,7 @@ def test_other_content_at_the_accepted_generation_needs_the_override(node, conte
         status = node.send(spec)
         assert status["state"] == "FAILED"
         assert status["reason"] == "StaleGeneration"
+        assert status["message"].count("another spec") == 1
     assert_intact(node)
 
     allow = {f"bcd_{role}_allow_older_generation": True for role in ("converge", "devices")}

@@ -20,7 +20,6 @@ from ...engine.state_files import StateFiles
 from ...engine.state_format import StateFile
 from ...errors import BcdError, StepFailed
 from ...system import kept_drain, patch_record, unverified
-from ..run.options import SectionOptions
 from ..run.ownership import OMITTED, save_owners
 from ..run.result import error_result
 from ..run.session import open_host
@@ -79,9 +78,9 @@ def _answer_queries(host: machine.Host, params: Mapping[str, Any]) -> dict[str, 
     if params["applied"]:
         result["applied"] = StateFiles(host).applied()
     if params["spec_units"] is not None:
-        from ..run.spec_fallback import control_plane_units
+        from .control_plane import read_spec_units
 
-        result["spec_units"] = control_plane_units(SectionOptions(**params["spec_units"]), PredictedHost(host))
+        result["spec_units"] = read_spec_units(params["spec_units"], PredictedHost(host))
     if params["losses"]:
         from .clients.stability import patience_of
         from .losses import find_losses

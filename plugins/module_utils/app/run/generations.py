@@ -40,6 +40,17 @@ def admit_holds(options: HoldsOptions, records: StateFiles) -> None:
     remember_generation("devices", _current_generation(options, records), records)
 
 
+def acknowledgement_warnings(generation: int | None, records: StateFiles) -> list[str]:
+    """Return a warning if an acknowledgement has a new generation, and so may be meant to empty the node."""
+    if (generation or 0) <= _newest_of_node(records):
+        return []
+    warning = (
+        f"This spec only acknowledges events, so generation {generation} is not applied. To empty the node, send it "
+        'without acknowledge, or with "host": [].'
+    )
+    return [warning]
+
+
 def _current_generation(options: SectionOptions | HoldsOptions, records: StateFiles) -> int:
     if not options.generation or options.generation < 0:
         raise Refused("A complete spec needs a generation. Set generation to 1 or more.")

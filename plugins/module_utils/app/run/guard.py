@@ -20,7 +20,7 @@ from ...engine.unit_names import ORDER
 from ...errors import Refused, StaleGeneration
 from ...formats.text import join_first
 from .accepted_input import agent_limit, is_refused, is_stricter, newest_generation, remember_units
-from .options import ANY_DISRUPTION, HoldsOptions, Limit, SectionOptions
+from .options import ANY_DISRUPTION, WITHOUT_SPEC, HoldsOptions, Limit, SectionOptions
 from .order import Catalog, reconcile_units
 from .summary import UnitRequest
 
@@ -93,7 +93,7 @@ def may_have_control_plane(options: SectionOptions | HoldsOptions, records: Stat
     """Return whether spec_record.py has to judge the input. Other hosts do not import it."""
     if options.origin.is_replay:
         return False
-    return options.complete or options.node_spec == "expected" or "from_spec" in records.accepted_input()
+    return options.complete or options.node_spec in WITHOUT_SPEC or "from_spec" in records.accepted_input()
 
 
 def older_warnings(options: SectionOptions | HoldsOptions, part: str, records: StateFiles) -> list[str]:

@@ -187,9 +187,13 @@ def _admit_input(options: HoldsOptions, records: StateFiles) -> tuple[HoldsOptio
     """Return the options that a control plane's earlier specs allow, and warnings. Raises Refused."""
     if not guard.may_have_control_plane(options, records):
         return options, []
-    from .generations import admit_holds
+    from .generations import acknowledgement_warnings, admit_holds
     from .spec_fallback import with_accepted_holds
+    from .spec_record import only_acknowledges
 
+    if only_acknowledges(options, records):
+        journal = HoldsOptions(acknowledge=options.acknowledge or [], signing_key=options.signing_key)
+        return journal._replace(origin=options.origin), acknowledgement_warnings(options.generation, records)
     if guard.is_ordered_by_node(options):
         admit_holds(options, records)
     return with_accepted_holds(options, records)

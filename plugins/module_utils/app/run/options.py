@@ -17,10 +17,10 @@ from .option_records import Option
 
 Limit = Literal["none", "service", "gpu"]
 FailOn = Literal["terminal", "failed", "progressing", "never"]
-SpecRole = Literal["given", "acknowledgement", "expected"]
 Entries = Optional[Sequence[Mapping[str, Any]]]
 
 ANY_DISRUPTION: Limit = "gpu"
+WITHOUT_SPEC = ("expected", "overrides")  # the values of node_spec for a run that lacks the site's complete specs
 KEPT = Option(kept=True)
 
 WIRE_UNIT = {"unit": {"type": "str", "required": True}, "settings": {"type": "raw", "required": True}}
@@ -94,7 +94,7 @@ class SectionOptions(NamedTuple):
     fail_on_secrets: Annotated[bool, Option(spec={"no_log": False})] = False
     label: Optional[str] = None
     complete: bool = False
-    node_spec: Optional[SpecRole] = None
+    node_spec: Optional[Literal["given", "expected", "overrides"]] = None
     take_over: bool = False
     origin: Origin = Origin.OPERATOR
 
@@ -128,7 +128,7 @@ class HoldsOptions(NamedTuple):
     fail_on: Annotated[FailOn, Option(local=True)] = "never"
     complete: Annotated[bool, Option(kept=True, sparse=True)] = False
     rejected: Annotated[Entries, Option(kept=True, sparse=True, spec={"options": REJECTED})] = None
-    node_spec: Optional[SpecRole] = None
+    node_spec: Optional[Literal["given", "expected", "acknowledgement"]] = None
     take_over: bool = False
     planned_changes: Annotated[Entries, Option(spec={"options": PLANNED_CHANGE})] = None
     describe_node: Annotated[bool, Option(local=True)] = False

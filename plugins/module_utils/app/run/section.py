@@ -165,7 +165,7 @@ class _SectionPass:
             raise
         if not self.protected or self.options.keep_units:
             return []
-        return [kept_warning(self.protected)]
+        return [kept_warning("units", self.protected)]
 
     def _find_scope(self, section: Mapping[str, Any]) -> _Scope:
         named, listed = section, set(section)

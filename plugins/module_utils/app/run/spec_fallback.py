@@ -5,15 +5,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from typing import Any
+from collections.abc import Collection
 
 from ...engine.codes import DISRUPTIONS
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from .option_records import from_kept
 from .options import HoldsOptions, Origin, SectionOptions
-from .spec_record import admit, is_spec, kept_warning, only_acknowledges, read_record
+from .spec_record import admit, is_spec, kept_warning, read_record
 
 
 def with_accepted_units(options: SectionOptions, host: Host, records: StateFiles) -> SectionOptions:
@@ -35,18 +34,9 @@ def with_accepted_units(options: SectionOptions, host: Host, records: StateFiles
     return replay._replace(max_disruption=options.max_disruption, ignore_rollout=options.ignore_rollout)
 
 
-def control_plane_units(options: SectionOptions, host: Host) -> Mapping[str, Any] | None:
-    """Return the unsigned units that a pass with these options would replay, or None. Raises BcdError."""
-    replay = with_accepted_units(options, host, StateFiles(host))
-    return replay.units if replay.origin.is_replay else None
-
-
 def _defers_to_spec(options: SectionOptions, records: StateFiles) -> bool:
-    if options.units or options.wire_units:
-        return False
-    if is_spec(options):
-        return only_acknowledges(options, records)
-    if options.take_over:
+    has_own_units = (options.units or options.wire_units) and options.node_spec != "overrides"
+    if has_own_units or is_spec(options) or options.take_over:
         return False
     record = read_record("host", options, records)
     if options.has_section:
@@ -56,13 +46,11 @@ def _defers_to_spec(options: SectionOptions, records: StateFiles) -> bool:
 
 def with_accepted_holds(options: HoldsOptions, records: StateFiles) -> tuple[HoldsOptions, list[str]]:
     """Return the options with the accepted assignments that they must not release, and warnings. Raises Refused."""
-    accepted = from_kept(HoldsOptions, records.accepted_input().get("devices", {}))
-    if only_acknowledges(options, records):
-        return _with_holds_of(accepted, _allocations(accepted), options), []
     kept = admit("devices", _allocations(options), options, records)
     if not kept:
         return options, []
-    return _with_holds_of(accepted, kept, options), [kept_warning(kept)]
+    accepted = from_kept(HoldsOptions, records.accepted_input().get("devices", {}))
+    return _with_holds_of(accepted, kept, options), [kept_warning("holds", kept)]
 
 
 def _allocations(options: HoldsOptions) -> list[str]:

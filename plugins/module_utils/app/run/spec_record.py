@@ -14,7 +14,7 @@ from typing import NamedTuple, Union
 from ...engine.state_files import StateFiles
 from ...errors import StaleGeneration
 from ...formats.text import join_first
-from .options import HoldsOptions, SectionOptions
+from .options import WITHOUT_SPEC, HoldsOptions, SectionOptions
 from .ownership import SECTION, read_owners
 
 Options = Union[SectionOptions, HoldsOptions]
@@ -44,7 +44,7 @@ def read_record(part: str, options: Options, records: StateFiles) -> SpecRecord:
         return SpecRecord(stored.get("generation"), stored["listed"], sorted(present.intersection(stored["owned"])))
 
     had_complete_spec = "newest_units" in asked or asked.get("devices", {}).get("complete")
-    if not (options.complete or (options.node_spec == "expected" and had_complete_spec)):
+    if not (options.complete or (options.node_spec in WITHOUT_SPEC and had_complete_spec)):
         return SpecRecord()
     if part == "host":
         present = {unit for unit, owner in read_owners(records).items() if owner == SECTION}
@@ -69,19 +69,26 @@ def admit(part: str, names: Collection[str], options: Options, records: StateFil
     return [name for name in record.owned if name not in names]
 
 
-def only_acknowledges(options: Options, records: StateFiles) -> bool:
-    """Return whether a spec without sections merely repeats the generation of the spec whose events it acknowledges."""
+def only_acknowledges(options: HoldsOptions, records: StateFiles) -> bool:
+    """Return whether a spec that has only a generation and `acknowledge` leaves the holds alone.
+
+    It is also how protobuf writes the release of the last hold, on a node that has no units.
+    """
     if options.node_spec != "acknowledgement":
         return False
-    sections = [read_record(part, options, records) for part in ("host", "devices")]
-    return any(record.listed and record.generation == options.generation for record in sections)
+    units = read_record("host", options, records)
+    leaving = records.applied().keys() - records.accepted_units().keys()
+    if units.owned or leaving:
+        return True
+    holds = read_record("devices", options, records)
+    return bool(holds.listed) and holds.generation == options.generation
 
 
-def kept_warning(names: Sequence[str]) -> str:
-    """Return the warning for a pass that has kept these units or holds."""
+def kept_warning(kind: str, names: Sequence[str]) -> str:
+    """Return the warning for a pass that has kept these "units" or "holds"."""
     return (
-        f"Keeping {join_first(names, 5)}: a complete NodeSpec brought that, and this run has no spec. To remove it, "
-        "send a newer spec. If the host has left its control plane, set take_over for one run."
+        f"Keeping the {kind} of a complete NodeSpec, because this run has no spec: {join_first(names, 5)}. To remove "
+        "them, send a newer spec. If the host has left its control plane, set take_over for one run."
     )
 
 
@@ -98,8 +105,8 @@ def _after_spec(record: SpecRecord, names: set[str], options: Options) -> SpecRe
     lost = [name for name in record.owned if name not in names and _may_remove(name, options)]
     if lost and not names.issuperset(record.listed):
         raise StaleGeneration(
-            f"This host has accepted another spec of generation {generation}, and this one would remove "
-            f"{join_first(lost, 5)}: raise the generation, or set allow_older_generation for one run."
+            f"This host has accepted another spec of generation {generation}, and this one would remove a part of "
+            "it: raise the generation, or set allow_older_generation for one run."
         )
     return SpecRecord(generation, sorted(names.union(record.listed)), owned)
 

@@ -15,7 +15,7 @@ from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import KEY_REJECTED, Refused, StepFailed
 from ...nvidia.companions import COMPANIONS, FABRIC, NVLINK5, left_behind
-from ...nvidia.driver import Loaded
+from ...nvidia.driver import OPEN, Loaded
 from ...nvidia.signed_modules import signature_attempt
 from ...system.packages.model import upstream
 from ...tenants.model import describe
@@ -41,7 +41,7 @@ from .reload import (
     unload_attempt,
 )
 from .settings import Settings
-from .state import State, is_installed, target_of
+from .state import State, is_installed, is_on_disk, target_of
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, ModuleFile, Target
 from .upkeep import DRIVER_GROUP, NODES_GROUP, PERSISTENCED, UVM
 
@@ -83,12 +83,31 @@ def wait_if_held(builder: PlanBuilder, target: Target, observed: State, history:
     if _replaces_running_companion(target, _companions(observed, history)):  # also in a transaction of its own
         tenants += blockers(usage.tenants, Action.STOP_FABRIC_MANAGER, waivers=usage.waivers)
     users = describe(tenants)
+    is_only_default = _differs_only_by_default(target, observed)
+    if is_only_default and not users and not usage.is_in_rollout:
+        users = "; ".join(filter(None, blocking_users(usage)))
+    if not users:
+        return False
     change = f"Driver {target.description} will be installed"
     if observed.library and observed.library != observed.loaded.version:
         change = f"The libraries are {observed.library} already. Driver {target.description} will be completed"
-    if users:
-        builder.wait("Busy", f"{UNIT}: {change} once the GPUs are free: {users}.")
-    return bool(users)
+    message = f"{UNIT}: {change} once the GPUs are free: {users}."
+    if is_only_default:
+        keeps, changes = ("false", "true") if target.flavour == OPEN else ("true", "false")
+        message += (
+            f" Only the default of open differs. Set open: {keeps} to keep the driver, or {changes} to change it."
+        )
+    builder.wait("Busy", message)
+    return True
+
+
+def _differs_only_by_default(target: Target, observed: State) -> bool:
+    """Return whether the host runs an intact driver that satisfies every setting which the site has made."""
+    loaded = observed.loaded
+    if loaded is None or not target.is_default_flavour or loaded.flavour == target.flavour:
+        return False
+    as_loaded = target._replace(flavour=loaded.flavour)
+    return observed.library == loaded.version and is_on_disk(as_loaded, observed.on_disk, observed.library)
 
 
 def _companions(observed: State, history: History) -> Companions:

@@ -152,6 +152,33 @@ def with_client() -> DriverMachine:
     return host
 
 
+def busy_proprietary_580():
+    host = running(NEW)
+    host.open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
+    return host
+
+
+def test_the_default_flavour_alone_replaces_no_busy_driver():
+    host = busy_proprietary_580()
+    packages = dict(host.packages)
+
+    [wait] = go(host, {**TO_580, "hold": True}).pending
+
+    assert wait.reason == "Busy"
+    assert "process 4242 (python3)" in wait.message
+    assert "Set open: false to keep the driver" in wait.message
+    assert host.packages == packages
+    assert go(host, {**TO_580, "open": False}).state == "converged"
+    assert host.packages == packages
+
+
+def test_the_flavour_changes_on_request_or_on_an_idle_host():
+    assert reasons(go(busy_proprietary_580(), {**TO_580, "open": True})) == ["RebootRequired"]
+    idle = running(NEW)
+    assert go(idle, TO_580).state == "converged"
+    assert idle.running == f"{NEW} open"
+
+
 def test_where_a_process_uses_the_driver_the_packages_are_installed_and_a_reboot_is_due() -> None:
     done = promises.check_is_truthful(UNIT, with_client, TO_580)
     assert (done.state, reasons(done), done.failure) == ("progressing", ["RebootRequired"], None)

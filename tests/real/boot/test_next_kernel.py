@@ -17,6 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import open_machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.unattended import find_upgrader
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot import check
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.boot.coming_default import coming_default
 check.LOADED = "/proc/version"  # as if the driver were loaded
 """
 

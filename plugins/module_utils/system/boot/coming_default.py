@@ -15,7 +15,7 @@ from ..packages.model import version_key
 from .kernel_files import installed_initramfs
 from .loader import GRUB, GRUB_DROP_IN_DIR, UKI
 from .menu import Entry, parse_menu, reads_entry_files
-from .next_kernel import read_grub, release_in
+from .next_kernel import choose_grub_entry, read_grub
 from .probe import DEFAULT_GRUB, detect_loader, installed_kernels
 from .systemd_boot import BOOTCTL_LIST
 
@@ -47,8 +47,13 @@ def _grub_default(host: Host) -> Entry:
     chosen = settings.get("GRUB_DEFAULT")
     if chosen == "saved":
         chosen = environment.get("saved_entry")
-    release = _chosen_release(chosen or "0", parse_menu(menu), _menu_order(images, settings))
-    return Entry(images[release], installed_initramfs(host, release)) if release else Entry()
+    order = _menu_order(images, settings)
+    release = order[0]
+    present = parse_menu(menu)
+    if first := next(filter(None, map(_release_of, present.children)), ""):
+        entry = choose_grub_entry(host, _regenerate(present, first, order), chosen or "0")
+        release = _release_of(entry or Entry())
+    return Entry(images[release], installed_initramfs(host, release)) if release in images else Entry()
 
 
 def _read_settings(host: Host) -> dict[str, str]:
@@ -73,17 +78,28 @@ def _menu_order(images: dict[str, str], settings: dict[str, str]) -> list[str]:
     return sorted(images, key=rank, reverse=True)
 
 
-def _chosen_release(chosen: str, menu: Entry, order: list[str]) -> str | None:
-    """A title or an id stays with its kernel, whereas a number passes to the kernel that takes that place."""
-    folder, _separator, name = chosen.rpartition(">")
-    if named := release_in(name.replace("-advanced-", " "), order):
-        return named
-    parent = menu.find(folder) if folder else menu
-    if parent is None or not name.isdecimal():
-        entry = menu.find(chosen)
-        is_first = entry is None or entry is menu.children[0]  # GRUB falls back to the first entry
-        return order[0] if is_first else None
-    images = [child.image for child in parent.children]
-    entries_per_kernel = images.count(images[0]) if images else 1
-    place = int(name) // entries_per_kernel
-    return order[place] if place < len(order) else None
+def _regenerate(menu: Entry, first: str, order: list[str]) -> Entry:
+    """Return the menu with the kernels in `order`, each with the same entries as the release `first` has now."""
+    numbered = [child for child in menu.children if _release_of(child) and _release_of(child) in child.title]
+    models = [child for child in numbered if _release_of(child) == first]
+    coming = Entry(menu.image, heading=menu.heading)
+    for child in menu.children:
+        if models and child is models[0]:
+            coming.children += [_for_release(model, release) for release in order for model in models]
+        elif models and child in numbered:
+            continue
+        elif _release_of(child) == first:  # the top entry, whose title names no kernel
+            coming.children.append(_for_release(child, order[0]))
+        else:
+            coming.children.append(_regenerate(child, first, order))
+    return coming
+
+
+def _for_release(model: Entry, release: str) -> Entry:
+    present = _release_of(model)
+    return Entry(model.image.replace(present, release), heading=model.heading.replace(present, release))
+
+
+def _release_of(entry: Entry) -> str:
+    match = IMAGE.fullmatch(entry.image.rpartition("/")[2])
+    return match[1] if match else ""

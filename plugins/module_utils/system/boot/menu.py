@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 GRUB_MENUS = ("/boot/grub/grub.cfg", "/boot/grub2/grub.cfg")
-ID_OPTIONS = ("$menuentry_id_option", "--id")
+ID_OPTIONS = ("$menuentry_id_option", "${menuentry_id_option}", "--id")
 SAVED, ONCE = "${saved_entry}", "${next_entry}"
 
 
@@ -30,13 +30,24 @@ class Entry:
         self.heading = heading
         self.children: list[Entry] = []
 
-    def find(self, path: str) -> Entry | None:
-        """Return the entry at a path of numbers, titles or ids, such as "1>2"."""
+    @property
+    def title(self) -> str:
+        return next(iter(_names(self.heading)), "")
+
+    def choose(self, path: str) -> Entry:
+        """Return the entry that GRUB boots for a path of numbers, titles or ids, such as "1>2".
+
+        In each menu, GRUB takes the first entry if the path names none, as after the removal of a pinned kernel.
+        """
+        if not path or "$" in path:  # only GRUB knows a variable's value
+            return Entry()
+        if not self.children:
+            return self
         name, _separator, rest = path.partition(">")
         for position, child in enumerate(self.children):
             if name == str(position) or (not name.isdecimal() and name in _names(child.heading)):
-                return child.find(rest) if rest else child
-        return None
+                return child.choose(rest or "0")
+        return self.children[0].choose("0")
 
 
 def parse_menu(text: str) -> Entry:
@@ -51,8 +62,8 @@ def parse_menu(text: str) -> Entry:
         if words[0] in ("menuentry", "submenu"):
             current.children.append(Entry(initrds=(), heading=line))
             blocks.append(current.children[-1])
-        elif words[-1] == "{":
-            blocks.append(current)
+        elif words[-1] == "{":  # a function, whose entries exist only where it is called
+            blocks.append(Entry())
         elif words[0] == "}" and blocks[1:]:
             blocks.pop()
         elif words[0] in ("linux", "linux16", "linuxefi") and words[1:]:

@@ -12,6 +12,8 @@ from collections.abc import Iterable
 from ...engine.host import Host
 from .menu import GRUB_MENUS, Entry, chosen_entry, initramfs_files, parse_menu, reads_entry_files
 
+CUSTOM_MENUS = ("/boot/grub/custom.cfg", "/boot/grub2/custom.cfg")  # GRUB adds their entries during the boot
+
 
 def next_kernel(host: Host) -> str | None:
     """Return the release of the kernel that boots next, or None if the boot loader does not reveal it."""
@@ -51,9 +53,20 @@ def _grub_entry(host: Host) -> Entry | None:
     menu, environment = read_grub(host)
     chosen = chosen_entry(menu, environment)
     if not reads_entry_files(menu):
-        return parse_menu(menu).find(chosen)
+        return choose_grub_entry(host, parse_menu(menu), chosen)
     text = host.read(f"/boot/loader/entries/{chosen}.conf")
     return parse_menu(text) if text else None
+
+
+def choose_grub_entry(host: Host, menu: Entry, chosen: str) -> Entry | None:
+    """Return the entry of the menu that GRUB boots by default, or None if the menu does not show it."""
+    if not menu.children:
+        return None
+    entry = menu.choose(chosen)
+    may_be_fallback = chosen != "0" and entry is menu.choose("0")
+    if may_be_fallback and any(map(host.exists, CUSTOM_MENUS)):
+        return None
+    return entry
 
 
 def _detected_loader_entry(host: Host) -> Entry | None:

@@ -139,7 +139,7 @@ def test_a_virtual_machine_stays_the_same():
 def test_grubs_default_entry_stays_the_same():
     menu = "set default=\"More>Old one\"\nsubmenu 'More' {\nmenuentry 'Old one' {\nlinux /vmlinuz-6.8.0-1 §\n}\n}\n"
     kept = reduced(["read", "/boot/grub/grub.cfg"], menu)
-    assert parse_menu(kept).find(chosen_entry(kept, {})).image == "/vmlinuz-6.8.0-1"
+    assert parse_menu(kept).choose(chosen_entry(kept, {})).image == "/vmlinuz-6.8.0-1"
 
 
 def test_pods_stay_the_same():

@@ -34,6 +34,11 @@ fi
 function load_video {{
   insmod all_video
 }}
+function zsyshistorymenu {{
+\tmenuentry 'Revert system only' ${{menuentry_id_option}} 'revert' {{
+\t\tlinux\t"${{kernel}}" ro
+\t}}
+}}
 menuentry 'Ubuntu' --class gnu $menuentry_id_option 'simple' {{
 \tlinux\t/boot/vmlinuz-{NEW} ro
 }}
@@ -41,7 +46,7 @@ submenu 'Advanced options' $menuentry_id_option 'advanced' {{
 \tmenuentry 'Ubuntu, new' $menuentry_id_option 'new' {{
 \t\tlinux\t/boot/vmlinuz-{NEW} ro
 \t}}
-\tmenuentry 'Ubuntu, old' $menuentry_id_option 'old' {{
+\tmenuentry 'Ubuntu, old' ${{menuentry_id_option}} 'old' {{
 \t\tlinux\t/boot/vmlinuz-{RELEASE} ro
 \t}}
 }}
@@ -65,14 +70,21 @@ BLACKLIST, WHITELIST = (f"Unattended-Upgrade::Package-{kind}list" for kind in ("
         ("${saved_entry}", {"saved_entry": "advanced>old"}, RELEASE),
         ("0", {"next_entry": "advanced>1"}, RELEASE),
         ("2", {}, ""),
-        ("1", {}, ""),
-        ("gone", {}, ""),
+        ("1", {}, NEW),
+        ("gone", {}, NEW),
+        ("advanced>gone", {}, NEW),
+        ("${site_choice}", {}, ""),
     ],
 )
 def test_grubs_default_entry(default, environment, release):
     saved = "".join(f"{name}={value}\n" for name, value in environment.items())
     host = FakeHost({"/boot/grub/grub.cfg": MENU.replace("DEFAULT", default), "/boot/grub/grubenv": saved, **KERNELS})
     assert next_kernel(host) == (release or None)
+
+
+def test_an_unknown_name_may_be_an_entry_of_the_site():
+    host = FakeHost({"/boot/grub/grub.cfg": MENU.replace("DEFAULT", "ours"), "/boot/grub/custom.cfg": "", **KERNELS})
+    assert next_kernel(host) is None
 
 
 @pytest.mark.parametrize(("once", "release"), [("", NEW), ("1", RELEASE), (f"0123abcd-{RELEASE}", RELEASE)])

@@ -1,7 +1,10 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Describe each problem of a boot entry, with the commands that fix it on this host."""
+"""Describe each problem of a boot entry, with the commands that fix it on this host.
+
+No advice removes a kernel: apt would also remove its metapackage, which ends the kernel's updates.
+"""
 
 from __future__ import annotations
 
@@ -9,16 +12,23 @@ from ...engine.codes import BootProblem
 from ...engine.host import Host
 from ...system.boot.kernel_files import installed_initramfs, lacks_image
 from ...system.boot.menu import GRUB_MENUS, Entry, reads_entry_files
+from ..driver import library_version
 from .builders import dkms_module, failed_build_log, has_headers, uses_akmods
 
 MAKE_ROOM = "Free space in /boot if it is full, then run"
+UPDATE_DRIVER = (
+    "Unless nvidia-driver is applied, converge it with the installed branch. Then run the reboot playbook with a new "
+    "bcd_reboot_request and -e bcd_reboot_update_driver=true, or raise its version if that is set."
+)
 
 
 def describe_kernel(host: Host, entry: Entry, release: str, unconfigured: str) -> dict[BootProblem, str]:
     """Describe a kernel that lacks a part. Configuring its package also builds the initramfs and the menu."""
     if unconfigured:
         problem = f"Kernel {release} is only partly installed: the package {unconfigured} is not configured."
-        return {"KernelNotConfigured": f"{problem} {MAKE_ROOM} `dpkg --configure -a`."}
+        has_failed_build = failed_build_log(host, release, library_version(host) or "")
+        fix = "Its NVIDIA module did not build. Once that is fixed, run" if has_failed_build else MAKE_ROOM
+        return {"KernelNotConfigured": f"{problem} {fix} `dpkg --configure -a`."}
     if lacks_image(host, entry):
         commands = _menu_commands(host, entry, release) or [f"kernel-install remove {release}"]
         problem = f"Kernel {release} has no image in /boot."
@@ -72,8 +82,8 @@ def _module_fix(host: Host, release: str, library: str) -> str:
         commands.insert(0, _install_headers(host, release))
     if log := failed_build_log(host, release, library):
         return (
-            f"Its build failed: see {log}. Install a driver that supports this kernel, remove the kernel, or fix the "
-            f"cause and run {_quoted(commands)}."
+            f"Its build failed: see {log}. The kernel may need a newer driver than {library}. {UPDATE_DRIVER} If the "
+            f"branch has none, roll out a newer branch. For another cause, fix it and run {_quoted(commands)}."
         )
     return f"Run {_quoted(commands)}."
 
@@ -90,10 +100,8 @@ def _prebuilt_fix(host: Host, release: str, library: str) -> str:
     if host.which("nvidia-uninstall"):
         return f"Run `sh NVIDIA-Linux-*-{library}.run --kernel-module-only --kernel-name={release}`."
     return (
-        f"Its prebuilt module may need a newer driver than {library}. Unless nvidia-driver is applied, converge it "
-        "with the installed branch. Then run the reboot playbook with a new bcd_reboot_request and "
-        "-e bcd_reboot_update_driver=true, or raise its version if that is set. Or lift your own locks on the driver "
-        "and install this kernel's module package, or remove the kernel."
+        f"Its prebuilt module may need a newer driver than {library}. {UPDATE_DRIVER} Or lift your own locks on the "
+        "driver and install this kernel's module package."
     )
 
 

@@ -30,7 +30,7 @@ from . import grpc, https, proxy, rootfs
 from .observations import Answer, Ask, File
 from .package_lock import run_when_unlocked
 from .process import run_program
-from .running_step import publishing
+from .running_step import describe_running, publishing
 from .step import Step, strip_env
 
 T = TypeVar("T")
@@ -227,7 +227,7 @@ class Host:
 
     def act(self, step: Step) -> None:
         """Run the command of a run step. Raises StepFailed, quoting its output, if its status is not in `step.ok`."""
-        with publishing(step.action):
+        with publishing(describe_running(step)):
             answer = self._spawn(step.argv, step.timeout, step.text)
         if answer.rc not in step.ok:
             output = describe_failure(answer.out, answer.err, self._read_log)

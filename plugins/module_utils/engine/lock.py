@@ -1,7 +1,10 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The host lock, which lets only one pass at a time probe and change a host. Check mode does not take it."""
+"""The host lock, which lets only one pass at a time probe and change a host. Check mode does not take it.
+
+The lock file is written when a pass begins and when it ends, so a newer file dates from the pass that runs now.
+"""
 
 from __future__ import annotations
 
@@ -15,10 +18,10 @@ from ..errors import StepFailed
 from . import rootfs
 from .host import Host, fix_hint
 from .lease import read_lease
+from .package_lock import WAIT_SECONDS
 from .state_format import STATE
 
 PATH = STATE + "/lock"  # mode 0600, so that no other account can hold the lock
-WAIT_SECONDS = 120.0  # seconds
 
 
 class LockHeld(StepFailed):
@@ -34,8 +37,11 @@ def host_lock(host: Host, what: str, wait: float = WAIT_SECONDS, path: str = PAT
         raise StepFailed(f"Cannot open {path}: {error.strerror}{fix_hint(error)}.") from None
     try:
         _acquire(host, lock, wait, path)
-        _write_holder(lock, what)
-        yield
+        _write_holder(lock, f"{what}, process {os.getpid()}")
+        try:
+            yield
+        finally:
+            _write_holder(lock, "")
     finally:
         os.close(lock)
 
@@ -44,7 +50,7 @@ def _write_holder(lock: int, holder: str) -> None:
     """Leave a name for waiting processes. Ignore errors: a full disk must not stop a pass that writes nothing."""
     with suppress(OSError):
         os.ftruncate(lock, 0)
-        os.pwrite(lock, f"{holder}, process {os.getpid()}\n".encode(), 0)
+        os.pwrite(lock, f"{holder}\n".encode(), 0)
 
 
 def _acquire(host: Host, lock: int, wait: float, path: str) -> None:
@@ -56,11 +62,15 @@ def _acquire(host: Host, lock: int, wait: float, path: str) -> None:
         except OSError as error:
             if error.errno not in (errno.EAGAIN, errno.EACCES):
                 raise
-        if host.clock() - started >= wait == WAIT_SECONDS and (lease := read_lease(host)):
-            wait = max(wait, lease.patience)  # the agent's pass after a reboot must not fail a host in maintenance
-        if host.clock() - started >= wait:
+        waited = host.clock() - started
+        if wait == WAIT_SECONDS and waited >= wait:
+            lease = read_lease(host)
+            if lease:  # the agent's pass after a reboot must not fail a host in maintenance
+                wait = max(wait, lease.patience)
+        if waited >= wait:
             holder = os.pread(lock, 200, 0).decode("utf-8", "replace").strip() or "unknown process"
             raise LockHeld(
-                f"Another pass ({holder}) still holds {path} after {wait:g} seconds. Retry when it has finished."
+                f"Another pass ({holder}) still holds {path} after {wait:g} seconds. A pass continues even if its "
+                "playbook is interrupted. Retry when it has finished."
             )
         host.sleep(0.2)

@@ -16,10 +16,23 @@ from contextlib import contextmanager, suppress
 
 from ..errors import StepFailed
 from . import rootfs
+from .process import PACKAGE_MANAGERS
+from .step import Step, strip_env
 
 PATH = "/run/bcd-running-step"
 SLOW_SECONDS = 2.0
 JOIN_SECONDS = 1.0  # a reader that hangs must not delay the result
+# In the names of the packages whose installation starts DKMS.
+BUILD_WORDS = ("dkms", "nvidia-headless", "nvidia-driver", "nvidia-open", "cuda-drivers", "-headers", "-devel")
+
+
+def describe_running(step: Step) -> str:
+    """Return the description of a run step, with a warning if it may compile the driver, during which nothing prints."""
+    program, *arguments = strip_env(step.argv)
+    installs_sources = "install" in arguments and any(word in " ".join(arguments) for word in BUILD_WORDS)
+    if program == "dkms" or (program in PACKAGE_MANAGERS and installs_sources):
+        return f"(a build of the driver takes minutes) {step.action}"  # first, because a long line is cut
+    return step.action
 
 
 @contextmanager

@@ -13,7 +13,7 @@ argument_specs:
         after each pass. After a temporary failure or wait, the agent retries in 30 seconds.
       - The agent reapplies the last applied configuration, within the disruption level that was allowed for it. If the
         host requires signatures, it applies only the last accepted signed spec. It never reboots the host.
-      - It joins a cluster only if a token is staged on the host. If another pass holds the lock for 120 seconds, it
+      - It joins a cluster only if a token is staged on the host. If another pass holds the lock for ten minutes, it
         skips its own.
       - C(bcd agent) exits with 0 if the host is converged or waits for a reboot, a busy GPU or a higher disruption
         level, with 2 to be retried in 30 seconds, and with 1 if it needs an operator.

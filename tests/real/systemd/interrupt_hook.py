@@ -16,7 +16,7 @@ import signal
 import sys
 
 QUEUE = "/run/bcd-test-interrupts.json"
-LOCK_WAIT = 3.0  # seconds, instead of the two minutes that a pass waits for another
+LOCK_WAIT = 3.0  # seconds, instead of the ten minutes that a pass waits for another
 
 
 def patch_host(module):

@@ -24,6 +24,20 @@ def path(tmp_path, monkeypatch):
     return tmp_path / "step"
 
 
+@pytest.mark.parametrize(
+    ("command", "builds"),
+    [
+        ("apt-get -y install nvidia-headless-580-server-open=580.95.05-1", True),
+        ("dnf -y install kmod-nvidia-open-dkms", True),
+        ("dkms autoinstall", True),
+        ("apt-get -y install nvidia-container-toolkit", False),
+    ],
+)
+def test_the_line_says_that_a_build_takes_minutes(command, builds):
+    line = running_step.describe_running(run(tuple(command.split()), "Install"))
+    assert ("takes minutes" in line) is builds
+
+
 def test_a_slow_command_is_shown_before_it_ends(path, tmp_path, monkeypatch):
     monkeypatch.setattr(running_step, "SLOW_SECONDS", 0)
     shown = tmp_path / "shown"

@@ -96,7 +96,7 @@ class PackageHost(FakeHost):
 
 
 def find(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    """`find PATH -mmin -10`: the path when it was written within that time."""
+    """`find PATH -newer LOCK`: the path while the shelf is fresh."""
     shelf = of(host)
     return Answer(0, f"{argv[1]}\n" if shelf.fresh else "") if host.exists(argv[1]) else Answer(1, "", "no such file")
 
@@ -107,7 +107,7 @@ def of(host: FakeHost) -> Shelf:
 
 
 def age(host: PackageHost) -> None:
-    """Eleven minutes go by."""
+    """The index is that of an earlier pass."""
     host.shelf.fresh = False
 
 

@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_for
 from tests.unit.fakes.fake_host import FakeHost
 
 
-@pytest.mark.parametrize(("patience", "age", "waits"), [(300, 0, 300), (30, 0, 120), (300, lease.SECONDS, 120)])
+@pytest.mark.parametrize(("patience", "age", "waits"), [(900, 0, 900), (30, 0, 600), (900, lease.SECONDS, 600)])
 def test_a_pass_waits_for_the_lock_for_the_patience_of_a_live_lease(tmp_path, monkeypatch, patience, age, waits):
     host, path = FakeHost(), tmp_path / "lock"
     host.put(lease.PATH, render(lease.Lease("run", "reboot", host.unix - age, patience)._asdict()))

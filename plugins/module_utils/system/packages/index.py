@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from ...engine import lock
 from ...engine.observations import Answer
 from ...engine.plan import History, PlanBuilder
 from ...engine.state_format import STATE
@@ -22,7 +23,7 @@ from .model import Offer, Packages, version_key
 REFRESHED = "the package index is refreshed"  # completes "known after ..." in a step
 STAMP = f"{STATE}/package-index"  # its modification time is the time of the last refresh
 STAMP_TEXT = "The package index was refreshed when this file was written.\n"
-MAX_AGE_MINUTES = 10  # an older index is refreshed before an installation
+AGE_QUERY = ("find", STAMP, "-newer", lock.PATH)  # prints STAMP if this pass has written it
 
 
 class Source(NamedTuple):
@@ -39,22 +40,18 @@ class Source(NamedTuple):
     is_indexed: bool = False
 
 
-def _age_query() -> tuple[str, ...]:
-    return ("find", STAMP, "-mmin", f"-{MAX_AGE_MINUTES}")
-
-
 def _freshness(observed: Packages, history: History) -> str:
     """Return STAMP if the index is fresh, REFRESHED if check mode predicts a refresh, and "" if it is stale."""
     if observed.has_downloads:  # however long the drain took
         return STAMP
-    answer = history.ask(_age_query())
+    answer = history.ask(AGE_QUERY)
     if answer.rc == 127:
         raise StepFailed("Cannot check the age of the package index: find is not installed. Install findutils.")
     return answer.out.strip()
 
 
 def is_fresh(observed: Packages, history: History) -> bool:
-    """Whether the index is no older than ten minutes, or a live rollout has downloaded its packages from it."""
+    """Whether this pass has refreshed the index, or a live rollout has downloaded its packages from it."""
     return _freshness(observed, history) == STAMP
 
 
@@ -71,7 +68,7 @@ def refresh(
     changed: bool = False,
     effects: tuple[Effect, ...] = (),
 ) -> str:
-    """Plan a refresh of the package index if it is older than ten minutes.
+    """Plan a refresh of the package index, once in a pass.
 
     A `source` is refreshed first and separately, because package managers differ in how they report one unreadable
     repository among several. If its files have `changed`, it is refreshed even when the index is fresh. The history
@@ -85,7 +82,7 @@ def refresh(
         return ""
     if freshness and not source_is_due:
         return REFRESHED
-    refresh_effects = (Effect("answers", command_line(_age_query()), REFRESHED), *effects)
+    refresh_effects = (Effect("answers", command_line(AGE_QUERY), REFRESHED), *effects)
     if source is not None:
         builder.add(_refresh_one(observed, source, refresh_effects, is_last=freshness != ""))
     if not freshness:

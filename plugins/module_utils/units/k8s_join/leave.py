@@ -48,7 +48,7 @@ START = follow_up("start", UNIT_FILE)  # names both the attempt and its step gro
 DRAIN = "drain the node"  # an attempt key
 DRAIN_AGAIN = "drain the node again"  # after DRAIN has failed in this boot
 DRAIN_GROUP = "pods"
-# Seconds for pods to end. The agent repeats a blocked drain under the host's lock, for which other runs wait 120 s.
+# Seconds for pods to end. The agent repeats a blocked drain under the host's lock, for which other runs wait.
 GRACE = {DRAIN: 300, DRAIN_AGAIN: 60}
 POD_EXIT_SECONDS = 10.0  # seconds for the processes of pods to be gone after a reset
 KUBELET_DIRECTORY = "/var/lib/kubelet"

@@ -344,7 +344,7 @@ def module(host, monkeypatch):
 
 def test_a_pass_waits_for_a_verification_and_fails_after_120_seconds(host, monkeypatch, tmp_path):
     def verify_beside_a_pass(*arguments):
-        refusal = r"\(gpu_verify, .* after 120 seconds"
+        refusal = r"\(gpu_verify, .* after 600 seconds"
         with pytest.raises(lock.LockHeld, match=refusal), lock.host_lock(other, "host_section"):
             pass
         return original(*arguments)

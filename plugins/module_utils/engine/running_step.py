@@ -27,7 +27,7 @@ BUILD_WORDS = ("dkms", "nvidia-headless", "nvidia-driver", "nvidia-open", "cuda-
 
 
 def describe_running(step: Step) -> str:
-    """Return the description of a run step, with a warning if it may compile the driver, during which nothing prints."""
+    """Return the description of a run step, with a warning if it may compile the driver."""
     program, *arguments = strip_env(step.argv)
     installs_sources = "install" in arguments and any(word in " ".join(arguments) for word in BUILD_WORDS)
     if program == "dkms" or (program in PACKAGE_MANAGERS and installs_sources):

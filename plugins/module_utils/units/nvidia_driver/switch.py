@@ -95,7 +95,7 @@ def wait_if_held(builder: PlanBuilder, target: Target, observed: State, history:
     if is_only_default:
         keeps, changes = ("false", "true") if target.flavour == OPEN else ("true", "false")
         message += (
-            f" Only the default of open differs. Set open: {keeps} to keep the driver, or {changes} to change it."
+            f" Only the default of open differs. Set open: {keeps} to keep the driver, or else {changes}."
         )
     builder.wait("Busy", message)
     return True

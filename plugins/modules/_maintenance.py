@@ -88,6 +88,11 @@ options:
     description: Whether to check or to install the newest release of the applied driver.
     type: str
     choices: [check, install]
+  update_system:
+    description: Whether to check or to install the updates of all packages that are not locked.
+    type: str
+    choices: [check, install]
+    version_added: 1.4.0
   clients:
     description: What to do with the GPU clients.
     type: str
@@ -184,6 +189,7 @@ OPTIONS = {
     "restore": {"type": "dict"},
     "driver": {"type": "dict"},
     "update_driver": {"type": "str", "choices": ["check", "install"]},
+    "update_system": {"type": "str", "choices": ["check", "install"]},
     "clients": {"type": "str", "choices": ["pause", "restore"]},
     "playbook": {"type": "str", "default": "rollout"},
     "pause_services": {"type": "list", "elements": "str", "default": []},

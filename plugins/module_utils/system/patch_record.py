@@ -19,7 +19,7 @@ PATCHING = "patching"  # the patch tasks, or the checks after them, have not suc
 PATCHED = "patched"
 PHASES = (IDLE, UNPATCHED, PATCHING, PATCHED)
 SHAPE = {"phase": str, "request": str, "boot_id": str, "driver": str, "causes": [str], "finished": [str]}
-TASKS_SHAPE = {"tasks": (str, None), "updates_driver": (bool, None)}
+TASKS_SHAPE = {"tasks": (str, None), "updates_driver": (bool, None), "updates_system": (bool, None)}
 PLAIN = re.compile(r"[\w./:+-]+", re.ASCII)  # Ansible would evaluate or split other values of -e
 IF_REMOVED = "the host then repeats a finished bcd_reboot_request, and may return to service half patched"
 
@@ -38,12 +38,15 @@ class PatchRecord(NamedTuple):
     finished: Sequence[str] = ()
     tasks: str = ""
     updates_driver: bool = False
+    updates_system: bool = False
 
     def settings(self) -> list[str]:
         """Return NAME=VALUE for each variable that the reboot playbook needs to finish this patch."""
         values = {"request": self.request}
         if self.phase == PATCHING:
             values.update(patch_tasks=self.tasks, if_needed="" if self.request else "true")
+            if self.updates_system:
+                values.update(update_system="true")
         if self.updates_driver:
             values.update(update_driver="true")
         return [f"bcd_reboot_{name}={value}" for name, value in values.items() if PLAIN.fullmatch(value)]
@@ -51,18 +54,22 @@ class PatchRecord(NamedTuple):
     def settings_to_repeat(self) -> list[str]:
         """Also override another request and other tasks, which the command or the inventory may have."""
         settings = self.settings()
-        if self.phase != PATCHING or not self.tasks:
+        if self.phase != PATCHING or not (self.tasks or self.updates_system):
             return settings
         if not self.request:
             settings.insert(0, "bcd_reboot_request=")
-        if not PLAIN.fullmatch(self.tasks):
+        if self.tasks and not PLAIN.fullmatch(self.tasks):
             settings.append("bcd_reboot_patch_tasks=ITS_TASK_FILE")
         return settings
 
 
 def _decode(fields: Fields) -> PatchRecord:
     record = PatchRecord(**{name: fields[name] for name in SHAPE})
-    return record._replace(tasks=fields.get("tasks") or "", updates_driver=bool(fields.get("updates_driver")))
+    return record._replace(
+        tasks=fields.get("tasks") or "",
+        updates_driver=bool(fields.get("updates_driver")),
+        updates_system=bool(fields.get("updates_system")),
+    )
 
 
 def _encode(record: PatchRecord) -> Fields:

@@ -84,6 +84,7 @@ SETTINGS = (
     Setting("request", "request", ("reboot",)),
     Setting("if_needed", "flag", ("reboot",)),
     Setting("patch_tasks", "tasks", ("reboot",)),
+    Setting("update_system", "flag", ("reboot",)),
     Setting("update_driver", "flag", ("reboot",)),
     Setting("with_holds", "flag", ("reboot",)),
     Setting("without_driver", "flag", variable="bcd_reboot_without_driver"),

@@ -96,6 +96,7 @@ class Options(NamedTuple):
     request: str = ""
     patch_tasks: str = ""
     update_driver: bool = False
+    update_system: bool = False
     keep_draining: bool = False
     include_drained: bool = False
     window: tuple[Window, ...] = ()  # always open without any
@@ -103,7 +104,7 @@ class Options(NamedTuple):
     @property
     def has_patch(self) -> bool:
         """Whether a requested reboot changes packages first."""
-        return bool(self.patch_tasks) or self.update_driver
+        return bool(self.patch_tasks) or self.update_driver or self.update_system
 
     @property
     def has_request(self) -> bool:

@@ -97,8 +97,15 @@ def without_new_patch(facts: Facts, options: Options) -> Options:
     """Return the host's options. In the middle of a rollout, a sick host gets only its reboot."""
     state = facts.maintenance
     if state.is_half_changed and state.cure and facts.patch.phase != PATCHING and options.has_request:
-        return options._replace(if_needed=True, request="", patch_tasks="", update_driver=False)
+        return options._replace(if_needed=True, request="", patch_tasks="", update_driver=False, update_system=False)
+    if options.update_system and _gives_up(options):  # the inventory may have the variable
+        return options._replace(update_system=False)
     return options
+
+
+def _gives_up(options: Options) -> bool:
+    """Return whether the run follows GIVE_UP."""
+    return bool(options.patch_tasks) and not options.has_request and is_empty(Path(options.patch_tasks))
 
 
 def runs_patch(facts: Facts, options: Options) -> bool:
@@ -155,7 +162,8 @@ def _tasks_error(facts: Facts, options: Options) -> str:
     record, problem = facts.patch, "The host's patch failed or was interrupted."
     if record.phase != PATCHING:
         return ""
-    if record.tasks and not _replaces_tasks(record, options):
+    omits_update = record.updates_system and not (options.update_system or _gives_up(options))
+    if omits_update or (record.tasks and not _replaces_tasks(record, options)):
         settings = " ".join(f"-e {setting}" for setting in record.settings_to_repeat())
         return sentences(problem, f"{OWN_REQUEST}: {settings}.", GIVE_UP)
     if not options.has_patch:
@@ -171,7 +179,7 @@ def _replaces_tasks(record: PatchRecord, options: Options) -> bool:
         return True
     if options.has_request:
         return options.request == record.request
-    return is_empty(Path(options.patch_tasks))
+    return _gives_up(options)
 
 
 def _cdi_reason(facts: Facts, options: Options) -> str:
@@ -233,6 +241,7 @@ def new_record(facts: Facts, options: Options) -> PatchRecord:
         finished=facts.patch.finished,
         tasks=options.patch_tasks,
         updates_driver=options.update_driver,
+        updates_system=options.update_system,
     )
 
 

@@ -101,6 +101,8 @@ def describe_turn(facts: Facts, options: Options, is_due: bool) -> Lines:
         lines.append(("", work))
     if options.update_driver and facts.request_reason and NVIDIA_DRIVER in facts.applied:
         lines.append(("Update", f"{NVIDIA_DRIVER}, within its settings."))
+    if options.update_system and facts.request_reason:
+        lines.append(("Update", "every package of the system that is not locked."))
     others = set(facts.applied).difference(awaited_units(facts), following_units(facts))
     return (*lines, *following_lines(facts), *restore_lines(others))
 
@@ -215,6 +217,7 @@ class Reboot(Sequence):
         self.check_owners(self.facts)
         stop_if(state.error, FAILED)
         update = self._update_driver("check")
+        self._update_system("check")
         self.heed_window()
         self.move(Event.DRAIN)
         self.drain()
@@ -255,19 +258,23 @@ class Reboot(Sequence):
         return facts
 
     def _patch(self, update: str) -> Facts:
-        """Update the driver and run the site's tasks. Return a fresh probe, or raise Stop if it cannot reboot."""
+        """Run the updates and the site's tasks. Return a fresh probe, or raise Stop if the host cannot reboot."""
         record = patch.new_record(self.facts, self.options)
         if self.options.has_request or self.facts.patch.phase != PATCHING:  # giving a patch up may fail too
             self._save(record)
         if update:  # first, because the old driver may not build for the kernel that the tasks install
             self.ops.say(update)
             self._update_driver("install")
+        if self.options.update_system:
+            self.ops.say("Updating the system")
+            try:
+                self.ops.say(self._update_system("install"))
+            except Stop as stop:
+                raise self._failed_patch(stop.reason) from None
         try:
             self.ops.user_tasks("patch", self.options.patch_tasks)
         except Stop as stop:
-            boot = read_facts(self.ops).next_boot
-            problems = boot.menu_problems or boot.problems  # a kernel that failed to install is not in the menu yet
-            raise Stop(sentences(f"Your patch tasks failed: {stop.reason}", *problems.values())) from None
+            raise self._failed_patch(f"Your patch tasks failed: {stop.reason}") from None
 
         self.pause_clients()  # an upgraded package may have started one
         facts = read_facts(self.ops, health=True)
@@ -278,6 +285,27 @@ class Reboot(Sequence):
         self.facts = self.facts._replace(waiting_kernel=facts.waiting_kernel)
         self._save(record._replace(phase=PATCHED, boot_id=facts.boot_id, causes=causes))
         return self.guard(self._obstacle, self.options.drain_timeout)
+
+    def _failed_patch(self, reason: str) -> Stop:
+        """Return the error of a failed patch, with the damage to the next boot."""
+        boot = read_facts(self.ops).next_boot
+        problems = boot.menu_problems or boot.problems  # a kernel that failed to install is not in the menu yet
+        return Stop(sentences(reason, *problems.values()))
+
+    def _update_system(self, action: str) -> str:
+        """Check or install the system's update if that is asked for, and describe what has changed. Raises Stop."""
+        if not (self.options.update_system and self.facts.request_reason):
+            return ""
+        result = require_lease(self.ops.module("_maintenance", lease="hold", update_system=action))
+        if problem_of(result) and action == "check" and self._is_sick() and not self.record:
+            self.next_run = NextRun(REBOOT, [IF_NEEDED, "bcd_reboot_request=", "bcd_reboot_update_system=false"])
+        stop_if(problem_of(result), REFUSED, "Cannot update the system: ")
+        return str(result["update"])
+
+    def _is_sick(self) -> bool:
+        """Return whether the GPUs need the reboot, with or without an update."""
+        causes = patch.reboot_causes(self.facts)
+        return bool(self.facts.maintenance.cure) or patch.HEALTH in causes or patch.DRIVER in causes
 
     def _update_driver(self, action: str) -> str:
         """Check or install the driver's update if that is asked for, and describe it. Raises Stop."""
@@ -291,7 +319,7 @@ class Reboot(Sequence):
 
     def _run_before_update(self) -> NextRun | None:
         """A sick GPU must not wait for an update. Any other host first needs the driver that it has accepted."""
-        if self.facts.maintenance.cure or patch.reboot_causes(self.facts).keys() & {patch.HEALTH, patch.DRIVER}:
+        if self._is_sick():
             return NextRun(REBOOT, [IF_NEEDED, "bcd_reboot_update_driver=false"])
         plan = plan_again(self.ops, self.options._replace(has_section=False), [])
         return NextRun(ROLLOUT) if NVIDIA_DRIVER in plan.get("unconverged", ()) else None

@@ -24,7 +24,7 @@ def _request(options: Options, gpus: Sequence[str] = ()) -> list[str]:
     """Return the settings by which a run takes more hosts than the plain playbook, the decisive one first."""
     if options.has_request:
         record = PatchRecord(PATCHING, request=options.request, tasks=options.patch_tasks)
-        return record._replace(updates_driver=options.update_driver).settings()
+        return record._replace(updates_driver=options.update_driver, updates_system=options.update_system).settings()
     return [f"bcd_reset_gpus={','.join(gpus)}"] if options.gpus else []
 
 

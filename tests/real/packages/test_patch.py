@@ -8,13 +8,11 @@ from __future__ import annotations
 import time
 
 import pytest
-import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.boot.reboot_causes import reboot_causes
-from tests.manual import FILES
-from tests.real.packages.hosts import administer, converge
-from tests.real.packages.managers import driver_versions, on
-from tests.real.packages.repositories import NEW, NEWER, RpmBuilder
+from tests.real.packages.hosts import administer
+from tests.real.packages.managers import on
+from tests.real.packages.repositories import RpmBuilder
 
 pytestmark = pytest.mark.matrix
 
@@ -31,16 +29,3 @@ def test_a_core_package_asks_for_a_reboot_until_the_next_boot(host, manager):
 
     host.put("/proc/stat", f"btime {host.unix}\n")
     assert reboot_causes(host) == {}
-
-
-@on("ubuntu")
-def test_the_manuals_example_upgrades_the_driver_unless_it_is_held(host, manager):
-    def patch():
-        for task in yaml.safe_load(FILES["tasks/patch.yml"]):
-            administer(host, task["ansible.builtin.command"])
-        return driver_versions(manager.installed())
-
-    converge(host, {"version": NEW})
-    assert patch() == {NEW}
-    converge(host, {"branch": "580", "hold": False})
-    assert patch() == {NEWER}

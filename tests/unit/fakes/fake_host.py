@@ -7,14 +7,12 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Optional
+from typing import Optional
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import QUERY_TIMEOUT, Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, Ask, File
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step import Step, strip_env
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed, Unreadable
-
-if TYPE_CHECKING:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step import Step
 
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 Program = Callable[["FakeHost", tuple[str, ...]], Answer]
@@ -222,5 +220,7 @@ class FakeHost(Host):
             raise Killed(call)
 
     def _call(self, argv: tuple[str, ...]) -> Answer:
+        if "env" not in self.programs:
+            argv = strip_env(argv)
         program = self.programs.get(argv[0])
         return program(self, argv) if program else Answer(127, "", f"{argv[0]}: command not found")

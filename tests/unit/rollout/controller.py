@@ -77,6 +77,7 @@ def _operation_name(call: Call) -> str:
                 "layout",
                 "ended",
                 "losses",
+                "update_system",
                 "lease",
             )
             if key in call.args

@@ -115,6 +115,11 @@ def _work_under_lease(host: machine.Host, params: Mapping[str, Any]) -> dict[str
 
         with open_host(check_mode=False, what="reboot") as (opened, records):
             result.update(update_driver(opened, records, only_checks=params["update_driver"] == "check"))
+    if params["update_system"]:
+        from .system_update import update_system
+
+        with open_host(check_mode=False, what="reboot") as (opened, _records):
+            result.update(update_system(opened, only_checks=params["update_system"] == "check"))
     if params["check_health"]:
         from ..health.check import check_in_pass
 

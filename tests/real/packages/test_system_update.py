@@ -1,0 +1,143 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Patch day's system update, with each real package manager."""
+
+from __future__ import annotations
+
+import shutil
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.system_update import update_system
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.backends import backend_for
+from tests.real.packages.hosts import administer, converge
+from tests.real.packages.managers import driver_versions, on
+from tests.real.packages.repositories import NEW, NEWER, RpmBuilder, write_debs
+from tests.real.packages.tools import Chroot, stable_tools
+from tests.unit.fakes.driver_archives import Deb
+
+on_each = on(matrix=["ubuntu", "el10", "fedora", "sles"])
+SITE = "/out/site"
+SMI_PACKAGES = {"apt": "nvidia-utils-580-server", "zypper": "nvidia-compute-utils-G06"}
+
+
+def publish(manager, name, version, needs="", displaces=""):
+    """Add a package to the site's repository. `needs` is a name, which it requires at the same version."""
+    if manager.name == "apt":
+        depends = needs and f"{needs} (= {version})"
+        publish_debs(manager, Deb(name, version, depends, fields={"Conflicts": displaces, "Essential": "yes"}))
+        return
+    tags = [needs and f"Requires: {needs} = {version}", displaces and f"Obsoletes: {displaces}"]
+    builder = Chroot(manager.root.parent / f"{name}-{version}", stable_tools(), manager.repositories)
+    if manager.path(SITE).exists():
+        shutil.move(manager.path(SITE), builder.path(SITE))  # zypper's cache has hard links to its files
+    RpmBuilder(builder).build("site", version, {name: tags})
+    builder.check("createrepo_c", SITE)
+    shutil.copytree(builder.path(SITE), manager.path(SITE))
+    add_source(manager, f"file://{SITE}")
+
+
+def publish_debs(manager, *packages):
+    write_debs(manager.path(SITE), packages)
+    add_source(manager, f"file:{SITE}")
+
+
+def add_source(manager, url):
+    if manager.name == "apt":
+        manager.write("/etc/apt/sources.list.d/site.list", f"deb [trusted=yes] {url} ./\n")
+        manager.write("/etc/apt/apt.conf.d/retries", 'Acquire::Retries "0";\n')
+        return
+    folder = "/etc/zypp/repos.d" if manager.name == "zypper" else "/etc/yum.repos.d"
+    manager.write(f"{folder}/site.repo", f"[site]\nbaseurl={url}\ngpgcheck=0\nskip_if_unavailable=1\n")
+
+
+def install(host, name):
+    update_system(host, only_checks=True)
+    program = {"apt": "apt-get -y", "zypper": "zypper -n"}.get(host.real.name, "dnf -y")
+    administer(host, f"{program} install {name}")
+
+
+def drivers(manager):
+    return driver_versions(pair for pair in manager.installed() if "-kmp-" not in pair[0])
+
+
+@on_each
+def test_everything_is_updated_but_a_held_driver(host, manager):
+    converge(host, {"version": NEW})
+    publish(manager, "editor", "1-1")
+    install(host, "editor")
+    publish(manager, "spelling", "2-1")
+    publish(manager, "editor", "2-1", needs="spelling")
+    before = manager.installed()
+    locked = manager.locked()
+
+    update_system(host, only_checks=True)
+    assert manager.installed() == before
+
+    assert update_system(host, only_checks=False)["changed"]
+    assert {("editor", "2-1"), ("spelling", "2-1")} <= set(manager.installed())
+    assert drivers(manager) == {NEW}
+    assert manager.locked() == locked
+    assert not update_system(host, only_checks=False)["changed"]
+
+    administer(host, " ".join(backend_for(manager.name).unhold(tuple(locked))))
+    update_system(host, only_checks=False)
+    assert drivers(manager) == {NEWER}
+
+
+@on_each
+def test_one_unreachable_repository_fails_the_check(host, manager):
+    add_source(manager, "http://127.0.0.1:9/site")  # in the manager's own network namespace
+    with pytest.raises(StepFailed, match="Cannot refresh the package index"):
+        update_system(host, only_checks=True)
+
+
+@on_each
+def test_an_update_that_removes_the_driver_is_refused_and_the_advice_works(host, manager):
+    smi = SMI_PACKAGES.get(manager.name, "nvidia-driver-cuda")
+    publish(manager, "editor", "1-1")
+    install(host, f"editor {smi}")
+    publish(manager, "editor", "2-1", displaces=smi)
+
+    for only_checks in (True, False):
+        with pytest.raises(StepFailed, match=f"would remove .*{smi}") as refusal:
+            update_system(host, only_checks)
+
+    administer(host, refusal.value.message.split("`")[1])
+    update_system(host, only_checks=False)
+    assert smi in dict(manager.installed())
+
+
+@on("ubuntu")
+def test_another_removal_is_reported(host, manager):
+    publish_debs(manager, Deb("editor", "1-1"), Deb("plugin", "1-1"))
+    install(host, "editor plugin")
+    publish(manager, "editor", "2-1", displaces="plugin")
+    assert update_system(host, only_checks=False)["update"] == "Updated or installed 1 package, and removed plugin"
+
+
+def configured_editor(version, depends=""):
+    files = {"/etc/editor.conf": version, "/DEBIAN/conffiles": "/etc/editor.conf\n"}
+    return Deb("editor", version, depends, files=files)
+
+
+@on("ubuntu")
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_an_edited_configuration_file_stays_also_after_an_interruption(host, manager, is_interrupted):
+    publish_debs(manager, configured_editor("1"))
+    install(host, "editor")
+    manager.write("/etc/editor.conf", "edited")
+    publish_debs(manager, configured_editor("2", "spelling"), Deb("spelling", "2"))
+    if is_interrupted:
+        manager.check("dpkg", "--unpack", f"{SITE}/editor_2_all.deb")
+        manager.write("/var/lib/dpkg/updates/0000", "")
+        host.put("/var/lib/dpkg/updates/0000", "")
+        assert "dpkg was interrupted" in manager.run("apt-get", "-y", "dist-upgrade").stderr
+
+    update_system(host, only_checks=True)
+    update_system(host, only_checks=False)
+
+    assert manager.installed() == [("editor", "2"), ("spelling", "2")]
+    assert manager.read("/etc/editor.conf") == "edited"

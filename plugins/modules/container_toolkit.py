@@ -19,6 +19,7 @@ description:
     is refused. If containerd does not respond after the restart, its previous files are restored, and the same change
     is not retried until the next boot.
   - With O(state=absent), the toolkit, its package locks, the runtime configuration and the CDI spec stay in place.
+    Only O(default_runtime) is undone.
 options:
   cdi:
     description:
@@ -53,6 +54,16 @@ options:
       - If a listed runtime is not installed, the unit waits for it.
     type: list
     elements: str
+  default_runtime:
+    description:
+      - If V(true), C(nvidia) becomes the default runtime of Docker, containerd and CRI-O, for containers and pods that
+        are created afterwards. Docker is reloaded for that, and the others are restarted.
+      - With O(cdi_only=false), any image that sets C(NVIDIA_VISIBLE_DEVICES=all) then gets every GPU, even a held one.
+      - If it is V(false) or omitted, the site's own default applies, even if that is C(nvidia). A default that bcd has
+        replaced is restored.
+    type: bool
+    aliases: [defaultRuntime]
+    version_added: 1.4.0
   hold:
     description:
       - If V(true), locks the packages of the toolkit and of C(libnvidia-container) at the installed version, so that a
@@ -64,7 +75,7 @@ extends_documentation_fragment:
   - bettercompute.bcd.unit
   - bettercompute.bcd.repository
 notes:
-  - containerd and CRI-O get a drop-in file, and Docker gets up to two keys in C(daemon.json). All other settings
+  - containerd and CRI-O get a drop-in file, and Docker gets a few keys in C(daemon.json). All other settings
     are preserved. The containerd drop-in, C(/etc/containerd/conf.d/99-zz-bcd.toml), is shared with
     M(bettercompute.bcd.k8s_join).
   - containerd 1.x reads each plugin's whole table from the last file that has it. The drop-in therefore repeats the

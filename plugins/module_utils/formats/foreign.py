@@ -61,7 +61,11 @@ CONTAINERD = {
     "grpc": whole("address"),
     "plugins": {"io.containerd.grpc.v1.cri": CRI, "io.containerd.cri.v1.runtime": CRI},
 }
-CRIO = {"crio": {"runtime": {"cdi_spec_dirs": True, "runtimes": {"*": whole("runtime_path runtime_type")}}}}
+CRIO = {
+    "crio": {
+        "runtime": {**whole("cdi_spec_dirs default_runtime"), "runtimes": {"*": whole("runtime_path runtime_type")}}
+    }
+}
 DOCKER = {
     **whole("cdi-spec-dirs default-runtime data-root live-restore"),
     "features": whole("cdi"),

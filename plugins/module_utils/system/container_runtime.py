@@ -98,9 +98,9 @@ def refuse_link(path: str, file: File | None, unit: str = CONTAINER_TOOLKIT) -> 
         )
 
 
-def report_no_cdi(builder: PlanBuilder, runtime: str, since: str, named: bool) -> None:
+def report_no_cdi(builder: PlanBuilder, runtime: str, since: str, named: bool, *, is_skipped: bool = True) -> None:
     """Report a runtime that is too old for CDI: raise Refused if the settings name it, and add a note otherwise."""
     message = f"The installed {runtime} does not support CDI, which needs {since} or later."
     if named:
         raise Refused(f"{CONTAINER_TOOLKIT}: {message} Upgrade it, or remove {runtime} from runtimes.")
-    builder.advise(f"{message} Its configuration is left unchanged.")
+    builder.advise(f"{message} Its configuration is left unchanged." if is_skipped else message)

@@ -29,6 +29,7 @@ MAX_GPUS = 256  # Docker stores any count
 NANOSECONDS = 1e9
 CDI_QUERY = ("docker", "info", "--format", "{{json .CDISpecDirs}}")
 RUNTIMES_QUERY = ("docker", "info", "--format", "{{range $name, $_ := .Runtimes}}{{$name}} {{end}}")
+DEFAULT_RUNTIME_QUERY = ("docker", "info", "--format", "{{.DefaultRuntime}}")
 VERSION_QUERY = ("docker", "info", "--format", "{{.ServerVersion}}")
 GPUS_BY_CDI_SINCE = (29, 2)
 CDI_NAME = r"all|\d+(:\d+)?|(GPU|MIG)-[0-9a-f-]{36}"  # the hook also takes other names, such as a short UUID

@@ -320,7 +320,7 @@ def dockerd(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     if "--version" in argv:
         return Answer(0, f"Docker version {of(host).versions['docker']}, build 0123abc\n")
     path = next(word.partition("=")[2] for word in argv if word.startswith("--config-file="))
-    known = {"features", "runtimes", "log-driver", "exec-opts", "cdi-spec-dirs", "data-root"}
+    known = {"features", "runtimes", "log-driver", "exec-opts", "cdi-spec-dirs", "data-root", "default-runtime"}
     unknown = sorted(set(json.loads(host.text(path) or "{}")) - known)
     if unknown:
         result = f"the following directives don't match any configuration option: {', '.join(unknown)}"

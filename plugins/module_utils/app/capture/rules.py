@@ -98,6 +98,7 @@ COMMANDS: Rules = (  # by the start of the command line, without the program's d
     (r"nvidia-ctk cdi generate", documents.cdi_spec),
     (r"docker info --format \{\{(json )?\.(LiveRestoreEnabled|CDISpecDirs)\}\}|dockerd --validate", everything),
     (re.escape(" ".join(docker.RUNTIMES_QUERY)), everything),
+    (re.escape(" ".join(docker.DEFAULT_RUNTIME_QUERY)), everything),
     (re.escape(" ".join(docker.VERSION_QUERY)), everything),
     (r"containerd .*config dump", documents.runtime_config),
     (r"apt-get|apt-cache|apt-mark|dnf|zypper", lines.package_output),

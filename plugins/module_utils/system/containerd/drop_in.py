@@ -272,9 +272,7 @@ def warn_of_unmanaged_drop_in(builder: PlanBuilder, unit: str, observed: Contain
 def all_parts(observed: Containerd) -> Parts:
     """Return the parts of bcd's drop-in, including those of stale copies."""
     copies = [parts_of(observed.ours), *(parts_of(file) for file in observed.stale.values())]
-    return Parts(
-        any(parts.toolkit for parts in copies), any(parts.cdi for parts in copies), any(parts.kube for parts in copies)
-    )
+    return Parts(*map(any, zip(*copies)))
 
 
 def cni_override(observed: Containerd, base: Table) -> Table:

@@ -19,6 +19,7 @@ RUNC = "io.containerd.runc.v2"
 RUNC_TYPES = "io.containerd.runc."  # the prefix of the runtime types that have the SystemdCgroup option
 PLAIN_BINARIES = ("", "runc", "crun")  # these add no GPU; any other may be the site's wrapper of NVIDIA's
 BINARY_NAME, SYSTEMD_CGROUP = "BinaryName", "SystemdCgroup"
+POD_SETTINGS = ("base_runtime_spec", "cni_conf_dir", "container_annotations", "pod_annotations", "snapshotter")
 
 
 def is_v2(dump: Mapping[str, Any]) -> bool:
@@ -132,7 +133,22 @@ def cri_changes(cri: Table, parts: Parts, missing_binaries: Collection[str] = ()
         deep_update(managed, {"containerd": {"runtimes": {NVIDIA: runtime}}})
     elif _runtime_type(cri, NVIDIA).startswith(RUNC_TYPES):
         _complete_nvidia_runtime(managed, cri, missing_binaries, had_systemd)
+    if parts.default_runtime and default_runtime(cri) != NVIDIA:
+        _make_nvidia_default(managed, cri, kube=parts.kube)
     return managed
+
+
+def _make_nvidia_default(managed: Table, cri: Table, *, kube: bool) -> None:
+    """Add the default runtime to `managed`, with the settings that every pod has had from the earlier one."""
+    deep_update(managed, {"containerd": {"default_runtime_name": NVIDIA}})
+    earlier = runtimes_of(cri).get(default_runtime(cri), {})
+    if not str(earlier.get("runtime_type")).startswith(RUNC_TYPES):
+        return
+    systemd = kube or uses_systemd_cgroup(cri)
+    if NVIDIA not in runtimes_of(cri):
+        runtimes_of(managed)[NVIDIA].update({key: earlier[key] for key in POD_SETTINGS if earlier.get(key)})
+    elif uses_systemd_cgroup(cri, NVIDIA) != systemd:  # no pod starts with another driver than the kubelet's
+        _set_option(managed, cri, NVIDIA, SYSTEMD_CGROUP, systemd)
 
 
 def _complete_nvidia_runtime(managed: Table, cri: Table, missing_binaries: Collection[str], had_systemd: bool) -> None:

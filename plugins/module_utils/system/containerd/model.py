@@ -26,6 +26,7 @@ SOCKET = "/run/containerd/containerd.sock"
 CHANGE_RECORD = f"{STATE}/containerd-before.json"  # exists while a change is unfinished or rejected
 DEBIAN_CNI, CNI = "/usr/lib/cni", "/opt/cni/bin"  # where Debian's packages and those of Kubernetes put plugins
 PARTS_HEADER = re.compile(r"^# For (?:(container-toolkit)( \(without CDI\))?)?(?: and )?(k8s-join)?\.$", re.MULTILINE)
+DEFAULT_HEADER = "# With defaultRuntime.\n"  # a line of its own, so that earlier releases still read the parts
 
 CRI_VERSION_METHOD = "/runtime.v1.RuntimeService/Version"  # every CRI implements it
 CRI_VERSION_CALL = f"CALL {SOCKET} {CRI_VERSION_METHOD}"  # the call's name in an effect
@@ -45,10 +46,11 @@ class Parts(NamedTuple):
     toolkit: bool = False
     cdi: bool = False
     kube: bool = False
+    default_runtime: bool = False  # the toolkit's part makes nvidia the default
 
     @property
     def line(self) -> str:
-        """The header line that records the parts, so that each unit preserves the other's."""
+        """The header that records the parts, so that each unit preserves the other's."""
         units = []
         if self.toolkit and self.cdi:
             units.append(CONTAINER_TOOLKIT)
@@ -56,7 +58,8 @@ class Parts(NamedTuple):
             units.append(f"{CONTAINER_TOOLKIT} (without CDI)")
         if self.kube:
             units.append(K8S_JOIN)
-        return f"# For {' and '.join(units)}.\n"
+        default = DEFAULT_HEADER if self.default_runtime else ""
+        return f"# For {' and '.join(units)}.\n{default}"
 
 
 class Containerd(NamedTuple):
@@ -110,4 +113,9 @@ def parts_of(drop_in: File | None) -> Parts:
     match = PARTS_HEADER.search(drop_in.text) if drop_in is not None else None
     if match is None:
         return Parts()
-    return Parts(bool(match.group(1)), bool(match.group(1)) and not match.group(2), bool(match.group(3)))
+    return Parts(
+        toolkit=bool(match.group(1)),
+        cdi=bool(match.group(1)) and not match.group(2),
+        kube=bool(match.group(3)),
+        default_runtime=DEFAULT_HEADER in match.string,
+    )

@@ -26,7 +26,9 @@ from ...system.containerd.model import CONFIG as CONTAINERD_CONFIG
 from ...system.containerd.model import Containerd, Parts
 
 
-def plan_containerd(builder: PlanBuilder, observed: Containerd, cdi: bool, named: bool, history: History) -> None:
+def plan_containerd(
+    builder: PlanBuilder, observed: Containerd, history: History, *, cdi: bool, named: bool, default_runtime: bool
+) -> None:
     """Plan this unit's part of the drop-in, its import and the restart, if the effective configuration needs them.
 
     `named` is whether the settings name containerd. Raise Refused for a configuration that cannot be read or
@@ -46,12 +48,16 @@ def plan_containerd(builder: PlanBuilder, observed: Containerd, cdi: bool, named
         builder.note("Skipped containerd: its CRI plugin is missing or disabled.")
         return
     if cdi and not supports_cdi(cri):
-        report_no_cdi(builder, "containerd", "1.7", named)
-        return
+        is_skipped = not (default_runtime or parts.default_runtime)
+        report_no_cdi(builder, "containerd", "1.7", named, is_skipped=is_skipped)
+        if is_skipped:
+            finish_restart(builder, UNIT, observed, history)
+            return
     note_hidden(builder, observed, is_v2(base))
-    missing = cri_changes(cri, Parts(toolkit=True, cdi=cdi), observed.missing_binaries)
+    own = Parts(toolkit=True, cdi=cdi, default_runtime=default_runtime)
+    missing = cri_changes(cri, own, observed.missing_binaries)
     if parts.toolkit or missing or not main:
-        ensure_drop_in(builder, UNIT, observed, parts._replace(toolkit=True, cdi=cdi), history)
+        ensure_drop_in(builder, UNIT, observed, own._replace(kube=parts.kube), history)
     else:
         finish_restart(builder, UNIT, observed, history)
 
@@ -59,10 +65,11 @@ def plan_containerd(builder: PlanBuilder, observed: Containerd, cdi: bool, named
 def refresh_containerd(builder: PlanBuilder, observed: Containerd, history: History) -> None:
     """Finish an interrupted change, and rebuild this unit's part of the drop-in if it has one.
 
-    This is for a containerd that the GPU Operator configures, whose settings an earlier drop-in would hide.
+    The site's default runtime returns. This is for the unit's removal, and for a containerd that the GPU Operator
+    configures, whose settings an earlier drop-in would hide.
     """
     parts = all_parts(observed)
     if parts.toolkit:
-        plan_containerd(builder, observed, parts.cdi, False, history)
+        plan_containerd(builder, observed, history, cdi=parts.cdi, named=False, default_runtime=False)
     elif go_on(builder, UNIT, observed, history):
         finish_restart(builder, UNIT, observed, history)

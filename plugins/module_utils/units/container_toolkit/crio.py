@@ -35,6 +35,9 @@ CRIO_CONFIG = "/etc/crio/crio.conf"
 CRIO_DROP_IN_DIRECTORY = "/etc/crio/crio.conf.d"
 CRIO_DROP_IN = f"{CRIO_DROP_IN_DIRECTORY}/99-zz-bcd-nvidia.conf"
 CRIO_SERVICE = "crio"
+CDI_KEY = "cdi_spec_dirs"
+DEFAULT_KEY = "default_runtime"
+ADD_RUNTIME = f"Add the path of CRI-O's own, such as /usr/libexec/crio/crun, to runtimes in {CONFIG}."
 MONITOR_KEYS = ("monitor_path", "monitor_cgroup", "monitor_exec_cgroup")
 
 
@@ -45,21 +48,32 @@ class CrioConfig(NamedTuple):
     drop_in: File | None
     has_low_level_runtime: bool = True  # nvidia-container-runtime finds the runc or crun that it wraps
 
+    def has_key(self, key: str) -> bool:
+        """Return whether bcd's drop-in sets this key."""
+        return self.drop_in is not None and key in self.drop_in.text
 
-def plan_crio(builder: PlanBuilder, observed: CrioConfig, cdi: bool, history: History) -> None:
-    """Plan the drop-in and the restart if the other files lack the nvidia runtime or the CDI spec directory.
+
+def plan_crio(
+    builder: PlanBuilder, observed: CrioConfig, history: History, *, cdi: bool, default_runtime: bool
+) -> None:
+    """Plan the drop-in and the restart if the other files lack the runtime, the default or the spec directory.
 
     CRI-O always has CDI enabled.
     """
-    text = render_drop_in(observed, cdi)
+    text = render_drop_in(observed, cdi=cdi, default_runtime=default_runtime)
     rejected = follow_up("reject", sha256(repr((history.boot_id, observed.files, text)).encode()).hexdigest())
     if rejected in history.follow_ups or (observed.drop_in and is_down_after_restart(CRIO_SERVICE, history)):
         _plan_rollback(builder, observed, rejected, history)
         return
+    if DEFAULT_KEY in text and not observed.has_low_level_runtime:
+        raise Refused(
+            f"{UNIT}: CRI-O's {NVIDIA} runtime finds neither runc nor crun, so no pod would start with defaultRuntime: "
+            f"true. {ADD_RUNTIME}"
+        )
     if NVIDIA_RUNTIME_BINARY in text and not observed.has_low_level_runtime:
         builder.warn(
             f"{UNIT}: CRI-O's {NVIDIA} runtime finds neither runc nor crun, so pods with that RuntimeClass cannot "
-            f"start. Add the path of CRI-O's own, such as /usr/libexec/crio/crun, to runtimes in {CONFIG}."
+            f"start. {ADD_RUNTIME}"
         )
     keys = changed_keys(observed, text)
     schedules = (restart_follow_up(CRIO_SERVICE),) if keys else ()
@@ -90,16 +104,16 @@ def _plan_rollback(builder: PlanBuilder, observed: CrioConfig, rejected: str, hi
     builder.add(fail("Configure CRI-O", message, retryable=False))
 
 
-def render_drop_in(observed: CrioConfig, cdi: bool) -> str:
+def render_drop_in(observed: CrioConfig, *, cdi: bool, default_runtime: bool) -> str:
     """Return the drop-in, or "" if none is needed. Raises Refused if a later file would override it."""
-    missing = _missing_keys(_effective_config(observed, ""), cdi)
+    missing = _missing_keys(_effective_config(observed, ""), cdi, default_runtime)
     if not missing:
         return ""
     text = HEADER + render({"crio": {"runtime": missing}})
-    if _missing_keys(_effective_config(observed, text), cdi):
+    if _missing_keys(_effective_config(observed, text), cdi, default_runtime):
         raise Refused(
             f"{UNIT}: {observed.files[-1][0]} is read after {CRIO_DROP_IN} and overrides it. Remove the {NVIDIA} "
-            "runtime and cdi_spec_dirs from that file."
+            f"runtime, {DEFAULT_KEY} and {CDI_KEY} from that file."
         )
     return text
 
@@ -114,10 +128,12 @@ def changed_keys(observed: CrioConfig, text: str) -> list[str]:
     return describe_differences(before, after)
 
 
-def _missing_keys(config: Table, cdi: bool) -> Table:
+def _missing_keys(config: Table, cdi: bool, default_runtime: bool) -> Table:
     missing: Table = {}
-    if cdi and "cdi_spec_dirs" in config and (folders := with_cdi_spec_dir(config["cdi_spec_dirs"])):
-        missing["cdi_spec_dirs"] = folders
+    if default_runtime and config.get(DEFAULT_KEY) != NVIDIA:
+        missing[DEFAULT_KEY] = NVIDIA
+    if cdi and CDI_KEY in config and (folders := with_cdi_spec_dir(config[CDI_KEY])):
+        missing[CDI_KEY] = folders
     nvidia = table_at(config, "runtimes", NVIDIA) or {}
     if str(nvidia.get("runtime_path", "")).rpartition("/")[2] in PLAIN_BINARIES:
         runtime = {**_monitor_keys(config), **nvidia, "runtime_path": NVIDIA_RUNTIME_BINARY, "runtime_type": "oci"}
@@ -130,7 +146,7 @@ def _monitor_keys(config: Table) -> Table:
 
     CRI-O's own packages keep conmon outside PATH, and CRI-O then does not start if a runtime lacks monitor_path.
     """
-    for name in (str(config.get("default_runtime")), "crun", "runc"):
+    for name in (str(config.get(DEFAULT_KEY)), "crun", "runc"):
         runtime = table_at(config, "runtimes", name)
         if runtime and runtime.get("runtime_type", "") in ("", "oci"):
             return {key: value for key, value in runtime.items() if key in MONITOR_KEYS and value}

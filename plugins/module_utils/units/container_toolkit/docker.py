@@ -11,7 +11,8 @@ from typing import Any, NamedTuple
 
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
-from ...engine.step import fail
+from ...engine.state_format import STATE, StateFile
+from ...engine.step import fail, record, remove
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import Refused
 from ...formats.strict_json import unique_keys
@@ -26,12 +27,22 @@ from ...system.container_runtime import (
 )
 from ...system.docker import CONFIG as DOCKER_CONFIG
 from ...system.docker import SERVICE as DOCKER_SERVICE
-from .docker_daemon import Daemon, plan_daemon
+from .docker_daemon import Daemon, Needs, plan_daemon
 
 DOCKER_CDI_SINCE = (25,)  # with features.cdi
 DOCKER_CDI_BY_DEFAULT = (28, 2)
 DOCKER_VALIDATES_SINCE = (23,)  # dockerd --validate
 DOCKER_CONFIG_ERROR = "unable to configure"  # the prefix of dockerd's errors about its configuration
+DEFAULT_KEY = "default-runtime"
+STOCK_RUNTIME = "runc"  # it is restored by name, because a reload keeps the current default if the key is missing
+EARLIER_DEFAULT: StateFile[str] = StateFile(
+    f"{STATE}/docker-default-runtime.json",
+    shape={"runtime": str},
+    decode=lambda fields: fields["runtime"],
+    encode=lambda runtime: {"runtime": runtime},
+    mode=0o644,
+    if_lost="bcd then cannot restore Docker's earlier default runtime",
+)
 
 
 class DockerConfig(NamedTuple):
@@ -41,25 +52,85 @@ class DockerConfig(NamedTuple):
     text: str
     has_runtime_option: bool = False  # dockerd does not start with runtimes both on its command line and in the file
     daemon: Daemon = Daemon()
+    default_option: str | None = None  # the value of --default-runtime, which excludes the file's key likewise
+    earlier_default: str | None = None  # the default runtime that bcd has replaced
 
 
-def plan_docker(builder: PlanBuilder, observed: DockerConfig, cdi: bool, named: bool, history: History) -> None:
+def plan_docker(
+    builder: PlanBuilder, observed: DockerConfig, history: History, *, cdi: bool, named: bool, default_runtime: bool
+) -> None:
     """Plan daemon.json and the restart. Other keys are preserved. Raise Refused if the file is not a JSON object."""
     config = _parse_daemon_json(observed.text)
-    wanted = config if observed.has_runtime_option else with_runtime(config)
-    if cdi:
+    default = _nvidia_default(observed, config) if default_runtime else _restored_default(observed, config)
+    needs = Needs(cdi=cdi, runtime=not observed.has_runtime_option, default_runtime=default)
+    is_outdated = _wanted_config(config, needs, history) != config
+    if cdi and (is_outdated or observed.daemon.is_in_doubt(history)) and _is_too_old_for_cdi(history):
+        needs = needs._replace(cdi=False)
+        if is_outdated:
+            report_no_cdi(builder, "docker", str(DOCKER_CDI_SINCE[0]), named, is_skipped=not default)
+            needs = needs if default else Needs()
+    current = str(config.get(DEFAULT_KEY) or STOCK_RUNTIME)
+    if default == NVIDIA and current not in (NVIDIA, observed.earlier_default):
+        builder.add(record(EARLIER_DEFAULT.path, EARLIER_DEFAULT.render(current)))
+    _plan_config(builder, observed, config, needs, history)
+    if observed.earlier_default and not default_runtime:
+        _forget_earlier_default(builder)
+
+
+def restore_docker_default(builder: PlanBuilder, observed: DockerConfig, history: History) -> None:
+    """Plan only the return of the earlier default runtime, and a restart for CDI that is still pending."""
+    config = _parse_daemon_json(observed.text)
+    has_cdi = _mapping(config, "features").get("cdi") is True and not _is_too_old_for_cdi(history)
+    needs = Needs(cdi=has_cdi, default_runtime=_restored_default(observed, config))
+    _plan_config(builder, observed, config, needs, history)
+    _forget_earlier_default(builder)
+
+
+def _nvidia_default(observed: DockerConfig, config: dict[str, Any]) -> str:
+    """Return nvidia, or "" if dockerd's command line makes it the default. Raises Refused if that is in the way."""
+    if observed.default_option == NVIDIA:
+        return ""
+    if observed.default_option or (observed.has_runtime_option and config.get(DEFAULT_KEY) != NVIDIA):
+        raise Refused(
+            f"{UNIT}: Cannot set Docker's default runtime, because dockerd runs with --default-runtime or "
+            f"--add-runtime. Move those options to {DOCKER_CONFIG} and restart Docker, or omit defaultRuntime."
+        )
+    return NVIDIA
+
+
+def _restored_default(observed: DockerConfig, config: dict[str, Any]) -> str:
+    """Return the default runtime to restore, or "" if bcd has replaced none or the site has chosen another since."""
+    earlier = observed.earlier_default
+    return earlier if earlier and config.get(DEFAULT_KEY) in (NVIDIA, earlier) else ""
+
+
+def _forget_earlier_default(builder: PlanBuilder) -> None:
+    """Remove the state file once Docker has neither a step nor a wait left."""
+    planned = builder.plan()
+    groups = {step.group for step in planned.steps if step.kind != "record"} | {wait.group for wait in planned.pending}
+    if DOCKER_SERVICE not in groups:
+        path = EARLIER_DEFAULT.path
+        builder.add(remove(path, f"Remove {path}", completes=(restart_follow_up(DOCKER_SERVICE),)))
+
+
+def _wanted_config(config: dict[str, Any], needs: Needs, history: History) -> dict[str, Any]:
+    wanted = with_runtime(config) if needs.runtime else config
+    if needs.cdi:
         is_default = "cdi" not in _mapping(config, "features") and _release(history) >= DOCKER_CDI_BY_DEFAULT
         wanted = with_cdi(wanted, is_default)
-    has_runtime = not observed.has_runtime_option
+    if needs.default_runtime:
+        wanted = {**wanted, DEFAULT_KEY: needs.default_runtime}
+    return wanted
+
+
+def _plan_config(
+    builder: PlanBuilder, observed: DockerConfig, config: dict[str, Any], needs: Needs, history: History
+) -> None:
+    """Plan to give daemon.json, and then the running daemon, these settings."""
+    wanted = _wanted_config(config, needs, history)
     if wanted == config:
         if observed.daemon.is_in_doubt(history):
-            has_cdi = cdi and not _is_too_old_for_cdi(history)
-            plan_daemon(builder, observed.daemon, history, cdi=has_cdi, runtime=has_runtime)
-        return
-    if cdi and _is_too_old_for_cdi(history):
-        report_no_cdi(builder, "docker", str(DOCKER_CDI_SINCE[0]), named)
-        if observed.daemon.is_in_doubt(history):
-            plan_daemon(builder, observed.daemon, history, cdi=False, runtime=False)
+            plan_daemon(builder, observed.daemon, needs, history)
         return
     text = json.dumps(wanted, indent=4, ensure_ascii=False) + "\n"
     error = _validation_error(text, _release(history), history)
@@ -67,16 +138,18 @@ def plan_docker(builder: PlanBuilder, observed: DockerConfig, cdi: bool, named: 
         message = f"dockerd rejects the updated {DOCKER_CONFIG} ({error}). Fix the file and run again."
         builder.add(fail(f"Update {DOCKER_CONFIG}", message))
         return
-    and_cdi = " and CDI" if cdi else ""
-    edit(
-        builder,
-        DOCKER_CONFIG,
-        text,
-        observed.file,
-        f"Enable the {NVIDIA} runtime{and_cdi} in {DOCKER_CONFIG}",
-        (restart_follow_up(DOCKER_SERVICE),),
-    )
-    plan_daemon(builder, observed.daemon, history, cdi=cdi, runtime=has_runtime, is_edited=True)
+    action = _describe_edit(config, wanted, needs)
+    edit(builder, DOCKER_CONFIG, text, observed.file, action, (restart_follow_up(DOCKER_SERVICE),))
+    plan_daemon(builder, observed.daemon, needs, history, is_edited=True)
+
+
+def _describe_edit(config: dict[str, Any], wanted: dict[str, Any], needs: Needs) -> str:
+    changed = {key for key in wanted if wanted[key] != config.get(key)}
+    if changed == {DEFAULT_KEY}:
+        return f"Make {needs.default_runtime} the default runtime in {DOCKER_CONFIG}"
+    and_cdi = " and CDI" if needs.cdi else ""
+    and_default = f", and make {needs.default_runtime} the default runtime" if DEFAULT_KEY in changed else ""
+    return f"Enable the {NVIDIA} runtime{and_cdi} in {DOCKER_CONFIG}{and_default}"
 
 
 def _is_too_old_for_cdi(history: History) -> bool:

@@ -18,7 +18,7 @@ from ...errors import StepFailed
 from ...nvidia import gpu_operator
 from ...nvidia.cdi.boot_order import VENDOR_SERVICE, OrderedService, remove_ordered_service
 from ...nvidia.package_names import TOOLKIT
-from ...system.container_runtime import RUNTIMES, restart, restart_follow_up
+from ...system.container_runtime import RUNTIMES, restart
 from ...system.containerd.drop_in import all_parts, finish_restart, go_on, warn_of_unmanaged_drop_in
 from ...system.packages.backends import is_installed
 from ...system.packages.index import not_offered, offers, refresh
@@ -41,10 +41,10 @@ from .config import (
     plan_refresh_environment,
 )
 from .containerd import plan_containerd, refresh_containerd
-from .crio import plan_crio
+from .crio import CDI_KEY, plan_crio
 from .device_links import DEV_CHAR, UDEV_RULE, UDEV_RULE_TEXT, plan_links
 from .device_names import name_strategies
-from .docker import plan_docker
+from .docker import plan_docker, restore_docker_default
 from .docker_daemon import HOOK
 from .settings import Settings
 from .spec_path import WATCH, Watch, plan_watch, remove_watch
@@ -55,7 +55,7 @@ INSTALL_FOLLOW_UP = (
     "install nvidia-container-toolkit"  # a follow-up: nvidia-ctk exists before all packages are configured
 )
 
-SERVICES = {"containerd": "containerd", "docker": "docker", "crio": "crio"}  # podman runs no service
+SERVICES = ("containerd", "docker", "crio")  # podman runs no service
 
 INSTALLED = "nvidia-container-toolkit is installed"  # completes "known after ..."
 
@@ -65,7 +65,7 @@ class State(NamedTuple):
 
     `packages` is read only if nvidia-ctk is missing or its installation was interrupted. `runtimes` maps each
     installed runtime to its configuration, which may not be known yet, and is None for podman. When the unit is
-    being removed it has only containerd, and only if a change to its files was interrupted. `requests` and
+    being removed it has only those with a change to finish or to undo. `requests` and
     `environment` have the toolkit's files, `rule` is bcd's udev rule, and `programs` has the runtimes' programs.
     """
 
@@ -129,25 +129,34 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     elif settings.cdi_only:
         with builder.group(CONFIG):
             plan_closing(builder, settings, observed.requests, version, history)
+    _advise(builder, settings, observed)
+    return builder.plan()
+
+
+def _advise(builder: PlanBuilder, settings: Settings, observed: State) -> None:
+    """Report the settings that do less on this host than their names suggest."""
+    if settings.default_runtime and settings.cdi_only:
+        builder.advise(
+            "With only CDI allowed, the default runtime gives GPUs by NVIDIA_VISIBLE_DEVICES only to privileged "
+            "containers. To allow that for all, set cdiOnly: false."
+        )
+    if observed.has_docker_snap and settings.default_runtime:
+        builder.advise("Docker's snap has a daemon.json of its own, so defaultRuntime does not reach it.")
     if observed.has_docker_snap:
         builder.advise("Docker's snap has a toolkit and a CDI spec of its own, so cdiOnly and holds do not reach it.")
     elif settings.runtimes is None and not observed.runtimes:
         builder.advise("No container runtime is installed. If you install one, the next pass configures it.")
-    return builder.plan()
 
 
 def absent(observed: State, history: History) -> Plan:
-    """Remove only the package source, and finish an interrupted installation or restart."""
+    """Remove the package source, restore the default runtimes, and finish an interrupted installation or restart."""
     builder = PlanBuilder()
     plan_source(builder, observed.source, history)
     if observed.packages is not None:
         _configure_unpacked(builder, observed.packages, history)
-    for name, service in SERVICES.items():
+    for name in SERVICES:
         with builder.group(name):
-            if name in observed.runtimes:
-                _finish_containerd_change(builder, observed.runtimes[name], history)
-            elif restart_follow_up(service) in history.follow_ups:
-                restart(builder, service, True, history)
+            _leave_runtime(builder, name, observed, history)
     if is_known(observed.containerd) and observed.containerd and not all_parts(observed.containerd).kube:
         warn_of_unmanaged_drop_in(builder, UNIT, observed.containerd, history)
     builder.advise(
@@ -232,11 +241,29 @@ def _plan_runtime(builder: PlanBuilder, name: str, settings: Settings, observed:
         if name == "containerd":
             refresh_containerd(builder, config, history)
     elif name == "containerd":
-        plan_containerd(builder, config, settings.cdi, named, history)
+        plan_containerd(
+            builder, config, history, cdi=settings.cdi, named=named, default_runtime=settings.default_runtime
+        )
     elif name == "docker":
-        plan_docker(builder, config, settings.cdi, named, history)
+        plan_docker(builder, config, history, cdi=settings.cdi, named=named, default_runtime=settings.default_runtime)
     elif name == "crio":
-        plan_crio(builder, config, settings.cdi, history)
+        plan_crio(builder, config, history, cdi=settings.cdi, default_runtime=settings.default_runtime)
+
+
+def _leave_runtime(builder: PlanBuilder, name: str, observed: State, history: History) -> None:
+    """Restore the runtime's earlier default, and finish an interrupted change."""
+    config = observed.runtimes.get(name)
+    containerd = observed.containerd
+    if name == "containerd" and is_known(containerd) and containerd and all_parts(containerd).default_runtime:
+        refresh_containerd(builder, containerd, history)
+    elif config is None:
+        restart(builder, name, due=False, history=history)
+    elif name == "containerd":
+        _finish_containerd_change(builder, config, history)
+    elif name == "docker":
+        restore_docker_default(builder, config, history)
+    else:
+        plan_crio(builder, config, history, cdi=config.has_key(CDI_KEY), default_runtime=False)
 
 
 def _configure_unpacked(builder: PlanBuilder, packages: Packages, history: History) -> None:

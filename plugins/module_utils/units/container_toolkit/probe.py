@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -83,8 +83,7 @@ def _probe_toolkit(host: Host, settings: Settings | None, history: History) -> S
     if not installed or INSTALL_FOLLOW_UP in history.follow_ups:
         toolkit_packages = probe_packages(host, TOOLKIT, CONTAINER_TOOLKIT)
     if settings is None:
-        interrupted = ("containerd",) if host.exists(CHANGE_RECORD) else ()
-        observed = State(installed, toolkit_packages, _read_runtime_configs(host, interrupted))
+        observed = State(installed, toolkit_packages, _read_runtime_configs(host, _runtimes_to_restore(host)))
         if host.which("containerd"):
             with suppress(Refused):  # an invalid configuration must not stop the removal
                 observed = observed._replace(containerd=deferred(partial(probe_containerd, daemon=False), host))
@@ -116,6 +115,16 @@ def _probe_toolkit(host: Host, settings: Settings | None, history: History) -> S
     )
 
 
+def _runtimes_to_restore(host: Host) -> Iterator[str]:
+    """Yield the runtimes that a removal has to plan: those with bcd's default runtime, or an interrupted change."""
+    if host.exists(CHANGE_RECORD):
+        yield "containerd"
+    if host.exists(docker.EARLIER_DEFAULT.path) and host.which("dockerd"):
+        yield "docker"
+    if crio.DEFAULT_KEY in (host.read(crio.CRIO_DROP_IN) or ""):
+        yield "crio"
+
+
 def _read_requests(host: Host, settings: Settings) -> Requests:
     config = _read_config_file(host, CONFIG)
     if not settings.cdi_only or settings.force_cdi_only or is_cdi_only(config.text):
@@ -143,7 +152,14 @@ def docker_files(host: Host) -> docker.DockerConfig:
     """Read Docker's configuration."""
     has_runtime_option = daemon_option(host, "--add-runtime") is not None
     text = host.read(DOCKER_CONFIG) or ""
-    return docker.DockerConfig(host.file(DOCKER_CONFIG), text, has_runtime_option, probe_daemon(host))
+    return docker.DockerConfig(
+        host.file(DOCKER_CONFIG),
+        text,
+        has_runtime_option,
+        probe_daemon(host),
+        default_option=daemon_option(host, "--default-runtime"),
+        earlier_default=docker.EARLIER_DEFAULT.read(host),
+    )
 
 
 def crio_files(host: Host) -> crio.CrioConfig:

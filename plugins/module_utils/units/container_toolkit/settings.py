@@ -25,6 +25,7 @@ FIELDS = (
     Field("cdiOnly", "cdi_only", (bool,)),
     Field("forceCdiOnly", "force_cdi_only", (bool,)),
     Field("runtimes", "runtimes", (list,), coerce=_coerce_runtimes),
+    Field("defaultRuntime", "default_runtime", (bool,)),
     Field("hold", "hold", (bool,)),
     REPOSITORY,
 )
@@ -43,6 +44,7 @@ class Settings(NamedTuple):
     hold: bool | None = None
     cdi_only: bool | None = True
     force_cdi_only: bool = False
+    default_runtime: bool = False  # nvidia takes the place of the site's default
 
 
 def check(given: dict[str, Any]) -> Settings:
@@ -64,7 +66,15 @@ def check(given: dict[str, Any]) -> Settings:
         raise Refused(f"{UNIT}: cdiOnly: true needs cdi: true, or no container would get a GPU.")
     if force and not cdi_only:
         raise Refused(f"{UNIT}: forceCdiOnly: true contradicts cdi: false or cdiOnly: false. Remove one of them.")
-    return Settings(cdi, named, check_repository(UNIT, wire), wire.get("hold"), cdi_only, force)
+    return Settings(
+        cdi=cdi,
+        runtimes=named,
+        repository=check_repository(UNIT, wire),
+        hold=wire.get("hold"),
+        cdi_only=cdi_only,
+        force_cdi_only=force,
+        default_runtime=wire.get("defaultRuntime", False),
+    )
 
 
 def asks_for_cdi(units: Mapping[str, Any]) -> bool:

@@ -12,6 +12,7 @@ from ...engine.unit_names import CONTAINER_TOOLKIT
 from ...tenants.services import guard_services
 from .cdi_only import root_list
 from .cdi_spec import STAMP_FILE
+from .docker import EARLIER_DEFAULT
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -33,6 +34,6 @@ UNIT = Unit(
     _gather,
     guard=guard_services,
     root_list=root_list,
-    state_files=(STAMP_FILE,),
+    state_files=(STAMP_FILE, EARLIER_DEFAULT),
     image_plan=plan,
 )

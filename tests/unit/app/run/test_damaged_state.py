@@ -95,6 +95,7 @@ CONVERGED = [
 NAMES = [*CONVERGED, *TRANSIENT]
 # These have no sample here, so they are only tested as a whole.
 WITHOUT_SAMPLE = [
+    "docker-default-runtime.json",
     "gpu-reset.json",
     "health.json",
     "kept-drain.json",

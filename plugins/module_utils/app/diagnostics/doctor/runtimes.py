@@ -60,7 +60,8 @@ def _check_crio(host: Host) -> list[CheckResult]:
     if text is None:
         return []
     observed = crio_files(host)
-    keys = crio.changed_keys(observed, crio.render_drop_in(observed, cdi="cdi_spec_dirs" in text))
+    wanted = crio.render_drop_in(observed, cdi=crio.CDI_KEY in text, default_runtime=crio.DEFAULT_KEY in text)
+    keys = crio.changed_keys(observed, wanted)
     return [_outdated(crio.CRIO_DROP_IN, CONTAINER_TOOLKIT, keys)] if keys else []
 
 

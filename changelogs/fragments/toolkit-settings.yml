@@ -1,0 +1,3 @@
+---
+minor_changes:
+  - container_toolkit - ``defaultRuntime`` makes ``nvidia`` the default runtime of Docker, containerd and CRI-O.

@@ -22,6 +22,10 @@ CONFIG = "/etc/nvidia-container-runtime/config.toml"
 ACCEPT_VARIABLE = "accept-nvidia-visible-devices-envvar-when-unprivileged"
 ACCEPT_MOUNTS = "accept-nvidia-visible-devices-as-volume-mounts"
 CDI_ONLY = (ACCEPT_VARIABLE, ACCEPT_MOUNTS)
+NO_CGROUPS_WARNING = (
+    f"{CONFIG} has no-cgroups = true, so root's containers that get GPUs from NVIDIA's hook, as with docker run --gpus "
+    "before Docker 29.2, cannot open them. Set it to false, and use --device nvidia.com/gpu=all in rootless containers."
+)
 
 REFRESH_SERVICE = "nvidia-cdi-refresh.service"
 UNIT_FOLDERS = ("/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system")
@@ -57,6 +61,12 @@ def is_cdi_only(text: str) -> bool:
     """Return whether this config.toml leaves an unprivileged container no way to request a GPU but CDI."""
     config = parse_toolkit_config(text)
     return config.get(ACCEPT_VARIABLE) is False and config.get(ACCEPT_MOUNTS, False) is False
+
+
+def skips_cgroups(text: str) -> bool:
+    """Return whether this config.toml keeps NVIDIA's hook from allowing the GPUs in a container's cgroup."""
+    table = parse_toolkit_config(text).get("nvidia-container-cli")
+    return isinstance(table, dict) and table.get("no-cgroups") is True
 
 
 def list_variable(text: str, name: str) -> list[str]:

@@ -15,7 +15,7 @@ from ....system.systemd.probe import is_active
 from ....tenants.gpu_requests import non_cdi_users
 from ....units.container_toolkit.cdi_only import AFFECTED, describe_users
 from ....units.container_toolkit.cdi_spec import STAMP
-from ....units.container_toolkit.config import CONFIG, is_cdi_only
+from ....units.container_toolkit.config import CONFIG, NO_CGROUPS_WARNING, is_cdi_only, skips_cgroups
 from .state import OK, WARNING, CheckResult, GpuRequests, Snapshot
 
 REOPEN = "Converge container-toolkit with cdiOnly: false"
@@ -25,11 +25,12 @@ def probe_gpu_requests(host: Host) -> GpuRequests:
     """Find the ways to request a GPU that give none."""
     names = [name for _path, spec, _error in vendor_specs(host) if spec for name in device_names(spec)]
     lacks_indexes = bool(names) and host.exists(STAMP) and not any(name[0].isdigit() for name in names)
-    if not is_cdi_only(host.read(CONFIG) or ""):
-        return GpuRequests(lacks_indexes=lacks_indexes)
+    config = host.read(CONFIG) or ""
+    if not is_cdi_only(config):
+        return GpuRequests(lacks_indexes=lacks_indexes, skips_cgroups=skips_cgroups(config))
     runs_docker = host.which("dockerd") is not None and is_active(host, f"{docker.SERVICE}.service")
     docker_lacks_cdi = runs_docker and docker.reads_cdi(host.ask(docker.CDI_QUERY)) is False
-    return GpuRequests(True, non_cdi_users(host), docker_lacks_cdi, lacks_indexes)
+    return GpuRequests(True, non_cdi_users(host), docker_lacks_cdi, lacks_indexes, skips_cgroups(config))
 
 
 def gpu_requests(snapshot: Snapshot) -> Iterator[CheckResult]:
@@ -48,6 +49,8 @@ def gpu_requests(snapshot: Snapshot) -> Iterator[CheckResult]:
             WARNING,
             f"Docker's containers get no GPU: {CONFIG} accepts only CDI, and the running Docker has CDI off. {REOPEN}.",
         )
+    if observed.skips_cgroups:
+        yield CheckResult(WARNING, NO_CGROUPS_WARNING)
     if observed.lacks_indexes:
         yield CheckResult(
             WARNING,

@@ -238,6 +238,7 @@ class GpuRequests(NamedTuple):
     users: tuple[str, ...] = ()  # who uses another way
     docker_lacks_cdi: bool = False
     lacks_indexes: bool = False
+    skips_cgroups: bool = False
 
 
 class Snapshot(NamedTuple):
@@ -255,6 +256,7 @@ class Snapshot(NamedTuple):
     gpus: Gpus = Gpus()
     waiting_kernel: str = ""
     upgrades: Upgrades = Upgrades()
+    old_kernels: tuple[str, ...] = ()  # warnings
     driver_locks: tuple[str, ...] = ()  # warnings
     lost_components: tuple[str, ...] = ()
     dcgm: Dcgm = Dcgm()

@@ -18,9 +18,10 @@ from ....formats.text import join_first
 from ....limits import check_verify_options
 from ....nvidia.dcgm import STRESS_LEVEL
 from ....nvidia.driver import loaded_driver
+from ....units.container_toolkit.config import CONFIG, NO_CGROUPS_WARNING, skips_cgroups
 from . import training
 from .checks import Bus, Verdict, check_cdi, check_counts, check_dcgm, check_fabric, check_nvlink, count_gpus, read_bus
-from .devices import FAILED, NOT_TESTED, PASSED, Device, exercise_devices, list_devices
+from .devices import FAILED, NOT_TESTED, PASSED, WARNING, Device, exercise_devices, list_devices
 
 PARTIAL, UNTESTED, NO_GPUS = "partial", "untested", "no_gpus"
 FAILING_STATES = {"never": (), FAILED: (FAILED,), UNTESTED: (FAILED, UNTESTED), PARTIAL: (FAILED, UNTESTED, PARTIAL)}
@@ -120,6 +121,8 @@ def _run_checks(host: machine.Host, devices: tuple[Device, ...], options: Option
             yield Check(name, *(SKIPPED if name in options.skip else check()))
         except BcdError as error:
             yield Check(name, FAILED, error.message)
+    if skips_cgroups(host.read(CONFIG) or ""):
+        yield Check("toolkit", WARNING, NO_CGROUPS_WARNING)
 
 
 def _training_checks(host: machine.Host, options: Options) -> Iterator[Check]:

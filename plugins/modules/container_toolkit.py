@@ -9,7 +9,7 @@ module: container_toolkit
 short_description: Install the NVIDIA Container Toolkit and configure container runtimes
 version_added: 0.1.0
 description:
-  - Installs C(nvidia-container-toolkit) if C(nvidia-ctk) is missing.
+  - Installs C(nvidia-container-toolkit) if C(nvidia-ctk) is missing, or changes it to O(version).
   - Adds the C(nvidia) runtime to containerd, Docker and CRI-O, and enables the Container Device Interface (CDI). A
     runtime whose effective configuration is already correct is not changed. Podman supports CDI without configuration.
   - Generates the CDI spec C(/etc/cdi/nvidia.json), which names every GPU and MIG device by index and by UUID. This
@@ -64,6 +64,14 @@ options:
     type: bool
     aliases: [defaultRuntime]
     version_added: 1.4.0
+  version:
+    description:
+      - The version of all packages of the toolkit and of C(libnvidia-container), such as V(1.18.1) or V(1.18.1-1). They
+        are upgraded or downgraded together, and locked as with O(hold=true).
+      - If no source has it after a refresh of the index, the unit fails before it changes a package, lock or runtime.
+      - If it is omitted, the installed version stays.
+    type: str
+    version_added: 1.4.0
   hold:
     description:
       - If V(true), locks the packages of the toolkit and of C(libnvidia-container) at the installed version, so that a
@@ -112,6 +120,12 @@ EXAMPLES = r"""
 
 - name: Add CDI, and keep docker run --gpus working
   bettercompute.bcd.container_toolkit:
+    cdi_only: false
+
+- name: Change to one version, and make nvidia the default runtime
+  bettercompute.bcd.container_toolkit:
+    version: 1.18.1
+    default_runtime: true
     cdi_only: false
 
 - name: Install the toolkit from a mirror

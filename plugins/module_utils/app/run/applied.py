@@ -83,5 +83,10 @@ def _sharing_in_effect(host: Host, records: StateFiles) -> Any:
 
 
 def _check_toolkit(given: dict[str, Any]) -> Any:
-    """No disruption undoes cdiOnly. One that waits would take the GPUs from containers that are only paused."""
-    return registry.unit(CONTAINER_TOOLKIT).check(given)._replace(cdi_only=None)
+    """Return the toolkit's settings without those that a restore must not begin.
+
+    A cdiOnly that waits would take the GPUs from containers that are only paused. A version that no source has, or
+    that the site's tasks have replaced, would keep the CDI spec from following the driver.
+    """
+    settings = {name: value for name, value in given.items() if name != "version"}
+    return registry.unit(CONTAINER_TOOLKIT).check(settings)._replace(cdi_only=None)

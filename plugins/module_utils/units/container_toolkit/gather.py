@@ -30,5 +30,8 @@ def gather(host: Host, applied: Applied) -> Findings:
         *(Part(name, {"runtimes": [name]}) for name in installed(host)),
         Part("hold", {"hold": True}, optional=True),
     )
-    kept = {name: value for name, value in (applied or {}).items() if name not in ("hold", "cdiOnly", "forceCdiOnly")}
+    if applied and "version" in applied:
+        parts += (Part("version", {"version": applied["version"]}),)
+    proposed = ("hold", "version", "cdiOnly", "forceCdiOnly")
+    kept = {name: value for name, value in (applied or {}).items() if name not in proposed}
     return findings._replace(base={**kept, "cdi": False, "runtimes": []}, parts=parts)

@@ -26,11 +26,16 @@ def probe_locks(host: Host, hold: bool | None) -> Packages | None:
     return packages_with_locks(host, PACKAGES, UNIT) if hold else locks_to_record(host, PACKAGES, UNIT, False)
 
 
+def installed_names(packages: Packages) -> tuple[str, ...]:
+    """Return the toolkit's installed packages. The query also has dnf's plugin for locks."""
+    return tuple(name for name in packages.installed if "nvidia-container" in name)
+
+
 def plan_locks(builder: PlanBuilder, hold: bool | None, packages: Packages | None, history: History) -> None:
     """Lock the installed packages, or lift the locks that bcd set. Those of an administrator stay."""
     if packages is None:
         return
-    names = tuple(name for name in packages.installed if "nvidia-container" in name)
+    names = installed_names(packages)
     if hold and not names:
         builder.advise("nvidia-ctk does not come from a package, so hold has nothing to lock.")
     record_locks(builder, packages, history)

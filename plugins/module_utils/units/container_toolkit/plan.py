@@ -48,6 +48,7 @@ from .docker import plan_docker, restore_docker_default
 from .docker_daemon import HOOK
 from .settings import Settings
 from .spec_path import WATCH, Watch, plan_watch, remove_watch
+from .version import plan_version
 
 SOURCE = ManagedSource(UNIT, "bcd-nvidia-container-toolkit", "NVIDIA Container Toolkit")
 PROGRAM = "/usr/bin/nvidia-ctk"
@@ -58,12 +59,23 @@ INSTALL_FOLLOW_UP = (
 SERVICES = ("containerd", "docker", "crio")  # podman runs no service
 
 INSTALLED = "nvidia-container-toolkit is installed"  # completes "known after ..."
+PACKAGE_FILES = (CONFIG, ENVIRONMENT, *(f"{folder}/{REFRESH_SERVICE}" for folder in UNIT_FOLDERS))
+CHANGE_EFFECTS = (
+    Effect("program", "nvidia-ctk", INSTALLED),
+    *(Effect("appears", path, INSTALLED) for path in PACKAGE_FILES),
+)
+FIRST_INSTALLATION = InstallRequest(
+    tuple(map(Wanted, TOOLKIT)),
+    effects=(Effect("file", PROGRAM), Effect("file", HOOK), *CHANGE_EFFECTS),
+    schedules=(INSTALL_FOLLOW_UP,),
+    completes=(INSTALL_FOLLOW_UP,),
+)
 
 
 class State(NamedTuple):
     """The observed state of the container-toolkit unit.
 
-    `packages` is read only if nvidia-ctk is missing or its installation was interrupted. `runtimes` maps each
+    `packages` is read only if nvidia-ctk is missing, half installed or of another version. `runtimes` maps each
     installed runtime to its configuration, which may not be known yet, and is None for podman. When the unit is
     being removed it has only those with a change to finish or to undo. `requests` and
     `environment` have the toolkit's files, `rule` is bcd's udev rule, and `programs` has the runtimes' programs.
@@ -99,9 +111,9 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     source = plan_source(builder, observed.source, history)
     if source.planned:
         return builder.plan()
-    if observed.packages is not None and not (observed.toolkit and is_fully_installed(observed.packages)):
+    if observed.packages is not None:
         if not source.stuck:
-            plan_install(builder, observed.packages, history)
+            _plan_packages(builder, settings.version, observed.packages, history, has_program=observed.toolkit)
         return builder.plan()
     with builder.group(locks.GROUP):
         locks.plan_locks(builder, settings.hold, observed.lockable, history)
@@ -171,6 +183,18 @@ def is_fully_installed(packages: Packages) -> bool:
     return all(is_installed(packages, Wanted(name)) for name in TOOLKIT)
 
 
+def _plan_packages(
+    builder: PlanBuilder, version: str, packages: Packages, history: History, *, has_program: bool
+) -> None:
+    is_damaged = is_fully_installed(packages) and not has_program
+    if not version or is_damaged:
+        plan_install(builder, packages, history)
+    elif has_program and INSTALL_FOLLOW_UP not in history.follow_ups:
+        plan_version(builder, version, packages, history, InstallRequest(effects=CHANGE_EFFECTS))
+    else:
+        plan_version(builder, version, packages, history, FIRST_INSTALLATION)
+
+
 def plan_install(builder: PlanBuilder, packages: Packages, history: History) -> None:
     """Install the missing packages. The index is not refreshed for packages that are only unconfigured."""
     uninstalled = tuple(name for name in TOOLKIT if name not in packages.installed)
@@ -185,19 +209,10 @@ def plan_install(builder: PlanBuilder, packages: Packages, history: History) -> 
             refreshed,
         )
         return
-    new_files = [CONFIG, ENVIRONMENT, *(f"{folder}/{REFRESH_SERVICE}" for folder in UNIT_FOLDERS)]
-    effects = (
-        Effect("file", PROGRAM),
-        Effect("file", HOOK),
-        Effect("program", "nvidia-ctk", INSTALLED),
-        locks.unknown_packages(packages.manager, INSTALLED),
-        *(Effect("appears", path, INSTALLED) for path in new_files),
-    )
     if is_fully_installed(packages):
         raise StepFailed(f"{UNIT}: {', '.join(TOOLKIT)} is installed, but {PROGRAM} is missing. Reinstall the package.")
-    wanted = tuple(Wanted(name) for name in TOOLKIT)
-    request = InstallRequest(wanted, effects=effects, schedules=(INSTALL_FOLLOW_UP,), completes=(INSTALL_FOLLOW_UP,))
-    install_packages(builder, packages, history, request)
+    effects = (*FIRST_INSTALLATION.effects, locks.unknown_packages(packages.manager, INSTALLED))
+    install_packages(builder, packages, history, FIRST_INSTALLATION._replace(effects=effects))
 
 
 def _plan_cdi(builder: PlanBuilder, observed: State, history: History) -> str:

@@ -35,6 +35,7 @@ from ...system.containerd.probe import probe_containerd
 from ...system.docker import CONFIG as DOCKER_CONFIG
 from ...system.docker import SNAP, daemon_option
 from ...system.kubernetes.kubelet import find_kubelet
+from ...system.packages.locks import packages_with_locks
 from ...system.packages.model import Packages
 from ...system.packages.probe import probe_packages
 from ...system.packages.sources import Request, indexed_offers, probe_source
@@ -52,10 +53,11 @@ from .config import (
 )
 from .device_links import DEV_CHAR, UDEV_RULE, MissingLink
 from .docker_daemon import probe_daemon
-from .locks import probe_locks
-from .plan import INSTALL_FOLLOW_UP, PROGRAM, SOURCE, State
+from .locks import PACKAGES, probe_locks
+from .plan import INSTALL_FOLLOW_UP, PROGRAM, SOURCE, State, is_fully_installed
 from .settings import Settings
 from .spec_path import find_spec_path, probe_watch
+from .version import has_version, is_build_of
 
 SOCKETS = ("/run/nvidia-persistenced/socket", "/run/nvidia-fabricmanager/socket")
 
@@ -67,21 +69,37 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     observed = _probe_toolkit(host, settings, history)
     request = None
     if settings and settings.repository is not None:
-        request = Request(settings.repository, toolkit_repository, partial(_is_offered, host), not observed.toolkit)
+        installs = observed.packages is not None
+        is_offered = partial(_is_offered, host, settings.version if installs else "")
+        request = Request(settings.repository, toolkit_repository, is_offered, installs)
     return observed._replace(
         source=probe_source(host, SOURCE, request, history), boot_service=probe_ordered_service(host, VENDOR_SERVICE)
     )
 
 
-def _is_offered(host: Host, packages: Packages) -> bool:
-    return {offer.name for offer in indexed_offers(host, packages.manager, TOOLKIT, every=True)} >= set(TOOLKIT)
+def _is_offered(host: Host, version: str, packages: Packages) -> bool:
+    offered = indexed_offers(host, packages.manager, TOOLKIT, every=True)
+    return {name for name, build in offered if not version or is_build_of(build, version)} >= set(TOOLKIT)
+
+
+def _packages_to_change(host: Host, version: str, history: History, *, has_program: bool) -> Packages | None:
+    """Return the toolkit's packages if any has to be installed, configured or brought to the version."""
+    is_interrupted = INSTALL_FOLLOW_UP in history.follow_ups
+    if version:
+        packages = packages_with_locks(host, PACKAGES, CONTAINER_TOOLKIT)
+        if not has_version(packages, version):
+            return packages
+    elif is_interrupted or not has_program:
+        packages = probe_packages(host, TOOLKIT, CONTAINER_TOOLKIT)
+    else:
+        return None
+    is_unfinished = is_interrupted and not is_fully_installed(packages)
+    return packages if is_unfinished or not has_program else None
 
 
 def _probe_toolkit(host: Host, settings: Settings | None, history: History) -> State:
     installed = settings is None or host.exists(PROGRAM) or host.which("nvidia-ctk") is not None
-    toolkit_packages = None
-    if not installed or INSTALL_FOLLOW_UP in history.follow_ups:
-        toolkit_packages = probe_packages(host, TOOLKIT, CONTAINER_TOOLKIT)
+    toolkit_packages = _packages_to_change(host, settings.version if settings else "", history, has_program=installed)
     if settings is None:
         observed = State(installed, toolkit_packages, _read_runtime_configs(host, _runtimes_to_restore(host)))
         if host.which("containerd"):

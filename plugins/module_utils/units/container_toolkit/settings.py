@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
@@ -26,10 +27,12 @@ FIELDS = (
     Field("forceCdiOnly", "force_cdi_only", (bool,)),
     Field("runtimes", "runtimes", (list,), coerce=_coerce_runtimes),
     Field("defaultRuntime", "default_runtime", (bool,)),
+    Field("version", "version", (str,)),
     Field("hold", "hold", (bool,)),
     REPOSITORY,
 )
 NULL_MEANS_DEFAULTS = True
+VERSION = r"[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.+~]+)?"  # NVIDIA's guide writes it with the packages' revision
 
 
 class Settings(NamedTuple):
@@ -45,6 +48,7 @@ class Settings(NamedTuple):
     cdi_only: bool | None = True
     force_cdi_only: bool = False
     default_runtime: bool = False  # nvidia takes the place of the site's default
+    version: str = ""  # of all packages; if it is empty, any stays
 
 
 def check(given: dict[str, Any]) -> Settings:
@@ -66,15 +70,26 @@ def check(given: dict[str, Any]) -> Settings:
         raise Refused(f"{UNIT}: cdiOnly: true needs cdi: true, or no container would get a GPU.")
     if force and not cdi_only:
         raise Refused(f"{UNIT}: forceCdiOnly: true contradicts cdi: false or cdiOnly: false. Remove one of them.")
+    version = _check_version(wire)
     return Settings(
         cdi=cdi,
         runtimes=named,
         repository=check_repository(UNIT, wire),
-        hold=wire.get("hold"),
+        version=version,
+        hold=True if version else wire.get("hold"),
         cdi_only=cdi_only,
         force_cdi_only=force,
         default_runtime=wire.get("defaultRuntime", False),
     )
+
+
+def _check_version(wire: Mapping[str, Any]) -> str:
+    version: str = wire.get("version", "")
+    if "version" in wire and not re.fullmatch(VERSION, version):
+        raise Refused(f"{UNIT}: Invalid version {version!r}. Use a full toolkit version such as 1.18.1.")
+    if version and wire.get("hold") is False:
+        raise Refused(f"{UNIT}: hold is false, but version locks the packages. Omit one of them.")
+    return version
 
 
 def asks_for_cdi(units: Mapping[str, Any]) -> bool:

@@ -1,0 +1,64 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Roll back a rollout that gave container-toolkit its first `version`. The earlier settings would keep any version."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ...engine.host import Host
+from ...engine.plan import History
+from ...engine.state_files import StateFiles
+from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
+from ...errors import StepFailed
+from ...system.distribution import distribution
+from ...system.packages.locks import locks_of, packages_with_locks
+from ...system.rollout_record import Record
+from ...units import registry
+from ...units.container_toolkit.locks import PACKAGES
+from ...units.container_toolkit.version import installed_version
+from ..run.options import Origin
+from ..run.order import EMPTY_CONTEXT, reconcile_unit
+from ..run.root_lists import RefuseRevoked
+from ..run.summary import UnitRequest
+
+
+def read_toolkit(host: Host) -> dict[str, Any] | None:
+    """Return the version of the toolkit's packages and whether bcd locks them, or None if that is not known."""
+    if not (host.which("nvidia-ctk") and distribution(host).is_known):
+        return None
+    try:
+        packages = packages_with_locks(host, PACKAGES, UNIT)
+    except StepFailed:  # most rollouts change no package, and the others report it
+        return None
+    version = installed_version(packages)
+    return {"version": version, "is_locked": bool(locks_of(UNIT, packages, History()))} if version else None
+
+
+def restore_toolkit(record: Record, host: Host, records: StateFiles) -> list[str]:
+    """Bring back the earlier packages with their locks and CDI spec. Return a warning if that is impossible.
+
+    Raises StepFailed if a retry may help.
+    """
+    earlier = record.toolkit
+    applied = records.applied().get(UNIT, {})
+    is_first_version = "version" in applied and "version" not in record.accepted["units"].get(UNIT, {})
+    if earlier is None or not is_first_version:
+        return []
+
+    unit = registry.unit(UNIT)
+    settings = unit.check(applied)._replace(version=earlier["version"], hold=earlier["is_locked"], cdi_only=None)
+    unit = unit._replace(check=lambda _given: settings, recorded=False)
+    unit = unit.with_hook(RefuseRevoked(unit, host, records, Origin.ROLLOUT, fails=False))
+    request = UnitRequest(UNIT, applied, leaves=False)
+    outcome = reconcile_unit(request, lambda _name: unit, host, records, "none", EMPTY_CONTEXT)
+    if host.predicted or read_toolkit(host) == earlier:  # any other problem may end with the rest of the rollback
+        return []
+
+    problem = f"The container toolkit did not return to {earlier['version']}."
+    if outcome.failure is None:
+        raise StepFailed(" ".join((problem, *(wait.message for wait in outcome.pending))))
+    if outcome.failure.retryable:
+        raise StepFailed(f"{problem} {outcome.failure.message}")
+    return [f"{problem} {outcome.failure.message} Its packages stay locked until you set hold: false."]

@@ -1,0 +1,79 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The toolkit's version through rollouts, rollbacks, adoption and patch day."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.unit.app.run.test_gather import gather_section
+from tests.unit.fakes.driver_machine import STAMP
+from tests.unit.lived_in.host import NAME, TOOLKIT
+from tests.unit.lived_in.maintenance import assert_done, patch
+from tests.unit.lived_in.test_gpu_units import on
+from tests.unit.lived_in.test_left_out_units import apply
+from tests.unit.lived_in.test_skipped_hosts import CONTAINERS, new_driver
+
+pytestmark = pytest.mark.slow
+OLD, NEW = "1.18.1", "1.18.2"
+
+
+def toolkit(**settings):
+    return {"container-toolkit": {"cdiOnly": False, **settings}}
+
+
+@pytest.fixture(autouse=True)
+def new_release(host):
+    host.apt.offer([TOOLKIT._replace(version=f"{NEW}-1")])
+
+
+@on("docker")
+def test_a_rollout_names_the_version_that_waits_for_containers(host, site, admin, capsys):
+    apply(admin, toolkit(version=OLD))
+    [unit] = admin.converge(toolkit(version=NEW))["units"]
+    assert [wait["reason"] for wait in unit["pending"]] == ["Busy"]  # the packages reload systemd
+    assert TOOLKIT.name in host.apt.held
+
+    given = {"section": toolkit(version=NEW), "pause_containers": CONTAINERS}
+    capsys.readouterr()
+    host.remove(STAMP)  # each real pass refreshes the index
+    site.run("rollout", check=True, **given)
+    assert f"from {OLD} to {NEW}" in capsys.readouterr().out
+    assert_done(site.run("rollout", **given))
+    assert host.version_of(TOOLKIT.name) == NEW
+    assert host.faults() == []
+    assert gather_section(host)[0]["container-toolkit"]["version"] == NEW
+
+
+@on("docker")
+@pytest.mark.parametrize("earlier", [{}, {"hold": True}, {"version": OLD}])
+def test_a_rollback_restores_the_version_and_the_locks(host, site, admin, earlier):
+    apply(admin, toolkit(**earlier))
+    host.machine.cards[0].cuda = f"46@{host.next_version}"
+    given = {"section": {**toolkit(version=NEW), **new_driver(host)}, "pause_containers": CONTAINERS}
+    assert site.run("rollout", **given).has_failed
+    assert host.version_of(TOOLKIT.name) == NEW
+
+    run = site.run("rollout", rollback=True, **given)
+    assert run.stats["rolled_back"] == [NAME], run.summary
+    assert host.version_of(TOOLKIT.name) == OLD
+    assert (TOOLKIT.name in host.apt.held) == bool(earlier)
+    assert host.faults() == []
+
+
+@on("docker")
+@pytest.mark.parametrize("version", [OLD, "1.99.0"])
+def test_patch_day_passes_even_after_a_refused_version(host, site, admin, version):
+    apply(admin, toolkit())
+    admin.converge(toolkit(version=version))
+    assert_done(patch(site)(pause_containers=CONTAINERS))
+    assert host.version_of(TOOLKIT.name) == OLD
+    assert host.faults() == []
+
+
+@on("docker")
+@pytest.mark.parametrize("settings", [{"version": "1.18"}, {"version": "latest"}, {"version": NEW, "hold": False}])
+def test_invalid_settings_are_refused(admin, settings):
+    [unit] = admin.converge(toolkit(**settings))["units"]
+    assert unit["reason"] == "Refused"

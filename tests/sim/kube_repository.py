@@ -24,7 +24,7 @@ KEY = (
     + base64.encodebytes(b"\x99\x01\x0d\x04" + bytes(268)).decode()
     + "=AAAA\n-----END PGP PUBLIC KEY BLOCK-----\n"
 )
-LINE = re.compile(r"^deb (?:\[signed-by=(\S+)\] )?https://pkgs\.k8s\.io/core:/stable:/v([\d.]+)/deb/ /")
+LINE = re.compile(r"^deb (?:\[signed-by=(\S+)\] )?https://pkgs\.k8s\.io/core:/stable:/v([\d.]+)/deb/ \.?/")
 KINDS = {"ubuntu": "deb", "debian": "deb", "rocky": "rpm"}
 
 
@@ -103,7 +103,7 @@ def _named(root: str) -> Iterator[tuple[str, Named]]:
         path = f"/etc/apt/sources.list.d/{name}"
         for line in (read(root, path) or "").splitlines():
             found = re.search(
-                r"^deb (?:\[signed-by=(\S+)\] )?https://pkgs\.k8s\.io/core:/stable:/v([\d.]+)/deb/ /", line
+                r"^deb (?:\[signed-by=(\S+)\] )?https://pkgs\.k8s\.io/core:/stable:/v([\d.]+)/deb/ \.?/", line
             )
             if found:
                 yield path, Named(found.group(2), key=found.group(1) or "")

@@ -38,3 +38,22 @@ def test_packages_are_installed_and_held_until_the_unit_is_removed(host):
     k8s_join(host, state="absent")
     assert host.run("apt-mark showhold").stdout == ""
     assert not any(map(host.exists, MANAGED_FILES))
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("is_of_1_3_0", [False, True])
+def test_the_site_adds_the_list_of_the_guide_afterwards(host, is_of_1_3_0):
+    settings = {"api_server": "https://api.test", "ca_cert_sha256": PIN, "kubernetes_version": "1.34"}
+    source, key = MANAGED_FILES
+    k8s_join(host, **settings)
+    if is_of_1_3_0:
+        host.write(source, host.read(source).replace(" ./\n", " /\n"))
+    host.write("/etc/apt/keyrings/site.asc", host.read(key))
+    line = "deb [signed-by=/etc/apt/keyrings/site.asc] https://pkgs.k8s.io/core:/stable:/v1.34/deb/ /\n"
+    host.write("/etc/apt/sources.list.d/kubernetes.list", line)
+    assert ("Conflicting values" in host.run("apt-get update", check=False).stderr) is is_of_1_3_0
+
+    k8s_join(host, **settings)
+
+    assert not host.exists(source)
+    host.run("apt-get update --error-on=any")

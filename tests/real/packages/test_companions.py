@@ -26,6 +26,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.order import reconcile_units
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.summary import UnitRequest
@@ -41,6 +42,7 @@ from tests.real.packages.managers import Manager, driver_versions, on
 from tests.real.packages.mirror import GPG
 from tests.real.packages.repositories import NEW, NEWER, OLD, Deb, RpmBuilder, repositories, write_debs
 from tests.real.packages.tools import Chroot, stable_tools
+from tests.tools.paths import TOP
 from tests.unit.fakes import nvswitch_host, promises
 from tests.unit.fakes.fake_host import FakeHost
 
@@ -287,6 +289,47 @@ def test_the_source_for_nvlsm_does_not_replace_ubuntus_driver(host, manager, ven
     run(host, {"version": NEWER, "repository": "vendor"})  # only NVIDIA has it
     assert (driver_versions(manager.installed()), host.companions()[FABRIC]) == ({NEWER}, f"{NEWER}-0ubuntu1")
     assert apt_files(host) == list(SHARED[:2])
+
+
+def add_cuda_keyring(host, manager):
+    """Write the package's source and its pin. The test's repository has no label, so pins select it by its server."""
+    repository = source.driver_repository(None)
+    manager.write("/etc/apt/cuda.asc", repository.key)
+    for write in (host.put, manager.write):
+        write("/etc/apt/sources.list.d/cuda.list", f"deb [signed-by=/etc/apt/cuda.asc] {repository.url} /\n")
+    pin = "Package: *\nPin: origin 127.0.0.1\nPin-Priority: 600\n"
+    manager.write("/etc/apt/preferences.d/cuda-repository-pin-600", pin)
+    administer(host, "apt-get update")
+
+
+def assert_upgrade_keeps_ubuntus_driver(host, manager):
+    administer(host, "apt-get -y dist-upgrade")
+    assert {version for name, version in manager.installed() if "-580" in name} == {f"{NEW}-{BUILD}"}
+
+
+@on(matrix=["ubuntu"])
+def test_the_pin_stays_when_cuda_keyring_takes_the_source_over(host, manager, vendor):
+    make_b200(host)
+    administer(host, "apt-get update")
+    administer(host, "apt-get -y install nvidia-headless-580-open nvidia-utils-580 nvidia-compute-utils-580")
+    settings = {"branch": "580", "repository": "vendor"}
+    run(host, settings)
+    add_cuda_keyring(host, manager)
+    run(host, settings)
+    assert apt_files(host) == ["preferences.d/bcd-nvidia-driver.pref"]
+    assert run(host, settings) == []
+    assert_upgrade_keeps_ubuntus_driver(host, manager)
+
+
+@on(matrix=["ubuntu"])
+def test_the_example_server_gets_ubuntus_driver_beside_cuda_keyring(host, manager, vendor):
+    tasks = yaml.safe_load((TOP / "docs/examples/gpu_server.yml").read_text())[0]["tasks"]
+    [pin] = [task["ansible.builtin.copy"] for task in tasks if "ansible.builtin.copy" in task]
+    manager.write(pin["dest"], pin["content"].replace("release l=NVIDIA CUDA", "origin 127.0.0.1"))
+    add_cuda_keyring(host, manager)
+    assert f"Candidate: {NEW}-{BUILD}" in manager.check("apt-cache", "policy", "nvidia-utils-580")
+    run(host, {"branch": "580", "repository": "vendor", "hold": True})
+    assert_upgrade_keeps_ubuntus_driver(host, manager)
 
 
 def toolkit_of(manager):

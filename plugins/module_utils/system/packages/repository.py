@@ -115,6 +115,8 @@ def _suite_problem(repository: Repository) -> str:
     """Return the first error in an apt repository's suite and components, or ""."""
     if not (repository.suite or repository.components):
         return ""
+    if repository.url and repository.suite == "/" and not repository.components:
+        return ""
     if not (repository.url and repository.suite and repository.components):
         return "repository.suite and repository.components must be set together, and with repository.url."
     names: tuple[Any, ...] = (repository.suite, *repository.components)

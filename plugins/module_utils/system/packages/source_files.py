@@ -4,16 +4,20 @@
 """The files that define a package source: those that bcd writes, and the host's own definitions of the same source.
 
 If two files give one address different Signed-By keys, apt stops reading all sources. An existing definition is
-therefore used as it is and never duplicated.
+therefore used as it is and never duplicated. One that the site adds later is harmless, whatever its key, because the
+vendors' guides write the suite as `/`, bcd writes `./`, and apt takes those for two repositories. Sharing the guides'
+key file would not do: their `gpg --dearmor -o` stops at a file that exists.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from ...engine.file_steps import HEADER
 from ...engine.host import Host
+from ...engine.observations import File
 from ..distribution import Distribution
 from .model import Packages
 from .repository import Repository
@@ -42,7 +46,7 @@ ZYPPER_LAYOUT = SourceLayout(ZYPPER_FOLDER)
 class ManagedSource(NamedTuple):
     """The names of a unit's source. `title` is for messages and dnf, and `excludes` are kept from dnf's updates.
 
-    `group` is the step group of its steps.
+    `group` is the step group of its steps. `flat_suite` is the suite of an apt repository that names none.
     """
 
     unit: str
@@ -50,6 +54,7 @@ class ManagedSource(NamedTuple):
     title: str
     excludes: str = ""
     group: str = "repository"
+    flat_suite: str = "./"  # the paths in NVIDIA's indexes begin with ./ too, so its servers and mirrors resolve it
 
     @property
     def follow_up(self) -> str:
@@ -79,7 +84,7 @@ def render_source(source: ManagedSource, repository: Repository, manager: str) -
     if repository.fingerprint:
         head += f"{PINNED}{repository.fingerprint}\n"
     if manager == "apt":  # the one-line format, which every apt reads
-        suite = " ".join((repository.suite or "/", *repository.components))
+        suite = " ".join((repository.suite or source.flat_suite, *repository.components))
         return f"{head}deb [signed-by={source.key_path(manager)}] {repository.url} {suite}\n"
     lines = [f"[{source.id}]", f"name={source.title}", f"baseurl={repository.url}", "enabled=1"]
     if repository.signs_metadata and manager != "zypper":
@@ -99,15 +104,27 @@ def find_existing(
     host: Host, source: ManagedSource, repository: Repository, packages: Packages
 ) -> ExistingRepository | None:
     """Return the first file, other than the managed one, that enables the repository."""
-    layout = _layout(packages.manager)
-    for path in (*layout.main_files, *(f"{layout.folder}/{name}" for name in host.names(layout.folder))):
-        if not path.endswith(layout.suffixes) or path == source.path(packages.manager):
-            continue
-        text = host.read(path)
-        definition = text and find_definition(path, _with_architecture(text, packages.distribution), repository)
+    for path, text in _other_sources(host, source, packages.manager):
+        definition = find_definition(path, _with_architecture(text, packages.distribution), repository)
         if definition:
             return definition
     return None
+
+
+def removable_files(host: Host, source: ManagedSource, manager: str, files: Mapping[str, File]) -> Mapping[str, File]:
+    """Return the source's files, without its key if another source file names that."""
+    key_path = source.key_path(manager)
+    if key_path in files and any(key_path in text for _path, text in _other_sources(host, source, manager)):
+        return {path: file for path, file in files.items() if path != key_path}
+    return files
+
+
+def _other_sources(host: Host, source: ManagedSource, manager: str) -> Iterator[tuple[str, str]]:
+    """Yield the path and text of each source file but the managed one."""
+    layout = _layout(manager)
+    for path in (*layout.main_files, *(f"{layout.folder}/{name}" for name in host.names(layout.folder))):
+        if path.endswith(layout.suffixes) and path != source.path(manager):
+            yield path, host.read(path) or ""
 
 
 def find_definition(path: str, text: str, repository: Repository) -> ExistingRepository | None:

@@ -30,7 +30,7 @@ from .index import REFRESHED, Source, is_fresh, is_stale, offers_query, refresh
 from .model import InstallOutcome, Offer, Packages
 from .probe import detect_manager
 from .repository import Repository, keys_in, pinned_key
-from .source_files import PINNED, ExistingRepository, ManagedSource, find_existing, render_source
+from .source_files import PINNED, ExistingRepository, ManagedSource, find_existing, removable_files, render_source
 
 MANAGERS = ("apt", "dnf", "zypper")  # dnf5 has the files of dnf
 KEY_TIMEOUT = 20.0  # seconds
@@ -58,7 +58,8 @@ class SourceState(NamedTuple):
     """A unit's source. `files` has its existing managed files by path.
 
     `repository` is None if the files are not wanted. `key` is the text of its key, which raises on use if the download
-    failed. `is_pinned_by_user` means that the fingerprint comes from the setting.
+    failed. `is_pinned_by_user` means that the fingerprint comes from the setting. `url` is the requested address,
+    whoever defines it.
     """
 
     source: ManagedSource
@@ -68,6 +69,7 @@ class SourceState(NamedTuple):
     existing: ExistingRepository | None = None
     key: str = ""
     is_pinned_by_user: bool = False
+    url: str = ""
 
 
 # -- probing
@@ -85,9 +87,9 @@ def probe_source(host: Host, source: ManagedSource, request: Request | None, his
     repository = request.setting.completed_by(request.vendor(distro))
     existing = find_existing(host, source, repository, packages) if repository.url else None
     files = existing_files(host, source.path(packages.manager), source.key_path(packages.manager))
-    observed = SourceState(source, files, packages, existing=existing)
+    observed = SourceState(source, files, packages, existing=existing, url=repository.url)
     if existing or (source.path(packages.manager) not in files and request.is_offered(packages)):
-        return observed
+        return observed._replace(files=removable_files(host, source, packages.manager, files))
     key = _recorded_key(downloads, source.unit, repository)
     if not key and source.group not in history.failed:
         key = _current_key(host, observed, repository, request.installs)
@@ -99,12 +101,13 @@ def existing_files(host: Host, *paths: str) -> dict[str, File]:
     return {path: file for path in paths if (file := host.file(path)) is not None}
 
 
-def _pinned_files(host: Host, source: ManagedSource) -> dict[str, File]:
+def _pinned_files(host: Host, source: ManagedSource) -> Mapping[str, File]:
     """Return the files that an earlier setting left. The source file comes last, since it is what finds the key."""
     for manager in MANAGERS:
         file = host.file(source.path(manager))
         if file is not None and PINNED in file.text:
-            return existing_files(host, source.key_path(manager), source.path(manager))
+            files = existing_files(host, source.key_path(manager), source.path(manager))
+            return removable_files(host, source, manager, files)
     return {}
 
 

@@ -38,15 +38,18 @@ class Pin(NamedTuple):
 
 def probe_pin(host: Host, source: SourceState, version: str | None, may_differ: bool) -> Pin:
     """Read the pin for the driver of this version. `may_differ` means that its packages may just have changed."""
-    file, repository = host.file(PATH), source.repository
-    if not (repository and repository.url and version and source.packages.manager == "apt"):
+    file = host.file(PATH)
+    is_taken_over = bool(source.existing and file)  # the site's definition offers the same packages
+    is_wanted = source.repository is not None or is_taken_over
+    if not (is_wanted and source.url and version and source.packages.manager == "apt"):
         return Pin(file, "")
-    head = f"{HEADER}Explanation: Driver {version} does not come from {repository.url}\n"
+    head = f"{HEADER}Explanation: Driver {version} does not come from {source.url}\n"
     is_current = file is None or file.text.startswith(head)
-    if is_current and not may_differ and source.source.path("apt") in source.files:
+    is_defined = is_taken_over or source.source.path("apt") in source.files
+    if is_current and is_defined and not may_differ:
         return Pin(file)
-    names = _from_elsewhere(host, repository.url, version, file.text.split() if file else [])
-    origin = urlsplit(repository.url).hostname or ""
+    names = _from_elsewhere(host, source.url, version, file.text.split() if file else [])
+    origin = urlsplit(source.url).hostname or ""
     stanza = f'Package: {" ".join(names)}\nPin: origin "{origin}"\nPin-Priority: {PRIORITY}\n'
     return Pin(file, head + stanza if names else "")
 
@@ -75,7 +78,8 @@ def _place(url: str) -> tuple[str, str]:
 
 def plan_pinned_source(builder: PlanBuilder, source: SourceState, pin: Pin, history: History) -> InstallOutcome:
     """Like `plan_source`. The pin is written before the source and removed after it."""
-    if pin.text and (source.source.path("apt") in source.files or is_fresh(source.packages, history)):
+    is_defined = source.existing is not None or source.source.path("apt") in source.files
+    if pin.text and (is_defined or is_fresh(source.packages, history)):
         ensure_file(builder, PATH, pin.text, pin.file, group=source.source.group)
     outcome = plan_source(builder, source, history)
     if pin.text == "":

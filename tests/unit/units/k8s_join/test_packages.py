@@ -155,7 +155,7 @@ def test_apt_reads_the_repository_under_its_own_key() -> None:
     host = machine("debian")
     go(host)
     text = host.text(SOURCE) or ""
-    assert text.splitlines()[-1] == f"deb [signed-by={KEY_FILE}] {DEB}/ /"
+    assert text.splitlines()[-1] == f"deb [signed-by={KEY_FILE}] {DEB}/ ./"
     assert host.files[KEY_FILE] == File(KEY, 0o644)
     assert "trusted" not in text
 
@@ -502,6 +502,7 @@ def test_the_managed_source_is_removed_if_another_file_defines_the_repository() 
     host = machine("debian")
     go(host)
     without(host, "kubectl")
+    host.put(SOURCE, f"deb [signed-by={KEY_FILE}] {DEB}/ /\n")  # as release 1.3.0 wrote it
     host.put("/etc/apt/sources.list.d/kubernetes.list", LIST)
     host.put("/etc/apt/keyrings/kubernetes.gpg", KEY)
     assert "Conflicting values" in host.ask(("apt-cache", "madison", "kubectl")).err
@@ -550,7 +551,7 @@ def test_the_repository_of_another_minor_is_replaced() -> None:
     host.put(SOURCE, f"deb [signed-by={KEY_FILE}] https://pkgs.k8s.io/core:/stable:/v1.30/deb/ /\n")
     host.put(KEY_FILE, KEY)
     assert go(host).state == "converged"
-    assert f"{DEB}/ /" in (host.text(SOURCE) or "")
+    assert f"{DEB}/ ./" in (host.text(SOURCE) or "")
 
 
 # -- what is there already

@@ -61,7 +61,7 @@ def test_a_stock_host_gets_the_source_with_only_the_pinned_key():
     assert promises.check_is_truthful(UNIT, lambda: host, SETTINGS).state == "converged"
     assert host.running == f"{VERSION} open"
     assert host.text(KEY_FILE) == KEY
-    assert host.text(SOURCE).endswith(f"\ndeb [signed-by={KEY_FILE}] {URL} /\n")
+    assert host.text(SOURCE).endswith(f"\ndeb [signed-by={KEY_FILE}] {URL} ./\n")
     host.asked.clear()
     promises.second_pass_is_quiet(UNIT, host, SETTINGS)
     assert not {"GET", "apt-cache"} & {argv[0] for argv in host.asked}
@@ -77,6 +77,11 @@ def test_the_source_goes_with_the_setting_or_the_unit(settings):
     host = converged()
     assert promises.check_is_truthful(UNIT, lambda: host, settings).state == "converged"
     assert (apt_files(host), host.running) == ({}, f"{VERSION} open")
+
+
+def test_a_mirror_can_do_without_the_dot():
+    host = converged({**SETTINGS, "repository": {**MIRROR, "suite": "/"}})
+    assert host.text(SOURCE).endswith(f"] {URL} /\n")
 
 
 def test_the_files_follow_the_setting():
@@ -111,7 +116,10 @@ def test_a_definition_that_appears_later_replaces_the_managed_one(line):
     host = converged()
     host.put("/etc/apt/sources.list.d/cuda.list", line)
     assert promises.go(UNIT, host, SETTINGS).state == "converged"
-    assert list(apt_files(host)) == ["/etc/apt/sources.list.d/cuda.list"]
+    assert set(apt_files(host)) == {
+        "/etc/apt/sources.list.d/cuda.list",
+        "/etc/apt/preferences.d/bcd-nvidia-driver.pref",
+    }
 
 
 def test_another_suite_of_the_same_server_is_not_the_same_repository():

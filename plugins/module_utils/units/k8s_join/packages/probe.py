@@ -20,7 +20,7 @@ from ....system.distribution import distribution
 from ....system.kubernetes.model import Settings
 from ....system.packages.model import Packages, version_key
 from ....system.packages.probe import probe_packages
-from ....system.packages.source_files import find_existing
+from ....system.packages.source_files import ExistingRepository, find_existing, removable_files
 from ....system.packages.sources import Request, SourceState, download_key, existing_files, indexed_offers, probe_source
 from .install import REFRESH, is_mirrored, names_to_query
 from .plan import OTHER_RUNTIME_PROGRAMS, PACKAGE_NAMES
@@ -69,7 +69,8 @@ def probe_software(host: Host, settings: Settings | None, history: History, is_m
         is_member=is_member,
     )
     if settings is None:
-        return observed._replace(files={**existing_files(host, DEFAULT_SOURCE.key_path("dnf")), **observed.files})
+        files = {**existing_files(host, DEFAULT_SOURCE.key_path("dnf")), **observed.files}
+        return observed._replace(files=removable_files(host, DEFAULT_SOURCE, inventory.manager, files))
     observed = observed._replace(
         programs=_unpackaged_programs(host, inventory), runtimes=_unpackaged_runtimes(host, inventory)
     )
@@ -82,7 +83,19 @@ def probe_software(host: Host, settings: Settings | None, history: History, is_m
         return _with_default_repository(host, settings, observed, history)
     if settings.repository is None and _must_move_source(settings, observed, history):
         return _with_default_repository(host, settings, observed._replace(moves_source=True), history)
+    if settings.repository is None and (duplicate := _find_duplicate(host, observed)):
+        return observed._replace(moves_source=True, elsewhere=duplicate)
     return observed._replace(configured=_probe_configured(host, settings, observed, history))
+
+
+def _find_duplicate(host: Host, observed: Software) -> ExistingRepository | None:
+    """Return the site's definition of the default apt source, which conflicts with the file of release 1.3.0."""
+    file = observed.files.get(SOURCE)
+    minor = default_source_minor(file.text) if file else ""
+    if not minor:
+        return None
+    repository = default_repository(minor, observed.packages.distribution)
+    return find_existing(host, DEFAULT_SOURCE, repository, observed.packages)
 
 
 def _must_move_source(settings: Settings, observed: Software, history: History) -> bool:

@@ -27,14 +27,15 @@ OLDEST_MINOR = 24  # the first minor that has a repository
 
 def managed_source(minor: str) -> ManagedSource:
     """Return the names of the source for a minor release such as "1.31"."""
-    return ManagedSource(UNIT, REPOSITORY_ID, f"Kubernetes {minor}".strip(), EXCLUDED, PACKAGES_GROUP)
+    # pkgs.k8s.io resolves ./ in a path, but nothing requires that of its mirrors.
+    return ManagedSource(UNIT, REPOSITORY_ID, f"Kubernetes {minor}".strip(), EXCLUDED, PACKAGES_GROUP, flat_suite="/")
 
 
 def default_repository(minor: str, distro: Distribution) -> Repository:
     """Return the repository that is used without the `repository` setting. Its key is not pinned."""
     base = f"https://pkgs.k8s.io/core:/stable:/v{minor}"
     if distro.family == "debian":
-        return Repository(f"{base}/deb/", f"{base}/deb/Release.key")
+        return Repository(f"{base}/deb/", f"{base}/deb/Release.key", suite="./")
     return Repository(f"{base}/rpm/", f"{base}/rpm/repodata/repomd.xml.key")
 
 

@@ -54,7 +54,8 @@ class Software(NamedTuple):
 
     - `elsewhere` is another file that already defines the repository.
     - `mirrored` means that the host's own sources offer the missing packages.
-    - `moves_source` means that bcd's source must follow a member's upgrade to a newer minor release.
+    - `moves_source` means that bcd's source must follow a member's upgrade to a newer minor release, or give way to
+      the definition `elsewhere`.
     - `fetched` is the downloaded repository key, or "" if none is needed. It raises on use if the download failed.
     """
 

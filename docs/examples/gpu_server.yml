@@ -12,7 +12,12 @@
     ubuntu: ubuntu{{ ansible_facts.distribution_version | replace('.', '') }}
     debian: debian{{ ansible_facts.distribution_major_version }}
     architecture: "{{ ansible_facts.architecture | replace('aarch64', 'sbsa') }}"
+    cuda_repository: "{{ cuda_repositories }}/{{ ubuntu if is_ubuntu else debian }}/{{ architecture }}"
   tasks:
+    - name: Preview only bcd, because a bare host has no package index
+      when: ansible_check_mode
+      ansible.builtin.meta: end_play
+
     - name: Install Docker
       ansible.builtin.apt:
         name: [docker.io, xz-utils] # Ansible needs xz to read cuda-keyring
@@ -32,9 +37,8 @@
           Pin-Priority: 400
 
     - name: Add NVIDIA's repository
-      when: not ansible_check_mode
       ansible.builtin.apt:
-        deb: "{{ cuda_repositories }}/{{ ubuntu if is_ubuntu else debian }}/{{ architecture }}/cuda-keyring_1.1-1_all.deb"
+        deb: "{{ cuda_repository }}/cuda-keyring_1.1-1_all.deb"
 
 - name: Install the driver and the container toolkit
   ansible.builtin.import_playbook: bettercompute.bcd.converge
@@ -76,7 +80,8 @@
         state: started
 
     - name: List the GPUs in a container
-      ansible.builtin.command: docker run --rm --network none --gpus all {{ gpu_image | default('ubuntu') }} nvidia-smi -L
+      ansible.builtin.command:
+        cmd: docker run --rm --network none --gpus all {{ gpu_image | default('ubuntu') }} nvidia-smi -L
       changed_when: false
       register: gpus
 

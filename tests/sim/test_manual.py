@@ -27,6 +27,7 @@ from tests.sim.tree import PROFILES, machine
 pytestmark = pytest.mark.newest_core  # other tests run the same playbooks on the oldest release
 # The sandbox of fleets.md: two nodes with 64 CPUs each, and memory for their pages when it has just booted.
 LARGE = machine("debian", cpus=128, nodes=2, memory_mb=262144, runtime_1g=40, boot_1g=80)
+FIRST_HOST = "getting-started: Configure a host from the inventory"
 CONTAINER = "workloads: Give a GPU to a container"
 SIMULATED = {
     "inventory.yml": "sim-sandbox/inventory.yml",
@@ -101,7 +102,7 @@ def pass_report(output: str, until: str = "^$") -> str:
 def test_a_first_host_prints_what_the_manual_shows(reader: Reader) -> None:
     host = reader.simulate("sandbox")
     reader.save("inventory.yml")
-    plan, converge, _reboot, _confirm = commands("getting-started: Configure a first host", "ansible-playbook")
+    plan, converge, _reboot, _confirm = commands(FIRST_HOST, "ansible-playbook")
     assert_shown("first-plan", excerpt(reader.play(plan), " would:$", r"\d\. hugepages"))
     assert_shown("first-converge", pass_report(reader.play(converge)))
 
@@ -123,7 +124,7 @@ def test_the_simulator_lists_the_gpus_of_a_new_host(tmp_path: Path) -> None:
 def test_a_first_host_waits_reboots_and_takes_an_override(reader: Reader) -> None:
     host = reader.simulate("sandbox")
     reader.save("inventory.yml")
-    plan, converge, reboot, confirm = commands("getting-started: Configure a first host", "ansible-playbook")
+    plan, converge, reboot, confirm = commands(FIRST_HOST, "ansible-playbook")
     reader.play(plan)
     assert host.changes() == []
     assert json.loads((reader.folder / "bcd-report/fleet.json").read_text("utf-8"))["summary"]["drifted"] == 1
@@ -292,5 +293,5 @@ def test_a_pinned_host_accepts_only_signed_specs(reader: Reader) -> None:
     reader.play(signed)
     assert host.read("/proc/sys/vm/swappiness") == "1\n"
     host.forget_calls()
-    assert "command_root_sha256" in reader.play(commands("getting-started", "ansible-playbook")[1], rc=2)
+    assert "command_root_sha256" in reader.play(commands(FIRST_HOST, "ansible-playbook")[1], rc=2)
     assert host.changes() == []

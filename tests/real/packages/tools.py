@@ -22,6 +22,7 @@ done
 mount --bind -o ro "$repositories" "$root/repositories"
 mount --bind /dev/null "$root/dev/null"
 mount --bind /dev/urandom "$root/dev/urandom"
+ulimit -n 512  # without /proc, apt and rpm visit every possible descriptor before they start a program
 exec chroot "$root" "$@"
 """
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8", "HOME": "/root"}

@@ -17,7 +17,7 @@ SETTINGS = "group_vars/all/maintenance.yml"
 
 
 def project_files(is_open: bool) -> dict[str, str]:
-    """Return the settings and the patch tasks by path, with a window that is open or closed for the next hours."""
+    """Return the settings by path, with a window that is open or closed for the next hours."""
     start = datetime.now(UTC) + timedelta(hours=-1 if is_open else 6)
     window = f"{start:%H:%M}-{start + timedelta(hours=6):%H:%M} UTC"
-    return {SETTINGS: FILES[SETTINGS].replace(WINDOW.text, window), "tasks/patch.yml": FILES["tasks/patch.yml"]}
+    return {SETTINGS: FILES[SETTINGS].replace(WINDOW.text, window)}

@@ -56,7 +56,7 @@ bcd_awx_question_if_needed:
 
 bcd_awx_question_request:
   question_name: Patch and reboot all chosen hosts
-  question_description: "A name such as 2026-12. Each host runs bcd_reboot_patch_tasks and reboots once for that name"
+  question_description: "A name such as 2026-12. Each host gets the updates that its inventory asks for, and one reboot"
   variable: bcd_reboot_request
   type: text
   required: false

@@ -9,7 +9,7 @@ import json
 
 import pytest
 
-from tests.manual import FILES, commands
+from tests.manual import commands
 from tests.sim.few_hosts import build
 from tests.sim.marks import in_namespace
 from tests.sim.tree import PROFILES
@@ -27,9 +27,6 @@ def outdated_fleet(folder, *names):
     hosts = build(folder, dict.fromkeys(names), dict.fromkeys(names, machine))
     played = hosts.play("converge", "-e", json.dumps({"bcd_converge_units": units}))
     assert played.rc == 0, played.out
-
-    (folder / "tasks").mkdir()
-    (folder / "tasks/patch.yml").write_text(FILES["tasks/patch.yml"], encoding="utf-8")
     return hosts
 
 
@@ -37,7 +34,7 @@ def patch(hosts, rc=0):
     [words] = commands("maintenance: Patch the operating system", "ansible-playbook")
     played = hosts.play("reboot", *words[words.index("bettercompute.bcd.reboot") + 1 :])
     assert played.rc == rc, played.out + played.err
-    return played.out
+    return " ".join(played.out.split())
 
 
 def reboots(host):
@@ -59,8 +56,9 @@ def test_the_example_upgrades_and_reboots_a_host_and_its_cdi_spec_follows(tmp_pa
 @pytest.mark.matrix
 def test_a_failed_upgrade_stops_the_pool_and_the_same_command_finishes_once(tmp_path):
     hosts = outdated_fleet(tmp_path, "a", "b")
-    hosts.host("a").fault({"program": "apt-get", "do": "fail", "rc": 100, "err": "E: Failed to fetch"})
-    assert "Your patch tasks failed: Refresh the package index: " in patch(hosts, rc=2)
+    installation = {"program": "apt-get", "arguments": "--force-confold dist-upgrade"}
+    hosts.host("a").fault({**installation, "do": "fail", "rc": 100, "err": "E: Failed to fetch"})
+    assert "Cannot update the system: Cannot install the updates: " in patch(hosts, rc=2)
     assert [reboots(hosts.host(name)) for name in "ab"] == [0, 0]
 
     hosts.host("a").fault()

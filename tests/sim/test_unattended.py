@@ -75,7 +75,7 @@ def test_the_schedule_patches_once_in_the_window_and_other_jobs_do_not(tmp_path)
     assert reboots(hosts.host("gpu")) == 0
 
     month = f"{datetime.now(UTC) - timedelta(hours=12):%Y-%m}"
-    assert "Running your patch tasks" in run_job(hosts, scheduled, is_open=True)
+    assert "Updating the system" in run_job(hosts, scheduled, is_open=True)
     assert f"Request {month} is done" in run_job(hosts, scheduled, is_open=True)
     assert reboots(hosts.host("gpu")) == 1
 

@@ -19,7 +19,6 @@ from tests.lab.server import archive
 from tests.real.container import ansible_environment
 
 INVENTORY = "gpus.yml"
-PATCH_TASKS = "tasks/patch.yml"
 PLAN, CONVERGE = manual.commands("README: Example", "ansible-playbook")
 PATCH_DAY = [
     word.replace("pool.yml", INVENTORY)
@@ -59,8 +58,7 @@ class Administrator:
             "nvidia-driver": {"branch": archive.driver_version().partition(".")[0], "repository": archive.mirror()},
             "container-toolkit": {"repository": archive.mirror()},
         }
-        for name in (INVENTORY, PATCH_TASKS):
-            self._write(name, manual.FILES[name])
+        self._write(INVENTORY, manual.FILES[INVENTORY])
         self._write("ansible.cfg", f"[ssh_connection]\nssh_args = -F {server.ssh_config}\npipelining = true\n")
         log.write_text("")
 

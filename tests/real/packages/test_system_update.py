@@ -8,10 +8,13 @@ from __future__ import annotations
 import shutil
 
 import pytest
+import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.system_update import update_system
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.backends import backend_for
+from tests.manual import FILES
 from tests.real.packages.hosts import administer, converge
 from tests.real.packages.managers import driver_versions, on
 from tests.real.packages.repositories import NEW, NEWER, RpmBuilder, write_debs
@@ -23,13 +26,13 @@ SITE = "/out/site"
 SMI_PACKAGES = {"apt": "nvidia-utils-580-server", "zypper": "nvidia-compute-utils-G06"}
 
 
-def publish(manager, name, version, needs="", displaces=""):
+def publish(manager, name, version, needs="", displaces="", scriptlet=""):
     """Add a package to the site's repository. `needs` is a name, which it requires at the same version."""
     if manager.name == "apt":
         depends = needs and f"{needs} (= {version})"
         publish_debs(manager, Deb(name, version, depends, fields={"Conflicts": displaces, "Essential": "yes"}))
         return
-    tags = [needs and f"Requires: {needs} = {version}", displaces and f"Obsoletes: {displaces}"]
+    tags = [needs and f"Requires: {needs} = {version}", displaces and f"Obsoletes: {displaces}", scriptlet]
     builder = Chroot(manager.root.parent / f"{name}-{version}", stable_tools(), manager.repositories)
     if manager.path(SITE).exists():
         shutil.move(manager.path(SITE), builder.path(SITE))  # zypper's cache has hard links to its files
@@ -105,7 +108,8 @@ def test_an_update_that_removes_the_driver_is_refused_and_the_advice_works(host,
         with pytest.raises(StepFailed, match=f"would remove .*{smi}") as refusal:
             update_system(host, only_checks)
 
-    administer(host, refusal.value.message.split("`")[1])
+    for command in refusal.value.message.split("`")[1].split("&&"):
+        administer(host, command)
     update_system(host, only_checks=False)
     assert smi in dict(manager.installed())
 
@@ -116,6 +120,55 @@ def test_another_removal_is_reported(host, manager):
     install(host, "editor plugin")
     publish(manager, "editor", "2-1", displaces="plugin")
     assert update_system(host, only_checks=False)["update"] == "Updated or installed 1 package, and removed plugin"
+
+
+@on("ubuntu")
+def test_the_manuals_task_removes_what_the_update_left_unused(host, manager):
+    publish_debs(manager, Deb("editor", "1", "spelling"), Deb("spelling", "1"))
+    install(host, "editor")
+    publish_debs(manager, Deb("editor", "2"))
+    update_system(host, only_checks=False)
+    assert ("spelling", "1") in manager.installed()
+
+    [task] = yaml.safe_load(FILES["tasks/patch.yml"])
+    administer(host, task["ansible.builtin.command"])
+    assert manager.installed() == [("editor", "2")]
+
+
+@on(matrix=["el10", "fedora", "sles"])
+def test_systemd_is_offline_for_rpms_scriptlets(host, manager):
+    def env(_host, argv):
+        manager.variables.update([argv[1].split("=")])
+        return host.ask(argv[2:])
+
+    host.programs["env"] = env
+    script = 'file = io.open("/tmp/offline", "w"); file:write(os.getenv("SYSTEMD_OFFLINE")); file:close()'
+    publish(manager, "editor", "1-1")
+    install(host, "editor")
+    publish(manager, "editor", "2-1", scriptlet=f"%post -n editor -p <lua>\n{script}")
+    update_system(host, only_checks=False)
+    assert manager.read("/tmp/offline") == "1"
+
+
+@on(matrix=["sles"])
+def test_zypper_runs_again_after_its_own_update_but_a_failed_script_is_an_error(host, manager):
+    """The statuses are from zypper(8): RPM_SCRIPT_FAILED and RESTART_NEEDED."""
+    statuses = [107, 103]
+    real_zypper = host.programs["zypper"]
+
+    def zypper(_host, argv):
+        if statuses and "update" in argv and "--dry-run" not in argv:
+            return Answer(statuses.pop(0), "")
+        return real_zypper(host, argv)
+
+    host.programs["zypper"] = zypper
+    publish(manager, "editor", "1-1")
+    install(host, "editor")
+    publish(manager, "editor", "2-1")
+    with pytest.raises(StepFailed, match="exited with 107"):
+        update_system(host, only_checks=False)
+    update_system(host, only_checks=False)
+    assert ("editor", "2-1") in manager.installed()
 
 
 def configured_editor(version, depends=""):

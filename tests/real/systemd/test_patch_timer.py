@@ -103,6 +103,7 @@ def test_outside_the_window_the_hosts_wait_and_the_service_succeeds(host):
 def test_a_failed_patch_fails_the_service(host):
     set_window(host, is_open=True)
     host.write(f"{PROJECT}/tasks/patch.yml", "- ansible.builtin.command: /bin/false\n")
+    host.write(f"{PROJECT}/group_vars/all/tasks.yml", "bcd_reboot_patch_tasks: tasks/patch.yml\n")
     result, journal = start(host)
     assert result == "exit-code"
     assert "Your patch tasks failed" in journal
@@ -111,6 +112,7 @@ def test_a_failed_patch_fails_the_service(host):
 
 def test_the_timer_then_patches_each_host_once_in_the_month(host):
     set_window(host, is_open=True)
+    host.write(f"{PROJECT}/tasks/patch.yml", "- ansible.builtin.command: apt-get clean\n")
     failed_run = show(host, "InvocationID")
     host.write(f"{UNITS}/{TIMER}.d/now.conf", "[Timer]\nOnCalendar=\nOnActiveSec=1\nAccuracySec=1\n")
     host.run(*ENABLE)

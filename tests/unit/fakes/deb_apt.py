@@ -64,12 +64,15 @@ class Apt:
         return self
 
     def upgrade(self):
-        """Do what dist-upgrade does: keep back each package whose update would change a held one."""
+        return self.set_up([self._upgradable()])
+
+    def _upgradable(self):
+        """Choose as dist-upgrade does: keep back each package whose update would change a held one."""
         updates = [name for name, package in self.installed.items() if self._is_outdated(name, package)]
         names = [name for name in updates if name not in self.held]
         if not self._spares(names):
             names = [name for name in names if self._spares([name], may_remove=False)]
-        return self.set_up([names])
+        return names
 
     def _is_outdated(self, name, package):
         return name in self.index and _numbers(self._candidate(name, "").version) > _numbers(package.version)
@@ -116,11 +119,13 @@ class Apt:
         return Answer(0, out)
 
     def mark(self, _host, argv):
-        if argv[1] != "manual":
+        if argv[1] in ("hold", "unhold"):
             (self.held.update if argv[1] == "hold" else self.held.difference_update)(argv[2:])
         return Answer(0, "")
 
     def get(self, _host, argv):
+        if argv[-1] == "dist-upgrade":
+            argv = (*argv[:-1], "install", *self._upgradable())
         verb = next(word for word in argv if word in ("install", "remove", "purge", "update", "clean"))
         if verb in ("update", "clean"):
             return Answer(0, "")

@@ -25,6 +25,7 @@ from tests.unit.lived_in.administrator import Administrator
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.kube_worker import KubeWorker
 from tests.unit.lived_in.pool import Pool
+from tests.unit.lived_in.system_update import publish_updates
 from tests.unit.lived_in.test_gpu_units import HALVES, on
 
 pytestmark = pytest.mark.slow
@@ -87,11 +88,9 @@ def test_a_rollout_and_then_patch_day(pool):
     assert_shown("rollout-good", canary_and_summary(run))
 
     [words] = commands("maintenance: Patch the operating system", "ansible-playbook")
-
-    def apt_upgrade():
-        pool.host.upgrade_kernel()
-
-    run = play(pool, words, bcd_reboot_patch_tasks=pool.task_file("patch.yml", apt_upgrade))
+    for host in pool.hosts.values():
+        publish_updates(host, driver=False)
+    run = play(pool, words)
     assert run.stats["rebooted"] == list(pool.hosts), run.printed
     assert_shown("patch-day", canary_and_summary(run))
 

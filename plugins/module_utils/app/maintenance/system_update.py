@@ -74,11 +74,18 @@ def _require_safe_update(host: Host, observed: Packages) -> None:
     if transaction.problem:
         raise StepFailed(f"{observed.manager} cannot resolve the update: {sentence(transaction.problem)}")
     if lost := _lost_packages(observed, transaction):
-        lock = backend_for(observed.manager).hold(tuple(observed.installed[name] for name in lost))
         raise StepFailed(
             f"The update would remove {', '.join(lost)}. Fix the package sources, or keep that part of the update "
-            f"back with `{' '.join(lock)}`."
+            f"back with `{_lock_command(observed, lost)}`."
         )
+
+
+def _lock_command(observed: Packages, names: list[str]) -> str:
+    backend = backend_for(observed.manager)
+    command = " ".join(backend.hold(tuple(observed.installed[name] for name in names)))
+    if backend.locker and backend.locker not in observed.installed:
+        return f"dnf -y install {backend.locker} && {command}"
+    return command
 
 
 def _lost_packages(observed: Packages, transaction: Transaction) -> list[str]:

@@ -34,11 +34,11 @@ def upgrade_for(manager: str) -> Upgrade:
 
 def _apt_upgrade() -> Upgrade:
     # A plain upgrade keeps kernels and their prebuilt modules back. An interrupted one leaves broken dependencies.
-    arguments = ("-y", "-q", "--fix-broken", *apt.KEEP_CONFFILES, "dist-upgrade")
+    options = ("-y", "-q", "--fix-broken", *apt.KEEP_CONFFILES)
     return Upgrade(
         refresh=("apt-get", "-q", "-o", "APT::Update::Error-Mode=any", "update"),
-        command=("apt-get", *arguments),
-        preview=("apt-get", "-s", *arguments),
+        command=("apt-get", *options, "dist-upgrade"),
+        preview=("apt-get", *options, "-s", "dist-upgrade"),
         parse=apt.parse_simulation,
     )
 

@@ -1,0 +1,107 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Patch day with the shipped system update."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from tests.unit.lived_in.maintenance import assert_done, snapshot
+from tests.unit.lived_in.system_update import DRIVER_UPDATES, NEW_KERNEL, publish_updates, use_prebuilt_modules
+from tests.unit.lived_in.workstation import Workstation
+
+PATCH_DAY = {"request": "2026-12", "update_system": True}
+
+
+@pytest.fixture
+def host():
+    host = Workstation()
+    use_prebuilt_modules(host)
+    publish_updates(host)
+    return host
+
+
+def run_with_failing(site, verb, **given):
+    """Run patch day while `apt-get VERB` fails."""
+    host = site.host
+
+    def apt_get(_host, argv):
+        if verb in argv and "-s" not in argv:
+            return Answer(100, "", "E: Failed to fetch\n")
+        return host.apt.get(host, argv)
+
+    host.programs["apt-get"] = apt_get
+    run = site.run("reboot", **PATCH_DAY, **given)
+    host.programs["apt-get"] = host.apt.get
+    assert run.has_failed
+    return run
+
+
+def next_settings(run):
+    return dict(re.findall(r"-e bcd_reboot_(\w+)=(\S*)", run.summary.partition("Next:")[2]))
+
+
+def test_the_driver_comes_first_and_the_sites_tasks_last(host, admin, site):
+    admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
+    run = site.run("reboot", **PATCH_DAY, update_driver=True, patch_tasks=site.task_file("patch.yml", lambda: None))
+
+    assert_done(run)
+    assert re.search("(?s)Updating to driver.*Updating the system.*Running your patch tasks", run.printed)
+    assert host.kernels.running == NEW_KERNEL
+    assert host.machine.loaded == DRIVER_UPDATES[580]
+    assert "libnvidia-compute-580" in host.apt.held
+
+
+def test_neither_a_preview_nor_a_run_without_a_request_updates(host, site):
+    before = snapshot(host)
+    preview = site.run("reboot", **PATCH_DAY, dry_run=True).printed
+    assert "Patch and reboot" in preview
+    assert "every package of the system that is not locked" in preview
+    assert "Not patched (1)" in site.run("reboot", update_system=True).printed
+    assert snapshot(host) == before
+
+
+def test_an_image_based_host_is_refused_untouched(host, site):
+    host.put("/run/ostree-booted", "")
+    before = snapshot(host)
+    assert "updated with rpm-ostree" in site.run("reboot", **PATCH_DAY).summary
+    assert snapshot(host) == before
+
+
+def test_a_failed_refresh_leaves_the_host_untouched(host, site):
+    before = snapshot(host)
+    assert "Cannot refresh the package index" in run_with_failing(site, "update").summary
+    assert snapshot(host) == before
+    assert_done(site.run("reboot", **PATCH_DAY))
+
+
+def test_a_mismatch_does_not_wait_for_the_mirror_nor_finish_the_request(host, site):
+    host.apt.upgrade()
+    run = run_with_failing(site, "update")
+    assert_done(site.run("reboot", **PATCH_DAY | next_settings(run)))
+    assert host.faults() == []
+    assert "Updating the system" in site.run("reboot", **PATCH_DAY).printed
+
+
+@pytest.mark.parametrize("other", [{}, {"request": "2026-12", "update_driver": True}], ids=str)
+def test_only_the_printed_command_finishes_a_failed_update(host, site, other):
+    assert "Failed to fetch" in run_with_failing(site, "dist-upgrade").summary
+    run = site.run("reboot", **other)
+    assert "would not finish" in run.summary
+
+    assert_done(site.run("reboot", **next_settings(run)))
+    assert host.kernels.running == NEW_KERNEL
+    assert "Already finished" in site.run("reboot", **PATCH_DAY).printed
+
+
+@pytest.mark.parametrize("is_in_inventory", [True, False])
+def test_an_empty_task_file_gives_a_failed_update_up(host, site, is_in_inventory):
+    before = host.apt.versions()
+    run_with_failing(site, "dist-upgrade")
+    empty = site.task_file("empty.yml", lambda: None)
+    assert_done(site.run("reboot", patch_tasks=empty, update_system=is_in_inventory))
+    assert host.apt.versions() == before

@@ -101,6 +101,8 @@ options:
       - Parts of the driver to install in addition to CUDA and the tools. V(video) is NVENC and NVDEC. V(graphics) is
         OpenGL, EGL and Vulkan. V(display) is V(graphics) and the X driver, which brings an X server.
       - They are added to an installed driver at its version, without a reload. Taking one off the list removes nothing.
+      - If this is omitted, a desktop gets V(display). That is a host that boots into a display manager, has its monitor
+        on an NVIDIA GPU, and has no console on a BMC. An empty list turns that off.
     type: list
     elements: str
     choices: [video, graphics, display]
@@ -140,7 +142,9 @@ notes:
     bcd updates the driver.
   - From NVIDIA's Ubuntu repository, branch 590 and later are installed without an X server.
   - The driver stays with its packager, and with Ubuntu's server or desktop series. If only another one offers the
-    requested driver, the host changes to it with a warning. Leaving NVIDIA's packages requires O(version).
+    requested driver, the host changes to it with a warning. Leaving NVIDIA's packages requires O(version). In such a
+    change, the old packager's firmware is removed, and dpkg lets the new packages take over shared files.
+  - A packaged driver without C(nvidia-smi), as C(ubuntu-drivers install --gpgpu) leaves it, gets that at its version.
   - Debian's own packages can have both flavors installed. If the alternative C(nvidia) selects the wrong one, its
     packages are removed. Options in C(/etc/modprobe.d/nvidia-options.conf) do not follow that change; set them for
     C(nvidia) with M(bettercompute.bcd.kernel_modules) instead.

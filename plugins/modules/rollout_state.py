@@ -95,6 +95,12 @@ options:
         package index, except in check mode.
     type: bool
     default: false
+  new_driver:
+    description:
+      - The driver version that the rollout installs, or an empty string if that is not known yet. With it,
+        O(check_source) also accepts the newest version of the saved driver's branch, unless that is this one.
+    type: str
+    version_added: 1.4.0
   remove_units:
     description:
       - With O(state=rolling_back), whether to remove the units that the rollout added. By default they stay on the
@@ -147,6 +153,11 @@ rollout:
     driver:
       version: 550.163.01
       flavour: open
+rollback_note:
+  description: How the driver that a rollback installs differs from the saved one.
+  returned: if the saved driver's packager no longer offers it
+  type: str
+  version_added: 1.4.0
 units:
   description: The result of each unit, as in M(bettercompute.bcd.host_section). A failed unit does not fail the task.
   returned: success, with O(state=rolling_back)
@@ -181,6 +192,7 @@ OPTIONS = {
     "ignore_slurm": {"type": "bool", "default": False},
     "reason": {"type": "str"},
     "check_source": {"type": "bool", "default": False},
+    "new_driver": {"type": "str"},
     "remove_units": {"type": "bool", "default": False},
     **GROUP_OPTIONS,
 }

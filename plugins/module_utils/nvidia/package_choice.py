@@ -37,6 +37,7 @@ class Choice(NamedTuple):
     may_go: tuple[str, ...] = ()
     follow_ups: tuple[str, ...] = ()
     warning: str = ""
+    changes_packager: bool = False
 
 
 def kernel_images(observed: Packages) -> dict[str, str]:

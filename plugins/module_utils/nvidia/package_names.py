@@ -18,7 +18,7 @@ from ..system.packages.model import Package, upstream
 TOOLKIT = ("nvidia-container-toolkit",)
 PIN = "nvidia-driver-pinning-"  # followed by a branch or a version
 
-# The packagers. Their packages cannot be mixed.
+# The packagers. Their packages cannot be mixed. A rollout's record stores these names.
 NVIDIA, DEBIAN = "NVIDIA's packages", "Debian's packages"
 UBUNTU_SERVER, UBUNTU_DESKTOP = "Ubuntu's server packages", "Ubuntu's desktop packages"
 ALMALINUX = "AlmaLinux's packages"
@@ -46,6 +46,8 @@ COMPONENTS = {
         "suse": ("nvidia-video-G06",),
     },
 }
+# The packages that exist for nvidia-smi. On Ubuntu, NVIDIA ships it with its library from branch 580 on.
+SMI_PACKAGES = ("nvidia-utils", "nvidia-smi", "nvidia-driver-cuda", "nvidia-compute-utils-G06")
 
 
 class PackageSet(NamedTuple):
@@ -83,6 +85,16 @@ def component_packages(distribution: Distribution, components: Iterable[str]) ->
     """Return the packages of optional components, without a branch."""
     family = "ubuntu" if distribution.is_ubuntu else distribution.family.replace("fedora", "rhel")
     return tuple(dict.fromkeys(name for component in components for name in COMPONENTS[component].get(family, ())))
+
+
+def smi_packages(distribution: Distribution, packager: str, branch: str) -> tuple[str, ...]:
+    """Return the package that adds nvidia-smi to a driver, without a branch, or () if none is needed."""
+    of_ubuntu, of_debian, of_nvidia, of_suse = SMI_PACKAGES
+    if distribution.is_ubuntu:
+        return () if packager == NVIDIA and int(branch) >= 580 else (of_ubuntu,)
+    if distribution.family == "suse":
+        return (of_suse,)
+    return (of_debian,) if packager == DEBIAN else (of_nvidia,)
 
 
 def ubuntu_packager(name: str, version: str) -> str:

@@ -30,7 +30,10 @@ SHAPE = {
     "ignore_slurm": (bool, None),
     "clients": ([str], None),
     "pinning": ({"driver": str, "is_locked": bool, "package": str, "locks": [str]}, None),
+    "toolkit": ({"version": str, "is_locked": bool}, None),
     "is_retry": (bool, None),
+    "packager": (str, None),
+    "substitute": (str, None),
     "returned": ({"run": str, "known": [str], "ready": [str], "baseline": BASELINE_SHAPE}, None),
     "accepted": {"units": {str: dict}, "host": dict, "limits": {str: str}, "newest": dict},
 }
@@ -64,6 +67,16 @@ class Record(NamedTuple):
     clients: tuple[str, ...] = ()  # the processes that had a GPU open without computing before the change
     pinning: Pinning | None = None  # before the first attempt; releases up to 1.2.0 saved none
     is_retry: bool = False
+    toolkit: dict[str, Any] | None = None  # its packages before the change; releases up to 1.3.0 saved none
+    packager: str = ""  # of `driver`, where apt has several; releases up to 1.3.0 saved none
+    substitute: str = ""  # the version that a rollback has chosen, because that of `driver` is no longer offered
+
+    @property
+    def rollback_driver(self) -> dict[str, str] | None:
+        """The driver that a rollback installs."""
+        if self.driver and self.substitute:
+            return {**self.driver, "version": self.substitute}
+        return self.driver
 
 
 def _decode(fields: Fields) -> Record:
@@ -72,7 +85,8 @@ def _decode(fields: Fields) -> Record:
     record = Record(*head, fields["accepted"], *waivers, fields.get("returned"), tuple(fields.get("clients") or ()))
     if pinning := fields.get("pinning"):
         record = record._replace(pinning=Pinning(*(pinning[name] for name in Pinning._fields)))
-    return record._replace(is_retry=fields.get("is_retry") is True)
+    record = record._replace(packager=fields.get("packager") or "", substitute=fields.get("substitute") or "")
+    return record._replace(is_retry=fields.get("is_retry") is True, toolkit=fields.get("toolkit"))
 
 
 def _encode(record: Record) -> Fields:

@@ -28,7 +28,15 @@ from .preview import MAY_REBOOT, Lines, job_lines, rollout_reboot_lines, workloa
 from .reboot import describe_turn, with_due_reboots
 from .reset import describe_reset, reset_state
 from .restore import pending_lines, restore_lines
-from .rollout import cdi_obstacle, check_driver, container_warning, describe_change, plan_and_assess, select_clients
+from .rollout import (
+    cdi_obstacle,
+    check_driver,
+    container_warning,
+    describe_change,
+    plan_and_assess,
+    select_clients,
+    source_check,
+)
 from .stranded import has_workloads
 from .takeover import next_run_after
 from .tenants import with_servers_paused
@@ -206,17 +214,21 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
     state = _assessed_state(entry.state, assessment)
     problem = "" if assessment.is_broken else assessment.problem
     driver: Result = {}
+    rollback: Result = {}
     if not assessment.reason:
         driver = check_driver(ops, assessment, options, check=True)
-        problem = problem_of(driver) or _check_rollback(ops, assessment, options)
+        rollback = _check_rollback(ops, assessment, driver, options)
+        problem = problem_of(driver) or problem_of(rollback)
         state = state._replace(skip_reason=cdi_obstacle(driver, facts, options))
     entry = _with_reboot_first(entry, state, facts)
 
     change = describe_change(assessment, facts, driver.get("version", ""))
     if state.rolls_back:
+        rollback = _check_rollback(ops, assessment, driver, options)
         entry = entry._replace(lines=_rollback_lines(facts, options))
     else:
         entry = entry._replace(lines=_change_lines(assessment, change, plan, facts, options))
+    entry = entry._replace(lines=(*entry.lines, *_rollback_warning(rollback)))
     if not assessment.reason:
         entry = entry._replace(lines=(*entry.lines, *forecast_lines(ops, facts, options, assessment.changing)))
     kept = assessment.kept
@@ -274,12 +286,17 @@ def _assessed_state(probed: HostState, assessment: Assessment) -> HostState:
     )
 
 
-def _check_rollback(ops: Operations, assessment: Assessment, options: Options) -> str:
-    """Return why the host says that it could not roll back, or ""."""
+def _check_rollback(ops: Operations, assessment: Assessment, driver: Result, options: Options) -> Result:
+    """Ask the host whether it could roll back, and to which driver."""
     if not options.rollback:
-        return ""
-    given = {"state": DRAINING, "check_source": assessment.checks_source, **options.signed_rollback}
-    return problem_of(ops.module("rollout_state", True, **given))
+        return {}
+    given = {"state": DRAINING, **source_check(assessment, driver, options), **options.signed_rollback}
+    return ops.module("rollout_state", True, **given)
+
+
+def _rollback_warning(rollback: Result) -> Lines:
+    note = rollback.get("rollback_note")
+    return (("Warning", note),) if note else ()
 
 
 def _change_lines(assessment: Assessment, change: str, plan: SectionResult, facts: Facts, options: Options) -> Lines:

@@ -98,6 +98,13 @@ def describe_change(assessment: Assessment, facts: Facts, version: str) -> str:
     return f"{text}."
 
 
+def source_check(assessment: Assessment, target: Result, options: Options) -> dict[str, Any]:
+    """Return the options with which rollout_state checks the driver of a rollback. A signed spec names its version."""
+    if assessment.checks_source and not options.signed_rollback:
+        return {"check_source": True, "new_driver": target.get("version", "")}
+    return {"check_source": assessment.checks_source}
+
+
 def cdi_obstacle(target: Result, facts: Facts, options: Options) -> str:
     """Return why containers would not start on the new driver, or "". `target` is from `check_driver`."""
     paths = target.get("static_cdi_specs")
@@ -141,6 +148,7 @@ class Rollout(Sequence):
         self.rolls_back = self.has_escalated = False
         self.gres_advice = ""  # the edit of slurm.conf that the changed host waits for
         self.restored: list[str] = []  # the units of the earlier section
+        self.rollback_note = ""
 
     def take(self, turn: str) -> Outcome:
         """Return the outcome of the turn."""
@@ -183,7 +191,7 @@ class Rollout(Sequence):
         self.is_drained, self.takes_gpus = assessment.disturbs, assessment.takes_gpus
         # The phase draining would let a later run return the host unverified.
         phase = phases.DRAINING if assessment.disturbs and assessment.may_release else phases.APPLYING
-        self._record(phase, drained=assessment.disturbs, check_source=assessment.checks_source)
+        self._record(phase, drained=assessment.disturbs, **source_check(assessment, target, self.options))
         self.move(Event.DRAIN)
         self.begin(list(assessment.changing))
         if not assessment.disturbs:
@@ -322,7 +330,9 @@ class Rollout(Sequence):
                 "max_disruption": options.max_disruption,
                 **options.signed_rollback,
             }
-            return link.module("rollout_state", rollback)
+            result = link.module("rollout_state", rollback)
+            self.rollback_note = result.get("rollback_note", self.rollback_note)
+            return result
         given: dict[str, Any] = {} if self.is_drained else {"max_disruption": "none"}
         if options.only is not None:  # with keep_units, the host itself decides under its lock what it must keep
             is_whole = not options.remove_units and {*options.only} >= {*options.units}
@@ -406,7 +416,7 @@ class Rollout(Sequence):
             self._record_failure(reason)
             return Outcome(FAILED, reason, True, remains=self._remains(), next_run=AFTER_FAILURE)
         added = [unit for unit in self.options.only or () if unit not in self.restored]
-        reason = sentences(failure, "The host was rolled back and verified.")
+        reason = sentences(failure, "The host was rolled back and verified.", self.rollback_note)
         if added and not self.options.remove_units:
             reason += (
                 f" What the rollout set with {', '.join(added)} stays in force, and bcd no longer manages it. To remove"

@@ -154,7 +154,9 @@ def test_a_signed_driver_stays_on_its_kernel_until_a_version_needs_the_next(stoc
     assert host.machine.loaded == NEW
     before = host.packages
     assert_waits_for_reboot(host, promises.go(DRIVER, host, {"branch": "580", "hold": True}), new)
-    assert f"kernel {new}, which would boot next" in promises.go(DRIVER, host, {"version": NEW}).failure.message
+    message = promises.go(DRIVER, host, {"version": NEW}).failure.message
+    assert f"kernel {new}, which would boot next" in message
+    assert f"Boot that kernel and use driver {NEWER}" in message
     assert host.packages == before
     host.boot()
     converge(host, update)

@@ -30,6 +30,7 @@ from tests.unit.fakes import driver_archives, promises
 from tests.unit.fakes.driver_archives import DGX_OS_7, FABRIC_SETTINGS, PIN_FILE, R595, UBUNTU_FULL
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.packaged_host import PackagedHost
+from tests.unit.units.nvidia_driver import test_components as defaults
 from tests.unit.units.nvidia_driver import test_successors as cases
 
 R550 = "550.163.01"
@@ -131,6 +132,8 @@ class TestVariants:
     test_to_ubuntu = staticmethod(cases.test_leaving_nvidias_packages_needs_a_version)
     test_to_nvidia = staticmethod(cases.test_a_driver_that_only_nvidia_has_keeps_the_components)
     test_components = staticmethod(cases.test_components_come_with_a_new_driver_and_are_added_under_a_job)
+    test_desktop = staticmethod(defaults.test_a_desktop_gets_the_x_driver)
+    test_gpgpu = staticmethod(defaults.test_a_driver_without_nvidia_smi_is_completed_under_a_job)
 
 
 @pytest.mark.matrix

@@ -9,6 +9,8 @@ Sources:
 * NVIDIA's: debian/templates/control.in of NVIDIA/ubuntu-packaging-nvidia-driver, and "Ubuntu 590 package renames" in
   its Driver Installation Guide. nvlink5, nvidia-open and the pinning packages follow users' published output of
   apt-cache. The dependencies on gpucomp, nvidia-modprobe and nvidia-persistenced are inferred from package listings.
+* Both own the firmware's files, and only Canonical's two series declare that (its pull request 59). It is inferred that
+  a library which NVIDIA has split off, such as gpucomp, collides likewise. The tests' /usr is read-only, hence /opt.
 * DGX OS 7's set: published scripts that follow "Installing the GPU Driver" in its user guide.
 """
 
@@ -61,6 +63,17 @@ def _debs(needs, series, build):
         yield package._replace(depends=libraries, fields={"Architecture": "i386", "Multi-Arch": "same"})
 
 
+def _with_shared_files(packages, version, gpucomp_owner):
+    """Return the packages with the files that every packager ships."""
+    paths = {"nvidia-firmware": f"/opt/firmware/{version}/gsp_ga10x.bin", gpucomp_owner: f"/opt/gpucomp.so.{version}"}
+    owners = []
+    for package in packages:
+        files = {path: "" for stem, path in paths.items() if package.name.startswith(stem)}
+        is_native = package.fields.get("Architecture") != "i386"
+        owners.append(package._replace(files=files) if files and is_native else package)
+    return owners
+
+
 def _shared_relations(tools):
     libraries = ", ".join(f"libnvidia-{name}@ (=)" for name in ("gl", "extra", "decode", "encode", "fbc1"))
     needs = {
@@ -95,7 +108,9 @@ def canonical_driver(version, server=False):
             f"nvidia-kernel-source@{flavour} (=), libnvidia-compute@ (=), nvidia-compute-utils@ (=), "
             "libnvidia-cfg1@ (=)"
         )
-    packages = [*_debs(needs, series, build), Deb(firmware, build)]
+    twin = f"nvidia-firmware-{version[:3]}{'' if server else '-server'}-{version}"
+    packages = [*_debs(needs, series, build), Deb(firmware, build, fields={"Breaks": twin, "Replaces": twin})]
+    packages = _with_shared_files(packages, version, "libnvidia-compute")
     if server:
         fabric = {"nvidia-fabricmanager@": "nvidia-kernel-common@-server (=)", "libnvidia-nscq@": ""}
         packages += _debs(fabric, f"-{version[:3]}", build)
@@ -118,7 +133,8 @@ def nvidia_driver(version):
     fabric = {f"{name}@" if branch < 580 else name: "" for name in FABRIC}
     minimums = ", ".join(f"{name} (>= {branch})" for name in fabric)
     fabric["nvlink5@"] = f"{minimums}, nvidia-dkms@-open, libnvidia-compute@, nvlsm"
-    return [*_debs(needs, series, build), *_debs(fabric, series, f"{version}-1"), pinning(version)]
+    driver = _with_shared_files(_debs(needs, series, build), version, "libnvidia-gpucomp")
+    return [*driver, *_debs(fabric, series, f"{version}-1"), pinning(version)]
 
 
 def pinning(version):

@@ -89,6 +89,9 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
             warnings=(), error=None, outcomes=[unit for unit in units if unit["unit"] in options.units]
         )
 
+    def require_source(driver: Result, *_args: Any) -> None:
+        current().offer(driver["version"])
+
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(rollout_state.machine, "open_machine", lambda: current().disk)
         for module in (request, session):
@@ -99,7 +102,7 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
         patch.setattr(baseline, "read_baseline", lambda *_args: (current().baseline(), []))
         patch.setattr(facts, "unusable", lambda _host: {})
         patch.setattr(driver_source, "require_target", lambda settings, *_args: current().offer(settings["version"]))
-        patch.setattr(rollout_state, "require_source", lambda driver, *_args: current().offer(driver["version"]))
+        patch.setattr(rollout_state, "require_source", require_source)
         patch.setattr(facts, "find_clients", lambda *_args: current().find_clients())
         patch.setattr(pause, "pause_clients", lambda *_args: current().pause_clients())
         patch.setattr(pause, "restore_clients", lambda *_args: (current().restore_clients(), []))

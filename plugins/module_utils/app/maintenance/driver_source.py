@@ -26,9 +26,9 @@ from ...nvidia.companions import COMPANIONS, FABRIC, LIBRARIES
 from ...nvidia.driver import OPEN
 from ...nvidia.kernel_lock import uses_dkms
 from ...nvidia.module_builds import module_drivers
-from ...nvidia.package_choice import candidate_names, choose, kernel_images
+from ...nvidia.package_choice import Choice, candidate_names, choose, kernel_images
 from ...nvidia.package_lineage import continuing_sets
-from ...nvidia.package_names import driver_globs
+from ...nvidia.package_names import PackageSet, driver_globs
 from ...nvidia.signed_modules import dkms_key_steps
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
@@ -55,6 +55,20 @@ from .downloads import discard_unless_mid_change, download, downloading_run, res
 SOURCE_FILES = tuple(dict.fromkeys((archive_pin.PATH, *map(SOURCE.key_path, MANAGERS), *map(SOURCE.path, MANAGERS))))
 
 
+class Rollback(NamedTuple):
+    """The driver to return to. With `may_substitute`, its branch's newest will do, unless that is the `new_driver`."""
+
+    version: str
+    flavour: str
+    packager: str = ""
+    may_substitute: bool = False
+    new_driver: str = ""
+
+    @property
+    def is_open(self) -> bool:
+        return self.flavour == OPEN
+
+
 class State(NamedTuple):
     """The installed packages and the running kernel. Check mode uses the package index as it is."""
 
@@ -72,38 +86,63 @@ def _probe(host: Host, _driver: Any, _history: History) -> State:
     return State(packages, running_release(host), signed, not host.predicted, needed)
 
 
-def _plan(driver: Mapping[str, str], observed: State, history: History, downloads: bool = False) -> Plan:
-    builder, packages, version = PlanBuilder(), observed.packages, driver["version"]
+def _choose_rollback(request: Rollback, observed: State, history: History) -> Choice | None:
+    """Return the packager's build of the version, or else its newest of the branch, or else another's build."""
+    packages, branch = observed.packages, branch_of(request.version)
+    before = versions_before_change(packages, history)
+    sets = continuing_sets(packages.distribution, before, branch, request.is_open, observed.kernel, observed.signed)
+    names = candidate_names(sets, kernel_images(packages))
+    offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets))
+
+    def best(candidates: tuple[PackageSet, ...], version: str) -> Choice | None:
+        usual = choose(candidates, offered, packages, branch, version)
+        if observed.signed and usual and usual.set.prebuilt:  # the kernel would reject what DKMS builds instead
+            candidates = (usual.set,)
+        return choose(candidates, offered, packages, branch, version, module_drivers(history, candidates, offered))
+
+    own = tuple(package_set for package_set in sets if request.packager in ("", package_set.packager))
+    if same := best(own, request.version):
+        return same
+    newest = best(own, "") if request.may_substitute else None
+    if newest and newest.version != request.new_driver:
+        return newest
+    return best(sets, request.version)
+
+
+def _plan_choice(request: Rollback, observed: State, history: History) -> Plan:
+    builder = PlanBuilder()
+    if not (observed.may_refresh and refresh(builder, observed.packages, history)):
+        builder.add_result("choice", _choose_rollback(request, observed, history))
+    return builder.plan()
+
+
+def _plan(request: Rollback, observed: State, history: History, downloads: bool = False) -> Plan:
+    builder, packages = PlanBuilder(), observed.packages
     if observed.may_refresh and refresh(builder, packages, history):
         return builder.plan()
-    branch = branch_of(version)
-    before = versions_before_change(packages, history)
-    sets = continuing_sets(
-        packages.distribution, before, branch, driver["flavour"] == OPEN, observed.kernel, observed.signed
-    )
-    companions = _companion_packages(observed, history, version)
-    names = (*candidate_names(sets, kernel_images(packages)), *companions)
-    offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets))
+    choice = _choose_rollback(request, observed, history)
+    if choice is None:
+        raise _not_offered_error(f"driver {request.version} ({request.flavour})")
+    companions = tuple(_companion_packages(observed, history, request.version))
+    offered = offers(packages, history, companions, every=bool(choice.set.stream)) if companions else ()
     daemons = {companion.daemon for companion in COMPANIONS}
-    fitting = {offer.name for offer in offered if upstream(offer.version) == version or offer.name in daemons}
+    fitting = {offer.name for offer in offered if upstream(offer.version) == choice.version or offer.name in daemons}
     missing = sorted(set(companions) - fitting)
-    usual = choose(sets, offered, packages, branch, version)
-    if observed.signed and usual and usual.set.prebuilt:  # the kernel would reject what DKMS builds instead
-        sets = (usual.set,)
-    choice = choose(sets, offered, packages, branch, version, module_drivers(history, sets, offered))
-    if choice:
-        missing += not_offered_again(choice, driver["flavour"] == OPEN, packages, history)
-    if missing or not choice:
-        what = f"{', '.join(missing)} {version}" if choice else f"driver {version} ({driver['flavour']})"
-        if choice and daemons.intersection(missing):
-            what = f"{', '.join(missing)} for driver {version}"
-        raise StepFailed(
-            f"No package source offers {what}, so the host could not roll back to it. Refresh the package index, add a "
-            "mirror that has this version, or run without bcd_rollout_rollback."
-        )
+    missing += not_offered_again(choice, request.version, request.is_open, packages, history)
+    if missing:
+        version = f"for driver {choice.version}" if daemons.intersection(missing) else choice.version
+        raise _not_offered_error(f"{', '.join(missing)} {version}")
+    builder.add_result("choice", choice)
     if downloads:
-        builder.add_result("downloads", rollback_downloads(choice, driver["flavour"] == OPEN, packages, history))
+        builder.add_result("downloads", rollback_downloads(choice, request.version, request.is_open, packages, history))
     return builder.plan()
+
+
+def _not_offered_error(what: str) -> StepFailed:
+    return StepFailed(
+        f"No package source offers {what}, so the host could not roll back to it. Refresh the package index, add a "
+        "mirror that has this version, or run without bcd_rollout_rollback."
+    )
 
 
 def _companion_packages(observed: State, history: History, version: str) -> list[str]:
@@ -118,11 +157,23 @@ def _companion_packages(observed: State, history: History, version: str) -> list
     return names
 
 
-UNIT = Unit("rollback", (), dict, _probe, _plan, lambda _observed, _history: Plan(), recorded=False)
+UNIT = Unit(
+    "rollback", (), lambda wire: Rollback(**wire), _probe, _plan, lambda _observed, _history: Plan(), recorded=False
+)
 
 
-def require_source(driver: Mapping[str, str], host: Host, records: StateFiles) -> None:
-    """Raise StepFailed unless the driver, with the companions that the host needs, can be installed again.
+def find_source(driver: Mapping[str, Any], host: Host, records: StateFiles) -> Choice | None:
+    """Return the packages for the fields of a `Rollback`, or None if the sources lack them or cannot be read."""
+    return _choice_of(converge(Goal(UNIT._replace(plan=_plan_choice), driver), host, records.in_memory()))
+
+
+def _choice_of(outcome: Outcome) -> Choice | None:
+    choice: Choice | None = outcome.extra_results.get("choice")
+    return choice
+
+
+def require_source(driver: Mapping[str, Any], host: Host, records: StateFiles) -> Choice | None:
+    """Like `find_source`, but raise StepFailed unless the driver and the needed companions can be installed again.
 
     An installed package does not count.
     """
@@ -134,6 +185,7 @@ def require_source(driver: Mapping[str, str], host: Host, records: StateFiles) -
     _raise_failure(outcome)
     what = f"driver {driver['version']} for a rollback"
     download(host, owner, outcome.extra_results.get("downloads", ()), what, has_rollback=True)
+    return _choice_of(outcome)
 
 
 def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles) -> str:
@@ -213,7 +265,7 @@ def _plan_restore(before: Mapping[str, File], observed: tuple[Packages, dict[str
     return builder.plan()
 
 
-RESTORE = UNIT._replace(probe=_probe_files, plan=_plan_restore)
+RESTORE = UNIT._replace(check=dict, probe=_probe_files, plan=_plan_restore)
 
 
 def _raise_failure(outcome: Outcome) -> None:

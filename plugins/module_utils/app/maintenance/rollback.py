@@ -22,10 +22,11 @@ from ...nvidia.driver import OPEN, library_version, loaded_driver
 from ...nvidia.pci import gpus
 from ...system.abilities import to_abilities
 from ...system.distribution import distribution
-from ...system.rollout_record import ROLLED_BACK, Record
+from ...system.rollout_record import ROLLED_BACK, Pinning, Record
 from ...system.unverified import read_unverified
 from ...units import registry
 from ...units.gpu_sharing.settings import MPS
+from ...units.nvidia_driver.pinning import is_exact_pin
 from ...units.nvidia_driver.settings import check
 from ...units.nvidia_driver.target import branch_of, flavour_for, host_gpus
 from ..passes.section import converge_section
@@ -81,10 +82,10 @@ def _restore_section(
     units, current = dict(record.accepted["units"]), records.accepted_units()
     if MIG_LAYOUT in current and units.get(GPU_SHARING, {}).get("mode") == MPS and _had_no_mig(host):
         units.setdefault(MIG_LAYOUT, {"layout": "off"})  # MPS needs its GPUs back
-    if record.driver and NVIDIA_DRIVER in current:
-        is_untouched = current[NVIDIA_DRIVER] == _earlier_settings(record, record.driver, host)
+    if record.rollback_driver and NVIDIA_DRIVER in current:
+        is_untouched = current[NVIDIA_DRIVER] == _earlier_settings(record, record.rollback_driver, host)
         if not is_untouched or _changes_driver(record, host):
-            units[NVIDIA_DRIVER] = {**_other_settings(record), **_exactly(record.driver)}
+            units[NVIDIA_DRIVER] = {**_other_settings(record), **_exactly(record.rollback_driver)}
             if MIG_LAYOUT in current:
                 units.setdefault(MIG_LAYOUT, _added_layout(current[MIG_LAYOUT], record, host))
     for unit, owner in read_owners(records).items():
@@ -106,7 +107,7 @@ def _restore_section(
 
 
 def _changes_driver(record: Record, host: Host) -> bool:
-    return record.driver is not None and library_version(host) != record.driver["version"]
+    return record.rollback_driver is not None and library_version(host) != record.rollback_driver["version"]
 
 
 def _added_layout(settings: dict[str, Any], record: Record, host: Host) -> dict[str, Any]:
@@ -128,18 +129,22 @@ def _exactly(driver: Mapping[str, str]) -> dict[str, Any]:
 
 def _other_settings(record: Record) -> dict[str, Any]:
     earlier = record.accepted["units"].get(NVIDIA_DRIVER, {})
-    return {key: value for key, value in earlier.items() if key not in (*SELECTING, "allowNewKernel", "components")}
+    settings = {key: value for key, value in earlier.items() if key not in (*SELECTING, "allowNewKernel")}
+    if "components" in settings:  # the installed ones move with the driver, and a desktop's default stays off
+        settings["components"] = []
+    return settings
 
 
 def _earlier_settings(record: Record, driver: Mapping[str, str], host: Host) -> dict[str, Any] | None:
     """Return the driver's earlier settings, or None. Those that asked for another driver now name its branch."""
     earlier: dict[str, Any] | None = record.accepted["units"].get(NVIDIA_DRIVER)
-    if earlier is None or _selects(earlier, driver, host):
+    if earlier is None or selects(earlier, driver, host):
         return earlier
     return {**_other_settings(record), "branch": branch_of(driver["version"]), "open": driver["flavour"] == OPEN}
 
 
-def _selects(wire: dict[str, Any], driver: Mapping[str, str], host: Host) -> bool:
+def selects(wire: dict[str, Any], driver: Mapping[str, str], host: Host) -> bool:
+    """Return whether the unit's settings accept a driver."""
     try:
         settings = check(wire)
         flavour = flavour_for(int(settings.branch), settings.open, host_gpus(gpus(host)), settings.version)
@@ -172,21 +177,28 @@ def _follow_with_fabric_manager(host: Host, records: StateFiles) -> list[str]:
 
 def _unpin(record: Record, host: Host, records: StateFiles) -> None:
     loaded, current = loaded_driver(host), records.accepted_units().get(NVIDIA_DRIVER)
-    if not (record.driver and loaded and current and distribution(host).is_known):
+    if not (record.rollback_driver and loaded and current and distribution(host).is_known):
         return
     if host.predicted or library_version(host) != loaded.version:
         return
     wanted = current
     selection = {key: value for key, value in current.items() if key in SELECTING}
-    if record.phase == ROLLED_BACK and selection == _exactly(record.driver) and not _is_signed(host):
-        wanted = _earlier_settings(record, record.driver, host)
+    if record.phase == ROLLED_BACK and selection == _exactly(record.rollback_driver) and not _is_signed(host):
+        wanted = _earlier_settings(record, record.rollback_driver, host)
     settings = check(wanted or {"branch": branch_of(loaded.version)})
     if not settings.version:
-        _raise_failure(restore_pinning(record.pinning, settings, loaded, host, records))
+        _raise_failure(restore_pinning(_earlier_pinning(record), settings, loaded, host, records))
     if wanted != current:
         request = UnitRequest(NVIDIA_DRIVER, wanted, leaves=wanted is None)
         _raise_failure(reconcile_unit(request, registry.unit, host, records, "none", EMPTY_CONTEXT))
         save_owners(records, {})
+
+
+def _earlier_pinning(record: Record) -> Pinning | None:
+    """Return the locks and the pin to restore. A substitute inherits them, unless the pin names the old version."""
+    if record.pinning and record.substitute and not is_exact_pin(record.pinning.package):
+        return record.pinning._replace(driver=record.substitute)
+    return record.pinning
 
 
 def _is_signed(host: Host) -> bool:

@@ -43,6 +43,8 @@ from .downloads import discard_unless_mid_change, follow_phase
 from .driver_source import require_source
 from .pinning import read_pinning
 from .rollback import roll_back, unpin
+from .rollback_driver import choose_driver, describe_choice, read_packager
+from .toolkit_version import read_toolkit, restore_toolkit
 from .waiting import is_waiting, reached_units
 
 POSTPONED, ABSENT, PLANNED, UNPLANNED = "postponed", "absent", "planned", "unplanned"
@@ -75,8 +77,7 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
     if after:
         after = _with_run_options(after, params, host)
     _verify_signed_spec(params, host)
-    if params["check_source"] and after:
-        _require_rollback_source(after, host, records)
+    after, note = _prepare_rollback(after, params, host, records)
     if after and (params["state"] == ROLLED_BACK or (params["state"] == DONE and after.is_retry)):
         warnings = unpin(after, host, records)
     if after != before and not host.predicted:
@@ -84,10 +85,13 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
     follow_phase(host, after)
     is_unmarked = params["state"] in (DONE, ABSENT) and _update_mark(params, host, records)
     result = _publish(after, after != before or is_unmarked, host, warnings)
+    if note:
+        result["rollback_note"] = note
     if after is None or params["state"] != ROLLING_BACK:
         return result
+    of_toolkit = restore_toolkit(after, host, records)
     units, of_pass = roll_back(after, params, host, records)
-    result = with_warnings(result, [*result.get("warnings", ()), *of_pass])
+    result = with_warnings(result, [*result.get("warnings", ()), *of_toolkit, *of_pass])
     return {**result, "changed": after != before or any(unit["changed"] for unit in units), "units": units}
 
 
@@ -110,14 +114,31 @@ def _verify_signed_spec(params: Mapping[str, Any], host: Host) -> None:
         verify_spec(PredictedHost(host), params["signed_spec"])
 
 
-def _require_rollback_source(record: Record, host: Host, records: StateFiles) -> None:
-    """Raise unless the earlier driver's source, if there was a driver, is still allowed and still offers it."""
+def _prepare_rollback(
+    record: Record | None, params: Mapping[str, Any], host: Host, records: StateFiles
+) -> tuple[Record | None, str]:
+    """Check or choose the driver of a rollback. Return the record, and how that driver differs from the earlier one."""
+    if record is None:
+        return None, ""
+    note = _require_rollback_source(record, params, host, records) if params["check_source"] else ""
+    is_preview = host.predicted and record.phase in MID_CHANGE
+    if params["state"] == ROLLING_BACK or is_preview:
+        follow_phase(host, record)  # with its downloads, the host needs no mirror
+        return choose_driver(record, host, records, is_signed=bool(params["signed_spec"]))
+    return record, note
+
+
+def _require_rollback_source(record: Record, params: Mapping[str, Any], host: Host, records: StateFiles) -> str:
+    """Raise unless the earlier driver's source is still allowed and offers a driver. Return `describe_choice` of it."""
     if not record.driver:
-        return
+        return ""
     repository = check_repository(NVIDIA_DRIVER, record.accepted["units"].get(NVIDIA_DRIVER, {}))
     if refusal := source_refusal(NVIDIA_DRIVER, repository, host, records, Origin.ROLLOUT):
         raise Refused(f"The host could not roll back to its driver. {refusal}")
-    require_source(record.driver, host, records)
+    request: dict[str, Any] = {**record.driver, "packager": record.packager}
+    if params.get("new_driver") is not None:
+        request.update(may_substitute=True, new_driver=params["new_driver"])
+    return describe_choice(record, require_source(request, host, records))
 
 
 def _returned(params: Mapping[str, Any], host: Host) -> dict[str, Any] | None:
@@ -206,6 +227,10 @@ def _first_record(phase: str, drained: bool, last: Record | None, host: Host, re
     loaded = loaded_driver(host)
     driver = {"version": loaded.version, "flavour": loaded.flavour} if loaded else None
     record = Record(phase, drained, "", driver, _accepted_section(host, records), clients=tuple(idle_clients(host)))
+    if phase == APPLYING:
+        record = record._replace(toolkit=read_toolkit(host))
+    if loaded:
+        record = record._replace(packager=read_packager(host, loaded.version))
     if last and (last.phase == ROLLED_BACK or (last.phase == DRAINING and last.is_retry)):
         return record._replace(pinning=last.pinning, is_retry=True)  # a signed rollback's pin is still in place
     if loaded and phase == APPLYING:

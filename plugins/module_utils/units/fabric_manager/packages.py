@@ -162,6 +162,7 @@ def _install_manager(
         tuple(moves),
         hold=True,
         may_go=REMOVABLE,
+        removal_advice=_advise_on_removal,
         instead_of=moves[program],
         renamed=True,
         effects=requirement.effects,
@@ -169,6 +170,15 @@ def _install_manager(
         schedules=schedules,
     )
     return install_packages(builder, observed, history, request)
+
+
+def _advise_on_removal(removed: list[str]) -> str:
+    if not any(name.startswith("nvidia-kernel-common") for name in removed):
+        return ""
+    return (
+        "Ubuntu's Fabric Manager fits only its server driver. Set repository in nvidia-driver, in a section with both "
+        "units, to get NVIDIA's. If NVIDIA lacks this version, also set version to one that it has."
+    )
 
 
 def _nvlink5_not_offered(observed: Packages, unavailable: list[str]) -> str:

@@ -61,6 +61,7 @@ class Installation(NamedTuple):
     own_key: bool = False
     key_steps: str = ""
     companions: Companions = Companions()
+    rollback_packager: str = ""  # during a rollback, the packager to return to
 
 
 def choose_packages(
@@ -90,12 +91,16 @@ def choose_packages(
         )
     elif not choice.new_kernel or target.allow_new_kernel:
         following = _next_signed_kernel(installation, choice)
-        module = _signed_module(target, installation, history, following, choice.version) if following else ()
-        if module is not None:
-            return choice._replace(unlocked=(*choice.unlocked, *module))
+        if not following:
+            return choice
+        if signed := _signed_choice(target, installation, history, following, choice.version):
+            return choice._replace(unlocked=(*choice.unlocked, *signed.unlocked))
+        fix = "Choose a branch that has one, or retry once the archive has it."
+        if fitting := _signed_choice(target, installation, history, following, version=""):
+            fix = f"Boot that kernel and use driver {fitting.version}, which has one."
         problem = (
             f"Driver {choice.version} has no signed module for the installed kernel {following}, which would boot next "
-            f"without a driver. Choose another version, or remove that kernel: apt-get remove linux-image-{following}"
+            f"without a driver. {fix}"
         )
     else:
         problem = (
@@ -163,16 +168,15 @@ def _next_signed_kernel(installation: Installation, choice: Choice) -> str:
     return newest if choice.set.module and newest != own else ""
 
 
-def _signed_module(
+def _signed_choice(
     target: Target, installation: Installation, history: History, kernel: str, version: str
-) -> tuple[Wanted, ...] | None:
-    """Return the package with a kernel's signed module of this driver version, or None if none is offered."""
+) -> Choice | None:
+    """Return the driver of this version, or the newest for "", that has a signed module for a kernel, or None."""
     sets, offered = _offered_sets(target, installation, history, kernel)
     signed = tuple(package_set for package_set in sets if package_set.module)
-    choice = choose(
+    return choose(
         signed, offered, installation.packages, target.branch, version, module_drivers(history, sets, offered)
     )
-    return choice.unlocked if choice else None
 
 
 def _obstacle(target: Target, installation: Installation, choice: Choice) -> str:
@@ -273,14 +277,14 @@ def _offered_sets(
 ) -> tuple[tuple[PackageSet, ...], tuple[Offer, ...]]:
     """Return the target's package sets for a kernel, and what the index offers of them.
 
-    Other packagers' sets count only if the installed driver's packager does not offer the target.
+    Other packagers' sets count only if the installed driver's packager, or a rollback's, does not offer the target.
     """
     packages, is_open = installation.packages, target.flavour == OPEN
     before = versions_before_change(packages, history)
     sets = continuing_sets(packages.distribution, before, target.branch, is_open, kernel, installation.signed)
     names = candidate_names(sets, kernel_images(packages))
     offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets))
-    packager = installed_packager(packages.distribution, before)
+    packager = installation.rollback_packager or installed_packager(packages.distribution, before)
     own = tuple(package_set for package_set in sets if package_set.packager == packager)
     if choose(_without_modules(own), offered, packages, target.branch, target.version):
         return own, offered

@@ -87,7 +87,7 @@ def with_companions(
     packages = observed.packages
     if packages is None:
         return choice
-    of_ubuntu = _is_of_ubuntu(choice.set.driver)
+    of_ubuntu = is_of_ubuntu(choice.set.driver)
     behind = left_behind(packages.installed, choice.version)
     moves, is_complete = _find_moves(builder, observed, history, behind, choice.version, of_ubuntu, refreshed)
     if not is_complete:
@@ -100,7 +100,7 @@ def with_companions(
 def with_removed_companions(choice: Choice, before: Mapping[str, str], packages: Packages, history: History) -> Choice:
     """Add those that an interrupted transaction removed to split or rejoin them. The others have plain successors."""
     earlier = {name: Package(name, version) for name, version in before.items()}
-    of_ubuntu = _is_of_ubuntu(choice.set.driver)
+    of_ubuntu = is_of_ubuntu(choice.set.driver)
     for companion in COMPANIONS:
         is_removed = companion.installed(earlier) and not companion.installed(choice.installed)
         if is_removed and (companion.is_split(choice.version) or companion.daemon in earlier):
@@ -156,7 +156,7 @@ def catch_up(
         refreshed = ""
         if _needed(observed, behind):
             refreshed = refresh(builder, packages, history)
-        of_ubuntu = _is_of_ubuntu(packages.installed)
+        of_ubuntu = is_of_ubuntu(packages.installed)
         moves, _is_complete = _find_moves(builder, observed, history, behind, version, of_ubuntu, refreshed)
         if not moves or (with_driver and _without_swaps(packages, moves)):
             return False
@@ -208,14 +208,14 @@ def require_offered(builder: PlanBuilder, observed: Companions, history: History
     behind = _needed(observed, left_behind(packages.installed, version))
     if behind:
         refreshed = refresh(builder, packages, history)
-        _find_moves(builder, observed, history, behind, version, _is_of_ubuntu(packages.installed), refreshed)
+        _find_moves(builder, observed, history, behind, version, is_of_ubuntu(packages.installed), refreshed)
 
 
 def _needed(observed: Companions, companions: tuple[Companion, ...]) -> tuple[Companion, ...]:
     return tuple(companion for companion in companions if companion.service in observed.needed)
 
 
-def _is_of_ubuntu(names: Iterable[str]) -> bool:
+def is_of_ubuntu(names: Iterable[str]) -> bool:
     """Return whether these packages are those of a server driver from Ubuntu's archive."""
     return any("-server" in name for name in names)
 

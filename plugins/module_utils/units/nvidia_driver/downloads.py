@@ -59,7 +59,9 @@ def _trial_steps(target: Target, choice: Choice | None, observed: State, history
     else:
         catch_up(trial, observed.companions, history, observed.library or "", is_loaded=False, with_driver=False)
         if observed.missing_components and installation:
-            plan_components(trial, observed.missing_components, installation, history)
+            plan_components(
+                trial, observed.missing_components, installation, history, is_default=observed.drives_desktop
+            )
     if observed.kernels and observed.kernels.is_required and not (choice and choice.set.prebuilt):
         plan_headers(trial, observed.kernels, history)
     return trial.plan().steps
@@ -74,15 +76,17 @@ def _steps_for_other_daemons(choice: Choice, packages: Packages, history: Histor
     return trial.plan().steps
 
 
-def rollback_downloads(choice: Choice, is_open: bool, packages: Packages, history: History) -> list[Command]:
-    """Return the downloads for a return to the chosen driver.
+def rollback_downloads(
+    choice: Choice, installed: str, is_open: bool, packages: Packages, history: History
+) -> list[Command]:
+    """Return the downloads for a return to the chosen driver, which stands for the `installed` version.
 
     No resolver can preview a transaction that follows another. The rollback needs the driver's installed packages, and
     what a request for its exact version would add today: newer builds, the rest of its set, its pin and dnf's locks.
     """
     inventory = read_inventory(packages, history, DRIVER_GLOBS).packages
     packages = packages._replace(installed={**packages.installed, **inventory})
-    driver = driver_names(inventory, choice.version)
+    driver = driver_names(inventory, installed)
     beside = [name for name in inventory if any(fnmatchcase(name, glob) for glob in (*MAY_GO, f"{PIN}*"))]
     without_libraries = {name: package for name, package in packages.installed.items() if name not in LIBRARIES}
     possible = _possible_daemons(choice.version, packages._replace(installed=without_libraries), history)

@@ -58,6 +58,8 @@ DNF_MODULE = "nvidia-driver"  # of dnf
 DOWNLOADED = "downloaded packages"  # in History.targets
 # Packages that have the driver's version on rpm systems but do not depend on the driver.
 INDEPENDENT = re.compile(r"fabric|fmdrv|nscq|imex|nvsdm|nvlink")
+# Packagers divide the same files differently and do not declare it, so dpkg would stop halfway.
+OVERWRITE = ("-o", "Dpkg::Options::=--force-overwrite")
 
 # dnf keeps a few versions of each, and removes the oldest that is not running.
 OLD_KERNELS = ("kernel", "kernel-*", "kernel[0-9]*")
@@ -141,7 +143,8 @@ def _continue_installation(
     if leaves_prebuilt(packages, choice):
         gap = f"{UNIT}: Driver {choice.version} has no prebuilt module for this kernel, so DKMS builds it."
         warnings.append(f"{gap} The host keeps DKMS for later drivers, also in a rollback.")
-    if old not in ("", choice.set.packager):
+    changes_packager = old not in ("", choice.set.packager)
+    if changes_packager and choice.set.packager != installation.rollback_packager:
         gap = f"{UNIT}: The host has {old}, but no repository offers them for {target.request}."
         warnings.append(f"{gap} It changes to {choice.set.packager}.")
         if old == NVIDIA and not target.version:
@@ -164,6 +167,7 @@ def _continue_installation(
         return None
     added = (want for want in components if want.name not in dict(choice.unlocked))
     choice = choice._replace(unlocked=(*choice.unlocked, *added), warning=" ".join(warnings))
+    choice = choice._replace(changes_packager=changes_packager)
     return with_pin(choice, bool(target.version), packages, history)
 
 
@@ -402,7 +406,7 @@ def _install_with_pin(
         for step in pin_builder.plan().steps:
             pending = (*step.schedules, INSTALL_FOLLOW_UP, *pin_lock)
             builder.add(step._replace(disruption=request.disruption, interrupts=interrupts, schedules=pending))
-    _add_transaction(builder, transaction, choice.warning)
+    _add_transaction(builder, transaction, choice)
     return pin if pin.stuck else outcome
 
 
@@ -411,16 +415,24 @@ def _without_pins(packages: Packages) -> Packages:
     return packages._replace(installed=installed)
 
 
-def _add_transaction(builder: PlanBuilder, transaction: Plan, warning: str) -> None:
-    """Add the transaction's plan, with the warning on the step that installs the driver."""
+def _add_transaction(builder: PlanBuilder, transaction: Plan, choice: Choice) -> None:
+    """Add the transaction's plan, in which the step that installs the driver is adapted to the choice."""
     installing = [step for step in transaction.steps if INSTALL_FOLLOW_UP in step.schedules][-1:]
     for step in transaction.steps:
         if step in installing:
-            builder.add(step._replace(warning=f"{warning} {step.warning}".strip()))
+            builder.add(_as_chosen(step, choice))
         else:
             builder.add(step)
     builder.note(*transaction.notes)
     builder.warn(*transaction.warnings)
+
+
+def _as_chosen(step: Step, choice: Choice) -> Step:
+    """Return the installation with the choice's warning. A new packager may take over the old one's files."""
+    if choice.changes_packager and step.argv[:1] == ("apt-get",):
+        note = f"{step.note} The new packages take over the files that they share with installed ones."
+        step = step._replace(argv=("apt-get", *OVERWRITE, *step.argv[1:]), note=note)
+    return step._replace(warning=f"{choice.warning} {step.warning}".strip())
 
 
 def _download_first(observed: Packages, history: History, choice: Choice, steps: tuple[Step, ...]) -> list[Step]:

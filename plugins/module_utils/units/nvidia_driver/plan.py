@@ -161,7 +161,9 @@ def _plan_additions(builder: PlanBuilder, target: Target, observed: State, histo
     """Plan what the installed driver lacks: requested components, and modules for the next kernels."""
     is_complete = is_installed(target, observed) and INSTALL_FOLLOW_UP not in history.follow_ups
     if is_complete and observed.missing_components and observed.installation:
-        plan_components(builder, observed.missing_components, observed.installation, history)
+        plan_components(
+            builder, observed.missing_components, observed.installation, history, is_default=observed.drives_desktop
+        )
     if observed.kernels:
         plan_headers(builder, observed.kernels, history)
 

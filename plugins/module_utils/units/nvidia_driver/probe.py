@@ -9,7 +9,7 @@ from collections.abc import Collection
 
 from ...engine.host import Host
 from ...engine.plan import History, follow_ups
-from ...engine.predicted_host import deferred
+from ...engine.predicted_host import deferred, is_known
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import NotKnownYet, StepFailed
 from ...nvidia import driver, gpu_operator
@@ -31,6 +31,7 @@ from ...system.packages.locks import locks_to_record, packages_with_locks, recor
 from ...system.packages.model import Packages, dpkg_query, is_driver_version, newest, parse_dpkg, parse_rpm, rpm_query
 from ...system.packages.probe import probe_packages, query_database
 from ...system.packages.sources import Request, probe_source
+from ...system.rollout_record import ROLLING_BACK, read_record
 from ...system.systemd.probe import has_unit, is_active, probe_service, probe_systemd
 from ...tenants.account import is_in_rollout, read_tenants
 from ...tenants.model import Kind
@@ -39,7 +40,8 @@ from ...tenants.waivers import read_waivers
 from .archive_pin import probe_pin
 from .choice import Installation
 from .companions import has_stray_service, is_unfinished, probe_companions
-from .components import missing_components
+from .components import missing_components, missing_defaults
+from .desktop import drives_desktop
 from .headers import Kernels, has_module, kernel_globs, probe_kernels
 from .needrestart import probe_needrestart
 from .persistence import probe_persistence
@@ -48,7 +50,7 @@ from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
 from .settings import Settings
 from .source import SOURCE, InstalledDriver, source_request
 from .state import State, is_installed, is_on_disk, target_of
-from .target import INSTALL_FOLLOW_UP, MODULE_NAMES, ModuleFile, Target, parse_modinfo
+from .target import INSTALL_FOLLOW_UP, MODULE_NAMES, ModuleFile, Target, host_gpus, parse_modinfo
 from .upkeep import (
     BLACKLIST,
     IN_TREE_DRIVERS,
@@ -168,6 +170,9 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
                 modules=_loaded_modules(host, history), stale=_existing_uvm_nodes(host), locks=locks
             )
         observed = observed._replace(on_disk=read_module_file(host), modules=_loaded_modules(host, history))
+        if settings.components is None:
+            is_desktop = drives_desktop(host, host_gpus(observed.gpus), has_driver=observed.library is not None)
+            observed = observed._replace(drives_desktop=is_desktop)
     except NotKnownYet as error:
         return _after_predicted_install(host, observed, error.after, history)
     target, _notes = target_of(settings, observed)
@@ -210,7 +215,16 @@ def with_installation(host: Host, observed: State, installed: bool, history: His
         has_loaded_own = bool(observed.loaded) and uses_dkms(installation.packages.installed)
         key_steps = dkms_key_steps(host, has_loaded_own)
         installation = installation._replace(own_key=not key_steps, key_steps=key_steps)
+    if not installed or INSTALL_FOLLOW_UP in history.follow_ups:
+        installation = installation._replace(rollback_packager=_rollback_packager(host))
     return observed._replace(installation=installation)
+
+
+def _rollback_packager(host: Host) -> str:
+    record = deferred(read_record, host)
+    if is_known(record) and record and record.phase == ROLLING_BACK:
+        return record.packager
+    return ""
 
 
 def _with_upkeep_state(host: Host, observed: State, history: History) -> State:
@@ -333,10 +347,14 @@ def _with_packages(host: Host, target: Target, observed: State, version: str) ->
     globs = (*companion_globs(host), *(f"{stem_of(name)}*" for name in components))
     rows = parse(query_database(host, query((*names, *globs, *MODULE_GLOBS, *kernel_globs(host)))))
     packages = newest(rows)
+    has_smi = bool(host.which("nvidia-smi"))
+    missing = missing_defaults(distro, packages, version, has_smi=has_smi, drives_desktop=observed.drives_desktop)
+    if not observed.drives_desktop:
+        missing += missing_components(components, packages, version)
     return observed._replace(
         packages=packages,
         mismatched_packages=mismatched_packages(sets, rows, version),
-        missing_components=missing_components(components, packages, version),
+        missing_components=missing,
     )
 
 

@@ -41,7 +41,7 @@ class Settings(NamedTuple):
     """If `open` is None, the GPUs decide the kernel module flavour. An empty `version` is any in the branch.
 
     If `hold` is None, existing package locks stay as they are. If `allow_new_kernel` is None, only the headers
-    of `hold` or of a first installation may bring a kernel.
+    of `hold` or of a first installation may bring a kernel. If `components` is None, a desktop gets `display`.
     """
 
     branch: str
@@ -51,7 +51,7 @@ class Settings(NamedTuple):
     repository: Repository | None = None
     allow_new_kernel: bool | None = None
     persistence_mode: bool | None = None
-    components: tuple[str, ...] = ()
+    components: tuple[str, ...] | None = None
     hold_kernel: bool = True
 
 
@@ -77,7 +77,7 @@ def check(given: dict[str, Any]) -> Settings:
         check_repository(UNIT, wire),
         wire.get("allowNewKernel"),
         persistence_mode=wire.get("persistenceMode"),
-        components=_check_components(wire.get("components", [])),
+        components=_check_components(wire["components"]) if "components" in wire else None,
         hold_kernel=wire.get("holdKernel", True),
     )
 

@@ -16,10 +16,10 @@ from ...nvidia import companion_builds
 from ...nvidia.companions import FABRIC, NVLSM, left_behind
 from ...nvidia.driver import OPEN
 from ...nvidia.fabric import Board, read_board
-from ...nvidia.package_choice import candidate_names, choose
+from ...nvidia.package_choice import Choice, candidate_names, choose
 from ...nvidia.package_globs import package_globs
 from ...nvidia.package_lineage import continuing_sets, installed_packager
-from ...nvidia.package_names import NVIDIA
+from ...nvidia.package_names import NVIDIA, ubuntu_packager
 from ...nvidia.repositories import driver_repository
 from ...system.kernel.modules import running_release
 from ...system.packages.model import Package, Packages
@@ -27,7 +27,7 @@ from ...system.packages.probe import probe_packages
 from ...system.packages.repository import Repository
 from ...system.packages.source_files import ManagedSource
 from ...system.packages.sources import Request, indexed_offers
-from .companions import Companions
+from .companions import Companions, is_of_ubuntu
 from .successors import versions_before_change
 from .target import Target
 
@@ -59,7 +59,7 @@ def source_request(
             return _offers_new_driver(host, packages, target, companions, history)
         # Ubuntu's archive drops old branches, which is no reason to move an installed driver to NVIDIA's packages.
         stays = packages.distribution.is_ubuntu and not setting.url
-        if not stays and _offered_version(host, packages, target, "", {}) is None:
+        if not stays and _offered_driver(host, packages, target, "", {}) is None:
             return False
         return _offers_companions(host, packages, driver, companions, _managed_board(host, history))
 
@@ -71,10 +71,11 @@ def _offers_new_driver(
 ) -> bool:
     """Return whether the index offers the target, and the needed companions at its version."""
     before = versions_before_change(probe_packages(host, package_globs(host), NVIDIA_DRIVER), history)
-    version = _offered_version(host, packages, target, target.version, before)
-    if version is None:
+    choice = _offered_driver(host, packages, target, target.version, before)
+    if choice is None:
         return False
-    return _offers_companions(host, packages, InstalledDriver(version, {}), companions, Board())
+    chosen = {name: Package(name, version) for name, version in choice.wanted}
+    return _offers_companions(host, packages, InstalledDriver(choice.version, chosen), companions, Board())
 
 
 def _offers_companions(
@@ -89,6 +90,9 @@ def _offers_companions(
         lacking.add(FABRIC)
     for companion in sorted(lacking):
         offered = indexed_offers(host, packages.manager, companion.names(version), every=True)
+        if companion is FABRIC and packages.distribution.is_ubuntu and not is_of_ubuntu(driver.packages):
+            # Ubuntu's build depends on its server series, which would replace this driver.
+            offered = tuple(offer for offer in offered if ubuntu_packager(*offer) == NVIDIA)
         if not companion_builds.is_offered(companion, offered, version):
             return False
     if board.is_switched and board.managers:
@@ -96,18 +100,17 @@ def _offers_companions(
     return True
 
 
-def _offered_version(
+def _offered_driver(
     host: Host, packages: Packages, target: Target, version: str, before: Mapping[str, str]
-) -> str | None:
-    """Return the version of the target's branch that the index would install over the packages `before`, or None."""
+) -> Choice | None:
+    """Return the driver of the target's branch that the index would install over the packages `before`, or None."""
     is_open, kernel = target.flavour == OPEN, running_release(host)
     sets = continuing_sets(packages.distribution, before, target.branch, is_open, kernel, signed=False)
     if installed_packager(packages.distribution, before) == NVIDIA:
         sets = tuple(package_set for package_set in sets if package_set.packager == NVIDIA)
     streams = any(package_set.stream for package_set in sets)
     offered = indexed_offers(host, packages.manager, candidate_names(sets), every=streams)
-    choice = choose(sets, offered, packages, target.branch, version)
-    return choice.version if choice else None
+    return choose(sets, offered, packages, target.branch, version)
 
 
 def _managed_board(host: Host, history: History) -> Board:

@@ -44,7 +44,8 @@ class State(NamedTuple):
     stale: tuple[str, ...] = ()  # unified memory nodes that exist while their module is to be loaded
     packages: Mapping[str, Package] = {}  # its main ones, companions and kernels, if the requested driver is on disk
     mismatched_packages: tuple[Package, ...] = ()  # driver packages whose version differs from the library's
-    missing_components: tuple[str, ...] = ()  # the packages of `components` that the driver on disk lacks
+    missing_components: tuple[str, ...] = ()  # the packages of `components` and nvidia-smi that the driver lacks
+    drives_desktop: bool = False  # read only if `components` is not set
     usage: DriverUsage | None = None  # read only if the loaded driver is not the requested one
     installation: Installation | None = None  # read only if the packages must be checked
     signature_requirement: str = ""  # why the kernel rejects unsigned modules; read only before loading one
@@ -71,7 +72,8 @@ def target_of(settings: Settings, observed: State) -> tuple[Target, tuple[str, .
         is_open = observed.loaded.flavour == OPEN
     flavour = flavour_for(branch, is_open, gpus, settings.version)
     hold, allow_new_kernel = bool(settings.version or settings.hold), bool(settings.allow_new_kernel)
-    target = Target(settings.branch, flavour.name, settings.version, hold, allow_new_kernel, settings.components)
+    components = ("display", "graphics") if observed.drives_desktop else settings.components or ()
+    target = Target(settings.branch, flavour.name, settings.version, hold, allow_new_kernel, components)
     has_choice = all(len(generation(gpu.device).flavours) > 1 for gpu in gpus)
     return target._replace(is_default_flavour=is_open is None and has_choice), flavour.notes
 

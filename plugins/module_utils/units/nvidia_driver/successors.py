@@ -20,7 +20,7 @@ from ...nvidia.package_lineage import METAPACKAGES, RPM_X_DRIVER, SIGNED_MODULES
 from ...nvidia.package_names import NVIDIA, PIN, suse_generation, ubuntu_packager
 from ...system.packages.index import offers
 from ...system.packages.inventory import Inventory, read_inventory
-from ...system.packages.model import Offer, Packages, Wanted, is_driver_version, upstream, version_key
+from ...system.packages.model import Offer, Package, Packages, Wanted, is_driver_version, upstream, version_key
 from .companions import Companions
 from .target import branch_of, has_proprietary_module
 
@@ -50,6 +50,7 @@ MAY_GO = (
     "libnvidia-egl-*",
     "linux-*s-nvidia-???-*",
 )
+FIRMWARE = "nvidia-firmware"
 KEEP = "keep"  # a follow-up for each package of the old driver, which an interrupted transaction may have removed
 
 
@@ -103,6 +104,8 @@ def with_successors(
         lost += lost_metapackages
 
     replaced = (*successors, *_obsolete_names(old, orphans, choice.version))
+    if packages.distribution.is_ubuntu:
+        replaced += _other_packagers_firmware(installed, choice.set.packager)
     metapackages += _transitional_metapackage(choice, packages, history)
     extended = _with_replacements(choice, (*successors.values(), *metapackages), replaced)
     may_go: tuple[str, ...] = (*old.modules, *orphans, *MAY_GO)
@@ -138,6 +141,12 @@ def _obsolete_names(old: _OldDriver, orphans: list[str], version: str) -> list[s
     """Return the packages to remove without a successor. An earlier driver's orphans go only if they are in the way."""
     obsolete = [name for name in orphans if name in old.current or re.search(METAPACKAGE, name)]
     return obsolete + [name for name in old.modules if _is_of_other_branch(name, version)]
+
+
+def _other_packagers_firmware(installed: Mapping[str, Package], packager: str) -> tuple[str, ...]:
+    """Return the firmware whose files this packager ships too, now or with an update. Nothing declares that."""
+    firmware = [package for package in installed.values() if package.name.startswith(FIRMWARE)]
+    return tuple(package.name for package in firmware if ubuntu_packager(package.name, package.version) != packager)
 
 
 def _with_replacements(choice: Choice, new: tuple[Wanted, ...], replaced: tuple[str, ...]) -> Choice:
@@ -284,10 +293,10 @@ def _transitional_metapackage(choice: Choice, packages: Packages, history: Histo
     return list(find_successors([name], choice, False, packages, history).values())
 
 
-def not_offered_again(choice: Choice, is_open: bool, packages: Packages, history: History) -> list[str]:
-    """Return the installed packages that a return to the chosen driver would lose, once they have been replaced."""
+def not_offered_again(choice: Choice, version: str, is_open: bool, packages: Packages, history: History) -> list[str]:
+    """Return the packages of the installed `version` that a later return to the chosen driver would lose."""
     inventory = read_inventory(packages, history, DRIVER_GLOBS)
-    driver = [name for name, package in inventory.packages.items() if upstream(package.version) == choice.version]
+    driver = [name for name, package in inventory.packages.items() if upstream(package.version) == version]
     names = [name for name in driver if not any(re.search(kind, name) for kind in (MODULE, TOOLS, SEPARATE, PIN))]
     successors = find_successors(names, choice, is_open, packages._replace(installed={}), history)
     return _losses([name for name in names if name not in successors], driver, inventory)

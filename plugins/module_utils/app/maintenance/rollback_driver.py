@@ -1,0 +1,71 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Decide which driver a rollback installs. It keeps the packager, although that may have dropped the version."""
+
+from __future__ import annotations
+
+from ...engine.host import Host
+from ...engine.state_files import StateFiles
+from ...engine.unit_names import NVIDIA_DRIVER
+from ...nvidia.driver import library_version
+from ...nvidia.package_choice import Choice
+from ...nvidia.package_lineage import installed_packager
+from ...nvidia.package_names import NVIDIA, driver_globs, ubuntu_packager
+from ...system.distribution import distribution
+from ...system.packages.probe import probe_packages
+from ...system.rollout_record import Record
+from ...units.nvidia_driver.successors import FIRMWARE
+from ...units.nvidia_driver.target import INSTALL_FOLLOW_UP
+from .driver_source import find_source
+from .rollback import selects
+
+
+def read_packager(host: Host, version: str) -> str:
+    """Return who packaged the host's present or earlier driver of this version, or "" on a host without apt."""
+    distro = distribution(host)
+    if distro.family != "debian":
+        return ""
+    installed = probe_packages(host, driver_globs(distro), NVIDIA_DRIVER).installed
+    versions = {name: package.version for name, package in installed.items()}
+    for name, build in versions.items():
+        if name.startswith(FIRMWARE) and name.endswith(version):  # Ubuntu's firmware outlasts its driver
+            return ubuntu_packager(name, build)
+    return installed_packager(distro, versions)
+
+
+def choose_driver(record: Record, host: Host, records: StateFiles, *, is_signed: bool) -> tuple[Record, str]:
+    """Return the record with the driver that a rollback would install now, and `describe_choice` of it."""
+    driver, current = record.rollback_driver, records.accepted_units().get(NVIDIA_DRIVER)
+    if not (driver and current and distribution(host).is_known):
+        return record, ""
+    library = library_version(host) or ""
+    if library == driver["version"] and INSTALL_FOLLOW_UP not in records.history(NVIDIA_DRIVER).follow_ups:
+        return record, ""
+    record = record._replace(packager=record.packager or read_packager(host, driver["version"]))
+    earlier = record.accepted["units"].get(NVIDIA_DRIVER, {})
+    if earlier.get("repository") not in (None, current.get("repository")) and record.packager in ("", NVIDIA):
+        return record, ""  # the index shows what the earlier source offers only after a pass has restored it
+    has_failed_driver = current != earlier and selects(current, {**driver, "version": library}, host)
+    request = {
+        **driver,
+        "packager": record.packager,
+        "may_substitute": not is_signed,
+        "new_driver": library if has_failed_driver else "",
+    }
+    choice = find_source(request, host, records)
+    if choice and choice.version != driver["version"]:
+        record = record._replace(substitute=choice.version)
+    return record, describe_choice(record, choice)
+
+
+def describe_choice(record: Record, choice: Choice | None) -> str:
+    """Return how the driver of a rollback differs from the earlier one, or "" if it does not."""
+    if record.driver is None or choice is None:
+        return ""
+    gone = f"Driver {record.driver['version']} is no longer among {record.packager or 'the offered packages'}"
+    if choice.version != record.driver["version"]:
+        return f"{gone}, so a rollback takes the branch's newest, {choice.version}."
+    if record.packager not in ("", choice.set.packager):
+        return f"{gone}, so a rollback changes the packager and takes {choice.set.packager}."
+    return ""

@@ -21,7 +21,7 @@ options:
       - C(fingerprint) is the key's full fingerprint, and is required. A key with another fingerprint is refused, and
         further keys in the same file are not installed.
       - C(suite) and C(components) describe an apt repository that is not flat. Other package managers ignore them.
-      - For a flat mirror whose server cannot resolve C(./) in a path, set only C(suite), to V(/).
+      - If you will add a list of your own for the same flat mirror, set only C(suite), to V(./).
       - If a file on the host already defines the same repository, that file and its key are used instead.
       - A source that was added is updated when the option changes, and removed with the option or the unit.
       - Its files are named C(bcd-nvidia-driver), C(bcd-nvidia-container-toolkit) or C(bcd-kubernetes). Installed

@@ -26,6 +26,9 @@ KEYS = (
     *(Field(name, name, (str,)) for name in ("url", "key", "fingerprint", "suite")),
     Field("components", "components", (list,)),
 )
+# The vendors' guides write a flat apt repository's suite as /, and apt takes ./ for another repository. The vendors'
+# servers resolve it, but a mirror in an object store may not, so a mirror gets it only on request.
+OWN_SUITE = "./"
 
 
 class Repository(NamedTuple):
@@ -46,7 +49,8 @@ class Repository(NamedTuple):
         """Return the repository with the vendor's values for those that the setting leaves out."""
         if self.url:
             return self
-        return vendor._replace(key=self.key or vendor.key, fingerprint=self.fingerprint or vendor.fingerprint)
+        key = self.key or vendor.key
+        return vendor._replace(key=key, fingerprint=self.fingerprint or vendor.fingerprint, suite=OWN_SUITE)
 
 
 def _coerce(value: Any) -> Any:
@@ -115,7 +119,7 @@ def _suite_problem(repository: Repository) -> str:
     """Return the first error in an apt repository's suite and components, or ""."""
     if not (repository.suite or repository.components):
         return ""
-    if repository.url and repository.suite == "/" and not repository.components:
+    if repository.url and repository.suite == OWN_SUITE and not repository.components:
         return ""
     if not (repository.url and repository.suite and repository.components):
         return "repository.suite and repository.components must be set together, and with repository.url."

@@ -4,9 +4,8 @@
 """The files that define a package source: those that bcd writes, and the host's own definitions of the same source.
 
 If two files give one address different Signed-By keys, apt stops reading all sources. An existing definition is
-therefore used as it is and never duplicated. One that the site adds later is harmless, whatever its key, because the
-vendors' guides write the suite as `/`, bcd writes `./`, and apt takes those for two repositories. Sharing the guides'
-key file would not do: their `gpg --dearmor -o` stops at a file that exists.
+therefore used as it is and never duplicated. One that the site adds later from a vendor's guide is harmless,
+because of `OWN_SUITE`. Sharing the guide's key file would not do: its `gpg --dearmor -o` stops at a file that exists.
 """
 
 from __future__ import annotations
@@ -46,7 +45,7 @@ ZYPPER_LAYOUT = SourceLayout(ZYPPER_FOLDER)
 class ManagedSource(NamedTuple):
     """The names of a unit's source. `title` is for messages and dnf, and `excludes` are kept from dnf's updates.
 
-    `group` is the step group of its steps. `flat_suite` is the suite of an apt repository that names none.
+    `group` is the step group of its steps.
     """
 
     unit: str
@@ -54,7 +53,6 @@ class ManagedSource(NamedTuple):
     title: str
     excludes: str = ""
     group: str = "repository"
-    flat_suite: str = "./"  # the paths in NVIDIA's indexes begin with ./ too, so its servers and mirrors resolve it
 
     @property
     def follow_up(self) -> str:
@@ -84,7 +82,7 @@ def render_source(source: ManagedSource, repository: Repository, manager: str) -
     if repository.fingerprint:
         head += f"{PINNED}{repository.fingerprint}\n"
     if manager == "apt":  # the one-line format, which every apt reads
-        suite = " ".join((repository.suite or source.flat_suite, *repository.components))
+        suite = " ".join((repository.suite or "/", *repository.components))
         return f"{head}deb [signed-by={source.key_path(manager)}] {repository.url} {suite}\n"
     lines = [f"[{source.id}]", f"name={source.title}", f"baseurl={repository.url}", "enabled=1"]
     if repository.signs_metadata and manager != "zypper":

@@ -61,7 +61,7 @@ def test_a_stock_host_gets_the_source_with_only_the_pinned_key():
     assert promises.check_is_truthful(UNIT, lambda: host, SETTINGS).state == "converged"
     assert host.running == f"{VERSION} open"
     assert host.text(KEY_FILE) == KEY
-    assert host.text(SOURCE).endswith(f"\ndeb [signed-by={KEY_FILE}] {URL} ./\n")
+    assert host.text(SOURCE).endswith(f"\ndeb [signed-by={KEY_FILE}] {URL} /\n")
     host.asked.clear()
     promises.second_pass_is_quiet(UNIT, host, SETTINGS)
     assert not {"GET", "apt-cache"} & {argv[0] for argv in host.asked}
@@ -79,9 +79,9 @@ def test_the_source_goes_with_the_setting_or_the_unit(settings):
     assert (apt_files(host), host.running) == ({}, f"{VERSION} open")
 
 
-def test_a_mirror_can_do_without_the_dot():
-    host = converged({**SETTINGS, "repository": {**MIRROR, "suite": "/"}})
-    assert host.text(SOURCE).endswith(f"] {URL} /\n")
+def test_a_mirror_gets_the_dot_on_request():
+    host = converged({**SETTINGS, "repository": {**MIRROR, "suite": "./"}})
+    assert host.text(SOURCE).endswith(f"] {URL} ./\n")
 
 
 def test_the_files_follow_the_setting():

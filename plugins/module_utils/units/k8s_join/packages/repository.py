@@ -9,7 +9,7 @@ import re
 
 from ....engine.unit_names import K8S_JOIN as UNIT
 from ....system.distribution import Distribution
-from ....system.packages.repository import Repository
+from ....system.packages.repository import OWN_SUITE, Repository
 from ....system.packages.source_files import PINNED, ManagedSource
 
 REPOSITORY_ID = "bcd-kubernetes"
@@ -27,15 +27,14 @@ OLDEST_MINOR = 24  # the first minor that has a repository
 
 def managed_source(minor: str) -> ManagedSource:
     """Return the names of the source for a minor release such as "1.31"."""
-    # pkgs.k8s.io resolves ./ in a path, but nothing requires that of its mirrors.
-    return ManagedSource(UNIT, REPOSITORY_ID, f"Kubernetes {minor}".strip(), EXCLUDED, PACKAGES_GROUP, flat_suite="/")
+    return ManagedSource(UNIT, REPOSITORY_ID, f"Kubernetes {minor}".strip(), EXCLUDED, PACKAGES_GROUP)
 
 
 def default_repository(minor: str, distro: Distribution) -> Repository:
     """Return the repository that is used without the `repository` setting. Its key is not pinned."""
     base = f"https://pkgs.k8s.io/core:/stable:/v{minor}"
     if distro.family == "debian":
-        return Repository(f"{base}/deb/", f"{base}/deb/Release.key", suite="./")
+        return Repository(f"{base}/deb/", f"{base}/deb/Release.key", suite=OWN_SUITE)
     return Repository(f"{base}/rpm/", f"{base}/rpm/repodata/repomd.xml.key")
 
 

@@ -22,6 +22,7 @@ from ...system.packages.preview import SERVICES
 from ...system.packages.probe import probe_packages
 from ...system.packages.repair import DPKG_FAILED
 from ...system.packages.upgrade import upgrade_for
+from ...system.systemd.steps import REEXECUTE, restart_if_active
 
 TIMEOUT = 7200.0  # seconds for months of updates, with a DKMS build for each kernel
 # systemctl then ignores the starts and stops of the packages' scripts. Unlike a policy-rc.d, this also covers rpm, and
@@ -116,11 +117,11 @@ def _restart_essential_services(host: Host, before: Packages, after: Packages) -
     Both start helpers from disk that may not work with the old process, and the host must stay reachable.
     """
     sshd = "ssh.service" if before.manager == "apt" else "sshd.service"
-    restarts = {"systemd": ("daemon-reexec",), "openssh-server": ("try-restart", sshd)}
-    for name, arguments in restarts.items():
+    restarts = {"systemd": REEXECUTE, "openssh-server": restart_if_active(sshd)}
+    for name, restart in restarts.items():
         package = after.installed.get(name)
         if package and package.whole and package != before.installed.get(name):
-            host.apply(run(("systemctl", *arguments), f"Restart {name}"))
+            host.apply(restart)
 
 
 def _describe(before: Packages, after: Packages) -> str:

@@ -91,7 +91,7 @@ findings:
           V(gpu-operator), V(holds), V(device-plugin), V(releases) and V(events).
         - The checks of training hosts are V(rdma), V(memlock), V(acs) and V(imex).
         - The checks of system updates are V(driver-upgrades), V(driver-locks), V(driver-components),
-          V(kernel-updates) and V(next-kernel).
+          V(kernel-updates), V(next-kernel) and V(old-kernels).
         - V(gpu-requests) finds the containers and device plugins that get no GPU because only CDI is allowed.
         - V(runtimes) finds a drop-in of bcd that overrides your settings of containerd or CRI-O.
         - V(account) lists the checks that the current account could not run.

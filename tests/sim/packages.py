@@ -286,7 +286,9 @@ def _control(one: Offered) -> str:
 
 
 def apt_mark(root: str, argv: list[str]) -> Answer:
-    """apt-mark hold|unhold|showhold."""
+    """apt-mark hold|unhold|showhold. Every package counts as automatically installed."""
+    if argv[:1] in (["auto"], ["showmanual"]):
+        return 0, "", ""
     here = installed(root)
     if argv[:1] == ["showhold"]:
         return 0, "".join(f"{name}\n" for name in sorted(here) if here[name]["held"]), ""

@@ -25,7 +25,7 @@ from tests.real.packages.stock_archives import UBUNTU_KERNELS, archives
 from tests.unit.fakes.whole_host import WholeHost, load
 
 SECURE_BOOT = "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c"
-QUERIES = {"dpkg-query", "apt-cache", "-qa", "-C", "search", "-s", "--assumeno", "--dry-run"}
+QUERIES = {"dpkg-query", "apt-cache", "-qa", "-C", "search", "showmanual", "-s", "--assumeno", "--dry-run"}
 UPDATES = {
     "apt": ("apt-get update", "apt-get -y dist-upgrade"),
     "dnf": ("dnf makecache", "dnf -y upgrade"),
@@ -74,14 +74,17 @@ class ImageManager(Manager):
     def __init__(self, root, name):
         self.folder, self.image, self.answers = name, IMAGES[name], {}
         super().__init__(root, self.image.like)
-        self.repositories = archives()
         self.distribution = self.distribution._replace(os_release=self.image.os_release)
         self.write("/etc/apt/sources.list", "")
         for path in self.path("/etc").glob("**/*.repo"):
             path.unlink()
         self.write("/etc/dpkg/dpkg.cfg", "force-unsafe-io\n")
+        self._install_image()
+
+    def _install_image(self):
+        self.repositories = archives()
         command = "dpkg -i {}/*.deb" if self.name == "apt" else "rpm -i {}/*/*.rpm"
-        self.check("sh", "-c", command.format(f"/repositories/{name}/image"))
+        self.check("sh", "-c", command.format(f"/repositories/{self.folder}/image"))
 
     def write(self, inside, text):
         if text != self.read(inside):
@@ -126,15 +129,15 @@ class StockHost(WholeHost):
     As on the real systems, dpkg has DKMS build for every kernel with headers, and rpm only for the running one.
     """
 
-    def __init__(self, root, name, secure_boot=False, without=()):
+    def __init__(self, root, name, secure_boot=False, without=(), manager=ImageManager):
         super().__init__()
-        self.real, self.secure_boot, self.has_own_key = ImageManager(root, name), secure_boot, False
+        self.real, self.secure_boot, self.has_own_key = manager(root, name), secure_boot, False
         self.release, self.modules, self.dkms_driver, self.packages = "", {}, None, []
         for source in (source for source in self.real.image.sources if source not in without):
             self.real.enable(source)
         for path in [path for path in self.files if path.startswith("/lib/modules/")]:
             del self.files[path]
-        key = Answer(200, (archives() / "key.asc").read_text(), "OK")
+        key = Answer(200, (self.real.repositories / "key.asc").read_text(), "OK")
         self.sites[f"{vendor.CUDA}/{'/x86_64/'.join(self.real.image.cuda)}"] = key
         self.sites[f"{vendor.TOOLKIT}/gpgkey"] = key
         if secure_boot:
@@ -210,12 +213,15 @@ class StockHost(WholeHost):
         for name, version in self.packages:
             for release in self.kernels():
                 if name.startswith("linux-modules-nvidia") and name.endswith(release):
-                    self.modules[release] = SIGNED_DRIVERS[release], "Canonical Ltd."
+                    self.modules[release] = self._signed_driver(name, release), "Canonical Ltd."
                 elif re.fullmatch(r"kmod-nvidia-(open|\d.*)", name) and SIGNED_DRIVERS[release] == upstream(version):
                     self.modules[release] = upstream(version), "The distribution"
                 elif "-kmp-" in name and version_key(re.split("_k|-", version)[1]) <= version_key(release[:-8]):
                     self.modules[release] = upstream(version), "SUSE"
         self._show_module()
+
+    def _signed_driver(self, _package, release):
+        return SIGNED_DRIVERS[release]
 
     def _build(self, release):
         if self.dkms_driver and self.exists(f"/lib/modules/{release}/build"):

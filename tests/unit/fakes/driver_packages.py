@@ -97,7 +97,8 @@ def dpkg(host: FakeHost, argv: tuple[str, ...]) -> Answer:
 
 def apt_mark(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     held = _machine(host).held
-    (held.update if argv[1] == "hold" else held.difference_update)(argv[2:])
+    if argv[1] in ("hold", "unhold"):
+        (held.update if argv[1] == "hold" else held.difference_update)(argv[2:])
     return Answer(0, "")
 
 

@@ -263,7 +263,8 @@ def _transact(host: FakeHost, come: dict[str, str], gone: list[str]) -> None:
 
 def apt_mark(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     shelf = of(host)
-    (shelf.held.update if argv[1] == "hold" else shelf.held.difference_update)(argv[2:])
+    if argv[1] in ("hold", "unhold"):
+        (shelf.held.update if argv[1] == "hold" else shelf.held.difference_update)(argv[2:])
     return Answer(0, "")
 
 

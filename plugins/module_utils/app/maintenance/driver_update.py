@@ -67,7 +67,7 @@ def _require_repair(host: Host, kernel: str) -> None:
     if "ModuleMissing" in boot.problems and version_key(boot.release or "") > version_key(kernel):
         raise StepFailed(
             f"No driver that the settings allow has a prebuilt module for kernel {boot.release}, which boots next. "
-            "Roll out a newer version or branch, or remove that kernel."
+            "Roll out a newer version or branch, or run this again once the repositories have that module."
         )
 
 

@@ -159,6 +159,15 @@ def unhold(names: tuple[str, ...]) -> tuple[str, ...]:
     return ("apt-mark", "unhold", *names)
 
 
+def manual_query(names: Iterable[str]) -> tuple[str, ...]:
+    """Return the query for those of the packages that are installed, and marked as manually installed."""
+    return ("apt-mark", "showmanual", *names)
+
+
+def mark_auto(names: Iterable[str]) -> tuple[str, ...]:
+    return ("apt-mark", "auto", *names)
+
+
 def held_names(history: History) -> set[str]:
     """Return all the host's held packages, not only a unit's."""
     return {package.name for package in parse_dpkg(history.ask(QUERY_ALL).out) if package.held}

@@ -20,6 +20,7 @@ from ...errors import Refused
 from ...formats.text import join_first
 from .backends import backend_for, download_command, installed_query, is_installed, keeping_downloads
 from .index import REFRESHED, is_fresh, not_offered, refresh
+from .kernel_marks import mark_follow_ups, mark_steps, names_to_mark, pending_marks
 from .locks import foreign_locks, lock_of, managed_locks, record_locks, unlock_command
 from .model import (
     InstallOutcome,
@@ -59,7 +60,7 @@ class InstallRequest(NamedTuple):
     lift: str = ""  # dnf: a repository whose excludes are ignored
     stream: tuple[str, str] | None = None  # dnf: a module, and its stream to enable
 
-    # The options of the installation's step. `completes` and `barrier` move to the locking step, if one follows.
+    # The options of the installation's step. `completes` and `barrier` move to the last step that follows it.
     ok: tuple[int, ...] = ()  # replaces the manager's exit statuses that mean success
     effects: tuple[Effect, ...] = ()
     disruption: Disruption = "none"
@@ -199,7 +200,7 @@ def _report_obstacle(
 def _plan_change(
     builder: PlanBuilder, observed: Packages, history: History, change: _Change, stream_steps: tuple[Step, ...]
 ) -> None:
-    """Plan to enable the stream, lift the locks, run the transaction and set the locks."""
+    """Plan to enable the stream, lift the locks, run the transaction, mark its kernel and set the locks."""
     request = change.request
     prediction, unlock_builder = Prediction(observed), PlanBuilder()
     lifted = _lift_for(unlock_builder, prediction, history, change.versions, request.disruption)
@@ -207,16 +208,25 @@ def _plan_change(
 
     effects = prediction.change(_incoming(observed, change.order, change.transaction), change.removed)
     completes = tuple(follow_up("hold", name) for name in lifted if name in change.removed)
-    if not to_lock:
-        completes += request.completes
+    to_mark = names_to_mark(history, dict((*change.due, *change.transaction.dependencies)))
+    to_mark += [name for name in pending_marks(history) if name not in change.removed]
     install_step = _transaction_step(observed, change)._replace(
-        effects=(*effects, *request.effects), completes=completes, barrier=request.barrier and not to_lock
+        effects=(*effects, *request.effects),
+        schedules=(*request.schedules, *mark_follow_ups(to_mark)),
+        completes=completes,
     )
 
     # The locks and the stream stay as they are for as long as the transaction waits for a service's users.
     interrupts = interrupted_services(change.versions)
-    for step in (*stream_steps, *unlock_builder.plan().steps, install_step):
-        builder.add(step._replace(argv=with_downloads(observed, step.argv), interrupts=interrupts, reloads=True))
+    steps = [
+        step._replace(argv=with_downloads(observed, step.argv), interrupts=interrupts, reloads=True)
+        for step in (*stream_steps, *unlock_builder.plan().steps, install_step)
+    ]
+    steps += mark_steps(to_mark)
+    if not to_lock:
+        last = steps.pop()
+        steps.append(last._replace(completes=(*last.completes, *request.completes), barrier=request.barrier))
+    builder.add(*steps)
     _hold(builder, prediction, history, to_lock, request.completes, request.barrier)
 
 
@@ -240,7 +250,6 @@ def _transaction_step(observed: Packages, change: _Change) -> Step:
         action,
         ok=request.ok or backend.installed_ok,
         disruption=request.disruption,
-        schedules=request.schedules,
     )
     if change.preview is not None:
         step = step._replace(diff=as_diff(change.preview, observed))
@@ -299,7 +308,8 @@ def settle_holds(
 ) -> None:
     """Plan to lock the installed packages that lack their lock, completing the follow-ups in that step.
 
-    These are the named packages if `hold` is set, and any whose lock an interrupted pass lifted.
+    These are the named packages if `hold` is set, and any whose lock an interrupted pass lifted. The marks that such a
+    pass left pending are set first.
     """
     if builder.has_failed(history):
         _restore_locks(builder, observed, history)
@@ -308,6 +318,8 @@ def settle_holds(
         for name, package in observed.installed.items()
         if not package.held and ((hold and name in names) or follow_up("hold", name) in history.follow_ups)
     )
+    for step in mark_steps(pending_marks(history)):
+        builder.add(step if due else step._replace(completes=(*step.completes, *completes)))
     if due:
         if _missing_lock_plugin(observed):
             refresh(builder, observed, history)

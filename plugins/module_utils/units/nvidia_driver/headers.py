@@ -30,6 +30,7 @@ from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages
+from ...system.packages.kernel_marks import mark_steps, pending_marks
 from ...system.packages.model import Offer, Package, Packages, Wanted, version_key
 from ...system.packages.probe import detect_manager, probe_packages
 from .kernel_packages import PROXMOX, find_headers, headers_package
@@ -124,7 +125,10 @@ def _attempt_headers(builder: PlanBuilder, kernels: Kernels, missing: list[Wante
             missing = _without_new_kernels(builder, kernels, missing, history)
             is_planned = _plan_transaction(trial, kernels, _offered_headers(kernels, missing, history), history)
         steps = trial.plan().steps if is_planned else _builds(kernels)
-        builder.add(*(step._replace(tries=ATTEMPT, optional=True) for step in steps))
+        # A guard that skips the transaction must skip the steps after it too.
+        builder.add(*(step._replace(tries=ATTEMPT, optional=True, reloads=is_planned) for step in steps))
+    if not is_planned:
+        builder.add(*mark_steps(pending_marks(history)))
     if missing:
         names = " ".join(wanted.name for wanted in missing)
         builder.warn(
@@ -185,7 +189,8 @@ def _install_headers(builder: PlanBuilder, kernels: Kernels, metapackages: list[
     if lacking:
         message = (
             f"{UNIT}: Cannot install the headers for {lacking}, so that kernel would boot without the driver. Add its "
-            "headers to the repositories, reinstall them, or remove the kernel."
+            "headers to the repositories, or reinstall them. If a newer kernel has superseded it, run the reboot "
+            "playbook with a new bcd_reboot_request and -e bcd_reboot_update_system=true."
         )
         not_offered(builder, f"Install the headers for {lacking}", message, refreshed)
 

@@ -541,6 +541,7 @@ def test_system_updates_are_reported_only_with_evidence() -> None:
     assert of("gpu-requests") == []
     assert of("runtimes") == []
     assert of("driver-upgrades") == of("driver-locks") == of("kernel-updates") == of("next-kernel") == []
+    assert of("old-kernels") == []
     assert [level for level, _message in of("next-kernel", next_boot=NextBoot("6", has_module=True))] == ["ok"]
 
 

@@ -78,6 +78,7 @@ from .dcgm import probe_dcgm
 from .driver_components import probe_lost_components
 from .driver_locks import probe_driver_locks
 from .gpu_requests import probe_gpu_requests
+from .old_kernels import probe_old_kernels
 from .runtimes import check_runtimes
 from .state import (
     FAILURE,
@@ -145,6 +146,7 @@ def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
         gpus=_probe_part(probe_gpus, host),
         waiting_kernel=_probe_part(waiting_kernel, host),
         upgrades=_probe_part(probe_upgrades, host),
+        old_kernels=_probe_part(probe_old_kernels, host),
         driver_locks=_probe_part(probe_driver_locks, host),
         lost_components=_probe_part(probe_lost_components, host),
         dcgm=_probe_part(probe_dcgm, host),

@@ -68,4 +68,5 @@ UPGRADE_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {
     "driver-components": lambda snapshot: lost_components(snapshot.lost_components),
     "kernel-updates": kernel_updates,
     "next-kernel": next_kernel,
+    "old-kernels": lambda snapshot: (CheckResult(WARNING, warning) for warning in snapshot.old_kernels),
 }

@@ -137,3 +137,21 @@ def test_the_changes_of_a_release_are_found_and_repaired(version, commit, tmp_pa
         assert check_runtimes(host) == ()
         assert values(host)[f"{NVIDIA}.options.SystemdCgroup"] is True
         assert values(host).items() >= {**values(host_with(version, site)), "enable_cdi": True}.items()
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("site", SITES)
+def test_the_default_runtime_keeps_the_limits_of_pods_and_is_undone(version, site):
+    host = host_with(version, SITES[site])
+    go(UNIT, host, ONLY)
+    before = values(host)
+    earlier = f"containerd.runtimes.{before['containerd.default_runtime_name']}"
+
+    assert go(UNIT, host, {**ONLY, "defaultRuntime": True}).state == "converged"
+    after = values(host)
+    assert after["containerd.default_runtime_name"] == "nvidia"
+    assert after[f"{NVIDIA}.base_runtime_spec"] == before[f"{earlier}.base_runtime_spec"]
+
+    assert go(UNIT, host, None).state == "converged"
+    assert values(host) == before

@@ -144,10 +144,12 @@ def _make_nvidia_default(managed: Table, cri: Table, *, kube: bool) -> None:
     earlier = runtimes_of(cri).get(default_runtime(cri), {})
     if not str(earlier.get("runtime_type")).startswith(RUNC_TYPES):
         return
+    own = runtimes_of(cri).get(NVIDIA, {})
+    inherited = {key: earlier[key] for key in POD_SETTINGS if earlier.get(key) and not own.get(key)}
+    if inherited:
+        deep_update(managed, {"containerd": {"runtimes": {NVIDIA: inherited}}})
     systemd = kube or uses_systemd_cgroup(cri)
-    if NVIDIA not in runtimes_of(cri):
-        runtimes_of(managed)[NVIDIA].update({key: earlier[key] for key in POD_SETTINGS if earlier.get(key)})
-    elif uses_systemd_cgroup(cri, NVIDIA) != systemd:  # no pod starts with another driver than the kubelet's
+    if own and uses_systemd_cgroup(cri, NVIDIA) != systemd:  # no pod starts with another driver than the kubelet's
         _set_option(managed, cri, NVIDIA, SYSTEMD_CGROUP, systemd)
 
 

@@ -84,6 +84,10 @@ options:
   driver:
     description: Settings of the nvidia-driver unit, which a package source must offer.
     type: dict
+  toolkit:
+    description: The same for the container-toolkit unit.
+    type: dict
+    version_added: 1.4.0
   update_driver:
     description: Whether to check or to install the newest release of the applied driver.
     type: str
@@ -188,6 +192,7 @@ OPTIONS = {
     "baseline": {"type": "dict"},
     "restore": {"type": "dict"},
     "driver": {"type": "dict"},
+    "toolkit": {"type": "dict"},
     "update_driver": {"type": "str", "choices": ["check", "install"]},
     "update_system": {"type": "str", "choices": ["check", "install"]},
     "clients": {"type": "str", "choices": ["pause", "restore"]},

@@ -166,7 +166,7 @@ def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result 
             guard_options = options._replace(ignore_containers=not takes_gpus)
             if _may_repair(facts.next_boot.problems, units):  # it is checked again before the reboot
                 guard_options = guard_options._replace(ignore_next_boot=True)
-            reason = _skip_reason(facts, guard_options, read_needs(plan, options), changes_driver)
+            reason = _skip_reason(facts, guard_options, read_needs(plan, options, facts.applied), changes_driver)
         state = state._replace(skip_reason=reason)
     return Assessment(
         state,

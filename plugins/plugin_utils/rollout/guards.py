@@ -157,7 +157,7 @@ def obstacle(
     """
     if not facts.is_probed:
         return facts.probe_error
-    needs = read_needs(plan or {}, options)
+    needs = read_needs(plan or {}, options, facts.applied)
     tenants = without_paused(facts.tenants, facts)
     waivers = options.waivers | cordon_waiver(facts, options.kubernetes != "ignore")
     if _may_list_nothing(facts, reboots) or (before and is_half_changed(before)):

@@ -5,10 +5,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
-from ...module_utils.app.run.summary import waits_for
+from ...module_utils.app.run.summary import steps_left, waits_for
 from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import (
     CONTAINER_TOOLKIT,
@@ -84,7 +84,15 @@ def layout_wait(result: SectionResult) -> str:
     return str(result.get("ansible_facts", {}).get(WAITS) or "")
 
 
-def read_needs(plan: SectionResult, options: Options) -> Needs:
+def _only_updates_toolkit(unit: UnitResult, options: Options, applied: Collection[str]) -> bool:
+    """Return whether the unit is a configured toolkit that changes its version, which restarts no runtime."""
+    if unit["unit"] != CONTAINER_TOOLKIT or CONTAINER_TOOLKIT not in applied:
+        return False
+    settings = options.settings.get(CONTAINER_TOOLKIT) or {}
+    return bool(settings.get("version")) and all(step["disruption"] == "none" for step in steps_left(unit))
+
+
+def read_needs(plan: SectionResult, options: Options, applied: Collection[str]) -> Needs:
     """Return the needs of the units that the rollout applies."""
     units = selected(plan, options)
     waiting = [unit for unit in units if waits_for(unit, "Busy")]
@@ -92,7 +100,7 @@ def read_needs(plan: SectionResult, options: Options) -> Needs:
     actions = [(ACTIONS[name], wait.get("gpus")) for name, wait in waits if "gpus" in wait or name == FABRIC_MANAGER]
     if layout_wait(plan):
         actions.append((Action.REPARTITION, None))
-    names = frozenset(unit["unit"] for unit in waiting)
+    names = frozenset(unit["unit"] for unit in waiting if not _only_updates_toolkit(unit, options, applied))
     leaves = any(unit["unit"] == K8S_JOIN and unit["removal"] for unit in waiting)
     return Needs(
         waiting=names,

@@ -52,7 +52,7 @@ def plan_and_assess(ops: Operations, facts: Facts, options: Options) -> tuple[Se
 def select_clients(facts: Facts, plan: SectionResult, options: Options) -> tuple[Facts, Options]:
     """Select the clients that the options let this plan pause, beside those that the probe has selected."""
     facts, options = with_servers_paused(facts, options)
-    if CONTAINER_TOOLKIT in read_needs(plan, options).waiting:
+    if CONTAINER_TOOLKIT in read_needs(plan, options, facts.applied).waiting:
         return with_all_containers_paused(facts, options)
     return facts, options
 
@@ -181,6 +181,9 @@ class Rollout(Sequence):
         if assessment.changes_driver:
             self.heed_window()
             self.ops.once(lambda link: link.say("Downloading the driver", prints=False))
+        toolkit = self.options.settings.get(CONTAINER_TOOLKIT) or {}
+        if CONTAINER_TOOLKIT in assessment.changing and toolkit.get("version"):
+            stop_if(problem_of(self.ops.module("_maintenance", toolkit=toolkit)), REFUSED)
         target = check_driver(self.ops, assessment, self.options, check=False)
         stop_if(problem_of(target), REFUSED)
         stop_if(cdi_obstacle(target, self.facts, self.options))

@@ -10,7 +10,7 @@ import pytest
 from tests.unit.app.run.test_gather import gather_section
 from tests.unit.fakes.driver_machine import STAMP
 from tests.unit.lived_in.host import NAME, TOOLKIT
-from tests.unit.lived_in.maintenance import assert_done, patch
+from tests.unit.lived_in.maintenance import assert_done, patch, snapshot
 from tests.unit.lived_in.test_gpu_units import on
 from tests.unit.lived_in.test_left_out_units import apply
 from tests.unit.lived_in.test_skipped_hosts import CONTAINERS, new_driver
@@ -44,6 +44,31 @@ def test_a_rollout_names_the_version_that_waits_for_containers(host, site, admin
     assert host.version_of(TOOLKIT.name) == NEW
     assert host.faults() == []
     assert gather_section(host)[0]["container-toolkit"]["version"] == NEW
+
+
+@on("docker")
+def test_a_new_version_pauses_only_the_containers_with_a_gpu(host, site, admin, capsys):
+    apply(admin, toolkit(version=OLD))
+    assert "Docker must restart" not in site.run("rollout", section=toolkit(version=NEW)).summary
+    capsys.readouterr()
+
+    assert_done(site.run("rollout", section=toolkit(version=NEW), restart_workloads=True))
+
+    assert "database" not in capsys.readouterr().out
+    assert host.version_of(TOOLKIT.name) == NEW
+
+
+@on("docker")
+def test_a_rollout_refuses_a_missing_version_before_any_change(host, site, admin):
+    apply(admin, toolkit())
+    host.remove(STAMP)
+    before = snapshot(host)
+
+    run = site.run("rollout", section={**toolkit(version="1.99.0"), **new_driver(host)}, restart_workloads=True)
+
+    assert "provides version 1.99.0" in run.stats["failed"][NAME]
+    assert snapshot(host) == before
+    assert_done(site.run("rollout", section=toolkit(version=NEW), restart_workloads=True))
 
 
 @on("docker")

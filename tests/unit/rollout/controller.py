@@ -71,6 +71,7 @@ def _operation_name(call: Call) -> str:
                 "baseline",
                 "patch",
                 "driver",
+                "toolkit",
                 "applied",
                 "spec_units",
                 "kept_drain",

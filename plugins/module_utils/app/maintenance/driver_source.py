@@ -12,9 +12,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
-from ...engine.file_steps import ensure_absent, ensure_file
 from ...engine.host import Host
-from ...engine.observations import File
 from ...engine.outcome import Outcome
 from ...engine.plan import History, Plan, PlanBuilder, Unit
 from ...engine.predicted_host import PredictedHost
@@ -35,8 +33,7 @@ from ...system.kernel.modules import running_release
 from ...system.kernel.secure_boot import signature_requirement
 from ...system.packages.index import offers, refresh
 from ...system.packages.model import Packages, upstream
-from ...system.packages.probe import detect_manager, probe_packages
-from ...system.packages.sources import MANAGERS, existing_files, index_source
+from ...system.packages.probe import probe_packages
 from ...units.nvidia_driver import archive_pin
 from ...units.nvidia_driver import state as driver_state
 from ...units.nvidia_driver.companions import probe_companions, require_offered
@@ -50,9 +47,7 @@ from ...units.nvidia_driver.successors import not_offered_again, versions_before
 from ...units.nvidia_driver.target import branch_of
 from ...units.nvidia_driver.unit import UNIT as DRIVER
 from .downloads import discard_unless_mid_change, download, downloading_run, resume_downloads
-
-# In the order in which they are added. Each manager's key and source file may share a path with another's.
-SOURCE_FILES = tuple(dict.fromkeys((archive_pin.PATH, *map(SOURCE.key_path, MANAGERS), *map(SOURCE.path, MANAGERS))))
+from .source_trial import raise_failure, source_on_trial
 
 
 class Rollback(NamedTuple):
@@ -182,7 +177,7 @@ def require_source(driver: Mapping[str, Any], host: Host, records: StateFiles) -
     outcome = converge(Goal(unit, driver), host, records)
     if owner and outcome.failure:
         discard_unless_mid_change(host)
-    _raise_failure(outcome)
+    raise_failure(outcome)
     what = f"driver {driver['version']} for a rollback"
     download(host, owner, outcome.extra_results.get("downloads", ()), what, has_rollback=True)
     return _choice_of(outcome)
@@ -195,22 +190,18 @@ def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles)
     index. A real run refreshes the index, and has the settings' repository in place only while it checks.
     """
     trial = PredictedHost(host) if host.predicted else host
-    before = {} if host.predicted else existing_files(host, *SOURCE_FILES)
     owner = downloading_run(host)
     unit = DRIVER._replace(plan=_plan_target, guard=None, recorded=False)
     if owner:
         resume_downloads(host, owner, settings)
         unit = unit._replace(probe=_probe_for_downloads, plan=partial(_plan_target, downloads=True))
-    try:
+    with source_on_trial(host, records, SOURCE, archive_pin.PATH):
         outcome = converge(Goal(unit, settings), trial, records.in_memory())
-        _raise_failure(outcome)
+        raise_failure(outcome)
         if outcome.pending:  # the repository cannot be read
             raise StepFailed(outcome.pending[0].message)
         version = str(outcome.extra_results.get("version", ""))
         download(host, owner, outcome.extra_results.get("downloads", ()), f"driver {version}", driver=dict(settings))
-    finally:
-        if not host.predicted and existing_files(host, *SOURCE_FILES) != before:
-            _raise_failure(converge(Goal(RESTORE, before), host, records.in_memory()))
     return version
 
 
@@ -244,30 +235,3 @@ def _plan_target(settings: Settings, observed: driver_state.State, history: Hist
         if downloads and choice and not builder.plan().steps:
             plan_downloads(builder, target, choice, observed, history)
     return builder.plan()
-
-
-def _probe_files(host: Host, _before: Any, _history: History) -> tuple[Packages, dict[str, File]]:
-    distro = distribution(host)
-    return Packages(detect_manager(host, distro), distro), existing_files(host, *SOURCE_FILES)
-
-
-def _plan_restore(before: Mapping[str, File], observed: tuple[Packages, dict[str, File]], history: History) -> Plan:
-    """Put the source's files back. An earlier source needs its index again, if it still answers."""
-    builder, (packages, files) = PlanBuilder(), observed
-    for path, file in before.items():
-        if files.get(path) != file:
-            ensure_file(builder, path, file.text, files.get(path), mode=file.mode)
-    for path in reversed(files):
-        ensure_absent(builder, path, None if path in before else files[path])
-    path = SOURCE.path(packages.manager)
-    if path in before and files != before:
-        refresh(builder, packages, history, index_source(SOURCE, packages.manager, None, path), changed=True)
-    return builder.plan()
-
-
-RESTORE = UNIT._replace(check=dict, probe=_probe_files, plan=_plan_restore)
-
-
-def _raise_failure(outcome: Outcome) -> None:
-    if outcome.failure is not None:
-        raise StepFailed(outcome.failure.message, retryable=outcome.failure.retryable)

@@ -110,6 +110,11 @@ def _work_under_lease(host: machine.Host, params: Mapping[str, Any]) -> dict[str
         from .clients.pause import change_clients
 
         result.update(change_clients(host, params))
+    if params["toolkit"]:
+        from .toolkit_version import require_toolkit
+
+        with open_host(check_mode=False, what="rollout") as (opened, records):
+            require_toolkit(params["toolkit"], opened, records)
     if params["update_driver"]:
         from .driver_update import update_driver
 

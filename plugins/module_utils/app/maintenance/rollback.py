@@ -13,7 +13,6 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from ...engine.host import Host
-from ...engine.outcome import Outcome
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
@@ -39,6 +38,7 @@ from ..run.ownership import KEPT, TASK, read_owners, save_owners
 from ..run.result import render_unit
 from ..run.summary import UnitRequest
 from .pinning import restore_pinning
+from .source_trial import raise_failure
 
 SELECTING = ("branch", "version", "open", "hold")  # the settings that say which driver, and keep it
 
@@ -187,10 +187,10 @@ def _unpin(record: Record, host: Host, records: StateFiles) -> None:
         wanted = _earlier_settings(record, record.rollback_driver, host)
     settings = check(wanted or {"branch": branch_of(loaded.version)})
     if not settings.version:
-        _raise_failure(restore_pinning(_earlier_pinning(record), settings, loaded, host, records))
+        raise_failure(restore_pinning(_earlier_pinning(record), settings, loaded, host, records))
     if wanted != current:
         request = UnitRequest(NVIDIA_DRIVER, wanted, leaves=wanted is None)
-        _raise_failure(reconcile_unit(request, registry.unit, host, records, "none", EMPTY_CONTEXT))
+        raise_failure(reconcile_unit(request, registry.unit, host, records, "none", EMPTY_CONTEXT))
         save_owners(records, {})
 
 
@@ -204,8 +204,3 @@ def _earlier_pinning(record: Record) -> Pinning | None:
 def _is_signed(host: Host) -> bool:
     section = accepted_config(host).host
     return section is not None and section.signed_spec is not None
-
-
-def _raise_failure(outcome: Outcome) -> None:
-    if outcome.failure:
-        raise StepFailed(outcome.failure.message)

@@ -1,27 +1,55 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Roll back a rollout that gave container-toolkit its first `version`. The earlier settings would keep any version."""
+"""Check container-toolkit's `version` before a rollout, and roll back to packages that no setting had pinned."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from ...engine.host import Host
-from ...engine.plan import History
+from ...engine.plan import History, Plan, PlanBuilder
+from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import StepFailed
 from ...system.distribution import distribution
+from ...system.packages.index import refresh
 from ...system.packages.locks import locks_of, packages_with_locks
+from ...system.packages.sources import plan_source
 from ...system.rollout_record import Record
 from ...units import registry
 from ...units.container_toolkit.locks import PACKAGES
+from ...units.container_toolkit.plan import SOURCE, State, plan
+from ...units.container_toolkit.settings import Settings
 from ...units.container_toolkit.version import installed_version
 from ..run.options import Origin
 from ..run.order import EMPTY_CONTEXT, reconcile_unit
 from ..run.root_lists import RefuseRevoked
 from ..run.summary import UnitRequest
+from .source_trial import raise_failure, source_on_trial
+
+
+def require_toolkit(settings: Mapping[str, Any], host: Host, records: StateFiles) -> None:
+    """Raise StepFailed unless the sources of these wire settings let the host install the toolkit's version."""
+    unit = registry.unit(UNIT)._replace(plan=_plan_check, guard=None, recorded=False)
+    with source_on_trial(host, records, SOURCE):
+        outcome = converge(Goal(unit, settings), host, records.in_memory())
+    raise_failure(outcome)
+    if outcome.pending:  # the repository cannot be read
+        raise StepFailed(outcome.pending[0].message)
+
+
+def _plan_check(settings: Settings, observed: State, history: History) -> Plan:
+    """Plan only the source, the refresh of the index, and the steps that say why the packages cannot change."""
+    builder = PlanBuilder()
+    if observed.packages is None:
+        return builder.plan()
+    source = plan_source(builder, observed.source, history)
+    if not (source.planned or source.stuck or refresh(builder, observed.packages, history)):
+        builder.add(*(step for step in plan(settings, observed, history).steps if step.kind == "fail"))
+    return builder.plan()
 
 
 def read_toolkit(host: Host) -> dict[str, Any] | None:

@@ -342,7 +342,7 @@ def module(host, monkeypatch):
     return lambda **params: run.verify_result(params, False)
 
 
-def test_a_pass_waits_for_a_verification_and_fails_after_120_seconds(host, monkeypatch, tmp_path):
+def test_a_pass_waits_for_a_verification_and_fails_after_ten_minutes(host, monkeypatch, tmp_path):
     def verify_beside_a_pass(*arguments):
         refusal = r"\(gpu_verify, .* after 600 seconds"
         with pytest.raises(lock.LockHeld, match=refusal), lock.host_lock(other, "host_section"):
@@ -353,7 +353,7 @@ def test_a_pass_waits_for_a_verification_and_fails_after_120_seconds(host, monke
     monkeypatch.setattr(run.machine, "open_machine", lambda: host)
     monkeypatch.setattr(run, "verify", verify_beside_a_pass)
     monkeypatch.setattr(lock.rootfs, "open_lock", lambda _path: os.open(tmp_path / "lock", os.O_RDWR | os.O_CREAT))
-    assert (run.verify_result({}, False)["state"], other.now) == ("passed", pytest.approx(120, abs=1))
+    assert (run.verify_result({}, False)["state"], other.now) == ("passed", pytest.approx(600, abs=1))
 
 
 def test_fail_on_sets_the_threshold(host, module):

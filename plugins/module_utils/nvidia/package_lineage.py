@@ -104,7 +104,7 @@ def continuing_sets(
     is_full = "nvidia-driver" in stems and not is_headless
     if packager == UBUNTU_DESKTOP:
         sets.append(ubuntu_signed_set(UBUNTU_DESKTOP, branch, is_open, kernel))
-    if int(branch) < 590 and (packager == NVIDIA or is_full):
+    if int(branch) < 590 and (packager != UBUNTU_DESKTOP or is_full):
         compute = nvidia_compute_set(branch, is_open, with_tools=not is_full)
         sets.insert(len(sets) if is_headless else 0, compute)
     if is_full:

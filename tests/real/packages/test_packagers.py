@@ -9,8 +9,10 @@ import json
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import rollout_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.openpgp import read_keys
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system import rollout_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver import packages, successors
 from tests.real.packages import stock_host
 from tests.real.packages.hosts import administer, converge
 from tests.real.packages.packager_archives import archives, publish
@@ -28,13 +30,13 @@ def stock(tmp_path, monkeypatch):
     """Return a function that gives the site of one stock host."""
     monkeypatch.setattr(stock_host, "archives", archives)
 
-    def make(name, packages=""):
+    def make(name, driver=""):
         host = stock_host.StockHost(tmp_path / "manager", name, without=("restricted", "multiverse"))
         host.settle = lambda: None
         if name == "ubuntu":
             move_on(host, R580)
-        if packages:
-            administer(host, f"apt-get -y install {packages}")
+        if driver:
+            administer(host, f"apt-get -y install {driver}")
             host.boot()
         return Site(host, Administrator(host, monkeypatch), tmp_path)
 
@@ -120,6 +122,22 @@ def test_a_rollback_takes_ubuntus_newest_for_a_superseded_driver(stock, archive,
     assert not [name for name, _version in site.host.packages if "pinning" in name]
     assert not converge_section(site)["changed"]
     assert_healthy(site.host, R580_UPDATE)
+
+
+def test_a_rollback_repairs_a_host_on_which_the_firmware_has_collided(stock, monkeypatch):
+    site = stock("ubuntu")
+    converge_section(site)
+    move_on(site.host, R580_UPDATE, R595)
+    with monkeypatch.context() as released:  # as in 1.3.0
+        released.setattr(rollout_state, "read_packager", lambda *_args: "")
+        released.setattr(rollout_state, "_prepare_rollback", lambda record, *_args: (record, ""))
+        released.setattr(successors, "_other_packagers_firmware", lambda *_args: ())
+        released.setattr(packages, "OVERWRITE", ())
+        assert "The rollback failed too" in roll_out_595(site, rollback=True).summary
+    assert site.host.real.run("apt-get", "check").returncode
+
+    assert roll_out_595(site, rollback=True).stats["rolled_back"]
+    assert_healthy(site.host, R580)
 
 
 def test_a_rollback_returns_from_nvidias_packages_to_the_same_build(stock):

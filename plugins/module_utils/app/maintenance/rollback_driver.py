@@ -13,6 +13,7 @@ from ...nvidia.package_choice import Choice
 from ...nvidia.package_lineage import installed_packager
 from ...nvidia.package_names import NVIDIA, driver_globs, ubuntu_packager
 from ...system.distribution import distribution
+from ...system.packages.model import upstream
 from ...system.packages.probe import probe_packages
 from ...system.rollout_record import Record
 from ...units.nvidia_driver.successors import FIRMWARE
@@ -50,13 +51,23 @@ def choose_driver(record: Record, host: Host, records: StateFiles, *, is_signed:
     request = {
         **driver,
         "packager": record.packager,
-        "may_substitute": not is_signed,
+        "may_substitute": not (is_signed or _is_unpacking_nvidias(host, driver["version"])),
         "new_driver": library if has_failed_driver else "",
     }
     choice = find_source(request, host, records)
     if choice and choice.version != driver["version"]:
         record = record._replace(substitute=choice.version)
     return record, describe_choice(record, choice)
+
+
+def _is_unpacking_nvidias(host: Host, version: str) -> bool:
+    """Return whether dpkg has stopped amid NVIDIA's packages of this version. apt can then only finish those."""
+    distro = distribution(host)
+    if not distro.is_ubuntu:
+        return False
+    installed = probe_packages(host, driver_globs(distro), NVIDIA_DRIVER).installed
+    unfinished = [it for it in installed.values() if not it.whole and upstream(it.version) == version]
+    return any(ubuntu_packager(package.name, package.version) == NVIDIA for package in unfinished)
 
 
 def describe_choice(record: Record, choice: Choice | None) -> str:

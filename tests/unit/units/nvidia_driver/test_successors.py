@@ -222,6 +222,13 @@ def test_leaving_nvidias_packages_needs_a_version(site):
     assert pins(host) == []
 
 
+def test_a_server_that_changes_to_nvidias_packages_stays_headless(site):
+    host = site(HEADLESS, f"={R580}.*24.04")
+    converge(host, {"version": R580})
+    assert "xserver-xorg-core" not in host.packages
+    assert [name for name in host.packages if "firmware" in name] == ["nvidia-firmware-580"]
+
+
 def test_a_driver_that_only_nvidia_has_keeps_the_components(site):
     host = site(UBUNTU_FULL, "-0ubuntu1$|=595.*24.04")
     assert "It changes to NVIDIA's packages" in converge(host, {"branch": "595"}).warnings[0]

@@ -55,6 +55,9 @@ def choose_driver(record: Record, host: Host, records: StateFiles, *, is_signed:
         "new_driver": library if has_failed_driver else "",
     }
     choice = find_source(request, host, records)
+    if choice is None and record.packager and earlier.get("repository"):
+        gap = f"The package index lacks driver {driver['version']}"
+        return record, f"{gap}, so a rollback uses the earlier repository, which may change the packager."
     if choice and choice.version != driver["version"]:
         record = record._replace(substitute=choice.version)
     return record, describe_choice(record, choice)

@@ -41,7 +41,8 @@ def guard_services(host: Host, step: Step) -> str:
     # A monitor keeps the old driver loaded, so the reboot that a driver change then needs restarts it anyway.
     harm = describe_cut_off(host, with_monitors=not step.changes_driver)
     if harm and (step.optional or not _is_drained(host)):
-        return f"Step '{step.action}' waits: it leads to a reload, and {harm}. Stop those containers for one run."
+        advice = "Stop those containers for one run, or let a rollout pause them."
+        return f"Step '{step.action}' waits: it leads to a reload, and {harm}. {advice}"
     return ""
 
 

@@ -72,6 +72,29 @@ def test_a_rollout_refuses_a_missing_version_before_any_change(host, site, admin
 
 
 @on("docker")
+def test_a_waiting_version_is_locked_already(host, admin):
+    apply(admin, toolkit())
+    [unit] = admin.converge(toolkit(version=NEW))["units"]
+    assert "let a rollout pause them" in unit["pending"][0]["message"]
+    assert TOOLKIT.name in host.apt.held
+    assert not admin.converge(toolkit(version=NEW))["changed"]
+
+
+@on("docker")
+@pytest.mark.parametrize("settings", [{}, {"version": NEW}])
+def test_the_spec_of_an_added_toolkit_follows_the_driver_back(host, site, settings):
+    host.machine.cards[0].cuda = f"46@{host.next_version}"
+    given = {"section": {**toolkit(**settings), **new_driver(host)}, "restart_workloads": True}
+    assert site.run("rollout", **given).has_failed
+
+    run = site.run("rollout", rollback=True, **given)
+
+    assert run.stats["rolled_back"] == [NAME], run.summary
+    assert host.version_of(TOOLKIT.name) == OLD
+    assert host.faults() == []
+
+
+@on("docker")
 @pytest.mark.parametrize("earlier", [{}, {"hold": True}, {"version": OLD}])
 def test_a_rollback_restores_the_version_and_the_locks(host, site, admin, earlier):
     apply(admin, toolkit(**earlier))

@@ -15,7 +15,7 @@ from typing import Any
 from ...engine.host import Host
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
+from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
 from ...errors import Refused, StepFailed
 from ...nvidia.driver import OPEN, library_version, loaded_driver
 from ...nvidia.pci import gpus
@@ -24,6 +24,7 @@ from ...system.distribution import distribution
 from ...system.rollout_record import ROLLED_BACK, Pinning, Record
 from ...system.unverified import read_unverified
 from ...units import registry
+from ...units.container_toolkit.cdi_spec import STAMP as CDI_STAMP
 from ...units.gpu_sharing.settings import MPS
 from ...units.nvidia_driver.pinning import is_exact_pin
 from ...units.nvidia_driver.settings import check
@@ -88,6 +89,8 @@ def _restore_section(
             units[NVIDIA_DRIVER] = {**_other_settings(record), **_exactly(record.rollback_driver)}
             if MIG_LAYOUT in current:
                 units.setdefault(MIG_LAYOUT, _added_layout(current[MIG_LAYOUT], record, host))
+            if CONTAINER_TOOLKIT in current and host.exists(CDI_STAMP):  # its CDI spec must follow the driver back
+                units.setdefault(CONTAINER_TOOLKIT, _added_toolkit(current[CONTAINER_TOOLKIT]))
     for unit, owner in read_owners(records).items():
         if owner in (TASK, KEPT):  # also one that a task has added since
             units.setdefault(unit, current[unit])
@@ -104,6 +107,11 @@ def _restore_section(
         **{**record.accepted, "units": units, "owners": owners, "newest": {**others, **record.accepted["newest"]}}
     )
     return units
+
+
+def _added_toolkit(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings of a toolkit that the rollout has added, without those that a rollback undoes."""
+    return {key: value for key, value in settings.items() if key not in ("version", "hold", "defaultRuntime")}
 
 
 def _changes_driver(record: Record, host: Host) -> bool:

@@ -13,7 +13,7 @@ from ...nvidia.package_names import TOOLKIT
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages, refuse_image
 from ...system.packages.model import Offer, Packages, Wanted
-from .locks import installed_names
+from .locks import installed_names, plan_locks
 
 BASE = "nvidia-container-toolkit-base"  # has nvidia-ctk, and is enough for CDI
 # Some depend on each other only by ">=", so a resolver would mix versions. A distribution may have fewer packages.
@@ -59,6 +59,12 @@ def plan_version(
     if missing := sorted(required - builds.keys()):
         message = _describe_missing(version, missing, offered)
         not_offered(builder, f"Install {TOOLKIT[0]} {version}", message, refreshed, retryable=False)
+        return
+    locking = PlanBuilder()
+    if not request.wanted and not history.follow_ups:  # the change may wait for long, and patch day must not pass it
+        plan_locks(locking, True, packages, history)
+    if steps := locking.plan().steps:
+        builder.add(*steps)
         return
     wanted = tuple(Wanted(name, builds[name]) for name in sorted(builds))
     install_packages(builder, packages, history, request._replace(wanted=wanted))

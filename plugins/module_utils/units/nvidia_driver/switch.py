@@ -94,9 +94,9 @@ def wait_if_held(builder: PlanBuilder, target: Target, observed: State, history:
     message = f"{UNIT}: {change} once the GPUs are free: {users}."
     if is_only_default:
         keeps, changes = ("false", "true") if target.flavour == OPEN else ("true", "false")
-        message += (
-            f" Only the default of open differs. Set open: {keeps} to keep the driver, or else {changes}."
-        )
+        message += f" Only the default of open differs. Set open: {keeps} to keep the driver, or else {changes}."
+        if observed.installation:  # no system update may change the driver meanwhile
+            plan_holds(builder, target, observed.installation, history)
     builder.wait("Busy", message)
     return True
 

@@ -165,6 +165,7 @@ def test_the_default_flavour_alone_replaces_no_busy_driver():
     [wait] = go(host, {**TO_580, "hold": True}).pending
 
     assert wait.reason == "Busy"
+    assert host.held
     assert "process 4242 (python3)" in wait.message
     assert "Set open: false to keep the driver" in wait.message
     assert host.packages == packages

@@ -102,7 +102,7 @@ def describe_turn(facts: Facts, options: Options, is_due: bool) -> Lines:
     if options.update_driver and facts.request_reason and NVIDIA_DRIVER in facts.applied:
         lines.append(("Update", f"{NVIDIA_DRIVER}, within its settings."))
     if options.update_system and facts.request_reason:
-        lines.append(("Update", "every package of the system that is not locked."))
+        lines.append(("Update the system", "every package that is not locked."))
     others = set(facts.applied).difference(awaited_units(facts), following_units(facts))
     return (*lines, *following_lines(facts), *restore_lines(others))
 

@@ -60,7 +60,7 @@ def test_neither_a_preview_nor_a_run_without_a_request_updates(host, site):
     before = snapshot(host)
     preview = site.run("reboot", **PATCH_DAY, dry_run=True).printed
     assert "Patch and reboot" in preview
-    assert "every package of the system that is not locked" in preview
+    assert "every package that is not locked" in preview
     assert "Not patched (1)" in site.run("reboot", update_system=True).printed
     assert snapshot(host) == before
 

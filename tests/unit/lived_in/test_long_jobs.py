@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from functools import partial
+from itertools import product
 
 import pytest
 
@@ -73,9 +74,11 @@ def test_a_host_waits_through_other_runs_and_is_then_finished(host, site, job):
     assert_works(site, before)
 
 
-@pytest.mark.parametrize("host", ["slurm", "kubernetes"], indirect=True)
-@pytest.mark.parametrize("job", JOBS)
+@pytest.mark.parametrize(
+    ("host", "job"), [("slurm", "rollout"), *product(["slurm", "kubernetes"], ["patch", "reset"])], indirect=["host"]
+)
 def test_a_run_without_the_setting_returns_the_host_at_once(host, site, job):
+    """test_safeguards.py has the rollout on Kubernetes."""
     run = JOBS[job](site)
     run(keep_draining=True)
     started = site.clock.now

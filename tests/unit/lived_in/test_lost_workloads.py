@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from functools import partial
+from itertools import product
 from math import inf
 
 import pytest
@@ -55,8 +56,14 @@ def server(host):
     return container
 
 
-@pytest.mark.parametrize("fault", ["crashes late", "unhealthy"])
-@pytest.mark.parametrize("job", [driver_change, repair, patch, reset])
+@pytest.mark.parametrize(
+    ("job", "fault"),
+    [
+        case
+        for case in product([driver_change, repair, patch, reset], ["crashes late", "unhealthy"])
+        if case != (patch, "unhealthy")  # test_safeguards.py has that case
+    ],
+)
 def test_a_server_that_computes_but_does_not_work_fails_the_host_until_it_does(site, server, job, fault):
     fields, text = FAULTS[fault]
     run_job = job(site)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from functools import partial
+from itertools import product
 
 import pytest
 
@@ -206,8 +207,14 @@ JOBS = {
 }
 
 
-@pytest.mark.parametrize("kind", JOBS)
-@pytest.mark.parametrize("job", [driver_change, patch, reboot_for_a_unit])
+@pytest.mark.parametrize(
+    ("job", "kind"),
+    [
+        case
+        for case in product([driver_change, patch, reboot_for_a_unit], JOBS)
+        if case != (driver_change, "trains on request")  # test_safeguards.py has that case
+    ],
+)
 def test_what_cannot_start_again_keeps_the_host_untouched(host, site, job, kind):
     run_job = job(site)
     JOBS[kind](host)

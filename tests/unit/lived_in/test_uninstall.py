@@ -5,8 +5,11 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.action._uninstall import ActionModule
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import dra
@@ -178,6 +181,18 @@ def test_a_hold_has_to_be_released(host, admin):
     assert "holds: job_1" in uninstall(host)["msg"]
     hold(host, admin)
     assert_lasts(host)
+
+
+@on("docker")
+def test_the_advised_release_is_limited_to_the_refused_host(host, admin):
+    converge(admin, TOOLKIT)
+    hold(host, admin, "job_1")
+    action = ActionModule.__new__(ActionModule)
+    action._task = SimpleNamespace(become=False)
+
+    result = action._with_notices(run_module(host), {"inventory_hostname": "gpu-07"})
+
+    assert """bcd.converge --limit gpu-07 -e '{"bcd_devices_assignments": []}'""" in result["msg"]
 
 
 @on("kubernetes", "slurm")

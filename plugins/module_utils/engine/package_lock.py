@@ -10,6 +10,7 @@ apt-mark have none. A command takes its locks before it changes a package, so on
 from __future__ import annotations
 
 import re
+import signal
 import time
 from collections.abc import Callable
 
@@ -40,9 +41,13 @@ def run_when_unlocked(run: Callable[[], Answer], argv: tuple[str, ...], timeout:
         return run()
     wait = min(timeout, WAIT_SECONDS)
     deadline = time.monotonic() + wait
+    error = ""
     while True:
         answer = run()
-        error = _lock_error(answer)
+        if strip_env(argv)[0] == "apt-mark" and answer.rc == -signal.SIGPIPE:  # dpkg left before it read its input
+            error = error or "dpkg refuses apt-mark's request"
+        else:
+            error = _lock_error(answer)
         if not error:
             return answer
         if time.monotonic() >= deadline:

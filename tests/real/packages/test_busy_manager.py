@@ -92,8 +92,15 @@ def test_zypper_waits_for_the_process_that_its_lock_names(manager, act):
 def test_the_wait_ends_with_an_error_that_names_the_process(manager, act):
     installer = Installer(manager.path(FRONTEND), seconds=3600)
     with pytest.raises(StepFailed, match=f"after 600 seconds: .* pid {os.getpid()}. Run again when it has finished"):
-        act(f"apt-mark hold {PACKAGE}", installer, ok=(0, 100))
+        act("dpkg --configure -a", installer, ok=(0, 2))
     os.close(installer.lock)
+
+
+def test_apt_mark_is_repeated_if_a_locked_dpkg_closes_its_pipe(monkeypatch):
+    """The real one ends like that only when dpkg wins a race."""
+    answers = iter([Answer(-13, ""), Answer(0, "")])
+    monkeypatch.setattr(package_lock, "RETRY_SECONDS", 0)
+    assert package_lock.run_when_unlocked(lambda: next(answers), ("apt-mark", "hold", PACKAGE), 600).rc == 0
 
 
 @on("ubuntu")

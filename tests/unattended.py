@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 
 import yaml
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.window import parse_windows
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.window import parse_windows
 from tests.manual import FILES
 
 SETTINGS = "group_vars/all/maintenance.yml"

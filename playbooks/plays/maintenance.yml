@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# The plays of rollout, reboot and reset; bcd_playbook says which. Every decision is in plugins/plugin_utils/rollout.
+# The plays of rollout, reboot and reset; bcd_playbook says which. The decisions are in plugin_utils/maintenance.
 ---
 - name: Plan the waves
   hosts: >-

@@ -9,37 +9,58 @@ import secrets
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import replace
 from typing import Any
 
 from ansible.errors import AnsibleActionFail
 from ansible.utils.display import Display
 
+from ..module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT
 from ..plugin_utils.ansible_internals.actions import load_action, remove_temporary_directory
 from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
+from ..plugin_utils.maintenance.model.budget import parse_limit
+from ..plugin_utils.maintenance.model.facts import Facts
+from ..plugin_utils.maintenance.model.options import Options, Section
+from ..plugin_utils.maintenance.model.parse_facts import parse_facts, published_facts
+from ..plugin_utils.maintenance.model.results import problem_of
+from ..plugin_utils.maintenance.remote.host import RemoteHost, client_selection, readiness_timeouts
+from ..plugin_utils.maintenance.report.lines import NEEDS_SPEC
+from ..plugin_utils.maintenance.report.next_steps import NextSteps
+from ..plugin_utils.maintenance.report.preview import describe_abort
+from ..plugin_utils.maintenance.report.summary import host_errors, summary_lines
+from ..plugin_utils.maintenance.run.assessment import (
+    Identity,
+    assess_host,
+    first_probe,
+    invalid_entry,
+    passive_entry,
+    unassessed_entry,
+)
+from ..plugin_utils.maintenance.run.entry import PEER_OPTIONS, Entry
+from ..plugin_utils.maintenance.run.keeper import dismiss_keepers, start_keeper
+from ..plugin_utils.maintenance.run.lease import describe_run, take_lease
+from ..plugin_utils.maintenance.run.ledger import Ledger
+from ..plugin_utils.maintenance.run.link import ActionLink
+from ..plugin_utils.maintenance.run.marks import hosts_to_unmark, mark_host, supersede, unmark_host
+from ..plugin_utils.maintenance.run.planning import plan_run
+from ..plugin_utils.maintenance.run.plays import left_paused
+from ..plugin_utils.maintenance.run.turn import TurnRunner
+from ..plugin_utils.maintenance.run.visit import visit_host
+from ..plugin_utils.maintenance.variables.control_plane import SpecUnits, query_spec_units
+from ..plugin_utils.maintenance.variables.options import (
+    read_max_disruption,
+    read_options,
+    read_reboot_section,
+    read_rollout_section,
+)
 from ..plugin_utils.next_command import typed_words
-from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec
+from ..plugin_utils.node_spec.source import pin_node_spec
 from ..plugin_utils.roles.failure import wants_brief_failure
-from ..plugin_utils.roles.maintenance_settings import SHARED
+from ..plugin_utils.roles.maintenance_settings import SHARED, ChangeOptions, VerificationOptions
 from ..plugin_utils.roles.names import check_names
 from ..plugin_utils.roles.options import read_known_units, read_section_options
 from ..plugin_utils.roles.tags import selection
-from ..plugin_utils.roles.units import read_section, units_of_section
-from ..plugin_utils.rollout import clients, turn
-from ..plugin_utils.rollout.budget import parse_limit
-from ..plugin_utils.rollout.control_plane import NEEDS_SPEC, SpecUnits, query_spec_units
-from ..plugin_utils.rollout.entry import Entry, assess_host, first_probe, outside_entry, state_of
-from ..plugin_utils.rollout.facts import Facts, parse_facts, published_facts
-from ..plugin_utils.rollout.host_state import pools_of
-from ..plugin_utils.rollout.keeper import dismiss_keepers, start_keeper
-from ..plugin_utils.rollout.ledger import Ledger
-from ..plugin_utils.rollout.link import ActionLink, describe_run
-from ..plugin_utils.rollout.messages import without_repeats
-from ..plugin_utils.rollout.operations import Operations, problem_of
-from ..plugin_utils.rollout.options import Options, read_max_disruption, read_options
-from ..plugin_utils.rollout.planning import plan_run
-from ..plugin_utils.rollout.run import conclude
 from ..plugin_utils.templates import as_data, defuse_templates
 from ..plugin_utils.terminal.plain_lines import SHOWN_ABOVE, show
 from ..plugin_utils.transport.action import PROGRAM_PASS, skipped
@@ -48,7 +69,6 @@ from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 from . import _section
 
 Result = dict[str, Any]
-POOL_OPTIONS = ("playbook", "max_unavailable", "dry_run", "kubernetes", "slurm", "ready_timeout")  # for outside hosts
 
 
 def _disconnect(action: Any) -> None:
@@ -64,13 +84,15 @@ class ActionModule(_section.ActionModule):
     """Run the method _step_<step>. The steps share their results through the run's ledger, not through variables."""
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
-        self.args, self.ledger, self.playbook = dict(call.args), Ledger(), task_vars["bcd_playbook"]
+        self.args = dict(call.args)
+        self.ledger = Ledger()
+        self.playbook = task_vars["bcd_playbook"]
         self.host = str(self.args.get("host") or task_vars["inventory_hostname"])
         if self._task.delegate_to:
             connect_to_delegate(self, task_vars, PROGRAM_PASS)
         self.variables = Variables(task_vars, self._templar)
         self.link = ActionLink(self, self.ledger, self.host, task_vars)
-        self.link.playbook = self.playbook
+        self.remote = RemoteHost(self.link)
         try:
             return {"changed": False, **getattr(self, f"_step_{self.args['step']}")()}
         finally:
@@ -78,7 +100,7 @@ class ActionModule(_section.ActionModule):
             _disconnect(self)
 
     def _check_names(self, task_vars: Mapping[str, Any]) -> None:
-        """The assessment checks them, so that one host's variable stops the whole run."""
+        """Leave the names of variables to the assessment, so that one host's mistake stops the whole run."""
 
     # For the link
 
@@ -88,9 +110,10 @@ class ActionModule(_section.ActionModule):
             with suppress(Exception):  # as Ansible does
                 self._connection.close()
 
-    def run_module(self, call: Call, task_vars: dict[str, Any], check: bool) -> Any:
+    def run_module(self, call: Call, task_vars: dict[str, Any], *, check: bool) -> Any:
         """Return the result of a module, with `check` in check mode."""
-        was_check, self._task.check_mode = self._task.check_mode, check or self._task.check_mode
+        was_check = self._task.check_mode
+        self._task.check_mode = check or was_check
         try:
             return self._execute(call, task_vars)
         finally:
@@ -109,111 +132,138 @@ class ActionModule(_section.ActionModule):
         finally:
             remove_temporary_directory(action)
 
-    # Planning
+    # The host's input
 
-    def _step_assess(self) -> Result:
-        """Probe and assess one of the run's hosts."""
-        place = {name: self.variables.get(name) for name in ("bcd_pool", "bcd_site")}
-        place = {name: value for name, value in place.items() if value is not UNSET}
-        ops, probed = Operations(self.link, []), {}
-        try:
-            for warning in check_names(self.variables, self._task.check_mode, self.playbook):
-                Display().warning(warning)
-            options = read_options(self.variables, False, self.playbook)
-            labels = "bcd_pool" in place and needs_discovery(self.variables)
-            is_dry = self._task.check_mode or options.dry_run
-            health = self.playbook != "rollout"
-            probed = dict(first_probe(ops, not is_dry, labels=labels, health=health, **clients.selection(options)))
-            self.ledger.write("labels", self.host, published_facts(probed) if labels else {})
-            entry = self._assess(ops, parse_facts(probed), place, options)
-        except InvalidVariable as error:
-            options = Options(playbook=self.playbook)
-            entry = Entry(state_of(self.host, parse_facts(probed), place, True, options), problem=error.message)
-        if parse_facts(probed).paused:
-            self.ledger.write("paused", self.host, clients.patience(options))
-        self.ledger.write("entry", self.host, entry)
-        self.ledger.write("options", self.host, {name: getattr(options, name) for name in POOL_OPTIONS})
-        return {"ansible_facts": self._facts(published_facts(probed))}
-
-    def _assess(self, ops: Operations, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
-        try:
-            whole = self._options() if facts.is_probed else options
-        except InvalidVariable as error:
-            if self.playbook == "rollout":
-                raise
-            return Entry(
-                state_of(self.host, Facts(failure=error.message), place, True, options), is_dry=options.dry_run
-            )
-        entry = assess_host(ops, self.host, facts, place, whole)
-        sent = self._spec_units()
-        if sent and sent.warning:
-            return entry._replace(keeps_mark=True, notes={**entry.notes, NEEDS_SPEC: sent.warning})
-        return entry._replace(keeps_mark=not whole.has_section)
-
-    def _options(self) -> Options:
-        """Return the host's options, with what its section means for them. Raises InvalidVariable."""
+    def _pin_variables(self) -> None:
+        """Give every step the NodeSpec and the discovered labels that the assessment saw. Raises InvalidVariable."""
         if pinned := pin_node_spec(self.variables, self.ledger.path("node-spec", self.host)):
             self.variables = self.variables.extended(pinned)
-            self.link.variables = dict(self.variables.values)
         if facts := self.ledger.read("labels", self.host):  # the units of a FleetConfig may depend on them
             found = as_data(as_role_discovery({"bcd": facts}))
             known = {**self.variables.values.get("ansible_facts", {}), **found}
             self.variables = self.variables.extended({**found, "ansible_facts": known})
+        if pinned or facts:
             self.link.variables = dict(self.variables.values)
-        if self.playbook == "rollout" and self.args["step"] == "assess":
-            self.ledger.write("spec-units", self.host, query_spec_units(self.link, self.variables))
-        if sent := self._spec_units():
-            options = sent.options(self.variables)
-        else:
-            options = read_options(self.variables, self.playbook == "rollout", self.playbook)
-        if options.request:  # a template of the date may change during the run
-            options = options._replace(request=self.ledger.read("request", self.host) or options.request)
-            self.ledger.write("request", self.host, options.request)
-        if self.playbook == "reboot":  # the plan after the reboot needs these variables
-            spec = read_node_spec(self.variables)
-            if spec and spec.is_signed and not spec.host:
-                raise InvalidVariable("The signed NodeSpec has no host section to verify. Sign one that has it.")
-            section = read_section(self.variables)
-            units_of_section(section)
+
+    def _whole_options(self) -> Options:
+        """Return the host's options with its section. Raises InvalidVariable."""
+        self._pin_variables()
+        options = read_options(self.variables, self.playbook)
+        given = dict(options.given)
+        if options.patch.request:  # a template of the date may change during the run
+            given["request"] = self.ledger.read("request", self.host) or options.patch.request
+            self.ledger.write("request", self.host, given["request"])
+        return replace(
+            options,
+            given=given,
+            section=self._read_section(options.change),
+            max_disruption=read_max_disruption(self.variables),
+            is_local=getattr(self._connection, "transport", "") == "local",
+        )
+
+    def _read_section(self, change: ChangeOptions) -> Section:
+        if self.playbook == RESET:
+            return Section()
+        if self.playbook == REBOOT:  # the plan after the reboot needs these variables, so they are checked now
+            section = read_reboot_section(self.variables)
             read_section_options(self.variables, self.OPTIONS.keys() - {"units", "generation", "only"}, selection({}))
-            known_units = read_known_units(self.variables)
-            self.link.known = known_units if isinstance(known_units, list) else []
-            options = options._replace(has_section=bool(section))
-        is_local = getattr(self._connection, "transport", "") == "local"
-        return options._replace(is_local=is_local, max_disruption=read_max_disruption(self.variables))
+            known = read_known_units(self.variables)
+            self.link.known = known if isinstance(known, list) else []
+            return section
+        if self.args["step"] == "assess":
+            self.ledger.write("spec-units", self.host, query_spec_units(self.remote, self.variables))
+        if sent := self._spec_units():
+            return sent.section(self.variables, change)
+        return read_rollout_section(self.variables, change)
 
     def _spec_units(self) -> SpecUnits | None:
-        fields = self.ledger.read("spec-units", self.host)
-        return SpecUnits(**fields) if fields else None
+        saved = self.ledger.read("spec-units", self.host)
+        return SpecUnits(**saved) if saved else None
 
-    def _facts(self, facts: Mapping[str, Any]) -> Result:
-        """Return the facts that host_info would set, for the user's own tasks."""
-        if not facts:
-            return {}
-        return as_role_discovery({"bcd": facts}) if "labels" in facts else {"bcd": facts}
+    # Planning
+
+    def _step_assess(self) -> Result:
+        """Probe and assess one of the run's hosts. Return the facts that host_info would set, for the site's tasks."""
+        values = {name: self.variables.get(name) for name in ("bcd_pool", "bcd_site")}
+        host_vars = {name: value for name, value in values.items() if value is not UNSET}
+        identity = Identity.from_vars(self.host, host_vars)
+        try:
+            for warning in check_names(self.variables, self._task.check_mode, self.playbook):
+                Display().warning(warning)
+            options = read_options(self.variables, self.playbook)
+            labels = "bcd_pool" in host_vars and needs_discovery(self.variables)
+            probed = first_probe(
+                self.remote,
+                client_selection(options),
+                waits=not self._is_dry(options),
+                health=self.playbook != ROLLOUT,
+                labels=labels,
+            )
+            self.ledger.write("labels", self.host, published_facts(probed) if labels else {})
+            entry = self._assess(identity, parse_facts(probed), options)
+        except InvalidVariable as error:
+            entry = invalid_entry(identity, error)
+        self.ledger.write("entry", self.host, entry)
+        facts = {"bcd": self.link.facts} if self.link.facts else {}
+        return {"ansible_facts": as_role_discovery(facts) if "labels" in self.link.facts else facts}
+
+    def _is_dry(self, options: Options) -> bool:
+        return bool(self._task.check_mode) or options.pool.dry_run
+
+    def _assess(self, identity: Identity, facts: Facts, options: Options) -> Entry:
+        if not facts.is_probed:
+            return passive_entry(identity, facts, options)
+        if facts.users.paused:
+            self.ledger.write("paused", self.host, readiness_timeouts(options))
+        try:
+            options = self._whole_options()
+        except InvalidVariable as error:
+            if self.playbook == ROLLOUT:
+                raise
+            return unassessed_entry(identity, options, error)
+        entry = assess_host(self.remote, identity, facts, options)
+        sent = self._spec_units()
+        if sent and sent.warning:
+            return entry._replace(keeps_mark=True, preview=entry.preview._replace(notes={NEEDS_SPEC: sent.warning}))
+        return entry
 
     def _step_others(self) -> Result:
         """Return the hosts outside the run that count towards the budget of a pool with work to do."""
         values = self.variables.values
-        targets = values["ansible_play_hosts_all"]
-        entries = [turn.entry_of(self.ledger, host) for host in values["ansible_play_hosts"]]
-        first = {entry.state.pool: entry.state.host for entry in reversed(entries)}
-        wanted = {entry.state.pool for entry in entries if entry.state.has_work or entry.is_marked}
-        inside, named = set(targets), set(self.args["named"])
-        others = pools_of(
-            [host for host in values["groups"]["all"] if host not in inside] if wanted else (), values["hostvars"]
-        )
-        hosts = [host for host, pool in others.items() if pool in wanted and (pool or host in named)]
-        for host in hosts:
-            self.ledger.write("peer", host, first[others[host]])
+        entries = [self.ledger.entry(host) for host in values["ansible_play_hosts"]]
+        wanted = {entry.member.pool for entry in entries if entry.member.has_work or entry.earlier.is_marked}
+        if not wanted:
+            return {"hosts": []}
+        peers = {entry.member.pool: entry.member.host for entry in reversed(entries)}
+        inside = set(values["ansible_play_hosts_all"])
+        named = set(self.args["named"])
+        hosts = []
+        for host in values["groups"]["all"]:
+            if host in inside:
+                continue
+            pool = str(values["hostvars"][host].get("bcd_pool") or "")
+            if pool in wanted and (pool or host in named):
+                self.ledger.write("peer", host, peers[pool])
+                hosts.append(host)
         return {"hosts": hosts}
 
     def _step_probe(self) -> Result:
         """Probe a host outside the run, with the options of one in its pool and its own budget."""
-        peer, hostvars = self.ledger.read("peer", self.host), self.variables.values["hostvars"]
-        options = Options(**self.ledger.read("options", peer))
-        name, own = options.variable("max_unavailable"), hostvars[self.host]
-        default = 1 if self.playbook == "reboot" and name in hostvars[peer] else options.max_unavailable
+        peer = self.ledger.read("peer", self.host)
+        of_peer = Options(self.playbook, self.ledger.entry(peer).options)
+        budget = self._budget_outside_run(peer, of_peer)
+        options = Options(self.playbook, {**of_peer.subset(*PEER_OPTIONS), "max_unavailable": budget})
+        facts = parse_facts(first_probe(self.remote, waits=not self._is_dry(options)))
+        identity = Identity.from_vars(self.host, self.variables.values["hostvars"][self.host], is_target=False)
+        self.ledger.write("entry", self.host, passive_entry(identity, facts, options))
+        return {}
+
+    def _budget_outside_run(self, peer: str, of_peer: Options) -> str:
+        """Return the host's max_unavailable. It cannot see a play's variable, so the peer's is its default."""
+        hostvars = self.variables.values["hostvars"]
+        own = hostvars[self.host]
+        name = of_peer.variable("max_unavailable")
+        default = 1 if self.playbook == REBOOT and name in hostvars[peer] else of_peer.pool.max_unavailable
         if name not in own:
             name = f"{SHARED}max_unavailable"
         limit = own.get(name, default)
@@ -221,36 +271,28 @@ class ActionModule(_section.ActionModule):
             parse_limit(limit, f"{name} of {self.host}")
         except ValueError as error:
             raise AnsibleActionFail(str(error)) from None
-        probed = first_probe(Operations(self.link, []), not (self._task.check_mode or options.dry_run))
-        entry = outside_entry(self.host, parse_facts(probed), own, options._replace(max_unavailable=str(limit)))
-        self.ledger.write("entry", self.host, entry)
-        return {}
+        return str(limit)
 
     def _step_plan(self) -> Result:
         """Plan the run and print its preview, or fail it if a precheck failed."""
         values = self.variables.values
         in_play = list(values["ansible_play_hosts"])
-        entries = [turn.entry_of(self.ledger, host) for host in (*in_play, *self.args["others"])]
+        entries = [self.ledger.entry(host) for host in (*in_play, *self.args["others"])]
         entries += map(self._lost_entry, sorted({*values["ansible_play_hosts_all"]} - {*in_play}))
-        plan, pools = plan_run(self.playbook, entries, self._task.check_mode)
-        if plan.problems:
+        planned = plan_run(self.playbook, entries, check_mode=self._task.check_mode)
+        plan = planned.plan
+        if problems := describe_abort(plan):
             self.ledger.clear()
-            checked = {entry.state.host for entry in entries if not entry.problem}
-            broken = [f"{host}: {why}" for host, why in plan.failed.items() if host in checked]
-            return self._refuse(["No host was changed.", *plan.problems, *broken, "Fix that, and run again."])
+            return self._refuse(problems)
         plan.in_play = in_play
         plan.lease = {"run": secrets.token_hex(8), "holder": describe_run(self.playbook, values)}
-        self.ledger.write("plan", "", asdict(plan))
-        for pool in pools:
-            self.ledger.write("pool", pool.name, vars(pool))
-        anchors = [] if plan.dry else [host for pool in pools for host in pool.anchors]
-        outside = [host for pool in pools for host in pool.outside]
-        lines = defuse_templates(plan.lines)
+        planned.save(self.ledger)
+        lines = defuse_templates(planned.preview.lines)
         return {
             "lines": lines,
-            **show(self._task, lines, without_repeats(plan)),
-            "anchors": anchors,
-            "outside": outside,
+            **show(self._task, lines, planned.preview.printed),
+            "anchors": [] if plan.is_dry else [host for pool in planned.pools for host in pool.anchors],
+            "outside": [host for marks in planned.marks.values() for host in marks.outside],
             "files": plan.files,
         }
 
@@ -261,22 +303,23 @@ class ActionModule(_section.ActionModule):
 
     def _lost_entry(self, host: str) -> Entry:
         """Return the entry of a host that an earlier play lost."""
-        options = Options(playbook=self.playbook, max_unavailable="100%")
-        return Entry(state_of(host, Facts(), self.variables.values["hostvars"][host], True, options))
+        identity = Identity.from_vars(host, self.variables.values["hostvars"][host])
+        return passive_entry(identity, Facts(), Options(self.playbook, {"max_unavailable": "100%"}))
 
     # The run
 
     def _step_lease(self) -> Result:
         """Take a pool's lease on one of its anchors, for the rest of the run."""
-        self.link.lease["patience"] = (self.ledger.read("options", self.host) or {}).get("ready_timeout", 0)
-        if turn.take_lease(self.ledger, self.link, self.host):
+        entry = self.ledger.entry(self.host)
+        self.link.lease["lock_timeout"] = VerificationOptions(entry.options).ready_timeout
+        if take_lease(self.ledger, self.remote, entry.member):
             self._keep_lease()
         return {}
 
     def _keep_lease(self) -> None:
         def set_lease(state: str) -> None:
             with suppress(Exception):  # the host may be rebooting, and the next renewal must still come
-                self.link.module("_maintenance", {"lease": state})
+                RemoteHost(self.link).set_lease(state)
             _disconnect(self)
 
         self.link.narrator.close()
@@ -285,33 +328,37 @@ class ActionModule(_section.ActionModule):
 
     def _step_mark(self) -> Result:
         """Mark a host that the rollout intends to change, after replacing the settings that the site has given up."""
-        entry = turn.entry_of(self.ledger, self.host)
-        pool = self.ledger.pool(entry.state.pool)
-        if (entry.superseded or entry.omitted) and not pool.is_displaced:
-            self._options()  # which gives the link the section's variables
-            turn.supersede(self.ledger, self.link, self.host)
-        if pool.is_displaced or self.host not in (*pool.marked, *pool.outside):
+        entry = self.ledger.entry(self.host)
+        is_displaced = self.ledger.pool(entry.member.pool).is_displaced
+        if (entry.mark.superseded or entry.mark.omitted) and not is_displaced:
+            self._pin_variables()
+            supersede(self.ledger, self.remote, entry)
+        if is_displaced or (entry.member.is_target and not entry.mark.units):
             return skipped("The rollout does not change this host.")
-        turn.mark(self.ledger, self.link, self.host)
+        mark_host(self.ledger, self.remote, entry)
         return {}
 
     def _step_turn(self) -> Result:
         """Take the host through its turn, up to a task file or a visit to other hosts."""
-        options = self._options()
-        self.link.lease["patience"] = options.ready_timeout
-        own = turn.Turn(self.ledger, self.link, self.host, options, self._keep_lease)
-        error, last = self.args.get("error") or {}, self.variables.values.get("bcd_step") or {}
-        message = str(error["message"]) if error and error["call"] == last.get("call") else ""
-        if message and error.get("task"):
-            message = f"{error['task']}: {message}"
-        step = own.advance(message, set(self.variables.values["ansible_play_hosts"]))
+        options = self._whole_options()
+        self.link.lease["lock_timeout"] = options.verification.ready_timeout
+        runner = TurnRunner(self.ledger, self.link, self.host, options, self._keep_lease)
+        step = runner.advance(self._task_error(), set(self.variables.values["ansible_play_hosts"]))
         facts = {"bcd": self.link.facts} if self.link.facts else {}
         following = {"file": step.file, "visits": list(step.visits), "call": f"c{secrets.token_hex(8)}"}
         return {"changed": self.link.has_changed, **following, "ansible_facts": facts}
 
+    def _task_error(self) -> str:
+        """Return the error of the task file that the previous call asked for, or ""."""
+        error = self.args.get("error") or {}
+        previous = self.variables.values.get("bcd_step") or {}
+        if not error or error["call"] != previous.get("call"):
+            return ""
+        return f"{error['task']}: {error['message']}" if error.get("task") else str(error["message"])
+
     def _step_visit(self) -> Result:
         """Probe a changed host of the pool."""
-        turn.visit(self.ledger, self.link, self.host)
+        visit_host(self.ledger, self.remote, self.ledger.entry(self.host), self.playbook)
         return {"changed": self.link.has_changed}
 
     # The end
@@ -319,39 +366,32 @@ class ActionModule(_section.ActionModule):
     def _step_summarize(self) -> Result:
         """Return the summary and publish the statistics."""
         values = self.variables.values
-        end = conclude(self.ledger, values.get("ansible_limit") or "", typed_words(sys.argv, values))
-        stats = {
-            "data": {f"bcd_{self.playbook}": defuse_templates(end.summary.stats)},
-            "per_host": False,
-            "aggregate": False,
-        }
-        paused = clients.left_paused(self.ledger)
-        self.ledger.write("leftovers", "", {"marks": end.unmark, "pauses": paused})
+        tally = self.ledger.tally()
+        lines = summary_lines(tally) + NextSteps(tally, typed_words(sys.argv, values)).lines()
+        errors = host_errors(tally, values.get("ansible_limit") or "", is_brief=wants_brief_failure())
+        marked = hosts_to_unmark(self.ledger, tally)
+        paused = left_paused(self.ledger, tally.plan)
+        self.ledger.write("leftovers", "", {"marks": marked, "pauses": paused})
+        data = {f"bcd_{self.playbook}": defuse_templates(tally.statistics())}
         return {
-            "lines": defuse_templates(end.summary.lines),
-            "unmark": defuse_templates(list(dict.fromkeys([*end.unmark, *paused]))),
-            "errors": defuse_templates(end.summary.brief_errors if wants_brief_failure() else end.summary.errors),
-            "ansible_stats": stats,
+            "lines": defuse_templates(lines),
+            "unmark": defuse_templates(list(dict.fromkeys([*marked, *paused]))),
+            "errors": defuse_templates(errors),
+            "ansible_stats": {"data": data, "per_host": False, "aggregate": False},
         }
 
     def _step_unmark(self) -> Result:
         """Remove the marks that are no longer needed, and end an earlier run's pause on a host that had no turn."""
         leftovers = self.ledger.read("leftovers")
         if self.host in leftovers["marks"]:
-            self._unmark()
+            problem = unmark_host(self.remote, self.ledger.entry(self.host).mark)
+            if problem:
+                Display().warning(f"{self.host}: converge still holds the rollout's change back. {problem}")
         if self.host not in leftovers["pauses"]:
             return {}
-        given = {"lease": "read", "clients": "restore", **self.ledger.read("paused", self.host)}
-        if problem := problem_of(self.link.module("_maintenance", given)):
+        if problem := problem_of(self.remote.restore_clients(self.ledger.read("paused", self.host), is_in_turn=False)):
             return {"failed": True, "msg": defuse_templates(f"Cannot restore {self.host}'s GPU clients: {problem}")}
         return {"changed": self.link.has_changed}
-
-    def _unmark(self) -> None:
-        entry = turn.entry_of(self.ledger, self.host)
-        # Without marks of this run's own, the host has another host's or an earlier run's, and none stays.
-        given = {"units": dict.fromkeys(entry.lasting_marks)} if entry.marks else {}
-        if problem := problem_of(self.link.module("rollout_state", {"state": "unplanned", **given})):
-            Display().warning(f"{self.host}: converge still holds the rollout's change back. {problem}")
 
     def _step_close(self) -> Result:
         """Print the summary, and give up the leases."""

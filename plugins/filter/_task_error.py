@@ -37,7 +37,7 @@ _value:
 
 def task_error(result: Mapping[str, Any]) -> str:
     """Return the cause of a task's failure."""
-    from ..plugin_utils.rollout.task_errors import describe_failed_task
+    from ..plugin_utils.maintenance.run.task_errors import describe_failed_task
 
     return describe_failed_task(result)
 

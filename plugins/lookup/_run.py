@@ -42,9 +42,8 @@ from typing import Any
 
 from ansible.plugins.lookup import LookupBase
 
-from ..plugin_utils.rollout.ledger import Ledger
-from ..plugin_utils.rollout.run import conclude, is_over, wave_hosts, wave_sizes
-from ..plugin_utils.rollout.turn import has_work
+from ..plugin_utils.maintenance.run.ledger import Ledger
+from ..plugin_utils.maintenance.run.plays import batch_sizes, has_work, is_over, last_hosts, wave_hosts
 
 NO_HOSTS = ["!all"]  # Ansible refuses an empty list, and warns of a name that it does not know
 
@@ -60,8 +59,8 @@ class LookupModule(LookupBase):
             sys.stdout.reconfigure(line_buffering=True)
         answers = {
             "wave_hosts": lambda: wave_hosts(ledger) or NO_HOSTS,
-            "last_hosts": lambda: conclude(ledger).hosts or NO_HOSTS,
-            "serial": lambda: wave_sizes(ledger),
+            "last_hosts": lambda: last_hosts(ledger) or NO_HOSTS,
+            "serial": lambda: batch_sizes(ledger),
             "strategy": lambda: "linear" if ledger.plan().is_lockstep else "host_pinned",
             "has_work": lambda: has_work(ledger, variables["inventory_hostname"]),
             "is_over": lambda: is_over(ledger),

@@ -70,7 +70,7 @@ from ansible.module_utils.common.yaml import yaml_load
 from ansible.plugins.lookup import LookupBase
 
 from ..module_utils.formats.duration import parse_seconds
-from ..plugin_utils.rollout.budget import parse_limit
+from ..plugin_utils.maintenance.model.budget import parse_limit
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 
 ROLES = Path(__file__).parents[2] / "roles"

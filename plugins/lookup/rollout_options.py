@@ -50,7 +50,8 @@ from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 
 from ..plugin_utils.legacy.options import Options
-from ..plugin_utils.rollout.options import read_options
+from ..plugin_utils.maintenance.model.options import Section
+from ..plugin_utils.maintenance.variables.options import read_options, read_rollout_section
 from ..plugin_utils.variables import InvalidVariable, Variables
 
 
@@ -60,8 +61,19 @@ class LookupModule(LookupBase):
     def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[dict[str, Any]]:
         """Return the checked options."""
         self.set_options(direct=kwargs)
+        given = Variables(variables, self._templar)
         try:
-            options = read_options(Variables(variables, self._templar), self.get_option("section"))
+            options = read_options(given)
+            section = Section(only=None if options.change.remove_units else [])
+            if self.get_option("section"):
+                section = read_rollout_section(given, options.change)
         except InvalidVariable as error:
             raise AnsibleLookupError(error.message) from None
-        return [{**{name: getattr(options, name) for name in Options._fields}, "units": list(options.units)}]
+        released = Options(
+            **options.subset(*Options._fields),
+            has_section=section.is_given,
+            only=section.only,
+            spec=section.spec,
+            rollback_spec=section.rollback_spec,
+        )
+        return [{**released._asdict(), "units": list(section.units)}]

@@ -10,7 +10,7 @@ short_description: Apply the units that waited on a reboot
 version_added: 1.0.0
 description:
   - Applies the units that needed a reboot, and the units that waited for those, from the host's last accepted input.
-    The C(bettercompute.bcd.reboot) playbook runs it before it returns a host to service.
+    The C(bettercompute.bcd.reboot) playbook does the same before it returns a host to service.
   - V(fabric-manager), V(gpu-settings), V(mig-layout), V(gpu-sharing) and V(container-toolkit) wait for
     V(nvidia-driver). The last two also wait for V(mig-layout), and V(sysctl) waits for V(kernel-modules).
   - Stays within the disruption limit that came with the input. Removes no unit, and leaves the host's list of pending

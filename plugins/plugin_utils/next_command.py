@@ -29,7 +29,9 @@ from .roles.names import NODE_SPECS
 PROGRAM = "ansible-playbook"
 PREFIX = "bettercompute.bcd."
 EXTRA_VARS = ("-e", "--extra-vars")
-CHECK, LIMIT = ("--check", "-C"), ("--limit", "-l")
+LIMIT = ("--limit", "-l")
+LONG_CHECK = ("--check", "--chec", "--che", "--ch")
+SHORT_FLAGS = re.compile(r"^-[bCDJkKv]+")  # those without a value
 MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|reboot|reset|maintenance)_(\w+)=(.*)")
 # Any other extra variable may be a secret.
 PRINTABLE = re.compile(r"@\S+|(\s*bcd_(hosts|(rollout|reboot|reset|maintenance|verify)_(?!\w*spec)\w+)=[^\s{]*)+\s*")
@@ -85,14 +87,24 @@ def _without_variables(argv: Sequence[str], names: set[str]) -> list[str]:
     return words
 
 
-def repeat_without_dry_run(argv: Sequence[str], playbook: str, *settings: str) -> str:
-    """Return the command that does what a dry run has planned, or a description of it."""
+def repeat_without_dry_run(argv: Sequence[str], settings: Sequence[str], switch: str) -> str:
+    """Return the command that does what a dry run has planned. `switch` is the variable to turn off, or ""."""
     if not _is_printable(argv):
         return _described("it without the dry run", _arguments(settings, ()))
-    words = [word for word in argv if word not in CHECK]
-    if len(words) < len(argv):
-        return repeat_command(words, *settings)
-    return repeat_command(argv, *settings, f"bcd_{playbook}_dry_run=false")
+    if switch:
+        settings = [*settings, f"{switch}=false"]
+    return repeat_command(_without_check_mode(argv), *settings)
+
+
+def _without_check_mode(argv: Sequence[str]) -> list[str]:
+    """Return the words without --check, its abbreviations, and the C in a group of flags such as -vCD."""
+    words = []
+    for word in argv:
+        rest = SHORT_FLAGS.sub(lambda flags: flags[0].replace("C", ""), word)
+        is_only_check = word in LONG_CHECK or (rest == "-" and word != "-")
+        if not is_only_check:
+            words.append(rest)
+    return words
 
 
 def repeat_with_playbook(
@@ -117,7 +129,7 @@ def repeat_with_playbook(
             words.append(kept)
         else:
             words.pop()
-    return repeat_command([word for word in words if word not in CHECK], *settings, limit=limit)
+    return repeat_command(_without_check_mode(words), *settings, limit=limit)
 
 
 def _settings_for(playbook: str, value: str, shared: Collection[str]) -> str:

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The reboot playbook, run by the real ansible-playbook on a few simulated hosts.
 
-Pools do not affect each other, so one run serves many cases. tests/unit/rollout has the decisions and messages.
+Pools do not affect each other, so one run serves many cases. tests/unit/maintenance has the decisions and messages.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The reset playbook on simulated hosts. tests/unit/rollout has its decisions."""
+"""The reset playbook on simulated hosts. tests/unit/maintenance has its decisions."""
 
 from __future__ import annotations
 

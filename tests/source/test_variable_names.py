@@ -16,12 +16,11 @@ import yaml
 from ansible_collections.bettercompute.bcd.plugins.action import _devices, _section
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.maintenance_settings import SETTINGS, SHARED
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import SETTABLE
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options
 from tests.manual import PAGES
 from tests.source.variable_names import NAME, documented_names, search, warnings_about
 from tests.tools.copy_tree import known_files
 from tests.tools.paths import TOP
-from tests.unit.roles.test_names import check
+from tests.unit.roles.name_check import check
 
 REFERENCE = (TOP / "docs/reference/variables.md").read_text(encoding="utf-8")
 CONTROLLER = ("plugins/action/", "plugins/filter/", "plugins/lookup/", "plugins/plugin_utils/")
@@ -58,8 +57,9 @@ def test_every_variable_is_documented_in_one_place():
 def test_the_reference_has_the_defaults_of_a_rollout():
     meanings = {name: meaning for name, meaning in reference_rows() if name.startswith(("bcd_rollout_", SHARED))}
     assert meanings
+    defaults = {setting.option: setting.default for setting in SETTINGS}
     for name, meaning in meanings.items():
-        default = Options._field_defaults.get(name.split("_", 2)[2])
+        default = defaults.get(name.split("_", 2)[2])
         stated = ["".join(groups) for groups in re.findall(r"Default: (\w+)\.|`(\w+)` \(default\)", meaning)]
         assert "".join(stated) == str(default or "").lower(), name
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from tests.unit.roles.test_names import check
+from tests.unit.roles.name_check import check
 
 NAME = r"\bbcd_[a-z0-9_]*[a-z0-9]\b"
 MANUAL = ("README.md", "docs/**/*", "roles/*/README.md", "roles/*/meta/*", "plugins/inventory/*.py")

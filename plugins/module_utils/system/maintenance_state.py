@@ -25,7 +25,7 @@ RETRY, ROLL_BACK = "bcd_rollout_retry=true", "bcd_rollout_rollback=true"
 GIVEN_UP = "A reboot has not cured the host's GPU either, so it is not tried again unasked. Check the hardware."
 
 
-class Place(Enum):
+class Phase(Enum):
     """Where a host is."""
 
     IN_SERVICE = "in service"
@@ -34,28 +34,6 @@ class Place(Enum):
     CHANGING = "changing"
     UNVERIFIED = "unverified"
     FAILED = "failed"
-
-
-class Event(Enum):
-    """What moves a host."""
-
-    PLAN = "plan"
-    DRAIN = "drain"
-    CHANGE = "change"
-    VERIFY = "verify"
-    PASS = "pass"
-    STOP = "stop"
-
-
-# A run that ends leaves its hosts where they are. The next run begins each turn at PLANNED.
-TRANSITIONS = {
-    Place.IN_SERVICE: {Event.PLAN: Place.PLANNED},
-    Place.PLANNED: {Event.DRAIN: Place.DRAINING, Event.VERIFY: Place.UNVERIFIED, Event.STOP: Place.IN_SERVICE},
-    Place.DRAINING: {Event.CHANGE: Place.CHANGING, Event.STOP: Place.IN_SERVICE},
-    Place.CHANGING: {Event.DRAIN: Place.DRAINING, Event.VERIFY: Place.UNVERIFIED, Event.STOP: Place.FAILED},
-    Place.UNVERIFIED: {Event.PASS: Place.IN_SERVICE, Event.STOP: Place.FAILED},
-    Place.FAILED: {Event.PLAN: Place.PLANNED},
-}
 
 
 class Need(Enum):
@@ -113,7 +91,7 @@ class Maintenance(NamedTuple):
     @property
     def waiting(self) -> KeptDrain | None:
         """The drain that a run has left in place, unless work has begun on the host since."""
-        if self.records.unverified or self.is_half_changed or self._has_open_patch:
+        if self.records.unverified or self.has_partial_change or self._has_open_patch:
             return None
         return self.records.kept_drain
 
@@ -139,7 +117,7 @@ class Maintenance(NamedTuple):
         return self.records.unverified is not None and self.records.unverified.get("given_up") == self.records.boot_id
 
     @property
-    def is_half_changed(self) -> bool:
+    def has_partial_change(self) -> bool:
         """Whether the host may have neither a rollout's configuration nor the one before it."""
         return self.records.phase in phases.MID_CHANGE
 
@@ -159,7 +137,7 @@ class Maintenance(NamedTuple):
         return any(map(self._is_new, self.records.symptoms))
 
     @property
-    def cure(self) -> Need | None:
+    def recovery_action(self) -> Need | None:
         """What the GPUs need. An old finding counts only if the work is for its GPU, or it keeps the host out."""
         records = self.records
         verdicts = {
@@ -174,9 +152,20 @@ class Maintenance(NamedTuple):
         return None
 
     @property
+    def needs_recovery(self) -> bool:
+        """Whether a GPU has to recover before other work. A host without a scheduler may live with its old fault."""
+        is_held_up = self.records.is_kept_out or self.records.has_open_reset or self.is_worse
+        return bool(self.recovery_action and self.begun_by and is_held_up)
+
+    @property
+    def is_verifiable(self) -> bool:
+        """Whether any playbook can verify the host, which is not so in the middle of a change or a patch."""
+        return not (self.has_partial_change or self._has_open_patch)
+
+    @property
     def needs(self) -> tuple[Need, ...]:
         """All that the host needs, in order."""
-        needs = [self.cure] if self.cure else []
+        needs = [self.recovery_action] if self.recovery_action else []
         if self._has_open_rollout and not self.waiting:
             needs.append(Need.CHANGE)
         if self._has_open_patch:
@@ -188,22 +177,30 @@ class Maintenance(NamedTuple):
         return tuple(needs)
 
     @property
-    def place(self) -> Place:
+    def phase(self) -> Phase:
         """Where the host is. One that was rolled back works, and has failed until a retry."""
         records = self.records
         if records.phase in (phases.FAILED, phases.ROLLING_BACK):
-            return Place.FAILED
+            return Phase.FAILED
         if records.phase == phases.APPLYING or records.patch.phase == PATCHING:
-            return Place.CHANGING
+            return Phase.CHANGING
         if records.phase == phases.DRAINING and self.begun_by == ROLLOUT and not self._has_open_patch:
-            return Place.DRAINING
+            return Phase.DRAINING
         if records.unverified or self._has_open_patch:
-            return Place.FAILED if self.cure else Place.UNVERIFIED
+            return Phase.FAILED if self.recovery_action else Phase.UNVERIFIED
         if records.is_kept_out or self.waiting:
-            return Place.DRAINING
+            return Phase.DRAINING
         if records.phase == phases.ROLLED_BACK:
-            return Place.FAILED
-        return Place.PLANNED if records.is_marked else Place.IN_SERVICE
+            return Phase.FAILED
+        return Phase.PLANNED if records.is_marked else Phase.IN_SERVICE
+
+    def owns_drain(self, playbook: str, settings: Sequence[str]) -> bool:
+        """Return whether a run with these settings may end a kept drain. A plain reboot may not end patch day's."""
+        drain = self.records.kept_drain
+        if drain is None or drain.playbook != playbook:
+            return False
+        names = [setting.partition("=")[0] for setting in settings]
+        return not drain.settings or drain.settings[0].partition("=")[0] in names
 
     def needs_after(self, playbook: str) -> tuple[Need, ...]:
         """Return the needs that keep the host out of service when this playbook has done its part."""
@@ -213,7 +210,7 @@ class Maintenance(NamedTuple):
     def next_run(self) -> NextRun | None:
         """Return the run that meets the host's first need or finishes its rollout, or None."""
         if not self.needs:
-            return None if self.place is Place.IN_SERVICE else self._rollout_run()
+            return None if self.phase is Phase.IN_SERVICE else self._rollout_run()
         need, reason = self.needs[0], self.describe()
         if self.is_given_up and need is not Need.REBOOT:
             return NextRun(RESET, [AGAIN], reason)

@@ -37,7 +37,7 @@ SHAPE = {
 IF_REMOVED = "a later run may then return the host to service without verifying it"
 
 
-class Standing(TypedDict):
+class UnitBaseline(TypedDict):
     """How far an applied unit is from its settings."""
 
     shortfalls: list[str]  # its steps, waits, conditions and error
@@ -55,7 +55,7 @@ class Workloads(TypedDict):
 
 
 class _WithUnits(TypedDict, total=False):
-    units: dict[str, Standing]  # those that could be planned before the work
+    units: dict[str, UnitBaseline]  # those that could be planned before the work
     workloads: Workloads
 
 

@@ -1,14 +1,16 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The one declaration of the settings of rollout, reboot and reset, from which all their variables follow.
+"""The one declaration of the options of rollout, reboot and reset, from which all their variables follow.
 
-A setting of several playbooks is bcd_maintenance_<option>, which bcd_<playbook>_<option> overrides.
+An option of several playbooks is bcd_maintenance_<option>, which bcd_<playbook>_<option> overrides. The declaration is
+here because every role checks the names of variables.
 """
 
 from __future__ import annotations
 
-from typing import Literal, NamedTuple
+from collections.abc import Mapping
+from typing import Any, Generic, Literal, TypeVar
 
 Playbook = Literal["rollout", "reboot", "reset"]
 Kind = Literal[
@@ -26,18 +28,31 @@ Kind = Literal[
     "gpus",
     "window",
 ]
+Value = TypeVar("Value")
+Names = tuple[str, ...]
 
 SHARED = "bcd_maintenance_"
 ALL: tuple[Playbook, ...] = ("rollout", "reboot", "reset")
 
 
-class Setting(NamedTuple):
-    """`option` is the field of `Options`. With `variable`, each of the playbooks has that as its own name."""
+class Setting(Generic[Value]):
+    """One option, as an attribute of its `Group`. `kind` selects its parser. Without `playbooks`, all have it."""
 
-    option: str
-    kind: Kind
-    playbooks: tuple[Playbook, ...] = ALL
-    variable: str = ""
+    def __init__(self, kind: Kind, *playbooks: Playbook, default: Value, variable: str = "") -> None:
+        self.kind = kind
+        self.playbooks = playbooks or ALL
+        self.default = default
+        self.variable = variable  # replaces bcd_<playbook>_<option>
+
+    def __set_name__(self, group: type, name: str) -> None:
+        self.option = name
+
+    def __get__(self, group: Group | None, _type: type) -> Value:
+        """Return the host's value, or on the class the default."""
+        if group is None:
+            return self.default
+        value: Value = group.given.get(self.option, self.default)
+        return value
 
     @property
     def shared_name(self) -> str:
@@ -49,58 +64,108 @@ class Setting(NamedTuple):
         return self.variable or f"bcd_{playbook}_{self.option}"
 
 
-SETTINGS = (
-    # The waves
-    Setting("max_unavailable", "limit"),
-    Setting("canary", "canary", ("rollout", "reboot")),
-    Setting("soak", "time", ("rollout", "reboot")),
-    Setting("window", "window"),
-    Setting("dry_run", "flag"),
-    Setting("fail_on_skipped", "flag"),
-    # The drain
-    Setting("kubernetes", "kubernetes"),
-    Setting("cordon", "flag", ("reboot",)),
-    Setting("drain", "flag", ("reboot",)),
-    Setting("wait_for_jobs", "flag"),
-    Setting("job_timeout", "time"),
-    Setting("drain_timeout", "time"),
-    Setting("slurm", "flag"),
-    Setting("slurm_timeout", "time"),
-    Setting("keep_draining", "flag"),
-    Setting("include_drained", "flag", ("rollout",)),
-    Setting("restart_workloads", "flag"),
-    Setting("servers", "patterns"),
-    Setting("jobs", "patterns"),
-    Setting("pause_services", "names"),
-    Setting("pause_containers", "names"),
-    Setting("keep_holds", "flag"),
-    Setting("ignore_processes", "flag", ("rollout", "reboot")),
-    Setting("drain_tasks", "tasks"),
-    # The change
-    Setting("rollback", "flag", ("rollout",)),
-    Setting("retry", "flag", ("rollout",)),
-    Setting("remove_units", "flag", ("rollout",)),
-    Setting("ignore_cdi_specs", "flag", ("rollout", "reboot")),
-    Setting("request", "request", ("reboot",)),
-    Setting("if_needed", "flag", ("reboot",)),
-    Setting("patch_tasks", "tasks", ("reboot",)),
-    Setting("update_system", "flag", ("reboot",)),
-    Setting("update_driver", "flag", ("reboot",)),
-    Setting("with_holds", "flag", ("reboot",)),
-    Setting("without_driver", "flag", variable="bcd_reboot_without_driver"),
-    Setting("ignore_next_boot", "flag", variable="bcd_reboot_ignore_next_boot"),
-    Setting("again", "flag", variable="bcd_reboot_again"),
-    Setting("reboot_timeout", "timeout", variable="bcd_reboot_timeout"),
-    Setting("gpus", "gpus", ("reset",)),
-    Setting("ignore_containers", "flag", ("reset",)),
-    Setting("allow_reboot", "flag", ("reset",)),
-    # The return to service
-    Setting("verify_gpus", "flag"),
-    Setting("ignore_lost", "losses"),
-    Setting("ready_timeout", "time"),
-    Setting("stable_time", "time"),
-    Setting("verify_tasks", "tasks"),
-    Setting("resume_tasks", "tasks"),
-)
+class Group:
+    """The options of one subject. `given` has the parsed values of those that are set."""
+
+    def __init__(self, given: Mapping[str, Any]) -> None:
+        self.given = given
+
+
+class PoolOptions(Group):
+    """When hosts may begin, and how many."""
+
+    max_unavailable = Setting("limit", default="1")
+    canary: Setting[int | str] = Setting("canary", "rollout", "reboot", default=1)  # a string is a percentage
+    soak = Setting("time", "rollout", "reboot", default=0)
+    window: Setting[tuple[Any, ...]] = Setting("window", default=())  # always open without any
+    dry_run = Setting("flag", default=False)
+    fail_on_skipped = Setting("flag", default=False)
+
+
+class DrainOptions(Group):
+    """How a host leaves its schedulers."""
+
+    kubernetes = Setting("kubernetes", default="drain")
+    cordon = Setting("flag", "reboot", default=True)  # this and `drain` are folded into `kubernetes`
+    drain = Setting("flag", "reboot", default=False)
+    wait_for_jobs = Setting("flag", default=False)
+    job_timeout = Setting("time", default=3600)
+    drain_timeout = Setting("time", default=300)
+    slurm = Setting("flag", default=True)
+    slurm_timeout = Setting("time", default=3600)
+    keep_draining = Setting("flag", default=False)
+    include_drained = Setting("flag", "rollout", default=False)
+    drain_tasks = Setting("tasks", default="")
+
+    @property
+    def cordons(self) -> bool:
+        return self.kubernetes != "ignore"
+
+    @property
+    def evicts(self) -> bool:
+        return self.kubernetes == "drain"
+
+
+class WorkloadOptions(Group):
+    """What happens to the users of the GPUs that no scheduler moves."""
+
+    restart_workloads = Setting("flag", default=False)
+    servers: Setting[Names] = Setting("patterns", default=())
+    jobs: Setting[Names] = Setting("patterns", default=())
+    pause_services: Setting[Names] = Setting("names", default=())
+    pause_containers: Setting[Names] = Setting("names", default=())
+    keep_holds = Setting("flag", default=False)
+    with_holds = Setting("flag", "reboot", default=False)
+    ignore_processes = Setting("flag", "rollout", "reboot", default=False)
+    ignore_containers = Setting("flag", "reset", default=False)
+    ignore_cdi_specs = Setting("flag", "rollout", "reboot", default=False)
+
+
+class ChangeOptions(Group):
+    """How a rollout applies its section."""
+
+    rollback = Setting("flag", "rollout", default=False)
+    retry = Setting("flag", "rollout", default=False)
+    remove_units = Setting("flag", "rollout", default=False)
+
+
+class PatchOptions(Group):
+    """Which hosts are rebooted on request, and what they get first."""
+
+    request = Setting("request", "reboot", default="")
+    if_needed = Setting("flag", "reboot", default=False)
+    patch_tasks = Setting("tasks", "reboot", default="")
+    update_system = Setting("flag", "reboot", default=False)
+    update_driver = Setting("flag", "reboot", default=False)
+
+
+class BootOptions(Group):
+    """How any of the playbooks reboots a host."""
+
+    without_driver = Setting("flag", default=False, variable="bcd_reboot_without_driver")
+    ignore_next_boot = Setting("flag", default=False, variable="bcd_reboot_ignore_next_boot")
+    again = Setting("flag", default=False, variable="bcd_reboot_again")
+    reboot_timeout = Setting("timeout", default=600, variable="bcd_reboot_timeout")
+
+
+class ResetOptions(Group):
+    """Which GPUs are reset, and how."""
+
+    gpus: Setting[tuple[Any, ...]] = Setting("gpus", "reset", default=())
+    allow_reboot = Setting("flag", "reset", default=False)
+
+
+class VerificationOptions(Group):
+    """What a host must pass before it returns to service."""
+
+    verify_gpus = Setting("flag", default=True)
+    ignore_lost: Setting[Names] = Setting("losses", default=())
+    ready_timeout = Setting("time", default=300)
+    stable_time = Setting("time", default=60)
+    verify_tasks = Setting("tasks", default="")
+    resume_tasks = Setting("tasks", default="")
+
+
+SETTINGS = tuple(it for group in Group.__subclasses__() for it in vars(group).values() if isinstance(it, Setting))
 SHARED_NAMES = frozenset(setting.shared_name for setting in SETTINGS) - {""}
 OWN_NAMES = frozenset(setting.own_name(playbook) for setting in SETTINGS for playbook in setting.playbooks)

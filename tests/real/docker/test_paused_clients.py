@@ -23,8 +23,8 @@ SERVICES = {
 }
 
 
-def maintain(host, **options):
-    tasks = [{"bettercompute.bcd._maintenance": options}]
+def maintain(host, request, **arguments):
+    tasks = [{"bettercompute.bcd._maintenance": {"request": request, "arguments": arguments}}]
     Login(host).play([{"hosts": "all", "gather_facts": False, "tasks": tasks}])
 
 
@@ -48,13 +48,14 @@ def test_a_pause_lasts_through_a_boot_and_then_restores_everything():
         host.docker_run("scratch", "--rm", "--stop-timeout=0")
         before = settings(host)
 
-        maintain(host, clients="pause", pause_services=["ollama", "vllm"], pause_containers=[*POLICIES, "scratch"])
+        selection = {"services": ["ollama", "vllm"], "containers": [*POLICIES, "scratch"]}
+        maintain(host, "pause_clients", selection=selection, playbook="rollout")
         assert running(host) == {"portal", "web", "scratch"}
 
         host.reboot()
         assert running(host) == {"portal", "web"}
 
-        maintain(host, clients="restore")
+        maintain(host, "restore_clients", timeouts={"stable_time": 0, "ready_timeout": 0, "playbook": "rollout"})
         assert running(host) == {*SERVICES, *POLICIES, "web", "wrapped"}
         assert settings(host) == before
         assert not host.exists("/var/lib/bcd-hostconfig/paused.json")

@@ -219,7 +219,8 @@ def test_a_container_that_restarted_while_cdi_was_off_is_named_until_it_has_its_
 
 
 def test_maintenance_sees_the_published_devices_as_usable(worker):
-    assert worker.task("_maintenance", probe=True, health=True)["ansible_facts"]["bcd"]["unusable"] == {}
+    probed = worker.task("_maintenance", request="probe", arguments={"health": True})
+    assert probed["ansible_facts"]["bcd"]["unusable"] == {}
 
 
 @pytest.mark.matrix

@@ -8,21 +8,8 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.command_output import describe_failure
+from tests.unit.formats.failed_build import APT, DKMS, LOG
 
-LOG = "/var/lib/dkms/nvidia-current-open/550.163.01/build/make.log"
-DKMS = f"""
-Error! Bad return status for module build on kernel: 6.12.117+deb13-cloud-amd64 (x86_64)
-Consult {LOG} for more information.
-"""
-APT = f"""Building module(s)...(bad exit status: 2)
-Failed command:
-env NV_VERBOSE=1 make -j1 modules KERNEL_UNAME=6.12.117+deb13-cloud-amd64
-{DKMS}dpkg: error processing package nvidia-open-kernel-dkms (--configure):
- installed nvidia-open-kernel-dkms package post-installation script subprocess returned error exit status 10
-Processing triggers for libc-bin (2.41-12+deb13u5) ...
-Errors were encountered while processing:
- nvidia-open-kernel-dkms
-""".replace("\n", "\r\n")
 VERDICT = "E: Sub-process /usr/bin/dpkg returned an error code (1)"
 COMPILER = "nvidia/nv-pci.c:237:9: error: too few arguments to function 'pci_resize_resource'"
 MAKE = "make: *** [Makefile:140: modules] Error 2"

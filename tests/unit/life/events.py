@@ -10,7 +10,7 @@ xid79@gpu_reset. For `crash` and `cut` it is the number of the change on a host 
 from __future__ import annotations
 
 from tests.unit.fakes import fake_host, sick_host
-from tests.unit.rollout.clock import Killed
+from tests.unit.maintenance.support.clock import Killed
 
 
 def power_cut(host):

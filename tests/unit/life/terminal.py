@@ -18,8 +18,8 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils import next_comm
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
 from tests.unit.lived_in.maintenance import DONE
 from tests.unit.lived_in.pool import Pool, PoolRun
-from tests.unit.rollout.clock import Killed
-from tests.unit.rollout.controller import controller_side
+from tests.unit.maintenance.support.clock import Killed
+from tests.unit.maintenance.support.controller import controller_side
 
 PREFIX = "ansible-playbook -i pool.yml bettercompute.bcd."
 PARSER = argparse.ArgumentParser("ansible-playbook", exit_on_error=False)

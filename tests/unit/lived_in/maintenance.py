@@ -7,11 +7,13 @@ from __future__ import annotations
 
 from functools import partial
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.stability import Patience
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.stability import (
+    ReadinessTimeouts,
+)
 
 from .host import NAME
 
-PATIENCE = Patience(stable_time=60, ready_timeout=300, playbook="rollout")
+PATIENCE = ReadinessTimeouts(stable_time=60, ready_timeout=300, playbook="rollout")
 DONE = {"rollout": "changed", "reboot": "proved", "reset": "reset"}
 
 

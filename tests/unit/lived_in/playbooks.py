@@ -15,9 +15,9 @@ from importlib import import_module
 from types import SimpleNamespace
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
-from tests.unit.rollout.clock import Clock
-from tests.unit.rollout.controller import controller_side
-from tests.unit.rollout.fleet import Run
+from tests.unit.maintenance.support.clock import Clock
+from tests.unit.maintenance.support.controller import controller_side
+from tests.unit.maintenance.support.fleet import Run
 
 from .host import NAME
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
-from tests.unit.rollout.controller import controller_side
+from tests.unit.maintenance.support.controller import controller_side
 
 from .administrator import Administrator
 from .playbooks import Site, SiteRun

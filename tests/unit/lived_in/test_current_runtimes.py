@@ -14,10 +14,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 )
 from tests.unit.fakes.container_host import silent
 from tests.unit.lived_in.maintenance import PATIENCE
+from tests.unit.lived_in.sections import on
 
 from . import toolkit
 from .maintenance import assert_done, attempt, driver_change, patch
-from .test_gpu_units import on
 
 DEPLOY = "nvidia.com/gpu.deploy."
 SNAP_TOOLKIT = "snap.docker.nvidia-container-toolkit.service"

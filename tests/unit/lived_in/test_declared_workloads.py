@@ -22,18 +22,20 @@ from tests.unit.fakes.container_host import DAEMON
 from tests.unit.lived_in.docker_server import DockerServer
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch, snapshot
 from tests.unit.lived_in.pool import Pool
-from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.lived_in.test_lost_workloads import FINISHED, LISTENER, changing
-from tests.unit.lived_in.test_restart_workloads import (
+from tests.unit.lived_in.sections import on
+from tests.unit.lived_in.workloads import (
+    FINISHED,
     JOBS,
+    LISTENER,
     SWITCH,
+    changing,
     line,
     run_python,
     set_command,
     start_on_gpu,
     start_service,
 )
-from tests.unit.rollout.clock import Killed
+from tests.unit.maintenance.support.clock import Killed
 
 pytestmark = [pytest.mark.slow, on("docker")]
 LABEL = "bcd.dev/workload"

@@ -13,8 +13,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import FABRIC_MANAGER, SERVICE, LivedInHost
 from tests.unit.lived_in.maintenance import assert_done, snapshot
+from tests.unit.lived_in.steering import WAITS, kernel_locks, update_both
 from tests.unit.lived_in.system_update import DRIVER_UPDATES, NEW_KERNEL, system_update, use_prebuilt_modules
-from tests.unit.lived_in.test_kernel_updates import WAITS, kernel_locks, update_both
 
 ALONE = {"fabric-manager": {}}
 KERNEL_LOCKS = {"linux-generic", "linux-image-generic", "linux-modules-nvidia-580-server-open-generic"}

@@ -11,34 +11,24 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.docker im
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import MONITOR, SECRET
 from tests.unit.lived_in.kube_worker import PLUGIN
+from tests.unit.lived_in.sections import HALVES, SEVENTHS, SITE_UNIT, add_site_service, on
 from tests.unit.lived_in.slurm_node import MIG_MANAGER
-from tests.unit.rollout.test_assessment import assessed, options, probe_result
+from tests.unit.maintenance.support.decisions import decide_change
+from tests.unit.maintenance.support.probes import probe_result
+from tests.unit.maintenance.support.results import options, section
 
 pytestmark = pytest.mark.slow
 
-SEVENTHS = {"mig-layout": {"layout": "all-1g.10gb"}}
-HALVES = {"mig-layout": {"layout": "all-3g.40gb"}}
 LIMIT = {"gpu-settings": {"powerLimitWatts": 400}}
 MPS = {"gpu-sharing": {"mode": "mps", "replicas": 4}}
 DRIVER = {"nvidia-driver": {"branch": "580"}}
 SPEC = "/etc/cdi/nvidia.yaml"
 GENERATE = f"nvidia-ctk cdi generate --output={SPEC}"
-SITE_UNIT = "/etc/systemd/system/gpu-setup.service"
-
-
-def on(*hosts):
-    return pytest.mark.parametrize("host", hosts, indirect=True)
 
 
 def free_gpus(host):
     host.drain()
     host.pause(MONITOR)
-
-
-def add_site_service(host, command):
-    """It runs after bcd's service, as the usual After=multi-user.target makes it."""
-    host.put(SITE_UNIT, f"[Unit]\nAfter=bcd-power-limits.service\n[Service]\nType=oneshot\nExecStart={command}\n")
-    host.play(("systemctl", "enable", "gpu-setup.service"))
 
 
 def generate_spec(host):
@@ -47,9 +37,9 @@ def generate_spec(host):
     host.boot()
 
 
-def skip_reason(admin, units):
+def rollout_blocker(admin, units):
     """Return why a rollout would leave the host out before its drain."""
-    return assessed(probe_result(), admin.plan(units), options(only=list(units))).reason
+    return decide_change(probe_result(), admin.plan(units), options(section(only=list(units)))).blocker
 
 
 def state(result):
@@ -165,7 +155,7 @@ def test_a_plugin_that_returns_with_the_wrong_strategy_is_reported(host, admin):
 def test_mig_mode_waits_for_stopped_containers_that_name_a_whole_gpu(host, admin):
     host.pause("docker.service")
     host.pause(MONITOR)
-    assert "llm-serve-1" in skip_reason(admin, SEVENTHS)
+    assert "llm-serve-1" in rollout_blocker(admin, SEVENTHS).message
     message = printed(admin.converge(SEVENTHS))
     assert [it.name for it in host.containers if it.name in message] == ["llm-serve-1", "transcoder"]
     host.boot()
@@ -218,10 +208,10 @@ def test_a_cdi_spec_that_needs_no_wait(host, admin, way_out):
 
 @on("docker")
 def test_a_rollout_of_a_layout_skips_a_host_whose_spec_nothing_updates(host, admin):
-    assert skip_reason(admin, SEVENTHS) == ""
+    assert rollout_blocker(admin, SEVENTHS) is None
     generate_spec(host)
-    assert SPEC in skip_reason(admin, SEVENTHS)
-    assert skip_reason(admin, {**SEVENTHS, "container-toolkit": {"cdiOnly": False}}) == ""
+    assert SPEC in rollout_blocker(admin, SEVENTHS).message
+    assert rollout_blocker(admin, {**SEVENTHS, "container-toolkit": {"cdiOnly": False}}) is None
 
 
 @on("docker")
@@ -243,9 +233,9 @@ def test_a_driver_change_does_not_wait_for_a_monitors_container(host, admin):
 @on("slurm")
 def test_a_rollout_skips_the_node_and_a_reboot_does_not_replace_the_new_gres_conf(host, admin):
     host.play(("systemctl", "disable", MIG_MANAGER))
-    assert "run converge" in skip_reason(admin, SEVENTHS)
+    assert "run converge" in rollout_blocker(admin, SEVENTHS).message
     free_gpus(host)
-    assert "run converge" in skip_reason(admin, SEVENTHS)
+    assert "run converge" in rollout_blocker(admin, SEVENTHS).message
     admin.converge(SEVENTHS)
     host.boot()
     result = admin.converge(SEVENTHS)
@@ -292,7 +282,7 @@ def test_adopt_leaves_a_layout_to_the_mig_manager(host, admin):
 @on("workstation")
 def test_a_limit_that_a_service_of_the_site_would_undo_is_not_converged(host, admin):
     add_site_service(host, "/usr/bin/nvidia-smi -pl 300")
-    assert SITE_UNIT in skip_reason(admin, LIMIT)
+    assert SITE_UNIT in rollout_blocker(admin, LIMIT).message
     assert SITE_UNIT in printed(admin.converge(LIMIT))
     assert host.machine.cards[0].power == 400
     host.boot()

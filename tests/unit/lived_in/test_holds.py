@@ -15,8 +15,8 @@ from tests.pki import ControlPlane
 from tests.unit.lived_in.docker_server import Container
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch, snapshot
-from tests.unit.lived_in.test_gpu_units import HALVES, SEVENTHS, on
-from tests.unit.lived_in.test_takeover import after, follow, kill
+from tests.unit.lived_in.sections import HALVES, SEVENTHS, on
+from tests.unit.lived_in.steering import after, follow, kill
 
 pytestmark = pytest.mark.slow
 TOOLKIT = {"container-toolkit": {"cdiOnly": False}}

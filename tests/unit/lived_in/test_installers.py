@@ -10,7 +10,7 @@ import re
 import pytest
 
 from tests.unit.lived_in.installers import Installers
-from tests.unit.lived_in.test_gpu_units import on
+from tests.unit.lived_in.sections import on
 
 pytestmark = on("workstation")
 DROP_IN = "/etc/needrestart/conf.d/zz-bcd-nvidia.conf"

@@ -7,29 +7,13 @@ from __future__ import annotations
 
 import pytest
 
-from tests.manual import units_of
-
-
-def readme(_admin):
-    return units_of("gpus.yml")
-
-
-def mig(admin):
-    return {**readme(admin), "gpu-settings": {"powerLimitWatts": 500}, "mig-layout": {"layout": "all-1g.10gb"}}
-
-
-def toolkit(_admin):
-    return {"container-toolkit": {}}
+from tests.unit.lived_in.sections import driver, mig, readme, toolkit
 
 
 def adopt(admin):
     units = admin.module("host_gather")["units"]
     assert "nvidia-driver" in units
     return units
-
-
-def driver(admin):
-    return {"nvidia-driver": {"branch": admin.host.next_branch}}
 
 
 def assert_done(host, units):

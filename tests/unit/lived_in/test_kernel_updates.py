@@ -18,6 +18,7 @@ from tests.unit.fakes.fake_host import Killed
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.maintenance import assert_done, snapshot
 from tests.unit.lived_in.slurm_node import SlurmNode
+from tests.unit.lived_in.steering import WAITS, kernel_locks, update_both
 from tests.unit.lived_in.system_update import (
     DRIVER_UPDATES,
     NEW_KERNEL,
@@ -29,7 +30,6 @@ from tests.unit.lived_in.system_update import (
 from tests.unit.lived_in.workstation import Workstation
 
 KERNEL_LOCKS = {"linux-generic", "linux-image-generic", "linux-modules-nvidia-580-open-generic"}
-WAITS = "Kernel 6.8.0-90.91 and its security fixes are kept back"
 
 
 @pytest.fixture
@@ -51,14 +51,6 @@ def converge(admin, **settings):
     result = admin.converge({"nvidia-driver": {"branch": "580", **settings}})
     assert result["section"]["state"] == "CONVERGED", printed(result)
     return result
-
-
-def kernel_locks(host):
-    return {name for name in host.apt.held if name.startswith("linux-")}
-
-
-def update_both(site):
-    return site.run("reboot", request="kernel", update_driver=True)
 
 
 def assert_updated(host, admin):
@@ -176,7 +168,7 @@ def test_a_killed_update_is_finished_by_the_next(host, admin, site):
     publish_updates(host)
     host.apt.dies = True
     with pytest.raises(Killed):
-        site.run_module("_maintenance", False, {"update_driver": "install"})
+        site.run_module("_maintenance", False, {"request": "update_driver", "arguments": {"only_checks": False}})
     assert_done(update_both(site))
     assert_updated(host, admin)
 

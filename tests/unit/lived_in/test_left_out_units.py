@@ -5,40 +5,29 @@
 
 from __future__ import annotations
 
-from contextlib import contextmanager
-
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.cdi_specs import static_cdi_specs
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import STATE
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout import assessment
-from tests.gpu.model import Fault
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide import decision
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.checks.change import hidden_conflict
 from tests.unit.lived_in.maintenance import assert_done, driver_change
+from tests.unit.lived_in.sections import (
+    CONTAINERS,
+    FABRIC_AND_LIMIT,
+    MPS,
+    SECOND_GPU,
+    TOOLKIT,
+    apply,
+    assert_converged,
+    drained,
+    new_driver,
+    on,
+    refuse_power_limits,
+)
 from tests.unit.lived_in.system_update import system_update
-from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.lived_in.test_skipped_hosts import CONTAINERS, SECOND_GPU, new_driver
 
 pytestmark = pytest.mark.slow
-
-TOOLKIT = {"container-toolkit": {"cdiOnly": False}}
-FABRIC_AND_LIMIT = {"fabric-manager": {}, "gpu-settings": {"powerLimitWatts": 300}}
-MPS = {"gpu-sharing": {"mode": "mps", "replicas": 2}}
-
-
-@contextmanager
-def drained(site):
-    site.run_module("slurm_node", False, {"state": "drained", "timeout": 60})
-    yield
-    site.run_module("slurm_node", False, {"state": "resumed", "timeout": 60})
-
-
-def apply(admin, units):
-    assert admin.converge(units)["section"]["state"] == "CONVERGED"
-
-
-def assert_converged(host, admin, units):
-    assert host.faults() == []
-    assert admin.module("host_plan", units=units)["section"]["state"] == "CONVERGED"
 
 
 @on("docker")
@@ -96,10 +85,6 @@ def test_a_converge_of_the_driver_alone_starts_fabric_manager_again(host, site, 
         host.ask(("systemctl", "start", "netdata.service"))
     assert host.machine.loaded == host.next_version
     assert host.faults() == []
-
-
-def refuse_power_limits(host):
-    host.machine.faults.append(Fault("-pl", rc=3, text="Changing power management limit is not supported"))
 
 
 @on("slurm")
@@ -216,7 +201,8 @@ def test_mps_that_a_layout_takes_behind_a_mismatch_fails_the_host(host, site, ad
     apply(admin, MPS)
     host.resume()
     system_update(host)
-    monkeypatch.setattr(assessment, "hides_conflicts", lambda *_: False)  # as while the next boot is broken
+    rules = [rule for rule in decision.RULES if rule.check is not hidden_conflict]
+    monkeypatch.setattr(decision, "RULES", rules)  # as while the next boot is broken
     section = {"nvidia-driver": {"branch": "570"}, "mig-layout": {"layout": "all-2g.20gb"}}
     run = site.run("rollout", section=section)
     assert run.has_failed

@@ -13,16 +13,12 @@ import pytest
 from tests.unit.fakes import sick_host
 from tests.unit.lived_in.host import NAME, LivedInHost
 from tests.unit.lived_in.kube_worker import TRAINING
-from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch
+from tests.unit.lived_in.long_jobs import JOBS, end_job
+from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change
+from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.slurm_node import JOB, SlurmNode
-from tests.unit.lived_in.test_gpu_units import on
 
 pytestmark = pytest.mark.slow
-JOBS = {
-    "rollout": driver_change,
-    "patch": patch,
-    "reset": lambda site: partial(site.run, "reset", gpus=["0"], allow_reboot=True),
-}
 
 
 @pytest.fixture(autouse=True)
@@ -31,13 +27,6 @@ def long_job(host):
         host.sleep = partial(LivedInHost.sleep, host)
     else:
         host.cluster.pods["default", TRAINING]["metadata"]["ownerReferences"][0]["kind"] = "Job"
-
-
-def end_job(host):
-    if isinstance(host, SlurmNode):
-        SlurmNode.sleep(host, 0)
-    else:
-        host.drain_pods()
 
 
 def is_drained(host):

@@ -17,26 +17,18 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.tenants import end_process, start_guest
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch
-from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.lived_in.test_restart_workloads import SWITCH, line, repair
-from tests.unit.lived_in.test_user_work import CHECKED, LOGIN, add, bench
-from tests.unit.lived_in.test_verification import after
-from tests.unit.rollout.clock import Killed
+from tests.unit.lived_in.sections import on
+from tests.unit.lived_in.steering import after
+from tests.unit.lived_in.workloads import CHECKED, FINISHED, LISTENER, LOGIN, SWITCH, add, bench, changing, line, repair
+from tests.unit.maintenance.support.clock import Killed
 
 pytestmark = [pytest.mark.slow, on("docker")]
 NAMED = {"pause_containers": "notebook,llm-serve-1,transcoder"}
-FINISHED = "nothing is left to do"
-LISTENER = "   0: 00000000:{port:04X} 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1\n"
 FAULTS = {
     "crashes at once": ({"is_crashing": True}, "stay up"),
     "crashes late": ({"lifetime": 45}, "stay up"),
     "unhealthy": ({"healthy_after": inf}, "has not become healthy"),
 }
-
-
-def changing(container, **fields):
-    """By its GPU test, the host has been changed, and has yet to start its workloads."""
-    return after("gpu_verify", lambda: vars(container).update(fields))
 
 
 def reset(site):

@@ -12,20 +12,15 @@ import pytest
 from tests.gpu.model import Machine
 from tests.unit.fakes.sick_host import xid
 from tests.unit.lived_in import test_jobs
-from tests.unit.lived_in.docker_server import DockerServer
 from tests.unit.lived_in.host import DRIVER_UPDATES, NAME, NEW_KERNEL
 from tests.unit.lived_in.kube_worker import KubeWorker
 from tests.unit.lived_in.maintenance import assert_done, assert_works, attempt, driver_change, patch, snapshot
-from tests.unit.lived_in.test_gpu_units import HALVES, SEVENTHS, on
+from tests.unit.lived_in.sections import HALVES, SEVENTHS, on
+from tests.unit.lived_in.steering import settings_for
 from tests.unit.lived_in.workstation import Workstation
-from tests.unit.rollout.clock import Killed
+from tests.unit.maintenance.support.clock import Killed
 
 pytestmark = pytest.mark.slow
-
-
-def settings_for(host):
-    """No scheduler moves Docker's workloads, so the administrator must name them."""
-    return ["restart_workloads"] if isinstance(host, DockerServer) else []
 
 
 def reset_settings_for(host):

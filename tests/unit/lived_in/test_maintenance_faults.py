@@ -15,9 +15,9 @@ from tests.unit.fakes.sick_host import xid
 from tests.unit.fakes.tenants import STATE
 from tests.unit.lived_in.host import FABRIC_MANAGER, NAME, SERVICE
 from tests.unit.lived_in.maintenance import assert_done, assert_works, attempt, driver_change, patch, snapshot
-from tests.unit.lived_in.test_gpu_units import HALVES, add_site_service, on
-from tests.unit.lived_in.test_maintenance import settings_for
-from tests.unit.rollout.controller import Action
+from tests.unit.lived_in.sections import HALVES, add_site_service, on
+from tests.unit.lived_in.steering import settings_for
+from tests.unit.maintenance.support.controller import Action
 
 pytestmark = pytest.mark.slow
 

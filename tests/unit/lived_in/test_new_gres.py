@@ -12,8 +12,8 @@ import pytest
 
 from tests.unit.fakes.gres_host import gres
 from tests.unit.lived_in.maintenance import assert_done
+from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.slurm_node import MIG_MANAGER, SLURM_CONF
-from tests.unit.lived_in.test_gpu_units import on
 
 pytestmark = [pytest.mark.slow, on("slurm")]
 HALVES = {"mig-layout": {"layout": "all-3g.40gb"}}

@@ -26,8 +26,8 @@ from tests.tools.paths import TOP
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, snapshot
+from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.system_update import MENU, NEW_KERNEL
-from tests.unit.lived_in.test_gpu_units import on
 
 ARGUMENT = {"kernel-arguments": {"arguments": ["nosmt"]}}
 INITRAMFS = f"/boot/initrd.img-{NEW_KERNEL}"

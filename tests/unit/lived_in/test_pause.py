@@ -22,7 +22,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused im
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.lived_in.kube_worker import DAEMON_SETS, PLUGIN
 from tests.unit.lived_in.maintenance import PATIENCE
-from tests.unit.lived_in.test_gpu_units import HALVES, on
+from tests.unit.lived_in.sections import HALVES, on
 
 NAMED = Selection(["gdm", "absent"], ["notebook", "llm-serve-1"])
 SITE_LABEL = "nvidia.com/gpu.deploy.client"

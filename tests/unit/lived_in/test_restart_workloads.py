@@ -16,30 +16,28 @@ from tests.manual import units_of
 from tests.shown_output import assert_shown, excerpt
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.container_host import DAEMON
-from tests.unit.fakes.tenants import start_container
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch, snapshot
-from tests.unit.lived_in.system_update import system_update
-from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.rollout.clock import Killed
+from tests.unit.lived_in.sections import on
+from tests.unit.lived_in.workloads import (
+    JOBS,
+    SWITCH,
+    line,
+    repair,
+    run_python,
+    start_on_gpu,
+    start_pair,
+    start_service,
+)
+from tests.unit.maintenance.support.clock import Killed
 
 pytestmark = [pytest.mark.slow, on("docker")]
-SWITCH = {"bcd_maintenance_restart_workloads": True}
 WORKLOADS = "container llm-serve-1, container notebook, container transcoder"
-
-
-def repair(site):
-    system_update(site.host)
-    return partial(site.run, "reboot", if_needed=True)
 
 
 def reboot_for_a_unit(site):
     site.admin.converge({"kernel-arguments": {"arguments": ["pci=realloc"]}})
     return partial(site.run, "reboot")
-
-
-def line(run, label):
-    return next((text for text in run.printed.splitlines() if text.startswith(f"{label} (")), "")
 
 
 @pytest.fixture
@@ -116,95 +114,6 @@ def test_a_temporary_container_without_a_gpu_is_named_as_lost(host, site):
     job = patch(site, **SWITCH)
     assert "scratch, because it was started with --rm" in line(job(check=True), "Will not come back after a reboot")
     assert "container scratch" in line(job(), "Did not come back")
-
-
-def start_in_notebook(host, parent):
-    notebook = host.containers[0]
-    pid = host.spawn("python3")
-    start_container(host, pid, "/dev/nvidia1", program="python3", cgroup=f"/system.slice/docker-{notebook.id}.scope")
-    host.put(f"/proc/{pid}/stat", f"{pid} (python3) S {host.pids[parent]}" + " 1" * 49)
-    host.machine.occupy(1, pid, "python3")
-
-
-def set_command(host, pid, *argv):
-    host.put(f"/proc/{pid}/cmdline", "".join(f"{word}\0" for word in argv))
-
-
-def run_python(host, *argv, trains=False):
-    pid = host.pids["python3"]
-    set_command(host, pid, "python3", *argv)
-    if trains:
-        host.put(f"/proc/{pid}/task/9999/comm", "pt_autograd_0\n")
-
-
-def start_on_gpu(host, *argv, trains=False, computes=True, **options):
-    host.run_container("train", "python3", "", "1", computes=computes, **options)
-    run_python(host, *argv, trains=trains)
-
-
-def start_pair(host, parent, child, in_service=False, computes=True, session=1):
-    """Only the child may compute. The parent's session is 1."""
-    if in_service:
-        host.services.add("model.service", active=True)
-        cgroup = "/system.slice/model.service"
-        host.spawn("python3", cgroup=cgroup)
-    else:
-        container = host.run_container("train", "python3", "", "1", restart="always")
-        cgroup = f"/system.slice/docker-{container.id}.scope"
-    set_command(host, host.pids["python3"], *parent.split())
-    nodes = ("/dev/nvidia1", "/dev/nvidia-uvm") if computes else ()
-    pid = host.spawn("python3.12", *nodes, cgroup=cgroup)
-    host.put(f"/proc/{pid}/stat", f"{pid} (python3.12) S {host.pids['python3']} 1 {session}" + " 1" * 47)
-    set_command(host, pid, *child.split())
-    if computes:
-        host.machine.occupy(1, pid, "python3.12")
-
-
-def start_service(host, *argv, **options):
-    host.services.add("model.service", active=True)
-    pid = host.spawn("python3", "/dev/nvidia1", "/dev/nvidia-uvm", cgroup="/system.slice/model.service")
-    host.machine.occupy(1, pid, "python3")
-    run_python(host, *argv, **options)
-
-
-def start_with_library(host, name):
-    start_on_gpu(host, "server.py", restart="always")
-    library = f"/usr/lib/python3/dist-packages/{name}"
-    host.put(f"/proc/{host.pids['python3']}/maps", f"7f3c5a000000-7f3c5c000000 r-xp 00000000 08:01 1053 {library}\n")
-
-
-def prepare_in_terminal(host):
-    start_in_notebook(host, "jupyter")
-    host.machine.cards[1].processes.clear()
-    host.sync()
-    run_python(host, "main.py")
-
-
-JOBS = {
-    "retried on failure": partial(start_on_gpu, restart="on-failure"),
-    "restart policy": lambda host: start_on_gpu(host, "embed.py", "--metrics-port", "8000", restart="unless-stopped"),
-    "trains on request": lambda host: start_on_gpu(host, "-m", "uvicorn", "main:app", restart="always", trains=True),
-    "jax": partial(start_with_library, name="jaxlib/_jax.so"),
-    "tensorflow": partial(start_with_library, name="tensorflow/libtensorflow_framework.so.2"),
-    "started by a server": lambda host: start_pair(host, "python3 -m uvicorn main:app", "python3 embed.py"),
-    "feeds its own server": lambda host: start_pair(host, "python3 evaluate.py", "vllm serve llama"),
-    "does so in a service": lambda host: start_pair(host, "python3 evaluate.py", "vllm serve llama", in_service=True),
-    "server left by exec": lambda host: start_pair(host, "sleep infinity", "vllm serve llama", session=4711),
-    "idle server from a shell": lambda host: start_pair(host, "bash", "ollama serve", computes=False),
-    "notebook from a shell": lambda host: start_pair(host, "-bash", "python3 /bin/jupyter-lab", computes=False),
-    "in jupyter's home": lambda host: start_on_gpu(host, "/home/jupyter/prepare.py", computes=False),
-    "module prepares": lambda host: start_on_gpu(host, "-m", "corpus.embed", computes=False, restart="always"),
-    "prepares its data": lambda host: start_on_gpu(host, "main.py", computes=False, restart="always"),
-    "prepares in a terminal": prepare_in_terminal,
-    "enabled service": lambda host: start_service(host, "main.py"),
-    "launcher": lambda host: start_on_gpu(host, "/usr/local/bin/torchrun", "main.py", restart="unless-stopped"),
-    "script": lambda host: start_on_gpu(host, "src/train_lora.py", restart="always"),
-    "--rm": lambda host: host.run_container("train", "python3", "", "1", is_removed_on_exit=True),
-    "no server": lambda host: host.run_container("train", "python3", "", "1", computes=True),
-    "exec": partial(start_in_notebook, parent="shim of notebook"),
-    "kernel": partial(start_in_notebook, parent="jupyter"),
-    "login": lambda host: (host.open_gpus("python3"), host.machine.occupy(1, host.pids["python3"], "python3")),
-}
 
 
 @pytest.mark.parametrize(

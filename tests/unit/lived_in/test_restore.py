@@ -13,17 +13,19 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.installation imp
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import JOIN_RECORD_FILE
 from tests.pki import ControlPlane
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch
-from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.lived_in.test_left_out_units import (
+from tests.unit.lived_in.sections import (
+    CONTAINERS,
     FABRIC_AND_LIMIT,
     MPS,
+    SECOND_GPU,
     TOOLKIT,
     apply,
     assert_converged,
     drained,
+    new_driver,
+    on,
     refuse_power_limits,
 )
-from tests.unit.lived_in.test_skipped_hosts import CONTAINERS, SECOND_GPU, new_driver
 
 pytestmark = pytest.mark.slow
 
@@ -165,7 +167,8 @@ def test_a_host_with_a_lost_unit_stays_out_until_that_is_accepted_or_restored(ho
 def test_a_change_of_the_driver_alone_names_the_lost_mig_layout(host, site, admin, route):
     section = {**TOOLKIT, **SECOND_GPU, **new_driver(host)}
     assert_done(site.run("rollout", section={**TOOLKIT, **SECOND_GPU}, pause_containers=CONTAINERS))
-    site.run_module("_maintenance", False, {"clients": "pause", "pause_containers": CONTAINERS})
+    pause = {"selection": {"containers": CONTAINERS}, "playbook": "rollout"}
+    site.run_module("_maintenance", False, {"request": "pause_clients", "arguments": pause})
     for check in (True, False):
         if route == "module":
             result = site.run_module("nvidia_driver", check, section["nvidia-driver"])
@@ -173,7 +176,8 @@ def test_a_change_of_the_driver_alone_names_the_lost_mig_layout(host, site, admi
             result = admin.converge(section, check, only=["nvidia-driver"])
         assert "Converge mig-layout" in str(result["warnings"])
     apply(admin, section)
-    site.run_module("_maintenance", False, {"clients": "restore"})
+    timeouts = {"stable_time": 0, "ready_timeout": 0, "playbook": "rollout"}
+    site.run_module("_maintenance", False, {"request": "restore_clients", "arguments": {"timeouts": timeouts}})
     assert_converged(host, admin, section)
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.check import check_next_boot
 from tests.unit.lived_in.maintenance import assert_done, snapshot
-from tests.unit.lived_in.test_gpu_units import on
+from tests.unit.lived_in.sections import on
 from tests.unit.units.nvidia_driver.test_secure_boot import CERTIFICATE, OWN, insmod_says, secure, with_unknown_signer
 
 

@@ -25,8 +25,8 @@ from tests.unit.lived_in.administrator import Administrator
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.kube_worker import KubeWorker
 from tests.unit.lived_in.pool import Pool
+from tests.unit.lived_in.sections import HALVES, on
 from tests.unit.lived_in.system_update import publish_updates
-from tests.unit.lived_in.test_gpu_units import HALVES, on
 
 pytestmark = pytest.mark.slow
 

@@ -12,18 +12,12 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_plan import read_mark
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import NAME
-from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.rollout.controller import Action
+from tests.unit.lived_in.sections import CONTAINERS, SECOND_GPU, new_driver, on
+from tests.unit.maintenance.support.controller import Action
 
 pytestmark = pytest.mark.slow
 
 AGENT = "site-agent.service"
-SECOND_GPU = {"mig-layout": {"gpus": [{"select": {"index": 1}, "layout": "all-3g.40gb"}]}}
-CONTAINERS = ["notebook", "llm-serve-1", "transcoder"]
-
-
-def new_driver(host):
-    return {"nvidia-driver": {"branch": host.next_branch}}
 
 
 def add_agent(host):
@@ -31,7 +25,7 @@ def add_agent(host):
 
 
 def skip_reason(run):
-    assert "unverified" not in run.by_host[NAME], "the work began"
+    assert "save_unverified" not in run.by_host[NAME], "the work began"
     return run.stats["left_out"][NAME]
 
 

@@ -5,29 +5,15 @@
 
 from __future__ import annotations
 
-import re
-import shlex
-
 import pytest
 
 from tests.unit.fakes import sick_host
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch
-from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.lived_in.test_verification import after
-from tests.unit.rollout.clock import Killed
+from tests.unit.lived_in.sections import on
+from tests.unit.lived_in.steering import after, follow, kill
 
 pytestmark = pytest.mark.slow
-
-
-def kill():
-    raise Killed
-
-
-def follow(site, text, **inventory):
-    """Run the first command in the text."""
-    playbook, arguments = re.search(r"ansible-playbook bettercompute\.bcd\.(\w+)((?: -e \S*\w)*)", text).groups()
-    return site.run(playbook, **dict(word.split("=") for word in shlex.split(arguments)[1::2]), **inventory)
 
 
 def fail_reset(host, site):

@@ -11,9 +11,7 @@ from tests.unit.app.run.test_gather import gather_section
 from tests.unit.fakes.driver_machine import STAMP
 from tests.unit.lived_in.host import NAME, TOOLKIT
 from tests.unit.lived_in.maintenance import assert_done, patch, snapshot
-from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.lived_in.test_left_out_units import apply
-from tests.unit.lived_in.test_skipped_hosts import CONTAINERS, new_driver
+from tests.unit.lived_in.sections import CONTAINERS, apply, new_driver, on
 
 pytestmark = pytest.mark.slow
 OLD, NEW = "1.18.1", "1.18.2"

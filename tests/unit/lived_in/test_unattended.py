@@ -12,10 +12,10 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused import SERVICE, Entry, Pause, save_pause
 from tests.unit.fakes import sick_host
 from tests.unit.lived_in.host import LivedInHost
+from tests.unit.lived_in.long_jobs import JOBS, end_job
 from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch, snapshot
-from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.lived_in.test_long_jobs import JOBS, end_job
-from tests.unit.lived_in.test_takeover import after, follow
+from tests.unit.lived_in.sections import on
+from tests.unit.lived_in.steering import after, follow
 
 pytestmark = [pytest.mark.slow, on("slurm")]
 CLOSED = {"bcd_maintenance_window": "Mon 00:00-04:00 UTC"}  # the clock starts on a Thursday

@@ -12,36 +12,22 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable
 from tests.unit.fakes.container_host import DAEMON
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch, snapshot
-from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.lived_in.test_restart_workloads import SWITCH, line, repair, set_command
+from tests.unit.lived_in.sections import on
+from tests.unit.lived_in.workloads import (
+    CHECKED,
+    IN_AWAIT,
+    LOGIN,
+    SWITCH,
+    add,
+    bench,
+    line,
+    repair,
+    set_command,
+)
 
 pytestmark = [pytest.mark.slow, on("docker")]
 LAB, KERNEL = "python3 /bin/jupyter-lab", "python3 -m ipykernel_launcher -f kernel.json"
-LOGIN = "/user.slice/user-1000.slice/session-7.scope"
 HOUR = 360_000
-# /proc/PID/syscall of ipykernel 6.31, up to the fourth argument. tests/real/docker has the kernels themselves.
-BETWEEN_CELLS, IN_AWAIT = "232 0x2a 0x7f1106c72ae0 0x4 0xffffffff ", "232 0x2a 0x7f1106c72ae0 0x4 0x182b8 "
-
-
-def add(host, cgroup, command, parent=1, session=1, started=1):
-    """Without a session, the process begins its own."""
-    pid = host.spawn(command, cgroup=cgroup)
-    host.links[f"/proc/{pid}/exe"] = command.split()[0]
-    host.put(f"/proc/{pid}/stat", f"{pid} (it) S {parent} 1 {session or pid}" + " 1" * 15 + f" {started} 1")
-    set_command(host, pid, *(word.replace("~", " ") for word in command.split()))
-    return pid
-
-
-def bench(host, first, *commands, gpu="1", by_exec=False, call=BETWEEN_CELLS, container=(), **status):
-    """Start a container in which each command is the child of the one before. Return the last PID."""
-    cgroup = f"/system.slice/docker-{host.run_container('bench', 'first', '', gpu, **dict(container)).id}.scope"
-    set_command(host, host.pids["first"], *first.split())
-    pid = host.pids["shim of bench" if by_exec else "first"]
-    for command in commands:
-        pid = add(host, cgroup, command, pid, **status)
-        host.put(f"/proc/{pid}/syscall", call)
-        host.links[f"/proc/{pid}/fd/42"] = "anon_inode:[eventpoll]"
-    return pid
 
 
 def loop_in_first_shell(host):
@@ -54,7 +40,6 @@ def thread_in_kernel(host):
     host.put(f"/proc/{pid}/task/99999/stat", "99999 (python3) R" + " 1" * 50)
 
 
-CHECKED = {"health_check": ("CMD-SHELL", "curl -f 'localhost/health'")}
 BUSY = {
     "in the first shell": lambda host: bench(host, "bash", "rsync -a store:/data /data"),
     "by exec": lambda host: bench(host, "ollama serve", "ollama pull llama", by_exec=True),

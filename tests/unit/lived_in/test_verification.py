@@ -12,22 +12,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system import un
 from tests.gpu.cuda import is_cuda_test
 from tests.unit.fakes.sick_host import xid
 from tests.unit.lived_in.host import FABRIC_MANAGER, MONITOR, NAME
-from tests.unit.lived_in.test_gpu_units import on
+from tests.unit.lived_in.sections import on
+from tests.unit.lived_in.steering import after
 
 pytestmark = pytest.mark.slow
 DRIVER = {"nvidia-driver": {"branch": "580"}}
 IOMMU = {"iommu": {"passthrough": True}}
 SYSCTL = {"sysctl": {"vm.swappiness": 10}}
-
-
-def after(operation, effect):
-    def hook(name, perform):
-        result = perform()
-        if name == operation:
-            effect()
-        return result
-
-    return hook
 
 
 def need_reboot(site):

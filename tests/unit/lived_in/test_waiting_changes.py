@@ -18,9 +18,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_dri
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import remedy_of
 from tests.unit.fakes import sick_host
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch
-from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.lived_in.test_skipped_hosts import CONTAINERS
-from tests.unit.lived_in.test_takeover import after, kill
+from tests.unit.lived_in.sections import CONTAINERS, on
+from tests.unit.lived_in.steering import after, kill
 
 pytestmark = pytest.mark.slow
 DRIVER = "nvidia-driver"

@@ -6,23 +6,16 @@
 from __future__ import annotations
 
 import pytest
-from ansible.parsing.dataloader import DataLoader
-from ansible.template import Templar
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import check_names
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable
 from tests.tools.paths import TOP
+from tests.unit.roles.name_check import check
 from tests.unit.roles.test_role_options import load_variables
 
 NEAR_MISSES = """bcd_rollout_dryrun bcd_dry_run bcd_dryrun bcd_rollout_dry bcd_rollout_check bcd_check_mode
     bcd_rollout_noop bcd_reboot_dry_run bcd_reset_dry_run bcd_converge_dry_run BCD_ROLLOUT_DRY_RUN bcd-rollout-dry-run
     bcd_rollout_dry-run bcdRolloutDryRun bcd_rollout_dyr_run bcd_rolout_dry_run bdc_rollout_dry_run rollout_dry_run
     bcd_rollout_preview"""
-
-
-def check(values, playbook="rollout"):
-    values = {"omit": "__omit__", **values}
-    return check_names(Variables(values, Templar(DataLoader(), values)), values.get("ansible_check_mode"), playbook)
 
 
 @pytest.mark.parametrize("name", NEAR_MISSES.split())

@@ -31,7 +31,7 @@ from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.tenants import Tenants
 from tests.unit.fakes.vfio_host import VfioHost
 from tests.unit.fakes.whole_host import BUILD, VERSION, WholeHost
-from tests.unit.rollout.test_host_state import probe_result
+from tests.unit.maintenance.support.probes import probe_result
 from tests.unit.tenants.maintained import maintain
 
 FABRIC_MANAGER = "nvidia-fabricmanager-550"
@@ -272,7 +272,7 @@ def rollout(request, playbook="rollout"):
     if not happened:
         late = maintain(playbook, tenants, arrive_late=True)
         assert not late.fleet["a0"].is_changed, "a tenant that arrives during the drain must stop the change too"
-    was_drained = not {"unverified", "slurm_node drained"}.isdisjoint(run.by_host["a0"])
+    was_drained = not {"save_unverified", "slurm_node drained"}.isdisjoint(run.by_host["a0"])
     yield happened, " ".join((*run.plan["lines"], run.text)), was_drained
 
 

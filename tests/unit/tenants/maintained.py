@@ -11,8 +11,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.slurm_node import slurm_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.modules import slurm_node
-from tests.unit.rollout.fleet import Fleet, at, change
-from tests.unit.rollout.machine import REBOOT_REASON, Machine, module_params
+from tests.unit.maintenance.support.fleet import Fleet, at, change
+from tests.unit.maintenance.support.machine import REBOOT_REASON, Machine, module_params
 
 
 class Occupied(Machine):
@@ -42,4 +42,4 @@ def maintain(playbook, tenants, arrive_late=False):
         machine.reboot_reasons = {"cpu": REBOOT_REASON}
     if arrive_late:
         machine.facts = {"tenants": []}
-    return fleet.run(playbook, hook=at("unverified", change(facts={})))
+    return fleet.run(playbook, hook=at("save_unverified", change(facts={})))

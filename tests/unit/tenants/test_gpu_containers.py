@@ -16,18 +16,21 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import Record, save_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.assessment import assess
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.facts import parse_facts
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.reset import reset_state
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.decision import decide
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.situation import Moment
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.work.reset import find_reset
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.blocker import Effect
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.options import Options, Section
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.parse_facts import parse_facts
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
 from tests.gpu.model import Process
 from tests.gpu.nodes import address
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.tenants import POD_CGROUP, UID, Tenants, end_process, start_container, start_process
-from tests.unit.rollout.results import DRIVER, INSTALL, options, planned, unit
+from tests.unit.maintenance.support.decisions import blocker_after_drain, decide_change
+from tests.unit.maintenance.support.results import DRIVER, INSTALL, options, planned, unit
 from tests.unit.tenants import actions
-from tests.unit.units.container_toolkit.test_cdi_only import create_container, docker_host
+from tests.unit.units.container_toolkit.docker_hosts import create_container, docker_host
 
 NAME = "5a1e5a1e5a1e (jupyter)"
 LIBRARY = "/usr/lib/x86_64-linux-gnu/libcuda.so.580.95.05"
@@ -45,8 +48,8 @@ def found(host):
     return [(it.name, it.devices) for it in read_tenants(host) if it.kind is Kind.GPU_CONTAINER]
 
 
-def skip_reason(host, **given):
-    return assess(parse_facts(actions.host_info(host)), planned(unit(DRIVER, INSTALL)), options(**given)).reason
+def rollout_blocker(host, **given):
+    return decide_change(actions.host_info(host), planned(unit(DRIVER, INSTALL)), options(**given)).blocker
 
 
 @pytest.mark.parametrize(
@@ -104,8 +107,8 @@ def test_a_pod_that_requested_no_gpu_counts_unless_a_drain_would_leave_it(tenant
     pods = json.dumps({"items": [{"metadata": {"name": "nb", "namespace": "a", **metadata}, "spec": {}, "status": {}}]})
     host.get = lambda url, *given, **named: Answer(status, pods) if "/pods" in url else get(url, *given, **named)
     start_container(host, 70, tenants.node, cgroup=POD_CGROUP)
-    assert bool(obstacle(parse_facts(actions.host_info(host)), options(), reboots=False)) == counts
-    assert NAME not in skip_reason(host)  # an eviction may move it
+    assert bool(blocker_after_drain(actions.host_info(host), options())) == counts
+    assert rollout_blocker(host) is None  # an eviction may move it
 
 
 def test_a_pod_with_a_gpu_from_the_kubelet_is_named_once(tenants):
@@ -140,9 +143,9 @@ def test_a_stopped_mps_service_starts_for_the_container_of_a_slot(request):
 
 def test_a_rollout_skips_the_host_of_an_idle_container_before_its_drain(tenants):
     tenants.gpu_container()
-    assert all(word in skip_reason(tenants.host) for word in (NAME, "bcd_rollout_ignore_processes"))
-    assert skip_reason(tenants.host, ignore_processes=True) == ""
-    assert obstacle(parse_facts(actions.host_info(tenants.host)), options(ignore_processes=True), reboots=False) == ""
+    assert all(word in rollout_blocker(tenants.host).message for word in (NAME, "bcd_rollout_ignore_processes"))
+    assert rollout_blocker(tenants.host, ignore_processes=True) is None
+    assert blocker_after_drain(actions.host_info(tenants.host), options(ignore_processes=True)) is None
 
 
 @pytest.mark.parametrize("why", ["computes", "job", "drain tasks"])
@@ -152,11 +155,11 @@ def test_a_rollout_drains_and_then_waits_for_a_container_that_may_end(tenants, w
     tenants.card.processes += [Process(68, "python3")] * (why == "computes")
     if why == "job":
         tenants.slurm_job()
-    assert skip_reason(tenants.host, **given) == ""
+    assert rollout_blocker(tenants.host, **given) is None
     tenants.card.processes.clear()
-    assert NAME in obstacle(parse_facts(actions.host_info(tenants.host)), options(slurm=False, **given), reboots=False)
+    assert NAME in blocker_after_drain(actions.host_info(tenants.host), options(slurm=False, **given)).message
     end_process(tenants.host, 67)
-    assert obstacle(parse_facts(actions.host_info(tenants.host)), options(slurm=False, **given), reboots=False) == ""
+    assert blocker_after_drain(actions.host_info(tenants.host), options(slurm=False, **given)) is None
 
 
 @pytest.mark.parametrize(
@@ -202,22 +205,23 @@ def test_that_override_does_not_cover_a_container_that_computes(request):
 def test_the_reset_playbook_names_its_override_for_an_idle_container(tenants):
     tenants.gpu_container()
     sick = {"pci": address(tenants.card), "uuid": tenants.gpu, "verdict": "reset"}
-    probed = actions.host_info(tenants.host, findings=[sick])
-    assert (
-        "bcd_reset_ignore_containers=true"
-        in reset_state("a", parse_facts(probed), {}, True, options(playbook="reset")).skip_reason
-    )
-    assert reset_state("a", parse_facts(probed), {}, True, options(ignore_containers=True)).skip_reason == ""
+    facts = parse_facts(actions.host_info(tenants.host, findings=[sick]))
+
+    def blocker(**given):
+        chosen = Options("reset", given)
+        return decide(facts, chosen, find_reset(facts, chosen), Moment.PREVIEW, now=0).blocker
+
+    assert "bcd_reset_ignore_containers=true" in blocker().message
+    assert blocker(ignore_containers=True) is None
 
 
 def test_a_rollout_does_not_drain_for_a_toolkit_that_waits_for_a_stopped_container():
     create_container(host := docker_host())
     toolkit = {**render(actions.converge(host, "container-toolkit", {})), "removal": None}
-    given = options()._replace(units=["container-toolkit"], only=None)
-    assert (
-        "Docker container llm"
-        in assess(parse_facts(actions.host_info(host)), planned(toolkit), given).state.skip_reason
-    )
+    given = options(Section(settings={"container-toolkit": {}}))
+    blocker = decide_change(actions.host_info(host), planned(toolkit), given).blocker
+    assert blocker.effect is Effect.SKIP
+    assert "Docker container llm" in blocker.message
 
 
 def test_a_waiting_restart_of_docker_is_left_to_the_operator(tmp_path):
@@ -227,11 +231,10 @@ def test_a_waiting_restart_of_docker_is_left_to_the_operator(tmp_path):
     printed = describe_for_task({"units": [toolkit]}, "a")[-1]
     assert "systemctl restart docker" in printed
     assert "rollout" not in printed
-    given = options(ignore_processes=True)._replace(units=["container-toolkit"], only=None)
-    assert (
-        "systemctl restart docker"
-        in assess(parse_facts(actions.host_info(host)), planned(toolkit), given).state.skip_reason
-    )
+    given = options(Section(settings={"container-toolkit": {}}), ignore_processes=True)
+    blocker = decide_change(actions.host_info(host), planned(toolkit), given).blocker
+    assert blocker.effect is Effect.SKIP
+    assert "systemctl restart docker" in blocker.message
 
 
 def test_a_capture_has_the_container_but_not_its_volumes(tenants):

@@ -20,10 +20,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table im
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.mig_gate import allowed_settings
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.assessment import assess
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.facts import parse_facts
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import recheck_before_reboot
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.situation import Moment
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.work.change import find_change
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.options import Options
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.parse_facts import parse_facts
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.stages.assess import rollback_check
 from tests.gpu.fake import gpu_host
 from tests.gpu.model import Machine
 from tests.gpu.nodes import address
@@ -35,8 +36,9 @@ from tests.unit.fakes.gres_host import Node, gres, offered, unit_pass
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.tenants import CHECKPOINT, POD_CGROUP, UID, Tenants, end_process, start_guest, start_process
 from tests.unit.fakes.vfio_host import VfioHost
-from tests.unit.rollout.results import DRIVER, INSTALL, options, planned, record, unit
-from tests.unit.rollout.test_host_state import WAITS, probe_result
+from tests.unit.maintenance.support.decisions import blocker_after_drain, decide_change, decide_reboot
+from tests.unit.maintenance.support.probes import WAITS, probe_result
+from tests.unit.maintenance.support.results import DRIVER, INSTALL, options, planned, record, section, unit
 from tests.unit.tenants import actions
 
 GIB = 1 << 30
@@ -474,90 +476,81 @@ def test_a_guest_does_not_get_the_huge_pages_that_holds_have_booked(tenants, pag
 # -- rollout and reboot
 
 
-def skip_reason(probe, **chosen):
-    return assess(parse_facts(probe), planned(unit(DRIVER, INSTALL)), options(**chosen)).reason
+def rollout_blocker(probe, **chosen):
+    return decide_change(probe, planned(unit(DRIVER, INSTALL)), options(**chosen)).blocker
 
 
-def reboot_skip_reason(probe, **chosen):
-    return recheck_before_reboot(parse_facts(probe), options(playbook="reboot", **chosen).for_reboot())[0]
+def reboot_blocker(probe, **chosen):
+    return decide_reboot(probe, Options("reboot", chosen), Moment.START).blocker
 
 
 def test_a_rollout_drains_a_host_whose_guest_the_drain_may_move(tenants):
     tenants.guest()
     probe = actions.host_info(tenants.host)
-    assert skip_reason(probe, drain_tasks="migrate.yml") == ""
-    assert "vm7" in obstacle(
-        parse_facts(probe), options(drain_tasks="migrate.yml", ignore_processes=True), reboots=False
-    )
+    assert rollout_blocker(probe, drain_tasks="migrate.yml") is None
+    assert "vm7" in blocker_after_drain(probe, options(drain_tasks="migrate.yml", ignore_processes=True)).message
     tenants.host.put("/proc/61/cgroup", f"0::{POD_CGROUP}\n")  # KubeVirt
     probe = actions.host_info(tenants.host)
-    assert (skip_reason(probe), "vm7" in skip_reason(probe, kubernetes="cordon")) == ("", True)
+    assert rollout_blocker(probe) is None
+    assert "vm7" in rollout_blocker(probe, kubernetes="cordon").message
 
 
 def test_the_way_back_is_checked_for_a_driver_that_waits_for_a_pod():
     plan = planned(unit(DRIVER, waits=["Busy"]))
-    assert assess(parse_facts(probe_result()), plan, options(rollback=True)).checks_source
+    facts, chosen = parse_facts(probe_result()), options(rollback=True)
+    assert rollback_check(facts, find_change(facts, chosen, plan).change, chosen)["check_source"]
 
 
 def test_reboot_treats_a_guest_as_a_hold(tenants):
     start_guest(tenants.host, 60, "without-gpu", "")
-    assert reboot_skip_reason(actions.host_info(tenants.host, reboot_reasons={"cpu": WAITS})) == ""
+    assert reboot_blocker(actions.host_info(tenants.host, reboot_reasons={"cpu": WAITS})) is None
     start_guest(tenants.host, 61, "vm7", address(tenants.card))
     probe = actions.host_info(tenants.host, reboot_reasons={"cpu": WAITS})
-    assert "bcd_reboot_with_holds" in reboot_skip_reason(probe)
-    assert reboot_skip_reason(probe, with_holds=True) == ""
+    assert "bcd_reboot_with_holds" in reboot_blocker(probe).message
+    assert reboot_blocker(probe, with_holds=True) is None
 
 
-@pytest.mark.parametrize("reboots", [False, True])
-def test_unlisted_processes_stop_a_change_that_escalated_to_a_drain(tenants, reboots):
+@pytest.mark.parametrize("moment", [Moment.DRAINED, Moment.MID_CHANGE])
+def test_unlisted_processes_stop_a_change_that_escalated_to_a_drain(tenants, moment):
     """The record of such a host says "applying" and "drained" while its drain has only begun."""
     tenants.unlisted()
     probe = actions.host_info(tenants.host, rollout=record("applying"))
-    assert "cannot be determined" in obstacle(
-        parse_facts(probe), options(), reboots, before=parse_facts(probe_result())
-    )
-    assert obstacle(parse_facts(probe), options(ignore_processes=True), reboots) == ""
+    assert "cannot be determined" in blocker_after_drain(probe, options(), moment, start=probe_result()).message
+    assert blocker_after_drain(probe, options(ignore_processes=True), moment) is None
 
 
 def test_a_half_changed_host_is_retried_without_nvidia_smi_unless_a_process_has_a_gpu_open(tenants):
     tenants.unlisted()
     before = probe_result(rollout=record("failed"))
     assert (
-        obstacle(
-            parse_facts(actions.host_info(tenants.host, rollout=record("applying"))),
-            options(),
-            reboots=False,
-            before=parse_facts(before),
-        )
-        == ""
+        blocker_after_drain(actions.host_info(tenants.host, rollout=record("applying")), options(), start=before)
+        is None
     )
     tenants.process()
     probe = actions.host_info(tenants.host, rollout=record("applying"))
-    assert "process 4242" in obstacle(parse_facts(probe), options(), reboots=False, before=parse_facts(before))
+    assert "process 4242" in blocker_after_drain(probe, options(), start=before).message
 
 
 def test_a_host_with_a_new_library_reboots_although_nvidia_smi_fails(tenants):
     tenants.host.machine.library = "595.58.03"
     probe = actions.host_info(tenants.host, rollout=record("applying"))
-    assert obstacle(parse_facts(probe), options(), reboots=True) == ""
-    assert obstacle(parse_facts(probe), options(), reboots=False) == ""
+    assert blocker_after_drain(probe, options(), Moment.MID_CHANGE) is None
+    assert blocker_after_drain(probe, options()) is None
 
 
 def test_a_rollout_says_that_the_operators_driver_container_has_nvidia_smi(tenants):
     del tenants.host.programs["nvidia-smi"]
     for path in ("/run/nvidia/validations/driver-ready", "/run/nvidia/nvidia-driver.pid"):
         tenants.host.put(path, "")
-    assert "Operator's driver container" in obstacle(
-        parse_facts(actions.host_info(tenants.host)), options(), reboots=False
-    )
+    assert "Operator's driver container" in blocker_after_drain(actions.host_info(tenants.host), options()).message
 
 
 def test_an_unreadable_account_or_slurm_node_is_an_obstacle():
     probe = probe_result(tenants=None, unreadable=["tenants: Cannot read /proc/1/fd."], reboot_reasons={"cpu": WAITS})
-    assert all("/proc/1/fd" in text for text in (skip_reason(probe), reboot_skip_reason(probe)))
+    assert all("/proc/1/fd" in text for text in (rollout_blocker(probe).message, reboot_blocker(probe).message))
     probe = probe_result(tenants=[], slurm_node=None, unreadable=["slurm_node: Cannot reach slurmctld."])
-    assert "slurmctld" in obstacle(parse_facts(probe), options(), reboots=False)
-    assert obstacle(parse_facts(probe), options(slurm=False), reboots=False) == ""
+    assert "slurmctld" in blocker_after_drain(probe, options()).message
+    assert blocker_after_drain(probe, options(slurm=False)) is None
 
 
 # -- hosts that someone else set up
@@ -593,7 +586,7 @@ def test_pods_of_a_stopped_kubelet_with_another_root_directory_are_unreadable(te
 def test_an_mps_server_in_a_pod_is_no_workload(tenants):
     hold_host.add_kubelet(tenants.host)
     start_process(tenants.host, 70, "nvidia-cuda-mps-server", tenants.node, "/dev/nvidia-uvm", cgroup=POD_CGROUP)
-    assert obstacle(parse_facts(actions.host_info(tenants.host)), options(), reboots=False) == ""
+    assert blocker_after_drain(actions.host_info(tenants.host), options()) is None
 
 
 def test_a_guest_starts_on_vfio_pci_whatever_the_other_gpus_do(tmp_path):
@@ -617,15 +610,18 @@ def test_a_rollout_without_slurm_changes_the_driver_but_gives_no_gpu_away(reques
 def test_a_rollout_skips_a_host_whose_containers_keep_docker_from_restarting(tenants):
     tenants.container()
     probe = actions.host_info(tenants.host)
-    assert "live-restore" in obstacle(
-        parse_facts(probe), options(only=None), reboots=False, plan=planned(unit("container-toolkit", waits=["Busy"]))
+    assert (
+        "live-restore"
+        in blocker_after_drain(
+            probe, options(section(only=None)), plan=planned(unit("container-toolkit", waits=["Busy"]))
+        ).message
     )
-    assert obstacle(parse_facts(probe), options(), reboots=False, plan=planned(unit(DRIVER, waits=["Busy"]))) == ""
+    assert blocker_after_drain(probe, options(), plan=planned(unit(DRIVER, waits=["Busy"]))) is None
 
 
 def test_a_rollout_without_a_cordon_skips_a_driver_change_beside_nvidias_plugin(tenants):
     start_process(tenants.host, 70, "nvidia-device-plugin", tenants.node)
     plan, probe = planned(unit(DRIVER, waits=["Busy"])), actions.host_info(tenants.host)
-    assert "cordoned" in obstacle(parse_facts(probe), options(kubernetes="ignore"), reboots=False, plan=plan)
+    assert "cordoned" in blocker_after_drain(probe, options(kubernetes="ignore"), plan=plan).message
     probe["ansible_facts"]["bcd"]["node"] = {"cordoned_by": "others"}
-    assert obstacle(parse_facts(probe), options(kubernetes="ignore"), reboots=False, plan=plan) == ""
+    assert blocker_after_drain(probe, options(kubernetes="ignore"), plan=plan) is None

@@ -19,7 +19,7 @@ from ...system.unverified import Baseline, failed_tests
 from ..diagnostics.verify.run import Options, verify
 from .abilities import read_abilities
 from .losses import read_workloads
-from .restore import read_standings
+from .restore import read_unit_baselines
 
 
 def read_baseline(host: Host, tests_gpus: bool, spared: Collection[str]) -> tuple[Baseline, list[str]]:
@@ -47,7 +47,7 @@ def add_baseline(host: Host, tests_gpus: bool, spared: list[str], units: list[st
     errors: list[str] = []
     if "baseline" not in record:
         record["baseline"], errors = read_baseline(host, tests_gpus, spared)
-        record["baseline"]["units"] = read_standings(units, host)
+        record["baseline"]["units"] = read_unit_baselines(units, host)
         try:
             record["baseline"]["workloads"] = read_workloads(CachedHost(host))
         except BcdError as error:

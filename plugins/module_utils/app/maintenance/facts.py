@@ -27,17 +27,21 @@ from .abilities import read_abilities
 from .cdi_specs import fragile_cdi_specs
 from .clients.addresses import find_proxies
 from .clients.bystanders import find_running
-from .clients.model import selection_of
+from .clients.model import Selection
 from .clients.pause import find_clients
 from .clients.work import find_work
 from .mig_persistence import mig_returns_at_boot
 from .usable import unusable
 
 
-def probe_host(host: Host, params: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the facts of host_info with `availability`, and those that only maintenance needs."""
-    facts = info_result(True, params["labels"], host)["ansible_facts"]["bcd"]
-    selection = selection_of(params)
+def probe_host(
+    host: Host, selection: Selection, *, labels: bool = False, health: bool = False, diagnoses: bool = False
+) -> dict[str, Any]:
+    """Return the facts of host_info with `availability`, and those that only maintenance needs.
+
+    `health` adds the findings and what the host can do. `diagnoses` adds the findings of a host that is out of service.
+    """
+    facts = info_result(True, labels, host)["ansible_facts"]["bcd"]
     readers: dict[str, FactReader] = {
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "patch": lambda context: patch_record.read_record(context.host)._asdict(),
@@ -53,9 +57,9 @@ def probe_host(host: Host, params: Mapping[str, Any]) -> dict[str, Any]:
         "work": lambda context: [it._asdict() for it in find_work(context.host, selection.declarations)],
         "paused": lambda context: read_pause(context.host).names(),
     }
-    if params["diagnoses"] and (host.exists(unverified.PATH) or _is_quarantined(facts)):
+    if diagnoses and (host.exists(unverified.PATH) or _is_quarantined(facts)):
         readers["findings"] = _findings
-    if params["health"]:
+    if health:
         readers["waiting_kernel"] = lambda context: waiting_kernel(context.host)
         readers["accepted"] = lambda context: unit_names(accepted_config(context.host).host)
         readers["reboot_causes"] = lambda context: reboot_causes(context.host)

@@ -15,9 +15,9 @@ from ...system.unverified import Workloads
 from .clients.bystanders import find_running
 from .clients.declarations import Declarations
 from .clients.model import read_processes
-from .clients.readiness import read_vitals
-from .clients.service_vitals import find_stable, having_crashed
-from .clients.stability import POLL_SECONDS, Patience, await_stable
+from .clients.readiness import read_status
+from .clients.service_status import find_stable, having_crashed
+from .clients.stability import POLL_SECONDS, ReadinessTimeouts, await_stable
 from .clients.work import find_guests
 
 
@@ -26,16 +26,16 @@ def read_workloads(host: Host) -> Workloads:
     # A scheduler replaces its tasks under new names, and maybe on another host.
     running = [container for container in find_running(host, Declarations()) if not container.scheduler]
     processes = read_processes(host)
-    vitals = {it.name: read_vitals(host, Entry(CONTAINER, it.name, it.id)) for it in running if it.id}
+    status = {it.name: read_status(host, Entry(CONTAINER, it.name, it.id)) for it in running if it.id}
     return Workloads(
-        containers={name: bool(it.is_healthy) for name, it in vitals.items() if it.is_stable},
+        containers={name: bool(it.is_healthy) for name, it in status.items() if it.is_stable},
         rootless=[container.name for container in running if not container.id],
         services=find_stable(host, processes),
         guests=sorted(find_guests(host, processes)),
     )
 
 
-def find_losses(host: Host, patience: Patience) -> dict[str, str]:
+def find_losses(host: Host, timeouts: ReadinessTimeouts) -> dict[str, str]:
     """Return the workloads of the baseline that do not work now, each with a clause or "". Raises BcdError.
 
     Without a reboot, one that has ended without an error was not ended by the maintenance.
@@ -44,23 +44,23 @@ def find_losses(host: Host, patience: Patience) -> dict[str, str]:
     if not record or "workloads" not in record.get("baseline", ()):
         return {}
     before, has_rebooted = record["baseline"]["workloads"], record["boot_id"] != host.boot_id()
-    losses = dict.fromkeys(_await_boot(host, before, patience) if has_rebooted else (), "")
+    losses = dict.fromkeys(_await_boot(host, before, timeouts) if has_rebooted else (), "")
     entries = [Entry(CONTAINER, name, was_healthy=was_healthy) for name, was_healthy in before["containers"].items()]
     entries += [Entry(SERVICE, name) for name in having_crashed(host, before["services"])]
-    problems = await_stable(host, entries, patience)
+    problems = await_stable(host, entries, timeouts)
     moment = CachedHost(host)
     for entry in entries:
-        vitals = read_vitals(moment, entry)
-        if vitals.is_running and entry in problems:
+        status = read_status(moment, entry)
+        if status.is_running and entry in problems:
             losses[f"{entry.kind} {entry.name}"] = f"which {problems[entry]}"
-        elif vitals.has_crashed or (has_rebooted and not vitals.is_running):
+        elif status.has_crashed or (has_rebooted and not status.is_running):
             losses[f"{entry.kind} {entry.name}"] = "which failed" if entry.kind == SERVICE else ""
     return losses
 
 
-def _await_boot(host: Host, before: Workloads, patience: Patience) -> list[str]:
+def _await_boot(host: Host, before: Workloads, timeouts: ReadinessTimeouts) -> list[str]:
     """Give the boot time to start everything. Return the guests and the rootless containers that it has not."""
-    deadline = host.clock() + patience.stable_time
+    deadline = host.clock() + timeouts.stable_time
     while before["containers"] or before["rootless"] or before["guests"]:
         now = read_workloads(CachedHost(host))
         missing = [f"virtual machine {name}" for name in before["guests"] if name not in now["guests"]]

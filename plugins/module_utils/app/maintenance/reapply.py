@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Apply the units that waited on a reboot from the last accepted input, for the module host_reapply."""
+"""Apply the units that waited on a reboot from the last accepted input: the first part of a restore."""
 
 from __future__ import annotations
 
@@ -27,13 +27,18 @@ NEEDS_ROOT = "Only root can apply the last accepted configuration. Set become: t
 
 
 def reapply_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
-    """Return the module's result, which has `msg` if a unit failed."""
+    """Return the result of the module host_reapply."""
+    return reapply_units(params["rebooted_for"], params["max_disruption"], check_mode=check_mode)
+
+
+def reapply_units(rebooted_for: list[str], limit: Limit, *, check_mode: bool = False) -> dict[str, Any]:
+    """Return the `units` that waited, and the messages of those that are `not_ready`. A failure adds `msg`."""
     try:
-        summary.check_only(params["rebooted_for"], ())
+        summary.check_only(rebooted_for, ())
         if machine.open_machine().uid() != 0:
             raise StepFailed(NEEDS_ROOT, retryable=False)
         with open_host(check_mode, "host_reapply") as (host, records):
-            results = reapply(params["rebooted_for"], params["max_disruption"], host, records)
+            results = reapply(rebooted_for, limit, host, records)
     except BcdError as error:
         return {**error_result(error), "units": [], "not_ready": []}
     failure = {"msg": summary.message_of(results)} if summary.fails(results, "failed") else {}
@@ -48,12 +53,14 @@ def reapply_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any
 
 def reapply(rebooted_for: Collection[str], limit: Limit, host: Host, records: StateFiles) -> list[UnitResult]:
     """Return the result of each accepted unit that waited, and of gres.conf if the boot renumbered Slurm's GPUs."""
-    results = _reapply_units(rebooted_for, limit, host, records)
+    results = _converge_accepted(rebooted_for, limit, host, records)
     return [*results, *(render_unit(it) for it in follow_devices(host, records, limit) if it.changed)]
 
 
-def _reapply_units(rebooted_for: Collection[str], limit: Limit, host: Host, records: StateFiles) -> list[UnitResult]:
-    """Raises BcdError if the input is refused as a whole.
+def _converge_accepted(
+    rebooted_for: Collection[str], limit: Limit, host: Host, records: StateFiles
+) -> list[UnitResult]:
+    """Converge the accepted units that waited, and their dependents. Raises BcdError if the input is refused.
 
     reboot.json stays as it is, so that a run that is killed or fails here is repeated by the next one.
     """

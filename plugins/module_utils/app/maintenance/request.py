@@ -1,66 +1,113 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What a rollout, reboot or reset asks of a host beside the public modules: its lease, its facts and its records.
+"""Answer the requests of a rollout, reboot or reset. Each is a function of the same name as `RemoteHost`'s method.
 
-A host gets a dozen of these requests in its turn, and most of them need little code. So each job is imported late.
+A host gets a dozen requests in its turn, and most of them need little code. So each imports its code late.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from ...engine import host as machine
 from ...engine import lease
 from ...engine.cached_host import CachedHost
+from ...engine.host import Host
 from ...engine.lock import host_lock
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import StateFile
 from ...errors import BcdError, StepFailed
 from ...system import kept_drain, patch_record, unverified
+from ..run.options import Limit
 from ..run.ownership import OMITTED, save_owners
 from ..run.result import error_result
 from ..run.session import open_host
+
+Fields = Mapping[str, Any]
 
 LEASE_LOCK = f"{lease.PATH}.lock"
 NEEDS_ROOT = "Only root can take a host out of service. Set become: true for this play."
 
 
-def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
+def maintenance_result(params: Fields, check_mode: bool) -> dict[str, Any]:
     """Return the result of the module _maintenance."""
     host = machine.open_machine()
+    request = params["request"]
     try:
-        result: dict[str, Any] = {"changed": False, "other_run": _other_run(host, params)}
-        if params["rebooted"] and not check_mode:
-            _forget_reboot(host)
-        if params["unverified"] is not None:
-            _set_unverified(host, params["unverified"])
-        if params["kept_drain"] is not None:
-            _keep_drain(host, params["kept_drain"])
-        if not (check_mode or result["other_run"]):
-            result.update(_work_under_lease(host, params))
-        if params["patch"]:
-            patch_record.FILE.save(host, patch_record.PatchRecord(**params["patch"]))
-        result.update(_answer_queries(host, params))
-        if params["driver"] is not None:
-            result.update(_check_driver(host, params["driver"], check_mode))
+        other_run = _update_lease(host, params)
+        result = {"changed": False, "other_run": other_run}
+        if request is None or (check_mode and request not in QUERIES) or (other_run and request in CHANGES):
+            return result
+        answer = {**QUERIES, **RECORDS, **CHANGES}[request](host, **params["arguments"])
     except BcdError as error:
         return error_result(error)
-    if params["probe"]:
-        from .facts import probe_host
-
-        result.update(probe_host(CachedHost(host), params))
-    return result
+    return {**result, **(answer or {})}
 
 
-def _check_driver(host: machine.Host, settings: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
+def _update_lease(host: Host, params: Fields) -> Fields | None:
+    """Return the lease of another live run. Without one, take, renew or release this run's lease as requested."""
+    current = lease.read_lease(host)
+    if params["lease"] != "read":
+        if host.uid() != 0:
+            raise StepFailed(NEEDS_ROOT, retryable=False)
+        with host_lock(host, "lease", path=LEASE_LOCK):
+            current = lease.read_lease(host)
+            is_free = current is None or current.run == params["run"]
+            if is_free and params["lease"] == "hold":
+                lease.FILE.save(host, lease.Lease(params["run"], params["holder"], host.time(), params["lock_timeout"]))
+            elif is_free:
+                _remove(host, lease.FILE)
+    return current._asdict() if current and current.run != params["run"] else None
+
+
+def _remove(host: Host, file: StateFile[Any]) -> None:
+    if host.exists(file.path):
+        file.save(host, None)
+
+
+def _by_name(*functions: Callable[..., Fields | None]) -> dict[str, Callable[..., Fields | None]]:
+    return {function.__name__: function for function in functions}
+
+
+def probe(host: Host, selection: Fields | None = None, **extras: bool) -> Fields:
+    from .clients.model import selection_of
+    from .facts import probe_host
+
+    return probe_host(CachedHost(host), selection_of(**selection or {}), **extras)
+
+
+def read_applied(host: Host) -> Fields:
+    return {"applied": StateFiles(host).applied()}
+
+
+def read_spec_units(host: Host, pass_options: Fields) -> Fields:
+    from . import control_plane
+
+    return {"spec_units": control_plane.read_spec_units(pass_options, PredictedHost(host))}
+
+
+def forecast_gres(host: Host, layout: dict[str, Any]) -> Fields:
+    from ..slurm_gres import forecast
+
+    return {"gres": forecast.forecast_gres(PredictedHost(host), layout)}
+
+
+def find_losses(host: Host, timeouts: Fields) -> Fields:
+    from . import losses
+    from .clients.stability import ReadinessTimeouts
+
+    return {"losses": losses.find_losses(host, ReadinessTimeouts(**timeouts))}
+
+
+def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
     from ...units.container_toolkit.settings import asks_for_cdi
     from .cdi_specs import static_cdi_specs
     from .driver_source import require_target
 
-    with open_host(check_mode, "rollout") as (opened, records):
+    with open_host(check_mode=not downloads, what="rollout") as (opened, records):
         version = require_target(settings, opened, records)
     return {
         "version": version,
@@ -69,113 +116,141 @@ def _check_driver(host: machine.Host, settings: Mapping[str, Any], check_mode: b
     }
 
 
-def _answer_queries(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
-    result: dict[str, Any] = {}
-    if params["layout"]:
-        from ..slurm_gres.forecast import forecast_gres
-
-        result["gres"] = forecast_gres(PredictedHost(host), params["layout"])
-    if params["applied"]:
-        result["applied"] = StateFiles(host).applied()
-    if params["spec_units"] is not None:
-        from .control_plane import read_spec_units
-
-        result["spec_units"] = read_spec_units(params["spec_units"], PredictedHost(host))
-    if params["losses"]:
-        from .clients.stability import patience_of
-        from .losses import find_losses
-
-        result["losses"] = find_losses(host, patience_of(params))
-    return result
+# These are answered in check mode too.
+QUERIES = _by_name(probe, read_applied, read_spec_units, forecast_gres, find_losses, check_driver)
 
 
-def _work_under_lease(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
-    result = {}
-    if params["baseline"]:
-        from .baseline import add_baseline
-
-        result.update(add_baseline(host, **params["baseline"]))
-    if params["restore"]:
-        from .restore import restore_units
-
-        with open_host(check_mode=False, what="restore") as (opened, records):
-            result.update(restore_units(opened, records, **params["restore"]))
-    if params["omitted"]:
-        with host_lock(host, "rollout"):
-            save_owners(StateFiles(host), dict.fromkeys(params["omitted"], OMITTED))
-    if params["ended"] and (record := unverified.read_unverified(host)):
-        record["ended"] = params["ended"]
-        unverified.FILE.save(host, record)
-    if params["clients"]:
-        from .clients.pause import change_clients
-
-        result.update(change_clients(host, params))
-    if params["toolkit"]:
-        from .toolkit_version import require_toolkit
-
-        with open_host(check_mode=False, what="rollout") as (opened, records):
-            require_toolkit(params["toolkit"], opened, records)
-    if params["update_driver"]:
-        from .driver_update import update_driver
-
-        with open_host(check_mode=False, what="reboot") as (opened, records):
-            result.update(update_driver(opened, records, only_checks=params["update_driver"] == "check"))
-    if params["update_system"]:
-        from .system_update import update_system
-
-        with open_host(check_mode=False, what="reboot") as (opened, _records):
-            result.update(update_system(opened, only_checks=params["update_system"] == "check"))
-    if params["check_health"]:
-        from ..health.check import check_in_pass
-
-        with open_host(check_mode=False, what="gpu_health") as (opened, records):
-            check_in_pass(opened, records)
-    return result
+def save_unverified(host: Host, record: unverified.Unverified) -> None:
+    unverified.FILE.save(host, record)
 
 
-def _set_unverified(host: machine.Host, record: Mapping[str, Any]) -> None:
-    """Save the record, or remove it together with a requested reboot that was skipped or that another run verified."""
-    _save_or_remove(host, unverified.FILE, record)
+def save_patch(host: Host, record: Fields) -> None:
+    patch_record.FILE.save(host, patch_record.PatchRecord(**record))
+
+
+def save_return(host: Host, *, has_verified_reboot: bool, ends_kept_drain: bool) -> None:
+    if has_verified_reboot:  # the next pass would drop its reasons too
+        with host_lock(host, "reboot"):
+            records = StateFiles(host)
+            for unit in records.rebooted_for():
+                records.need_reboot(unit, "")
+    _clear_unverified(host)
+    if ends_kept_drain:
+        end_kept_drain(host)
+
+
+def keep_draining(host: Host, drain: Fields, *, is_unchanged: bool) -> None:
+    if is_unchanged:
+        _clear_unverified(host)
+    record = kept_drain.KeptDrain(**drain)
+    kept_drain.FILE.save(host, record._replace(since=record.since or host.time()))
+    _export_metrics(host)
+
+
+def end_kept_drain(host: Host) -> None:
+    _remove(host, kept_drain.FILE)
+    _export_metrics(host)
+
+
+def _clear_unverified(host: Host) -> None:
+    """Remove the record, together with a requested reboot that was skipped or that another run has verified."""
+    _remove(host, unverified.FILE)
     patch = patch_record.read_record(host)
-    if not record and patch.phase == patch_record.UNPATCHED:
+    if patch.phase == patch_record.UNPATCHED:
         patch_record.FILE.save(host, patch_record.PatchRecord(finished=patch.finished))
 
 
-def _forget_reboot(host: machine.Host) -> None:
-    """Drop the reasons of a verified reboot, as the next pass would."""
-    with host_lock(host, "reboot"):
-        records = StateFiles(host)
-        for unit in records.rebooted_for():
-            records.need_reboot(unit, "")
-
-
-def _keep_drain(host: machine.Host, fields: Mapping[str, Any]) -> None:
-    """Save or remove the record, and update the metrics, because no pass may follow for days."""
+def _export_metrics(host: Host) -> None:
+    """Update the metrics now, because no pass may follow for days."""
     from ..passes.features import export_if_configured
 
-    drain = None
-    if fields:
-        drain = kept_drain.KeptDrain(**{**fields, "since": fields["since"] or host.time()})
-    _save_or_remove(host, kept_drain.FILE, drain)
     export_if_configured(None, host)
 
 
-def _other_run(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Return the lease of another live run. Without one, take, renew or release this run's lease as requested."""
-    current = lease.read_lease(host)
-    if params["lease"] != "read":
-        if host.uid() != 0:
-            raise StepFailed(NEEDS_ROOT, retryable=False)
-        with host_lock(host, "lease", path=LEASE_LOCK):
-            current = lease.read_lease(host)
-            if current is None or current.run == params["run"]:
-                own = lease.Lease(params["run"], params["holder"], host.time(), params["patience"])
-                _save_or_remove(host, lease.FILE, own if params["lease"] == "hold" else None)
-    return current._asdict() if current and current.run != params["run"] else None
+RECORDS = _by_name(save_unverified, save_patch, save_return, keep_draining, end_kept_drain)
 
 
-def _save_or_remove(host: machine.Host, file: StateFile[Any], content: Any) -> None:
-    if content:
-        file.save(host, content)
-    elif host.exists(file.path):
-        file.save(host, None)
+def save_baseline(host: Host, *, tests_gpus: bool, spared: list[str], units: list[str]) -> Fields:
+    from .baseline import add_baseline
+
+    return add_baseline(host, tests_gpus=tests_gpus, spared=spared, units=units)
+
+
+def save_ended(host: Host, jobs: dict[str, str]) -> None:
+    if record := unverified.read_unverified(host):
+        record["ended"] = jobs
+        unverified.FILE.save(host, record)
+
+
+def omit_units(host: Host, units: list[str]) -> None:
+    with host_lock(host, "rollout"):
+        save_owners(StateFiles(host), dict.fromkeys(units, OMITTED))
+
+
+def pause_clients(host: Host, selection: Fields, playbook: str) -> Fields:
+    from .clients import pause
+    from .clients.model import selection_of
+
+    paused = pause.pause_clients(host, selection_of(**selection), playbook)
+    return {"changed": bool(paused.entries), "clients": paused.names()}
+
+
+def restore_clients(host: Host, timeouts: Fields) -> Fields:
+    from .clients import pause
+    from .clients.holds import HoldMissing
+    from .clients.stability import ReadinessTimeouts
+
+    try:
+        restored, reloaded = pause.restore_clients(host, ReadinessTimeouts(**timeouts))
+    except HoldMissing as error:
+        return {**error_result(error), "lacks_hold": True}
+    return {"changed": bool(restored.entries), "clients": restored.names(), "reloaded": reloaded}
+
+
+def check_toolkit(_host: Host, settings: Fields) -> None:
+    from .toolkit_version import require_toolkit
+
+    with open_host(check_mode=False, what="rollout") as (opened, records):
+        require_toolkit(settings, opened, records)
+
+
+def update_driver(_host: Host, *, only_checks: bool) -> Fields:
+    from . import driver_update
+
+    with open_host(check_mode=False, what="reboot") as (opened, records):
+        return driver_update.update_driver(opened, records, only_checks=only_checks)
+
+
+def update_system(_host: Host, *, only_checks: bool) -> Fields:
+    from . import system_update
+
+    with open_host(check_mode=False, what="reboot") as (opened, _records):
+        return system_update.update_system(opened, only_checks=only_checks)
+
+
+def restore(_host: Host, units: list[str], rebooted_for: list[str] | None, limit: Limit) -> Fields:
+    from .restore import restore_host
+
+    return restore_host(units, rebooted_for, limit)
+
+
+def check_health(_host: Host) -> None:
+    from ..health.check import check_in_pass
+
+    with open_host(check_mode=False, what="gpu_health") as (opened, records):
+        check_in_pass(opened, records)
+
+
+# These are left undone on a host that another run has.
+CHANGES = _by_name(
+    save_baseline,
+    save_ended,
+    omit_units,
+    pause_clients,
+    restore_clients,
+    check_toolkit,
+    update_driver,
+    update_system,
+    restore,
+    check_health,
+)

@@ -14,36 +14,38 @@ from ...engine.host import Host
 from ...engine.outcome import Outcome
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_UNITS, MIG_LAYOUT, NVIDIA_DRIVER, in_order, restorable
+from ...errors import BcdError
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.smi.client import listed_gpus
 from ...system import patch_record
 from ...system.abilities import to_abilities
-from ...system.unverified import Standing, read_unverified
+from ...system.unverified import UnitBaseline, read_unverified
 from ...units import registry
 from ..passes.features import obeying_rollout, refresh_holds, with_slurm
 from ..run.accepted_input import agent_limit, is_refused
 from ..run.applied import plan_applied, reconcile_applied
 from ..run.desired import accepted_config
 from ..run.gate import verify_spec
-from ..run.options import Origin
+from ..run.options import Limit, Origin
 from ..run.result import render_unit
-from ..run.session import condition_journal
+from ..run.session import condition_journal, open_host
 from ..run.summary import message_of
 from .abilities import cuda_devices
+from .reapply import reapply_units
 
-UNKNOWN = Standing(shortfalls=[], waits=True, refusal="")  # as after a mismatch, or an earlier release's run
+UNKNOWN = UnitBaseline(shortfalls=[], waits=True, refusal="")  # as after a mismatch, or an earlier release's run
 
 
-def read_standings(units: Collection[str], host: Host) -> dict[str, Standing]:
-    """Return how the units stand, for the baseline. A mismatch of the driver hides that."""
+def read_unit_baselines(units: Collection[str], host: Host) -> dict[str, UnitBaseline]:
+    """Return each unit's drift, for the baseline. A mismatch of the driver hides that of the GPU units."""
     if not units:
         return {}
     loaded = loaded_driver(host)
     if loaded and library_version(host) != loaded.version:
         units = set(units).difference(GPU_UNITS)
     return {
-        name: Standing(
-            shortfalls=sorted(_shortfalls(planned)),
+        name: UnitBaseline(
+            shortfalls=sorted(_drift(planned)),
             waits=bool(planned.pending or planned.failure) or any(it.disruption != "none" for it in planned.steps),
             refusal=_describe([planned]) if is_refused(planned) else "",
         )
@@ -51,28 +53,44 @@ def read_standings(units: Collection[str], host: Host) -> dict[str, Standing]:
     }
 
 
-def restore_units(host: Host, records: StateFiles, units: Collection[str], limit: Disruption) -> dict[str, Any]:
+def restore_host(units: Collection[str], rebooted_for: list[str] | None, limit: Limit) -> dict[str, Any]:
+    """After a reboot, apply the units that it was for. Once they work, restore those of `units` that got worse."""
+    result: dict[str, Any] = {"changed": False, "units": [], "not_ready": []}
+    if rebooted_for is not None:
+        result = reapply_units(rebooted_for, limit)
+    others = set(units).difference(unit["unit"] for unit in result["units"])
+    if "msg" in result or result["not_ready"] or not others:
+        return result
+    try:
+        with open_host(check_mode=False, what="restore") as (host, records):
+            restored = _restore_units(host, records, others, limit)
+    except BcdError as error:
+        return {**result, "lost": error.message}
+    return {**result, **restored, "changed": result["changed"] or restored["changed"]}
+
+
+def _restore_units(host: Host, records: StateFiles, units: Collection[str], limit: Disruption) -> dict[str, Any]:
     """Restore those of the units that got worse. Raises BcdError.
 
     The result has the `restored` units, and describes the GPU units that are `lost` and the others that are
     `unconverged`. It `is_settling` if a retry may help.
     """
-    before = _earlier_standings(host, units)
+    before = _earlier_unit_baselines(host, units)
     limit = min(limit, agent_limit(records.accepted_input()), key=DISRUPTIONS.index)
 
     applied, lost, unconverged = [], [], []
     for name in in_order(records.applied().keys() & before):
-        standing = before[name]
+        baseline = before[name]
         planned = plan_applied([name], host)[name]  # only now, because restoring one unit may undo the next
-        if not (_needs_restoring(planned, standing) or _is_half_made(planned, host)):
+        if not (_needs_restoring(planned, baseline) or _is_half_made(planned, host)):
             unconverged.append(planned)
             continue
-        keeps_runtimes = name == CONTAINER_TOOLKIT and standing["waits"]  # a restart that waited keeps waiting
+        keeps_runtimes = name == CONTAINER_TOOLKIT and baseline["waits"]  # a restart that waited keeps waiting
         outcome = _apply(name, host, records, "none" if keeps_runtimes else limit)
         applied.append(outcome)
         if keeps_runtimes and not (outcome.failure or _waits_for(outcome, "NotReady")):
             unconverged += plan_applied([name], host).values()
-        elif _is_lost(outcome, standing, host):
+        elif _is_lost(outcome, baseline, host):
             lost.append(outcome)
         else:
             unconverged.append(outcome)
@@ -90,10 +108,10 @@ def restore_units(host: Host, records: StateFiles, units: Collection[str], limit
     }
 
 
-def _earlier_standings(host: Host, units: Collection[str]) -> dict[str, Standing]:
-    """Return the units that may be restored, with how they stood before the work."""
+def _earlier_unit_baselines(host: Host, units: Collection[str]) -> dict[str, UnitBaseline]:
+    """Return the units that may be restored, with their baselines from before the work."""
     record = read_unverified(host)
-    before: Mapping[str, Standing] = {}
+    before: Mapping[str, UnitBaseline] = {}
     if record and "baseline" in record:
         before = record["baseline"].get("units") or {}
     names = [name for name in restorable(units) if record and (name in before or name in GPU_UNITS)]
@@ -101,17 +119,17 @@ def _earlier_standings(host: Host, units: Collection[str]) -> dict[str, Standing
         names.append(NVIDIA_DRIVER)
     waiting = StateFiles(host).before_waiting()
     # A converge between a failed run and this one may have brought new settings, which a restore must not begin.
-    current = {name: standing for name, standing in before.items() if standing["waits"] or name not in waiting}
+    current = {name: baseline for name, baseline in before.items() if baseline["waits"] or name not in waiting}
     return {name: current.get(name, UNKNOWN) for name in names}
 
 
-def _needs_restoring(planned: Outcome, before: Standing) -> bool:
+def _needs_restoring(planned: Outcome, before: UnitBaseline) -> bool:
     name = planned.unit
     if name == NVIDIA_DRIVER:  # never with another driver than the one that the patch has left
         return not (_waits_for(planned, "Busy") or any(step.disruption == "gpu" for step in planned.steps))
     if planned.state == "converged" or _waits_for(planned, "RebootRequired"):
         return False
-    new = _shortfalls(planned).difference(before["shortfalls"])
+    new = _drift(planned).difference(before["shortfalls"])
     if name in GPU_UNITS and not registry.unit(name).takes_gpus:
         return True  # an unchanged plan proves nothing here: a CDI spec that had only drifted may now be unusable
     if name in GPU_UNITS and is_refused(planned) and not before["refusal"]:  # as MPS is once every GPU has MIG
@@ -131,7 +149,7 @@ def _is_half_made(planned: Outcome, host: Host) -> bool:
 
 
 def _apply(name: str, host: Host, records: StateFiles, limit: Disruption) -> Outcome:
-    """Raises Refused if the host requires a signed spec, and no longer trusts its last one."""
+    """Converge one applied unit. Raises Refused if the host no longer trusts its last signed spec."""
     accepted = accepted_config(host)
     options = accepted.host or accepted.devices
     verify_spec(host, options.signed_spec if options else None, is_replay=True)
@@ -139,24 +157,24 @@ def _apply(name: str, host: Host, records: StateFiles, limit: Disruption) -> Out
         return reconcile_applied(name, host, records, limit, catalog)
 
 
-def _is_lost(outcome: Outcome, before: Standing, host: Host) -> bool:
-    """An outcome omits the steps behind a failed one, so two plans are compared."""
+def _is_lost(outcome: Outcome, before: UnitBaseline, host: Host) -> bool:
+    """Return whether a GPU unit stays worse than before. Its outcome omits the steps behind a failed one."""
     name = outcome.unit
     if outcome.state == "converged" or name not in (NVIDIA_DRIVER, *GPU_UNITS):
         return False
     if not before["shortfalls"]:
         return True
-    return not _shortfalls(plan_applied([name], host)[name]).issubset(before["shortfalls"])
+    return not _drift(plan_applied([name], host)[name]).issubset(before["shortfalls"])
 
 
-def _shortfalls(planned: Outcome) -> set[str]:
-    """A wait counts by its reason, because its message names processes that come and go."""
-    shortfalls = {step.action for step in planned.steps}
-    shortfalls.update(wait.reason for wait in planned.pending)
-    shortfalls.update(condition.type for condition in planned.conditions)
+def _drift(planned: Outcome) -> set[str]:
+    """Return all that keeps a unit from being converged. A wait counts by its reason, since processes come and go."""
+    drift = {step.action for step in planned.steps}
+    drift.update(wait.reason for wait in planned.pending)
+    drift.update(condition.type for condition in planned.conditions)
     if planned.failure:
-        shortfalls.add(planned.failure.message)
-    return shortfalls
+        drift.add(planned.failure.message)
+    return drift
 
 
 def _waits_for(outcome: Outcome, reason: str) -> bool:

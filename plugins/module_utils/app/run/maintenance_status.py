@@ -14,7 +14,7 @@ from ...engine.predicted_host import PredictedHost
 from ...errors import BcdError, NotKnownYet, StepFailed
 from ...nvidia.driver import has_mismatch
 from ...system import kept_drain, patch_record
-from ...system.maintenance_state import RETRY, ROLL_BACK, ROLLOUT, Maintenance, Need, NextRun, Place, Records, Symptom
+from ...system.maintenance_state import RETRY, ROLL_BACK, ROLLOUT, Maintenance, Need, NextRun, Phase, Records, Symptom
 from ...system.paused import read_pause
 from ...system.rollout_plan import mark_facts, read_mark
 from ...system.rollout_record import APPLYING, FAILED, ROLLED_BACK, ROLLING_BACK, read_record
@@ -117,7 +117,7 @@ def _phase(state: Maintenance) -> str:
         return patch_record.PATCHING
     if state.needs:
         return UNVERIFIED
-    return PLANNED if state.place is Place.PLANNED else ROLLED_BACK
+    return PLANNED if state.phase is Phase.PLANNED else ROLLED_BACK
 
 
 def _meaning(state: Maintenance, phase: str, reason: str) -> str:
@@ -130,7 +130,7 @@ def _meaning(state: Maintenance, phase: str, reason: str) -> str:
         text = f"A {work} has begun on this host, and has not been verified."
     if state.is_given_up:
         return f"{text} {state.describe()}"
-    return f"{text} It needs {state.cure.value}." if state.cure else text
+    return f"{text} It needs {state.recovery_action.value}." if state.recovery_action else text
 
 
 def _advice(run: NextRun, phase: str, lease: Lease | None) -> str:

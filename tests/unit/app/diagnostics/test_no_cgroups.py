@@ -11,7 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.verify.run import Options, verify
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from tests.unit.fakes.container_host import RUNTIME
-from tests.unit.units.container_toolkit.test_cdi_only import docker_host
+from tests.unit.units.container_toolkit.docker_hosts import docker_host
 
 
 @pytest.mark.parametrize(

@@ -10,46 +10,28 @@ import json
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import diagnose
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
-from tests.gpu.model import Machine
 from tests.unit.app.helper import helped
 from tests.unit.app.run.test_root_lists import run_agent
 from tests.unit.fakes import hold_host
-from tests.unit.fakes.container_host import DAEMON, PACKAGED, RUNTIME, ContainerHost, read_toml
+from tests.unit.fakes.container_host import DAEMON, PACKAGED, RUNTIME, read_toml
 from tests.unit.fakes.promises import check_is_truthful, go, second_pass_is_quiet
-from tests.unit.fakes.tenants import POD_CGROUP, UID, Tenants, start_container, start_process
+from tests.unit.fakes.tenants import POD_CGROUP, UID, start_container, start_process
+from tests.unit.units.container_toolkit.docker_hosts import (
+    ALL,
+    CONFIGURED,
+    GPUS_ALL,
+    OPEN,
+    VOID,
+    create_container,
+    docker_host,
+    tenants_of,
+)
 
 VARIABLE = "accept-nvidia-visible-devices-envvar-when-unprivileged"
 MOUNTS = "accept-nvidia-visible-devices-as-volume-mounts"
-CONFIGURED = '{"runtimes": {"nvidia": {"args": [], "path": "nvidia-container-runtime"}}}'
-GPUS_ALL = {"DeviceRequests": [{"Driver": "", "Count": -1, "Capabilities": [["gpu"]]}]}
 BY_CDI = {"DeviceRequests": [{"Driver": "cdi", "DeviceIDs": ["nvidia.com/gpu=0"]}]}
-ALL, VOID = "NVIDIA_VISIBLE_DEVICES=all", "NVIDIA_VISIBLE_DEVICES=void"
-OPEN = {"cdiOnly": False}
-
-
-def docker_host(version="28.5.2", **others):
-    host = ContainerHost(Machine.from_products(["H100-80GB"]), {"docker": version, **others}, {DAEMON: CONFIGURED})
-
-    def info(_host, argv):
-        has_cdi = version >= "28.2" or "docker" in host.restarts
-        if "CDISpecDirs" in argv[-1]:
-            return Answer(0, '["/etc/cdi","/var/run/cdi"]' if has_cdi else "[]")
-        return Answer(0, "nvidia runc " if "Runtimes" in argv[-1] else "false")
-
-    host.programs["docker"] = info
-    return host
-
-
-def tenants_of(host):
-    return Tenants(host, host.machine.cards[0], None)
-
-
-def create_container(host, host_config=GPUS_ALL, root="/var/lib/docker"):
-    host.put(f"{root}/containers/77aa/config.v2.json", json.dumps({"Name": "/llm", "Config": {"Env": [ALL]}}))
-    host.put(f"{root}/containers/77aa/hostconfig.json", json.dumps({"Runtime": "runc", **host_config}))
 
 
 def is_open(host):

@@ -14,7 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.unit.fakes.container_host import CONFIG, DAEMON, DEBIAN, OLD, read_toml, silent, systemctl
 from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, second_pass_is_quiet
-from tests.unit.units.container_toolkit.test_cdi_only import OPEN, docker_host, tenants_of
+from tests.unit.units.container_toolkit.docker_hosts import OPEN, docker_host, tenants_of
 
 ON = {**OPEN, "defaultRuntime": True}
 OFF = {**OPEN, "defaultRuntime": False}

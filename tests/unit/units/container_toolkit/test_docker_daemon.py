@@ -11,7 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.unit.fakes.container_host import DAEMON, stat, systemctl
 from tests.unit.fakes.promises import check_is_truthful, go
-from tests.unit.units.container_toolkit.test_cdi_only import CONFIGURED, OPEN, docker_host, tenants_of
+from tests.unit.units.container_toolkit.docker_hosts import CONFIGURED, OPEN, docker_host, tenants_of
 
 PID_FILE, HOOK = "/run/docker.pid", "/usr/bin/nvidia-container-runtime-hook"
 EARLIER, STARTED, LATER, NOW = 10, 20, 30, 40

@@ -29,7 +29,7 @@ from .model import (
     MONITORS,
     Process,
     Selection,
-    Vitals,
+    WorkloadStatus,
     client_of,
     has_gpu,
     only_monitor,
@@ -207,15 +207,15 @@ def require_running(host: Host, entry: Entry) -> None:
         raise StepFailed(f"Container {entry.name} did not stay up after its pause. Check {logs}.")
 
 
-def read_vitals(host: Host, entry: Entry) -> Vitals:
+def read_status(host: Host, entry: Entry) -> WorkloadStatus:
     """Return how the container is doing, or the one that has its name now. Raises BcdError."""
     container = _find_successor(host, entry)
     if container is None:
-        return Vitals()
+        return WorkloadStatus()
     logs = f"{container.installation.client} logs {container.name}"
     if container.is_restarting or not (container.is_running and _has_process(host, container)):
-        return Vitals(container.is_restarting, container.is_running or container.has_crashed, logs=logs)
-    return Vitals(
+        return WorkloadStatus(container.is_restarting, container.is_running or container.has_crashed, logs=logs)
+    return WorkloadStatus(
         is_running=True,
         run=str(container.pid),
         age=read_age(host, container.pid),

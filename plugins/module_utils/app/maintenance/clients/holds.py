@@ -11,12 +11,16 @@ from ....engine.cached_host import CachedHost
 from ....engine.host import Host
 from ....engine.lock import host_lock
 from ....engine.state_files import StateFiles
-from ....errors import BcdError
+from ....errors import BcdError, StepFailed
 from ....holds.maintenance import missing_devices
 from ....holds.restore import restore_holds
 from ....nvidia.claims import read_holds
 from ....system.paused import HOLD, Client, Entry
 from ....system.rollout_record import FAILED, read_record
+
+
+class HoldMissing(StepFailed):
+    """A client cannot start until its hold is assigned again."""
 
 
 def find_holds(host: Host) -> list[Client]:

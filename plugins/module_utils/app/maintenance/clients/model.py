@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -52,17 +52,9 @@ class Selection(NamedTuple):
         return self.workloads and name not in self.spared
 
 
-def selection_of(params: Mapping[str, Any]) -> Selection:
-    """Return the selection in the options of the module _maintenance."""
-    return Selection(
-        services=params["pause_services"],
-        containers=params["pause_containers"],
-        pods=params["pause_pods"],
-        holds=params["pause_holds"],
-        workloads=params["pause_workloads"],
-        spared=params["spared"],
-        declarations=Declarations(params["servers"], params["jobs"]),
-    )
+def selection_of(servers: Sequence[str] = (), jobs: Sequence[str] = (), **fields: Any) -> Selection:
+    """Return the selection in the arguments of a request."""
+    return Selection(**fields, declarations=Declarations(servers, jobs))
 
 
 class Process(NamedTuple):
@@ -94,7 +86,7 @@ class Status(NamedTuple):
     started: int = 0  # in hundredths of a second since the boot
 
 
-class Vitals(NamedTuple):
+class WorkloadStatus(NamedTuple):
     """How a service or container is doing. One that has finished or was removed has the defaults."""
 
     is_running: bool = False  # or waits for its restart

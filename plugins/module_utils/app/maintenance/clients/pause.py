@@ -6,9 +6,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any
 
 from ....engine.cached_host import CachedHost
 from ....engine.host import Host
@@ -36,24 +35,14 @@ from ....system.unverified import read_unverified
 from ....units.mig_layout.site import outdated_plugins
 from . import bystanders, compose, containers, holds, pods, services
 from .addresses import Proxies, in_address_order, read_addresses
-from .model import Selection, read_processes, selection_of
+from .model import Selection, read_processes
 from .readiness import with_expectations
-from .stability import Patience, await_stable, describe_problems, patience_of
+from .stability import ReadinessTimeouts, await_stable, describe_problems
 
 NAME = re.compile(r"\w[\w:.@\\-]*")
 LOCAL_KINDS = {SERVICE: services, CONTAINER: containers}
 SETTLE_SECONDS = 3  # for a started program to fail on the new driver, or a supervisor to restart a stopped one
 WARM_UP_SECONDS = 90  # for a server to reach CUDA; one that loads its model on demand only has to last that long
-
-
-def change_clients(host: Host, params: Mapping[str, Any]) -> dict[str, Any]:
-    """Pause or restore the clients, as the options of the module _maintenance say. Raises BcdError."""
-    reloaded: list[str] = []
-    if params["clients"] == "pause":
-        pause = pause_clients(host, selection_of(params), params["playbook"])
-    else:
-        pause, reloaded = restore_clients(host, patience_of(params))
-    return {"changed": bool(pause.entries), "clients": pause.names(), "reloaded": reloaded}
 
 
 def find_clients(real: Host, selection: Selection) -> list[Client]:
@@ -141,7 +130,7 @@ def _entry(client: Client) -> Entry:
     return Entry(client.kind, client.name, client.id, client.setting, client.is_up, client.computes)
 
 
-def restore_clients(host: Host, patience: Patience) -> tuple[Pause, list[str]]:
+def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, list[str]]:
     """End the pause. Return it, and the names of the reloaded proxies.
 
     Raises StepFailed after trying every client; those that failed stay recorded.
@@ -163,9 +152,10 @@ def restore_clients(host: Host, patience: Patience) -> tuple[Pause, list[str]]:
     for entry in unstarted:  # it may be linked to a container that has started since
         failed.update(_attempt([entry], containers.start, host, entry))
     if started := [entry for entry in (*others, *local) if entry not in failed]:
-        failed.update(_watch_all(host, started, patience, proxies))
+        failed.update(_watch_all(host, started, timeouts, proxies))
+    missing = {entry: holds.describe_missing(host, entry, pause.playbook) for entry in failed}
     for entry, error in failed.items():
-        errors[entry] = holds.describe_missing(host, entry, pause.playbook) or error
+        errors[entry] = missing[entry] or error
     remaining = [entry._replace(has_failed=True) for entry in errors]
     if has_mismatch(host) or _awaits_driver(host, pause):  # these lack their GPUs, so the repair has to restart them
         remaining += [entry for entry in local if entry not in errors]
@@ -173,8 +163,9 @@ def restore_clients(host: Host, patience: Patience) -> tuple[Pause, list[str]]:
     reloaded = sorted(proxies.reloaded)
     if errors:
         messages = [*dict.fromkeys(errors.values()), *(f"Container {name} was reloaded." for name in reloaded)]
+        failure = holds.HoldMissing if any(missing.values()) else StepFailed
         # The API server may return soon. A program that crashes would only pass by chance.
-        raise StepFailed(" ".join(messages), retryable=errors.keys().isdisjoint((*local, *started)))
+        raise failure(" ".join(messages), retryable=errors.keys().isdisjoint((*local, *started)))
     restored = tuple(entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended)
     return pause._replace(entries=restored), reloaded
 
@@ -218,19 +209,19 @@ def _start_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
     return errors
 
 
-def _watch_all(host: Host, entries: Sequence[Entry], patience: Patience, proxies: Proxies) -> dict[Entry, str]:
+def _watch_all(host: Host, entries: Sequence[Entry], timeouts: ReadinessTimeouts, proxies: Proxies) -> dict[Entry, str]:
     """Return an error for each started workload that does not work as it did. A bystander may finish."""
     host.sleep(SETTLE_SECONDS)
     proxies.refresh()
     errors = _watch_servers(host, [entry for entry in entries if entry.computed])
     watched = [entry for entry in entries if entry.is_watched and entry not in errors]
     startable = [entry for entry in watched if entry.kind != SERVICE and not entry.computed]
-    problems = await_stable(host, watched, patience, startable, proxies.refresh)
+    problems = await_stable(host, watched, timeouts, startable, proxies.refresh)
     for entry in entries:
         if entry.kind in LOCAL_KINDS and entry.was_up and entry not in errors:
             errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].require_running, host, entry))
     problems = {entry: problem for entry, problem in problems.items() if entry not in errors}
-    return {**errors, **describe_problems(host, problems, patience.playbook)}
+    return {**errors, **describe_problems(host, problems, timeouts.playbook)}
 
 
 def _watch_servers(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:

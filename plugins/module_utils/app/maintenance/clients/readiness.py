@@ -11,9 +11,9 @@ from collections.abc import Sequence
 from ....engine.host import Host
 from ....system.docker import is_healthy
 from ....system.paused import SERVER, SERVICE, Client, Entry
-from . import containers, service_vitals, services
+from . import containers, service_status, services
 from .jobs import training_runs
-from .model import Selection, Vitals, read_processes
+from .model import Selection, WorkloadStatus, read_processes
 from .trees import ContainerTree, Tree
 
 LISTENER = re.compile(r"^ *\d+: \w+:(?P<port>\w+) \S+ 0A(?: +\S+){5} +(?P<inode>\d+)", re.MULTILINE)
@@ -24,10 +24,10 @@ LOAD_SECONDS = 900
 
 def with_expectations(host: Host, entry: Entry, client: Client | None) -> Entry:
     """Add what the workload does now, and has to do again. A bystander has no client. Raises BcdError."""
-    vitals = _own_vitals(host, entry)
+    status = _own_status(host, entry)
     if client and entry.kind == SERVICE:
-        vitals = _with_health(host, vitals, client)
-    entry = entry._replace(is_watched=entry.was_up and vitals.is_stable, was_healthy=bool(vitals.is_healthy))
+        status = _with_health(host, status, client)
+    entry = entry._replace(is_watched=entry.was_up and status.is_stable, was_healthy=bool(status.is_healthy))
     if client and (client.uses_cuda or client.declared == SERVER) and not entry.was_healthy:
         return entry._replace(listened=_listens(host, _returning_pids(host, client)))
     return entry
@@ -46,20 +46,20 @@ def _returning_pids(host: Host, client: Client) -> list[int]:
     return pids
 
 
-def read_vitals(host: Host, entry: Entry) -> Vitals:
+def read_status(host: Host, entry: Entry) -> WorkloadStatus:
     """Return how a workload is doing, with its health by the entry's expectations. Raises BcdError."""
-    vitals = _own_vitals(host, entry)
-    if vitals.run and entry.listened:
-        return vitals._replace(is_healthy=_listens(host, _client(host, entry).pids), health_delay=LOAD_SECONDS)
-    if vitals.run and entry.was_healthy and entry.kind == SERVICE:
-        return _with_health(host, vitals, _client(host, entry))
-    return vitals
+    status = _own_status(host, entry)
+    if status.run and entry.listened:
+        return status._replace(is_healthy=_listens(host, _client(host, entry).pids), health_delay=LOAD_SECONDS)
+    if status.run and entry.was_healthy and entry.kind == SERVICE:
+        return _with_health(host, status, _client(host, entry))
+    return status
 
 
-def _own_vitals(host: Host, entry: Entry) -> Vitals:
+def _own_status(host: Host, entry: Entry) -> WorkloadStatus:
     if entry.kind == SERVICE:
-        return service_vitals.read_vitals(host, entry)
-    return containers.read_vitals(host, entry)
+        return service_status.read_status(host, entry)
+    return containers.read_status(host, entry)
 
 
 def _client(host: Host, entry: Entry) -> Client:
@@ -73,11 +73,11 @@ def _client(host: Host, entry: Entry) -> Client:
     return next((client for client in found if client.name == entry.name), Client(entry.kind, entry.name))
 
 
-def _with_health(host: Host, vitals: Vitals, service: Client) -> Vitals:
+def _with_health(host: Host, status: WorkloadStatus, service: Client) -> WorkloadStatus:
     """A service is as healthy as the containers that it runs."""
     own = [it for it in containers.running_containers(host) if it.id[:12] in service.containers]
     results = {is_healthy(host, container) for container in own} - {None}
-    return vitals._replace(is_healthy=results == {True}, health_delay=max((it.health_delay for it in own), default=0))
+    return status._replace(is_healthy=results == {True}, health_delay=max((it.health_delay for it in own), default=0))
 
 
 def _listens(host: Host, pids: Sequence[int]) -> bool:

@@ -10,15 +10,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ....engine.cached_host import CachedHost
 from ....engine.host import Host
 from ....errors import BcdError
 from ....system.paused import SERVICE, Entry
 from . import containers
-from .model import LOOP_SECONDS, Vitals
-from .readiness import read_vitals
+from .model import LOOP_SECONDS, WorkloadStatus
+from .readiness import read_status
 
 POLL_SECONDS = 5
 GRACE_SECONDS = 90  # Docker's delay between two restarts grows to a minute
@@ -26,7 +26,7 @@ START_INTERVAL = 30  # seconds between bcd's starts of a container that has no r
 CRASHES, UNHEALTHY, UNREADABLE = "does not stay up", "has not become healthy", "cannot be checked"
 
 
-class Patience(NamedTuple):
+class ReadinessTimeouts(NamedTuple):
     """For how many seconds a workload must stay up, where 0 turns the watch off, and may take to become healthy."""
 
     stable_time: int
@@ -34,39 +34,34 @@ class Patience(NamedTuple):
     playbook: str  # whose variables these are
 
 
-def patience_of(params: Mapping[str, Any]) -> Patience:
-    """Return the patience in the options of the module _maintenance."""
-    return Patience(params["stable_time"], params["ready_timeout"], params["playbook"])
-
-
 class _Watch:
     """What has been seen of one workload."""
 
-    def __init__(self, entry: Entry, patience: Patience, may_start: bool) -> None:
-        self.entry, self.patience, self.may_start = entry, patience, may_start
-        self.vitals = Vitals()
+    def __init__(self, entry: Entry, timeouts: ReadinessTimeouts, may_start: bool) -> None:
+        self.entry, self.timeouts, self.may_start = entry, timeouts, may_start
+        self.status = WorkloadStatus()
         self.is_readable = True
         self.started_at = self.failed_at = self.next_start = 0.0  # by the host's clock
         self.age = 0.0
         self.longest_run = 0.0  # that has ended, and which the next one has to outlast
 
     def look(self, host: Host) -> None:
-        now, before = host.clock(), self.vitals
+        now, before = host.clock(), self.status
         try:
-            self.vitals, self.is_readable = read_vitals(host, self.entry), True
+            self.status, self.is_readable = read_status(host, self.entry), True
         except BcdError:
             self.failed_at, self.is_readable = now, False
             return
-        is_new_run = self.vitals.run != before.run
-        if self.vitals.has_crashed or (before.run and is_new_run):
+        is_new_run = self.status.run != before.run
+        if self.status.has_crashed or (before.run and is_new_run):
             self.failed_at = now
             self.longest_run = min(max(self.longest_run, self.age), LOOP_SECONDS)
         if is_new_run:
-            self.started_at = now - self.vitals.age
-        self.age = now - self.started_at if self.vitals.run else 0
+            self.started_at = now - self.status.age
+        self.age = now - self.started_at if self.status.run else 0
 
     def start_again(self, host: Host) -> None:
-        is_down = self.vitals.has_crashed and not self.vitals.is_running
+        is_down = self.status.has_crashed and not self.status.is_running
         if self.may_start and is_down and host.clock() >= self.next_start:
             self.next_start = host.clock() + START_INTERVAL
             with suppress(BcdError):  # it still counts as crashed
@@ -77,18 +72,18 @@ class _Watch:
         """A workload that has finished or was removed has none."""
         if not self.is_readable:
             return UNREADABLE
-        if self.vitals.has_crashed or (self.vitals.run and self.age < self.longest_run + self.patience.stable_time):
+        if self.status.has_crashed or (self.status.run and self.age < self.longest_run + self.timeouts.stable_time):
             return CRASHES
         return UNHEALTHY if self._lacks_health else ""
 
     @property
     def _lacks_health(self) -> bool:
-        return (self.entry.was_healthy or self.entry.listened) and self.vitals.is_healthy is False
+        return (self.entry.was_healthy or self.entry.listened) and self.status.is_healthy is False
 
     @property
     def may_become_healthy(self) -> bool:
         """A server that loads its model may be unhealthy before it is healthy."""
-        return self._lacks_health and self.age < self.vitals.health_delay + self.patience.ready_timeout
+        return self._lacks_health and self.age < self.status.health_delay + self.timeouts.ready_timeout
 
     @property
     def is_loading(self) -> bool:
@@ -99,27 +94,27 @@ class _Watch:
             return False
         if self.problem == UNHEALTHY:
             return self.may_become_healthy or now < grace_end
-        return self.vitals.is_running or self.may_start or not self.is_readable
+        return self.status.is_running or self.may_start or not self.is_readable
 
 
 def await_stable(
     host: Host,
     entries: Sequence[Entry],
-    patience: Patience,
+    timeouts: ReadinessTimeouts,
     startable: Collection[Entry] = (),
     after_look: Callable[[], None] = lambda: None,
 ) -> dict[Entry, str]:
     """Return the problem of each workload that has one. The `startable` containers are started after a crash."""
-    if not patience.stable_time:
+    if not timeouts.stable_time:
         return {}
-    watches = [_Watch(entry, patience, entry in startable) for entry in entries]
+    watches = [_Watch(entry, timeouts, entry in startable) for entry in entries]
     began = host.clock()
     grace_end = began + GRACE_SECONDS
     while True:
         moment = CachedHost(host)
         for watch in watches:
             watch.look(moment)
-            if watch.is_loading and watch.started_at < began + GRACE_SECONDS + patience.ready_timeout:
+            if watch.is_loading and watch.started_at < began + GRACE_SECONDS + timeouts.ready_timeout:
                 grace_end = host.clock() + GRACE_SECONDS
         after_look()
         waiting = [watch for watch in watches if watch.may_recover(host.clock(), grace_end)]
@@ -137,7 +132,7 @@ def describe_problems(host: Host, problems: Mapping[Entry, str], playbook: str) 
         text = "has not opened its port" if problem == UNHEALTHY and entry.listened else problem
         errors[entry] = f"{'Service' if entry.kind == SERVICE else 'Container'} {entry.name} {text}."
         try:
-            errors[entry] += f" Check {read_vitals(host, entry).logs}."
+            errors[entry] += f" Check {read_status(host, entry).logs}."
         except BcdError as error:
             errors[entry] += f" {error.message}"
     last = list(errors.values())[-1:]  # a container that was created again has two entries

@@ -1,0 +1,64 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""How systemd's services are doing."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+
+from ....engine.host import Host
+from ....errors import StepFailed
+from ....system.paused import Entry
+from ....system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, show_query
+from .model import Process, WorkloadStatus
+from .services import RUNNING_STATES
+
+BOOT_TARGET = "multi-user.target"
+STARTED = "InactiveExitTimestampMonotonic"
+VITALS = f"ActiveState,SubState,NRestarts,{STARTED},WantedBy,Job,ConditionTimestampMonotonic"
+MICROSECONDS = 1e6
+
+
+def read_status(host: Host, entry: Entry) -> WorkloadStatus:
+    """Return how the service is doing. Raises StepFailed."""
+    return _read_all_status(host, [entry.name])[entry.name]
+
+
+def find_stable(host: Host, processes: Sequence[Process]) -> list[str]:
+    """Return the site's services that work, with the enabled ones that have no process. Raises StepFailed."""
+    if not host.exists(SYSTEMD_RUN_DIR):
+        return []
+    units = {process.service for process in processes if not (process.pod or process.container)}
+    units.update(host.names(f"{ADMIN_UNIT_DIR}/{BOOT_TARGET}.wants"))
+    names = sorted(name for name in units if re.fullmatch(r"(?!bcd-).*[^@]\.service", name))
+    return [name for name, status in _read_all_status(host, names).items() if status.is_stable]
+
+
+def having_crashed(host: Host, names: Sequence[str]) -> list[str]:
+    """Return the services that have failed, or may be in a crash loop. Raises StepFailed."""
+    status = _read_all_status(host, names)
+    return [name for name, it in status.items() if it.has_crashed or (it.is_running and not it.is_stable)]
+
+
+def _read_all_status(host: Host, names: Sequence[str]) -> dict[str, WorkloadStatus]:
+    if not names:
+        return {}
+    answer = host.ask(show_query(tuple(names), VITALS))
+    blocks = answer.out.strip().split("\n\n")
+    if answer.rc or len(blocks) != len(names):
+        raise StepFailed(f"Cannot read the state of the services: {answer.err.strip()}")
+    return {name: _to_status(host, name, dict(re.findall(r"(\w+)=(.*)", text))) for name, text in zip(names, blocks)}
+
+
+def _to_status(host: Host, name: str, values: Mapping[str, str]) -> WorkloadStatus:
+    state, started = values.get("ActiveState"), values.get(STARTED) or "0"
+    has_crashed = state == "failed" or values.get("SubState", "").startswith("auto-restart")
+    if state == "inactive" and BOOT_TARGET in values.get("WantedBy", "") and not values.get("Job"):
+        has_crashed = values.get("ConditionTimestampMonotonic") == "0"  # it was never tried, for a failed dependency
+    status = WorkloadStatus(state in (*RUNNING_STATES, "deactivating"), has_crashed, logs=f"journalctl -u {name}")
+    if has_crashed or not status.is_running:
+        return status
+    age = max(host.clock() - int(started) / MICROSECONDS, 0)
+    return status._replace(run=started, age=age, restarts=int(values.get("NRestarts") or 0))

@@ -1,0 +1,123 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Checks of whether the host would come back whole from a reboot, or from a reload of its driver."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from .....module_utils.engine.codes import DRIVER_PROBLEMS
+from .....module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
+from .....module_utils.system.abilities import DEVICES
+from .....module_utils.system.maintenance_state import IF_NEEDED, REBOOT, NextRun
+from .....module_utils.tenants.model import describe
+from ....roles.maintenance_settings import BootOptions
+from ....sentences import sentences
+from ...model.blocker import Reason, Remedy, join_reasons
+from ...model.facts import Facts
+from ...model.work import WorkKind
+from ..remedies import advise_pause
+from ..situation import Situation
+from ..work.plans import may_repair_boot
+
+
+def broken_boot(situation: Situation) -> str:
+    """The default boot entry would not work."""
+    return describe_boot("The next boot is broken", situation.facts.boot.next.problems, situation.options.boot)
+
+
+def unrepaired_boot(situation: Situation) -> str:
+    """The default boot entry would not work, and the work before the reboot cannot repair it."""
+    if WorkKind.PATCH in situation.work.kinds or may_repair_boot(
+        situation.facts.boot.next.problems, situation.work.change.units
+    ):
+        return ""
+    return broken_boot(situation)
+
+
+def unknown_boot(situation: Situation) -> str:
+    """The default boot entry cannot be read."""
+    error = situation.facts.error("next_kernel")
+    if not error or situation.options.boot.without_driver or situation.options.boot.ignore_next_boot:
+        return ""
+    return f"Cannot check the next kernel: {error} Fix that, or reboot anyway with -e bcd_reboot_without_driver=true."
+
+
+def unknown_unpatched_boot(situation: Situation) -> str:
+    """The default boot entry cannot be read, and no patch comes first."""
+    return "" if WorkKind.PATCH in situation.work.kinds else unknown_boot(situation)
+
+
+def unlisted_kernel(situation: Situation) -> str:
+    """A patch has left its kernel out of the menu, so the old one would boot."""
+    if not situation.work.reboot.request.is_given:  # the operator gives the patch up
+        return ""
+    return describe_boot(
+        "The newest kernel did not reach the boot menu", situation.facts.boot.next.menu_problems, situation.options.boot
+    )
+
+
+def describe_boot(summary: str, problems: Mapping[str, str], overrides: BootOptions) -> str:
+    """Return why these problems forbid a reboot, or "" if they do not."""
+    comes_up = all(reason in DRIVER_PROBLEMS for reason in problems)
+    if not problems or overrides.ignore_next_boot or (comes_up and overrides.without_driver):
+        return ""
+    override = "bcd_reboot_without_driver" if comes_up else "bcd_reboot_ignore_next_boot"
+    return sentences(
+        f"{summary}, so the host is not rebooted.", *problems.values(), f"To reboot anyway, add -e {override}=true."
+    )
+
+
+def lost_mig_devices(situation: Situation) -> str:
+    """Nothing would recreate the MIG devices."""
+    options = situation.options
+    if (
+        situation.facts.nvidia.mig_returns is not False
+        or options.section.applies(MIG_LAYOUT)
+        or DEVICES in options.verification.ignore_lost
+    ):
+        return ""
+    accepted = ",".join((*options.verification.ignore_lost, DEVICES))
+    return (
+        f"The host would lose its MIG devices, because no known service recreates them. Apply {MIG_LAYOUT} with the "
+        "present layout, which the adopt playbook shows, or go ahead with "
+        f"-e {options.variable('ignore_lost')}={accepted}."
+    )
+
+
+def local_reboot(situation: Situation) -> str:
+    """The host is the controller."""
+    if not situation.options.is_local:
+        return ""
+    return "Ansible cannot reboot its own machine. Run the playbook from another one, or reboot the host yourself."
+
+
+def local_change(situation: Situation) -> str | Reason:
+    """The host is the controller, and its change needs a reboot."""
+    if not situation.options.is_local:
+        return ""
+    refusal = "Ansible cannot reboot through a local connection, so run the rollout from another machine."
+    change = situation.work.change
+    nvidia = situation.facts.nvidia
+    loses_layout = change.changes_driver and nvidia.mig_returns and not situation.options.section.applies(MIG_LAYOUT)
+    if change.needs.reboots - {NVIDIA_DRIVER} or loses_layout:
+        return f"The change needs a reboot. {refusal}"
+    if change.changes_driver and nvidia.driver.loaded and nvidia.tuning_files:
+        return f"The new driver needs a reboot, because {nvidia.tuning_files[0]} tunes the GPUs at boot. {refusal}"
+    users = situation.driver_users()
+    if not users:
+        return ""
+    return join_reasons(f"The new driver needs a reboot: {describe(users)}", refusal, advise_pause(users, situation))
+
+
+def describe_mismatch(facts: Facts) -> str | Reason:
+    """Return why the driver needs a reboot before other work, or "" if it does not."""
+    driver = facts.nvidia.driver
+    if not driver.has_mismatch or facts.stored.rollout.has_partial_disruptive_change:
+        return ""
+    message = (
+        f"GPU programs fail, because driver {driver.loaded} is loaded and {driver.library} is installed. Run the "
+        f"reboot playbook with -e {IF_NEEDED} first."
+    )
+    return Reason(message, Remedy(first_run=NextRun(REBOOT, [IF_NEEDED])))

@@ -1,0 +1,228 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Checks of the tenants that a change or a rollback would disturb.
+
+Before the drain, only a tenant that will outlast it counts. Afterwards, every one that is left does.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from .....module_utils.engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER
+from .....module_utils.nvidia.mig.layout_syntax import wants_mig
+from .....module_utils.system import rollout_record as phases
+from .....module_utils.system.abilities import UNITS
+from .....module_utils.system.maintenance_state import REBOOT
+from .....module_utils.system.paused import HOLD
+from .....module_utils.tenants.model import RESTART_DOCKER_ADVICE, Kind, Tenant, describe
+from .....module_utils.tenants.pods import arriving_pods
+from .....module_utils.tenants.table import Action, Verdict, blockers, with_verdict, without_waived
+from .....module_utils.tenants.waivers import Waivers, requested_waivers
+from ...model.blocker import Reason, join_reasons
+from ...model.facts import Node
+from ...model.work import Needs, WorkKind
+from ..remedies import advise_pause, describe_owners, describe_users
+from ..situation import Moment, Situation
+from .boot import describe_mismatch
+
+
+def hidden_conflict(situation: Situation) -> str | Reason:
+    """A mismatch of the driver hides whether the change takes devices from a tenant, and a reboot would show it."""
+    facts = situation.facts
+    if facts.maintenance.begun_by not in ("", REBOOT) or facts.boot.next.problems:
+        return ""
+    not_ready = situation.work.change.needs.not_ready
+    kinds = {tenant.kind for tenant in situation.tenants}
+    may_break_holds = Kind.HOLD in kinds and not_ready & {MIG_LAYOUT, GPU_SHARING}
+    has_containers = Kind.GPU_CONTAINER in kinds and not situation.options.workloads.ignore_processes
+    may_need_whole_gpus = has_containers or _keeps_sharing(situation)
+    is_first_layout = MIG_LAYOUT in not_ready and MIG_LAYOUT not in facts.stored.applied
+    return describe_mismatch(facts) if may_break_holds or (may_need_whole_gpus and is_first_layout) else ""
+
+
+def mismatch(situation: Situation) -> str | Reason:
+    """The driver does not match its library, and the change would leave it so."""
+    return "" if WorkKind.DRIVER_RESTART in situation.work.kinds else describe_mismatch(situation.facts)
+
+
+def lost_mps(situation: Situation) -> str:
+    """The layout leaves no GPU for an MPS daemon that the rollout would keep."""
+    section = situation.options.section
+    if not (_keeps_sharing(situation) and section.applies(MIG_LAYOUT)):
+        return ""
+    gpus = situation.facts.nvidia.gpus or ()
+    served = [gpu for gpu in gpus if gpu.has_mps]
+    if not served or any(wants_mig(section.settings, gpu.to_gpu()) is False for gpu in gpus):
+        return ""
+    if not all(gpu.mig_mode == "disabled" and wants_mig(section.settings, gpu.to_gpu()) for gpu in served):
+        return ""
+    return (
+        f"The layout enables MIG on every GPU, which leaves none for the host's MPS daemon. Remove {GPU_SHARING} "
+        "first, or set bcd_rollout_remove_units=true, which removes every unit that the section lacks."
+    )
+
+
+def _keeps_sharing(situation: Situation) -> bool:
+    is_left_out = GPU_SHARING in situation.facts.stored.applied and not situation.options.section.selects(GPU_SHARING)
+    return is_left_out and UNITS not in situation.options.verification.ignore_lost
+
+
+def lost_holds(situation: Situation) -> str:
+    """A hold would lose its devices for good."""
+    facts = situation.facts
+    lost = [hold for hold in situation.plain_holds if situation.work.change.needs.takes_from(hold)]
+    if facts.maintenance.has_partial_change:  # a unit may only wait to recreate them; the host refuses anything else
+        lost = [hold for hold in lost if f"{HOLD} {hold.name}" not in facts.users.paused]
+    if not lost:
+        return ""
+    return (
+        f"The change takes held devices away: {describe(lost)}. Stop their users and release these holds, then run the "
+        "playbook again."
+    )
+
+
+def docker_restart(situation: Situation) -> str | Reason:
+    """Docker must restart, and nothing will stop its containers first."""
+    may_stop_them = situation.options.drain.drain_tasks or situation.facts.node or situation.facts.slurm_node
+    if CONTAINER_TOOLKIT not in situation.work.change.needs.waiting or may_stop_them:
+        return ""
+    containers = blockers(situation.remaining, Action.RESTART_DOCKER)
+    if not containers:
+        return ""
+    advice = advise_pause(containers, situation) if situation.pause.covers_workloads else ""
+    return join_reasons(f"Docker must restart, but {describe(containers)}", advice, RESTART_DOCKER_ADVICE)
+
+
+def slurm_reservation(situation: Situation) -> str:
+    """A unit needs one of Slurm's GPUs for good."""
+    reservations = [tenant for tenant in situation.tenants if tenant.kind is Kind.SLURM]
+    taken = [
+        tenant
+        for action, gpus in situation.work.change.needs.actions
+        for tenant in blockers(reservations, action, gpus)
+    ]
+    if not taken or situation.options.drain.drain_tasks:
+        return ""
+    return f"The change needs a GPU that no drain frees: {describe(taken)}."
+
+
+def lasting_owners(situation: Situation) -> str:
+    """A hold or a virtual machine will outlast the drain."""
+    owners = blockers(situation.remaining, Action.ROLLOUT, waivers=_waivers(situation))
+    return describe_owners(owner for owner in owners if not situation.may_be_moved(owner))
+
+
+def whole_gpu_containers(situation: Situation) -> str:
+    """A container that returns after the change would get no GPU in MIG mode."""
+    remaining = situation.remaining
+    paused = [tenant for tenant in situation.tenants if tenant not in remaining]
+    lasting = situation.outlasting([*_workloads(situation), *_in_the_way_of_units(situation)])
+    returning = {tenant.container for tenant in (*paused, *lasting)}
+    names = [name for name in situation.work.change.needs.to_recreate if name in returning]
+    if not names:
+        return ""
+    return (
+        f"In MIG mode, these containers would get no GPU: {', '.join(names)}. Remove them, and after the rollout "
+        "create them with a MIG device, such as 0:0."
+    )
+
+
+def lasting_users(situation: Situation) -> Reason:
+    """A program with a GPU will outlast the drain."""
+    return _describe(
+        "The host is in use",
+        situation.outlasting(_workloads(situation)),
+        situation.outlasting(_in_the_way_of_units(situation)),
+        situation,
+    )
+
+
+def unlisted_users(situation: Situation) -> str:
+    """nvidia-smi cannot list the processes of a GPU, although its driver is whole."""
+    facts = situation.facts
+    unlisted = [tenant for tenant in situation.tenants if tenant.kind is Kind.UNLISTED]
+    is_expected = facts.nvidia.driver.has_mismatch or facts.stored.rollout.has_partial_disruptive_change
+    if not unlisted or is_expected or situation.options.workloads.ignore_processes:
+        return ""
+    return f"The host may be in use: {describe(unlisted)}. Go ahead with -e bcd_rollout_ignore_processes=true."
+
+
+def remaining_owners(situation: Situation) -> str:
+    """The drained host still has a hold or a virtual machine."""
+    return describe_owners(blockers(situation.remaining, Action.ROLLOUT, waivers=_waivers(situation)))
+
+
+def remaining_users(situation: Situation) -> Reason:
+    """The drained host still has a program in the way."""
+    tenants = situation.remaining
+    waiting = _needs(situation).waiting
+    others = _in_the_way_of_units(situation)
+    if waiting & {CONTAINER_TOOLKIT, K8S_JOIN}:
+        others += blockers(tenants, Action.RESTART_DOCKER)
+        others += blockers(tenants, Action.RESTART_KUBELET)
+    if NVIDIA_DRIVER in waiting:
+        node = situation.facts.node or Node()
+        arriving = arriving_pods(tenants, lambda: bool(node.cordoned_by))
+        others += without_waived(arriving, Action.ROLLOUT, _waivers(situation))
+    return _describe("The host is still in use", _workloads(situation), others, situation)
+
+
+def _workloads(situation: Situation) -> Sequence[Tenant]:
+    """Return the tenants that any disruptive change waits for."""
+    return with_verdict(situation.remaining, Action.ROLLOUT, Verdict.DRAIN, waivers=_waivers(situation))
+
+
+def _in_the_way_of_units(situation: Situation) -> list[Tenant]:
+    """Return the tenants that this change's units wait for."""
+    tenants = without_waived(situation.remaining, Action.ROLLOUT, _waivers(situation) & Waivers.LISTING)
+    return _needs(situation).programs_in_the_way(tenants, _chosen_waivers(situation))
+
+
+def _describe(lead: str, workloads: Sequence[Tenant], others: Sequence[Tenant], situation: Situation) -> Reason:
+    """Name the users. `others` block a unit, which even under ignore_processes ignores only containers."""
+    has_jobs = any(tenant.kind is Kind.SLURM_JOB for tenant in workloads)
+    can_ignore = not has_jobs and all(tenant.kind is Kind.GPU_CONTAINER for tenant in others)
+    return describe_users(lead, [*workloads, *others], situation, "ignore_processes" if can_ignore else "")
+
+
+def _needs(situation: Situation) -> Needs:
+    """Return the units' needs that count now. Those of a unit that never ran must not prevent a rollback."""
+    if WorkKind.ROLLBACK in situation.work.kinds or situation.moment in Moment.RECHECK | Moment.MID_CHANGE:
+        return Needs()
+    return situation.work.change.needs
+
+
+def _waivers(situation: Situation) -> Waivers:
+    """Return the tenants that do not count now."""
+    waivers = _chosen_waivers(situation)
+    is_drained = situation.moment in Moment.AFTER_DRAIN
+    if is_drained or not _needs(situation).takes_devices:
+        waivers |= situation.cordon_waiver
+    if is_drained and _may_list_nothing(situation):
+        waivers |= Waivers.LISTING
+    return waivers
+
+
+def _chosen_waivers(situation: Situation) -> Waivers:
+    """Return the operator's waivers, and one for idle containers unless the work may take their GPUs."""
+    if situation.moment is Moment.MID_CHANGE:
+        takes_gpus = True
+    elif WorkKind.ROLLBACK in situation.work.kinds:  # which has no plan
+        driver = situation.facts.nvidia.driver
+        takes_gpus = situation.facts.stored.rollout.driver != {"version": driver.loaded, "flavour": driver.flavour}
+    else:
+        takes_gpus = situation.work.change.takes_gpus
+    return situation.waivers | requested_waivers(ignore_containers=not takes_gpus)
+
+
+def _may_list_nothing(situation: Situation) -> bool:
+    """Return whether a change of driver may keep nvidia-smi from listing processes."""
+    driver = situation.facts.nvidia.driver
+    phase = situation.facts.stored.rollout.phase
+    if driver.has_mismatch or phase in (phases.FAILED, phases.ROLLING_BACK):
+        return True
+    if situation.start.stored.rollout.has_partial_disruptive_change:
+        return True
+    return situation.moment is Moment.MID_CHANGE and phase in phases.MID_CHANGE and driver.loaded != driver.library

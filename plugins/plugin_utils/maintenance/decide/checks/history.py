@@ -1,0 +1,119 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Checks of the probe, and of what earlier runs have left on the host."""
+
+from __future__ import annotations
+
+from .....module_utils.system import rollout_record as phases
+from .....module_utils.system.maintenance_state import GIVEN_UP, RETRY
+from .....module_utils.system.patch_record import PATCHING
+from ....sentences import sentences
+from ...model.work import WorkKind
+from ..situation import Situation
+from ..work.change import has_uncleared_failure
+
+REBOOT_FACTS = ("reboot_required", "reboot_reasons", "rebooted_for")  # from one state file
+PATCH_FAILED = "The host's patch failed or was interrupted."
+GIVE_UP = "To give the patch up, name an empty task file, and leave out bcd_reboot_request and bcd_reboot_if_needed."
+
+
+def unreachable(situation: Situation) -> str:
+    """The host does not answer."""
+    return situation.facts.probe_error
+
+
+def lost_to_earlier_run(situation: Situation) -> str:
+    """The host does not answer, and an earlier run of the same change or patch may be the cause."""
+    request = situation.work.reboot.request
+    changes_host = WorkKind.CHANGE in situation.work.kinds or (request.is_given and request.has_patch)
+    if situation.facts.is_probed or not changes_host:
+        return ""
+    return sentences(situation.facts.probe_error, "Restore it, or exclude it with --limit.")
+
+
+def unreadable_state(situation: Situation) -> str:
+    """A state file that maintenance depends on cannot be read."""
+    facts = situation.facts
+    if facts.boot.is_required is not None:
+        return facts.error("unverified") or facts.error("patch") or facts.error("kept_drain")
+    errors = dict.fromkeys(error for name in REBOOT_FACTS for error in facts.errors.get(name, ()))
+    problem = f"Cannot read the host's reboot reasons from its state file: {'; '.join(errors)}"
+    return sentences(problem, "Only root can read it: set become." if "reboot_required" in facts.denied else "")
+
+
+def failed_rollout(situation: Situation) -> str:
+    """An earlier rollout has failed here, or its record cannot be read."""
+    record = situation.facts.stored.rollout
+    if not has_uncleared_failure(record, situation.options.change):
+        return situation.facts.error("rollout")
+    summary = "An earlier rollout failed"
+    if record.phase == phases.ROLLED_BACK:
+        summary += " and was rolled back"
+    return sentences(f"{summary}: {record.reason}", f"To clear the failure and try again, run with -e {RETRY}.")
+
+
+def other_patch(situation: Situation) -> str:
+    """The host's patch has failed, and this run has another one."""
+    record = situation.facts.stored.patch
+    if record.phase != PATCHING or situation.options.gives_up_patch:
+        return ""
+    request = situation.work.reboot.request
+    corrects_tasks = request.tasks and request.is_given and request.name == record.request
+    omits_tasks = record.tasks and record.tasks != request.tasks and not corrects_tasks
+    omits_update = record.updates_system and not request.updates_system
+    if not (omits_tasks or omits_update):
+        return ""
+    settings = " ".join(f"-e {setting}" for setting in record.settings_to_repeat())
+    return sentences(PATCH_FAILED, f"This run would not finish it. First repeat its own request: {settings}.", GIVE_UP)
+
+
+def missing_patch(situation: Situation) -> str:
+    """The host's patch has failed, and this run has none."""
+    if situation.facts.stored.patch.phase != PATCHING or WorkKind.PATCH in situation.work.kinds:
+        return ""
+    return sentences(PATCH_FAILED, "Run again with bcd_reboot_patch_tasks or bcd_reboot_update_driver.", GIVE_UP)
+
+
+def ineffective_reboot(situation: Situation) -> str:
+    """Every unit that waits for a reboot has had one already."""
+    boot = situation.facts.boot
+    is_forced = situation.options.boot.again or situation.options.change.retry
+    if is_forced or not boot.reasons or not set(boot.reasons).issubset(boot.ineffective):
+        return ""
+    return sentences(
+        *boot.reasons.values(),
+        "The last reboot had no effect, so the host is not rebooted again. Check which boot loader and entry it "
+        "uses and fix the cause, or force a reboot with -e bcd_reboot_again=true.",
+    )
+
+
+def given_up(situation: Situation) -> str:
+    """Neither a reset nor a reboot has recovered the host's GPU."""
+    return GIVEN_UP if situation.facts.maintenance.is_given_up and not situation.options.boot.again else ""
+
+
+def needs_other_run(situation: Situation) -> str:
+    """Only another run can continue the host's unfinished maintenance."""
+    if not situation.work.leftovers.needs_other_run:
+        return ""
+    if error := situation.facts.error("rollout"):
+        return error
+    run = situation.facts.maintenance.next_run()
+    return sentences(run.reason, f"Run the {run.playbook} playbook.") if run else ""
+
+
+def stuck_reset(situation: Situation) -> str:
+    """An earlier reset has left a host that only another run can continue."""
+    return needs_other_run(situation) if situation.work.reset.is_begun else ""
+
+
+def sick_while_draining(situation: Situation) -> str:
+    """A GPU has become unhealthy while the host waited for its jobs."""
+    state = situation.availability.state
+    return state.describe() if state.waiting and state.recovery_action else ""
+
+
+def unknown_work(situation: Situation) -> str:
+    """The facts do not show whether the host needs a reboot, or which GPUs a reset."""
+    return situation.work.reboot.error or situation.work.reset.error

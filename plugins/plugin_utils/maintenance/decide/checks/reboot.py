@@ -1,0 +1,80 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Checks of the tenants that the reboot playbook would disturb, and of whether its reboot is still due."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from .....module_utils.tenants.model import Kind, Tenant
+from .....module_utils.tenants.table import Action, Verdict, blockers, with_verdict
+from .....module_utils.tenants.waivers import Waivers
+from ...model.blocker import Reason
+from ..remedies import describe_owners, describe_users
+from ..situation import Moment, Situation
+
+
+def owners(situation: Situation) -> str:
+    """A hold or a virtual machine keeps the host up. A Kubernetes hold does while it has pods that will stay."""
+    if situation.options.workloads.with_holds:
+        return ""
+    pods_will_leave = situation.options.drain.evicts and situation.moment is not Moment.DRAINED
+    has_pods = any(tenant.kind is Kind.POD for tenant in situation.tenants)
+    waiver = situation.cordon_waiver if pods_will_leave or not has_pods else Waivers.NONE
+    found = blockers(situation.remaining, Action.REBOOT, waivers=waiver)
+    if situation.facts.node and not pods_will_leave and not blockers(found, Action.REBOOT, waivers=Waivers.CORDON):
+        return describe_owners(found, "evict their pods with -e bcd_reboot_drain=true")
+    return describe_owners(found, "reboot anyway with -e bcd_reboot_with_holds=true")
+
+
+def lasting_users(situation: Situation) -> str | Reason:
+    """A workload that the reboot must not end will outlast the drain."""
+    workloads = _workloads(situation)
+    lasting = situation.outlasting(workloads)
+    if not lasting:
+        return ""
+    named = [tenant for tenant in workloads if tenant in lasting or situation.pause.client_of(tenant)]
+    return describe_users("The host is in use", named, situation, "ignore_processes")
+
+
+def remaining_users(situation: Situation) -> Reason:
+    """The drained host still has a workload that the reboot must not end."""
+    return describe_users("The host is in use", _workloads(situation), situation, "ignore_processes")
+
+
+def _workloads(situation: Situation) -> Sequence[Tenant]:
+    """Return the workloads that the reboot waits for. A unit's reboot spares only the users of kept holds."""
+    if situation.options.workloads.ignore_processes:
+        return ()
+    workloads = with_verdict(
+        situation.remaining, Action.ROLLOUT, Verdict.DRAIN, waivers=situation.waivers | Waivers.LISTING
+    )
+    if situation.work.reboot.awaits_workloads:
+        return workloads
+    held = [] if situation.options.workloads.with_holds else situation.kept_devices
+    return [tenant for tenant in workloads if tenant.has_any(held)]
+
+
+def fragile_cdi_spec(situation: Situation) -> str:
+    """Containers would get no GPU if the patch brought a new driver."""
+    nvidia = situation.facts.nvidia
+    if not nvidia.fragile_cdi_specs or situation.options.workloads.ignore_cdi_specs:
+        return ""
+    if situation.work.reboot.open_record or nvidia.driver.has_mismatch:  # the host needs its repair either way
+        return ""
+    return (
+        f"If the patch updates the driver, containers get no GPU from {', '.join(nvidia.fragile_cdi_specs)}. Converge "
+        "container-toolkit with cdi: true and cdiOnly: false first. If the patch leaves the driver alone, or your own "
+        "service regenerates the spec, go ahead with -e bcd_reboot_ignore_cdi_specs=true."
+    )
+
+
+def nothing_to_do(situation: Situation) -> str:
+    """The host has lost its reasons for a reboot since the preview."""
+    boot = situation.facts.boot
+    reboot = situation.work.reboot
+    is_repeat = reboot.units and boot.rebooted_for and boot.id == situation.start.boot.id  # no pass records that need
+    if boot.reasons or reboot.request_reason or is_repeat:
+        return ""
+    return "The host no longer needs a reboot: it was rebooted or reconfigured since the waves were planned."

@@ -1,0 +1,153 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Checks of the host's state in Kubernetes and Slurm, and of its maintenance window."""
+
+from __future__ import annotations
+
+from .....module_utils.system.maintenance_state import Need, Phase
+from ....sentences import sentences
+from ...model.blocker import Reason, join_reasons
+from ...model.facts import Facts, SlurmNode
+from ...model.names import first_names
+from ...model.work import WorkKind
+from ..availability import awaits_new_gres, is_out_for_a_change
+from ..remedies import advise
+from ..situation import Situation
+
+
+def cannot_drain(situation: Situation) -> str:
+    """A scheduler that a rollout would need cannot be queried."""
+    schedulers = situation.availability.schedulers
+    if error := schedulers.node_error:
+        return f"Cannot query the host's Node: {error} To go ahead without it, set bcd_rollout_kubernetes=ignore."
+    if error := schedulers.slurm_error:
+        return f"Cannot query the host's Slurm node: {error} To go ahead without it, set bcd_rollout_slurm=false."
+    return ""
+
+
+def unknown_node(situation: Situation) -> str:
+    """The Node cannot be queried."""
+    error = situation.availability.schedulers.node_error
+    if not error:
+        return ""
+    advice = ""
+    if WorkKind.REBOOT in situation.work.kinds:
+        advice = "To reboot without a cordon or drain, set bcd_reboot_cordon=false and bcd_reboot_drain=false."
+    return sentences(f"Cannot determine whether the Node is cordoned: {error}", advice)
+
+
+def unknown_slurm_node(situation: Situation) -> str:
+    """The Slurm node cannot be queried."""
+    error = situation.availability.schedulers.slurm_error
+    return f"Cannot determine whether the host runs Slurm jobs: {error}" if error else ""
+
+
+def shutting_down(situation: Situation) -> str:
+    """Someone has begun a shutdown."""
+    going_down = situation.facts.boot.going_down
+    return f"The host is already shutting down: {going_down}" if going_down else ""
+
+
+def foreign_drain(situation: Situation) -> str | Reason:
+    """Someone else has taken the Slurm node out of service."""
+    node = situation.facts.slurm_node
+    if not (node and situation.availability.has_foreign_drain):
+        return ""
+    message = (
+        f"Slurm node {node.name} was taken out of service outside bcd ({node.reason or '+'.join(node.state)}), so the "
+        "host is left alone. Have an administrator resume it, then run the playbook again."
+    )
+    if WorkKind.CHANGE in situation.work.kinds and node.stays_empty:
+        return join_reasons(
+            message, advise(situation.options, {"include_drained": "true"}, "change it and leave it drained")
+        )
+    return message
+
+
+def foreign_cordon(situation: Situation) -> str:
+    """Someone else has cordoned the Node."""
+    node = situation.facts.node
+    if not (node and situation.availability.schedulers.has_foreign_cordon):
+        return ""
+    return (
+        f"Node {node.name} was cordoned outside bcd, so the host is left alone. Have whoever cordoned it run kubectl "
+        f"uncordon {node.name}, then run the playbook again."
+    )
+
+
+def out_of_service(situation: Situation) -> str:
+    """The host is out of service for a reason that no change would end."""
+    facts = situation.facts
+    availability = situation.availability
+    if not availability.outage or is_out_for_a_change(facts, availability.state):
+        return ""
+    if Need.CHANGE in availability.state.needs and awaits_new_gres(facts):  # only a rollout can return it
+        return ""
+    if availability.has_own_drain or availability.is_included or facts.stored.rollout.drained:
+        return ""
+    return f"The host is out of service: {availability.outage}. Restore it, then run the playbook again."
+
+
+def lost_node(situation: Situation) -> str:
+    """A node that the run has drained can no longer be queried."""
+    facts = situation.facts
+    drain = situation.options.drain
+    if drain.cordons and situation.start.node and not facts.node:
+        return f"Cannot query the host's Node: {facts.error('node') or 'It no longer exists'}"
+    if drain.slurm and situation.start.slurm_node and not facts.slurm_node:
+        return f"Cannot query the host's Slurm node: {facts.error('slurm_node') or 'It is gone'}"
+    return ""
+
+
+def back_in_service(situation: Situation) -> str:
+    """Someone has undone the run's drain, so new work may have reached the host."""
+    drain = situation.options.drain
+    node = situation.facts.node
+    if drain.cordons and situation.start.node and node and node.cordoned_by != "us":
+        return f"Someone uncordoned Node {node.name} after its drain, so it may have new pods. Check who did."
+    slurm = situation.facts.slurm_node
+    if drain.slurm and situation.start.slurm_node and slurm and (slurm.jobs or not slurm.drained_by):
+        return f"Someone resumed Slurm node {slurm.name} after its drain, so it may have new jobs. Check who did."
+    return ""
+
+
+def new_slurm_jobs(situation: Situation) -> str:
+    """The host has Slurm jobs although it had no node to drain."""
+    node = situation.availability.schedulers.slurm_node
+    if not (node and node.jobs):
+        return ""
+    return f"The Slurm node has jobs again: {first_names(node.jobs)}. Check who resumed it."
+
+
+def refilled_slurm_node(situation: Situation) -> str:
+    """The site's own drain, on which the run relies, has ended."""
+    before = situation.start.slurm_node or SlurmNode()
+    now = situation.facts.slurm_node or SlurmNode()
+    if situation.options.drain.slurm and before.drained_by == "others" and not now.was_emptied_by_others:
+        return "The Slurm node is no longer drained and empty."
+    return ""
+
+
+def closed_window(situation: Situation) -> str:
+    """The host may not begin a disruption at this time."""
+    windows = situation.options.pool.window
+    if not windows or any(window.is_open(situation.now) for window in windows) or _is_disrupted(situation.facts):
+        return ""
+    return f"Its window is closed: {'; '.join(window.text for window in windows)}."
+
+
+def _is_disrupted(facts: Facts) -> bool:
+    """Return whether an earlier run's work keeps the host from its workloads, so that waiting would only harm."""
+    state = facts.maintenance
+    if not state.begun_by:
+        return False
+    if facts.users.paused:
+        return True
+    if state.phase is Phase.DRAINING:
+        return False
+    return (
+        state.records.is_kept_out
+        or facts.nvidia.driver.has_mismatch
+        or facts.stored.rollout.has_partial_disruptive_change
+    )

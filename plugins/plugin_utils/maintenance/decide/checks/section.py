@@ -1,0 +1,155 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Checks of whether a rollout's section can be applied to the host, and rolled back."""
+
+from __future__ import annotations
+
+from .....module_utils.app.run.summary import PROGRESSING, message_of
+from .....module_utils.engine.results import UnitResult
+from .....module_utils.engine.unit_names import CONTAINER_TOOLKIT, NVIDIA_DRIVER, WITH_BOOT_ARGUMENTS
+from .....module_utils.nvidia.driver import OPEN
+from .....module_utils.system import rollout_record as phases
+from .....module_utils.units.container_toolkit.settings import asks_for_cdi
+from ....sentences import sentences
+from ...model.options import ROLLBACK_SPEC, Options
+from ...model.results import Result, pass_error
+from ..situation import Situation
+from ..work.plans import may_repair_boot
+
+
+def broken_host(situation: Situation) -> str:
+    """The plan has failed for a cause in the host."""
+    problem, is_in_host = _plan_error(situation)
+    return problem if is_in_host else ""
+
+
+def refused(situation: Situation) -> str:
+    """The plan has failed for a cause in the input."""
+    problem, is_in_host = _plan_error(situation)
+    return "" if is_in_host else problem
+
+
+def _plan_error(situation: Situation) -> tuple[str, bool]:
+    """Return why the plan has failed or "", and whether the cause is in the host rather than in the input."""
+    change = situation.work.change
+    plan = change.plan
+    if error := pass_error(plan):
+        is_lost = "unreachable" in plan or ("section" in plan and plan["section"]["state"] == PROGRESSING)
+        return f"Cannot plan the host: {error}", is_lost
+    failed = [unit for unit in change.units if "reason" in unit and not _may_fail_for_now(unit, situation)]
+    if not failed:
+        return "", False
+    # Settings that a host has applied before are refused only if the host has changed, as after the loss of a GPU.
+    names = [unit["unit"] for unit in failed if unit["reason"] == "Refused"]
+    settings = situation.options.section.settings
+    is_old_input = all(name in change.applied and change.applied[name] == settings.get(name) for name in names)
+    return f"Cannot plan the host: {message_of(failed)}", is_old_input
+
+
+def _may_fail_for_now(unit: UnitResult, situation: Situation) -> bool:
+    """Return whether the change itself may end a unit's failure: on a half changed host, or after a new driver."""
+    if unit["reason"] != "Refused" and situation.facts.stored.rollout.phase in phases.MID_CHANGE:
+        return True
+    awaits_menu = unit["unit"] in WITH_BOOT_ARGUMENTS and bool(unit.get("retryable"))
+    return awaits_menu and may_repair_boot(situation.facts.boot.next.menu_problems, situation.work.change.units)
+
+
+def out_of_scope(situation: Situation) -> str:
+    """The section needs more than a rollout does."""
+    change = situation.work.change
+    if change.plan["secrets_needed"]:
+        return "The host has yet to join its cluster, which a rollout does not do. Run converge on it first."
+    unselected = [unit for unit in change.plan["units"] if unit not in change.units]
+    others = [unit["unit"] for unit in unselected if unit["steps"] or unit["removal"]]
+    if situation.options.section.spec is None or not others:
+        return ""
+    return (
+        f"The agent applies the whole signed spec, so it would also change or remove {', '.join(others)}. Sign a "
+        "spec that keeps them as they are, or set bcd_rollout_remove_units=true and unset bcd_converge_only."
+    )
+
+
+def unsigned_rollback(situation: Situation) -> str:
+    """The host is to be rolled back now, and the run lacks a signed spec for that."""
+    if not situation.work.leftovers.needs_rollback:
+        return ""
+    driver = situation.facts.stored.rollout.driver if NVIDIA_DRIVER in situation.options.section.units else None
+    return _rollback_spec_error(situation.options, driver)
+
+
+def unsigned_way_back(situation: Situation) -> str:
+    """The run lacks a signed spec for rolling this change back."""
+    if not situation.options.change.rollback:
+        return ""
+    if not situation.work.change.changes_driver:
+        return _rollback_spec_error(situation.options, None)
+    record = situation.facts.stored.rollout
+    driver = situation.facts.nvidia.driver
+    current = {"version": driver.loaded, "flavour": driver.flavour} if driver.loaded else None
+    return _rollback_spec_error(situation.options, record.driver if record.phase in phases.MID_CHANGE else current)
+
+
+def _rollback_spec_error(options: Options, driver: Result | None) -> str:
+    """Return why the rollback's spec would not restore this driver, or "". The host itself checks the signature."""
+    section = options.section
+    if not section.spec:
+        return ""
+    spec = section.rollback_spec or {}
+    generation = section.spec["generation"]
+    is_usable = "units" in spec and isinstance(spec["generation"], int) and spec["generation"] > generation
+    pin = ""
+    if driver:
+        is_open = driver["flavour"] == OPEN
+        pin = f" and {NVIDIA_DRIVER} has version: {driver['version']} and open: {str(is_open).lower()}"
+        settings = spec.get("units", {}).get(NVIDIA_DRIVER, {})
+        is_usable = is_usable and settings.get("version") == driver["version"] and settings.get("open") == is_open
+    if not is_usable:
+        return (
+            f"A host never accepts an older signed spec, so a rollback needs a newer one. Set {ROLLBACK_SPEC} to a "
+            f"signed spec of the earlier settings, in which the generation is above {generation}{pin}."
+        )
+    dropped = [unit for unit in section.units if unit not in spec["units"]]
+    if dropped and not options.change.remove_units:
+        return f"{ROLLBACK_SPEC} would remove {', '.join(dropped)}. Add them, or set bcd_rollout_remove_units=true."
+    return ""
+
+
+def held_back(situation: Situation) -> str:
+    """A unit has a wait that only the operator or the site can end."""
+    waits = [wait for unit in situation.work.change.units for wait in unit["pending"]]
+    return sentences(*(wait["message"] for wait in waits if wait["reason"] == "HeldBack" or wait.get("by_site")))
+
+
+def missing_packages(situation: Situation) -> str:
+    """The sources lack the packages of the change, or of its rollback."""
+    return situation.work.change.packages.problem
+
+
+def outdated_cdi_spec(situation: Situation) -> str:
+    """Containers would not start on the new driver."""
+    packages = situation.work.change.packages
+    options = situation.options
+    driver = situation.facts.nvidia.driver
+    if not packages.static_cdi_specs or options.workloads.ignore_cdi_specs or packages.driver_version == driver.loaded:
+        return ""
+    if driver.has_mismatch:  # the spec is outdated already, and the host needs its repair
+        return ""
+    if options.section.applies(CONTAINER_TOOLKIT):
+        is_regenerated = asks_for_cdi(options.section.settings)
+    else:
+        is_removed = options.change.remove_units and options.section.selects(CONTAINER_TOOLKIT)
+        is_regenerated = packages.manages_cdi_spec and not is_removed
+    if is_regenerated:
+        return ""
+    paths = ", ".join(packages.static_cdi_specs)
+    return (
+        f"The rollout does not regenerate {paths} for the new driver, so containers would get no GPU. "
+        "Add container-toolkit to the section with cdi: true and cdiOnly: false, or remove a spec that is unused. If "
+        "your own service regenerates it, go ahead with -e bcd_rollout_ignore_cdi_specs=true."
+    )
+
+
+def nothing_to_do(situation: Situation) -> str:
+    """The host has been converged since the preview."""
+    return "" if situation.work.is_due else "The host no longer needs a change."

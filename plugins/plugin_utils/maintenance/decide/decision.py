@@ -1,0 +1,119 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Ask the table of rules about a host's work."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import NamedTuple
+
+from ....module_utils.system.paused import HOLD, Client
+from ...sentences import sentences
+from ..model.blocker import (
+    DEVICES_HELD,
+    HOST_BROKEN,
+    OTHER_PATCH,
+    OUT_OF_SERVICE,
+    PATCH_UNFINISHED,
+    Blocker,
+    Effect,
+    Reason,
+)
+from ..model.facts import Facts
+from ..model.options import Options
+from ..model.work import Work
+from .availability import Availability
+from .remedies import advise, describe_holds
+from .rules import RULES
+from .situation import Moment, Situation
+
+
+class Decision(NamedTuple):
+    """What a run would do on a host, and what keeps it from that."""
+
+    work: Work
+    blocker: Blocker | None
+    availability: Availability
+
+    @property
+    def code(self) -> str:
+        return self.blocker.code if self.blocker else ""
+
+    @property
+    def is_due(self) -> bool:
+        """Whether the host needs work. For a broken one, that cannot be ruled out."""
+        return self.work.is_due or self.code == HOST_BROKEN
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the work is due, and at most has to wait."""
+        return self.work.is_due and (self.blocker is None or self.blocker.effect is Effect.WAIT)
+
+    @property
+    def unavailable(self) -> str:
+        """Why the host counts against its pool's budget, or ""."""
+        return self.availability.unavailable or ("it is broken" if self.code == HOST_BROKEN else "")
+
+    @property
+    def stays_unavailable(self) -> bool:
+        """Whether this run cannot return the host to service."""
+        if self.availability.is_out_of_reach or self.work.leftovers.needs_other_run:
+            return True
+        return self.code in (HOST_BROKEN, OUT_OF_SERVICE)
+
+
+def decide(facts: Facts, options: Options, work: Work, moment: Moment, now: float) -> Decision:
+    """Return the decision for the preview, or for the start of the host's turn."""
+    situation = Situation.before_drain(facts, options, work, moment, now)
+    blocker = find_blocker(situation)
+    finishes_patch = work.reboot.request_reason and work.reboot.open_record
+    if blocker and blocker.effect in (Effect.SKIP, Effect.FAIL) and finishes_patch:
+        blocker = unfinished_patch(blocker)
+    return Decision(work, blocker, situation.availability)
+
+
+def unfinished_patch(cause: Blocker | None) -> Blocker:
+    """Return the blocker of a host that keeps part of a patch. The next host must not become a second canary."""
+    if cause and cause.code in (PATCH_UNFINISHED, OTHER_PATCH):
+        return cause.with_effect(Effect.STOP_POOL)
+    return Blocker(PATCH_UNFINISHED, Effect.STOP_POOL, "The host's patch is unfinished.").followed_by(cause or "")
+
+
+def find_blocker(situation: Situation) -> Blocker | None:
+    """Return the blocker of the first rule that applies, or None."""
+    blocker = _first_blocker(situation)
+    if blocker and blocker.code == DEVICES_HELD and situation.moment in Moment.BEFORE_EVICTION:
+        return _with_hold_advice(blocker, situation)
+    if blocker and blocker.effect is Effect.ABORT and situation.moment is not Moment.PREVIEW:  # other hosts have begun
+        return blocker.with_effect(Effect.FAIL)
+    return blocker
+
+
+def _first_blocker(situation: Situation) -> Blocker | None:
+    for rule in RULES:
+        if not rule.applies(situation.work, situation.moment):
+            continue
+        found = rule.check(situation)
+        reason = Reason(found) if isinstance(found, str) else found
+        if reason.message:
+            return Blocker(rule.code, rule.effect, sentences(reason.message), reason.remedy)
+    return None
+
+
+def _with_hold_advice(blocker: Blocker, situation: Situation) -> Blocker:
+    """Advise keep_holds if it helps, together with all that the next run would then ask for."""
+    names = [hold.name for hold in situation.plain_holds]
+    if situation.options.workloads.keep_holds or not names:
+        return blocker
+    kept = [Client(HOLD, name, pauses=True) for name in names]
+    following = _first_blocker(
+        replace(situation, pause=situation.pause.with_clients([*situation.pause.clients, *kept]))
+    )
+    if following == blocker:
+        return blocker
+    advice = advise(situation.options, {"keep_holds": "true"}, "keep them through the work")
+    advised = Blocker(blocker.code, blocker.effect, describe_holds(names)).followed_by(advice)
+    if following and following.effect is not Effect.WAIT:
+        return advised.followed_by(Reason(following.message, following.remedy._replace(first_run=None)))
+    return advised

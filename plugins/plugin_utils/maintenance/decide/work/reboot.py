@@ -1,0 +1,174 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find the work of the reboot playbook."""
+
+from __future__ import annotations
+
+from .....module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
+from .....module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT, Maintenance, Need
+from .....module_utils.system.patch_record import PATCHING, UNPATCHED, PatchRecord
+from ....sentences import sentences
+from ...model.facts import Facts
+from ...model.options import Options
+from ...model.work import Leftovers, Reboot, Request, Work, WorkKind
+from ..availability import Availability, read_availability
+from ..occupancy import Occupancy
+from .pause import plan_pause
+
+DRIVER_CAUSE = "driver"
+HEALTH_CAUSE = "health"
+
+
+def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False) -> Work:
+    """Return the reboot playbook's work on a host. `repeats_reboot` says that its units' last reboot was not enough."""
+    availability = read_availability(facts, options.drain, WorkKind.REBOOT)
+    pause = plan_pause(facts, options)
+    reboot = _read_reboot(Occupancy(facts, options, pause), repeats_reboot=repeats_reboot)
+    request = reboot.request
+    cannot_verify = facts.boot.rebooted_for and availability.is_unknown  # which the run has to report
+    is_due = bool(reboot.units or reboot.request_reason or cannot_verify)
+
+    drain_settings = request.written_into(PatchRecord(PATCHING)).settings() if request.is_given else []
+    if _can_resume(facts, reboot, force=options.boot.again):
+        leftovers = _leftovers(facts, availability, is_due=is_due)
+    else:
+        leftovers = Leftovers(needs_other_run=True)
+    leftovers = leftovers._replace(owns_drain=availability.state.owns_drain(REBOOT, drain_settings))
+    if availability.state.waiting:
+        leftovers = leftovers._replace(needs_release=leftovers.owns_drain)
+
+    if request.if_needed and not (is_due or leftovers.needs_release or leftovers.needs_verification):
+        reboot = reboot._replace(error=facts.error("reboot_causes"))
+        is_due = bool(reboot.error)
+    return Work(_kinds(reboot), is_due, leftovers, pause, drain_settings, reboot=reboot)
+
+
+def _read_reboot(occupancy: Occupancy, *, repeats_reboot: bool) -> Reboot:
+    facts = occupancy.facts
+    request = _request_for(facts, occupancy.options)
+    reason = _request_reason(facts, request, force=occupancy.options.boot.again)
+    record = _open_record(facts)
+    return Reboot(
+        request,
+        reason,
+        units=facts.boot.rebooted_for if repeats_reboot else facts.boot.reasons,
+        open_record=record,
+        # A unit's reboot alone ends the clients anyway, and may leave pods that need their device plugin.
+        pauses_clients=bool(record or reason or occupancy.pause.has_workloads or occupancy.kept_devices),
+        awaits_workloads=bool(reason or request.is_given or occupancy.pause.covers_workloads),
+    )
+
+
+def _kinds(reboot: Reboot) -> WorkKind:
+    kinds = WorkKind.REBOOT
+    if reboot.request_reason:
+        kinds |= WorkKind.REQUESTED_REBOOT
+        if reboot.request.has_patch:
+            kinds |= WorkKind.PATCH
+    return kinds
+
+
+def _request_for(facts: Facts, options: Options) -> Request:
+    """Return the part of the run's request that applies to this host."""
+    patch = options.patch
+    request = Request(
+        name=patch.request,
+        if_needed=patch.if_needed,
+        tasks=patch.patch_tasks,
+        updates_system=patch.update_system and not options.gives_up_patch,  # the inventory may have the variable
+        updates_driver=patch.update_driver,
+    )
+    state = facts.maintenance
+    is_sick_in_rollout = state.has_partial_change and state.recovery_action and facts.stored.patch.phase != PATCHING
+    if request.is_given and is_sick_in_rollout:  # it gets only its reboot
+        return Request(if_needed=True)
+    return request
+
+
+def _request_reason(facts: Facts, request: Request, *, force: bool) -> str:
+    """Return why this run's request, or an unfinished one, takes the host, or ""."""
+    begun = _open_record(facts)
+    if begun and (begun.phase == PATCHING or begun.boot_id == facts.boot.id):
+        return "An earlier run did not finish its patch."
+    if force and facts.has_unverified_boot and (request.is_given or facts.nvidia.findings):
+        return "Its last reboot was not verified."
+    if _follows_reset(facts.maintenance, request, force=force):
+        return sentences(
+            "A reset has not cured its GPUs.", *(finding.message for finding in facts.nvidia.findings or ())
+        )
+    if begun and request.name in ("", begun.request):  # only its verification is left
+        return ""
+    return _new_request_reason(facts, request) if facts.is_probed else ""
+
+
+def _new_request_reason(facts: Facts, request: Request) -> str:
+    if request.name and request.name not in facts.stored.patch.finished:
+        return f"A reboot is requested for {request.name}."
+    if request.if_needed and not facts.maintenance.is_given_up:
+        return sentences(*reboot_causes(facts).values())
+    return ""
+
+
+def _follows_reset(state: Maintenance, request: Request, *, force: bool) -> bool:
+    """Return whether a reset has left a GPU that needs a reboot. That takes no request, unless the run would patch."""
+    if force and request.if_needed:
+        return bool(state.begun_by and state.recovery_action)
+    is_first = state.begun_by == RESET and not state.has_rebooted
+    return is_first and state.recovery_action is Need.REBOOT and state.needs_recovery and not request.has_patch
+
+
+def _open_record(facts: Facts) -> PatchRecord | None:
+    """Return the record of a request that an earlier run began and did not verify."""
+    record = facts.stored.patch
+    if Need.PATCH in facts.maintenance.needs:
+        return record
+    if record.phase == UNPATCHED and facts.stored.unverified and record.boot_id != facts.boot.id:
+        return record
+    return None
+
+
+def _can_resume(facts: Facts, reboot: Reboot, *, force: bool) -> bool:
+    """Return whether the reboot playbook may act on a host with unfinished maintenance."""
+    state = facts.maintenance
+    is_requested = bool(reboot.request_reason)
+    if state.has_partial_change:  # a reboot cannot verify that, so it only recovers a GPU or repeats its own patch
+        return is_requested and bool(state.recovery_action or facts.stored.patch.phase == PATCHING)
+    if state.is_given_up and not force:  # as the canary, it would stop its pool
+        return False
+    if state.begun_by in ("", REBOOT) or Need.PATCH in state.needs:
+        return True
+    if state.needs_recovery or Need.CHANGE in state.needs:  # only a request spares the work that the other run awaits
+        return is_requested
+    return not state.recovery_action or is_requested or bool(reboot.units)
+
+
+def _leftovers(facts: Facts, availability: Availability, *, is_due: bool) -> Leftovers:
+    state = availability.state
+    if facts.has_unverified_boot or Need.PATCH in state.needs:  # only a verification may lift its cordon
+        return Leftovers(needs_verification=True, needs_release=availability.has_own_drain and not is_due)
+    ended_before_reboot = bool(facts.stored.unverified) and state.begun_by == REBOOT
+    return Leftovers(
+        needs_verification=bool(facts.boot.rebooted_for),
+        needs_release=availability.has_own_drain or ended_before_reboot,
+    )
+
+
+def reboot_causes(facts: Facts) -> dict[str, str]:
+    """Return a sentence for each cause of a reboot other than a unit. The probe must include `health`."""
+    causes = dict(facts.boot.causes)
+    driver = facts.nvidia.driver
+    if driver.has_mismatch:
+        causes[DRIVER_CAUSE] = (
+            f"Driver {driver.loaded} is loaded with the libraries of {driver.library}, so CUDA fails."
+        )
+    if messages := [finding.message for finding in facts.nvidia.findings or () if finding.verdict == REBOOT_VERDICT]:
+        causes[HEALTH_CAUSE] = sentences(*messages)
+    return causes
+
+
+def awaited_units(facts: Facts) -> list[str]:
+    """Return the units for which the host needs a reboot, or has had one that is not yet verified."""
+    earlier = facts.maintenance
+    begun_for = earlier.units if earlier.begun_by != ROLLOUT else []
+    return sorted({*facts.boot.reasons, *facts.boot.rebooted_for, *begun_for})

@@ -1,0 +1,102 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the site asks of one host. roles/maintenance_settings.py declares the options."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from ...roles.maintenance_settings import (
+    SETTINGS,
+    SHARED,
+    BootOptions,
+    ChangeOptions,
+    DrainOptions,
+    PatchOptions,
+    Playbook,
+    PoolOptions,
+    ResetOptions,
+    VerificationOptions,
+    WorkloadOptions,
+)
+
+ROLLBACK_SPEC = "bcd_rollout_rollback_signed_spec"
+VERIFY_OPTIONS = (
+    *("expected_gpus", "timeout", "dcgm_level", "dcgm_timeout", "skip", "fail_on"),
+    *("expected_rdma_ports", "expected_rdma_rate", "require"),
+)
+VERIFY_VARIABLES = {name: f"bcd_verify_{name}" for name in VERIFY_OPTIONS}
+RESTART_SWITCH = f"{SHARED}restart_workloads"
+# The options that a printed command carries from one playbook to another.
+CARRIED = ("pause_services", "pause_containers", "keep_holds", "restart_workloads", "servers", "jobs")
+
+
+class Section(NamedTuple):
+    """The units that a rollout brings to the host."""
+
+    is_given: bool = True
+    settings: Mapping[str, Any] = {}  # by unit
+    only: list[str] | None = None  # the units to apply, or None for all, including removals
+    spec: dict[str, Any] | None = None  # the unverified content of a signed spec
+    rollback_spec: dict[str, Any] | None = None
+    rollback_envelope: Any = None
+
+    @property
+    def units(self) -> tuple[str, ...]:
+        return tuple(self.settings)
+
+    def selects(self, unit: str) -> bool:
+        """Return whether the rollout applies the unit if the section has it, or else removes it."""
+        return self.only is None or unit in self.only
+
+    def applies(self, unit: str) -> bool:
+        """Return whether the rollout's own passes converge the unit."""
+        return unit in self.settings and self.selects(unit)
+
+    @property
+    def signed_rollback(self) -> dict[str, Any]:
+        """The option of rollout_state that carries the rollback's signed spec, if there is one."""
+        if self.rollback_spec is None:
+            return {}
+        return {"signed_spec": self.rollback_envelope}
+
+
+@dataclass
+class Options:
+    """The variables of a playbook for one host, by subject."""
+
+    playbook: Playbook = "rollout"
+    given: Mapping[str, Any] = field(default_factory=dict)  # the options that are set
+    section: Section = field(default_factory=Section)
+    gpu_test: Mapping[str, Any] = field(default_factory=dict)  # the options of gpu_verify
+    max_disruption: str = "gpu"
+    is_local: bool = False  # Ansible refuses to reboot through this connection
+    gives_up_patch: bool = False  # the run has an empty file of patch tasks, and no request
+    servers_variable: str = f"{SHARED}servers"  # the one that is in effect
+
+    def __post_init__(self) -> None:
+        self.pool = PoolOptions(self.given)
+        self.drain = DrainOptions(self.given)
+        self.workloads = WorkloadOptions(self.given)
+        self.change = ChangeOptions(self.given)
+        self.patch = PatchOptions(self.given)
+        self.boot = BootOptions(self.given)
+        self.reset = ResetOptions(self.given)
+        self.verification = VerificationOptions(self.given)
+
+    @property
+    def task_files(self) -> tuple[str, ...]:
+        """The site's task files."""
+        paths = (self.given.get(setting.option) for setting in SETTINGS if setting.kind == "tasks")
+        return tuple(filter(None, paths))
+
+    def subset(self, *names: str) -> dict[str, Any]:
+        """Return those of these options that are set."""
+        return {name: self.given[name] for name in names if name in self.given}
+
+    def variable(self, option: str) -> str:
+        """Return the name of the variable that sets an option."""
+        return f"bcd_{self.playbook}_{option}"

@@ -1,0 +1,53 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The kinds of turn that a host can get in a run, and how one ends."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, Literal, NamedTuple
+
+from ....module_utils.system.maintenance_state import NextRun
+from .blocker import HOST_DROPPED, Blocker, Effect
+from .results import Result
+
+# Only WORK, which is the playbook's change, reboot or reset, uses the budget. The others finish an earlier run.
+Turn = Literal["work", "verify", "uncordon", "roll back"]
+WORK: Final = "work"
+VERIFY: Final = "verify"
+UNCORDON: Final = "uncordon"
+ROLL_BACK: Final = "roll back"
+
+
+class Outcome(NamedTuple):
+    """The end of a host's turn. Without a blocker, it has passed."""
+
+    blocker: Blocker | None = None
+    is_unavailable: bool = False  # afterwards
+    is_verified: bool = False  # despite the blocker, which only kept it from its scheduler
+    is_partial: bool = False  # the playbook has done its part, and only another run can verify the host
+    is_rolled_back: bool = False
+    keeps_drain: bool = False  # for its jobs
+    next_run: NextRun | None = None
+    condition: Result | None = None  # at its return to service, for the probes before later waves
+    # For the summary
+    remains: str = ""  # describes how much of the change the host has
+    waiting_kernel: str = ""
+    not_back: str = ""
+    reloaded: Sequence[str] = ()  # the containers of proxies
+
+    @property
+    def effect(self) -> Effect | None:
+        return self.blocker.effect if self.blocker else None
+
+    @property
+    def has_failed(self) -> bool:
+        return self.blocker is not None and self.blocker.effect.is_failure
+
+
+DROPPED = Blocker(
+    HOST_DROPPED,
+    Effect.STOP_POOL,
+    "Ansible dropped the host, as it does with one that becomes unreachable during your own tasks.",
+)

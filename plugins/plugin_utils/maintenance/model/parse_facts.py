@@ -1,0 +1,139 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Turn the result of a probe into `Facts`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ....module_utils.formats import released_wording
+from ....module_utils.system.abilities import to_abilities
+from ....module_utils.system.kept_drain import KeptDrain
+from ....module_utils.system.patch_record import PatchRecord
+from ....module_utils.system.paused import Client, Proxy, Running
+from ....module_utils.system.paused import Work as UserWork
+from ....module_utils.tenants.model import Kind, Tenant, from_facts, unreadable
+from ...sentences import sentences
+from .facts import (
+    BootFacts,
+    Driver,
+    Facts,
+    Finding,
+    GpuFact,
+    NextBoot,
+    Node,
+    NvidiaFacts,
+    RolloutRecord,
+    RolloutRun,
+    SlurmNode,
+    StoredFacts,
+    UserFacts,
+)
+from .results import Result
+
+
+def published_facts(probed: Result) -> Result:
+    """Return the facts of a probe as the user's own tasks get them, or {}."""
+    return probed.get("ansible_facts", {}).get("bcd") or {}
+
+
+def parse_facts(probed: Result) -> Facts:
+    """Return the facts in the result of the request `probe`."""
+    values = published_facts(probed)
+    other_run = (probed.get("other_run") or {}).get("holder", "")
+    if not values:
+        return Facts(failure=str(probed.get("msg") or ""), other_run=other_run)
+    errors: dict[str, list[str]] = {}
+    for line in values["unreadable"]:  # "name: message", as host_info documents
+        name, _separator, message = line.partition(": ")
+        errors.setdefault(name, []).append(message)
+    return Facts(
+        is_probed=True,
+        other_run=other_run,
+        errors=errors,
+        denied=values.get("denied") or (),
+        boot=_boot(values),
+        nvidia=_nvidia(values),
+        users=_users(values, errors.get("tenants", ())),
+        stored=_stored(values),
+        node=Node.parse(values.get("node")),
+        slurm_node=SlurmNode.parse(values.get("slurm_node")),
+    )
+
+
+def _boot(values: Result) -> BootFacts:
+    return BootFacts(
+        id=values.get("boot_id") or "",
+        going_down=values.get("going_down") or "",
+        next=_next_boot(values),
+        is_required=values.get("reboot_required"),
+        reasons=values.get("reboot_reasons") or {},
+        rebooted_for=values.get("rebooted_for") or {},
+        ineffective=_ineffective_reboots(values),
+        causes=values.get("reboot_causes") or {},
+        waiting_kernel=values.get("waiting_kernel") or "",
+    )
+
+
+def _nvidia(values: Result) -> NvidiaFacts:
+    return NvidiaFacts(
+        driver=Driver.parse(values.get("driver")) or Driver(),
+        gpus=GpuFact.parse_list(values.get("gpus")),
+        tuning_files=values.get("tuning_files") or (),
+        mig_returns=values.get("mig_returns"),
+        findings=Finding.parse_list(values.get("findings")),
+        abilities=to_abilities(values.get("abilities")),
+        unusable=values.get("unusable"),
+        fragile_cdi_specs=values.get("fragile_cdi_specs") or (),
+    )
+
+
+def _users(values: Result, tenant_errors: Sequence[str]) -> UserFacts:
+    return UserFacts(
+        tenants=_tenants(values.get("tenants", ()), tenant_errors),
+        clients=tuple(Client(**client) for client in values.get("clients") or ()),
+        containers=tuple(Running(**container) for container in values.get("containers") or ()),
+        proxies=tuple(Proxy(**proxy) for proxy in values.get("proxies") or ()),
+        work=tuple(UserWork(**work) for work in values.get("work") or ()),
+        paused=values.get("paused") or (),
+        reload_harm=values.get("reload_harm") or "",
+    )
+
+
+def _stored(values: Result) -> StoredFacts:
+    return StoredFacts(
+        applied=tuple(values.get("applied") or ()),
+        accepted=values.get("accepted") or (),
+        rollout=RolloutRecord.parse(values.get("rollout")) or RolloutRecord(),
+        rollout_run=RolloutRun.parse(values.get("rollout_run")) or RolloutRun(),
+        is_marked=bool(values.get("rollout_planned")),
+        unverified=values.get("unverified") or None,
+        patch=PatchRecord(**values.get("patch") or {}),
+        has_open_reset=bool(values.get("open_reset")),
+        kept_drain=KeptDrain(*values["kept_drain"]) if values.get("kept_drain") else None,
+    )
+
+
+def _tenants(listed: Sequence[Result] | None, errors: Sequence[str]) -> tuple[Tenant, ...]:
+    """Return the tenants. If the whole list is unreadable, the host may have one of any kind."""
+    if listed is None:
+        return tuple(unreadable(kind, "the host's tenants", sentences(*errors)) for kind in Kind)
+    return tuple(map(from_facts, listed))
+
+
+def _next_boot(values: Result) -> NextBoot:
+    """Return the next boot. The helper of an earlier release reports only whether its kernel has the module."""
+    if boot := NextBoot.parse(values.get("next_boot")):
+        return boot
+    kernel = values.get("next_kernel") or {}
+    if kernel.get("nvidia_module") is False:
+        return NextBoot({"ModuleMissing": f"Kernel {kernel['release']} has no NVIDIA module. Install or build it."})
+    return NextBoot()
+
+
+def _ineffective_reboots(values: Result) -> list[str]:
+    """Return the units whose reboot had no effect. The helper of an earlier release has no key for them."""
+    if values.get("ineffective_reboots") is None:
+        return list(released_wording.ineffective_reboots(values.get("reboot_reasons") or {}))
+    return list(values["ineffective_reboots"])

@@ -1,0 +1,208 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Decide when each host of a pool may begin: within the budget, behind the canary, and as soon as a place is free.
+
+Every host that passes lets two more begin, so the waves double although none waits for its slowest host. Only the
+canary, and with a soak time every wave, must have ended before the next begins.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+from itertools import accumulate
+from typing import Literal, NamedTuple
+
+from ..model.blocker import POOL_STOPPED, Blocker, Effect
+from ..model.names import pool_label
+from ..model.outcome import WORK, Outcome, Turn
+from .order import wave_sizes
+
+PROBES_AT_ONCE = 25  # the changed hosts that one waiting host probes in a row
+QUEUED = Blocker("Queued", Effect.WAIT, "The disruption budget is used up until a draining host has finished.")
+
+Ending = Literal["passed", "failed", "skipped", "draining"]
+
+
+class Admission(NamedTuple):
+    """What a host does next."""
+
+    verdict: Literal["go", "wait", "probe", "leave"]
+    line: str = ""  # to print
+    hosts: tuple[str, ...] = ()  # the changed ones that it must probe first
+    blocker: Blocker | None = None  # why it leaves
+
+
+GO = Admission("go")
+NOT_YET = Admission("wait")
+
+
+@dataclass
+class Pool:
+    """The progress of a pool in one run. Waiting hosts poll it, so it has no more than plain JSON."""
+
+    name: str
+    turns: dict[str, Turn]  # in the order of the plan
+    budget: int
+    room: int  # the budget less the hosts that the run cannot bring back
+    canary: int = 0  # 0 without a canary
+    soak: int = 0
+    unavailable: dict[str, str] = field(default_factory=dict)
+    releasable: list[str] = field(default_factory=list)  # drained by an earlier run, before it changed anything
+    anchors: list[str] = field(default_factory=list)  # the hosts that carry the pool's lease
+    earlier: list[str] = field(default_factory=list)  # changed by the interrupted rollout that this run resumes
+    # Why it has stopped
+    culprit: str = ""
+    stop_code: str = ""
+    stop_message: str = ""
+    is_displaced: bool = False  # another run has the pool
+    # Its hosts
+    active: list[str] = field(default_factory=list)
+    present: list[str] = field(default_factory=list)  # the hosts whose action is running
+    ended: dict[str, Ending] = field(default_factory=dict)
+    # Its waves
+    wave: int = 0  # the last one that has begun
+    announced: int = 0
+    changed_at: float = 0.0
+    unprobed: list[str] = field(default_factory=list)
+    probing: dict[str, list[str]] = field(default_factory=dict)
+
+    @property
+    def has_stopped(self) -> bool:
+        return bool(self.culprit)
+
+    @property
+    def stop_blocker(self) -> Blocker:
+        """The blocker of the hosts that the stop keeps from their work."""
+        return Blocker(POOL_STOPPED, Effect.SKIP, self.stop_message)
+
+    def passed(self) -> list[str]:
+        """Return the hosts that have had their work, and were verified."""
+        return [host for host, ending in self.ended.items() if ending == "passed" and self.turns[host] == WORK]
+
+    def draining(self) -> list[str]:
+        """Return the hosts that this run leaves drained for their jobs."""
+        return [host for host, ending in self.ended.items() if ending == "draining"]
+
+    def admit(self, host: str, now: float) -> Admission:
+        """Return what a host does next, and count it as active if it may go."""
+        self.probing.pop(host, None)
+        uses_budget = self.turns[host] == WORK
+        if self.is_displaced or (self.has_stopped and uses_budget):
+            return Admission("leave", blocker=self.stop_blocker)
+        admission = self._admit_to_budget(host, now) if uses_budget else GO
+        if admission.verdict == "go":
+            self.active.append(host)
+        return admission
+
+    def _admit_to_budget(self, host: str, now: float) -> Admission:
+        if self.unprobed:
+            self.probing[host] = self.unprobed[:PROBES_AT_ONCE]
+            del self.unprobed[:PROBES_AT_ONCE]
+            return Admission("probe", hosts=tuple(self.probing[host]))
+        if self._next_in_line() != host or self.probing or len(self.active) >= self.room:
+            return NOT_YET
+        if host not in self.unavailable and len({*self.unavailable, *self.active}) >= self.budget:
+            return NOT_YET if self.active else Admission("leave", blocker=self._budget_blocker())
+        return self._admit_to_wave(host, now) if self.canary else GO
+
+    def _next_in_line(self) -> str:
+        """Return the first host that has yet to begin, or a verification or rollback, whose failure stops the pool."""
+        unfinished = (host for host in self.turns if host not in self.ended)
+        return next((host for host in unfinished if host not in self.active or self.turns[host] != WORK), "")
+
+    def _budget_blocker(self) -> Blocker:
+        if self.draining():
+            return QUEUED
+        named = ", ".join(f"{host} ({why})" for host, why in self.unavailable.items())
+        problem = f"The disruption budget of {pool_label(self.name)} is now used up by {named}."
+        return Blocker("BudgetUsedUp", Effect.SKIP, f"{problem} Restore the unavailable hosts.")
+
+    def _admit_to_wave(self, host: str, now: float) -> Admission:
+        passed = self.passed()
+        canary = min(self.canary, self.room)
+        begun = len(passed) + len(self.active)  # a skipped host gives its place to the next
+        if begun >= _places(canary, len(passed)):
+            return NOT_YET
+        totals = accumulate(wave_sizes(canary, self.room))
+        wave = next(number for number, total in enumerate(totals, 1) if total > begun)
+        if wave > self.wave:
+            self.changed_at = self.changed_at or now
+            if wait := self._wait_for_soak(host, wave, now):
+                return wait
+            self.wave = wave
+            self.unprobed = [name for name in dict.fromkeys((*self.earlier, *passed)) if name not in self.active]
+            if self.unprobed:
+                return self._admit_to_budget(host, now)
+        if wave <= self.announced:
+            return GO
+        self.announced = wave
+        return Admission("go", self._describe_progress(wave))
+
+    def _wait_for_soak(self, host: str, wave: int, now: float) -> Admission | None:
+        """Return the wait of a wave's first host, or None if the changes before it need no more time."""
+        follows_earlier_run = self.earlier and host not in self.unavailable
+        if not self.soak or not (self.passed() or follows_earlier_run):
+            return None
+        if self.active:
+            return NOT_YET
+        if now < self.changed_at + self.soak:
+            return Admission("wait", f"Soaking for {self.soak} seconds before wave {wave} of {pool_label(self.name)}")
+        return None
+
+    def _describe_progress(self, wave: int) -> str:
+        endings = Counter(self.ended.values())
+        total = list(self.turns.values()).count(WORK)
+        return (
+            f"Wave {wave} of {pool_label(self.name)}. So far {len(self.passed())} of {total} changed, "
+            f"{endings['failed']} failed, {endings['skipped'] + endings['draining']} skipped."
+        )
+
+    def stop(self, host: str, cause: Blocker) -> None:
+        """Let no further host begin. The first cause stays."""
+        if not self.has_stopped:
+            self.culprit = host
+            self.stop_code = cause.code
+            self.stop_message = f"The rollout of {pool_label(self.name)} stopped at {host}: {cause.message}"
+
+    def displace(self, host: str, cause: Blocker) -> None:
+        """Leave the pool alone, because the run has no lease on it."""
+        self.stop(host, cause)
+        self.stop_message = cause.message
+        self.is_displaced = True
+
+    def end(self, host: str, outcome: Outcome, now: float) -> None:
+        """Count a host's outcome, which frees its place unless it stays unavailable."""
+        self.active = [name for name in self.active if name != host]
+        self.unprobed += self.probing.pop(host, [])
+        self.ended[host] = _ending(outcome)
+        if outcome.is_unavailable:  # its own line has the reason
+            self.unavailable[host] = "unfinished" if outcome.is_partial else "out of service"
+        else:
+            self.unavailable.pop(host, None)
+        if outcome.blocker is None:
+            self.changed_at = now
+        elif outcome.effect is Effect.STOP_POOL:
+            self.stop(host, outcome.blocker)
+
+    def awaited_elsewhere(self, host: str) -> list[str]:
+        """Return the unfinished hosts that this one may be waiting for, and that are not in their action."""
+        order = list(self.turns)
+        awaited = {*order[: order.index(host)], *self.active, *self.probing}
+        return [name for name in awaited if name not in self.ended and name not in self.present]
+
+
+def _ending(outcome: Outcome) -> Ending:
+    if outcome.blocker is None:
+        return "passed"
+    if outcome.has_failed:
+        return "failed"
+    return "draining" if outcome.keeps_drain else "skipped"
+
+
+def _places(canary: int, passed: int) -> int:
+    """Return how many hosts may have begun when `passed` hosts are verified."""
+    if passed < canary:
+        return canary
+    return canary + 2 * passed

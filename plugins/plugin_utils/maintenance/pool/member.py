@@ -1,0 +1,73 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A host as its pool sees it: enough to order it, and to count it against the disruption budget."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from ..model.blocker import ROLLOUT_FAILED, Blocker, Effect
+from ..model.budget import Limit
+from ..model.outcome import ROLL_BACK, UNCORDON, VERIFY, WORK, Turn
+from ..model.work import Leftovers
+
+
+class Member(NamedTuple):
+    """One host of a pool."""
+
+    host: str
+    pool: str = ""
+    site: str = ""
+    is_target: bool = True  # the run may change it; otherwise it only counts against the budget
+    max_unavailable: Limit = Limit(1)
+    canary: int | str = 0  # the first wave, as hosts or a percentage; 0 for none
+    is_probed: bool = True
+    # Its work
+    is_due: bool = False
+    blocker: Blocker | None = None
+    leftovers: Leftovers = Leftovers()
+    is_harmless: bool = False  # its work proves little, so it is a poor canary
+    has_jobs: bool = False  # its drain may take hours
+    # Its place in the budget
+    unavailable: str = ""  # why it counts now
+    stays_unavailable: bool = False  # this run cannot bring it back
+    is_stranded: bool = False  # it is out of service until a run recovers or finishes it
+    is_exempt_from_budget: bool = False  # its work takes nothing more out of service
+
+    @property
+    def effect(self) -> Effect | None:
+        return self.blocker.effect if self.blocker else None
+
+    @property
+    def has_work(self) -> bool:
+        """Whether a run may want to act on the host."""
+        left = self.leftovers
+        return self.is_due or left.needs_release or left.needs_verification or left.needs_rollback
+
+    @property
+    def has_error(self) -> bool:
+        """Whether the host fails even if nothing is due on it."""
+        return self.effect is Effect.STOP_POOL or not self.is_probed
+
+    @property
+    def stops_pool(self) -> bool:
+        """Whether no other host may begin. From outside the run, only a failed rollout has that effect."""
+        if self.blocker is None or self.effect is not Effect.STOP_POOL:
+            return False
+        return self.is_target or self.blocker.code == ROLLOUT_FAILED
+
+    @property
+    def turn(self) -> Turn | None:
+        """The turn that the host would get in a pool of its own."""
+        if self.leftovers.needs_rollback:
+            return ROLL_BACK
+        if self.has_error:
+            return None
+        if self.is_due and self.blocker is None:
+            return WORK
+        if self.leftovers.needs_verification and not self.is_due:
+            return VERIFY
+        if self.leftovers.needs_release and not self.stays_unavailable:
+            return UNCORDON
+        return None

@@ -1,0 +1,53 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The plan of a run, which does not change once it is in the ledger."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from ..model.blocker import Blocker, Effect
+from ..model.outcome import Turn
+
+
+@dataclass
+class PoolPlan:
+    """A pool's budget and waves."""
+
+    size: int
+    allowed: int
+    room: int  # the budget that is left
+    unavailable: dict[str, str]  # host -> why
+    releasable: list[str]  # the hosts that an earlier run has drained, and not changed
+    culprit: str  # the host whose error blocks the pool
+    canary: int  # the size of the first wave; 0 without a canary
+    waves: list[list[str]]
+
+
+@dataclass
+class Plan:
+    """Which hosts take which turn, and when. Before the planning it is empty."""
+
+    playbook: str = ""
+    waves: list[list[str]] = field(default_factory=list)
+    turns: dict[str, Turn] = field(default_factory=dict)
+    pool_of: dict[str, str] = field(default_factory=dict)  # for each host of the run
+    pools: dict[str, PoolPlan] = field(default_factory=dict)
+    blockers: dict[str, Blocker] = field(default_factory=dict)  # of the hosts that do not get their work
+    taken: list[str] = field(default_factory=list)  # the pools of another run
+    is_dry: bool = False
+    # For the plays
+    files: list[str] = field(default_factory=list)  # the site's task files
+    is_lockstep: bool = False
+    in_play: list[str] = field(default_factory=list)
+    lease: dict[str, str] = field(default_factory=dict)  # the options run and holder of _maintenance
+
+    @property
+    def queue(self) -> list[str]:
+        """The hosts that have a turn, in order."""
+        return [host for wave in self.waves for host in wave]
+
+    def messages(self, *effects: Effect) -> dict[str, str]:
+        """Return the message of each host whose blocker has one of these effects."""
+        return {host: blocker.message for host, blocker in self.blockers.items() if blocker.effect in effects}

@@ -1,0 +1,114 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Plan the waves of a run, so that no pool exceeds its disruption budget."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from itertools import chain, zip_longest
+
+from ....module_utils.formats.text import join_first
+from ..model.blocker import Blocker, Effect
+from ..model.budget import allowed_hosts, parse_limit
+from ..model.names import MAX_HOSTS, number_of_hosts, pool_label
+from ..model.outcome import UNCORDON, WORK, Turn
+from .member import Member
+from .order import order_waves, wave_sizes
+from .plan import Plan, PoolPlan
+
+WORK_NOUNS = {"rollout": "change", "reboot": "reboot", "reset": "reset"}
+EMPTY_IT = "Or end the workloads of the skipped host: it is out of service already."
+
+
+def plan_waves(members: Iterable[Member], playbook: str) -> Plan:
+    """Plan the waves for all hosts of the pools, including those outside the run, keeping their order."""
+    pools: dict[str, list[Member]] = {}
+    for member in members:
+        pools.setdefault(member.pool, []).append(member)
+    plan = Plan(playbook)
+    for name, hosts in pools.items():
+        _add_pool(plan, name, hosts)
+    side_by_side = zip_longest(*(pool.waves for pool in plan.pools.values()), fillvalue=())
+    plan.waves = [list(chain(*waves)) for waves in side_by_side]
+    return plan
+
+
+def _add_pool(plan: Plan, name: str, members: list[Member]) -> None:
+    targets = [member for member in members if member.is_target]
+    budget = min(allowed_hosts(member.max_unavailable, len(members)) for member in members)
+    culprit = next((member for member in members if member.stops_pool), None)
+    lasting = _lasting_outages(members)
+    of_pool = None
+    if culprit and culprit.blocker:
+        of_pool = _blocked_by(culprit, culprit.blocker, plan.playbook)
+    elif len(lasting) >= budget:
+        of_pool = _budget_used_up(name, lasting, budget, plan.playbook)
+
+    turns = _assign_turns(plan, targets, of_pool, allows_exempt=culprit is None)
+    room = budget - len(lasting)
+    if room < 1:  # exempt hosts go one at a time
+        room = 1 if WORK in turns.values() else 0
+    canary = _canary_size(targets, len(members))
+    plan.pools[name] = PoolPlan(
+        size=len(members),
+        allowed=budget,
+        room=room,
+        unavailable={member.host: member.unavailable for member in members if member.unavailable},
+        releasable=[member.host for member in targets if member.leftovers.needs_release],
+        culprit=culprit.host if culprit else "",
+        canary=canary,
+        waves=order_waves(targets, turns, wave_sizes(canary, room)),
+    )
+
+
+def _assign_turns(
+    plan: Plan, targets: list[Member], of_pool: Blocker | None, *, allows_exempt: bool
+) -> dict[str, Turn]:
+    """Add each host's turn and blocker to the plan, and return the turns. `of_pool` keeps hosts from their work."""
+    turns: dict[str, Turn] = {}
+    for member in targets:
+        turn = member.turn
+        is_exempt = allows_exempt and member.is_exempt_from_budget
+        if of_pool and turn == WORK and not is_exempt:
+            advice = EMPTY_IT if allows_exempt and member.is_stranded else ""
+            plan.blockers[member.host] = of_pool.followed_by(advice)
+            turn = UNCORDON if member.leftovers.needs_release else None
+        elif member.blocker and (member.is_due or member.has_error or member.effect is Effect.ABORT):
+            plan.blockers[member.host] = member.blocker
+        if turn:
+            turns[member.host] = turn
+        plan.pool_of[member.host] = member.pool
+    plan.turns.update(turns)
+    return turns
+
+
+def _lasting_outages(members: list[Member]) -> dict[str, str]:
+    """Return the unavailable hosts that no turn brings back, with the reasons."""
+    outages = {}
+    for member in members:
+        returns = member.is_target and member.turn and not member.stays_unavailable
+        if member.unavailable and not returns:
+            outages[member.host] = member.unavailable
+    return outages
+
+
+def _canary_size(targets: list[Member], pool_size: int) -> int:
+    """Return the smallest canary that any host sets, or 0 if none does."""
+    limits = [parse_limit(member.canary) for member in targets if member.canary]
+    return min((allowed_hosts(limit, pool_size) for limit in limits), default=0)
+
+
+def _blocked_by(culprit: Member, cause: Blocker, playbook: str) -> Blocker:
+    work = f"{WORK_NOUNS[playbook].capitalize()}s in {pool_label(culprit.pool)}"
+    return Blocker("PoolBlocked", Effect.SKIP, f"{work} are blocked until {culprit.host} is fixed: {cause.message}")
+
+
+def _budget_used_up(pool: str, unavailable: Mapping[str, str], budget: int, playbook: str) -> Blocker:
+    named = join_first((f"{host} ({why})" for host, why in unavailable.items()), MAX_HOSTS)
+    pronoun = "it" if len(unavailable) == 1 else "them"
+    message = (
+        f"The disruption budget of {pool_label(pool)} ({number_of_hosts(budget)}) is used up by {named}. "
+        f"Bring {pronoun} back, or raise bcd_{playbook}_max_unavailable."
+    )
+    return Blocker("BudgetUsedUp", Effect.SKIP, message)

@@ -1,0 +1,182 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""One method for each request to a host. module_utils/app/maintenance/request.py answers them under the same names."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, cast
+
+from ....module_utils.system.kept_drain import KeptDrain
+from ....module_utils.system.patch_record import PatchRecord
+from ....module_utils.system.unverified import Baseline, Unverified
+from ...sentences import sentences
+from ..model.blocker import Effect
+from ..model.options import Options
+from ..model.pause_plan import PausePlan
+from ..model.results import Result, problem_of
+from ..model.work import Packages
+from .journal import Journal
+from .stops import Displaced, stop_if
+
+NOT_RECORDED = "Cannot record the work on the host: "
+
+
+def client_selection(options: Options, pause: PausePlan | None = None) -> dict[str, Any]:
+    """Return the clients to pause, as the host takes them. Without a plan, the options alone decide."""
+    workloads = options.workloads
+    pause = pause or PausePlan.from_options(workloads)
+    return {
+        "services": list(pause.services),
+        "containers": list(pause.containers),
+        "pods": options.drain.cordons,
+        "holds": workloads.keep_holds,
+        "workloads": pause.covers_workloads,
+        "spared": list(pause.spared),
+        "servers": list(workloads.servers),
+        "jobs": list(workloads.jobs),
+    }
+
+
+def readiness_timeouts(options: Options) -> dict[str, Any]:
+    """Return how long the host watches the workloads that it has started."""
+    return {
+        "stable_time": options.verification.stable_time,
+        "ready_timeout": options.verification.ready_timeout,
+        "playbook": options.playbook,
+    }
+
+
+class RemoteHost(Journal):
+    """A host in maintenance. A failure raises Stop, unless the method returns a `Result` or `Packages`."""
+
+    def _send(self, request: str, **arguments: Any) -> Result:
+        return self.module("_maintenance", request=request, arguments=arguments)
+
+    def _send_leased(self, request: str, **arguments: Any) -> Result:
+        """Renew the run's lease with the request. Raises Displaced if another run has the host."""
+        result = self.module("_maintenance", lease="hold", request=request, arguments=arguments)
+        if other := result.get("other_run"):
+            raise Displaced(f"Another run is working on the host: {other['holder']}. Run again when it has ended.")
+        return result
+
+    def set_lease(self, state: str) -> Result:
+        """Take, renew or release the run's lease: `state` is "hold" or "release"."""
+        return self.module("_maintenance", lease=state)
+
+    # Queries
+
+    def probe(self, selection: Result | None = None, *, health: bool = False, diagnoses: bool = False) -> Result:
+        """Probe the host during its turn."""
+        return self._send_leased("probe", selection=selection, health=health, diagnoses=diagnoses)
+
+    def probe_without_lease(
+        self, selection: Result | None = None, *, health: bool = False, labels: bool = False
+    ) -> Result:
+        """Probe the host outside its turn."""
+        return self._send("probe", selection=selection, health=health, diagnoses=True, labels=labels)
+
+    def read_applied(self) -> Result:
+        """Return the last `applied` settings."""
+        return self._send("read_applied")
+
+    def read_spec_units(self, pass_options: Result) -> Result:
+        """Return the control plane's `spec_units`, which a pass with these options would apply."""
+        return self._send("read_spec_units", pass_options=pass_options)
+
+    def forecast_gres(self, layout: Result) -> Result:
+        """Return the `gres` that the Slurm node needs with these settings of mig-layout."""
+        return self._send("forecast_gres", layout=layout)
+
+    def find_losses(self, timeouts: Result) -> Result:
+        """Return the `losses`: the workloads of the baseline that have not come back."""
+        return self._send("find_losses", timeouts=timeouts)
+
+    def check_driver(self, settings: Result, *, downloads: bool) -> Packages:
+        """Return whether a source offers the driver. Only with `downloads` is the index refreshed first."""
+        result = self._send("check_driver", settings=settings, downloads=downloads)
+        if problem := problem_of(result):
+            return Packages(problem)
+        return Packages(
+            driver_version=result["version"],
+            static_cdi_specs=result["static_cdi_specs"],
+            manages_cdi_spec=result["manages_cdi_spec"],
+        )
+
+    def check_toolkit(self, settings: Result) -> Packages:
+        """Return whether a source offers the container toolkit's version."""
+        return Packages(problem_of(self._send("check_toolkit", settings=settings)))
+
+    # State files
+
+    def save_unverified(self, record: Unverified) -> None:
+        """Record that the host may not return to service without a verification."""
+        stop_if(problem_of(self._send("save_unverified", record=record)), "RecordFailed", prefix=NOT_RECORDED)
+
+    def save_ended(self, jobs: Mapping[str, str]) -> None:
+        """Add the programs that the run ends to that record."""
+        stop_if(problem_of(self._send("save_ended", jobs=dict(jobs))), "RecordFailed", Effect.SKIP, NOT_RECORDED)
+
+    def save_baseline(self, *, tests_gpus: bool, spared: Sequence[str], units: Sequence[str]) -> Baseline:
+        """Add what the host can do to that record, and return it."""
+        result = self._send_leased("save_baseline", tests_gpus=tests_gpus, spared=spared, units=units)
+        stop_if(problem_of(result), "RecordFailed", prefix="Cannot record what the host can do: ")
+        if result["unreadable"]:
+            self.say(f"Warning: the verification will not cover all of the host. {sentences(*result['unreadable'])}")
+        return cast("Baseline", result["baseline"])
+
+    def save_return(self, *, has_verified_reboot: bool, ends_kept_drain: bool) -> None:
+        """Remove that record."""
+        result = self._send("save_return", has_verified_reboot=has_verified_reboot, ends_kept_drain=ends_kept_drain)
+        stop_if(problem_of(result), "RecordFailed", prefix="Cannot record the host's return to service: ")
+
+    def save_patch(self, record: PatchRecord) -> None:
+        """Record how far a requested reboot has come."""
+        result = self._send("save_patch", record=record._asdict())
+        stop_if(problem_of(result), "RecordFailed", prefix="Cannot record the request on the host: ")
+
+    def keep_draining(self, drain: KeptDrain, *, is_unchanged: bool) -> None:
+        """Record a drain that outlasts the run. A host that `is_unchanged` needs no verification any more."""
+        result = self._send("keep_draining", drain=drain._asdict(), is_unchanged=is_unchanged)
+        stop_if(problem_of(result), "RecordFailed", prefix="Cannot record the drain on the host: ")
+
+    def end_kept_drain(self) -> None:
+        """Remove the record of such a drain."""
+        stop_if(problem_of(self._send("end_kept_drain")), "RecordFailed")
+
+    def omit_units(self, units: Sequence[str]) -> Result:
+        """Keep the agent from beginning these waiting units, which the rollout's section lacks."""
+        return self._send("omit_units", units=list(units))
+
+    # Changes
+
+    def pause_clients(self, selection: Result, playbook: str) -> Result:
+        """Stop the selected clients, also for the next boots."""
+        return self._send_leased("pause_clients", selection=selection, playbook=playbook)
+
+    def restore_clients(self, timeouts: Result, *, is_in_turn: bool = True) -> Result:
+        """Start the paused `clients`, and return them with the proxies that were `reloaded`."""
+        if is_in_turn:
+            return self._send_leased("restore_clients", timeouts=timeouts)
+        return self._send("restore_clients", timeouts=timeouts)
+
+    def update_driver(self, *, only_checks: bool) -> str:
+        """Install the newest release of the applied driver, and describe the update."""
+        result = self._send_leased("update_driver", only_checks=only_checks)
+        stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the driver: ")
+        return str(result["update"])
+
+    def update_system(self, *, only_checks: bool) -> str:
+        """Update every package that is not locked, and describe what has changed."""
+        result = self._send_leased("update_system", only_checks=only_checks)
+        stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the system: ")
+        return str(result["update"])
+
+    def restore(self, units: Sequence[str], rebooted_for: Sequence[str] | None, limit: str) -> Result:
+        """Apply the units that waited for a reboot, and then those of `units` that the work has undone."""
+        return self._send_leased("restore", units=list(units), rebooted_for=rebooted_for, limit=limit)
+
+    def check_health(self) -> Result:
+        """Run the health check of a monitored host, which lifts its own cordon."""
+        return self._send_leased("check_health")

@@ -1,0 +1,211 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The last lines of a run: the commands that follow from its hosts' remedies and states."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from ....module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, RESET, RETRY, ROLLOUT, NextRun
+from ....module_utils.system.maintenance_state import ROLL_BACK as ROLLBACK_SETTING
+from ...next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
+from ...roles.maintenance_settings import ALL
+from ..model.blocker import FAILED_OUTSIDE_RUN, OTHER_PATCH, WINDOW_CLOSED
+from ..model.names import first_names
+from ..model.options import CARRIED
+from ..model.window import ALWAYS
+from .lines import KERNEL_WAITS, NEEDS_REQUEST, NEEDS_SPEC
+from .tally import Tally
+
+RUN_ORDER = (REBOOT, RESET, ROLLOUT, "converge")
+PURPOSES = {
+    "keep_draining": "keep the busy hosts drained until a later run",
+    "allow_reboot": "reboot the hosts instead",
+}
+NAMED_CLIENTS = re.compile(r"\s*\bbcd_[a-z]+_pause_(services|containers)=\S*")
+
+
+class NextSteps:
+    """The commands after a run that was typed as `argv`."""
+
+    def __init__(self, tally: Tally, argv: Sequence[str]) -> None:
+        self.tally = tally
+        self.argv = argv
+        self.playbook = tally.plan.playbook
+        self.targets = tally.plan.pool_of.keys()
+        self.blockers = tally.skipped | tally.waiting | tally.failed
+        self.awaits_window = any(blocker.code == WINDOW_CLOSED for blocker in tally.waiting.values())
+        # Settings go into the whole run's command only if they are the remedy of every host.
+        remedies = {host: self._settings_of(host) for host in self.targets}
+        is_shared = len(set(remedies.values())) == 1
+        self.shared = next(iter(remedies.values())) if is_shared else ()
+        self.remedies = {host: settings for host, settings in remedies.items() if settings and not is_shared}
+        # The next runs that this run's own command serves
+        self.repeats = {host: run for host, run in tally.next_runs.items() if self._is_repeat(host, run)}
+        self.restorable = [
+            host for host, run in tally.next_runs.items() if run.can_roll_back and self.playbook == ROLLOUT
+        ]
+
+    def lines(self) -> list[str]:
+        """Return the commands in the order to run them, and then the alternatives."""
+        is_preview = self.tally.plan.is_dry and bool(self.tally.plan.queue)
+        steps = [self._begin()] if is_preview else self._continue()
+        steps += self._other_needs()
+        if not steps:
+            status = repeat_with_playbook(self.argv, self.playbook, "status")
+            steps.append(f"nothing is left to do. To check the fleet, run {status}")
+        alternatives = [] if is_preview else self._alternatives()
+        return [f"Next: {steps[0]}", *(f"Then: {step}" for step in steps[1:]), *alternatives]
+
+    def _settings_of(self, host: str) -> tuple[str, ...]:
+        return tuple(self.blockers[host].remedy.settings) if host in self.blockers else ()
+
+    def _is_repeat(self, host: str, run: NextRun) -> bool:
+        """Return whether this run's command serves the host. With IF_NEEDED, it would take other hosts too."""
+        if host in self.tally.waiting:
+            return True
+        needs_other_patch = host in self.blockers and self.blockers[host].code == OTHER_PATCH
+        if needs_other_patch and self.tally.briefing.has_patch:
+            return False
+        if self.playbook == REBOOT and run.playbook == RESET and self._settings_of(host):
+            return True  # the reboot that takes the place of its reset lacks only those
+        is_own = run.playbook == self.playbook and IF_NEEDED not in run.settings
+        return is_own and (host in self.targets or RETRY in run.settings)
+
+    def _begin(self) -> str:
+        switch = f"bcd_{self.playbook}_dry_run" if self.tally.briefing.has_dry_run_variable else ""
+        return f"this was a dry run. To begin, run {repeat_without_dry_run(self.argv, self.shared, switch)}"
+
+    def _continue(self) -> list[str]:
+        steps = [
+            *self._other_playbooks(),
+            *self._remedy_steps([host for host in self.remedies if host in self.repeats]),  # they may block the others
+            *self._own_playbook(),
+            *self._remedy_steps([host for host in self.remedies if host not in self.repeats]),
+        ]
+        if steps:
+            return steps
+        if hosts := self.tally.briefing.left_to_do:
+            work = "rollout" if self.playbook == ROLLOUT else "request"
+            return [f"to finish the {work} on {first_names(hosts)}, run {self._repeat_for(hosts)}"]
+        if KERNEL_WAITS in self.tally.notes:
+            return ["update the kernels that are kept back, as described above."]
+        return []
+
+    def _other_needs(self) -> list[str]:
+        tally = self.tally
+        steps = []
+        if tally.notes.get(NEEDS_REQUEST, {}).keys() - tally.next_runs.keys():
+            steps.append(f"to reboot the hosts that need it, run {repeat_command(self.argv, IF_NEEDED)}")
+        if hosts := list(tally.notes.get(NEEDS_SPEC, ())):
+            steps.append(f"for {first_names(hosts)}, run the rollout with their NodeSpecs.")
+        if any(outcome.not_back for outcome in tally.outcomes.values()):
+            steps.append("start or repair what did not come back, if you need it.")
+        return steps
+
+    def _remedy_steps(self, hosts: Sequence[str]) -> list[str]:
+        """Return one command for each group of hosts with the same remedy."""
+        groups: dict[tuple[str, ...], list[str]] = {}
+        for host in hosts:
+            groups.setdefault((*self._settings_to_resume(host), *self.remedies[host]), []).append(host)
+        return [f"for {first_names(group)}, run {self._repeat_for(group, *it)}" for it, group in groups.items()]
+
+    def _settings_to_resume(self, host: str) -> Sequence[str]:
+        """Return the settings of the host's unfinished work. A run that has a patch keeps its own."""
+        if host not in self.repeats or self.tally.briefing.has_patch:
+            return ()
+        return self.repeats[host].settings
+
+    def _other_playbooks(self) -> list[str]:
+        groups: dict[tuple[str, tuple[str, ...]], list[str]] = {}
+        for playbook in RUN_ORDER:
+            for host, run in self.tally.next_runs.items():
+                if run.playbook == playbook and host not in self.repeats:
+                    groups.setdefault((playbook, tuple(run.settings)), []).append(host)
+        steps = []
+        for (playbook, settings), hosts in groups.items():
+            lead = "fix the host or the section, then run" if RETRY in settings else "run"
+            steps.append(f"for {first_names(hosts)}, {lead} {self._command(playbook, settings, hosts)}")
+        return steps
+
+    def _own_playbook(self) -> list[str]:
+        culprits = {host for host, run in self.repeats.items() if RETRY in run.settings}.union(self.restorable)
+        if culprits:
+            return self._retry(sorted(culprits))
+        if self.remedies.keys() >= {*self.repeats, *filter(self._needs_repeat, self.blockers)}:
+            return []
+        if self.tally.waiting.keys() >= {*self.repeats, *self.blockers}:
+            event = "the window is open" if self.awaits_window else "the jobs have ended"
+            return [f"when {event}, run {repeat_command(self.argv)}"]
+        settings = [setting for host in self.repeats for setting in self._settings_to_resume(host)]
+        outside = [pool.culprit for pool in self.tally.pools.values() if pool.stop_code == FAILED_OUTSIDE_RUN]
+        limit = [*self.targets, *outside] if outside else []
+        return [f"resolve the reasons above, then run {self._repeat_for(limit, *settings)}"]
+
+    def _retry(self, culprits: list[str]) -> list[str]:
+        if not self.targets.isdisjoint(culprits):
+            return [f"fix the host or the section, then run {self._repeat(RETRY)}"]
+        retry = f"fix the cause, then run {self._repeat_for(culprits, RETRY)}"
+        return [
+            f"run the rollout on {first_names(culprits)} too. Only that clears the failure: {retry}",
+            f"run {self._repeat()}",
+        ]
+
+    def _needs_repeat(self, host: str) -> bool:
+        """Return whether the host needs this run again. A sick host's reboot takes the place of a reset or a reboot."""
+        run = self.tally.next_runs.get(host)
+        return run is None or IF_NEEDED not in run.settings or self.playbook == ROLLOUT
+
+    def _alternatives(self) -> list[str]:
+        prefix = f"bcd_{self.playbook}_"
+        offered = {option for blocker in self.blockers.values() for option in blocker.remedy.alternatives}
+        lines = []
+        for option, purpose in PURPOSES.items():
+            if option in offered:
+                lines.append(f"Or, to {purpose}, run {self._repeat(f'{prefix}{option}=true')}")
+        if self.awaits_window:
+            lines.append(f"Or, to begin now, run {self._repeat(f'{prefix}window={ALWAYS}')}")
+        if not self.targets.isdisjoint(self.restorable):
+            settings = [ROLLBACK_SETTING]
+            if self.tally.briefing.is_retry:  # which would apply the change again
+                settings.append("bcd_rollout_retry=false")
+            lines.append(f"Or, to restore the failed hosts, run {self._repeat(*settings)}")
+        sick = [
+            host for host, run in self.tally.next_runs.items() if run.playbook == RESET and host in self.tally.failed
+        ]
+        if sick and self.playbook == RESET:
+            lines.append(f"Or, if a reset does not help, run {self._command(REBOOT, (IF_NEEDED, AGAIN), sick)}")
+        return lines
+
+    def _repeat(self, *settings: str) -> str:
+        """Return this run's command with more settings."""
+        return repeat_command(self.argv, *self.shared, *settings)
+
+    def _repeat_for(self, limit: Sequence[str], *settings: str) -> str:
+        """Return this run's command with another limit, if any. Names and remedies reach no host outside the run."""
+        if self.targets >= set(limit):
+            return repeat_command(self.argv, *settings, *self.shared, limit=limit)
+        return repeat_command(_without_names(self.argv), *settings, limit=limit)
+
+    def _command(self, playbook: str, settings: Sequence[str], hosts: list[str]) -> str:
+        """Return the command of a playbook for only these hosts."""
+        limit = [] if self.targets == set(hosts) else hosts
+        if playbook == self.playbook:
+            return self._repeat_for(limit, *settings)
+        argv = self.argv if self.targets >= set(hosts) else _without_names(self.argv)
+        carried = CARRIED if playbook in ALL else ()
+        return repeat_with_playbook(argv, self.playbook, playbook, settings, carried, limit)
+
+
+def _without_names(argv: Sequence[str]) -> list[str]:
+    """Return a command line without the clients that it names. On another host, their namesakes may run jobs."""
+    words: list[str] = []
+    for word in argv:
+        rest = NAMED_CLIENTS.sub("", word)
+        if rest or not word:
+            words.append(rest)
+        else:
+            words.pop()  # its -e
+    return words

@@ -1,0 +1,72 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Print a line for each stage of a host while its action runs, and repeat it during a long wait."""
+
+from __future__ import annotations
+
+import threading
+import time
+
+from ansible.utils.display import Display
+
+from ...roles.failure import wants_brief_failure
+from ...sentences import sentences
+from ...terminal.plain_lines import format_lines, is_for_people
+from ..model.blocker import Effect
+from ..model.outcome import Outcome
+from .lines import IN_SUMMARY
+
+FIRST_REMINDER = 30  # seconds
+LONGEST_SILENCE = 300
+
+
+class Narrator:
+    """The lines of one host. Call `close` before the action ends."""
+
+    def __init__(self, host: str) -> None:
+        self._host = host
+        self._line = ""
+        self._reminders: threading.Thread | None = None
+        self._stage_ended = threading.Event()
+
+    def say(self, line: str, *, prints: bool = True) -> None:
+        """Begin a stage, or without `prints` only replace the text of its reminders."""
+        if prints:
+            self.close()
+            self._print(line)
+        self._line = line
+        if self._reminders is None:
+            self._stage_ended.clear()
+            self._reminders = threading.Thread(target=self._remind, args=(time.monotonic(),), daemon=True)
+            self._reminders.start()
+
+    def close(self) -> None:
+        """Stop the reminders."""
+        if self._reminders is not None:
+            self._stage_ended.set()
+            self._reminders.join()
+            self._reminders = None
+
+    def _remind(self, since: float) -> None:
+        pause = FIRST_REMINDER
+        while not self._stage_ended.wait(pause):
+            waited = round(time.monotonic() - since)
+            self._print(f"{self._line.removesuffix('.')} ({waited // 60}m{waited % 60:02d}s so far)")
+            pause = min(waited, LONGEST_SILENCE)
+
+    def _print(self, line: str) -> None:
+        text = format_lines([f"{time.strftime('%H:%M:%S')} {self._host}: {line}"])
+        Display().display(text, stderr=not is_for_people())
+
+
+def describe_outcome(outcome: Outcome) -> str:
+    """Return the last line of a host's turn."""
+    if outcome.blocker is None:
+        return "Done" if outcome.is_unavailable else "Back in service"
+    details = sentences(outcome.blocker.message, outcome.remains)
+    if outcome.has_failed:
+        return f"Failed. {IN_SUMMARY}" if wants_brief_failure() else f"Failed: {details}"
+    if outcome.is_partial:
+        return f"Unfinished: {details}"
+    return f"Waiting: {details}" if outcome.effect is Effect.WAIT else f"Skipped: {details}"

@@ -1,0 +1,99 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The preview of one host's reboot."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ....module_utils.engine.unit_names import NVIDIA_DRIVER
+from ....module_utils.tenants.model import Kind, Tenant, describe
+from ....module_utils.tenants.table import Action, Verdict, with_verdict
+from ...sentences import sentences
+from ..decide.occupancy import Occupancy
+from ..decide.regressions import subjects_of
+from ..decide.work.reboot import awaited_units, reboot_causes
+from ..model.facts import Facts
+from ..model.work import Reboot, Work, WorkKind
+from .lines import KERNEL_WAITS, NEEDS_REQUEST, HostPreview, Line
+from .units import MAY_REBOOT_AGAIN, following_line, following_units, reboot_conditions, restore_line
+from .workloads import job_line, label_warning, workload_lines
+
+POD_ADVICE = "Pods are evicted first only with bcd_reboot_drain."
+PROCESS_ADVICE = "Only a requested reboot waits for processes."
+
+
+def preview_reboot(occupancy: Occupancy, work: Work) -> HostPreview:
+    """Return the preview."""
+    facts = occupancy.facts
+    reboot = work.reboot
+    if work.is_due:
+        lines = _reboot_lines(occupancy, work)
+    else:
+        lines = [("", _describe_leftovers(facts))]
+        if facts.has_unverified_boot:
+            lines += workload_lines(occupancy, pauses=reboot.pauses_clients, reboots=False)
+    others = set(facts.stored.applied).difference(awaited_units(facts), following_units(facts))
+    lines += [following_line(facts), restore_line(others)]
+    return HostPreview(lines, label_warning(facts), notes=_notes(facts, reboot))
+
+
+def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
+    reboot = work.reboot
+    is_patch = WorkKind.PATCH in work.kinds
+    cause = sentences("A reboot is needed." if reboot.units else "", *reboot.units.values(), reboot.request_reason)
+    lines = [
+        ("Patch and reboot" if is_patch else "Reboot", cause),
+        (MAY_REBOOT_AGAIN, reboot_conditions(following_units(occupancy.facts))),
+    ]
+    waits = reboot.awaits_workloads and not occupancy.options.workloads.ignore_processes
+    if waits:
+        lines.append(job_line(occupancy))
+    lines += workload_lines(occupancy, pauses=reboot.pauses_clients, reboots=True, waits=waits)
+    if not waits:
+        lines.append(("", describe_ended_workloads(occupancy.remaining)))
+    if is_patch and reboot.request.updates_driver and NVIDIA_DRIVER in occupancy.facts.stored.applied:
+        lines.append(("Update", f"{NVIDIA_DRIVER}, within its settings."))
+    if is_patch and reboot.request.updates_system:
+        lines.append(("Update the system", "every package that is not locked."))
+    return lines
+
+
+def describe_ended_workloads(tenants: Iterable[Tenant]) -> str:
+    """Name the workloads on a host's GPUs that its reboot does not wait for, or return ""."""
+    workloads = with_verdict(tenants, Action.REBOOT, Verdict.NOTE)
+    if not workloads:
+        return ""
+    advice = [POD_ADVICE if tenant.pod or tenant.kind is Kind.POD else PROCESS_ADVICE for tenant in workloads]
+    return sentences(f"The reboot ends what still runs then: {describe(workloads)}.", *dict.fromkeys(advice))
+
+
+def _describe_leftovers(facts: Facts) -> str:
+    """Say why the run takes a host that needs no reboot."""
+    if subjects := list(facts.boot.rebooted_for) or subjects_of(facts):
+        return f"Already rebooted, but not yet verified: {', '.join(subjects)}."
+    if facts.maintenance.has_rebooted:
+        return "Already rebooted, but not yet verified."
+    return "An earlier run cordoned the Node. It will be uncordoned."
+
+
+def _notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
+    """Return, by label, what the operator should know of a host that no request takes."""
+    notes: dict[str, str] = {}
+    request = reboot.request
+    if not facts.is_probed or reboot.request_reason or reboot.open_record:
+        return notes
+    if request.is_given and facts.boot.waiting_kernel:
+        notes[KERNEL_WAITS] = facts.boot.waiting_kernel
+    if request.name:
+        notes["Already finished"] = f"Request {request.name} is done. To repeat it, use a new name."
+    elif request.has_patch:
+        notes["Not patched"] = "To patch every host, set bcd_reboot_request to a name, such as the month."
+    if reboot.units:
+        return notes
+    if problems := facts.boot.next.problems:
+        notes["Broken next boot"] = sentences(*problems.values())
+    elif causes := reboot_causes(facts):
+        notes[NEEDS_REQUEST] = sentences(*causes.values())
+    return notes

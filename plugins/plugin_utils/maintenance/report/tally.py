@@ -1,0 +1,141 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Sort the hosts of a run by how it has ended for them, and publish that as statistics."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from ....module_utils.system.maintenance_state import NextRun
+from ..model.blocker import Blocker, Effect
+from ..model.outcome import DROPPED, VERIFY, WORK, Outcome
+from ..pool.admission import Pool
+from ..pool.plan import Plan
+from .lines import KERNEL_WAITS
+
+
+class Briefing(NamedTuple):
+    """What the summary needs to know from the planning, beside the plan."""
+
+    next_runs: dict[str, NextRun]  # what hosts needed before this run
+    fails_if_skipped: Mapping[str, str] = {}  # host -> why
+    notes: Mapping[str, Mapping[str, str]] = {}  # label -> host -> text
+    left_to_do: Sequence[str] = ()  # the hosts outside the run that still lack its rollout or its request
+    is_retry: bool = False
+    has_patch: bool = False
+    has_dry_run_variable: bool = False
+
+
+@dataclass
+class Tally:
+    """The end of a run. A skipped host also counts as failed if it could not be uncordoned."""
+
+    plan: Plan
+    briefing: Briefing
+    pools: Mapping[str, Pool]
+    outcomes: dict[str, Outcome]
+    changed: list[str] = field(default_factory=list)  # changed, rebooted or reset, and then verified
+    verified: list[str] = field(default_factory=list)
+    left_out: dict[str, Blocker] = field(default_factory=dict)
+    failed: dict[str, Blocker] = field(default_factory=dict)
+
+    def add_blocker(self, host: str, blocker: Blocker) -> None:
+        if blocker.effect.is_failure:
+            self.failed[host] = blocker
+        else:
+            self.left_out[host] = blocker
+
+    def culprit_of(self, pool: str) -> str:
+        """Return the host that has blocked or stopped a pool, or ""."""
+        return self.plan.pools[pool].culprit or self.pools[pool].culprit
+
+    @cached_property
+    def rolled_back(self) -> list[str]:
+        return [host for host, outcome in self.outcomes.items() if outcome.is_rolled_back]
+
+    @cached_property
+    def partial(self) -> list[str]:
+        return [host for host, outcome in self.outcomes.items() if outcome.is_partial]
+
+    @cached_property
+    def waiting(self) -> dict[str, Blocker]:
+        """The hosts that need only time: for their jobs, their place in the budget or their window."""
+        return {host: blocker for host, blocker in self.left_out.items() if blocker.effect is Effect.WAIT}
+
+    @cached_property
+    def skipped(self) -> dict[str, Blocker]:
+        others = {*self.waiting, *self.partial}
+        return {host: blocker for host, blocker in self.left_out.items() if host not in others}
+
+    @cached_property
+    def next_runs(self) -> dict[str, NextRun]:
+        """What each host needs now. One that a dry run would take needs that run."""
+        runs = {host: run for host, run in self.briefing.next_runs.items() if host not in self.plan.turns}
+        runs.update((host, outcome.next_run) for host, outcome in self.outcomes.items() if outcome.next_run)
+        return runs
+
+    @cached_property
+    def notes(self) -> dict[str, Mapping[str, str]]:
+        """The texts of the hosts that need another request, or other input, by label."""
+        notes = dict(self.briefing.notes)
+        if kernels := {
+            host: outcome.waiting_kernel for host, outcome in self.outcomes.items() if outcome.waiting_kernel
+        }:
+            notes[KERNEL_WAITS] = {**notes.get(KERNEL_WAITS, {}), **kernels}
+        return notes
+
+    def statistics(self) -> dict[str, Any]:
+        """Return the data for Ansible's statistics, whose keys are public."""
+        lists = {
+            "rollout": {"changed": self.changed, "rolled_back": self.rolled_back},
+            "reboot": {"rebooted": self.changed, "proved": self.verified},
+            "reset": {"reset": self.verified},
+        }
+        return {
+            "left_out": {host: blocker.message for host, blocker in self.left_out.items()},
+            "failed": {host: blocker.message for host, blocker in self.failed.items()},
+            "reasons": {host: blocker.code for host, blocker in (self.left_out | self.failed).items()},
+            "waves": self.plan.waves,
+            **lists[self.plan.playbook],
+        }
+
+
+def count_outcomes(plan: Plan, briefing: Briefing, pools: Mapping[str, Pool], ended: Mapping[str, Outcome]) -> Tally:
+    """Return the tally. `ended` has the hosts whose turn has ended, or that have failed since an earlier run."""
+    queue = [] if plan.is_dry else plan.queue
+    outcomes = {host: ended.get(host) or _without_turn(pools[plan.pool_of[host]], host) for host in queue}
+    tally = Tally(plan, briefing, pools, {**outcomes, **ended})
+    for host, blocker in plan.blockers.items():
+        tally.add_blocker(host, blocker)
+    for host, outcome in tally.outcomes.items():
+        if outcome.blocker:
+            tally.add_blocker(host, outcome.blocker)
+        if outcome.blocker is None or outcome.is_verified:
+            if plan.turns[host] == WORK:
+                tally.changed.append(host)
+            if plan.turns[host] in (WORK, VERIFY):
+                tally.verified.append(host)
+    for pool in pools.values():
+        _fail_for_stop(tally, pool)
+    return tally
+
+
+def _without_turn(pool: Pool, host: str) -> Outcome:
+    """Return the outcome of a host whose turn never ended."""
+    if pool.has_stopped and host not in pool.active:
+        return Outcome(pool.stop_blocker)
+    return Outcome(DROPPED, is_unavailable=True)
+
+
+def _fail_for_stop(tally: Tally, pool: Pool) -> None:
+    """Fail one host of a pool that has stopped although none has failed, as it does for another run's lease."""
+    members = [host for host, name in tally.plan.pool_of.items() if name == pool.name]
+    if not pool.has_stopped or not tally.failed.keys().isdisjoint(members):
+        return
+    host = pool.culprit if pool.culprit in members else next(iter(pool.turns or members))
+    tally.left_out.pop(host, None)
+    tally.failed[host] = Blocker(pool.stop_code, Effect.STOP_POOL, pool.stop_message)

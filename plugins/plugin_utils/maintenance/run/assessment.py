@@ -1,0 +1,194 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Probe a host, decide on its work, and return its entry for the plan. Nothing here changes a host."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, NamedTuple
+
+from ....module_utils.engine.lease import SECONDS as LEASE_SECONDS
+from ....module_utils.engine.unit_names import MIG_LAYOUT
+from ....module_utils.system import rollout_record as phases
+from ...variables import InvalidVariable
+from ..decide.availability import is_stranded
+from ..decide.decision import Decision, decide
+from ..decide.occupancy import Occupancy
+from ..decide.remedies import next_run_after
+from ..decide.situation import Moment
+from ..model.blocker import WINDOW_CLOSED, Blocker, Effect
+from ..model.budget import parse_limit
+from ..model.facts import Facts, SlurmNode
+from ..model.options import Options
+from ..model.outcome import WORK
+from ..model.results import Result, problem_of
+from ..model.work import Change, WorkKind
+from ..pool.member import Member
+from ..remote.host import RemoteHost
+from ..report.change_preview import preview_change
+from ..report.reboot_preview import preview_reboot
+from ..report.reset_preview import preview_reset
+from ..sequences.maintain import PROCEDURES
+from ..stages.assess import check_packages, has_workloads, rollback_check
+from .entry import ENTRY_OPTIONS, EarlierRollout, Entry
+from .marks import plan_mark
+
+
+class Identity(NamedTuple):
+    """A host's place in the inventory and in the run."""
+
+    host: str
+    pool: str = ""
+    site: str = ""
+    is_target: bool = True
+
+    @classmethod
+    def from_vars(cls, host: str, host_vars: Mapping[str, Any], *, is_target: bool = True) -> Identity:
+        return cls(host, str(host_vars.get("bcd_pool") or ""), str(host_vars.get("bcd_site") or ""), is_target)
+
+
+def first_probe(
+    host: RemoteHost, selection: Result | None = None, *, waits: bool, health: bool = False, labels: bool = False
+) -> Result:
+    """Probe a host. With `waits`, find out whether another run's lease is still being renewed, or expires."""
+    renewals: set[int] = set()
+
+    def awaited(result: Result) -> str:
+        other = result.get("other_run")
+        if not other:
+            return ""
+        renewals.add(other["renewed"])
+        is_alive = len(renewals) > 1
+        return "" if is_alive else f"The lease of {other['holder']}"
+
+    probe = partial(host.probe_without_lease, selection, health=health, labels=labels)
+    return host.poll(probe, awaited, LEASE_SECONDS if waits else 0, pause=2)
+
+
+def passive_entry(identity: Identity, facts: Facts, options: Options) -> Entry:
+    """Return the entry of a host that only counts against the budget: it is outside the run, or cannot be assessed."""
+    work = PROCEDURES[options.playbook].find_work(facts, options)
+    decision = decide(facts, options, work, Moment.PREVIEW, now=0)
+    return _entry(identity, facts, options, decision)._replace(earlier=_earlier_rollout(facts))
+
+
+def invalid_entry(identity: Identity, error: InvalidVariable) -> Entry:
+    """Return the entry of a host whose variables end the whole run."""
+    return Entry(Member(*identity, is_probed=False, blocker=Blocker("InvalidInput", Effect.ABORT, error.message)))
+
+
+def unassessed_entry(identity: Identity, options: Options, error: InvalidVariable) -> Entry:
+    """Return the entry of a host whose section is invalid, which counts like one that does not answer."""
+    entry = passive_entry(identity, Facts(), options)
+    blocker = Blocker("InvalidInput", entry.member.effect or Effect.FAIL, error.message)
+    return entry._replace(member=entry.member._replace(blocker=blocker))
+
+
+def assess_host(host: RemoteHost, identity: Identity, facts: Facts, options: Options) -> Entry:
+    """Return the entry of one of the run's hosts."""
+    work = PROCEDURES[options.playbook].assess(host, facts, options, WORK)
+    decision = decide(facts, options, work, Moment.PREVIEW, host.clock())
+    occupancy = Occupancy(facts, options, work.pause)
+    if WorkKind.CHANGE in work.kinds:
+        entry = _change_entry(host, identity, occupancy, decision)
+    else:
+        preview = preview_reboot if WorkKind.REBOOT in work.kinds else preview_reset
+        entry = _entry(identity, facts, options, decision)._replace(preview=preview(occupancy, work))
+
+    # Two stranded hosts that need different runs would otherwise wait for each other's place in the budget.
+    member = entry.member
+    if member.is_stranded and member.is_due and not member.has_error and not has_workloads(host, facts, options.drain):
+        return entry._replace(member=member._replace(is_exempt_from_budget=True))
+    return entry
+
+
+def _change_entry(host: RemoteHost, identity: Identity, occupancy: Occupancy, decision: Decision) -> Entry:
+    """Return a rollout's entry, after asking a host that is ready whether it can get its packages."""
+    facts = occupancy.facts
+    options = occupancy.options
+    work = decision.work
+    rollback: Result = {}
+    forecast: Result = {}
+    if decision.is_ready:
+        packages = check_packages(host, work.change, options.section, downloads=False)
+        rollback = _check_rollback(host, facts, work.with_packages(packages).change, options)
+        work = work.with_packages(packages._replace(problem=packages.problem or problem_of(rollback)))
+        decision = decide(facts, options, work, Moment.PREVIEW, host.clock())
+        layout = options.section.settings.get(MIG_LAYOUT)
+        if facts.slurm_node and layout and MIG_LAYOUT in work.change.changing:
+            forecast = host.forecast_gres(layout)
+    elif work.leftovers.needs_rollback:
+        rollback = _check_rollback(host, facts, work.change, options)
+    return _entry(identity, facts, options, decision)._replace(
+        preview=preview_change(occupancy, decision, rollback.get("rollback_note", ""), forecast),
+        mark=plan_mark(facts, options, decision),
+        earlier=_earlier_rollout(facts),
+    )
+
+
+def _check_rollback(host: RemoteHost, facts: Facts, change: Change, options: Options) -> Result:
+    """Ask the host whether it could roll back, and to which driver."""
+    if not options.change.rollback:
+        return {}
+    given = {**rollback_check(facts, change, options), **options.section.signed_rollback}
+    return host.module("rollout_state", check=True, state=phases.DRAINING, **given)
+
+
+def _entry(identity: Identity, facts: Facts, options: Options, decision: Decision) -> Entry:
+    first_run = decision.blocker.remedy.first_run if decision.blocker and identity.is_target else None
+    return Entry(
+        to_member(identity, facts, options, decision),
+        options.subset(*ENTRY_OPTIONS),
+        keeps_mark=not options.section.is_given,
+        other_run=facts.other_run,
+        next_run=first_run or next_run_after(options.playbook, facts),
+        fails_if_skipped=_why_skip_fails(facts, options),
+        files=options.task_files,
+        request=decision.work.reboot.request,
+        finished_requests=facts.stored.patch.finished,
+    )
+
+
+def to_member(identity: Identity, facts: Facts, options: Options, decision: Decision) -> Member:
+    """Return the host as its pool sees it."""
+    work = decision.work
+    availability = decision.availability
+    slurm_node = availability.schedulers.slurm_node or SlurmNode()
+    leftovers = work.leftovers
+    if decision.code == WINDOW_CLOSED and availability.state.waiting and options.drain.keep_draining:
+        leftovers = leftovers._replace(needs_release=False)  # it stays drained until the window opens
+    has_request = work.reboot.request.is_given
+    return Member(
+        *identity,
+        max_unavailable=parse_limit(options.pool.max_unavailable),
+        canary=options.pool.canary if has_request or WorkKind.CHANGE in work.kinds else 0,
+        is_probed=facts.is_probed,
+        is_due=decision.is_due,
+        blocker=decision.blocker,
+        leftovers=leftovers,
+        is_harmless=not work.needs_drain or (has_request and WorkKind.REQUESTED_REBOOT not in work.kinds),
+        has_jobs=bool(slurm_node.jobs),
+        unavailable=decision.unavailable,
+        stays_unavailable=decision.stays_unavailable,
+        is_stranded=is_stranded(facts, availability.state),
+        is_exempt_from_budget=availability.is_included,
+    )
+
+
+def _earlier_rollout(facts: Facts) -> EarlierRollout:
+    stored = facts.stored
+    return EarlierRollout(
+        stored.is_marked, stored.rollout.phase, stored.rollout_run.planned, stored.rollout_run.returned
+    )
+
+
+def _why_skip_fails(facts: Facts, options: Options) -> str:
+    if facts.nvidia.driver.has_mismatch:
+        return "Its driver does not match its library, so new GPU programs fail."
+    if facts.stored.rollout.has_partial_disruptive_change:
+        return "It has part of a rollout's change, and is not verified."
+    if options.pool.fail_on_skipped:
+        return f"{options.variable('fail_on_skipped')} is set."
+    return ""

@@ -1,0 +1,111 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The `Link` of a host's sequence in a real run: an action plugin's connection, variables and output."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Mapping
+from importlib import import_module
+from typing import Any
+
+from ansible.errors import AnsibleConnectionFailure, AnsibleError
+from ansible.utils.display import Display
+
+from ...ansible_internals.values import warning_text
+from ...transport.request import Call
+from ..model.blocker import Blocker
+from ..model.parse_facts import published_facts
+from ..model.results import Result
+from ..report.progress import Narrator
+from .keeper import run_process
+from .ledger import Ledger
+
+# A rollout never forces a worker out of its cluster. The plan after a reboot applies nothing, so it has no generation.
+WITHOUT = {
+    "rollout": ["force_leave", "only"],
+    "reboot": ["force_leave", "only", "generation", "allow_older_generation"],
+}
+
+
+class ActionLink:
+    """`action` is the action _maintenance_step. `facts` are those of the last probe, for the user's own tasks."""
+
+    def __init__(self, action: Any, ledger: Ledger, host: str, variables: dict[str, Any]) -> None:
+        self._action = action
+        self._ledger = ledger
+        self._host = host
+        self.variables = variables
+        self._worker = os.getpid()
+        self.narrator = Narrator(host)
+        self.lease: dict[str, Any] = dict(ledger.plan().lease)
+        self.known: list[str] = []
+        self.facts: Result = {}
+        self.has_changed = False
+
+    def module(self, name: str, options: Mapping[str, Any], *, check: bool = False) -> Result:
+        """Run a module of this collection."""
+        spec = import_module(f".....modules.{name}", __name__).OPTIONS
+        call = Call(name, {**self.lease, **options} if name == "_maintenance" else options, spec, {})
+        result = self._guarded(lambda: self._action.run_module(call, self.variables, check=check))
+        self.has_changed |= bool(result.get("changed")) and not check
+        self.facts = published_facts(result) or self.facts
+        return result
+
+    def section(self, options: Mapping[str, Any], *, plan: bool = False) -> Result:
+        """Converge or plan the section in the host's variables."""
+        without = WITHOUT[self.variables["bcd_playbook"]]
+        given = {**options, "plan": plan, "without": without, "fail_on": "never", "ignore_rollout": True}
+        if "known" in given:
+            given["known"] = [*self.known, *given["known"]]
+        result = self._guarded(lambda: self._action.run_section(given, self.variables))
+        self.has_changed |= bool(result.get("changed"))
+        return result
+
+    def reboot(self, message: str, timeout: int) -> Result:
+        """Reboot the host and wait until it answers."""
+        self.has_changed = True
+        return self._guarded(lambda: self._action.reboot({"msg": message, "reboot_timeout": timeout}, self.variables))
+
+    def _guarded(self, operation: Callable[[], Any]) -> Result:
+        self._end_if_orphaned()
+        try:
+            result = dict(operation())
+        except AnsibleConnectionFailure as error:
+            self._action.close_connection()  # paramiko would keep trying the dead one
+            return {"unreachable": True, "msg": str(error)}
+        except AnsibleError as error:
+            return {"failed": True, "msg": error.message}
+        for warning in result.pop("warnings", ()):
+            Display().warning(f"{self._host}: {warning_text(warning)}")
+        result = {key: value for key, value in result.items() if key not in ("invocation", "diff", "inventory")}
+        # A module that breaks down has no result key of its own.
+        return {**result, "failed": True} if result.get("rc") and "msg" in result else result
+
+    def _end_if_orphaned(self) -> None:
+        """End a worker whose ansible-playbook was killed, or it would go on changing the host."""
+        if os.getpid() == self._worker and os.getppid() != run_process():
+            os._exit(1)
+
+    def stop_pool(self, cause: Blocker) -> None:
+        """Let no further host of the pool begin its change."""
+        self._ledger.stop_pool(self._ledger.entry(self._host).member, cause)
+
+    def pool_stopped(self) -> str:
+        """Return why the pool has stopped, or ""."""
+        return self._ledger.pool(self._ledger.entry(self._host).member.pool).stop_message
+
+    def say(self, line: str, *, prints: bool = True) -> None:
+        """Name what the host does now."""
+        self.narrator.say(line, prints=prints)
+
+    def clock(self) -> float:
+        """Return a time that is the same in every worker."""
+        return time.time()
+
+    def sleep(self, seconds: float) -> None:
+        """Wait."""
+        time.sleep(seconds)
+        self._end_if_orphaned()

@@ -1,0 +1,70 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the plays of a run read from its ledger: which hosts they take, and whether one has anything left to do."""
+
+from __future__ import annotations
+
+from ..model.blocker import HOST_DROPPED
+from ..model.outcome import WORK
+from ..pool.plan import Plan
+from ..report.summary import host_errors
+from .ledger import Ledger
+from .turn import Progress, read_progress
+
+
+def wave_hosts(ledger: Ledger) -> list[str]:
+    """Return the hosts that have a turn, in order.
+
+    Ansible ends a playbook when a play loses all its hosts, so one without a turn comes along if there is any.
+    """
+    plan = ledger.plan()
+    if plan.is_dry or not plan.queue:
+        return []
+    return [*plan.queue, *[host for host in plan.in_play if host not in plan.turns][:1]]
+
+
+def batch_sizes(ledger: Ledger) -> list[int | str]:
+    """Return the batches of the play. Only hosts that go through their tasks in lockstep need more than one."""
+    plan = ledger.plan()
+    return [*map(len, plan.waves[:-1]), "100%"] if plan.is_lockstep else ["100%"]
+
+
+def has_work(ledger: Ledger, host: str) -> bool:
+    """Return whether a host's action has anything left to do. A stopped pool's other hosts end without a task."""
+    if progress := read_progress(ledger, host):
+        return not progress.is_over
+    plan = ledger.plan()
+    if host not in plan.turns:
+        return False
+    pool = ledger.pool(plan.pool_of[host])
+    if pool.is_displaced:
+        return False
+    return not pool.has_stopped or host in pool.releasable or pool.turns[host] != WORK
+
+
+def is_over(ledger: Ledger) -> bool:
+    """Return whether no host has anything left to do."""
+    return not any(has_work(ledger, host) for host in reversed(wave_hosts(ledger)))
+
+
+def last_hosts(ledger: Ledger) -> list[str]:
+    """Return the hosts of the last play: those that it fails, and one other."""
+    if not ledger.plan().playbook:  # the planning has failed
+        return []
+    tally = ledger.tally()
+    errors = host_errors(tally)
+    dropped = [host for host, blocker in tally.failed.items() if blocker.code == HOST_DROPPED]
+    reachable = [host for host in tally.plan.in_play if host not in dropped]
+    failing = [host for host in reachable if host in errors]
+    # Without a host that passes, Ansible would skip the later plays of a playbook that imports this one.
+    passing = [host for host in reachable if host not in errors]
+    return [*failing, *passing[:1]]
+
+
+def left_paused(ledger: Ledger, plan: Plan) -> list[str]:
+    """Return the hosts that an earlier run left paused, and that this run has not taken through a turn."""
+    if plan.is_dry:
+        return []
+    paused = [host for host in plan.in_play if ledger.read("paused", host) and plan.pool_of[host] not in plan.taken]
+    return [host for host in paused if (read_progress(ledger, host) or Progress()).turn is None]

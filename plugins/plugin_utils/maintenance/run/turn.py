@@ -1,0 +1,144 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""One host's part of a run, from its wait for a place in the budget to its outcome."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from ..model.blocker import Blocker
+from ..model.json_records import from_json
+from ..model.options import Options
+from ..model.outcome import DROPPED, UNCORDON, Outcome, Turn
+from ..pool.admission import Admission
+from ..remote.host import RemoteHost
+from ..remote.journal import Link
+from ..remote.stops import TaskFileDue
+from ..report.progress import describe_outcome
+from ..sequences.maintain import maintain_host
+from .ledger import Ledger
+
+POLL_SECONDS = 0.25
+ROLL_CALL_SECONDS = 15  # doubles with each call
+LOCKSTEP_SECONDS = 2  # for an earlier host's worker to start
+
+
+class Next(NamedTuple):
+    """What the playbook does before it calls the action again: run a task file, or the action on other hosts."""
+
+    file: str = ""
+    visits: tuple[str, ...] = ()
+    is_over: bool = False
+
+
+@dataclass
+class Progress:
+    """What a host's turn keeps from one call of the action to the next."""
+
+    turn: Turn | None = None  # once it has begun
+    refusal: Blocker | None = None  # why it is only uncordoned instead of getting its work
+    journal: list[Any] = field(default_factory=list)
+    awaits_tasks: bool = False
+    roll_calls: int = 0
+    is_over: bool = False
+
+
+def read_progress(ledger: Ledger, host: str) -> Progress | None:
+    """Return a host's progress, or None before its first call."""
+    saved = ledger.read("progress", host)
+    return from_json(Progress, saved) if saved else None
+
+
+class TurnRunner:
+    """Runs a host's turn as far as it gets without the playbook. `keep_lease` keeps the lease until the turn's end."""
+
+    def __init__(self, ledger: Ledger, link: Link, host: str, options: Options, keep_lease: Callable[[], None]) -> None:
+        self.ledger = ledger
+        self.link = link
+        self.host = host
+        self.options = options
+        self.keep_lease = keep_lease
+        self.plan = ledger.plan()
+        self.pool = self.plan.pool_of[host]
+        self.progress = read_progress(ledger, host) or Progress()
+
+    def advance(self, task_error: str, in_play: Collection[str]) -> Next:
+        """Go on after the site's tasks, whose error this is. `in_play` are the hosts that Ansible has not dropped."""
+        with self.ledger.editing(self.pool) as pool:
+            pool.present.append(self.host)
+            for host in pool.awaited_elsewhere(self.host):
+                if host not in in_play and (host in pool.active or not pool.has_stopped):
+                    self.ledger.end_host(pool, host, Outcome(DROPPED, is_unavailable=True), self.link.clock())
+        if self.progress.awaits_tasks:
+            self.progress.journal.append(task_error)
+        try:
+            step = self._run(self.progress.turn) if self.progress.turn else self._begin()
+        finally:
+            with self.ledger.editing(self.pool) as pool:
+                pool.present.remove(self.host)
+        self.progress.awaits_tasks = bool(step.file)
+        self.progress.is_over = step.is_over
+        self.ledger.write("progress", self.host, vars(self.progress))
+        return step
+
+    def _begin(self) -> Next:
+        admission = self._await_admission()
+        if admission.verdict in ("wait", "probe"):
+            return Next(visits=admission.hosts)
+        pool = self.ledger.pool(self.pool)
+        if self.host in pool.ended:  # it has failed since an earlier run changed it
+            return Next(is_over=True)
+        if admission.blocker and (pool.is_displaced or self.host not in pool.releasable):
+            return self._end(Outcome(admission.blocker, is_unavailable=self.host in pool.unavailable), prints=False)
+        self.progress.refusal = admission.blocker
+        self.progress.turn = UNCORDON if admission.blocker else pool.turns[self.host]
+        if self.host not in pool.anchors:
+            self.keep_lease()
+        return self._run(self.progress.turn)
+
+    def _run(self, turn: Turn) -> Next:
+        try:
+            outcome = maintain_host(RemoteHost(self.link, self.progress.journal), self.options, turn)
+        except TaskFileDue as due:
+            return Next(file=due.file)
+        self.progress.journal = []
+        return self._end(outcome._replace(blocker=outcome.blocker or self.progress.refusal))
+
+    def _await_admission(self) -> Admission:
+        """Wait for the pool's verdict.
+
+        Ansible tells a task only at its start which hosts it has dropped. So this returns with "wait" for a roll call
+        if an awaited host stays away from its action for long.
+        """
+        is_lockstep = self.plan.is_lockstep  # then the others cannot go on before this returns
+        timeout = LOCKSTEP_SECONDS if is_lockstep else ROLL_CALL_SECONDS * 2**self.progress.roll_calls
+        since = self.link.clock()
+        printed = ""
+        while True:
+            with self.ledger.editing(self.pool) as pool:
+                admission = pool.admit(self.host, self.link.clock())
+                if admission.line and admission.line != printed:
+                    self.link.say(admission.line)
+                printed = admission.line
+                if admission.verdict != "wait":
+                    return admission
+                waiting = (host for host in pool.turns if host in pool.present and host not in pool.active)
+                calls_roll = is_lockstep or next(waiting) == self.host
+                if not (calls_roll and pool.awaited_elsewhere(self.host)):
+                    since = self.link.clock()
+            if self.link.clock() - since >= timeout:
+                self.progress.roll_calls += 1
+                return admission
+            self.link.sleep(POLL_SECONDS)
+
+    def _end(self, outcome: Outcome, *, prints: bool = True) -> Next:
+        with self.ledger.editing(self.pool) as pool:
+            if prints:
+                self.link.say(describe_outcome(outcome))
+            self.ledger.end_host(pool, self.host, outcome, self.link.clock())
+            if self.host not in pool.anchors:
+                self.ledger.write("dismissed", self.host, True)
+        return Next(is_over=True)

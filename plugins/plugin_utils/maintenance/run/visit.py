@@ -1,0 +1,85 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Probe a changed host before the next wave, because a bad change may show only after a while."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+
+from ....module_utils.system import rollout_record as phases
+from ....module_utils.system.maintenance_state import ROLLOUT
+from ....module_utils.system.unverified import Unverified
+from ...roles.maintenance_settings import Playbook
+from ..decide.regressions import failed_since
+from ..model.blocker import FAILED_OUTSIDE_RUN, Blocker, Effect
+from ..model.options import Options
+from ..model.outcome import Outcome
+from ..model.parse_facts import parse_facts
+from ..model.results import Result
+from ..pool.member import Member
+from ..remote.host import RemoteHost
+from ..remote.stops import Stop
+from ..report.progress import describe_outcome
+from ..sequences.rollback import AFTER_FAILURE
+from .assessment import Identity, passive_entry
+from .entry import Entry
+from .ledger import Ledger
+from .marks import write_mark
+
+RECHECK_SECONDS = 10  # for which a changed host must look failed
+
+
+def visit_host(ledger: Ledger, host: RemoteHost, entry: Entry, playbook: Playbook) -> None:
+    """Stop the pool if the host has failed since its change, and take it out of service if it is in the run."""
+    member = entry.member
+    options = Options(playbook, entry.options)
+    before = entry.earlier.returned
+    if member.host in ledger.pool(member.pool).ended:
+        before = ledger.outcome(member.host).condition or before
+
+    def failure_in(probed: Result) -> str:
+        return failed_since(parse_facts(probed), before, options)
+
+    probed = host.poll(partial(host.probe_without_lease, health=True), failure_in, RECHECK_SECONDS)
+    facts = parse_facts(probed)
+    failure = failure_in(probed)
+    message = f"The host has failed since its change: {failure}"
+    if not failure:
+        _recount(ledger, member, passive_entry(Identity(member.host), facts, options).member.unavailable)
+    elif not member.is_target:
+        ledger.stop_pool(member, Blocker(FAILED_OUTSIDE_RUN, Effect.STOP_POOL, f"{message} Include it in the run."))
+    else:
+        blocker = Blocker("FailedSinceChange", Effect.STOP_POOL, message)
+        remains = "It has the change, and " + ("is kept out of service." if facts.is_probed else "does not answer.")
+        next_run = AFTER_FAILURE if playbook == ROLLOUT else None
+        with ledger.editing(member.pool) as pool:
+            outcome = Outcome(blocker, is_unavailable=True, remains=remains, next_run=next_run)
+            ledger.end_host(pool, member.host, outcome, host.clock())
+        host.say(describe_outcome(Outcome(blocker)))
+        _take_out(ledger, host, entry, options, before, message)
+
+
+def _recount(ledger: Ledger, member: Member, unavailable: str) -> None:
+    with ledger.editing(member.pool) as pool:
+        pool.unavailable.pop(member.host, None)
+        if unavailable:
+            pool.unavailable[member.host] = unavailable
+
+
+def _take_out(ledger: Ledger, host: RemoteHost, entry: Entry, options: Options, before: Result, reason: str) -> None:
+    """Record the failure on the host, and keep new work off it, as far as it answers."""
+    # With its earlier condition, a retry does not take the loss as old. Without a boot ID, a reboot run verifies it.
+    record = Unverified(playbook=options.playbook, boot_id="", subjects=sorted(entry.mark.units), known=before["known"])
+    if before.get("baseline"):
+        record["baseline"] = before["baseline"]
+    with suppress(Stop):
+        host.save_unverified(record)
+    if options.playbook == ROLLOUT:
+        host.module("rollout_state", state=phases.FAILED, reason=reason)
+        write_mark(ledger, host, entry)
+    if options.drain.cordons:
+        host.module("kube_node", state="cordoned")
+    if options.drain.slurm:
+        host.module("slurm_node", state="draining")

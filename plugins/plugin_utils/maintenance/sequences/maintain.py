@@ -1,0 +1,83 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The frame of every host's turn: probe it, decide, run its playbook's sequence, and end its pause."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from ..decide.decision import Decision, decide
+from ..decide.remedies import next_run_after
+from ..decide.situation import Moment
+from ..decide.work.change import find_change
+from ..decide.work.reboot import find_reboot
+from ..decide.work.reset import find_reset
+from ..model.blocker import Blocker, Effect
+from ..model.facts import Facts
+from ..model.options import Options
+from ..model.outcome import Outcome, Turn
+from ..model.parse_facts import parse_facts
+from ..model.work import Work
+from ..remote.host import RemoteHost, client_selection
+from ..remote.stops import Displaced, OutsideWindow
+from ..stages.assess import assess_change, assess_reboot, assess_reset
+from ..stages.context import Context
+from ..stages.losses import Losses
+from ..stages.pause import end_pause, take_over_pause
+from .reboot import run_reboot
+from .reset import run_reset
+from .rollout import run_rollout
+
+
+class Procedure(NamedTuple):
+    """All that differs between the playbooks."""
+
+    find_work: Callable[[Facts, Options], Work]  # from the probe alone
+    assess: Callable[[RemoteHost, Facts, Options, Turn], Work]
+    run: Callable[[Context, Decision, Turn], Outcome]
+
+
+PROCEDURES = {
+    "rollout": Procedure(find_change, assess_change, run_rollout),
+    "reboot": Procedure(find_reboot, assess_reboot, run_reboot),
+    "reset": Procedure(find_reset, assess_reset, run_reset),
+}
+
+
+def maintain_host(host: RemoteHost, options: Options, turn: Turn) -> Outcome:
+    """Take the host through its turn. Raises TaskFileDue."""
+    try:
+        return _maintain(host, options, turn)
+    except Displaced as displaced:
+        return Outcome(Blocker("PoolLeased", Effect.STOP_POOL, str(displaced)), is_unavailable=True)
+
+
+def _maintain(host: RemoteHost, options: Options, turn: Turn) -> Outcome:
+    procedure = PROCEDURES[options.playbook]
+    facts = parse_facts(host.probe(client_selection(options), health=True))
+    work = procedure.assess(host, facts, options, turn)
+    decision = decide(facts, options, work, Moment.START, host.clock())
+    context = Context(host, options, facts, work, Losses(host, facts))
+    take_over_pause(context)
+    try:
+        outcome = procedure.run(context, decision, turn)
+    except OutsideWindow as closed:
+        state = facts.maintenance
+        is_out = state.records.is_kept_out or state.records.is_quarantined
+        return Outcome(closed.blocker, is_unavailable=is_out, keeps_drain=state.waiting is not None)
+    return _with_aftermath(context, end_pause(context, outcome))
+
+
+def _with_aftermath(context: Context, outcome: Outcome) -> Outcome:
+    """Add what the turn has cost the host's users, and the run that the host needs next."""
+    if outcome.blocker or outcome.is_unavailable:
+        facts = parse_facts(context.host.probe(diagnoses=True))
+        context.losses.drop_survivors(facts)
+        if facts.is_probed:
+            unrecorded = outcome.blocker.remedy.first_run if outcome.blocker else outcome.next_run
+            outcome = outcome._replace(next_run=unrecorded or next_run_after(context.options.playbook, facts))
+        else:  # the blocker may come from the loss of the host
+            outcome = outcome._replace(is_unavailable=True)
+    return outcome._replace(not_back=context.losses.describe(), reloaded=sorted(context.pause.reloaded))

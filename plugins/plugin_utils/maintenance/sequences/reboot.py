@@ -1,0 +1,203 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""One host's reboot: drain it, patch it on request, reboot it, apply the units that waited, verify and return it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ....module_utils.system.maintenance_state import REBOOT, RESET, Need, NextRun
+from ....module_utils.system.patch_record import PATCHED, PatchRecord
+from ..decide.decision import Decision, unfinished_patch
+from ..decide.situation import Moment
+from ..decide.work.reboot import awaited_units
+from ..model.blocker import GPU_STILL_UNHEALTHY, NEEDS_OTHER_RUN, UNREACHABLE, Blocker, Effect
+from ..model.facts import Facts, Node
+from ..model.outcome import UNCORDON, WORK, Outcome, Turn
+from ..model.work import Request, WorkKind
+from ..remote.stops import Stop
+from ..stages.baseline import record_baseline, record_start
+from ..stages.context import Context, raise_blocker
+from ..stages.drain import abort_if_pool_stopped, drain_host, keep_out
+from ..stages.patch import (
+    RequestProgress,
+    check_updates,
+    describe_waiting_kernel,
+    finish_request,
+    patch_host,
+    record_request,
+    require_causes_gone,
+)
+from ..stages.pause import await_idle, pause_clients
+from ..stages.reboot import REBOOT_AGAIN, apply_awaited_units, reboot_host, report_unconverged
+from ..stages.release import Returned, hand_over, release_unchanged, return_to_service
+from ..stages.verify import require_recovery, verify_host
+
+
+def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
+    """Take the host through its turn."""
+    if error := context.start.probe_error:
+        effect = Effect.SKIP if turn == WORK else Effect.STOP_POOL
+        return Outcome(Blocker(UNREACHABLE, effect, error), is_unavailable=True)
+    if turn != WORK:
+        return _finish_earlier_run(context, decision, turn)
+    try:
+        raise_blocker(decision.blocker)
+        driver_update = check_updates(context)
+        context.require(Moment.DISRUPTION)
+    except Stop as stop:
+        return _leave_untouched(context, decision, stop.blocker)
+
+    try:
+        rejected_pods = drain_host(context)
+        record_start(context, context.work.reboot.units)
+        record_baseline(context, context.start.stored.applied)
+        if context.work.reboot.pauses_clients:
+            _await_go_ahead(context)
+            pause_clients(context)
+        progress = record_request(context)
+        facts = _await_go_ahead(context)
+    except Stop as stop:
+        return _end_drain(context, stop.blocker, stop.jobs)
+
+    try:
+        if WorkKind.PATCH in context.work.kinds:
+            progress = patch_host(context, facts, driver_update)
+            facts = await_idle(context)
+        reboot_host(context, facts, _purpose(progress.record, facts))
+        return _verify_and_return(context, turn, progress, rejected_pods)
+    except Stop as stop:
+        keep_out(context)  # someone may have returned it to service meanwhile
+        return _failed(context, stop.blocker, is_cordoned=context.cordons, is_drained=context.drains_slurm)
+
+
+def _await_go_ahead(context: Context) -> Facts:
+    """Return fresh facts of the drained host, or raise Stop unless its reboot is still due and may begin."""
+    facts = await_idle(context, waits=context.options.drain.evicts or context.work.reboot.awaits_workloads)
+    context.require(Moment.RECHECK, facts)
+    abort_if_pool_stopped(context)
+    return facts
+
+
+def _purpose(record: PatchRecord | None, facts: Facts) -> str:
+    """Return the request that a reboot is for, or "" if it is for the host's units."""
+    if record is None or facts.boot.reasons:
+        return ""
+    return record.request or "maintenance"
+
+
+def _finish_earlier_run(context: Context, decision: Decision, turn: Turn) -> Outcome:
+    """Verify and return a host that an earlier run has left out of service, without a reboot."""
+    start = context.start
+    needs_verification = context.work.leftovers.needs_verification
+    is_blocked = decision.is_due or (decision.stays_unavailable and not needs_verification)
+    was_only_drained = not needs_verification and (start.maintenance.waiting or not decision.unavailable)
+    if turn == UNCORDON and (is_blocked or was_only_drained):
+        return _leave_untouched(context, decision, None)
+    if is_blocked:
+        blocker = Blocker(NEEDS_OTHER_RUN, Effect.SKIP, "The host needs another reboot. Run the playbook again.")
+        if decision.blocker and not decision.is_ready:
+            blocker = decision.blocker.with_effect(Effect.SKIP)
+        return _leave_untouched(context, decision, blocker)
+    try:
+        progress = RequestProgress(context.work.reboot.open_record, start.boot.waiting_kernel)
+        return _verify_and_return(context, turn, progress, rejected_before=())
+    except Stop as stop:
+        blocker = stop.blocker
+        if start.nvidia.driver.has_mismatch:  # an update has come since the boot that was to be verified
+            blocker = blocker.after_run(REBOOT_AGAIN)
+        return _failed(context, blocker, is_cordoned=(start.node or Node()).cordoned_by == "us", is_drained=False)
+
+
+def _verify_and_return(
+    context: Context, turn: Turn, progress: RequestProgress, rejected_before: Sequence[str]
+) -> Outcome:
+    """Return the outcome of a host that has rebooted. Raises Stop unless it passes its verification."""
+    start = context.start
+    earlier = start.maintenance
+    if earlier.needs_recovery and earlier.begun_by != REBOOT:
+        require_recovery(context, "reboot")
+    if earlier.has_partial_change:
+        return _hand_over_to_rollout(context, progress.record)
+    if (
+        turn != WORK and start.has_unverified_boot and context.work.reboot.pauses_clients
+    ):  # a busy GPU would not be tested
+        context.require(Moment.DISRUPTION)
+        pause_clients(context)
+
+    after = apply_awaited_units(context, may_reboot=turn == WORK)
+    condition = verify_host(context, units=after.units)
+    next_run = report_unconverged(context, after.plan)
+    if progress.record:
+        require_causes_gone(context, progress.record)
+        finish_request(context.host, progress.record)
+    returned = return_to_service(context, condition, has_verified_reboot=bool(awaited_units(start)))
+
+    outcome = _outcome_of_return(returned, progress, context.work.reboot.request, next_run)
+    has_rebooted = turn == WORK or start.boot.rebooted_for or start.has_unverified_boot
+    lost_pods = [pod for pod in returned.rejected_pods if pod not in rejected_before]
+    return _with_lost_pods(outcome, lost_pods) if has_rebooted and lost_pods else outcome
+
+
+def _outcome_of_return(
+    returned: Returned, progress: RequestProgress, request: Request, next_run: NextRun | None
+) -> Outcome:
+    if returned.failure is None:
+        return Outcome(
+            is_unavailable=returned.stays_out,
+            next_run=next_run,
+            condition=returned.condition,
+            waiting_kernel=describe_waiting_kernel(progress, request),
+        )
+    failure = returned.failure.after_run(next_run)
+    if progress.record or request.is_given:  # an update that breaks the kubelet would break the next host's too
+        return Outcome(failure.with_effect(Effect.STOP_POOL), is_unavailable=True)
+    return Outcome(failure.with_effect(Effect.FAIL), is_unavailable=True, is_verified=True)
+
+
+def _with_lost_pods(outcome: Outcome, pods: list[str]) -> Outcome:
+    message = (
+        f"The host rebooted, but its kubelet failed {', '.join(pods)} with UnexpectedAdmissionError, because a "
+        "device plugin was not ready. Delete or recreate those pods, and set bcd_reboot_drain=true."
+    )
+    blocker = Blocker("PodsRejected", Effect.STOP_POOL, message).followed_by(outcome.blocker or "")
+    return outcome._replace(blocker=blocker, is_verified=False)
+
+
+def _hand_over_to_rollout(context: Context, record: PatchRecord | None) -> Outcome:
+    if record and record.phase == PATCHED:  # unverified, so the next host must not become a second canary
+        return hand_over(context, "It was rebooted.", Effect.STOP_POOL)
+    if record:
+        finish_request(context.host, record)
+    return hand_over(context, "It was rebooted.")
+
+
+def _leave_untouched(context: Context, decision: Decision, blocker: Blocker | None) -> Outcome:
+    """End a turn before its drain. An earlier run's drain ends too, if it may."""
+    may_release = context.work.leftovers.needs_release and not decision.stays_unavailable
+    if may_release or Need.PATCH in context.start.maintenance.needs:
+        return _end_drain(context, blocker)
+    return Outcome(blocker, is_unavailable=bool(decision.unavailable))
+
+
+def _end_drain(context: Context, blocker: Blocker | None, jobs: str = "") -> Outcome:
+    """Return a host that this run has not rebooted to service, unless an earlier run has left it unverified."""
+    earlier = context.start.maintenance
+    if Need.PATCH in earlier.needs:
+        keep_out(context)
+        return Outcome(unfinished_patch(blocker), is_unavailable=True)
+    if context.start.has_unverified_boot or earlier.begun_by == RESET:
+        keep_out(context)
+        return Outcome(blocker, is_unavailable=True)
+    return release_unchanged(context, blocker, jobs)
+
+
+def _failed(context: Context, cause: Blocker, *, is_cordoned: bool, is_drained: bool) -> Outcome:
+    """Return the outcome of a changed host. A GPU that has kept its old fault says nothing about the pool."""
+    failure = cause.with_effect(Effect.FAIL if cause.code == GPU_STILL_UNHEALTHY else Effect.STOP_POOL)
+    if is_cordoned and context.start.node:
+        failure = failure.followed_by(f"Node {context.start.node.name} stays cordoned until a run verifies the host.")
+    if is_drained:
+        failure = failure.followed_by("Its Slurm node stays drained until a run verifies the host.")
+    return Outcome(failure, is_unavailable=True)

@@ -1,0 +1,92 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""One host's GPU reset: drain it, reset, verify and return it. A GPU that stays unhealthy does not stop the pool."""
+
+from __future__ import annotations
+
+from ....module_utils.system.maintenance_state import RESET
+from ..decide.decision import Decision
+from ..decide.situation import Moment
+from ..decide.work.reset import may_reboot_for_reset
+from ..model.blocker import Blocker, Effect
+from ..model.facts import Facts
+from ..model.outcome import UNCORDON, Outcome, Turn
+from ..model.results import Result
+from ..model.work import WorkKind
+from ..remote.stops import Stop
+from ..stages.baseline import record_baseline, record_start
+from ..stages.context import Context, raise_blocker
+from ..stages.drain import drain_host, keep_out
+from ..stages.pause import await_idle, pause_idle_host
+from ..stages.release import hand_over, release_unchanged, return_to_service
+from ..stages.reset import give_up_gpu, is_gpu_failure, reset_and_verify
+
+
+def run_reset(context: Context, decision: Decision, turn: Turn) -> Outcome:
+    """Take the host through its turn."""
+    if turn == UNCORDON and context.work.leftovers.needs_release:
+        return release_unchanged(context, None)
+    try:
+        raise_blocker(decision.blocker)
+        context.require(Moment.DISRUPTION)
+    except Stop as stop:
+        effect = Effect.FAIL if stop.blocker.effect.is_failure else Effect.SKIP
+        return Outcome(stop.blocker.with_effect(effect), is_unavailable=bool(decision.unavailable))
+
+    try:
+        record_start(context, context.work.reset.gpus)
+        drain_host(context)
+        record_baseline(context, context.start.stored.applied)
+        facts = pause_idle_host(context, await_idle(context))
+        condition = _recover(context, facts)
+    except Stop as stop:
+        if stop.is_changed:
+            return _keep_unverified(context, stop.blocker.with_effect(Effect.FAIL))
+        if context.start.maintenance.begun_by:
+            return _keep_unverified(context, stop.blocker)
+        return release_unchanged(context, stop.blocker, stop.jobs)
+
+    if condition is None:
+        return hand_over(context, "Its GPUs were reset.")
+    returned = return_to_service(context, condition)
+    if returned.failure:
+        return _keep_unverified(context, returned.failure.with_effect(Effect.FAIL))
+    return Outcome(is_unavailable=returned.stays_out)
+
+
+def _recover(context: Context, facts: Facts) -> Result | None:
+    """Reset and verify. With allow_reboot, a GPU that stays unhealthy gets one reboot, and is then given up."""
+    try:
+        return reset_and_verify(context, facts)
+    except Stop as stop:
+        if not (may_reboot_for_reset(context.options) and is_gpu_failure(context, stop)):
+            raise
+        if _has_had_reboot(context):
+            raise Stop(stop.blocker.followed_by(give_up_gpu(context)), is_changed=stop.is_changed) from None
+        context = context.with_work(context.work.with_reboot())
+        return _recover(context, _free_all_gpus(context, stop))
+
+
+def _has_had_reboot(context: Context) -> bool:
+    earlier = context.start.maintenance
+    in_earlier_run = earlier.begun_by == RESET and earlier.has_rebooted and not context.options.boot.again
+    return in_earlier_run or WorkKind.RESET_BY_REBOOT in context.work.kinds
+
+
+def _free_all_gpus(context: Context, failure: Stop) -> Facts:
+    """Return facts by which the host may reboot after its failed reset. Raises Stop."""
+    context.host.say(f"The reset did not help: {failure.blocker.message}")
+    try:
+        context.require(Moment.ESCALATION)
+        facts = pause_idle_host(context, await_idle(context))
+        context.require(Moment.REBOOT, facts)
+    except Stop as stop:
+        blocker = failure.blocker.followed_by(stop.blocker.quoted("The host cannot be rebooted: "))
+        raise Stop(blocker.with_effect(Effect.FAIL), is_changed=failure.is_changed) from None
+    return facts
+
+
+def _keep_unverified(context: Context, blocker: Blocker) -> Outcome:
+    keep_out(context)
+    return Outcome(blocker, is_unavailable=True, remains="It stays out of service until a run verifies it.")

@@ -1,0 +1,169 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Record a requested reboot on the host, and run the patch that comes before it."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from ....module_utils.engine.unit_names import NVIDIA_DRIVER
+from ....module_utils.system.boot.reboot_causes import KERNEL
+from ....module_utils.system.maintenance_state import IF_NEEDED, REBOOT, ROLLOUT, NextRun
+from ....module_utils.system.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
+from ...sentences import sentences
+from ..decide.situation import Moment
+from ..decide.work.reboot import DRIVER_CAUSE, HEALTH_CAUSE, reboot_causes
+from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect
+from ..model.facts import Facts
+from ..model.work import Request, WorkKind
+from ..remote.host import RemoteHost
+from ..remote.stops import Stop, stop_if
+from .assess import plan_units
+from .context import Context
+from .pause import pause_clients
+from .reboot import REBOOT_AGAIN, STILL_DUE
+
+REMEMBERED_REQUESTS = 20
+NO_MODULE_YET = (
+    "No driver that the settings allow has a prebuilt module for the newest kernel. If version is set, roll out a "
+    "newer one with allowNewKernel: true. Otherwise try again once the repositories have the module."
+)
+
+
+class RequestProgress(NamedTuple):
+    """The record of the request in progress, if any, and the kernel that bcd's lock keeps back."""
+
+    record: PatchRecord | None
+    waiting_kernel: str
+
+
+def check_updates(context: Context) -> str:
+    """Raise Stop unless the requested updates can be installed. Return the description of the driver's, or ""."""
+    if WorkKind.PATCH not in context.work.kinds:
+        return ""
+    reboot = context.work.reboot
+    driver_update = ""
+    if reboot.request.updates_driver:
+        try:
+            driver_update = context.host.update_driver(only_checks=True)
+        except Stop as stop:
+            raise Stop(stop.blocker.after_run(_run_before_driver_update(context))) from None
+    if reboot.request.updates_system:
+        try:
+            context.host.update_system(only_checks=True)
+        except Stop as stop:
+            if reboot.open_record or not _is_sick(context.start):
+                raise
+            only_reboot = NextRun(REBOOT, [IF_NEEDED, "bcd_reboot_request=", "bcd_reboot_update_system=false"])
+            raise Stop(stop.blocker.after_run(only_reboot)) from None
+    return driver_update
+
+
+def _is_sick(facts: Facts) -> bool:
+    """Return whether the GPUs need the reboot, which must not wait for an update."""
+    causes = reboot_causes(facts)
+    return bool(facts.maintenance.recovery_action) or HEALTH_CAUSE in causes or DRIVER_CAUSE in causes
+
+
+def _run_before_driver_update(context: Context) -> NextRun | None:
+    """Return the reboot of a sick host, or the rollout of a driver that the host has accepted and lacks."""
+    if _is_sick(context.start):
+        return NextRun(REBOOT, [IF_NEEDED, "bcd_reboot_update_driver=false"])
+    plan = plan_units(context.host, [], has_section=False)
+    return NextRun(ROLLOUT) if NVIDIA_DRIVER in plan.get("unconverged", ()) else None
+
+
+def record_request(context: Context) -> RequestProgress:
+    """Record a requested reboot without a patch. A patch is recorded only when it begins. Raises Stop."""
+    record = context.work.reboot.open_record
+    if WorkKind.REQUESTED_REBOOT in context.work.kinds and WorkKind.PATCH not in context.work.kinds:
+        record = _new_record(context)
+        context.host.save_patch(record)
+    return RequestProgress(record, context.start.boot.waiting_kernel)
+
+
+def patch_host(context: Context, facts: Facts, driver_update: str) -> RequestProgress:
+    """Run the updates and the site's tasks on a host that is idle by these facts. Raises Stop unless it can boot."""
+    host = context.host
+    context.losses.expect(job for job in facts.users.work if not job.is_in_login)  # an update may restart its services
+    record = _new_record(context)._replace(phase=PATCHING)
+    if (
+        context.work.reboot.request.is_given or context.start.stored.patch.phase != PATCHING
+    ):  # giving a patch up may fail too
+        host.save_patch(record)
+    if driver_update:  # first, because the old driver may not build for the new kernel
+        host.say(driver_update)
+        host.update_driver(only_checks=False)
+    _update_system(context)
+
+    pause_clients(context)  # an upgraded package may have started one
+    facts = context.probe(health=True)
+    context.require(Moment.PATCHED, facts)
+    record = record._replace(phase=PATCHED, boot_id=facts.boot.id, causes=_causes_to_remove(context, facts))
+    host.save_patch(record)
+    return RequestProgress(record, facts.boot.waiting_kernel)
+
+
+def _update_system(context: Context) -> None:
+    """Run the shipped update and the site's tasks. The Stop of a failure also names the damage to the next boot."""
+    host = context.host
+    request = context.work.reboot.request
+    try:
+        if request.updates_system:
+            host.say("Updating the system")
+            host.say(host.update_system(only_checks=False))
+        host.run_tasks("patch", request.tasks, prefix="Your patch tasks failed: ")
+    except Stop as stop:
+        boot = context.probe().boot.next
+        problems = boot.menu_problems or boot.problems  # a kernel that failed to install is not in the menu yet
+        raise Stop(stop.blocker.followed_by(*problems.values())) from None
+
+
+def _new_record(context: Context) -> PatchRecord:
+    """Return the record with which a requested reboot begins or resumes."""
+    start = context.start
+    reboot = context.work.reboot
+    record = reboot.open_record or PatchRecord(UNPATCHED, driver=start.nvidia.driver.loaded or "")
+    record = reboot.request.written_into(record)
+    return record._replace(
+        boot_id=start.boot.id, causes=_causes_to_remove(context, start), finished=start.stored.patch.finished
+    )
+
+
+def _causes_to_remove(context: Context, facts: Facts) -> list[str]:
+    """Return the causes that must be gone after the reboot. A system's marker never outlasts one."""
+    is_checked = {
+        KERNEL: True,
+        DRIVER_CAUSE: not context.options.boot.without_driver,
+        HEALTH_CAUSE: context.work.reboot.request.if_needed,
+    }
+    return [cause for cause in reboot_causes(facts) if is_checked.get(cause)]
+
+
+def require_causes_gone(context: Context, record: PatchRecord) -> None:
+    """Raise Stop unless the reboot has removed the causes that it was requested for."""
+    if not record.causes:
+        return
+    facts = context.probe(health=True)
+    stop_if(facts.probe_error, UNREACHABLE)
+    left = {cause: text for cause, text in reboot_causes(facts).items() if cause in record.causes}
+    if list(left) == [HEALTH_CAUSE]:
+        message = f"The reboot did not recover the GPU: {left[HEALTH_CAUSE]}"
+        raise Stop(Blocker(GPU_STILL_UNHEALTHY, Effect.FAIL, message).after_run(REBOOT_AGAIN))
+    if KERNEL in left:
+        left[KERNEL] += " Check which boot loader and entry the host uses."
+    stop_if(sentences(*left.values()), "RebootIneffective", prefix=STILL_DUE)
+
+
+def finish_request(host: RemoteHost, record: PatchRecord) -> None:
+    """Record that the host has had its request. Raises Stop."""
+    names = [name for name in dict.fromkeys((*record.finished, record.request)) if name]
+    host.save_patch(PatchRecord(finished=names[-REMEMBERED_REQUESTS:]))
+
+
+def describe_waiting_kernel(progress: RequestProgress, request: Request) -> str:
+    """Say why a requested reboot has not brought the newest kernel, or return ""."""
+    if not (progress.record and progress.waiting_kernel):
+        return ""
+    return NO_MODULE_YET if request.updates_driver else progress.waiting_kernel

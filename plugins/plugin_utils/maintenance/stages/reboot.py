@@ -1,0 +1,121 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Reboot a host, and check that its units have what they waited for."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from ....module_utils.app.run.summary import reboot_reasons
+from ....module_utils.engine.results import UnitResult
+from ....module_utils.system import rollout_record as phases
+from ....module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, RETRY, ROLLOUT, NextRun
+from ..decide.situation import Moment
+from ..decide.work.plans import is_disruptive
+from ..decide.work.reboot import awaited_units
+from ..model.blocker import Blocker, Effect, Remedy
+from ..model.facts import Facts
+from ..model.pause_plan import all_jobs
+from ..model.results import NO_ANSWER, Result, problem_of
+from ..remote.stops import Stop, stop_if
+from .assess import plan_units
+from .context import Context
+from .pause import await_idle, note_clients, pause_clients
+from .restore import require_restored, restore_units
+
+STILL_DUE = "The host rebooted, but still needs a reboot: "
+NOT_VERIFIABLE = "Cannot verify the reboot: "
+REBOOT_AGAIN = NextRun(REBOOT, [IF_NEEDED, AGAIN])  # without those, a run only verifies the host
+
+
+def reboot_host(context: Context, facts: Facts, purpose: str = "") -> None:
+    """Reboot a host that is idle by these facts, for a purpose or else for its waiting units. Raises Stop."""
+    host = context.host
+    context.require(Moment.REBOOT, facts)
+    purpose = purpose or ", ".join(facts.boot.reasons or facts.boot.rebooted_for)
+    context.losses.expect(all_jobs(facts))
+    host.say(f"Rebooting for {purpose}")
+    stop_if(problem_of(host.reboot(f"Rebooted for {purpose}", context.options.boot.reboot_timeout)), "RebootFailed")
+    after = context.probe()
+    if not after.is_probed:
+        stop_if(after.failure or NO_ANSWER, "RebootFailed", prefix="Cannot probe the host after the reboot: ")
+    if after.boot.id in ("", facts.boot.id):
+        stop_if(f"The host did not reboot: its boot ID is still {facts.boot.id}. Check its console.", "RebootFailed")
+    if context.pause.is_active:  # the boot may have started a client that was down before
+        note_clients(context, after)
+        pause_clients(context, context.options.verification.ready_timeout)
+
+
+class AfterReboot(NamedTuple):
+    """The units that were changed by a reboot, and the plan of all units afterwards."""
+
+    units: list[str]
+    plan: Result
+
+
+def apply_awaited_units(context: Context, *, may_reboot: bool) -> AfterReboot:
+    """Apply the units that waited for the reboot, and restore the others. Raises Stop unless that has worked."""
+    awaited = awaited_units(context.start)
+    context.host.say("Applying the units that waited, and verifying")
+    restored = restore_units(context, context.start.stored.applied, awaited)
+    later = sorted(reboot_reasons(restored.reapplied))
+    remedy = Remedy()
+    if later and set(later).isdisjoint(awaited):  # they first needed the new driver, as ECC does
+        if may_reboot:
+            reboot_host(context, await_idle(context), ", ".join(later))
+            restored = restore_units(context, context.start.stored.applied, awaited)
+        else:
+            remedy = Remedy(first_run=REBOOT_AGAIN)
+    require_restored(context, restored)
+
+    plan = plan_units(context.host, awaited, has_section=context.options.section.is_given)
+    if "section" not in plan:
+        stop_if(problem_of(plan) or "No plan.", "VerificationFailed", prefix=NOT_VERIFIABLE)
+    if reasons := _reboots_still_needed(plan, restored.reapplied, awaited):
+        raise Stop(Blocker("RebootIneffective", Effect.FAIL, STILL_DUE + reasons, remedy))
+    stop_if(_plan_errors(plan, awaited), "VerificationFailed", prefix=NOT_VERIFIABLE)
+    stop_if(restored.reapply_problem, "RestoreFailed", prefix="Cannot apply the units that waited on the reboot: ")
+    changed = [unit["unit"] for unit in restored.reapplied] if awaited else []  # a patch alone intends no loss
+    return AfterReboot(changed, plan)
+
+
+def _reboots_still_needed(plan: Result, reapplied: Sequence[UnitResult], awaited: list[str]) -> str:
+    """Return the reasons for a reboot in the plan, and in the pass for the units that the plan lacks, or ""."""
+    # The reboot that a plan predicts for a setting which was never applied is not this one.
+    doubtful = set(awaited) - {unit["unit"] for unit in reapplied if _needs_no_reboot(unit)}
+    planned = [unit for unit in plan["units"] if unit["unit"] in doubtful or not unit["steps"]]
+    listed = [unit["unit"] for unit in plan["units"] if not unit.get("absent")]
+    unlisted = [unit for unit in reapplied if unit["unit"] not in listed]
+    return " ".join((*reboot_reasons(planned).values(), *reboot_reasons(unlisted).values()))
+
+
+def _needs_no_reboot(unit: Result) -> bool:
+    """Return whether a pass has converged the unit, or has only held its newer settings back for a rollout."""
+    waits = unit.get("pending") or ()
+    return unit.get("state") == "converged" or (bool(waits) and all(wait["reason"] == "HeldBack" for wait in waits))
+
+
+def _plan_errors(plan: Result, units: list[str]) -> str:
+    """Return why the plan does not show whether these units have converged, or ""."""
+    errors = [unit["msg"] for unit in plan["units"] if unit["unit"] in units and "reason" in unit]
+    if units and not errors and plan["section"]["state"] == "FAILED":
+        errors = [plan["section"]["message"]]
+    return " ".join(errors)
+
+
+def report_unconverged(context: Context, plan: Any) -> NextRun | None:
+    """Say whether the verified host has converged, and return the run that it needs otherwise."""
+    if context.needs_of_other_runs:
+        return None
+    units = ", ".join(plan["unconverged"])
+    if not units:
+        context.host.say("No unit needs a reboot any more. All units are converged.")
+        return None
+    run = NextRun("converge", reason=f"Not converged: {units}.")
+    if is_disruptive(plan, plan["units"]) or context.start.stored.is_marked:
+        was_rolled_back = context.start.stored.rollout.phase == phases.ROLLED_BACK
+        run = NextRun(ROLLOUT, [RETRY] if was_rolled_back else [], run.reason)
+    context.host.say(f"No unit needs a reboot any more. Run {run.playbook} for {units}.")
+    return run

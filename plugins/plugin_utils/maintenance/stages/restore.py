@@ -1,0 +1,81 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Have a host apply its own units again after its work. The host decides which of them need that."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from ....module_utils.engine.results import UnitResult
+from ....module_utils.engine.unit_names import GPU_UNITS, MIG_LAYOUT
+from ....module_utils.system.abilities import UNITS
+from ....module_utils.system.unverified import Baseline
+from ...sentences import sentences
+from ..model.blocker import Blocker, Effect
+from ..model.results import Result, problem_of
+from ..model.work import WorkKind
+from ..remote.stops import Stop
+from .context import Context
+
+
+class Restored(NamedTuple):
+    """The result of a restore."""
+
+    reapplied: Sequence[UnitResult] = ()  # the units that waited for the reboot, and their dependents
+    reapply_problem: str = ""
+    lost: str = ""  # describes the other GPU units that stay worse than before the work
+    unconverged: str = ""  # the same for those that do not fail the host
+
+
+def restore_units(context: Context, units: Sequence[str], rebooted_for: Sequence[str] | None = None) -> Restored:
+    """After a reboot, apply the units that it was for. Then restore those of `units` that got worse."""
+    if not units and rebooted_for is None:
+        return Restored()
+    host = context.host
+
+    def attempt() -> Result:
+        result = host.restore(units, rebooted_for, context.options.max_disruption)
+        if result.get("restored"):
+            host.say(f"Applied {', '.join(result['restored'])} again, with the host's own settings")
+        return result
+
+    result = host.poll(attempt, _awaited, context.options.verification.ready_timeout, pause=10)
+    reapplied = result.get("units") or ()
+    problem = problem_of(result) or sentences(*result["not_ready"])
+    if problem and rebooted_for is not None:
+        return Restored(reapplied, reapply_problem=problem)
+    return Restored(reapplied, lost=problem or result.get("lost", ""), unconverged=result.get("unconverged", ""))
+
+
+def _awaited(result: Result) -> str:
+    return str(result["lost"]) if result.get("is_settling") else sentences(*result.get("not_ready", ()))
+
+
+def require_restored(context: Context, restored: Restored) -> None:
+    """Raise Stop if a GPU unit is lost, unless the site accepts that."""
+    options = context.options
+    if restored.lost and UNITS not in options.verification.ignore_lost:
+        accepted = ",".join((*options.verification.ignore_lost, UNITS))
+        advice = f"To accept that, set {options.variable('ignore_lost')}={accepted}."
+        if context.work.kinds & (WorkKind.CHANGE | WorkKind.ROLLBACK) and not options.change.remove_units:
+            advice += (
+                " If the section omits them on purpose, run converge or set bcd_rollout_remove_units=true, which"
+                " removes every unit that the section lacks."
+            )
+        message = sentences(f"Cannot apply the host's other units again: {restored.lost}", advice)
+        raise Stop(Blocker("RestoreFailed", Effect.FAIL, message))
+    if unconverged := sentences(restored.lost, restored.unconverged):
+        context.host.say(f"Not converged: {unconverged}")
+
+
+def require_restorable(baseline: Baseline, undone: Iterable[str]) -> None:
+    """Raise Stop if the change would undo a unit whose settings the host now refuses. A boot restores the layout."""
+    before = baseline.get("units") or {}
+    at_risk = [unit for unit in undone if unit in GPU_UNITS and unit != MIG_LAYOUT]
+    if lost := [unit for unit in at_risk if unit in before and before[unit]["refusal"]]:
+        problem = sentences(*(before[unit]["refusal"] for unit in lost))
+        advice = f"Fix that, or add {', '.join(lost)} to the rollout with settings that fit the host."
+        message = sentences(f"The change would undo settings that cannot be applied again: {problem}", advice)
+        raise Stop(Blocker("RestoreFailed", Effect.SKIP, message))

@@ -1,0 +1,100 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Verify that a host can do all that it could before its work, except what the work intends."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from ....module_utils.system.abilities import Loss, to_abilities
+from ...sentences import sentences
+from ..decide.regressions import (
+    baseline_of,
+    describe_regressions,
+    find_regressions,
+    known_symptoms,
+    read_condition,
+    subjects_of,
+    symptoms,
+)
+from ..decide.work.reset import gpu_ids, pci_address
+from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect
+from ..model.facts import Facts
+from ..model.results import Result
+from ..remote.stops import Stop, stop_if
+from .context import Context
+from .gpu_test import AS_BEFORE, run_gpu_test
+from .pause import restore_clients
+
+
+def verify_host(context: Context, *, units: Collection[str] = (), recovered_gpus: Sequence[str] = ()) -> Result:
+    """Test the host and restore its clients. Return its condition, or raise Stop.
+
+    `units` have changed beside those in the host's record. The `recovered_gpus` must have lost their old symptoms too.
+    """
+    start = context.start
+    checks = context.options.verification
+    ids = tuple(gpu_ids(start.nvidia, recovered_gpus))
+    tolerated = {name for name in known_symptoms(start, start.stored.unverified) if not _concerns(name, ids)}
+    if context.pause.has_mig_manager and _had_mig_devices(context.probe()):  # only it creates them again
+        restore_clients(context)
+        _await_devices(context, tolerated, units)
+    run_gpu_test(context)
+    restore_clients(context)
+    if checks.verify_tasks or checks.resume_tasks:
+        _allow_new_holds(context)
+    context.host.run_tasks("verification", checks.verify_tasks)
+    facts = _await_devices(context, tolerated, units)
+    has_paused = context.pause.has_clients or bool(start.users.paused)
+    context.losses.count(facts, context.options, has_paused_workloads=has_paused and context.work.pause.has_workloads)
+    return read_condition(facts)
+
+
+def require_recovery(context: Context, work: str) -> None:
+    """Raise Stop unless the work, such as "reboot", has made the GPUs healthy."""
+    facts = context.probe(health=True)
+    stop_if(facts.probe_error, UNREACHABLE)
+    if facts.maintenance.recovery_action:
+        findings = sentences(*(finding.message for finding in facts.nvidia.findings or ()))
+        raise Stop(Blocker(GPU_STILL_UNHEALTHY, Effect.FAIL, f"The {work} did not recover the GPU: {findings}"))
+
+
+def _concerns(symptom: str, ids: tuple[str, ...]) -> bool:
+    """Return whether a symptom's name, which begins with a GPU's UUID or address, is that of one of these GPUs."""
+    return symptom.startswith(ids) or pci_address(symptom.partition(" ")[0]) in ids
+
+
+def _had_mig_devices(facts: Facts) -> bool:
+    baseline = baseline_of(facts)
+    return bool(baseline and to_abilities(baseline["abilities"]).mig)
+
+
+def _allow_new_holds(context: Context) -> None:
+    """Let the host bind holds before its return to service, as the site's own tasks may."""
+    if record := context.probe().stored.unverified:
+        context.host.save_unverified({**record, "takes_holds": True})
+
+
+def _await_devices(context: Context, tolerated: Collection[str], units: Collection[str]) -> Facts:
+    """Wait until the host has all that it had, and return its facts. Raises Stop."""
+    options = context.options
+
+    def losses(facts: Facts) -> list[Loss]:
+        if error := facts.probe_error or facts.error("unverified"):
+            return [Loss("", error)]
+        return find_regressions(facts, tolerated, baseline_of(facts), [*subjects_of(facts), *units])
+
+    def awaited(facts: Facts) -> str:
+        if any(f"{finding.pci} {finding.code}" not in tolerated for finding in facts.nvidia.findings or ()):
+            return ""  # no wait ends a finding
+        return sentences(*(loss.message for loss in losses(facts) if loss.kind not in options.verification.ignore_lost))
+
+    facts = context.poll_facts(awaited, options.verification.ready_timeout, health=True)
+    lost = losses(facts)
+    stop_if(describe_regressions(lost, facts, options), "VerificationFailed", prefix="The GPUs are not usable: ")
+    for loss in lost:
+        context.host.say(f"Warning: {loss.message}")
+    if remaining := [text for name, text in symptoms(facts).items() if name in tolerated]:
+        context.host.say(AS_BEFORE + sentences(*dict.fromkeys(remaining)))
+    return facts

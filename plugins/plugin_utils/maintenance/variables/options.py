@@ -1,0 +1,136 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Read and check the variables of a playbook for one host."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
+
+from ....module_utils.errors import Refused
+from ....module_utils.formats.duration import to_seconds
+from ....module_utils.formats.option_names import rename_options
+from ....module_utils.limits import check_verify_options
+from ....module_utils.system.maintenance_state import REBOOT
+from ....modules.gpu_verify import OPTIONS as VERIFY_SPEC
+from ...node_spec.source import read_node_spec
+from ...roles.maintenance_settings import SHARED, ChangeOptions, PatchOptions, Playbook, VerificationOptions
+from ...roles.options import read_choice, read_selected_units
+from ...roles.signed_spec import read_unverified
+from ...roles.units import leaves_units_alone, manages_units, missing_section_error, read_section, units_of_section
+from ...variables import UNSET, InvalidVariable, Variables, is_empty
+from ..model.options import ROLLBACK_SPEC, VERIFY_VARIABLES, Options, Section
+from .settings import read_settings
+from .task_files import has_no_tasks
+
+
+def read_options(variables: Variables, playbook: Playbook = "rollout") -> Options:
+    """Return the host's options, without its section. Raises InvalidVariable."""
+    given = read_settings(variables, playbook)
+    if given.get("keep_draining"):
+        given.setdefault("wait_for_jobs", True)
+    gpu_test = {}
+    if playbook == REBOOT:
+        _settle_reboot_drain(given)
+    else:
+        gpu_test = _verify_options(variables)
+    if gpu_test and VerificationOptions(given).verify_gpus:
+        _check_verify_options(gpu_test)
+    servers = f"bcd_{playbook}_servers"
+    if variables.get(servers) is UNSET:
+        servers = f"{SHARED}servers"
+    return Options(
+        playbook, given, gpu_test=gpu_test, gives_up_patch=_gives_up(PatchOptions(given)), servers_variable=servers
+    )
+
+
+def _gives_up(patch: PatchOptions) -> bool:
+    if patch.request or patch.if_needed or not patch.patch_tasks:
+        return False
+    return has_no_tasks(Path(patch.patch_tasks))
+
+
+def _settle_reboot_drain(given: dict[str, Any]) -> None:
+    """Fold cordon and drain into kubernetes, which they override. A run that spares workloads drains by default."""
+    spares = bool(given.get("if_needed") or given.get("request") or given.get("restart_workloads"))
+    mode = given.get("kubernetes", "drain" if spares else "cordon")
+    cordons = given.pop("cordon", mode != "ignore")
+    given.setdefault("wait_for_jobs", spares and cordons)
+    if given.pop("drain", cordons and mode == "drain"):
+        given["kubernetes"] = "drain"
+    else:
+        given["kubernetes"] = "cordon" if cordons else "ignore"
+
+
+def read_max_disruption(variables: Variables) -> str:
+    """Return the limit of the passes that a playbook runs without the section. Raises InvalidVariable."""
+    return read_choice(variables, "bcd_converge_max_disruption", ("none", "service", "gpu"), "gpu")
+
+
+def read_rollout_section(
+    variables: Variables, change: ChangeOptions, units: Mapping[str, Any] | None = None
+) -> Section:
+    """Return the section in the variables, or one of these `units`. Raises InvalidVariable."""
+    if leaves_units_alone(variables):
+        return Section(is_given=False, only=None if change.remove_units else [])
+    section = read_section(variables) if units is None else {"units": units}
+    if not section:
+        raise missing_section_error(variables)
+    settings = units_of_section(section)
+    only = _or_none(read_selected_units(variables))
+    if not change.remove_units:
+        only = [unit for unit in settings if only is None or unit in only]
+    signed = section.get("signed_spec")
+    rollback = _or_none(variables.get(ROLLBACK_SPEC))
+    return Section(
+        is_given=manages_units(section),
+        settings=settings,
+        only=only,
+        spec=None if signed is None else read_unverified(signed),
+        rollback_spec=None if rollback is None else read_unverified(rollback),
+        rollback_envelope=rollback,
+    )
+
+
+def read_reboot_section(variables: Variables) -> Section:
+    """Return whether the variables have a section for the plan after a reboot. Raises InvalidVariable."""
+    spec = read_node_spec(variables)
+    if spec and spec.is_signed and not spec.host:
+        raise InvalidVariable("The signed NodeSpec has no host section to verify. Sign one that has it.")
+    section = read_section(variables)
+    units_of_section(section)
+    return Section(is_given=bool(section))
+
+
+def _or_none(value: Any) -> Any:
+    return None if value is UNSET else value
+
+
+def _verify_options(variables: Variables) -> dict[str, Any]:
+    given = {}
+    for name, variable in VERIFY_VARIABLES.items():
+        value = variables.get(variable)
+        if value is UNSET or is_empty(value):
+            continue
+        if name.endswith("timeout"):
+            value = to_seconds(value)
+        given[name] = value
+    return given
+
+
+def _check_verify_options(given: Mapping[str, Any]) -> None:
+    """Raise InvalidVariable for options that gpu_verify would refuse, which it could do only after the change."""
+    validated: dict[str, Any] = {}
+    for name, value in given.items():
+        validation = ArgumentSpecValidator({name: VERIFY_SPEC[name]}).validate({name: value})
+        if validation.error_messages:
+            raise InvalidVariable(f"Invalid {VERIFY_VARIABLES[name]}: {validation.error_messages[0]}.")
+        validated.update(validation.validated_parameters)
+    try:
+        check_verify_options(validated)
+    except Refused as error:
+        raise InvalidVariable(rename_options(error.message, VERIFY_VARIABLES, is_message=True)) from None

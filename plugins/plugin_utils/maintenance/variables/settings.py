@@ -1,0 +1,144 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Parse the variables that roles/maintenance_settings.py declares."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from ansible.module_utils.parsing.convert_bool import BOOLEANS, boolean
+
+from ....module_utils.errors import Refused
+from ....module_utils.formats.duration import parse_seconds
+from ....module_utils.formats.gpu_selector import to_selectors
+from ....module_utils.nvidia.gpu import Select, parse_selects
+from ....module_utils.system.abilities import KINDS as LOSSES
+from ...roles.maintenance_settings import SETTINGS, Playbook
+from ...roles.maintenance_settings import Kind as SettingKind
+from ...variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
+from ..model.budget import parse_limit
+from ..model.window import parse_windows
+from .task_files import task_file_problem
+
+NAME = re.compile(r"\w[\w.@:\\-]*")  # of a service or a container
+PATTERN = re.compile(r"([\w.@:\\*?-]|\[!?[\w.-]+\])+")
+REQUEST = re.compile(r"\w[\w.:+-]{0,79}", re.ASCII)
+EMPTY: dict[SettingKind, Any] = {"names": (), "patterns": (), "losses": (), "tasks": "", "request": ""}
+
+
+def read_settings(variables: Variables, playbook: Playbook) -> dict[str, Any]:
+    """Return the options that are set. Raises InvalidVariable, also for a shared variable that has no effect now."""
+    given = {}
+    for setting in SETTINGS:
+        shared = _read(variables, setting.shared_name, setting.kind) if setting.shared_name else UNSET
+        if playbook not in setting.playbooks:
+            continue
+        may_be_empty = playbook == "reboot" and setting.kind in ("flag", "time", "timeout")
+        own = _read(variables, setting.own_name(playbook), setting.kind, may_be_empty=may_be_empty)
+        value = shared if own is UNSET else own
+        if value is not UNSET:
+            given[setting.option] = value
+    return given
+
+
+def _read(variables: Variables, name: str, kind: SettingKind, *, may_be_empty: bool = False) -> Any:
+    """Return a parsed variable or UNSET. An empty list or path is a value, so it overrides the shared one."""
+    if kind == "flag":
+        variables.check_boolean(name)
+    value = variables.get(name)
+    if value is UNSET or (may_be_empty and is_empty(value)):
+        return UNSET
+    if kind in EMPTY and is_empty(value):
+        return EMPTY[kind]
+    try:
+        return PARSERS[kind](value, name)
+    except ValueError as error:
+        raise InvalidVariable(str(error)) from None
+
+
+def _flag(value: Any, name: str) -> bool:
+    if is_empty(value):
+        raise empty_error(name, value, "true or false")
+    return bool(boolean(value))
+
+
+def _kubernetes(value: Any, name: str) -> str:
+    if value not in ("drain", "cordon", "ignore"):
+        raise ValueError(f"Invalid {name} {value}: use drain, cordon or ignore.")
+    return str(value)
+
+
+def _limit(value: Any, name: str) -> str:
+    parse_limit(value, name)
+    return str(value)
+
+
+def _names(value: Any, name: str, form: re.Pattern[str] = NAME, noun: str = "names") -> tuple[str, ...]:
+    """Parse a list of names. The command line and AWX's surveys give it as text."""
+    names = value.replace(",", " ").split() if isinstance(value, str) else value
+    if not isinstance(names, (list, tuple)) or not all(
+        isinstance(item, str) and form.fullmatch(item) for item in names
+    ):
+        raise ValueError(f"Invalid {name} {value!r}: use a list of {noun}, or names separated by commas.")
+    return tuple(dict.fromkeys(map(str, names)))
+
+
+def _losses(value: Any, name: str) -> tuple[str, ...]:
+    losses = _names(value, name)
+    if not set(losses) <= set(LOSSES):
+        raise ValueError(f"Invalid {name} {value!r}: choose from {', '.join(LOSSES)}.")
+    return losses
+
+
+def _request(value: Any, name: str) -> str:
+    """Parse the name of a request. Taken for a name, "false" would reboot every host."""
+    text = str(value)
+    if text.lower() in (*BOOLEANS, "none", "null") or not REQUEST.fullmatch(text):
+        raise ValueError(f"Invalid {name} {value!r}: use a name without spaces, such as 2026-12, or leave it empty.")
+    return text
+
+
+def _selects(value: Any, name: str) -> tuple[Select, ...]:
+    try:
+        selects = parse_selects(to_selectors(value), name) if value or value == 0 else ()
+    except Refused as error:
+        raise ValueError(error.message) from None
+    if not selects:
+        raise ValueError(f"{name} is empty: name the GPUs, or unset it to reset those whose verdict is reset.")
+    return selects
+
+
+def _canary(value: Any, name: str) -> int | str:
+    limit = parse_limit(value, name)
+    return f"{limit.number}%" if limit.percent else limit.number
+
+
+def _task_file(value: Any, name: str) -> str:
+    path = Path(str(value)).absolute()
+    if not path.is_file():
+        raise ValueError(f"Invalid {name} {value!r}: the controller has no file {path}.")
+    if problem := task_file_problem(path):
+        raise ValueError(f"Invalid {name} {value!r}: {problem}.")
+    return str(path)
+
+
+PARSERS: dict[SettingKind, Callable[[Any, str], Any]] = {
+    "flag": _flag,
+    "time": parse_seconds,
+    "timeout": partial(parse_seconds, lowest=1),
+    "limit": _limit,
+    "canary": _canary,
+    "kubernetes": _kubernetes,
+    "names": _names,
+    "patterns": partial(_names, form=PATTERN, noun="names and shell patterns"),
+    "losses": _losses,
+    "tasks": _task_file,
+    "request": _request,
+    "gpus": _selects,
+    "window": parse_windows,
+}

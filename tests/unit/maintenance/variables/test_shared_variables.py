@@ -1,0 +1,89 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""One variable sets an option for rollout, reboot and reset."""
+
+from __future__ import annotations
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.variables.options import read_options
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.next_command import repeat_with_playbook
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import Variables
+from tests.unit.maintenance.support.fleet import Fleet, Run
+
+each_playbook = pytest.mark.parametrize("playbook", ["rollout", "reboot", "reset"])
+
+
+def read(playbook, **variables):
+    return read_options(Variables(variables, None), playbook)
+
+
+@each_playbook
+@pytest.mark.parametrize(
+    ("option", "shared", "own"),
+    [
+        ("max_unavailable", ("10%", "10%"), (3, "3")),
+        ("keep_holds", ("yes", True), ("false", False)),
+        ("slurm_timeout", ("2h", 7200), (0, 0)),
+        ("kubernetes", ("ignore", "ignore"), ("drain", "drain")),
+        ("pause_containers", ("a,b", ("a", "b")), ("", ())),
+    ],
+)
+def test_the_playbooks_own_name_overrides_the_shared_one(playbook, option, shared, own):
+    variables = {f"bcd_maintenance_{option}": shared[0]}
+    assert read(playbook, **variables).given[option] == shared[1]
+    assert read(playbook, **variables, **{f"bcd_{playbook}_{option}": own[0]}).given[option] == own[1]
+
+
+@pytest.mark.parametrize(
+    ("own", "mode"),
+    [
+        ({"bcd_reboot_drain": ""}, "drain"),
+        ({"bcd_reboot_drain": False}, "cordon"),
+        ({"bcd_reboot_cordon": 0}, "ignore"),
+    ],
+)
+def test_the_reboots_switches_override_kubernetes(own, mode):
+    assert read("reboot", bcd_maintenance_kubernetes="drain", **own).drain.kubernetes == mode
+
+
+def run_with(fleet, playbook, **variables):
+    run = Run(fleet, playbook)
+    run.variables.update(variables)
+    fleet.run_together(run)
+    return run
+
+
+@each_playbook
+@pytest.mark.parametrize(
+    ("name", "value", "error"),
+    [
+        ("bcd_maintenance_max_unavailible", 1, "Did you mean bcd_maintenance_max_unavailable?"),
+        ("bcd_maintainance_soak", 1, "Did you mean bcd_maintenance_soak?"),
+        ("bcd_maintenance_rollback", True, "Did you mean bcd_rollout_rollback?"),
+        ("bcd_maintenance_widnow", "Sat", "run with -e bcd_maintenance_widnow=''"),
+        ("bcd_maintenance_soak", "long", "Invalid bcd_maintenance_soak"),
+        ("bcd_maintenance_slurm", None, "bcd_maintenance_slurm is null"),
+    ],
+)
+def test_a_wrong_variable_stops_the_run_before_any_operation(tmp_path, playbook, name, value, error):
+    run = run_with(Fleet(tmp_path), playbook, **{name: value})
+    assert error in run.error
+    assert run.log == []
+
+
+def test_a_sites_own_variable_passes_once_it_is_empty(tmp_path):
+    assert run_with(Fleet(tmp_path), "rollout", bcd_maintenance_responsible_team="").stats["changed"] == ["a0", "a1"]
+
+
+def test_the_shared_dry_run_changes_nothing(tmp_path):
+    run = Fleet(tmp_path).run(bcd_maintenance_dry_run=True)
+    assert run.stats["waves"]
+    assert not run.changed
+
+
+@pytest.mark.parametrize(("other", "kept"), [("reboot", " -e bcd_maintenance_slurm_timeout=60"), ("status", "")])
+def test_another_playbooks_command_has_the_shared_settings_that_it_reads(other, kept):
+    argv = ["ansible-playbook", "bettercompute.bcd.reset", "-e", "bcd_maintenance_slurm_timeout=60"]
+    assert repeat_with_playbook(argv, "reset", other) == f"ansible-playbook bettercompute.bcd.{other}{kept}"

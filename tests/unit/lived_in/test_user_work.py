@@ -151,7 +151,7 @@ def test_the_driver_never_changes_under_a_container_that_the_pause_has_spared(ho
     notebook, run_module, left = host.containers[0], site.run_module, iter(range(jobs, -1, -1))
 
     def work_during_a_pause(name, check, options):
-        if options.get("clients") == "pause" and next(left, 0):
+        if options.get("request") == "pause_clients" and next(left, 0):
             add(host, f"/system.slice/docker-{notebook.id}.scope", "ls")
         result = run_module(name, check, options)
         host.end("ls")

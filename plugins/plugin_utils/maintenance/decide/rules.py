@@ -4,6 +4,9 @@
 """The one table of what keeps a host from its work. The first rule that applies gives the host its blocker.
 
 A check returns its message if the rule applies, or a `Reason` if there is a remedy too. Otherwise it returns "".
+
+The preview applies each effect as it stands. During a turn, the host's sequence has the last word: any blocker fails a
+host that is already changed, a reset stops no pool, and a reboot only skips a host that it cannot reach.
 """
 
 from __future__ import annotations
@@ -25,12 +28,12 @@ class Rule(NamedTuple):
     check: Callable[[Situation], str | Reason]
     kinds: WorkKind  # it applies to work of any of these
     moments: Moment = Moment.BEFORE_DRAIN
-    if_idle: bool = False  # it also applies to a host whose work is not due
+    always: bool = False  # it also applies to a host whose work is not due
 
     def applies(self, work: Work, moment: Moment) -> bool:
         """Return whether the rule is to be checked. After the drain, all work counts as due."""
         is_due = work.is_due or moment not in Moment.BEFORE_DRAIN
-        return bool(self.kinds & work.kinds) and moment in self.moments and (is_due or self.if_idle)
+        return bool(self.kinds & work.kinds) and moment in self.moments and (is_due or self.always)
 
 
 WAIT = Effect.WAIT
@@ -47,40 +50,40 @@ CHANGE_OR_REBOOT = WorkKind.CHANGE | WorkKind.REBOOT
 
 RULES = (
     # Does the host answer, and is it still drained?
-    Rule("Unreachable", STOP_POOL, history.lost_to_earlier_run, CHANGE_OR_REBOOT, if_idle=True),
-    Rule("Unreachable", FAIL, history.unreachable, NEW_WORK, if_idle=True),
-    Rule("Unreachable", SKIP, history.unreachable, ANY_WORK, Moment.OUT_OF_SERVICE | Moment.PATCHED),
-    Rule("SchedulerUnreachable", SKIP, schedulers.lost_node, ANY_WORK, Moment.OUT_OF_SERVICE),
-    Rule("ReturnedToService", SKIP, schedulers.back_in_service, ANY_WORK, Moment.OUT_OF_SERVICE),
+    Rule("Unreachable", STOP_POOL, history.lost_to_earlier_run, CHANGE_OR_REBOOT, always=True),
+    Rule("Unreachable", FAIL, history.unreachable, NEW_WORK, always=True),
+    Rule("Unreachable", SKIP, history.unreachable, ANY_WORK, Moment.CORDONED | Moment.PATCHED),
+    Rule("SchedulerUnreachable", SKIP, schedulers.lost_node, ANY_WORK, Moment.CORDONED),
+    Rule("ReturnedToService", SKIP, schedulers.back_in_service, ANY_WORK, Moment.CORDONED),
     # Has an earlier run failed here?
-    Rule("RollbackSpecMissing", ABORT, section.unsigned_rollback, WorkKind.CHANGE, if_idle=True),
-    Rule("EarlierRolloutFailed", STOP_POOL, history.failed_rollout, WorkKind.CHANGE, if_idle=True),
+    Rule("RollbackSpecMissing", ABORT, section.unsigned_rollback, WorkKind.CHANGE, always=True),
+    Rule("EarlierRolloutFailed", STOP_POOL, history.failed_rollout, WorkKind.CHANGE, always=True),
     Rule("OtherPatchUnfinished", STOP_POOL, history.other_patch, WorkKind.REQUESTED_REBOOT),
     Rule("PatchUnfinished", STOP_POOL, history.missing_patch, WorkKind.REQUESTED_REBOOT),
-    Rule("StateUnreadable", STOP_POOL, history.unreadable_state, NEW_WORK, if_idle=True),
-    Rule("RebootIneffective", STOP_POOL, history.ineffective_reboot, CHANGE_OR_REBOOT, if_idle=True),
+    Rule("StateUnreadable", STOP_POOL, history.unreadable_state, NEW_WORK, always=True),
+    Rule("RebootIneffective", STOP_POOL, history.ineffective_reboot, CHANGE_OR_REBOOT, always=True),
     Rule("GpuStillUnhealthy", FAIL, history.given_up, WorkKind.RESET),
     Rule("NeedsOtherRun", FAIL, history.stuck_reset, WorkKind.RESET),
     # May this run take the host?
-    Rule("HostBroken", FAIL, schedulers.cannot_drain, WorkKind.CHANGE, if_idle=True),
+    Rule("HostBroken", FAIL, schedulers.cannot_drain, WorkKind.CHANGE, always=True),
     Rule("WorkUnknown", FAIL, history.unknown_work, WorkKind.REBOOT),
-    Rule("SchedulerUnreachable", FAIL, schedulers.unknown_node, NEW_WORK, if_idle=True),
-    Rule("NeedsOtherRun", SKIP, history.needs_other_run, NEW_WORK, if_idle=True),
-    Rule("NeedsOtherRun", SKIP, history.sick_while_draining, WorkKind.CHANGE, if_idle=True),
+    Rule("SchedulerUnreachable", FAIL, schedulers.unknown_node, NEW_WORK, always=True),
+    Rule("NeedsOtherRun", SKIP, history.needs_other_run, NEW_WORK, always=True),
+    Rule("NeedsOtherRun", SKIP, history.unhealthy_while_draining, WorkKind.CHANGE, always=True),
     Rule("WorkUnknown", FAIL, history.unknown_work, WorkKind.RESET),
     Rule("DriverMismatch", FAIL, reset.mismatch, WorkKind.RESET),
-    Rule("ShuttingDown", SKIP, schedulers.shutting_down, NEW_WORK, if_idle=True),
-    Rule("SchedulerUnreachable", SKIP, schedulers.unknown_slurm_node, NEW_WORK, if_idle=True),
-    Rule("TakenOutByOthers", SKIP, schedulers.foreign_drain, NEW_WORK, if_idle=True),
-    Rule("TakenOutByOthers", SKIP, schedulers.foreign_cordon, NEW_WORK, if_idle=True),
-    Rule("OutOfService", SKIP, schedulers.out_of_service, WorkKind.CHANGE, if_idle=True),
+    Rule("ShuttingDown", SKIP, schedulers.shutting_down, NEW_WORK, always=True),
+    Rule("SchedulerUnreachable", SKIP, schedulers.unknown_slurm_node, NEW_WORK, always=True),
+    Rule("TakenOutByOthers", SKIP, schedulers.foreign_drain, NEW_WORK, always=True),
+    Rule("TakenOutByOthers", SKIP, schedulers.foreign_cordon, NEW_WORK, always=True),
+    Rule("OutOfService", SKIP, schedulers.out_of_service, WorkKind.CHANGE, always=True),
     # A change: can its section be applied?
-    Rule("HostBroken", FAIL, section.broken_host, WorkKind.PLANNED_CHANGE, if_idle=True),
-    Rule("InvalidInput", ABORT, section.refused, WorkKind.PLANNED_CHANGE, if_idle=True),
-    Rule("InvalidInput", ABORT, section.out_of_scope, WorkKind.PLANNED_CHANGE, if_idle=True),
+    Rule("HostBroken", FAIL, section.broken_host, WorkKind.PLANNED_CHANGE, always=True),
+    Rule("InvalidInput", ABORT, section.refused, WorkKind.PLANNED_CHANGE, always=True),
+    Rule("InvalidInput", ABORT, section.out_of_scope, WorkKind.PLANNED_CHANGE, always=True),
     Rule("RollbackSpecMissing", ABORT, section.unsigned_way_back, WorkKind.PLANNED_CHANGE),
     Rule("HeldBack", SKIP, section.held_back, WorkKind.PLANNED_CHANGE),
-    Rule("NoLongerDue", SKIP, section.nothing_to_do, WorkKind.CHANGE, Moment.START, if_idle=True),
+    Rule("NoLongerDue", SKIP, section.nothing_to_do, WorkKind.CHANGE, Moment.START, always=True),
     # A change: would the drain be of use?
     Rule("DriverMismatch", SKIP, change.hidden_conflict, WorkKind.DRAINED_CHANGE),
     Rule("DevicesWouldBeLost", SKIP, change.lost_mps, WorkKind.DRAINED_CHANGE),
@@ -110,7 +113,7 @@ RULES = (
     Rule("TakenOutByOthers", SKIP, schedulers.foreign_drain, WorkKind.REBOOT, Moment.RECHECK),
     Rule("TakenOutByOthers", SKIP, schedulers.foreign_cordon, WorkKind.REBOOT, Moment.RECHECK),
     Rule("ReturnedToService", SKIP, schedulers.refilled_slurm_node, WorkKind.REBOOT, Moment.RECHECK),
-    Rule("NoLongerDue", SKIP, reboot.nothing_to_do, WorkKind.REBOOT, Moment.START | Moment.RECHECK, if_idle=True),
+    Rule("NoLongerDue", SKIP, reboot.nothing_to_do, WorkKind.REBOOT, Moment.START | Moment.RECHECK, always=True),
     # A reboot: would anything be lost?
     Rule("DevicesHeld", SKIP, reboot.owners, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED),
     Rule("NextBootBroken", FAIL, boot.unrepaired_boot, WorkKind.REBOOT, Moment.BEFORE_EVICTION),
@@ -124,10 +127,10 @@ RULES = (
     Rule("NextBootBroken", SKIP, boot.broken_boot, WorkKind.RESET_BY_REBOOT, Moment.BEFORE_EVICTION),
     Rule("DevicesWouldBeLost", SKIP, boot.lost_mig_devices, WorkKind.RESET_BY_REBOOT, Moment.BEFORE_EVICTION),
     Rule("DevicesWouldBeLost", FAIL, boot.lost_mig_devices, WorkKind.RESET_BY_REBOOT, Moment.ESCALATION),
-    Rule("DevicesHeld", SKIP, reset.lasting_owners, WorkKind.RESET, Moment.BEFORE_EVICTION, if_idle=True),
-    Rule("GpuInUse", SKIP, reset.lasting_users, WorkKind.RESET, Moment.BEFORE_EVICTION, if_idle=True),
+    Rule("DevicesHeld", SKIP, reset.lasting_owners, WorkKind.RESET, Moment.BEFORE_EVICTION, always=True),
+    Rule("GpuInUse", SKIP, reset.lasting_users, WorkKind.RESET, Moment.BEFORE_EVICTION, always=True),
     Rule("GpuInUse", SKIP, reset.remaining_users, WorkKind.RESET, Moment.DRAINED),
-    Rule("NoLongerDue", SKIP, reset.nothing_to_do, WorkKind.RESET, Moment.START, if_idle=True),
+    Rule("NoLongerDue", SKIP, reset.nothing_to_do, WorkKind.RESET, Moment.START, always=True),
     Rule("HeldBack", FAIL, reset.held_back, WorkKind.RESET, Moment.START),
     # Will the host come back?
     Rule("NextBootUnknown", STOP_POOL, boot.unknown_boot, WorkKind.PATCH, Moment.PATCHED),

@@ -30,7 +30,7 @@ class WorkKind(Flag):
     DRAINED_CHANGE = auto()  # the change needs a drain
     DRIVER_RESTART = auto()  # the change reloads the driver, or reboots
     ROLLBACK = auto()
-    REBOOT = auto()
+    REBOOT = auto()  # for its own sake; a change reboots as DRIVER_RESTART, and a reset as RESET_BY_REBOOT
     REQUESTED_REBOOT = auto()  # not only for a waiting unit
     PATCH = auto()  # before the reboot
     RESET = auto()

@@ -45,7 +45,7 @@ class Pool:
     name: str
     turns: dict[str, Turn]  # in the order of the plan
     budget: int
-    room: int  # the budget less the hosts that the run cannot bring back
+    free_budget: int  # the budget less the hosts that the run cannot bring back
     canary: int = 0  # 0 without a canary
     soak: int = 0
     unavailable: dict[str, str] = field(default_factory=dict)
@@ -101,7 +101,7 @@ class Pool:
             self.probing[host] = self.unprobed[:PROBES_AT_ONCE]
             del self.unprobed[:PROBES_AT_ONCE]
             return Admission("probe", hosts=tuple(self.probing[host]))
-        if self._next_in_line() != host or self.probing or len(self.active) >= self.room:
+        if self._next_in_line() != host or self.probing or len(self.active) >= self.free_budget:
             return NOT_YET
         if host not in self.unavailable and len({*self.unavailable, *self.active}) >= self.budget:
             return NOT_YET if self.active else Admission("leave", blocker=self._budget_blocker())
@@ -121,11 +121,11 @@ class Pool:
 
     def _admit_to_wave(self, host: str, now: float) -> Admission:
         passed = self.passed()
-        canary = min(self.canary, self.room)
+        canary = min(self.canary, self.free_budget)
         begun = len(passed) + len(self.active)  # a skipped host gives its place to the next
         if begun >= _places(canary, len(passed)):
             return NOT_YET
-        totals = accumulate(wave_sizes(canary, self.room))
+        totals = accumulate(wave_sizes(canary, self.free_budget))
         wave = next(number for number, total in enumerate(totals, 1) if total > begun)
         if wave > self.wave:
             self.changed_at = self.changed_at or now

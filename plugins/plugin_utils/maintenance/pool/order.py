@@ -12,11 +12,11 @@ from ..model.outcome import WORK, Turn
 from .member import Member
 
 
-def wave_sizes(canary: int, room: int) -> Iterator[int]:
+def wave_sizes(canary: int, free_budget: int) -> Iterator[int]:
     """Yield the size of each wave: from the canary's, doubling up to the budget that is left."""
-    size = canary or room
+    size = canary or free_budget
     while True:
-        size = min(size, room)
+        size = min(size, free_budget)
         yield size
         size *= 2
 

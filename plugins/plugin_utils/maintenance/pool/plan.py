@@ -17,7 +17,7 @@ class PoolPlan:
 
     size: int
     allowed: int
-    room: int  # the budget that is left
+    free_budget: int  # the budget that is left
     unavailable: dict[str, str]  # host -> why
     releasable: list[str]  # the hosts that an earlier run has drained, and not changed
     culprit: str  # the host whose error blocks the pool

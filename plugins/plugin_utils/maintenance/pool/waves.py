@@ -46,19 +46,19 @@ def _add_pool(plan: Plan, name: str, members: list[Member]) -> None:
         of_pool = _budget_used_up(name, lasting, budget, plan.playbook)
 
     turns = _assign_turns(plan, targets, of_pool, allows_exempt=culprit is None)
-    room = budget - len(lasting)
-    if room < 1:  # exempt hosts go one at a time
-        room = 1 if WORK in turns.values() else 0
+    free_budget = budget - len(lasting)
+    if free_budget < 1:  # exempt hosts go one at a time
+        free_budget = 1 if WORK in turns.values() else 0
     canary = _canary_size(targets, len(members))
     plan.pools[name] = PoolPlan(
         size=len(members),
         allowed=budget,
-        room=room,
+        free_budget=free_budget,
         unavailable={member.host: member.unavailable for member in members if member.unavailable},
         releasable=[member.host for member in targets if member.leftovers.needs_release],
         culprit=culprit.host if culprit else "",
         canary=canary,
-        waves=order_waves(targets, turns, wave_sizes(canary, room)),
+        waves=order_waves(targets, turns, wave_sizes(canary, free_budget)),
     )
 
 

@@ -72,7 +72,7 @@ def _describe_waves(plan: Plan) -> list[str]:
     for name, pool in plan.pools.items():
         if pool.waves:
             gone = f", {len(pool.unavailable)} unavailable now" if pool.unavailable else ""
-            budget = f"at most {pool.allowed} unavailable at a time, up to {pool.room} per wave"
+            budget = f"at most {pool.allowed} unavailable at a time, up to {pool.free_budget} per wave"
             lines.append(f"{pool_label(name)}: {number_of_hosts(pool.size)}{gone}, {budget}")
         for number, wave in enumerate(pool.waves, 1):
             members = (host if plan.turns[host] == WORK else f"{host} ({plan.turns[host]})" for host in wave)

@@ -114,7 +114,7 @@ def _failure_advice(plan: Plan, host: str, limit: str, *, blocks_others: bool) -
     advice = "Fix the host and run the playbook again"
     if len(plan.pool_of) > 1:
         advice += f", or exclude this host with --limit {shlex.quote(_limit_without(limit, host))}"
-    if blocks_others and plan.pools[plan.pool_of.get(host, "")].room <= 1:  # it may still be out of service
+    if blocks_others and plan.pools[plan.pool_of.get(host, "")].free_budget <= 1:  # it may still be out of service
         advice += f" and raise bcd_{plan.playbook}_max_unavailable by one"
     return f"{advice}."
 

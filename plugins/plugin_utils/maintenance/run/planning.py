@@ -106,7 +106,7 @@ def _briefing(plan: Plan, entries: list[Entry]) -> Briefing:
 
 def _matters(member: Member, plan: Plan) -> bool:
     """Return whether the host is in the run, stops its pool, or takes the last of its budget."""
-    uses_last_place = bool(member.unavailable) and not plan.pools[member.pool].room
+    uses_last_place = bool(member.unavailable) and not plan.pools[member.pool].free_budget
     return member.is_target or member.stops_pool or uses_last_place
 
 
@@ -127,7 +127,7 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry]) -> Pool:
         name,
         turns,
         planned.allowed,
-        planned.room,
+        planned.free_budget,
         canary=planned.canary,
         soak=max(PoolOptions(entry.options).soak for entry in entries),
         unavailable=dict(planned.unavailable),

@@ -53,14 +53,14 @@ def check_updates(context: Context) -> str:
         try:
             context.host.update_system(only_checks=True)
         except Stop as stop:
-            if reboot.open_record or not _is_sick(context.start):
+            if reboot.open_record or not _is_unhealthy(context.start):
                 raise
             only_reboot = NextRun(REBOOT, [IF_NEEDED, "bcd_reboot_request=", "bcd_reboot_update_system=false"])
             raise Stop(stop.blocker.after_run(only_reboot)) from None
     return driver_update
 
 
-def _is_sick(facts: Facts) -> bool:
+def _is_unhealthy(facts: Facts) -> bool:
     """Return whether the GPUs need the reboot, which must not wait for an update."""
     causes = reboot_causes(facts)
     return bool(facts.maintenance.recovery_action) or HEALTH_CAUSE in causes or DRIVER_CAUSE in causes
@@ -68,7 +68,7 @@ def _is_sick(facts: Facts) -> bool:
 
 def _run_before_driver_update(context: Context) -> NextRun | None:
     """Return the reboot of a sick host, or the rollout of a driver that the host has accepted and lacks."""
-    if _is_sick(context.start):
+    if _is_unhealthy(context.start):
         return NextRun(REBOOT, [IF_NEEDED, "bcd_reboot_update_driver=false"])
     plan = plan_units(context.host, [], has_section=False)
     return NextRun(ROLLOUT) if NVIDIA_DRIVER in plan.get("unconverged", ()) else None

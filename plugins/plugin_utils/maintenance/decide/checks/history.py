@@ -108,7 +108,7 @@ def stuck_reset(situation: Situation) -> str:
     return needs_other_run(situation) if situation.work.reset.is_begun else ""
 
 
-def sick_while_draining(situation: Situation) -> str:
+def unhealthy_while_draining(situation: Situation) -> str:
     """A GPU has become unhealthy while the host waited for its jobs."""
     state = situation.availability.state
     return state.describe() if state.waiting and state.recovery_action else ""

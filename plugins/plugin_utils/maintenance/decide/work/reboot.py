@@ -80,8 +80,10 @@ def _request_for(facts: Facts, options: Options) -> Request:
         updates_driver=patch.update_driver,
     )
     state = facts.maintenance
-    is_sick_in_rollout = state.has_partial_change and state.recovery_action and facts.stored.patch.phase != PATCHING
-    if request.is_given and is_sick_in_rollout:  # it gets only its reboot
+    is_unhealthy_in_rollout = (
+        state.has_partial_change and state.recovery_action and facts.stored.patch.phase != PATCHING
+    )
+    if request.is_given and is_unhealthy_in_rollout:  # it gets only its reboot
         return Request(if_needed=True)
     return request
 

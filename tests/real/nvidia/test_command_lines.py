@@ -24,6 +24,7 @@ USES_SMI = re.compile(r"\bsmi", re.IGNORECASE)
 OPTION = re.compile(r"(?<!\S)--?[A-Za-z][\w-]*")
 # What looks like options of nvidia-smi in the same files, but is not.
 FOREIGN = [
+    *({"-k"}, {"--default-runtime"}),  # modinfo and dockerd
     *({"-d"}, {"-c"}, {"-c", "-t"}),  # the MPS daemon and sh
     *({"--version"}, {"--format", "--device-name-strategy"}, {"--format", "-L"}),  # nvidia-ctk and stat
     *({"-server"}, {"-dkms"}, {"-support"}, {"-me"}),  # suffixes of packages and profiles

@@ -10,7 +10,7 @@ from .....module_utils.system.maintenance_state import GIVEN_UP, RETRY
 from .....module_utils.system.patch_record import PATCHING
 from ....sentences import sentences
 from ...model.work import WorkKind
-from ..situation import Situation
+from ..situation import Moment, Situation
 from ..work.change import has_uncleared_failure
 
 REBOOT_FACTS = ("reboot_required", "reboot_reasons", "rebooted_for")  # from one state file
@@ -29,7 +29,8 @@ def lost_to_earlier_run(situation: Situation) -> str:
     changes_host = WorkKind.CHANGE in situation.work.kinds or (request.is_given and request.has_patch)
     if situation.facts.is_probed or not changes_host:
         return ""
-    return sentences(situation.facts.probe_error, "Restore it, or exclude it with --limit.")
+    advice = "Restore it, or exclude it with --limit." if situation.moment is Moment.PREVIEW else ""
+    return sentences(situation.facts.probe_error, advice)
 
 
 def unreadable_state(situation: Situation) -> str:

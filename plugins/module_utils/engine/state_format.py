@@ -161,6 +161,11 @@ def has_shape(value: Any, shape: Any) -> bool:
     return value is None if shape is None else isinstance(value, shape) and isinstance(value, bool) == (shape is bool)
 
 
+def is_unix_time(seconds: int) -> bool:
+    """Return whether a number can be printed as a date."""
+    return 0 <= seconds < 2**33
+
+
 def _load(text: str) -> dict[str, Any]:
     """Return the JSON object in the text, or {} unless it is one that bcd could have written."""
     try:

@@ -9,10 +9,9 @@ import time
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ..engine.state_format import STATE, Fields, StateFile
+from ..engine.state_format import STATE, Fields, StateFile, is_unix_time
 
 SHAPE = {"playbook": str, "settings": [str], "awaited": str, "since": int}
-LATEST = 2**33  # a Unix time that can still be printed
 
 
 class KeptDrain(NamedTuple):
@@ -36,7 +35,7 @@ def _decode(fields: Fields) -> KeptDrain:
 FILE = StateFile(
     f"{STATE}/kept-drain.json",
     shape=SHAPE,
-    is_valid=lambda fields: 0 <= fields["since"] < LATEST,
+    is_valid=lambda fields: is_unix_time(fields["since"]),
     decode=_decode,
     encode=KeptDrain._asdict,
     if_lost="the drain then counts as that of an interrupted run",

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..engine.host import Host
-from ..engine.state_format import STATE, Fields, StateFile
+from ..engine.state_format import STATE, Fields, StateFile, is_unix_time
 
 PATH = f"{STATE}/patch.json"
 IDLE = "idle"
@@ -20,6 +20,7 @@ PATCHED = "patched"
 PHASES = (IDLE, UNPATCHED, PATCHING, PATCHED)
 SHAPE = {"phase": str, "request": str, "boot_id": str, "driver": str, "causes": [str], "finished": [str]}
 TASKS_SHAPE = {"tasks": (str, None), "updates_driver": (bool, None), "updates_system": (bool, None)}
+DATES_SHAPE = {"finished_at": (int, None), "patched_at": (int, None)}
 PLAIN = re.compile(r"[\w./:+-]+", re.ASCII)  # Ansible would evaluate or split other values of -e
 IF_REMOVED = "the host then repeats a finished bcd_reboot_request, and may return to service half patched"
 
@@ -39,6 +40,18 @@ class PatchRecord(NamedTuple):
     tasks: str = ""
     updates_driver: bool = False
     updates_system: bool = False
+    # Unix times, or 0 if unknown, as in a record of release 1.3.0
+    finished_at: int = 0  # of the last request in `finished`
+    patched_at: int = 0  # of the last verified update or patch tasks
+
+    @property
+    def last_request(self) -> str:
+        """The name of the last finished request, or ""."""
+        return self.finished[-1] if self.finished else ""
+
+    def history(self) -> PatchRecord:
+        """Return the record without its request in progress."""
+        return PatchRecord(finished=self.finished, finished_at=self.finished_at, patched_at=self.patched_at)
 
     def settings(self) -> list[str]:
         """Return NAME=VALUE for each variable that the reboot playbook needs to finish this patch."""
@@ -69,7 +82,13 @@ def _decode(fields: Fields) -> PatchRecord:
         tasks=fields.get("tasks") or "",
         updates_driver=bool(fields.get("updates_driver")),
         updates_system=bool(fields.get("updates_system")),
+        finished_at=fields.get("finished_at") or 0,
+        patched_at=fields.get("patched_at") or 0,
     )
+
+
+def _is_valid(fields: Fields) -> bool:
+    return fields["phase"] in PHASES and all(is_unix_time(fields.get(name) or 0) for name in DATES_SHAPE)
 
 
 def _encode(record: PatchRecord) -> Fields:
@@ -78,8 +97,8 @@ def _encode(record: PatchRecord) -> Fields:
 
 FILE = StateFile(
     PATH,
-    shape={**SHAPE, **TASKS_SHAPE},
-    is_valid=lambda fields: fields["phase"] in PHASES,
+    shape={**SHAPE, **TASKS_SHAPE, **DATES_SHAPE},
+    is_valid=_is_valid,
     decode=_decode,
     encode=_encode,
     if_lost=IF_REMOVED,

@@ -108,7 +108,7 @@ RESIDUE = {
     rf"/etc/kubernetes/|{STATE}/helper-intent.json|/etc/bcd/config.toml command_root": "Each site has its own keys.",
     r"package (linux-|nvidia-firmware-)": "Kernels and Ubuntu's firmware stay until apt's autoremove.",
     rf"{STATE}/(agent.json|health.json|tried.json|events/|package-index)": "They record what has happened.",
-    rf"{STATE}/(patch.json (finished|phase.idle)|rollout.json (returned|phase.(idle|done)))": "That work is over.",
+    rf"{STATE}/(patch.json (finished|patched_at|phase.idle)|rollout.json (returned|phase.(idle|done)))": "That work is over.",
     rf"{STATE}/rollout.json (accepted|driver|clients|pinning|is_retry)": "The next rollout replaces this record.",
     rf"{STATE}/rollout.json (packager|substitute|toolkit)": "So it does these.",
     r"\S+.json (\S*(generation|boot_id|node_id)|since|version)\.|\S+.stamp ": "These are counters, IDs and digests.",

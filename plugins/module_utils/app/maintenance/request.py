@@ -20,7 +20,7 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import StateFile
 from ...errors import BcdError, StepFailed
-from ...system import kept_drain, patch_record, unverified
+from ...system import kept_drain, patch_record, patch_watch, unverified
 from ..run.options import Limit
 from ..run.ownership import OMITTED, save_owners
 from ..run.result import error_result
@@ -126,6 +126,13 @@ def save_unverified(host: Host, record: unverified.Unverified) -> None:
 
 def save_patch(host: Host, record: Fields) -> None:
     patch_record.FILE.save(host, patch_record.PatchRecord(**record))
+    if record["phase"] == patch_record.IDLE:
+        _export_metrics(host)
+
+
+def save_patch_watch(host: Host, watch: Fields) -> None:
+    patch_watch.FILE.save(host, patch_watch.PatchWatch(**watch))
+    _export_metrics(host)
 
 
 def save_return(host: Host, *, has_verified_reboot: bool, ends_kept_drain: bool) -> None:
@@ -157,7 +164,7 @@ def _clear_unverified(host: Host) -> None:
     _remove(host, unverified.FILE)
     patch = patch_record.read_record(host)
     if patch.phase == patch_record.UNPATCHED:
-        patch_record.FILE.save(host, patch_record.PatchRecord(finished=patch.finished))
+        patch_record.FILE.save(host, patch.history())
 
 
 def _export_metrics(host: Host) -> None:
@@ -167,7 +174,7 @@ def _export_metrics(host: Host) -> None:
     export_if_configured(None, host)
 
 
-RECORDS = _by_name(save_unverified, save_patch, save_return, keep_draining, end_kept_drain)
+RECORDS = _by_name(save_unverified, save_patch, save_patch_watch, save_return, keep_draining, end_kept_drain)
 
 
 def save_baseline(host: Host, *, tests_gpus: bool, spared: list[str], units: list[str]) -> Fields:

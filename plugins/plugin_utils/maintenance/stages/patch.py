@@ -88,9 +88,8 @@ def patch_host(context: Context, facts: Facts, driver_update: str) -> RequestPro
     host = context.host
     context.losses.expect(job for job in facts.users.work if not job.is_in_login)  # an update may restart its services
     record = _new_record(context)._replace(phase=PATCHING)
-    if (
-        context.work.reboot.request.is_given or context.start.stored.patch.phase != PATCHING
-    ):  # giving a patch up may fail too
+    gives_up = context.start.stored.patch.phase == PATCHING and not context.work.reboot.request.is_given
+    if not gives_up:  # which may fail too
         host.save_patch(record)
     if driver_update:  # first, because the old driver may not build for the new kernel
         host.say(driver_update)
@@ -101,6 +100,8 @@ def patch_host(context: Context, facts: Facts, driver_update: str) -> RequestPro
     facts = context.probe(health=True)
     context.require(Moment.PATCHED, facts)
     record = record._replace(phase=PATCHED, boot_id=facts.boot.id, causes=_causes_to_remove(context, facts))
+    if context.options.gives_up_patch:  # so that it does not count as the host's last patch
+        record = record._replace(tasks="")
     host.save_patch(record)
     return RequestProgress(record, facts.boot.waiting_kernel)
 
@@ -124,11 +125,10 @@ def _new_record(context: Context) -> PatchRecord:
     """Return the record with which a requested reboot begins or resumes."""
     start = context.start
     reboot = context.work.reboot
-    record = reboot.open_record or PatchRecord(UNPATCHED, driver=start.nvidia.driver.loaded or "")
+    fresh = start.stored.patch.history()._replace(phase=UNPATCHED, driver=start.nvidia.driver.loaded or "")
+    record = reboot.open_record or fresh
     record = reboot.request.written_into(record)
-    return record._replace(
-        boot_id=start.boot.id, causes=_causes_to_remove(context, start), finished=start.stored.patch.finished
-    )
+    return record._replace(boot_id=start.boot.id, causes=_causes_to_remove(context, start))
 
 
 def _causes_to_remove(context: Context, facts: Facts) -> list[str]:
@@ -158,8 +158,14 @@ def require_causes_gone(context: Context, record: PatchRecord) -> None:
 
 def finish_request(host: RemoteHost, record: PatchRecord) -> None:
     """Record that the host has had its request. Raises Stop."""
-    names = [name for name in dict.fromkeys((*record.finished, record.request)) if name]
-    host.save_patch(PatchRecord(finished=names[-REMEMBERED_REQUESTS:]))
+    now = int(host.clock())
+    history = record.history()
+    if record.request and record.request not in record.finished:
+        names = [*record.finished, record.request]
+        history = history._replace(finished=names[-REMEMBERED_REQUESTS:], finished_at=now)
+    if record.phase == PATCHED and (record.tasks or record.updates_system or record.updates_driver):
+        history = history._replace(patched_at=now)
+    host.save_patch(history)
 
 
 def describe_waiting_kernel(progress: RequestProgress, request: Request) -> str:

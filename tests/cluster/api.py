@@ -56,8 +56,9 @@ class Asked(NamedTuple):
 class Failed(Exception):
     """The answer is a failure."""
 
-    def __init__(self, code: int, message: str, reason: str = "") -> None:
+    def __init__(self, code: int, message: str, reason: str = "", causes: tuple[Object, ...] = ()) -> None:
         super().__init__(message)
+        self.causes = causes
         self.code = code
         self.message = message
         self.reason = reason or REASONS.get(code, "")
@@ -117,7 +118,9 @@ def _authenticate(cluster: Cluster, request: Request) -> tuple[str, tuple[str, .
 def failure(fault: Failed, path: str) -> Object:
     """A failure as an object."""
     match = NODE.fullmatch(path)
-    details = {"name": match.group(1), "kind": "nodes"} if match else {}
+    details: Object = {"name": match.group(1), "kind": "nodes"} if match else {}
+    if fault.causes:
+        details["causes"] = fault.causes
     found = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "message": fault.message}
     return {**found, "reason": fault.reason, "details": details, "code": fault.code}
 
@@ -290,10 +293,31 @@ def _pods(cluster: Cluster, asked: Asked, pod: re.Match[str] | None) -> tuple[in
     if found is None or found["spec"]["nodeName"] != asked.node:
         why = f"no relationship found between node '{asked.node}' and this object"
         raise denied(asked, "get", "pods", key[1], why)
-    if pod.group(3) and cluster.faults.eviction:
-        budget = "Cannot evict pod as it would violate the pod's disruption budget."
-        raise Failed(cluster.faults.eviction, budget if cluster.faults.eviction == 429 else "the eviction is denied")
-    if pod.group(3) or asked.method == "DELETE":
+    if pod.group(3):
+        _evict(cluster, key, is_dry_run="dryRun" in asked.query)
+    elif asked.method == "DELETE":
         cluster.delete_pod(*key)
-        return 201, {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
-    return 200, found
+    else:
+        return 200, found
+    return 201, {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
+
+
+def _evict(cluster: Cluster, key: tuple[str, str], is_dry_run: bool) -> None:
+    """Delete the pod and charge its budget, unless this is a dry run. Raises Failed."""
+    violation = "Cannot evict pod as it would violate the pod's disruption budget."
+    if cluster.faults.eviction:
+        raise Failed(cluster.faults.eviction, violation if cluster.faults.eviction == 429 else "the eviction is denied")
+    budgets = {name: budget for name, budget in cluster.budgets.items() if key in budget.pods}
+    if len(budgets) > 1:
+        raise Failed(
+            500, "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
+        )
+    for name, budget in budgets.items():
+        if not budget.allowed:
+            count = len(budget.pods & cluster.pods.keys())
+            cause = f"The disruption budget {name} needs {count} healthy pods and has {count} currently"
+            raise Failed(429, violation, causes=({"reason": "DisruptionBudget", "message": cause},))
+        if not is_dry_run:
+            budget.allowed -= 1
+    if not is_dry_run:
+        cluster.delete_pod(*key)

@@ -61,6 +61,14 @@ class Faults:
         self.not_ready = False
 
 
+class Budget:
+    """A PodDisruptionBudget. Each eviction lowers `allowed`; raise it to play a replacement that became ready."""
+
+    def __init__(self, pods: set[tuple[str, str]], allowed: int) -> None:
+        self.pods = pods
+        self.allowed = allowed
+
+
 class Cluster:
     """A control plane of a version. A context manager: it serves from the beginning to the end.
 
@@ -84,6 +92,7 @@ class Cluster:
         self.authority: Authority = Kept(folder) if folder else Made()
         self.nodes: dict[str, Object] = {}
         self.pods: dict[tuple[str, str], Object] = {}
+        self.budgets: dict[str, Budget] = {}
         self.tokens: dict[str, str] = {}  # the secret of an id
         self.node_tokens: dict[str, str] = {}  # the node that a bearer token authenticates as
         self.signed: dict[str, str] = {}  # the certificate, with its key, of a request that was approved
@@ -241,6 +250,11 @@ class Cluster:
         spec["tolerations"] = [{"operator": "Exists"}] if tolerant else []
         pod = {"kind": "Pod", "apiVersion": "v1", "metadata": meta, "spec": spec, "status": {"phase": "Running"}}
         self.pods[(namespace, name)] = pod
+
+    def budget(self, name: str, *pods: str, allowed: int = 0, namespace: str = "default") -> Budget:
+        """Protect the named pods with a disruption budget, until it is deleted from `budgets`."""
+        self.budgets[name] = Budget({(namespace, pod) for pod in pods}, allowed)
+        return self.budgets[name]
 
     def delete_pod(self, namespace: str, name: str) -> None:
         """Delete a pod. If it tolerates the cordon, its replacement comes to the same node."""

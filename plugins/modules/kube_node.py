@@ -28,9 +28,10 @@ options:
         Unless O(wait_for_jobs) is set, this also ends the pods of Jobs and pods without a controller.
       - A drain waits only for the pods that existed when it began. A replacement that lands on the same Node, for
         example because it tolerates the cordon, stays and is listed in RV(notes).
-      - If pods remain after O(timeout), for example because of a PodDisruptionBudget, the Node is uncordoned and
-        RV(pending) lists them. If the API server refuses an eviction for another reason, the Node is uncordoned and the
-        task fails.
+      - While a PodDisruptionBudget or a webhook refuses the eviction of a pod, the Node's other pods stay.
+      - If pods remain after O(timeout), the Node is uncordoned. RV(pending) names the protected pods, or else all that
+        remain. If the API server refuses an eviction with another status than 429, as for a pod under two budgets, the
+        Node is uncordoned and the task fails.
       - V(schedulable) removes a cordon that bcd set. RV(pending) has an entry until the kubelet has reported
         the Node as Ready in this boot.
     type: str
@@ -66,6 +67,8 @@ notes:
   - An C(exec) plugin runs as root, also in check mode, and only if the kubeconfig is a regular file that only root can
     write. It gets 30 seconds and the kubeconfig's C(env), not that of the kubelet's service. Its output is not shown,
     so run a failing plugin by hand. Under the device plugin it cannot write to C(/root).
+  - A drain finds the protected pods with a server-side dry run, and repeats their real eviction. Pods that share a
+    controller go next, because a dry run does not show that their budget allows only some of them. The rest go last.
   - An evicted pod of a Job counts against its C(backoffLimit). With O(wait_for_jobs), a pod that does not end, such as
     a notebook without a controller, keeps the Node from being drained.
 seealso:

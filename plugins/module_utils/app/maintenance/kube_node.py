@@ -54,6 +54,8 @@ def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
             listed, wait = dict.fromkeys(listed), error.message
         if wait and params["state"] == SCHEDULABLE and not outcome.failure:
             outcome = outcome._replace(state="progressing", pending=(*outcome.pending, Pending("NotReady", wait)))
+    if any(step.disruption == "service" for step in outcome.steps):  # a refused drain may have evicted some pods
+        outcome = outcome._replace(changed=True)
     outcome = outcome._replace(is_new=True)  # each task is a request of its own
     return {"node": None, "cordoned_by": None, **render(outcome), **listed}
 

@@ -50,6 +50,14 @@ def describe_status(answer: Answer) -> str:
         return answer.err
 
 
+def describe_cause(answer: Answer) -> str:
+    """Return the first cause in a response's Status object, which names a disruption budget, or else its message."""
+    try:
+        return " ".join(str(load_json(answer.out)["details"]["causes"][0]["message"]).split())[:MAX_MESSAGE_LENGTH]
+    except (ValueError, LookupError, TypeError):
+        return describe_status(answer)
+
+
 def read_access(host: Host, path: str) -> dict[str, str]:
     """Return the options of a request, which include secrets. Raises BcdError."""
     text = host.read(path)

@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from functools import partial
-from itertools import filterfalse
 from typing import Any
 from urllib.parse import quote
 
@@ -19,7 +19,7 @@ from ...errors import Denied, StepFailed, sentence
 from . import api, probe
 from .kubelet import override_hint
 from .model import Joined, Node
-from .node import Pod, evictable, jobs, node_url, pods_address, render, uids
+from .node import Pod, evictable, jobs, names, node_url, pods_address, render, uids
 
 MAX_POLL_SECONDS = 5.0  # kubectl drain repeats a refused eviction at this interval
 TOO_MANY_REQUESTS = 429  # a disruption budget refuses the eviction for now
@@ -67,7 +67,7 @@ def eviction_step(joined: Joined, pod: Pod) -> Step:
     return run(("EVICT", pod.name, pod.uid), f"Evict pod {pod.name}")._replace(call=send)
 
 
-def _evict(host: Host, joined: Joined, pod: Pod, access: Mapping[str, str]) -> Answer | None:
+def _evict(host: Host, joined: Joined, pod: Pod, access: Mapping[str, str], dry_run: bool = False) -> Answer | None:
     """Return the server's refusal, or None if the pod is gone or going."""
     namespace, _slash, name = pod.name.partition("/")
     body = {
@@ -77,6 +77,8 @@ def _evict(host: Host, joined: Joined, pod: Pod, access: Mapping[str, str]) -> A
         "deleteOptions": {"preconditions": {"uid": pod.uid}},
     }
     url = f"{joined.server}/api/v1/namespaces/{quote(namespace, safe='')}/pods/{quote(name, safe='')}/eviction"
+    if dry_run:
+        url += "?dryRun=All"
     answer = api.send(host, "POST", url, body, access)
     return None if answer.rc in (200, 201, *GONE) else answer
 
@@ -88,11 +90,15 @@ def drain_step(
     tries: str,
     error: type[StepFailed] = Denied,
     wait_for_jobs: bool = False,
+    protected_first: bool = False,
 ) -> Step:
     """Return the step that evicts the pods of a cordoned Node and waits up to `timeout` seconds until they are gone.
 
     If a disruption budget or a slow pod outlasts the time-out, the read-back check finds that the try fell short. Any
     other obstacle raises `error`. With `wait_for_jobs`, jobs are left to finish.
+
+    With `protected_first`, the other pods stay while an eviction is refused. If that outlasts the time-out, the try's
+    error is a clause that names the protected pods.
     """
     spared = len(jobs(pods)) if wait_for_jobs else 0
     waits = f", waits for {_count(spared, 'job')}" if spared else ""
@@ -104,14 +110,16 @@ def drain_step(
         tries=tries,
         barrier=True,
         effects=(Effect("answers", f"GET {pods_address(joined.server, joined.node)}", '{"items": []}'),),
-    )._replace(call=partial(_drain, joined, timeout, error, wait_for_jobs), targets=uids(pods))
+    )._replace(call=partial(_drain, joined, timeout, error, wait_for_jobs, protected_first), targets=uids(pods))
 
 
 def _count(number: int, noun: str) -> str:
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
-def _drain(joined: Joined, timeout: int, error: type[StepFailed], wait_for_jobs: bool, host: Host) -> None:
+def _drain(
+    joined: Joined, timeout: int, error: type[StepFailed], wait_for_jobs: bool, protected_first: bool, host: Host
+) -> None:
     """Pods that start during the drain ignore the cordon, so evicting them would never end."""
 
     def is_spared(pod: Pod) -> bool:
@@ -122,31 +130,78 @@ def _drain(joined: Joined, timeout: int, error: type[StepFailed], wait_for_jobs:
         remaining = evictable(probe.pods(host, joined))
     except StepFailed as failure:
         raise error(failure.message) from None
+    evictions = _Evictions(host, joined, deadline)
+    evict = evictions.evict_protected_first if protected_first else evictions.evict
     while remaining:
         try:
-            refusals = _evict_all(host, joined, tuple(filterfalse(is_spared, remaining)), deadline)
+            evict([pod for pod in remaining if not (is_spared(pod) or pod.is_terminating)])
             awaited = set(uids(remaining))
             remaining = tuple(
                 pod for pod in evictable(probe.pods(host, joined)) if pod.uid in awaited or is_spared(pod)
             )
-            problems = [_eviction_error(pod, refusals[pod.uid]) for pod in remaining if pod.uid in refusals]
+            problems = evictions.errors(remaining)
         except StepFailed as failure:  # the API server may be restarting
             problems = [failure.message]
         if not remaining or host.clock() >= deadline:
             if problems:
                 raise error(problems[0])
-            return
+            break
         host.sleep(min(delay, max(deadline - host.clock(), 0.0)))
         delay = min(delay * 2, MAX_POLL_SECONDS)
+    protected = evictions.refused(remaining)
+    if protected_first and protected:
+        cause = api.describe_cause(evictions.refusals[protected[0].uid]).rstrip(".")
+        raise StepFailed(f"{describe_timeout(protected, joined.node, timeout)} ({cause})")
 
 
-def _evict_all(host: Host, joined: Joined, pods: tuple[Pod, ...], deadline: float) -> dict[str, Answer]:
-    """Return the refusals by pod UID, except a disruption budget's. A slow server cannot prolong this by much."""
-    running = [pod for pod in pods if not pod.is_terminating]
-    access = api.read_access(host, joined.kubeconfig) if running else {}
-    due = (pod for pod in running if host.clock() < deadline + api.CHANGE_TIMEOUT)
-    answers = {pod.uid: _evict(host, joined, pod, access) for pod in due}
-    return {uid: answer for uid, answer in answers.items() if answer and answer.rc != TOO_MANY_REQUESTS}
+def describe_timeout(pods: tuple[Pod, ...], node: str, timeout: int) -> str:
+    return f"{names(pods)} did not leave node {node} within {timeout} seconds"
+
+
+class _Evictions:
+    """The eviction requests of one drain. A slow server cannot prolong them much beyond the deadline."""
+
+    def __init__(self, host: Host, joined: Joined, deadline: float) -> None:
+        self._host = host
+        self._joined = joined
+        self._deadline = deadline + api.CHANGE_TIMEOUT
+        self.refusals: dict[str, Answer] = {}  # of the latest requests, by pod UID
+
+    def evict(self, pods: Sequence[Pod], dry_run: bool = False) -> None:
+        """Request the eviction of each pod once."""
+        access = api.read_access(self._host, self._joined.kubeconfig) if pods else {}
+        due = (pod for pod in pods if self._host.clock() < self._deadline)
+        answers = {pod.uid: _evict(self._host, self._joined, pod, access, dry_run) for pod in due}
+        self.refusals = {uid: answer for uid, answer in answers.items() if answer}
+
+    def evict_protected_first(self, pods: Sequence[Pod]) -> None:
+        """Evict the pods in groups, from the likeliest to be refused, and stop after a group with a refusal."""
+        waiting = [pod for pod in pods if not pod.serves_volumes]
+        for select in (self.refused, self._refused_in_dry_run, _replicas):
+            group = select(waiting)
+            self.evict(group)  # a webhook may need a real request, as KubeVirt's does to start a migration
+            if self.refusals:
+                return
+            waiting = [pod for pod in waiting if pod not in group]
+        self.evict(waiting + [pod for pod in pods if pod.serves_volumes])
+
+    def refused(self, pods: Sequence[Pod]) -> tuple[Pod, ...]:
+        return tuple(pod for pod in pods if pod.uid in self.refusals)
+
+    def errors(self, pods: Sequence[Pod]) -> list[str]:
+        """Return a message for each refusal, except those that only ask to try again later."""
+        answers = {pod: self.refusals[pod.uid] for pod in self.refused(pods)}
+        return [_eviction_error(pod, answer) for pod, answer in answers.items() if answer.rc != TOO_MANY_REQUESTS]
+
+    def _refused_in_dry_run(self, pods: Sequence[Pod]) -> tuple[Pod, ...]:
+        self.evict(pods, dry_run=True)
+        return self.refused(pods)
+
+
+def _replicas(pods: Sequence[Pod]) -> tuple[Pod, ...]:
+    """Return the pods that share a controller. Each passes a dry run even if their budget allows only one eviction."""
+    counts = Counter(pod.controller for pod in pods if pod.controller)
+    return tuple(pod for pod in pods if counts[pod.controller] > 1)
 
 
 def _eviction_error(pod: Pod, refusal: Answer) -> str:

@@ -22,7 +22,7 @@ from ...engine.state_format import HEALTH_CORDON, STATE, Fields, StateFile
 from ...engine.step import remove
 from ...errors import NotReady
 from . import node as node_api
-from .changes import cordon_step, drain_step
+from .changes import cordon_step, describe_timeout, drain_step
 from .kubelet import find_kubelet, is_stopped, override_hint
 from .model import Joined, Node
 from .node import Pod
@@ -211,7 +211,10 @@ def _plan_cordon(
         with builder.group(PODS_GROUP):
             pods = awaited_pods(settings, observed, history) if node.unschedulable else found
             if pods:
-                builder.add(drain_step(joined, pods, settings.timeout, DRAIN, wait_for_jobs=settings.wait_for_jobs))
+                drain = drain_step(
+                    joined, pods, settings.timeout, DRAIN, wait_for_jobs=settings.wait_for_jobs, protected_first=True
+                )
+                builder.add(drain)
             else:
                 _accept_returned(builder, observed, node)
 
@@ -250,16 +253,12 @@ def _plan_failed_drain(
     _plan_undo(builder, settings, observed, joined, node)
     with builder.group(PODS_GROUP):
         _report_remaining_pods(
-            builder,
-            settings,
-            awaited_pods(settings, observed, history),
-            node,
-            history.tried.get(DRAIN) or "Check their PodDisruptionBudgets.",
+            builder, settings, awaited_pods(settings, observed, history), node, history.tried.get(DRAIN, "")
         )
 
 
 def _report_remaining_pods(
-    builder: PlanBuilder, settings: Settings, pods: tuple[Pod, ...], node: Node, reason: str
+    builder: PlanBuilder, settings: Settings, pods: tuple[Pod, ...], node: Node, refusal: str
 ) -> None:
     remaining, undone = node_api.names(pods), "" if settings.keep_cordon else ", so it is uncordoned"
     if not pods:
@@ -272,11 +271,12 @@ def _report_remaining_pods(
             "Run again later, or raise the timeout.",
         )
         return
-    builder.wait(
-        "Busy",
-        f"{remaining} did not leave node {node.name} within {settings.timeout} seconds{undone}. Have "
-        f"the pods' owners allow the eviction, or raise the timeout, and run again. {reason}",
-    )
+    if refusal:
+        advice = "Have the pods' owners allow the eviction, or raise the timeout, and run again."
+        builder.wait("Busy", f"{refusal.rstrip('.')}{undone}. {advice}")
+        return
+    advice = "Check kubectl describe pod, or raise the timeout, and run again."
+    builder.wait("Busy", f"{describe_timeout(pods, node.name, settings.timeout)}{undone}. {advice}")
 
 
 def _plan_uncordon(builder: PlanBuilder, observed: State, joined: Joined, node: Node, owner: str | None) -> None:

@@ -32,6 +32,8 @@ class Pod(NamedTuple):
     claims: tuple[str, ...] = ()  # the names of its ResourceClaims
     inherited_claims: tuple[str, ...] = ()  # those of them that its controller gives to its replacement too
     static_uid: str = ""  # of the static pod that it mirrors
+    controller: str = ""  # "default/ReplicaSet/web-5d8f7"
+    serves_volumes: bool = False  # Longhorn's instance manager, whose budget blocks until the volumes' pods have left
 
 
 def node_url(server: str, node: str) -> str:
@@ -184,6 +186,8 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
                 runs=any("running" in _at(report, "state") for report in _container_statuses(status)),
                 claims=(*named, *_generated_claims(status)),
                 inherited_claims=named if owners else (),
+                controller=_controller_name(pod),
+                serves_volumes="InstanceManager" in owners,
             )
         )
     return tuple(sorted(pods))
@@ -202,10 +206,20 @@ def _container_statuses(status: dict[str, Any]) -> list[dict[str, Any]]:
     return objects_in(status.get("containerStatuses")) + objects_in(status.get("initContainerStatuses"))
 
 
+def _controller(pod: dict[str, Any]) -> dict[str, Any]:
+    """Return the reference to the pod's controller, or an empty one."""
+    owners = objects_in(_at(pod, "metadata").get("ownerReferences"))
+    return next((owner for owner in owners if owner.get("controller")), {})
+
+
+def _controller_name(pod: dict[str, Any]) -> str:
+    owner = _controller(pod)
+    return f"{pod['metadata'].get('namespace')}/{owner.get('kind')}/{owner.get('name')}" if owner else ""
+
+
 def _is_job(pod: dict[str, Any]) -> bool:
     """The restart policy also finds the pods of other batch controllers, such as a PyTorchJob's."""
-    owners = objects_in(_at(pod, "metadata").get("ownerReferences"))
-    controller = next((owner.get("kind") for owner in owners if owner.get("controller")), None)
+    controller = _controller(pod).get("kind")
     return controller in (None, "Job") or _at(pod, "spec").get("restartPolicy") in ("Never", "OnFailure")
 
 

@@ -47,6 +47,7 @@ def host(cluster: Cluster) -> Iterator[KubeHost]:
     yield found
     cluster.start()
     cluster.faults = Faults()
+    cluster.budgets.clear()
 
 
 def go(host: KubeHost, state: str, timeout: int = 30, **more: Any) -> Outcome:
@@ -243,7 +244,8 @@ def test_a_failed_drain_uncordons_the_node(host: KubeHost, cluster: Cluster) -> 
     assert 40 <= host.clock() - before < 100
     assert [wait.reason for wait in found.pending] == ["Busy"]
     assert found.pending[0].message.startswith(
-        f"default/web did not leave node {NODE} within 40 seconds, so it is uncordoned. "
+        f"default/web did not leave node {NODE} within 40 seconds (Cannot evict pod as it would violate the pod's "
+        "disruption budget), so it is uncordoned. "
     )
     assert (found.state, found.extra_results["cordoned_by"]) == ("progressing", None)
     assert (is_cordoned(cluster), host.text(RECORD)) == (False, None)
@@ -282,6 +284,76 @@ def test_unlistable_pods_fail_before_any_change(host: KubeHost, cluster: Cluster
     assert found.failure is not None
     assert "returned 500" in found.failure.message
     assert (found.steps, is_cordoned(cluster)) == ((), False)
+
+
+# -- protected pods
+
+
+def pod_names(cluster):
+    return sorted(name for _namespace, name in cluster.pods)
+
+
+@pytest.fixture
+def budget(host, cluster):
+    """A budget that blocks two replicas, on a Node with another pod."""
+    cluster.pod("app", NODE)
+    for name in ("db-0", "db-1"):
+        cluster.pod(name, NODE)
+        cluster.pods["default", name]["metadata"]["ownerReferences"][0]["name"] = "db"
+    cluster.requests.clear()
+    return cluster.budget("db", "db-0", "db-1")
+
+
+@pytest.mark.usefixtures("budget")
+def test_other_pods_stay_while_a_budget_blocks(host, cluster):
+    [wait] = go(host, "drained").pending
+    assert pod_names(cluster) == ["app", "db-0", "db-1"]
+    assert wait.message.startswith(f"default/db-0, default/db-1 did not leave node {NODE}")
+    assert "disruption budget db needs" in wait.message
+
+
+@pytest.mark.usefixtures("budget")
+def test_a_refused_pod_gets_real_requests_and_the_others_one_dry_run(host, cluster):
+    go(host, "drained")
+    assert cluster.requests.count("POST /api/v1/namespaces/default/pods/db-0/eviction") > 1
+    assert sum("/app/eviction" in request for request in cluster.requests) == 1
+
+
+def test_other_pods_stay_if_a_budget_allows_only_one_of_two_replicas(host, cluster, budget, monkeypatch):
+    helped.stand_in(monkeypatch, host)
+    budget.allowed = 1
+    go(host, "cordoned")
+    result = kube_node.node_result({"state": "drained", "timeout": 30, "keep_cordon": True}, False)
+    assert pod_names(cluster) == ["app", "db-1"]
+    assert result["changed"]
+
+
+def test_a_drain_finishes_under_a_budget_that_allows_one_pod_at_a_time(host, cluster, budget, monkeypatch):
+    during_the_wait(host, monkeypatch, lambda: setattr(budget, "allowed", 1))
+    assert go(host, "drained").state == "converged"
+    assert not cluster.pods
+
+
+def test_a_drain_without_refusals_needs_no_time(host, budget):
+    budget.allowed = 2
+    assert go(host, "drained", timeout=0).state == "converged"
+
+
+def test_a_webhook_that_rejects_dry_runs_does_not_block(host, budget):
+    budget.allowed = 2
+    send = host.send
+    host.send = lambda method, url, *more, **named: (
+        Answer(400, "", "Bad Request") if "dryRun" in url else send(method, url, *more, **named)
+    )
+    assert go(host, "drained").state == "converged"
+
+
+def test_a_volume_server_does_not_hold_back_the_pods_that_it_waits_for(host, cluster, monkeypatch):
+    cluster.pod("app", NODE)
+    cluster.pod("longhorn", NODE, owner="InstanceManager")
+    budget = cluster.budget("longhorn", "longhorn")
+    during_the_wait(host, monkeypatch, lambda: setattr(budget, "allowed", int("app" not in pod_names(cluster))))
+    assert go(host, "drained").state == "converged"
 
 
 # -- what does not answer

@@ -12,12 +12,14 @@ import yaml
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.window import parse_windows
 from tests.manual import FILES
 
-SETTINGS = "group_vars/all/maintenance.yml"
-[WINDOW] = parse_windows(yaml.safe_load(FILES[SETTINGS])["bcd_maintenance_window"], "window")
+RECIPE = ("group_vars/all/maintenance.yml", "group_vars/all/reset.yml")
+SERVERS = "group_vars/servers/maintenance.yml"
+[WINDOW] = parse_windows(yaml.safe_load(FILES[SERVERS])["bcd_reboot_window"], "window")
 
 
 def project_files(is_open: bool) -> dict[str, str]:
     """Return the settings by path, with a window that is open or closed for the next hours."""
     start = datetime.now(UTC) + timedelta(hours=-1 if is_open else 6)
     window = f"{start:%H:%M}-{start + timedelta(hours=6):%H:%M} UTC"
-    return {SETTINGS: FILES[SETTINGS].replace(WINDOW.text, window)}
+    files = {path: FILES[path] for path in RECIPE}
+    return {**files, "group_vars/all/servers.yml": FILES[SERVERS].replace(WINDOW.text, window)}

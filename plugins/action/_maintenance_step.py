@@ -19,6 +19,7 @@ from ..module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT
 from ..plugin_utils.ansible_internals.actions import load_action, remove_temporary_directory
 from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
+from ..plugin_utils.maintenance.decide.overdue import read_patch_age
 from ..plugin_utils.maintenance.model.budget import parse_limit
 from ..plugin_utils.maintenance.model.facts import Facts
 from ..plugin_utils.maintenance.model.options import Options, Section
@@ -47,6 +48,8 @@ from ..plugin_utils.maintenance.run.planning import plan_run
 from ..plugin_utils.maintenance.run.plays import left_paused
 from ..plugin_utils.maintenance.run.turn import TurnRunner
 from ..plugin_utils.maintenance.run.visit import visit_host
+from ..plugin_utils.maintenance.run.witnesses import note_outcomes, save_first_notes, save_notes
+from ..plugin_utils.maintenance.stages.watch import update_watch
 from ..plugin_utils.maintenance.variables.control_plane import SpecUnits, query_spec_units
 from ..plugin_utils.maintenance.variables.options import (
     read_max_disruption,
@@ -200,7 +203,9 @@ class ActionModule(_section.ActionModule):
                 labels=labels,
             )
             self.ledger.write("labels", self.host, published_facts(probed) if labels else {})
-            entry = self._assess(identity, parse_facts(probed), options)
+            found = parse_facts(probed)
+            entry = self._assess(identity, found, options)
+            entry = entry._replace(patch_age=read_patch_age(found, options, self.remote.clock()))
         except InvalidVariable as error:
             entry = invalid_entry(identity, error)
         self.ledger.write("entry", self.host, entry)
@@ -222,6 +227,8 @@ class ActionModule(_section.ActionModule):
                 raise
             return unassessed_entry(identity, options, error)
         entry = assess_host(self.remote, identity, facts, options)
+        if not self._is_dry(options):
+            update_watch(self.remote, facts, options, entry.member.blocker)
         sent = self._spec_units()
         if sent and sent.warning:
             return entry._replace(keeps_mark=True, preview=entry.preview._replace(notes={NEEDS_SPEC: sent.warning}))
@@ -232,6 +239,7 @@ class ActionModule(_section.ActionModule):
         values = self.variables.values
         entries = [self.ledger.entry(host) for host in values["ansible_play_hosts"]]
         wanted = {entry.member.pool for entry in entries if entry.member.has_work or entry.earlier.is_marked}
+        wanted |= {entry.member.pool for entry in entries if entry.member.is_skipped_unreachable}  # for their notes
         if not wanted:
             return {"hosts": []}
         peers = {entry.member.pool: entry.member.host for entry in reversed(entries)}
@@ -279,7 +287,7 @@ class ActionModule(_section.ActionModule):
         in_play = list(values["ansible_play_hosts"])
         entries = [self.ledger.entry(host) for host in (*in_play, *self.args["others"])]
         entries += map(self._lost_entry, sorted({*values["ansible_play_hosts_all"]} - {*in_play}))
-        planned = plan_run(self.playbook, entries, check_mode=self._task.check_mode)
+        planned = plan_run(self.playbook, entries, now=self.remote.clock(), check_mode=self._task.check_mode)
         plan = planned.plan
         if problems := describe_abort(plan):
             self.ledger.clear()
@@ -291,7 +299,7 @@ class ActionModule(_section.ActionModule):
         return {
             "lines": lines,
             **show(self._task, lines, planned.preview.printed),
-            "anchors": [] if plan.is_dry else [host for pool in planned.pools for host in pool.anchors],
+            "anchors": planned.hosts_to_prepare,
             "outside": [host for marks in planned.marks.values() for host in marks.outside],
             "files": plan.files,
         }
@@ -309,11 +317,12 @@ class ActionModule(_section.ActionModule):
     # The run
 
     def _step_lease(self) -> Result:
-        """Take a pool's lease on one of its anchors, for the rest of the run."""
+        """Take a pool's lease on an anchor, for the rest of the run, and save its notes on a witness."""
         entry = self.ledger.entry(self.host)
         self.link.lease["lock_timeout"] = VerificationOptions(entry.options).ready_timeout
         if take_lease(self.ledger, self.remote, entry.member):
             self._keep_lease()
+        save_first_notes(self.ledger, self.remote, entry.member)
         return {}
 
     def _keep_lease(self) -> None:
@@ -371,18 +380,21 @@ class ActionModule(_section.ActionModule):
         errors = host_errors(tally, values.get("ansible_limit") or "", is_brief=wants_brief_failure())
         marked = hosts_to_unmark(self.ledger, tally)
         paused = left_paused(self.ledger, tally.plan)
-        self.ledger.write("leftovers", "", {"marks": marked, "pauses": paused})
+        witnesses = note_outcomes(self.ledger, tally, self.remote.clock())
+        self.ledger.write("leftovers", "", {"marks": marked, "pauses": paused, "notes": witnesses})
         data = {f"bcd_{self.playbook}": defuse_templates(tally.statistics())}
         return {
             "lines": defuse_templates(lines),
-            "unmark": defuse_templates(list(dict.fromkeys([*marked, *paused]))),
+            "unmark": defuse_templates(list(dict.fromkeys([*witnesses, *marked, *paused]))),
             "errors": defuse_templates(errors),
             "ansible_stats": {"data": data, "per_host": False, "aggregate": False},
         }
 
     def _step_unmark(self) -> Result:
-        """Remove the marks that are no longer needed, and end an earlier run's pause on a host that had no turn."""
+        """Save the pool's notes, remove a needless mark, and end an earlier run's pause on a host without a turn."""
         leftovers = self.ledger.read("leftovers")
+        if self.host in leftovers["notes"]:
+            save_notes(self.ledger, self.remote, self.ledger.entry(self.host).member)
         if self.host in leftovers["marks"]:
             problem = unmark_host(self.remote, self.ledger.entry(self.host).mark)
             if problem:

@@ -9,7 +9,7 @@ import json
 import shutil
 import subprocess
 import sys
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 import pytest
 
@@ -74,13 +74,13 @@ def test_the_schedule_patches_once_in_the_window_and_other_jobs_do_not(tmp_path)
     assert "Not patched (1)" in run_job(hosts, extra_variables(template, {}), is_open=True)
     assert reboots(hosts.host("gpu")) == 0
 
-    month = f"{datetime.now(UTC) - timedelta(hours=12):%Y-%m}"
+    month = f"{datetime.now(UTC):%Y-%m}"
     assert "Updating the system" in run_job(hosts, scheduled, is_open=True)
     assert f"Request {month} is done" in run_job(hosts, scheduled, is_open=True)
     assert reboots(hosts.host("gpu")) == 1
 
 
-def test_a_failed_reset_gets_one_reboot_outside_the_shared_window(tmp_path):
+def test_a_failed_reset_gets_one_reboot_outside_patch_days_window(tmp_path):
     """No GPU can be reset. The boot cures one, and CUDA keeps failing on the other until it is repaired."""
     names = ("cured", "broken")
     hosts = build(tmp_path, dict.fromkeys(names), dict.fromkeys(names, MACHINE), {it: {"bcd_pool": it} for it in names})

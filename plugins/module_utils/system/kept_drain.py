@@ -22,6 +22,15 @@ class KeptDrain(NamedTuple):
     awaited: str
     since: int = 0
 
+    @property
+    def request(self) -> str:
+        """The name of the reboot request that it is kept for, or ""."""
+        for setting in self.settings:
+            name, _equals, value = setting.partition("=")
+            if name == "bcd_reboot_request":
+                return value
+        return ""
+
     def describe(self) -> str:
         """Say since when the host waits, and for what."""
         since = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(self.since))

@@ -143,7 +143,7 @@ class Maintenance(NamedTuple):
         verdicts = {
             symptom.verdict
             for symptom in records.symptoms
-            if records.is_quarantined or self._is_new(symptom) or normalize_pci_address(symptom.pci) in self.gpus
+            if records.is_quarantined or self._is_new(symptom) or self._is_subject(symptom)
         }
         if "reboot" in verdicts or (records.is_quarantined and records.has_mismatch):  # which hides the GPUs' health
             return Need.REBOOT
@@ -252,6 +252,10 @@ class Maintenance(NamedTuple):
     @property
     def _has_open_patch(self) -> bool:
         return self.records.patch.phase in (PATCHING, PATCHED)
+
+    def _is_subject(self, symptom: Symptom) -> bool:
+        address = normalize_pci_address(symptom.pci) or symptom.pci  # a finding of the whole host has none
+        return address in self.gpus
 
     def _is_new(self, symptom: Symptom) -> bool:
         record = self.records.unverified

@@ -17,6 +17,7 @@ Kind = Literal[
     "flag",
     "time",
     "timeout",
+    "days",
     "limit",
     "canary",
     "kubernetes",
@@ -80,6 +81,8 @@ class PoolOptions(Group):
     window: Setting[tuple[Any, ...]] = Setting("window", default=())  # always open without any
     dry_run = Setting("flag", default=False)
     fail_on_skipped = Setting("flag", default=False)
+    unattended = Setting("flag", default=False)  # changes other defaults, in maintenance/variables/options.py
+    skip_unreachable = Setting("flag", default=False)
 
 
 class DrainOptions(Group):
@@ -94,7 +97,9 @@ class DrainOptions(Group):
     slurm = Setting("flag", default=True)
     slurm_timeout = Setting("time", default=3600)
     keep_draining = Setting("flag", default=False)
+    max_drain_days = Setting("days", "rollout", "reboot", default=0)  # 0 for no limit
     include_drained = Setting("flag", "rollout", default=False)
+    skip_drained = Setting("flag", "reboot", default=False)
     drain_tasks = Setting("tasks", default="")
 
     @property
@@ -137,6 +142,7 @@ class PatchOptions(Group):
     patch_tasks = Setting("tasks", "reboot", default="")
     update_system = Setting("flag", "reboot", default=False)
     update_driver = Setting("flag", "reboot", default=False)
+    overdue_days: Setting[int | None] = Setting("days", "reboot", default=None)  # 0 for never
 
 
 class BootOptions(Group):

@@ -7,13 +7,12 @@ from __future__ import annotations
 
 import json
 import sys
-from datetime import UTC, datetime
+from itertools import pairwise
 
 import pytest
 
 from tests.manual import texts
 from tests.real import install
-from tests.unattended import WINDOW
 
 pytestmark = pytest.mark.matrix
 
@@ -21,17 +20,13 @@ EXPAND = """
 import sys
 sys.path.insert(0, sys.argv[1])
 from dateutil.rrule import rrulestr
-print(*(int(start.timestamp()) for start in rrulestr(sys.argv[2], forceset=True)[:1000]))
+print(*(int(start.timestamp()) for start in rrulestr(sys.argv[2], forceset=True)[:9000]))
 """
 
 
-def test_a_job_starts_whenever_the_window_opens_for_a_year():
+def test_a_job_starts_every_hour_for_a_year():
     [schedule] = map(json.loads, texts("awx: Patch every month", "json"))
     library = install.debian_files("dateutil", "trixie", "python3-dateutil") / "usr/lib/python3/dist-packages"
     starts = map(int, install.run(sys.executable, "-c", EXPAND, library, schedule["rrule"]).split())
 
-    first = int(datetime(2027, 1, 1, 12, tzinfo=UTC).timestamp())
-    hours = range(first, first + 365 * 24 * 3600, 3600)
-    openings = [hour for hour in hours if WINDOW.is_open(hour) and not WINDOW.is_open(hour - 1)]
-    assert len(openings) > 200
-    assert [start for start in starts if hours[0] <= start <= hours[-1]] == openings
+    assert {later - earlier for earlier, later in pairwise(starts)} == {3600}

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import re
 import sys
 from datetime import UTC, datetime
 from pathlib import Path
@@ -14,7 +13,7 @@ import pytest
 
 from tests.manual import commands
 from tests.real.container import CHECKOUT, Container, wait_until
-from tests.unattended import WINDOW, project_files
+from tests.unattended import project_files
 
 pytestmark = pytest.mark.matrix
 
@@ -81,15 +80,6 @@ def reboots(host):
 def test_systemd_accepts_the_units(host):
     verified = host.run("systemd-analyze", "verify", f"{UNITS}/{SERVICE}", f"{UNITS}/{TIMER}")
     assert verified.stdout + verified.stderr == ""
-
-
-def test_the_timer_elapses_in_each_hour_of_the_window_for_a_year(host):
-    first = int(datetime(2027, 1, 1, 12, tzinfo=UTC).timestamp())
-    hours = range(first, first + 365 * 24 * 3600, 3600)
-    calendars = re.findall(r"^OnCalendar=(.+)$", host.read(f"{UNITS}/{TIMER}"), re.MULTILINE)
-    listed = host.run("systemd-analyze", "calendar", f"--base-time=@{first}", "--iterations=1000", *calendars).stdout
-    times = {datetime.fromisoformat(f"{text}Z").timestamp() for text in re.findall(r": \w+ (\S+ \S+) UTC", listed)}
-    assert {time for time in times if time <= hours[-1]} == {hour for hour in hours if WINDOW.is_open(hour)}
 
 
 def test_outside_the_window_the_hosts_wait_and_the_service_succeeds(host):

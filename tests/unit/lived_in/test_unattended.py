@@ -59,6 +59,29 @@ def test_a_failed_reset_goes_on_to_a_reboot(host, site, xid):
     assert_works(site, before)
 
 
+def test_only_an_unattended_reset_reboots_for_the_verdict_reboot(host, site):
+    before, boots = host.site_state(), host.boots
+    sick_host.xid(host, 0, 79)
+    site.run("reset", allow_reboot=True)
+    site.run("reset", unattended=True)
+    assert host.boots == boots
+
+    scheduled = partial(site.run, "reset", unattended=True, allow_reboot=True)
+    assert "Drain and reboot" in scheduled(check=True).printed
+    assert_done(scheduled())
+    assert host.boots == boots + 1
+    assert_works(site, before)
+
+
+def test_a_gpu_that_stays_off_the_bus_gets_one_reboot(host, site):
+    boots = host.boots
+    sick_host.xid(host, 0, 79)
+    for _hour in range(3):
+        stays_sick = after("reboot", lambda: sick_host.xid(host, 0, 79))
+        assert site.run("reset", unattended=True, allow_reboot=True, hook=stays_sick).has_failed
+    assert host.boots == boots + 1
+
+
 @pytest.mark.parametrize("fault", [79, 119, "cuda"])
 @pytest.mark.parametrize("way_out", ["boot", "status"])
 def test_a_host_that_stays_sick_is_left_alone_until_its_repair(host, site, admin, fault, way_out):

@@ -14,8 +14,11 @@ from ...engine.state_files import StateFiles
 from ...health.assessment import assess, describe
 from ...nvidia.site_commands import find_tuning_files
 from ...nvidia.waiting_kernel import waiting_kernel
-from ...system import kept_drain, patch_record, unverified
+from ...system import kept_drain, patch_record, patch_watch, pool_notes, unverified
 from ...system.boot.reboot_causes import reboot_causes
+from ...system.kubernetes.kubelet import find_kubelet
+from ...system.kubernetes.node import jobs
+from ...system.kubernetes.probe import find_cluster, pods
 from ...system.paused import read_pause
 from ...system.rollout_plan import read_mark
 from ...system.rollout_record import read_record
@@ -46,6 +49,8 @@ def probe_host(
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "patch": lambda context: patch_record.read_record(context.host)._asdict(),
         "kept_drain": lambda context: list(kept_drain.FILE.read(context.host) or ()),
+        "patch_watch": lambda context: list(patch_watch.FILE.read(context.host) or ()),
+        "pool_notes": _pool_notes,
         "open_reset": lambda context: bool(reset_record.read_record(context.host).gpus),
         "rollout_run": lambda context: rollout_run(context.host),
         "mig_returns": lambda context: mig_returns_at_boot(context.host),
@@ -57,6 +62,8 @@ def probe_host(
         "work": lambda context: [it._asdict() for it in find_work(context.host, selection.declarations)],
         "paused": lambda context: read_pause(context.host).names(),
     }
+    if facts.get("node"):
+        readers["has_job_pods"] = _has_job_pods
     if diagnoses and (host.exists(unverified.PATH) or _is_quarantined(facts)):
         readers["findings"] = _findings
     if health:
@@ -69,6 +76,15 @@ def probe_host(
     more = inventory(host, StateFiles(host), readers)
     errors = {name: [*facts[name], *more[name]] for name in ("unreadable", "denied")}
     return {"ansible_facts": {"bcd": {**facts, **more, **errors}}}
+
+
+def _pool_notes(context: FactContext) -> dict[str, list[int]]:
+    return {name: list(note) for name, note in (pool_notes.FILE.read(context.host) or {}).items()}
+
+
+def _has_job_pods(context: FactContext) -> bool:
+    member = find_cluster(context.host, find_kubelet(context.host))
+    return bool(member and jobs(pods(context.host, member)))
 
 
 def _is_quarantined(facts: Mapping[str, Any]) -> bool:

@@ -20,7 +20,7 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import StateFile
 from ...errors import BcdError, StepFailed
-from ...system import kept_drain, patch_record, patch_watch, unverified
+from ...system import kept_drain, patch_record, patch_watch, pool_notes, unverified
 from ..run.options import Limit
 from ..run.ownership import OMITTED, save_owners
 from ..run.result import error_result
@@ -135,6 +135,11 @@ def save_patch_watch(host: Host, watch: Fields) -> None:
     _export_metrics(host)
 
 
+def save_pool_notes(host: Host, notes: Fields) -> None:
+    given = {name: pool_notes.Note(*note) for name, note in notes.items()}
+    pool_notes.FILE.save(host, pool_notes.merge_notes([pool_notes.FILE.read(host) or {}, given]))
+
+
 def save_return(host: Host, *, has_verified_reboot: bool, ends_kept_drain: bool) -> None:
     if has_verified_reboot:  # the next pass would drop its reasons too
         with host_lock(host, "reboot"):
@@ -174,7 +179,9 @@ def _export_metrics(host: Host) -> None:
     export_if_configured(None, host)
 
 
-RECORDS = _by_name(save_unverified, save_patch, save_patch_watch, save_return, keep_draining, end_kept_drain)
+RECORDS = _by_name(
+    save_unverified, save_patch, save_patch_watch, save_pool_notes, save_return, keep_draining, end_kept_drain
+)
 
 
 def save_baseline(host: Host, *, tests_gpus: bool, spared: list[str], units: list[str]) -> Fields:

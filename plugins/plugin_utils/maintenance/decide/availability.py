@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from ....module_utils.system.maintenance_state import Maintenance, Need
+from ....module_utils.system.maintenance_state import REBOOT, Maintenance, Need
+from ....module_utils.system.rollout_record import ROLLED_BACK
 from ....module_utils.system.slurm.model import GRES, LAYOUT
 from ...roles.maintenance_settings import DrainOptions
 from ..model.facts import Facts, Node, SlurmNode
@@ -66,13 +67,21 @@ def read_availability(facts: Facts, drain: DrainOptions, kinds: WorkKind) -> Ava
 
 def _read_schedulers(facts: Facts, drain: DrainOptions, *, is_reboot: bool) -> Schedulers:
     # A reboot takes a Node down even without a cordon, and may take a Slurm node that the site has emptied for it.
-    is_emptied = is_reboot and facts.slurm_node and facts.slurm_node.was_emptied_by_others
+    is_emptied = is_reboot and borrowed_drain(facts, drain)
     return Schedulers(
         node=facts.node if drain.cordons or is_reboot else None,
         node_error=facts.error("node") if drain.cordons else "",
         slurm_node=facts.slurm_node if drain.slurm and not is_emptied else None,
         slurm_error=facts.error("slurm_node") if drain.slurm else "",
     )
+
+
+def borrowed_drain(facts: Facts, drain: DrainOptions) -> str:
+    """Describe someone else's drain under which the reboot playbook may take the host, or return ""."""
+    node = facts.slurm_node
+    if node and node.was_emptied_by_others and not drain.skip_drained:
+        return f"{node.describe_foreign_drain()}."
+    return ""
 
 
 def _has_own_drain(node: Node, slurm_node: SlurmNode) -> bool:
@@ -120,6 +129,14 @@ def _recorded_outage(facts: Facts) -> str:
     if Need.PATCH in facts.maintenance.needs:
         return "its patch is unfinished"
     return "a rollout drained it" if facts.stored.rollout.drained else ""
+
+
+def has_unproven_work(facts: Facts) -> bool:
+    """Return whether the host has had a change, a patch or a reboot that has not passed, and might harm others."""
+    state = facts.maintenance
+    if not state.is_verifiable or facts.stored.rollout.phase == ROLLED_BACK:
+        return True
+    return state.begun_by == REBOOT and state.has_rebooted
 
 
 def is_stranded(facts: Facts, state: Maintenance) -> bool:

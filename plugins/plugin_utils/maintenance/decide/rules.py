@@ -50,6 +50,7 @@ CHANGE_OR_REBOOT = WorkKind.CHANGE | WorkKind.REBOOT
 
 RULES = (
     # Does the host answer, and is it still drained?
+    Rule("Unreachable", SKIP, history.tolerated_outage, NEW_WORK, always=True),
     Rule("Unreachable", STOP_POOL, history.lost_to_earlier_run, CHANGE_OR_REBOOT, always=True),
     Rule("Unreachable", FAIL, history.unreachable, NEW_WORK, always=True),
     Rule("Unreachable", SKIP, history.unreachable, ANY_WORK, Moment.CORDONED | Moment.PATCHED),
@@ -65,6 +66,7 @@ RULES = (
     Rule("GpuStillUnhealthy", FAIL, history.given_up, WorkKind.RESET),
     Rule("NeedsOtherRun", FAIL, history.stuck_reset, WorkKind.RESET),
     # May this run take the host?
+    Rule("SchedulerUnreachable", SKIP, schedulers.tolerated_outage, NEW_WORK, always=True),
     Rule("HostBroken", FAIL, schedulers.cannot_drain, WorkKind.CHANGE, always=True),
     Rule("WorkUnknown", FAIL, history.unknown_work, WorkKind.REBOOT),
     Rule("SchedulerUnreachable", FAIL, schedulers.unknown_node, NEW_WORK, always=True),

@@ -14,7 +14,10 @@ from ...sentences import sentences
 
 # The codes that some decision reads. docs/reference/maintenance.md lists all.
 DEVICES_HELD = "DevicesHeld"
+DRAIN_FAILED = "DrainFailed"
 FAILED_OUTSIDE_RUN = "FailedOutsideRun"
+GAVE_WAY = "GaveWay"
+GPU_IN_USE = "GpuInUse"
 GPU_RESET_FAILED = "GpuResetFailed"
 GPU_STILL_UNHEALTHY = "GpuStillUnhealthy"
 GPU_TEST_FAILED = "GpuTestFailed"
@@ -24,6 +27,7 @@ NEEDS_OTHER_RUN = "NeedsOtherRun"
 OTHER_PATCH = "OtherPatchUnfinished"
 OUT_OF_SERVICE = "OutOfService"
 PATCH_UNFINISHED = "PatchUnfinished"
+POOL_LEASED = "PoolLeased"
 POOL_STOPPED = "PoolStopped"
 RETURNED_TO_SERVICE = "ReturnedToService"
 ROLLOUT_FAILED = "EarlierRolloutFailed"

@@ -15,8 +15,10 @@ from ....module_utils.system.abilities import Abilities
 from ....module_utils.system.kept_drain import KeptDrain
 from ....module_utils.system.maintenance_state import Maintenance, Records, Symptom
 from ....module_utils.system.patch_record import PatchRecord
+from ....module_utils.system.patch_watch import PatchWatch
 from ....module_utils.system.paused import Client, Proxy, Running
 from ....module_utils.system.paused import Work as UserWork
+from ....module_utils.system.pool_notes import Note
 from ....module_utils.system.slurm.model import IN_USE
 from ....module_utils.system.unverified import Unverified
 from ....module_utils.tenants.model import Tenant
@@ -72,6 +74,10 @@ class SlurmNode(Fact):
     def was_emptied_by_others(self) -> bool:
         """Whether someone else has taken it out of service and its jobs have ended, as sites do before a reboot."""
         return self.drained_by == "others" and not self.jobs and IN_USE.isdisjoint(self.state)
+
+    def describe_foreign_drain(self) -> str:
+        """Return a clause on someone else's drain."""
+        return f"Slurm node {self.name} was taken out of service outside bcd ({self.reason or '+'.join(self.state)})"
 
     @property
     def stays_empty(self) -> bool:
@@ -193,6 +199,7 @@ class UserFacts(NamedTuple):
     proxies: tuple[Proxy, ...] = ()
     work: tuple[UserWork, ...] = ()
     paused: Sequence[str] = ()  # the clients that a run has yet to restore
+    has_job_pods: bool = False  # of Jobs, or bare ones
     reload_harm: str = ""
 
 
@@ -208,6 +215,8 @@ class StoredFacts(NamedTuple):
     patch: PatchRecord = PatchRecord()
     has_open_reset: bool = False
     kept_drain: KeptDrain | None = None
+    patch_watch: PatchWatch | None = None
+    pool_notes: Mapping[str, Note] = {}
 
 
 class Facts(NamedTuple):

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import is_dataclass
 from enum import EnumMeta
 from functools import cache
@@ -29,7 +30,7 @@ def _decode(kind: Any, value: Any) -> Any:
         return _decode(arguments[0], value)
     if _is_record(kind):
         return from_json(kind, value)
-    if get_origin(kind) is dict and _is_record(arguments[1]):
+    if get_origin(kind) in (dict, Mapping) and _is_record(arguments[1]):
         return {key: from_json(arguments[1], item) for key, item in value.items()}
     return kind(value) if isinstance(kind, EnumMeta) else value
 

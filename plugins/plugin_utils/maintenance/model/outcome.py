@@ -28,12 +28,14 @@ class Outcome(NamedTuple):
     is_verified: bool = False  # despite the blocker, which only kept it from its scheduler
     is_partial: bool = False  # the playbook has done its part, and only another run can verify the host
     is_rolled_back: bool = False
+    has_finished_request: bool = False
     keeps_drain: bool = False  # for its jobs
     next_run: NextRun | None = None
     condition: Result | None = None  # at its return to service, for the probes before later waves
     # For the summary
     remains: str = ""  # describes how much of the change the host has
     waiting_kernel: str = ""
+    foreign_drain: str = ""  # describes someone else's drain, under which it was rebooted
     not_back: str = ""
     reloaded: Sequence[str] = ()  # the containers of proxies
 

@@ -11,8 +11,10 @@ from ....module_utils.formats import released_wording
 from ....module_utils.system.abilities import to_abilities
 from ....module_utils.system.kept_drain import KeptDrain
 from ....module_utils.system.patch_record import PatchRecord
+from ....module_utils.system.patch_watch import PatchWatch
 from ....module_utils.system.paused import Client, Proxy, Running
 from ....module_utils.system.paused import Work as UserWork
+from ....module_utils.system.pool_notes import Note
 from ....module_utils.tenants.model import Kind, Tenant, from_facts, unreadable
 from ...sentences import sentences
 from .facts import (
@@ -97,6 +99,7 @@ def _users(values: Result, tenant_errors: Sequence[str]) -> UserFacts:
         proxies=tuple(Proxy(**proxy) for proxy in values.get("proxies") or ()),
         work=tuple(UserWork(**work) for work in values.get("work") or ()),
         paused=values.get("paused") or (),
+        has_job_pods=bool(values.get("has_job_pods")),
         reload_harm=values.get("reload_harm") or "",
     )
 
@@ -112,6 +115,8 @@ def _stored(values: Result) -> StoredFacts:
         patch=PatchRecord(**values.get("patch") or {}),
         has_open_reset=bool(values.get("open_reset")),
         kept_drain=KeptDrain(*values["kept_drain"]) if values.get("kept_drain") else None,
+        patch_watch=PatchWatch(*values["patch_watch"]) if values.get("patch_watch") else None,
+        pool_notes={host: Note(*note) for host, note in (values.get("pool_notes") or {}).items()},
     )
 
 

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 ALWAYS = "always"
+DAILY = "daily"
 DAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 MINUTES_A_DAY = 24 * 60
 FORM = re.compile(r"(?:(.+) )?(\d?\d:\d\d) ?[-\N{EN DASH}] ?(\d?\d:\d\d) (\S+)", re.ASCII)
@@ -54,13 +55,15 @@ def _parse(text: str) -> Window:
     if match is None:
         raise ValueError(EXPECTED)
     days, start, end, zone = match.groups()
-    window = Window(text, _parse_days(days or "Mon-Sun"), _parse_time(start), _parse_time(end), _parse_zone(zone))
+    window = Window(text, _parse_days(days or DAILY), _parse_time(start), _parse_time(end), _parse_zone(zone))
     if window.start in (window.end, MINUTES_A_DAY):
         raise ValueError("begin before 24:00 and end at another time; a whole day is 00:00-24:00")
     return window
 
 
 def _parse_days(text: str) -> frozenset[int]:
+    if text.lower() == DAILY:
+        return frozenset(range(7))
     days: set[int] = set()
     for part in text.split(","):
         ends = [_parse_day(word.strip()) for word in re.split(r"[-\N{EN DASH}]|\.\.", part, maxsplit=1)]
@@ -73,7 +76,7 @@ def _parse_day(word: str) -> int:
     for number, day in enumerate(DAYS):
         if len(word) >= 3 and day.startswith(word.lower()):
             return number
-    raise ValueError(f"{word!r} is no day; write Sat, Sat,Sun or Mon-Fri")
+    raise ValueError(f"{word!r} is no day; write Sat, Sat,Sun, Mon-Fri or {DAILY}")
 
 
 def _parse_time(text: str) -> int:
@@ -85,6 +88,6 @@ def _parse_time(text: str) -> int:
 
 def _parse_zone(key: str) -> ZoneInfo:
     try:
-        return ZoneInfo(key)
+        return ZoneInfo("UTC" if key.upper() == "UTC" else key)
     except (ZoneInfoNotFoundError, OSError, ValueError):
         raise ValueError(f"the controller has no time zone {key}; use an IANA name, or install tzdata") from None

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Literal, NamedTuple
 
-from ..model.blocker import POOL_STOPPED, Blocker, Effect
+from ..model.blocker import POOL_LEASED, POOL_STOPPED, Blocker, Effect
 from ..model.names import pool_label
 from ..model.outcome import WORK, Outcome, Turn
 from .order import wave_sizes
@@ -52,6 +52,7 @@ class Pool:
     releasable: list[str] = field(default_factory=list)  # drained by an earlier run, before it changed anything
     anchors: list[str] = field(default_factory=list)  # the hosts that carry the pool's lease
     earlier: list[str] = field(default_factory=list)  # changed by the interrupted rollout that this run resumes
+    is_unattended: bool = False
     # Why it has stopped
     culprit: str = ""
     stop_code: str = ""
@@ -75,6 +76,8 @@ class Pool:
     @property
     def stop_blocker(self) -> Blocker:
         """The blocker of the hosts that the stop keeps from their work."""
+        if self.is_unattended and self.is_displaced and self.stop_code == POOL_LEASED:
+            return Blocker(POOL_LEASED, Effect.WAIT, self.stop_message)
         return Blocker(POOL_STOPPED, Effect.SKIP, self.stop_message)
 
     def passed(self) -> list[str]:

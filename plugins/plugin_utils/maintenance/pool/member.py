@@ -27,8 +27,15 @@ class Member(NamedTuple):
     is_due: bool = False
     blocker: Blocker | None = None
     leftovers: Leftovers = Leftovers()
+    # Its place in the order
+    has_unproven_work: bool = False  # of an earlier run, so no other host must become a second canary
+    has_foreign_drain: bool = False  # it gets no jobs afterwards, so it is no canary
     is_harmless: bool = False  # its work proves little, so it is a poor canary
     has_jobs: bool = False  # its drain may take hours
+    last_request: str = ""  # this and the following are set only where drains are kept
+    patched_at: int = 0
+    gave_way_at: int = 0
+    gives_way_at: int = 0  # when its kept drain reaches max_drain_days
     # Its place in the budget
     unavailable: str = ""  # why it counts now
     stays_unavailable: bool = False  # this run cannot bring it back
@@ -47,8 +54,12 @@ class Member(NamedTuple):
 
     @property
     def has_error(self) -> bool:
-        """Whether the host fails even if nothing is due on it."""
+        """Whether the host's blocker counts even if nothing is due on it."""
         return self.effect is Effect.STOP_POOL or not self.is_probed
+
+    @property
+    def is_skipped_unreachable(self) -> bool:
+        return not self.is_probed and self.effect is Effect.SKIP
 
     @property
     def stops_pool(self) -> bool:

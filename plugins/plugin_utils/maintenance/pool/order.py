@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import zip_longest
+from typing import NamedTuple
 
 from ..model.outcome import WORK, Turn
 from .member import Member
@@ -27,17 +28,44 @@ def order_waves(targets: list[Member], turns: Mapping[str, Turn], sizes: Iterato
     if first := [host for host, turn in turns.items() if turn != WORK]:
         waves.append(first)
     due = [member for member in targets if turns.get(member.host) == WORK]
-    waves += _chunks(_best_canaries_first(member for member in due if member.unavailable), sizes)
-    waves += _chunks(_best_canaries_first(member for member in due if not member.unavailable), sizes)
+    waves += _chunks(_by_rank([member for member in due if member.unavailable]), sizes)
+    waves += _chunks(_by_rank([member for member in due if not member.unavailable]), sizes)
     return waves
 
 
-def _best_canaries_first(members: Iterable[Member]) -> list[str]:
-    """Order disruptive work before harmless work, and within each the idle hosts before those with jobs."""
-    groups: dict[tuple[bool, bool], list[Member]] = {}
+class Rank(NamedTuple):
+    """A host's place in the order. The first field that differs decides, and the lower value goes first."""
+
+    is_new_work: bool
+    has_foreign_drain: bool
+    is_harmless: bool
+    waiting_since: int
+    last_request: str  # for the records of release 1.3.0, which have no date
+    has_jobs: bool
+
+
+def _by_rank(members: list[Member]) -> list[str]:
+    """Order the hosts by their `Rank`, and within a rank the longest unpatched first."""
+    members = sorted(members, key=lambda member: member.patched_at)
+    # All hosts with the same last request count as equally old, so that the idle ones among them can go first.
+    request_ended = {member.last_request: member.patched_at for member in members}
+    groups: dict[Rank, list[Member]] = {}
     for member in members:
-        groups.setdefault((member.is_harmless, member.has_jobs), []).append(member)
+        groups.setdefault(_rank(member, request_ended[member.last_request]), []).append(member)
     return [host for rank in sorted(groups) for host in _interleave_sites(groups[rank])]
+
+
+def _rank(member: Member, waiting_since: int) -> Rank:
+    if member.has_jobs:  # a host that has given way queues again
+        waiting_since = max(waiting_since, member.gave_way_at)
+    return Rank(
+        is_new_work=not (member.unavailable and member.has_unproven_work),
+        has_foreign_drain=member.has_foreign_drain,
+        is_harmless=member.is_harmless,
+        waiting_since=waiting_since,
+        last_request=member.last_request,
+        has_jobs=member.has_jobs,
+    )
 
 
 def _interleave_sites(members: Iterable[Member]) -> list[str]:

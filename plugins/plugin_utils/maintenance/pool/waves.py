@@ -34,9 +34,14 @@ def plan_waves(members: Iterable[Member], playbook: str) -> Plan:
     return plan
 
 
+def pool_budget(members: list[Member]) -> int:
+    """Return how many hosts of a pool may be unavailable. The lowest setting applies."""
+    return min(allowed_hosts(member.max_unavailable, len(members)) for member in members)
+
+
 def _add_pool(plan: Plan, name: str, members: list[Member]) -> None:
     targets = [member for member in members if member.is_target]
-    budget = min(allowed_hosts(member.max_unavailable, len(members)) for member in members)
+    budget = pool_budget(members)
     culprit = next((member for member in members if member.stops_pool), None)
     lasting = _lasting_outages(members)
     of_pool = None

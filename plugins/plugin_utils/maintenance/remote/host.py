@@ -10,6 +10,8 @@ from typing import Any, cast
 
 from ....module_utils.system.kept_drain import KeptDrain
 from ....module_utils.system.patch_record import PatchRecord
+from ....module_utils.system.patch_watch import PatchWatch
+from ....module_utils.system.pool_notes import Note
 from ....module_utils.system.unverified import Baseline, Unverified
 from ...sentences import sentences
 from ..model.blocker import Effect
@@ -135,6 +137,14 @@ class RemoteHost(Journal):
         """Record how far a requested reboot has come."""
         result = self._send("save_patch", record=record._asdict())
         stop_if(problem_of(result), "RecordFailed", prefix="Cannot record the request on the host: ")
+
+    def save_patch_watch(self, watch: PatchWatch) -> Result:
+        """Record when the host is overdue, and what it waits for."""
+        return self._send("save_patch_watch", watch=watch._asdict())
+
+    def save_pool_notes(self, notes: Mapping[str, Note]) -> Result:
+        """Add these notes to the host's copy."""
+        return self._send("save_pool_notes", notes={host: list(note) for host, note in notes.items()})
 
     def keep_draining(self, drain: KeptDrain, *, is_unchanged: bool) -> None:
         """Record a drain that outlasts the run. A host that `is_unchanged` needs no verification any more."""

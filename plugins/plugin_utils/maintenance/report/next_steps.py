@@ -12,7 +12,7 @@ from ....module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, 
 from ....module_utils.system.maintenance_state import ROLL_BACK as ROLLBACK_SETTING
 from ...next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from ...roles.maintenance_settings import ALL
-from ..model.blocker import FAILED_OUTSIDE_RUN, OTHER_PATCH, WINDOW_CLOSED
+from ..model.blocker import FAILED_OUTSIDE_RUN, OTHER_PATCH, POOL_LEASED, WINDOW_CLOSED
 from ..model.names import first_names
 from ..model.options import CARRIED
 from ..model.window import ALWAYS
@@ -66,8 +66,9 @@ class NextSteps:
         """Return whether this run's command serves the host. With IF_NEEDED, it would take other hosts too."""
         if host in self.tally.waiting:
             return True
+        briefing = self.tally.briefing
         needs_other_patch = host in self.blockers and self.blockers[host].code == OTHER_PATCH
-        if needs_other_patch and self.tally.briefing.has_patch:
+        if briefing.has_patch and (needs_other_patch or host in briefing.other_drains):
             return False
         if self.playbook == REBOOT and run.playbook == RESET and self._settings_of(host):
             return True  # the reboot that takes the place of its reset lacks only those
@@ -101,6 +102,8 @@ class NextSteps:
             steps.append(f"to reboot the hosts that need it, run {repeat_command(self.argv, IF_NEEDED)}")
         if hosts := list(tally.notes.get(NEEDS_SPEC, ())):
             steps.append(f"for {first_names(hosts)}, run the rollout with their NodeSpecs.")
+        if hosts := [host for host in tally.overdue if host not in self.blockers and host not in tally.plan.turns]:
+            steps.append(f"to patch {first_names(hosts)}, give bcd_reboot_request a new name, such as the month.")
         if any(outcome.not_back for outcome in tally.outcomes.values()):
             steps.append("start or repair what did not come back, if you need it.")
         return steps
@@ -137,12 +140,18 @@ class NextSteps:
         if self.remedies.keys() >= {*self.repeats, *filter(self._needs_repeat, self.blockers)}:
             return []
         if self.tally.waiting.keys() >= {*self.repeats, *self.blockers}:
-            event = "the window is open" if self.awaits_window else "the jobs have ended"
-            return [f"when {event}, run {repeat_command(self.argv)}"]
+            return [f"when {self._awaited_event()}, run {repeat_command(self.argv)}"]
         settings = [setting for host in self.repeats for setting in self._settings_to_resume(host)]
         outside = [pool.culprit for pool in self.tally.pools.values() if pool.stop_code == FAILED_OUTSIDE_RUN]
         limit = [*self.targets, *outside] if outside else []
         return [f"resolve the reasons above, then run {self._repeat_for(limit, *settings)}"]
+
+    def _awaited_event(self) -> str:
+        if self.awaits_window:
+            return "the window is open"
+        if any(blocker.code == POOL_LEASED for blocker in self.tally.waiting.values()):
+            return "the other run has ended"
+        return "the jobs have ended"
 
     def _retry(self, culprits: list[str]) -> list[str]:
         if not self.targets.isdisjoint(culprits):

@@ -62,6 +62,8 @@ class Narrator:
 
 def describe_outcome(outcome: Outcome) -> str:
     """Return the last line of a host's turn."""
+    if outcome.blocker is None and outcome.foreign_drain:
+        return "Done, and still drained"
     if outcome.blocker is None:
         return "Done" if outcome.is_unavailable else "Back in service"
     details = sentences(outcome.blocker.message, outcome.remains)

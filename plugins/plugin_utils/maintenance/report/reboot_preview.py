@@ -11,6 +11,7 @@ from ....module_utils.engine.unit_names import NVIDIA_DRIVER
 from ....module_utils.tenants.model import Kind, Tenant, describe
 from ....module_utils.tenants.table import Action, Verdict, with_verdict
 from ...sentences import sentences
+from ..decide.availability import borrowed_drain
 from ..decide.occupancy import Occupancy
 from ..decide.regressions import subjects_of
 from ..decide.work.reboot import awaited_units, reboot_causes
@@ -45,6 +46,7 @@ def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
     cause = sentences("A reboot is needed." if reboot.units else "", *reboot.units.values(), reboot.request_reason)
     lines = [
         ("Patch and reboot" if is_patch else "Reboot", cause),
+        ("Stays drained", borrowed_drain(occupancy.facts, occupancy.options.drain)),
         (MAY_REBOOT_AGAIN, reboot_conditions(following_units(occupancy.facts))),
     ]
     waits = reboot.awaits_workloads and not occupancy.options.workloads.ignore_processes

@@ -6,9 +6,10 @@
 from __future__ import annotations
 
 from ....module_utils.tenants.model import describe
+from ...sentences import sentences
 from ..decide.occupancy import Occupancy
 from ..decide.work.pause import plan_pause
-from ..decide.work.reset import idle_clients, may_reboot_for_reset, reset_users
+from ..decide.work.reset import findings_for_reboot, idle_clients, may_reboot_for_reset, reset_users
 from ..model.work import Work, WorkKind
 from .lines import HostPreview
 from .units import MAY_REBOOT, following_line, pending_line, restore_line
@@ -21,7 +22,9 @@ def preview_reset(occupancy: Occupancy, work: Work) -> HostPreview:
     gpus = work.reset.gpus
     subject = f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."
     may_reboot = may_reboot_for_reset(occupancy.options)
-    if WorkKind.RESET_BY_REBOOT in work.kinds:
+    if findings := findings_for_reboot(facts, occupancy.options):
+        lines = [("Drain and reboot", sentences(*(finding.message for finding in findings)))]
+    elif WorkKind.RESET_BY_REBOOT in work.kinds:
         clients = idle_clients(reset_users(occupancy, occupancy.remaining, gpus))
         lines = [("Drain and reboot", f"{subject}, because {describe(clients)}.")]
     else:

@@ -27,6 +27,7 @@ def summary_lines(tally: Tally) -> list[str]:
     reloaded = {host: _name_containers(outcome.reloaded) for host, outcome in outcomes.items() if outcome.reloaded}
     passed = [host for host, outcome in outcomes.items() if outcome.blocker is None]
     kept_out = [host for host in passed if outcomes[host].is_unavailable and host not in tally.next_runs]
+    drained = {host: outcome.foreign_drain for host, outcome in outcomes.items() if outcome.foreign_drain}
     return [
         *_describe_changes(tally),
         *(line for label, texts in tally.notes.items() for line in describe_groups(label, texts)),
@@ -36,7 +37,9 @@ def summary_lines(tally: Tally) -> list[str]:
         *describe_groups("Waiting", _texts(tally, tally.waiting)),
         *describe_groups("Skipped", _texts(tally, tally.skipped)),
         *describe_groups("Out of service", dict.fromkeys(kept_out, "Someone else or a health check keeps it out.")),
+        *describe_groups("Still drained", drained),
         *describe_groups("Unfinished", _unfinished(tally)),
+        *describe_groups("Overdue", tally.overdue),
     ]
 
 
@@ -92,6 +95,10 @@ def host_errors(tally: Tally, limit: str = "", *, is_brief: bool = False) -> dic
         why = tally.briefing.fails_if_skipped.get(host)
         if why and not tally.plan.is_dry:
             errors[host] = sentences(f"{host} was skipped: {IN_SUMMARY if is_brief else text}", why)
+    for host, why in tally.overdue.items():
+        if host not in errors and not tally.plan.is_dry:
+            wait = tally.left_out[host].message if host in tally.left_out else ""
+            errors[host] = sentences(f"{host} is overdue: {why}", IN_SUMMARY if is_brief else wait)
     return errors
 
 

@@ -24,7 +24,9 @@ class Briefing(NamedTuple):
     next_runs: dict[str, NextRun]  # what hosts needed before this run
     fails_if_skipped: Mapping[str, str] = {}  # host -> why
     notes: Mapping[str, Mapping[str, str]] = {}  # label -> host -> text
+    overdue: Mapping[str, str] = {}  # host -> why, before this run
     left_to_do: Sequence[str] = ()  # the hosts outside the run that still lack its rollout or its request
+    other_drains: Sequence[str] = ()  # the hosts that are kept drained for another playbook or request
     is_retry: bool = False
     has_patch: bool = False
     has_dry_run_variable: bool = False
@@ -72,6 +74,12 @@ class Tally:
         return {host: blocker for host, blocker in self.left_out.items() if host not in others}
 
     @cached_property
+    def overdue(self) -> dict[str, str]:
+        """The hosts that are still overdue, and why."""
+        patched = {host for host, outcome in self.outcomes.items() if outcome.has_finished_request}
+        return {host: why for host, why in self.briefing.overdue.items() if host not in patched}
+
+    @cached_property
     def next_runs(self) -> dict[str, NextRun]:
         """What each host needs now. One that a dry run would take needs that run."""
         runs = {host: run for host, run in self.briefing.next_runs.items() if host not in self.plan.turns}
@@ -90,9 +98,9 @@ class Tally:
 
     def statistics(self) -> dict[str, Any]:
         """Return the data for Ansible's statistics, whose keys are public."""
-        lists = {
+        lists: dict[str, dict[str, Any]] = {
             "rollout": {"changed": self.changed, "rolled_back": self.rolled_back},
-            "reboot": {"rebooted": self.changed, "proved": self.verified},
+            "reboot": {"rebooted": self.changed, "proved": self.verified, "overdue": self.overdue},
             "reset": {"reset": self.verified},
         }
         return {
@@ -134,7 +142,7 @@ def _without_turn(pool: Pool, host: str) -> Outcome:
 def _fail_for_stop(tally: Tally, pool: Pool) -> None:
     """Fail one host of a pool that has stopped although none has failed, as it does for another run's lease."""
     members = [host for host, name in tally.plan.pool_of.items() if name == pool.name]
-    if not pool.has_stopped or not tally.failed.keys().isdisjoint(members):
+    if not pool.has_stopped or pool.stop_blocker.effect is Effect.WAIT or not tally.failed.keys().isdisjoint(members):
         return
     host = pool.culprit if pool.culprit in members else next(iter(pool.turns or members))
     tally.left_out.pop(host, None)

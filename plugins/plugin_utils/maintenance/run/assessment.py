@@ -12,8 +12,9 @@ from typing import Any, NamedTuple
 from ....module_utils.engine.lease import SECONDS as LEASE_SECONDS
 from ....module_utils.engine.unit_names import MIG_LAYOUT
 from ....module_utils.system import rollout_record as phases
+from ....module_utils.system.patch_watch import DAY
 from ...variables import InvalidVariable
-from ..decide.availability import is_stranded
+from ..decide.availability import borrowed_drain, has_unproven_work, is_stranded
 from ..decide.decision import Decision, decide
 from ..decide.occupancy import Occupancy
 from ..decide.remedies import next_run_after
@@ -82,7 +83,8 @@ def invalid_entry(identity: Identity, error: InvalidVariable) -> Entry:
 def unassessed_entry(identity: Identity, options: Options, error: InvalidVariable) -> Entry:
     """Return the entry of a host whose section is invalid, which counts like one that does not answer."""
     entry = passive_entry(identity, Facts(), options)
-    blocker = Blocker("InvalidInput", entry.member.effect or Effect.FAIL, error.message)
+    effect = Effect.STOP_POOL if entry.member.effect is Effect.STOP_POOL else Effect.FAIL
+    blocker = Blocker("InvalidInput", effect, error.message)
     return entry._replace(member=entry.member._replace(blocker=blocker))
 
 
@@ -144,10 +146,12 @@ def _entry(identity: Identity, facts: Facts, options: Options, decision: Decisio
         keeps_mark=not options.section.is_given,
         other_run=facts.other_run,
         next_run=first_run or next_run_after(options.playbook, facts),
+        has_other_drain=bool(facts.maintenance.waiting) and not decision.work.leftovers.owns_drain,
         fails_if_skipped=_why_skip_fails(facts, options),
         files=options.task_files,
         request=decision.work.reboot.request,
         finished_requests=facts.stored.patch.finished,
+        pool_notes=facts.stored.pool_notes,
     )
 
 
@@ -160,7 +164,7 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
     if decision.code == WINDOW_CLOSED and availability.state.waiting and options.drain.keep_draining:
         leftovers = leftovers._replace(needs_release=False)  # it stays drained until the window opens
     has_request = work.reboot.request.is_given
-    return Member(
+    member = Member(
         *identity,
         max_unavailable=parse_limit(options.pool.max_unavailable),
         canary=options.pool.canary if has_request or WorkKind.CHANGE in work.kinds else 0,
@@ -169,12 +173,26 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
         blocker=decision.blocker,
         leftovers=leftovers,
         is_harmless=not work.needs_drain or (has_request and WorkKind.REQUESTED_REBOOT not in work.kinds),
-        has_jobs=bool(slurm_node.jobs),
+        has_jobs=bool(slurm_node.jobs) or (options.drain.cordons and facts.users.has_job_pods),
+        has_unproven_work=has_unproven_work(facts),
+        has_foreign_drain=WorkKind.REBOOT in work.kinds and bool(borrowed_drain(facts, options.drain)),
         unavailable=decision.unavailable,
         stays_unavailable=decision.stays_unavailable,
         is_stranded=is_stranded(facts, availability.state),
         is_exempt_from_budget=availability.is_included,
     )
+    return _with_dates(member, facts, options) if options.drain.keep_draining else member
+
+
+def _with_dates(member: Member, facts: Facts, options: Options) -> Member:
+    """Return the host with the dates by which a pool with kept drains takes turns."""
+    if options.patch.request:
+        record = facts.stored.patch
+        member = member._replace(last_request=record.last_request, patched_at=record.patched_at or record.finished_at)
+    drain = facts.maintenance.waiting
+    if drain and member.leftovers.needs_release and options.drain.max_drain_days:
+        member = member._replace(gives_way_at=drain.since + options.drain.max_drain_days * DAY)
+    return member
 
 
 def _earlier_rollout(facts: Facts) -> EarlierRollout:

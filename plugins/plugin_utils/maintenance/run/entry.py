@@ -9,13 +9,15 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ....module_utils.system.maintenance_state import NextRun
+from ....module_utils.system.pool_notes import Note
+from ..decide.overdue import PatchAge
 from ..model.work import Request
 from ..pool.member import Member
 from ..report.lines import HostPreview
 
 # The options that are read for a host while another's task runs. A host outside the run takes the first from a peer.
-PEER_OPTIONS = ("max_unavailable", "dry_run", "kubernetes", "slurm", "ready_timeout")
-ENTRY_OPTIONS = (*PEER_OPTIONS, "retry", "soak", "ignore_lost")
+PEER_OPTIONS = ("max_unavailable", "dry_run", "kubernetes", "slurm", "skip_drained", "ready_timeout")
+ENTRY_OPTIONS = (*PEER_OPTIONS, "retry", "soak", "ignore_lost", "unattended", "skip_unreachable", "max_drain_days")
 
 
 class Mark(NamedTuple):
@@ -49,10 +51,13 @@ class Entry(NamedTuple):
     keeps_mark: bool = False  # the run lacks the section that could finish or withdraw a marked change
     other_run: str = ""  # the holder of another run's lease
     next_run: NextRun | None = None
+    has_other_drain: bool = False  # it is kept drained for another playbook or request
     fails_if_skipped: str = ""  # why
     files: Sequence[str] = ()  # the site's task files
     request: Request = Request()
     finished_requests: Sequence[str] = ()
+    patch_age: PatchAge | None = None
+    pool_notes: Mapping[str, Note] = {}  # its copy
 
 
 class PoolMarks(NamedTuple):

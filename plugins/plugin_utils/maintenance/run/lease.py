@@ -29,8 +29,9 @@ def leased_blocker(pool: str, holder: str) -> Blocker:
 
 
 def take_lease(ledger: Ledger, host: RemoteHost, anchor: Member) -> bool:
-    """Take a pool's lease on one of its anchors, and return whether that has to be kept."""
-    if ledger.pool(anchor.pool).is_displaced:
+    """Take a pool's lease if the host is one of its anchors, and return whether that has to be kept."""
+    pool = ledger.pool(anchor.pool)
+    if pool.is_displaced or anchor.host not in pool.anchors:
         return False
     result = host.set_lease("hold")
     other = result.get("other_run")

@@ -27,6 +27,7 @@ from ..pool.member import Member
 from ..pool.plan import Plan
 from ..report.tally import Briefing, Tally, count_outcomes
 from .entry import Entry, PoolMarks
+from .notes import PoolNotes
 
 
 class Ledger:
@@ -81,6 +82,9 @@ class Ledger:
 
     def marks(self, pool: str) -> PoolMarks:
         return PoolMarks(*self.read("marks", pool))
+
+    def notes(self, pool: str) -> PoolNotes:
+        return from_json(PoolNotes, self.read("notes", pool))
 
     def outcome(self, host: str) -> Outcome:
         """Return the outcome of a host that its pool counts as ended."""

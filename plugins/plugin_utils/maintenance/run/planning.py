@@ -12,9 +12,10 @@ from typing import NamedTuple
 
 from ....module_utils.system.maintenance_state import ROLLOUT
 from ...roles.maintenance_settings import ChangeOptions, PoolOptions
-from ..model.blocker import Effect
+from ..model.blocker import Blocker, Effect
 from ..pool.admission import Pool
 from ..pool.member import Member
+from ..pool.outages import end_long_drains, judge_unreachable
 from ..pool.plan import Plan
 from ..pool.waves import plan_waves
 from ..report.preview import Preview, preview_run
@@ -24,6 +25,7 @@ from .entry import Entry, PoolMarks
 from .lease import leased_blocker
 from .ledger import Ledger
 from .marks import plan_pool_marks
+from .notes import PoolNotes, read_notes
 
 
 class PlannedRun(NamedTuple):
@@ -34,6 +36,16 @@ class PlannedRun(NamedTuple):
     briefing: Briefing
     pools: list[Pool]
     marks: dict[str, PoolMarks]
+    notes: dict[str, PoolNotes]
+
+    @property
+    def hosts_to_prepare(self) -> list[str]:
+        """The anchors and the witnesses of the pools in which the run has work."""
+        hosts = []
+        for pool in self.pools:
+            if pool.anchors and not self.plan.is_dry:
+                hosts += [*pool.anchors, *self.notes[pool.name].witnesses]
+        return list(dict.fromkeys(hosts))
 
     def save(self, ledger: Ledger) -> None:
         ledger.write("plan", "", asdict(self.plan))
@@ -41,41 +53,71 @@ class PlannedRun(NamedTuple):
         for pool in self.pools:
             ledger.write("pool", pool.name, vars(pool))
             ledger.write("marks", pool.name, self.marks[pool.name])
+            ledger.write("notes", pool.name, vars(self.notes[pool.name]))
 
 
-def plan_run(playbook: str, entries: list[Entry], *, check_mode: bool = False) -> PlannedRun:
+def plan_run(playbook: str, entries: list[Entry], *, now: float = 0, check_mode: bool = False) -> PlannedRun:
     """Return the plan of the run, with each pool as it is before its first host."""
     is_dry = check_mode or _has_dry_run_variable(entries)
-    taken = {entry.member.pool: entry.other_run for entry in entries if entry.other_run}
-    plan = plan_waves((_as_planned(entry.member, taken, is_dry=is_dry) for entry in entries), playbook)
-    plan.is_dry = is_dry
-    plan.taken = sorted(taken)
-    plan.files = sorted({file for entry in entries if entry.member.host in plan.turns for file in entry.files})
-    plan.is_lockstep = any(needs_lockstep(Path(file)) for file in plan.files)
-
     by_pool: dict[str, list[Entry]] = {}
     for entry in entries:
         by_pool.setdefault(entry.member.pool, []).append(entry)
-    marks = {name: PoolMarks() if name in taken else plan_pool_marks(members) for name, members in by_pool.items()}
-    pools = [_new_pool(name, plan, members) for name, members in by_pool.items()]
-    return PlannedRun(plan, _preview(plan, entries), _briefing(plan, entries), pools, marks)
+    notes = {name: read_notes(of_pool, now) for name, of_pool in by_pool.items()}
+    members = []
+    for name, of_pool in by_pool.items():
+        members += _members(playbook, of_pool, notes[name], now, is_dry=is_dry)
+
+    plan = plan_waves(members, playbook)
+    plan.is_dry = is_dry
+    plan.taken = sorted({entry.member.pool for entry in entries if entry.other_run})
+    plan.files = sorted({file for entry in entries if entry.member.host in plan.turns for file in entry.files})
+    plan.is_lockstep = any(needs_lockstep(Path(file)) for file in plan.files)
+
+    marks = {name: PoolMarks() if name in plan.taken else plan_pool_marks(of_pool) for name, of_pool in by_pool.items()}
+    pools = [_new_pool(name, plan, of_pool, notes[name].witnesses) for name, of_pool in by_pool.items()]
+    for pool in pools:
+        notes[pool.name].begin_turns(pool.turns, now)
+    briefing = _briefing(plan, entries, _overdue(entries, notes, now))
+    return PlannedRun(plan, _preview(plan, entries), briefing, pools, marks, notes)
 
 
 def _has_dry_run_variable(entries: list[Entry]) -> bool:
     return any(PoolOptions(entry.options).dry_run for entry in entries)
 
 
-def _as_planned(member: Member, taken: Mapping[str, str], *, is_dry: bool) -> Member:
-    """Return the host with what only the whole run knows: whether another has its pool, and whether it is dry."""
-    if member.pool in taken:
-        # Whatever looks unfinished or failed there may be work in progress.
-        idle = Member(member.host, member.pool, member.site, member.is_target, member.max_unavailable)
-        return idle._replace(
-            is_due=member.has_work or member.has_error, blocker=leased_blocker(member.pool, taken[member.pool])
-        )
-    if is_dry and member.effect is Effect.WAIT:  # it shows what the window will bring
-        return member._replace(blocker=None)
-    return member
+def _is_unattended(entries: list[Entry]) -> bool:
+    return any(PoolOptions(entry.options).unattended for entry in entries)
+
+
+def _members(playbook: str, entries: list[Entry], notes: PoolNotes, now: float, *, is_dry: bool) -> list[Member]:
+    """Return a pool's hosts with what no single one knows: another run's lease, the notes, and a dry run."""
+    if holder := next((entry.other_run for entry in entries if entry.other_run), ""):
+        blocker = leased_blocker(entries[0].member.pool, holder)
+        if _is_unattended(entries):
+            blocker = blocker.with_effect(Effect.WAIT)
+        return [_left_to_other_run(entry.member, blocker) for entry in entries]
+    members = []
+    for entry in entries:
+        member = entry.member._replace(gave_way_at=notes.of(entry.member.host).gave_way_at)
+        if is_dry and member.effect is Effect.WAIT:  # it shows what the window will bring
+            member = member._replace(blocker=None)
+        members.append(member)
+    return end_long_drains(judge_unreachable(members, notes.hosts, playbook), playbook, now)
+
+
+def _left_to_other_run(member: Member, blocker: Blocker) -> Member:
+    """Return the host without its state. Whatever looks unfinished or failed may be work in progress."""
+    idle = Member(member.host, member.pool, member.site, member.is_target, member.max_unavailable)
+    return idle._replace(is_due=member.has_work or member.has_error, blocker=blocker)
+
+
+def _overdue(entries: list[Entry], notes: Mapping[str, PoolNotes], now: float) -> dict[str, str]:
+    overdue = {}
+    for entry in entries:
+        noted = notes[entry.member.pool].of(entry.member.host).unpatched_since
+        if entry.patch_age and (message := entry.patch_age.describe_overdue(noted, now)):
+            overdue[entry.member.host] = message
+    return overdue
 
 
 def _preview(plan: Plan, entries: list[Entry]) -> Preview:
@@ -84,7 +126,7 @@ def _preview(plan: Plan, entries: list[Entry]) -> Preview:
     return preview_run(plan, hosts, {member.host: member.blocker for member in waiting if member.blocker})
 
 
-def _briefing(plan: Plan, entries: list[Entry]) -> Briefing:
+def _briefing(plan: Plan, entries: list[Entry], overdue: Mapping[str, str]) -> Briefing:
     targets = {entry.member.host: entry for entry in entries if entry.member.is_target}
     own = [entry for entry in entries if entry.member.pool not in plan.taken]
     notes: dict[str, dict[str, str]] = {}
@@ -97,7 +139,9 @@ def _briefing(plan: Plan, entries: list[Entry]) -> Briefing:
         },
         fails_if_skipped={host: entry.fails_if_skipped for host, entry in targets.items()},
         notes=notes,
+        overdue=overdue,
         left_to_do=_left_to_do(plan.playbook, own),
+        other_drains=[entry.member.host for entry in own if entry.has_other_drain],
         is_retry=any(ChangeOptions(entry.options).retry for entry in entries),
         has_patch=any(entry.request.has_patch for entry in entries),
         has_dry_run_variable=_has_dry_run_variable(entries),
@@ -119,7 +163,7 @@ def _left_to_do(playbook: str, entries: list[Entry]) -> list[str]:
     return [entry.member.host for entry in outside if requests.difference(entry.finished_requests)]
 
 
-def _new_pool(name: str, plan: Plan, entries: list[Entry]) -> Pool:
+def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str]) -> Pool:
     planned = plan.pools[name]
     turns = {host: plan.turns[host] for wave in planned.waves for host in wave}
     unfinished_runs = {entry.earlier.planned_by for entry in entries} - {""}
@@ -132,13 +176,14 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry]) -> Pool:
         soak=max(PoolOptions(entry.options).soak for entry in entries),
         unavailable=dict(planned.unavailable),
         releasable=planned.releasable,
-        anchors=[] if name in plan.taken else _anchors(list(turns), entries),
+        anchors=[] if name in plan.taken else _anchors(list(turns), entries, witnesses),
         earlier=[entry.member.host for entry in entries if entry.earlier.returned.get("run") in unfinished_runs],
+        is_unattended=_is_unattended(entries),
         is_displaced=name in plan.taken,
     )
 
 
-def _anchors(queue: list[str], entries: list[Entry]) -> list[str]:
+def _anchors(queue: list[str], entries: list[Entry], witnesses: list[str]) -> list[str]:
     """Return the hosts that carry the pool's lease, or [] if the run writes to none of its hosts."""
     marked = [entry.member.host for entry in entries if entry.mark.units]
     superseded = [entry.member.host for entry in entries if entry.mark.superseded or entry.mark.omitted]
@@ -147,4 +192,5 @@ def _anchors(queue: list[str], entries: list[Entry]) -> list[str]:
         return []
     # Every run asks the same host first, so only one wins. The last in the queue stays up for longest.
     first = min(entry.member.host for entry in entries if entry.member.is_probed)
-    return list(dict.fromkeys((first, touched[-1])))
+    # If both are the same, a witness shows another timer the lease while that host reboots.
+    return list(dict.fromkeys((first, touched[-1], *witnesses)))[:2]

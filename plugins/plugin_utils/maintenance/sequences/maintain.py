@@ -26,6 +26,7 @@ from ..stages.assess import assess_change, assess_reboot, assess_reset
 from ..stages.context import Context
 from ..stages.losses import Losses
 from ..stages.pause import end_pause, take_over_pause
+from ..stages.watch import update_watch
 from .reboot import run_reboot
 from .reset import run_reset
 from .rollout import run_rollout
@@ -76,6 +77,8 @@ def _with_aftermath(context: Context, outcome: Outcome) -> Outcome:
         facts = parse_facts(context.host.probe(diagnoses=True))
         context.losses.drop_survivors(facts)
         if facts.is_probed:
+            if not outcome.keeps_drain:  # which has a record of its own
+                update_watch(context.host, facts, context.options, outcome.blocker)
             unrecorded = outcome.blocker.remedy.first_run if outcome.blocker else outcome.next_run
             outcome = outcome._replace(next_run=unrecorded or next_run_after(context.options.playbook, facts))
         else:  # the blocker may come from the loss of the host

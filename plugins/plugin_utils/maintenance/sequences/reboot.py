@@ -9,13 +9,14 @@ from collections.abc import Sequence
 
 from ....module_utils.system.maintenance_state import REBOOT, RESET, Need, NextRun
 from ....module_utils.system.patch_record import PATCHED, PatchRecord
+from ..decide.availability import borrowed_drain
 from ..decide.decision import Decision, unfinished_patch
 from ..decide.situation import Moment
 from ..decide.work.reboot import awaited_units
 from ..model.blocker import GPU_STILL_UNHEALTHY, NEEDS_OTHER_RUN, UNREACHABLE, Blocker, Effect
 from ..model.facts import Facts, Node
 from ..model.outcome import UNCORDON, WORK, Outcome, Turn
-from ..model.work import Request, WorkKind
+from ..model.work import WorkKind
 from ..remote.stops import Stop
 from ..stages.baseline import record_baseline, record_start
 from ..stages.context import Context, raise_blocker
@@ -120,11 +121,9 @@ def _verify_and_return(
         require_recovery(context, "reboot")
     if earlier.has_partial_change:
         return _hand_over_to_rollout(context, progress.record)
-    if (
-        turn != WORK and start.has_unverified_boot and context.work.reboot.pauses_clients
-    ):  # a busy GPU would not be tested
+    if turn != WORK and start.has_unverified_boot and context.work.reboot.pauses_clients:
         context.require(Moment.DISRUPTION)
-        pause_clients(context)
+        pause_clients(context)  # a busy GPU would not be tested
 
     after = apply_awaited_units(context, may_reboot=turn == WORK)
     condition = verify_host(context, units=after.units)
@@ -134,18 +133,21 @@ def _verify_and_return(
         finish_request(context.host, progress.record)
     returned = return_to_service(context, condition, has_verified_reboot=bool(awaited_units(start)))
 
-    outcome = _outcome_of_return(returned, progress, context.work.reboot.request, next_run)
+    outcome = _outcome_of_return(context, returned, progress, next_run)
     has_rebooted = turn == WORK or start.boot.rebooted_for or start.has_unverified_boot
     lost_pods = [pod for pod in returned.rejected_pods if pod not in rejected_before]
     return _with_lost_pods(outcome, lost_pods) if has_rebooted and lost_pods else outcome
 
 
 def _outcome_of_return(
-    returned: Returned, progress: RequestProgress, request: Request, next_run: NextRun | None
+    context: Context, returned: Returned, progress: RequestProgress, next_run: NextRun | None
 ) -> Outcome:
+    request = context.work.reboot.request
     if returned.failure is None:
         return Outcome(
             is_unavailable=returned.stays_out,
+            has_finished_request=progress.record is not None,
+            foreign_drain=borrowed_drain(context.start, context.options.drain),
             next_run=next_run,
             condition=returned.condition,
             waiting_kernel=describe_waiting_kernel(progress, request),

@@ -69,8 +69,9 @@ def _rejoin_schedulers(context: Context, condition: Result | None) -> Returned:
         results = {"Node": node, "Slurm node": slurm}
         ready = [f"{kind} {result['node']}" for kind, result in results.items() if result.get("node")]
         condition = {**condition, "ready": list({*condition["ready"], *ready})}
-    is_included = context.options.drain.include_drained and context.has_slurm and not context.drains_slurm
-    stays_out = bool(node.get("cordoned_by") or slurm.get("drained_by") or is_included)
+    counts_foreign_drain = context.options.drain.include_drained or context.options.drain.skip_drained
+    has_foreign_drain = counts_foreign_drain and context.has_slurm and not context.drains_slurm
+    stays_out = bool(node.get("cordoned_by") or slurm.get("drained_by") or has_foreign_drain)
     return Returned(failure, stays_out, node.get("rejected_pods") or (), condition)
 
 

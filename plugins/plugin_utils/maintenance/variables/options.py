@@ -18,7 +18,7 @@ from ....module_utils.limits import check_verify_options
 from ....module_utils.system.maintenance_state import REBOOT
 from ....modules.gpu_verify import OPTIONS as VERIFY_SPEC
 from ...node_spec.source import read_node_spec
-from ...roles.maintenance_settings import SHARED, ChangeOptions, PatchOptions, Playbook, VerificationOptions
+from ...roles.maintenance_settings import SETTINGS, SHARED, ChangeOptions, PatchOptions, Playbook, VerificationOptions
 from ...roles.options import read_choice, read_selected_units
 from ...roles.signed_spec import read_unverified
 from ...roles.units import leaves_units_alone, manages_units, missing_section_error, read_section, units_of_section
@@ -27,10 +27,20 @@ from ..model.options import ROLLBACK_SPEC, VERIFY_VARIABLES, Options, Section
 from .settings import read_settings
 from .task_files import has_no_tasks
 
+UNATTENDED = {
+    "keep_draining": True,
+    "max_drain_days": 7,
+    "skip_unreachable": True,
+    "skip_drained": True,
+    "overdue_days": 45,
+}
+
 
 def read_options(variables: Variables, playbook: Playbook = "rollout") -> Options:
     """Return the host's options, without its section. Raises InvalidVariable."""
     given = read_settings(variables, playbook)
+    if given.get("unattended"):
+        given = _with_unattended_defaults(given, playbook)
     if given.get("keep_draining"):
         given.setdefault("wait_for_jobs", True)
     gpu_test = {}
@@ -46,6 +56,14 @@ def read_options(variables: Variables, playbook: Playbook = "rollout") -> Option
     return Options(
         playbook, given, gpu_test=gpu_test, gives_up_patch=_gives_up(PatchOptions(given)), servers_variable=servers
     )
+
+
+def _with_unattended_defaults(given: Mapping[str, Any], playbook: Playbook) -> dict[str, Any]:
+    defaults = dict(UNATTENDED)
+    if given.get("keep_draining", True):  # the next run looks again, so this one need not wait for the jobs
+        defaults.update(slurm_timeout=60, job_timeout=60)
+    known = {setting.option for setting in SETTINGS if playbook in setting.playbooks}
+    return {**{option: value for option, value in defaults.items() if option in known}, **given}
 
 
 def _gives_up(patch: PatchOptions) -> bool:

@@ -18,6 +18,7 @@ from ....module_utils.formats.duration import parse_seconds
 from ....module_utils.formats.gpu_selector import to_selectors
 from ....module_utils.nvidia.gpu import Select, parse_selects
 from ....module_utils.system.abilities import KINDS as LOSSES
+from ....module_utils.system.patch_watch import MAX_DAYS
 from ...roles.maintenance_settings import SETTINGS, Playbook
 from ...roles.maintenance_settings import Kind as SettingKind
 from ...variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
@@ -71,6 +72,13 @@ def _kubernetes(value: Any, name: str) -> str:
     if value not in ("drain", "cordon", "ignore"):
         raise ValueError(f"Invalid {name} {value}: use drain, cordon or ignore.")
     return str(value)
+
+
+def _days(value: Any, name: str) -> int:
+    text = str(value).strip()
+    if not (text.isdecimal() and int(text) <= MAX_DAYS):
+        raise ValueError(f"Invalid {name} {value!r}: use a whole number of days up to {MAX_DAYS}, or 0 for no limit.")
+    return int(text)
 
 
 def _limit(value: Any, name: str) -> str:
@@ -131,6 +139,7 @@ PARSERS: dict[SettingKind, Callable[[Any, str], Any]] = {
     "flag": _flag,
     "time": parse_seconds,
     "timeout": partial(parse_seconds, lowest=1),
+    "days": _days,
     "limit": _limit,
     "canary": _canary,
     "kubernetes": _kubernetes,

@@ -36,6 +36,11 @@ def test_the_window_is_open_for_exactly_these_hours(text, opens, hours):
     assert minutes == list(range(60 * hours))
 
 
+def test_daily_and_utc_are_understood():
+    [window] = parse_windows("Daily 02:00-03:00 utc", "window")
+    assert [hour for hour in range(7 * 24) if window.is_open(hour * 3600)] == list(range(2, 7 * 24, 24))
+
+
 @pytest.mark.parametrize(
     "value",
     [

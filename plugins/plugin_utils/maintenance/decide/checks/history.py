@@ -23,6 +23,11 @@ def unreachable(situation: Situation) -> str:
     return situation.facts.probe_error
 
 
+def tolerated_outage(situation: Situation) -> str:
+    """The host does not answer, and the run goes on past such hosts. pool/outages.py has the exceptions."""
+    return situation.facts.probe_error if situation.options.pool.skip_unreachable else ""
+
+
 def lost_to_earlier_run(situation: Situation) -> str:
     """The host does not answer, and an earlier run of the same change or patch may be the cause."""
     request = situation.work.reboot.request

@@ -16,6 +16,13 @@ from ..remedies import advise
 from ..situation import Situation
 
 
+def tolerated_outage(situation: Situation) -> str:
+    """A scheduler cannot be queried, and the run goes on past such hosts."""
+    if not situation.options.pool.skip_unreachable:
+        return ""
+    return unknown_node(situation) or unknown_slurm_node(situation)
+
+
 def cannot_drain(situation: Situation) -> str:
     """A scheduler that a rollout would need cannot be queried."""
     schedulers = situation.availability.schedulers
@@ -55,9 +62,11 @@ def foreign_drain(situation: Situation) -> str | Reason:
     if not (node and situation.availability.has_foreign_drain):
         return ""
     message = (
-        f"Slurm node {node.name} was taken out of service outside bcd ({node.reason or '+'.join(node.state)}), so the "
-        "host is left alone. Have an administrator resume it, then run the playbook again."
+        f"{node.describe_foreign_drain()}, so the host is left alone. Have an administrator resume it, then run the "
+        "playbook again."
     )
+    if WorkKind.REBOOT in situation.work.kinds and node.was_emptied_by_others:  # no remedy: it may ruin their work
+        return f"{message} If it was drained for this reboot, set bcd_reboot_skip_drained=false for it."
     if WorkKind.CHANGE in situation.work.kinds and node.stays_empty:
         return join_reasons(
             message, advise(situation.options, {"include_drained": "true"}, "change it and leave it drained")

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import re
+
 from .....module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
 from .....module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT, Maintenance, Need
 from .....module_utils.system.patch_record import PATCHING, UNPATCHED, PatchRecord
@@ -18,6 +20,7 @@ from .pause import plan_pause
 
 DRIVER_CAUSE = "driver"
 HEALTH_CAUSE = "health"
+MONTH = re.compile(r"\d{4}-\d\d")
 
 
 def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False) -> Work:
@@ -34,7 +37,8 @@ def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False)
         leftovers = _leftovers(facts, availability, is_due=is_due)
     else:
         leftovers = Leftovers(needs_other_run=True)
-    leftovers = leftovers._replace(owns_drain=availability.state.owns_drain(REBOOT, drain_settings))
+    owns_drain = availability.state.owns_drain(REBOOT, drain_settings) and _continues_drain(facts, reboot)
+    leftovers = leftovers._replace(owns_drain=owns_drain)
     if availability.state.waiting:
         leftovers = leftovers._replace(needs_release=leftovers.owns_drain)
 
@@ -42,6 +46,15 @@ def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False)
         reboot = reboot._replace(error=facts.error("reboot_causes"))
         is_due = bool(reboot.error)
     return Work(_kinds(reboot), is_due, leftovers, pause, drain_settings, reboot=reboot)
+
+
+def _continues_drain(facts: Facts, reboot: Reboot) -> bool:
+    """Return whether the kept drain is this request's, or one that it takes over, as a month does the last month's."""
+    kept_for = facts.stored.kept_drain.request if facts.stored.kept_drain else ""
+    if kept_for in ("", reboot.request.name):
+        return True
+    is_same_kind = bool(MONTH.fullmatch(kept_for)) == bool(MONTH.fullmatch(reboot.request.name))
+    return is_same_kind and bool(reboot.request_reason)
 
 
 def _read_reboot(occupancy: Occupancy, *, repeats_reboot: bool) -> Reboot:

@@ -33,7 +33,8 @@ def find_reset(facts: Facts, options: Options, *, only_finishes: bool = False) -
     reset = Reset(gpus, error, is_begun)
     drain_settings = [f"bcd_reset_gpus={','.join(gpus)}"] if options.reset.gpus else []
     is_given_up = state.is_given_up and not options.boot.again
-    leftovers = _leftovers(state, reset, drain_settings, is_given_up=is_given_up)
+    can_resume = not is_given_up and _can_resume(state, reboots=bool(findings_for_reboot(facts, options)))
+    leftovers = _leftovers(state, reset, drain_settings, can_resume=can_resume)
 
     # An unfinished reset is only verified on a host that is still drained. Another needs a place in the budget.
     is_drained = bool(read_availability(facts, options.drain, WorkKind.RESET).unavailable)
@@ -48,9 +49,10 @@ def find_reset(facts: Facts, options: Options, *, only_finishes: bool = False) -
 
 
 def _select_gpus(facts: Facts, options: Options) -> tuple[list[str], str]:
-    """Return the PCI addresses of the named GPUs, or else of those whose verdict is reset, and an error or ""."""
+    """Return the PCI addresses of the named GPUs, or else of the unhealthy ones, and an error or ""."""
     if not options.reset.gpus:
-        sick = (finding.pci for finding in facts.nvidia.findings or () if finding.verdict == "reset")
+        sick = [finding.pci for finding in facts.nvidia.findings or () if finding.verdict == "reset"]
+        sick += [finding.pci for finding in findings_for_reboot(facts, options)]
         error = facts.error("findings")
         return sorted(set(map(pci_address, sick))), error and f"Cannot check the GPUs' health: {error}"
     if facts.nvidia.gpus is None:
@@ -61,19 +63,19 @@ def _select_gpus(facts: Facts, options: Options) -> tuple[list[str], str]:
     return named, sentences(*(describe_unmatched(options.variable("gpus"), select, gpus) for select in unmatched))
 
 
-def _leftovers(state: Maintenance, reset: Reset, drain_settings: Sequence[str], *, is_given_up: bool) -> Leftovers:
+def _leftovers(state: Maintenance, reset: Reset, drain_settings: Sequence[str], *, can_resume: bool) -> Leftovers:
     owns_drain = state.owns_drain(RESET, drain_settings)
-    if is_given_up or not _can_resume(state):
+    if not can_resume:
         return Leftovers(needs_other_run=True, owns_drain=owns_drain)
     return Leftovers(
         needs_release=owns_drain and bool(state.waiting), needs_verification=reset.is_begun, owns_drain=owns_drain
     )
 
 
-def _can_resume(state: Maintenance) -> bool:
+def _can_resume(state: Maintenance, *, reboots: bool) -> bool:
     """Return whether the reset playbook may act on a host with unfinished maintenance."""
     if state.recovery_action is Need.REBOOT and state.needs_recovery:  # a reset is of no use before that
-        return False
+        return reboots and state.is_verifiable
     return state.is_verifiable or state.recovery_action is Need.RESET
 
 
@@ -88,8 +90,17 @@ def may_reboot_for_reset(options: Options) -> bool:
     return options.reset.allow_reboot and not options.is_local
 
 
+def findings_for_reboot(facts: Facts, options: Options) -> list[Finding]:
+    """Return the findings that only a reboot ends, if the run takes them. An attended one leaves them to `reboot`."""
+    if not (options.pool.unattended and may_reboot_for_reset(options)) or options.reset.gpus:
+        return []
+    return [finding for finding in facts.nvidia.findings or () if finding.verdict == "reboot"]
+
+
 def _needs_reboot(occupancy: Occupancy, gpus: Sequence[str]) -> bool:
-    """Return whether the host is rebooted instead, because a client that is not paused keeps the GPUs open."""
+    """Return whether the host is rebooted instead: for a finding, or because a client keeps the GPUs open."""
+    if gpus and findings_for_reboot(occupancy.facts, occupancy.options):
+        return True
     clients = idle_clients(reset_users(occupancy, occupancy.remaining, gpus))
     return may_reboot_for_reset(occupancy.options) and bool(occupancy.outlasting_schedulers(clients))
 

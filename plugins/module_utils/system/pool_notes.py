@@ -1,0 +1,49 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The state file pool-notes.json: what later runs must know of each host of a pool, even while that host is down.
+
+A controller keeps no state, so a few hosts of the pool have a copy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from ..engine.state_format import STATE, Fields, StateFile, is_unix_time
+
+SHAPE = {"noted_at": int, "is_in_maintenance": bool, "unpatched_since": int, "gave_way_at": int}
+
+
+class Note(NamedTuple):
+    """One host. The times are Unix times, or 0."""
+
+    noted_at: int = 0
+    is_in_maintenance: bool = False  # so if it does not answer, bcd's work may be the cause
+    unpatched_since: int = 0
+    gave_way_at: int = 0  # it could not be emptied, and gave its place in the budget to other hosts
+
+
+def merge_notes(copies: Iterable[Mapping[str, Note]]) -> dict[str, Note]:
+    """Return the newest note on each host."""
+    merged: dict[str, Note] = {}
+    for copy in copies:
+        for host, note in copy.items():
+            merged[host] = max(note, merged.get(host, note))
+    return merged
+
+
+def _decode(fields: Fields) -> dict[str, Note]:
+    return {host: Note(**{name: note[name] for name in SHAPE}) for host, note in fields["hosts"].items()}
+
+
+# Disposable, because the next run restores it from another copy.
+FILE = StateFile(
+    f"{STATE}/pool-notes.json",
+    shape={"hosts": {str: SHAPE}},
+    is_valid=lambda fields: all(is_unix_time(note["unpatched_since"]) for note in fields["hosts"].values()),
+    decode=_decode,
+    encode=lambda notes: {"hosts": {host: note._asdict() for host, note in notes.items()}},
+    disposable=True,
+)

@@ -1,0 +1,53 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The rules that need a whole pool: which unreachable hosts a run may go past, and which long drains give way."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from ....module_utils.system.maintenance_state import RESET
+from ....module_utils.system.pool_notes import Note
+from ..model.blocker import GAVE_WAY, Blocker, Effect
+from ..model.outcome import WORK
+from .member import Member
+from .waves import pool_budget
+
+LOST = (
+    "It went down during its maintenance, which may do the same to other hosts. Restore it. If the cause lies "
+    "elsewhere, remove it from the inventory or exclude it with --limit."
+)
+ALL_DOWN = "No other host of its pool answers either."
+
+
+def judge_unreachable(members: list[Member], notes: Mapping[str, Note], playbook: str) -> list[Member]:
+    """Fail the hosts that skip_unreachable would skip, unless the pool can tell that bcd was not working on them."""
+    is_all_down = not any(member.is_probed for member in members)
+    judged = []
+    for member in members:
+        blocker = member.blocker
+        if blocker and member.is_skipped_unreachable:
+            if notes.get(member.host, Note()).is_in_maintenance:
+                effect = Effect.FAIL if playbook == RESET else Effect.STOP_POOL
+                blocker = Blocker("LostInMaintenance", effect, blocker.message).followed_by(LOST)
+            elif is_all_down:
+                blocker = blocker.with_effect(Effect.FAIL).followed_by(ALL_DOWN if len(members) > 1 else "")
+        judged.append(member._replace(blocker=blocker))
+    return judged
+
+
+def end_long_drains(members: list[Member], playbook: str, now: float) -> list[Member]:
+    """Let the drains that have reached max_drain_days give way, as far as other hosts wait for their places."""
+    if sum(1 for member in members if member.unavailable) < pool_budget(members):
+        return members
+    ready = [member for member in members if member.is_target and member.turn == WORK]
+    queued = [member for member in ready if not member.unavailable]
+    stuck = [member for member in ready if member.has_jobs and 0 < member.gives_way_at <= now]
+    stuck.sort(key=lambda member: member.gives_way_at)
+    leaving = {member.host for member in stuck[: len(queued)]}
+    message = (
+        f"Its jobs have outlasted bcd_{playbook}_max_drain_days, so it returns to service and other hosts go first."
+    )
+    blocker = Blocker(GAVE_WAY, Effect.WAIT, message)
+    return [member._replace(blocker=blocker) if member.host in leaving else member for member in members]

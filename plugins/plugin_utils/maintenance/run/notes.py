@@ -1,0 +1,93 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A pool's notes during a run, and the choice of its witnesses: the hosts that keep a copy for later runs."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from ....module_utils.system.pool_notes import Note, merge_notes
+from ...roles.maintenance_settings import DrainOptions, PoolOptions
+from ..model.blocker import DRAIN_FAILED, GAVE_WAY, GPU_IN_USE, Blocker
+from ..model.outcome import Outcome
+from .entry import Entry
+
+WITNESSES = 3
+NOT_EMPTIED = (GAVE_WAY, DRAIN_FAILED, GPU_IN_USE)
+
+
+@dataclass
+class PoolNotes:
+    """A pool's notes during one run. Without `witnesses`, they are not saved."""
+
+    hosts: dict[str, Note] = field(default_factory=dict)
+    witnesses: list[str] = field(default_factory=list)
+    is_saved: bool = True  # every witness has `hosts`
+    failed_witnesses: list[str] = field(default_factory=list)
+
+    def of(self, host: str) -> Note:
+        return self.hosts.get(host, Note())
+
+    def begin_turns(self, hosts: Iterable[str], now: float) -> None:
+        """Note that the run may take these hosts down. If it is killed, the next run clears those that answer."""
+        for host in hosts:
+            self._update(host, now, is_in_maintenance=True)
+
+    def end_turn(self, entry: Entry, outcome: Outcome, blocker: Blocker | None, now: float) -> None:
+        """Note how a turn has ended. `blocker` has kept the host from its work."""
+        host = entry.member.host
+        has_failed = outcome.has_failed and outcome.is_unavailable
+        is_unproven = entry.member.has_unproven_work and outcome.blocker is not None
+        self._update(host, now, is_in_maintenance=has_failed or is_unproven)
+        if outcome.has_finished_request and entry.patch_age:
+            self._update(host, now, unpatched_since=int(now))
+        if blocker and blocker.code in NOT_EMPTIED:
+            self._update(host, now, gave_way_at=int(now))
+
+    def observe(self, entry: Entry, now: float) -> None:
+        """Note what a host's first probe has shown."""
+        member = entry.member
+        note = self.of(member.host)
+        if member.is_probed and note.is_in_maintenance != member.has_unproven_work:
+            self._update(member.host, now, is_in_maintenance=member.has_unproven_work)
+        since = entry.patch_age.unpatched_since(note.unpatched_since) if entry.patch_age else 0
+        if since > note.unpatched_since:
+            self._update(member.host, now, unpatched_since=since)
+
+    def _update(self, host: str, now: float, **fields: Any) -> None:
+        note = self.of(host)
+        self.hosts[host] = note._replace(noted_at=max(int(now), note.noted_at + 1), **fields)
+        self.is_saved = False
+
+
+def read_notes(entries: list[Entry], now: float) -> PoolNotes:
+    """Return the notes of a pool. Once it has any, attended runs keep them too."""
+    notes = PoolNotes(merge_notes(entry.pool_notes for entry in entries))
+    if not (notes.hosts or any(map(_needs_notes, entries))):
+        return notes
+    witnesses = _choose_witnesses(entries, notes.hosts)
+    notes.is_saved = all(entry.pool_notes == notes.hosts for entry in witnesses)
+    if not any(entry.other_run for entry in entries):
+        notes.witnesses = [entry.member.host for entry in witnesses]
+    for entry in entries:
+        notes.observe(entry, now)
+    return notes
+
+
+def _needs_notes(entry: Entry) -> bool:
+    return PoolOptions(entry.options).skip_unreachable or bool(DrainOptions(entry.options).max_drain_days)
+
+
+def _choose_witnesses(entries: list[Entry], newest: Mapping[str, Note]) -> list[Entry]:
+    """Keep the witnesses that answer. The hash spreads new ones, because hosts with adjacent names fail together."""
+
+    def drawbacks(entry: Entry) -> tuple[bool, bool, bool, int]:
+        member = entry.member
+        is_stale = entry.pool_notes != newest
+        return is_stale, not member.is_target, bool(member.unavailable), zlib.crc32(member.host.encode())
+
+    return sorted((entry for entry in entries if entry.member.is_probed), key=drawbacks)[:WITNESSES]

@@ -1,0 +1,29 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Tell a host when its patch is overdue and why it waits, for its status and its metrics."""
+
+from __future__ import annotations
+
+from ..decide.overdue import expected_watch
+from ..model.blocker import Blocker
+from ..model.facts import Facts
+from ..model.options import Options
+from ..model.results import problem_of
+from ..remote.host import RemoteHost
+
+
+def update_watch(host: RemoteHost, facts: Facts, options: Options, blocker: Blocker | None) -> None:
+    """Write the host's watch if it differs. A failure is only a warning, because the pool's notes have its date."""
+    watch = expected_watch(facts, options, host.clock())
+    if watch is None or facts.other_run:
+        return
+    request = options.patch.request
+    if request and request not in facts.stored.patch.finished:
+        watch = watch._replace(request=request, code="", message="")
+        if blocker:
+            watch = watch._replace(code=blocker.code, message=blocker.message)
+    if watch == facts.stored.patch_watch:
+        return
+    if problem := problem_of(host.save_patch_watch(watch)):
+        host.say(f"Warning: the host's status will not show whether it is overdue. {problem}")

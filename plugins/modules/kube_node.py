@@ -47,7 +47,7 @@ options:
     description:
       - With O(state=drained), let jobs finish within O(timeout) instead of evicting them. Other pods are evicted.
       - A job is a pod of a Job, another pod whose C(restartPolicy) is C(Never) or C(OnFailure), or a pod without a
-        controller. One that starts despite the cordon is waited for too.
+        controller. One that starts despite the cordon is waited for too. Longhorn's instance manager is not a job.
       - To keep the Node cordoned through a long wait, repeat O(state=cordoned) until RV(jobs) is empty, and then drain.
     type: bool
     default: false

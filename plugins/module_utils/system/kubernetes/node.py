@@ -16,6 +16,7 @@ from .model import Node
 TIMEOUT = 10.0  # seconds per API request
 PAGE_SIZE = 100  # objects
 TAINT_FIELDS = ("key", "value", "effect")
+VOLUME_SERVER = "InstanceManager"  # the kind of Longhorn's controller
 
 
 class Pod(NamedTuple):
@@ -187,7 +188,7 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
                 claims=(*named, *_generated_claims(status)),
                 inherited_claims=named if owners else (),
                 controller=_controller_name(pod),
-                serves_volumes="InstanceManager" in owners,
+                serves_volumes=VOLUME_SERVER in owners,
             )
         )
     return tuple(sorted(pods))
@@ -220,6 +221,8 @@ def _controller_name(pod: dict[str, Any]) -> str:
 def _is_job(pod: dict[str, Any]) -> bool:
     """The restart policy also finds the pods of other batch controllers, such as a PyTorchJob's."""
     controller = _controller(pod).get("kind")
+    if controller == VOLUME_SERVER:  # its pod has the policy Never, but does not finish
+        return False
     return controller in (None, "Job") or _at(pod, "spec").get("restartPolicy") in ("Never", "OnFailure")
 
 

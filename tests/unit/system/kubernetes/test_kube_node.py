@@ -351,9 +351,10 @@ def test_a_webhook_that_rejects_dry_runs_does_not_block(host, budget):
 def test_a_volume_server_does_not_hold_back_the_pods_that_it_waits_for(host, cluster, monkeypatch):
     cluster.pod("app", NODE)
     cluster.pod("longhorn", NODE, owner="InstanceManager")
+    cluster.pods["default", "longhorn"]["spec"]["restartPolicy"] = "Never"
     budget = cluster.budget("longhorn", "longhorn")
     during_the_wait(host, monkeypatch, lambda: setattr(budget, "allowed", int("app" not in pod_names(cluster))))
-    assert go(host, "drained").state == "converged"
+    assert promises.go(UNIT, host, {"state": "drained", "timeout": 30, "wait_for_jobs": True}).state == "converged"
 
 
 # -- what does not answer

@@ -49,6 +49,8 @@ def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
         context.require(Moment.DISRUPTION)
     except Stop as stop:
         return _leave_untouched(context, decision, stop.blocker)
+    if context.work.reboot.repeats_patch and (failure := _check_repair(context)):
+        return failure
 
     try:
         rejected_pods = drain_host(context)
@@ -105,10 +107,25 @@ def _finish_earlier_run(context: Context, decision: Decision, turn: Turn) -> Out
         progress = RequestProgress(context.work.reboot.open_record, start.boot.waiting_kernel)
         return _verify_and_return(context, turn, progress, rejected_before=())
     except Stop as stop:
-        blocker = stop.blocker
-        if start.nvidia.driver.has_mismatch:  # an update has come since the boot that was to be verified
-            blocker = blocker.after_run(REBOOT_AGAIN)
-        return _failed(context, blocker, is_cordoned=(start.node or Node()).cordoned_by == "us", is_drained=False)
+        return _still_unverified(context, stop.blocker)
+
+
+def _check_repair(context: Context) -> Outcome | None:
+    """Return the failure of a patched host that is still broken, and that a timer would otherwise reboot hourly."""
+    try:
+        pause_clients(context)
+        verify_host(context, units=apply_awaited_units(context, may_reboot=False).units)
+        require_causes_gone(context, context.start.stored.patch)
+    except Stop as stop:
+        return _still_unverified(context, stop.blocker)
+    return None
+
+
+def _still_unverified(context: Context, blocker: Blocker) -> Outcome:
+    start = context.start
+    if start.nvidia.driver.has_mismatch:  # an update has come since the boot that was to be verified
+        blocker = blocker.after_run(REBOOT_AGAIN)
+    return _failed(context, blocker, is_cordoned=(start.node or Node()).cordoned_by == "us", is_drained=False)
 
 
 def _verify_and_return(

@@ -5,9 +5,12 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
 from tests.unit.maintenance.support.fleet import FAILURE, Run, at, change, kill
+from tests.unit.maintenance.support.machine import OLD
 from tests.unit.maintenance.support.timer import Timer
 
 
@@ -64,6 +67,21 @@ def test_a_failed_host_that_is_switched_off_stops_its_pool_until_it_is_excluded(
 
     assert pool.patch().stats["reasons"]["a1"] == "PoolBlocked"
     assert pool.patch(limit=["a1"]).stats["rebooted"] == ["a1"]
+
+
+def test_a_bad_update_that_was_undone_goes_to_the_same_host_again(tmp_path):
+    pool = Timer(tmp_path, 2, max_unavailable=2)
+    bad_update = partial(at, "patch.yml", change(bad_driver=OLD))
+    for _hour in range(2):
+        assert list(pool.patch(hook=bad_update()).end["errors"]) == ["a0"]
+    assert pool["a0"].boots == 1
+
+    pool["a0"].bad_driver = ""
+    assert list(pool.patch(hook=bad_update()).end["errors"]) == ["a0"]
+    assert pool["a1"].boots == 0
+
+    pool["a0"].bad_driver = ""
+    assert pool.patch().stats["rebooted"] == ["a0", "a1"]
 
 
 def test_a_host_that_dies_while_it_waits_for_its_jobs_was_not_changed(tmp_path):

@@ -9,7 +9,7 @@ import re
 
 from .....module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
 from .....module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT, Maintenance, Need
-from .....module_utils.system.patch_record import PATCHING, UNPATCHED, PatchRecord
+from .....module_utils.system.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
 from ....sentences import sentences
 from ...model.facts import Facts
 from ...model.options import Options
@@ -62,15 +62,26 @@ def _read_reboot(occupancy: Occupancy, *, repeats_reboot: bool) -> Reboot:
     request = _request_for(facts, occupancy.options)
     reason = _request_reason(facts, request, force=occupancy.options.boot.again)
     record = _open_record(facts)
+    repeats_patch = not reason and occupancy.options.pool.unattended and _may_have_lost_patch(facts, request)
+    if repeats_patch:
+        reason = "Its patch was not verified. If the host works now, it is patched again, in case a repair undid that."
     return Reboot(
         request,
         reason,
         units=facts.boot.rebooted_for if repeats_reboot else facts.boot.reasons,
         open_record=record,
+        repeats_patch=repeats_patch,
         # A unit's reboot alone ends the clients anyway, and may leave pods that need their device plugin.
         pauses_clients=bool(record or reason or occupancy.pause.has_workloads or occupancy.kept_devices),
         awaits_workloads=bool(reason or request.is_given or occupancy.pause.covers_workloads),
     )
+
+
+def _may_have_lost_patch(facts: Facts, request: Request) -> bool:
+    """Return whether the host awaits the verification of a patch that this run would give to the next host."""
+    if facts.stored.patch.phase != PATCHED or facts.maintenance.has_partial_change or facts.boot.reasons:
+        return False
+    return request.is_given and request.has_patch
 
 
 def _kinds(reboot: Reboot) -> WorkKind:

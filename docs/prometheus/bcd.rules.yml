@@ -137,6 +137,25 @@ groups:
           summary: "{{ $labels.instance }} has held a change back for a rollout for a day."
           description: Run the rollout playbook again.
 
+      # The date follows bcd_reboot_overdue_days. This needs no later run or pass, so it also detects a dead timer.
+      - alert: BcdPatchOverdue
+        expr: time() - bcd_patch_due_timestamp_seconds > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The patch of {{ $labels.instance }} is overdue."
+          description: The status playbook shows what the host waits for. Also check the timer of the reboot playbook.
+
+      # Match the 7 to bcd_maintenance_max_drain_days. The two hours let an hourly run give the host's place away first.
+      - alert: BcdLongDrain
+        expr: (time() - bcd_kept_drain_timestamp_seconds) / 86400 > 7
+        for: 2h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has been drained for {{ printf "%.0f" $value }} days.'
+          description: bcd status on the host shows what the drain waits for.
+
       - alert: BcdRepeatedDrift
         expr: changes(bcd_agent_repairs_total[2h]) >= 5
         labels:

@@ -19,6 +19,7 @@ from ..plugin_utils.fleet.gate_names import WAITS
 from ..plugin_utils.report.document import PLACE_KEYS, PLAN, STATUS, fleet_document, places, reboot_reasons, removals_of
 from ..plugin_utils.report.files import ReportWriteError, write_report
 from ..plugin_utils.report.messages import host_lines
+from ..plugin_utils.report.patching_text import patching_lines
 from ..plugin_utils.templates import is_plain
 from ..plugin_utils.terminal.pass_table import PassReport
 from ..plugin_utils.terminal.waits import has_callback
@@ -81,7 +82,7 @@ class ActionModule(ActionBase):
             "states": {name: host["state"] for name, host in document["hosts"].items()},
             "lines": lines,
             "removals": removals,
-            "text": text,
+            "text": [*text, *patching_lines(document)],
             "ansible_stats": {"data": stats, "per_host": False, "aggregate": True},
         }
 

@@ -82,8 +82,16 @@ _value:
         - C(reboot_required) counts hosts that only need a reboot. C(reboot_later) counts hosts that will need one after
           their steps have run.
         - C(removals) counts hosts with a unit to remove or a hold to release. C(unmanaged) counts hosts without a
-          stored configuration, and C(sick) those with a sick GPU or NVSwitch. These three are omitted if 0.
+          stored configuration, C(sick) those with a sick GPU or NVSwitch, and C(overdue) those whose patch is overdue.
+          These four are omitted if 0.
       type: dict
+    patching:
+      description:
+        - For each C(pool) with a patch state, its newest C(request), the number of its C(hosts) and of those that have
+          C(finished) the request, and the names of the C(overdue) hosts. Omitted if empty, as in a plan.
+        - C(waits) groups the other hosts by C(code), with a message for each of its C(hosts).
+      type: list
+      elements: dict
     hosts:
       description:
         - The details of each host, by host name. Unknown values are null.
@@ -95,7 +103,7 @@ _value:
           unit's result. On a host with assignments, C(devices) has the holds and their planned changes.
         - C(pool), C(site) and C(class) place the host in the fleet. C(reboot), C(gpus), C(holds), C(numa), C(kernel),
           C(driver) and C(unreadable) are as in M(bettercompute.bcd.host_status). A status report also has C(kept),
-          C(trust) and C(agent). C(unlisted_gpus) is omitted if empty.
+          C(trust), C(agent) and C(patch). C(unlisted_gpus) is omitted if empty.
       type: dict
 """
 

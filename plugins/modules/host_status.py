@@ -10,7 +10,7 @@ short_description: Report a host's status against its last applied configuration
 version_added: 0.1.0
 description:
   - Compares the host with its stored configuration, and returns the state of each unit, each GPU's owners and
-    health, holds, trust settings and the agent's repairs.
+    health, holds, the patch state, trust settings and the agent's repairs.
   - To find the owners, this queries the kubelet, the API server and slurmctld on a host that has them.
   - The stored configuration is the last accepted signed spec if the host requires signatures, otherwise the last
     applied configuration.
@@ -112,6 +112,33 @@ rollout:
   returned: always, unless the host runs an older helper
   type: dict
   version_added: 1.1.0
+patch:
+  description:
+    - The patch state, or null if it cannot be read. Times are Unix times, or null if there is none.
+    - C(last_request) is the last finished C(bcd_reboot_request), and C(finished_at) is its time, which release 1.3.0
+      did not store. C(finished) lists the latest requests, oldest first. C(patched_at) is the time of the last patch.
+    - C(overdue) is true from C(overdue_at) on, which follows from C(bcd_reboot_overdue_days). It does not affect
+      RV(state).
+    - C(pending) lists the requests that a run has found the host to lack.
+    - C(wait) is null unless the host has a reason of its own, with a C(code) and a C(message). The code is
+      V(InProgress), V(PatchUnfinished), V(KeptDrain), or that of the blocker that the last unattended run found for
+      its C(request). C(leased) is whether a maintenance run has its lease on the host.
+    - A few hosts of a pool have C(pool_notes), which the report uses for unreachable hosts. By inventory name, each has
+      C(noted_at), C(in_maintenance), C(overdue_at) and C(overdue).
+  returned: always
+  type: dict
+  version_added: 1.4.0
+  sample:
+    last_request: 2026-11
+    finished_at: 1793671200
+    patched_at: 1793671200
+    overdue_at: 1797559200
+    overdue: false
+    finished: [2026-10, 2026-11]
+    pending: [2026-12]
+    wait: null
+    leased: false
+    pool_notes: {}
 reboot:
   description: Whether the last pass in this boot found that a reboot is C(required), and the C(reasons) by unit.
   returned: always

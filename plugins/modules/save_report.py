@@ -102,6 +102,7 @@ text:
   description:
     - The lines to show. These are RV(lines), and for a plan the failures, waits and steps, with hosts grouped by plan.
     - With the callback P(bettercompute.bcd.pass_report#callback), which prints the rest, only the hosts with sick GPUs.
+    - A status ends with the patch state of each pool that has one.
   returned: success
   type: list
   elements: str

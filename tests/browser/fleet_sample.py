@@ -5,9 +5,9 @@
 
 The results have the shape that host_plan, cdi_holds and host_info return, and the collection builds the report.
 
-usage: python -m tests.browser.fleet_sample COUNT FILE    write the page for COUNT hosts to FILE
+usage: PYTHONPATH=.build python -m tests.browser.fleet_sample COUNT FILE    write the page for COUNT hosts to FILE
 
-If FILE ends in .png, write a screenshot instead. The README's picture is: 20 docs/report.png
+If FILE ends in .png, write a screenshot of their status instead. The README's picture is: 20 docs/report.png
 """
 
 from __future__ import annotations
@@ -24,8 +24,10 @@ from playwright.sync_api import sync_playwright
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.history import run_record
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.host_facts import facts_from_info
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from tests.browser import chromium
+from tests.unit.report import patches
 
 GIB = 1 << 30
 AT = "2026-12-01 04:05 UTC"
@@ -292,6 +294,29 @@ def facts_of(pool: Pool, number: int) -> dict[str, Any]:
     return {"ansible_facts": {"bcd": facts}}
 
 
+# -- host_status results
+
+
+def patch_of(number: int) -> dict[str, Any]:
+    """Most hosts have November's request. The others drain, wait for their turn, or were taken out long ago."""
+    place = number % 20
+    if place == 9:
+        return patches.state(patches.finished("2026-10"), patches.watch(), patches.drain(f"Slurm job {7000 + number}"))
+    if place == 10:
+        message = "The Slurm node is drained: firmware update."
+        return patches.state(patches.finished("2026-09"), patches.watch(code="TakenOutByOthers", message=message))
+    return patches.state(patches.finished("2026-10" if place in (0, 5, 15) else "2026-11"), patches.watch())
+
+
+def status_of(pool: Pool, number: int) -> dict[str, Any]:
+    plan = plan_of(pool, number)
+    if "units" not in plan:
+        return plan
+    facts = facts_from_info(facts_of(pool, number), "", plan["health"])
+    state = plan["section"]["state"].lower()
+    return {**plan, **facts, "state": state, "kept": "the last applied configuration", "patch": patch_of(number)}
+
+
 # -- the fleet
 
 
@@ -304,16 +329,17 @@ def pool_of(number: int) -> Pool:
     raise AssertionError("the shares add up to twenty")
 
 
-def document_of(count: int) -> dict[str, Any]:
+def document_of(count: int, source: str = "plan") -> dict[str, Any]:
     """Return the document of a fleet with `count` hosts."""
     named = {f"{pool_of(number).name}-{number:03}": number for number in range(count)}
-    results = {name: plan_of(pool_of(number), number) for name, number in named.items()}
+    result_of = plan_of if source == "plan" else status_of
+    results = {name: result_of(pool_of(number), number) for name, number in named.items()}
     facts = {name: facts_of(pool_of(number), number) for name, number in named.items() if "units" in results[name]}
     places = {}
     for name, number in named.items():
         pool = pool_of(number)
         places[name] = {"pool": pool.name, "site": pool.site, "class": pool.kind}
-    return dict(fleet_document(results, {}, facts, places))
+    return dict(fleet_document(results, {}, facts, places, source))
 
 
 def runs_of(document: dict[str, Any], count: int = 14) -> list[dict[str, Any]]:
@@ -346,7 +372,7 @@ def save_screenshot(html: str, path: str) -> None:
     """Save the top of a page as a picture."""
     with sync_playwright() as driver:
         browser = driver.chromium.launch(executable_path=chromium.found(), args=chromium.arguments())
-        page = browser.new_page(viewport={"width": 1280, "height": 1000}, offline=True)
+        page = browser.new_page(viewport={"width": 1400, "height": 1240}, offline=True)
         page.set_content(html)
         page.screenshot(path=path)
         browser.close()
@@ -357,7 +383,7 @@ def main(argv: list[str]) -> int:
         print(__doc__, file=sys.stderr)
         return 64
     if argv[1].endswith(".png"):
-        save_screenshot(render_page(document_of(int(argv[0])), AT), argv[1])
+        save_screenshot(render_page(document_of(int(argv[0]), "status"), AT), argv[1])
     else:
         Path(argv[1]).write_text(page_of(int(argv[0])), encoding="utf-8")
     return 0

@@ -13,6 +13,7 @@ import jsonschema
 import pytest
 
 from tests.sim.report_fleet import LAYOUT, Fleet, hold
+from tests.unit.report import patches
 
 SCHEMA = Path(__file__).resolve().parents[2] / "docs" / "fleet-report.schema.json"
 
@@ -110,8 +111,10 @@ def _shows_parts(host: dict[str, Any], uuids: list[str]) -> None:
 @pytest.mark.newest_core
 def test_status_needs_no_report_directory_and_rejects_an_invalid_one(tmp_path: Path) -> None:
     hosts = Fleet(tmp_path / "fleet", "odd")
+    hosts.hosts["odd"].write(*patches.record("2026-11"))
     asked = hosts.play("status", "-e", "bcd_report_dir=")
     assert asked.rc == 0, asked.out
+    assert "Patches in the default pool: 1 of 1 hosts have 2026-11" in asked.out
     assert not (hosts.scratch / "bcd-report").exists()
     assert (stats_of(asked)["bcd_report"], stats_of(asked)["bcd_fleet_summary"]["unmanaged"]) == (None, 1)
     (hosts.scratch / "taken").write_text("a file", encoding="utf-8")

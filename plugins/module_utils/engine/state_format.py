@@ -28,6 +28,7 @@ JOIN_TOKEN = f"{STATE}/k8s/bootstrap-token"  # mode 0600; for a pass whose calle
 AGENT = f"{STATE}/agent.json"  # the result of the agent's last run
 IMAGE_MARKER = "/run/bcd-hostconfig/image"  # a virtual machine is being prepared as an image in this boot
 UNVERIFIED_RECORD = f"{STATE}/unverified.json"
+PATCH_WATCH = f"{STATE}/patch-watch.json"
 ROLLOUT_PLAN = f"{STATE}/rollout-plan.json"  # the changes that a rollout intends to make
 # The health check's findings, its cordon, and the marker that it keeps work off the host
 HEALTH_RECORD = f"{STATE}/health.json"

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from ..engine.state_format import STATE, Fields, StateFile, is_unix_time
+from ..engine.state_format import PATCH_WATCH, Fields, StateFile, is_unix_time
 from .patch_record import PatchRecord
 
 DAY = 86400
@@ -43,7 +43,7 @@ def _decode(fields: Fields) -> PatchWatch:
 
 # Disposable, because the next run writes it again.
 FILE = StateFile(
-    f"{STATE}/patch-watch.json",
+    PATCH_WATCH,
     shape=SHAPE,
     is_valid=lambda fields: is_unix_time(fields["since"]) and 0 <= fields["overdue_days"] <= MAX_DAYS,
     decode=_decode,

@@ -35,16 +35,18 @@ Within a version, keys are only added. An unknown value is `null`, and its key i
   * ``holds`` (``allocation_id``, ``binding``, ``devices``, ``generation``, ``releasing``, ``fault``), ``numa`` (``id``,
     ``cpus``, ``memory``, ``hugepages`` by size with ``total``, ``free``, ``surplus``), ``kernel``, ``driver`` (the
     version that is loaded), all as host_info has them, ``unreadable`` (a sentence on each that could not be read),
-  * ``kept``, ``trust`` and ``agent``, as host_status has them; null of a plan.
+  * ``kept``, ``trust``, ``agent`` and ``patch``, as host_status has them; null of a plan.
 
 These keys are present only where they apply: a host's ``unlisted_gpus`` (like ``gpus``, those that nvidia-smi lacks),
 a unit's ``removal`` and ``refused_by_config``, a host's ``removed`` and ``removing`` (all as the modules return them),
 the ``kind`` of an agent's repair, a monitored host's ``health`` (its findings: ``code``, ``verdict``, ``uuid``,
 ``pci``, ``message``, ``count``), a host's unfinished or failed ``rollout`` (as host_status has it; it counts in
-``state``), a wait's ``by_rollout``, and the counts ``unmanaged``, ``sick`` and ``removals`` (hosts with a removal or a
-release).
+``state``), a wait's ``by_rollout``, the counts ``unmanaged``, ``sick``, ``overdue`` and ``removals`` (hosts with a
+removal or a release), and ``patching``: for each ``pool`` with a patch state its newest ``request``, the number of its
+``hosts`` and of those that have ``finished`` it, the ``overdue`` hosts, and the others' ``waits`` (a ``code``, and a
+message for each of its ``hosts``). An unreachable host may have a ``pool_note`` from the others' ``patch.pool_notes``.
 
-The document has no timestamp, so two reports of the same fleet are identical.
+The document does not say when it was made, so two reports of the same fleet are identical.
 """
 
 from __future__ import annotations
@@ -53,6 +55,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, cast, get_args
 
 from ...module_utils.app.diagnostics.owners import is_sick
+from ...module_utils.app.diagnostics.text import is_overdue
 from ...module_utils.app.run import summary
 from ...module_utils.app.run.summary import describe_releases, describe_removals, removal_label
 from ...module_utils.engine.codes import REMOVED, REMOVING, UnitState
@@ -61,7 +64,17 @@ from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.system.rollout_status import state_with_rollout
 from ..fleet.gate_names import WAITS
 from ..roles.signed_spec import value_of
-from .host_facts import FINDINGS, as_unit, devices_of, facts_from_info, facts_from_status, is_devices_result, rollout_of
+from .host_facts import (
+    FINDINGS,
+    POOL_NOTES,
+    as_unit,
+    devices_of,
+    facts_from_info,
+    facts_from_status,
+    is_devices_result,
+    rollout_of,
+)
+from .patching import patching_by_pool
 from .shapes import NUMBER, maybe, text
 
 KIND = "FleetReport"
@@ -102,8 +115,25 @@ def fleet_document(
             entry = _host_from_plan(result, _mapping(devices.get(key)), _mapping(facts.get(key)))
         _note_layout(entry, waits.get(key) or _mapping(result.get("ansible_facts")).get(WAITS))
         hosts[name] = {**place, **_with_health(_with_rollout(entry, result), _mapping(result.get("health")))}
+    _add_pool_notes(hosts, results)
     counts = {**_counts(hosts.values()), "pools": _counts_by_pool(hosts.values())}
-    return {"kind": KIND, "version": VERSION, "source": source, "summary": counts, "hosts": hosts}
+    document = {"kind": KIND, "version": VERSION, "source": source, "summary": counts, "hosts": hosts}
+    if patching := patching_by_pool(hosts):
+        document["patching"] = patching
+    return document
+
+
+def _add_pool_notes(hosts: Mapping[str, dict[str, Any]], results: Mapping[str, Any]) -> None:
+    """Give each unreachable host the newest note that a host of its pool has on it."""
+    unreachable = {name for name, host in hosts.items() if host["state"] == "unreachable"}
+    for witness, result in results.items():
+        patch = _mapping(_mapping(result).get("patch"))
+        notes = maybe(patch.get("pool_notes"), POOL_NOTES) or {}
+        for name in unreachable.intersection(notes):
+            host = hosts[name]
+            is_newer = "pool_note" not in host or notes[name]["noted_at"] > host["pool_note"]["noted_at"]
+            if is_newer and host["pool"] == hosts[text(witness)]["pool"]:
+                host["pool_note"] = notes[name]
 
 
 def _with_rollout(host: dict[str, Any], result: Mapping[str, Any]) -> dict[str, Any]:
@@ -140,6 +170,7 @@ def _counts(entries: Iterable[Mapping[str, Any]]) -> dict[str, int]:
         "removals": sum(1 for host in hosts if removals_of(host)),
         "next_boot_broken": sum(1 for host in hosts if summary.broken_boot_message(host["conditions"])),
         "sick": sum(map(is_sick, hosts)),
+        "overdue": sum(map(is_overdue, hosts)),
     }
     return {
         "hosts": len(hosts),

@@ -95,6 +95,15 @@ STATUS_GPU = {
 }
 FINDINGS = Each({**dict.fromkeys(("code", "verdict", "uuid", "pci", "message"), TEXT), "count": NUMBER})
 HEALTH = {"findings": Maybe(FINDINGS), "healthy": Maybe(BOOLEAN), "unreadable": Maybe(Each(TEXT))}
+PATCH = {
+    "last_request": Maybe(TEXT),
+    **dict.fromkeys(("finished_at", "patched_at", "overdue_at"), Maybe(NUMBER)),
+    "overdue": BOOLEAN,
+    **dict.fromkeys(("finished", "pending"), All(TEXT)),
+    "wait": Maybe({"code": TEXT, "message": TEXT, "request": Maybe(TEXT)}),
+    "leased": BOOLEAN,
+}
+POOL_NOTES = ByName({"noted_at": NUMBER, "in_maintenance": BOOLEAN, "overdue_at": Maybe(NUMBER), "overdue": BOOLEAN})
 # The parts of a host_status result that the report uses.
 STATUS = {
     **SHARED_FACTS,
@@ -103,6 +112,7 @@ STATUS = {
     "driver": TEXT,
     "agent": AGENT,
     "trust": TRUST,
+    "patch": PATCH,
 }
 ROLLOUT = {**dict.fromkeys(("phase", "state", "reason", "message"), TEXT), "interrupted": BOOLEAN, "units": Each(TEXT)}
 BLOCKED_BY = {"holds": All(TEXT), "others": BOOLEAN}

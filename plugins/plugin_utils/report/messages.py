@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from ...module_utils.app.diagnostics.owners import is_sick
-from ...module_utils.app.diagnostics.text import with_conditions
+from ...module_utils.app.diagnostics.text import is_overdue, with_conditions
 from ...module_utils.app.run.summary import (
     broken_boot_message,
     is_held_for_rollout,
@@ -95,6 +95,8 @@ def describe_host(host: Mapping[str, Any]) -> str:
     state = with_conditions(state, host["conditions"])
     if host.get("rollout"):
         state = describe_rollout(host["rollout"], host["units"])
+    if is_overdue(host):
+        state = f"{state}, patch overdue"
     if broken_boot_message(host["conditions"]):
         state = f"next boot broken, {state}"
     return f"sick GPUs, {state}" if is_sick(host) else state

@@ -20,7 +20,7 @@ from markupsafe import Markup
 
 from ...module_utils.app.diagnostics.owners import is_sick
 from .page_devices import GpuDiagrams
-from .page_fleet import render_health, render_pools, render_removals, render_waits
+from .page_fleet import render_health, render_patching, render_pools, render_removals, render_waits
 from .page_history import render_history, state_history
 from .page_host import render_host
 from .page_labels import MARKS, failing_first, host_state
@@ -57,6 +57,7 @@ def render_page(document: Mapping[str, Any], at: str = "", runs: Sequence[Mappin
         tiles=_tiles(document["summary"], hosts),
         pools=render_pools(hosts),
         history=render_history(hosts, runs, anchors),
+        patching=render_patching(document, anchors),
         health=render_health(hosts, anchors),
         removals=render_removals(hosts, anchors),
         matrix=render_matrix(hosts, anchors, entries),
@@ -106,6 +107,7 @@ def _tiles(summary: Mapping[str, Any], hosts: Mapping[str, Any]) -> list[tuple[s
         ("hosts", summary["hosts"], "plain", "all"),
         *((MARKS[state][1], states.count(state), state, f"state={state}") for state in MARKS),
         ("must not reboot", summary.get("next_boot_broken", 0), "failed", "why=NextBootBroken"),
+        ("patch overdue", summary.get("overdue", 0), "overdue", "is=overdue"),
         ("with drift", summary["drifted"], "plain", "is=drift"),
         ("with removals", summary.get("removals", 0), "removal", "is=removal"),
         ("need a reboot", summary["reboot_required"], "plain", "why=RebootRequired"),

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The fleet-wide tables of the HTML report: pools, sick GPUs, removals and waits."""
+"""The fleet-wide tables of the HTML report: pools, patches, sick GPUs, removals and waits."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from ...module_utils.app.diagnostics.owners import all_gpus, owners_of
 from .document import UNMANAGED, removals_of
 from .messages import CATEGORY_TITLES, host_messages, mask_host_name, unmask_host_name
 from .page_labels import host_state
+from .patching_text import HOST_COLUMNS, host_rows, wait_groups
 from .templating import render
 
 Hosts = Mapping[str, Mapping[str, Any]]
@@ -64,6 +65,12 @@ def _owned_gpus(gpus: Sequence[Mapping[str, Any]]) -> str:
     if unknown:
         text += f", {unknown:,} unknown"
     return text
+
+
+def render_patching(document: Mapping[str, Any], anchors: Mapping[str, str]) -> Markup:
+    """Render the patch state of each pool and its hosts, or nothing if the fleet has none."""
+    pools = [(pool, list(wait_groups(pool)), host_rows(document, pool)) for pool in document.get("patching", ())]
+    return render("patching", pools=pools, columns=HOST_COLUMNS, anchors=anchors) if pools else Markup()
 
 
 def render_health(hosts: Hosts, anchors: Mapping[str, str]) -> Markup:

@@ -11,6 +11,7 @@ from typing import Any
 from markupsafe import Markup
 
 from ...module_utils.app.diagnostics.owners import all_gpus
+from ...module_utils.app.diagnostics.text import has_patch_state, patch_facts
 from ...module_utils.app.run.summary import describe_agent_action
 from .document import removals_of
 from .messages import host_wide_reasons, reasons
@@ -52,6 +53,8 @@ def render_host(name: str, host: Host, anchor: str, entries: UnitEntries, diagra
 def _facts(host: Host) -> Iterator[tuple[str, str]]:
     for key in ("pool", "site", "class", "kernel", "driver"):
         yield key, str(host.get(key) or "")
+    if has_patch_state(host):
+        yield from patch_facts(host["patch"])
     if host["observed_generation"] is not None:
         yield "generation", str(host["observed_generation"])
     if trust := host.get("trust"):

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from markupsafe import Markup
 
 from ...module_utils.app.diagnostics.owners import is_sick
+from ...module_utils.app.diagnostics.text import is_overdue
 from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.holds.assignment import UNIT
 from .document import PLACE_KEYS, removals_of
@@ -71,6 +72,7 @@ def _filter_data(host: Mapping[str, Any]) -> dict[str, str]:
     """Return the data-* attributes by which the script filters a row."""
     flags = {
         "sick": is_sick(host),
+        "overdue": is_overdue(host),
         "drift": host["drift"],
         "reboot": host["reboot_required"] or (host.get("reboot") or {}).get("required"),
         "removal": removals_of(host),
@@ -112,8 +114,14 @@ def _selects(hosts: Mapping[str, Any], units: list[str]) -> list[tuple[str, str,
         *((key, key.capitalize(), _place_options(hosts, key)) for key in PLACE_KEYS),
         ("unit", "Unconverged unit", [(unit, unit) for unit in units]),
         ("why", "Reason", _reason_options(hosts)),
-        ("is", "Show only", FLAG_OPTIONS),
+        ("is", "Show only", _flag_options(hosts)),
     ]
+
+
+def _flag_options(hosts: Mapping[str, Any]) -> Options:
+    if any(map(is_overdue, hosts.values())):
+        return [*FLAG_OPTIONS, ("overdue", "overdue hosts")]
+    return FLAG_OPTIONS
 
 
 def _state_options(hosts: Mapping[str, Any]) -> Options:

@@ -15,6 +15,7 @@ import yaml
 from tests.real import install
 from tests.real.container import CHECKOUT, Container, run_playbook, wait_until
 from tests.real.systemd.playbooks import Login
+from tests.unit.report import patches
 
 DIRECTORY = "/var/lib/prometheus/node-exporter"  # the default of Debian's build
 FILE = f"{DIRECTORY}/bcd.prom"
@@ -131,6 +132,23 @@ ALERTS = {
         {"phase": "planned"},
         "sick has held a change back for a rollout for a day.",
     ),
+    "BcdPatchOverdue": (
+        {"bcd_patch_due_timestamp_seconds{}": "600x20"},
+        {"bcd_patch_due_timestamp_seconds{}": "600x14 3888900x5"},
+        "20m",
+        {},
+        "The patch of sick is overdue.",
+    ),
+    "BcdLongDrain": (  # the clock starts at 0, and -604800 is seven days earlier
+        {'bcd_kept_drain_timestamp_seconds{playbook="reboot"}': "-604800x130"},
+        {
+            'bcd_kept_drain_timestamp_seconds{playbook="reboot"}': "-601200x130",
+            'bcd_kept_drain_timestamp_seconds{playbook="rollout"}': "-604800x60 stale",
+        },
+        "130m",
+        {"playbook": "reboot"},
+        "sick has been drained for 7 days.",
+    ),
     "BcdRepeatedDrift": (
         {"bcd_agent_repairs_total{}": "0+1x10"},
         {"bcd_agent_repairs_total{}": "0 30x9"},
@@ -212,6 +230,19 @@ def test_a_failed_rollout_shows_without_a_pass_and_through_the_helper(host, bcd)
         assert (done.returncode, "Xid 79" in " ".join(done.stdout.split())) == (1, True)
     record("absent")
     assert scrape(host)['bcd_rollout_phase{phase="failed"}'] == 0
+
+
+def test_the_helper_reports_and_exports_the_patch_state(host, bcd):
+    files = dict([patches.finished("2020-01"), patches.watch(), patches.drain()])
+    for path, text in files.items():
+        host.write(path, text)
+    host.write("/opt/spec.json", json.dumps({"host": {"sysctl": {KEY: 7}}}))
+    printed = host.run("runuser -u bcd -- sh -c 'bcd converge --spec /opt/spec.json; bcd status'", check=False).stdout
+    series = scrape(host)
+    host.run(f"rm {' '.join(files)}")
+    assert "overdue since: 2020-03-09" in printed
+    assert series["bcd_patch_due_timestamp_seconds"] == patches.at("2020-03-09")
+    assert series['bcd_kept_drain_timestamp_seconds{playbook="reboot"}'] == patches.at("2026-11-28")
 
 
 def test_a_failure_to_write_is_a_warning_and_turning_metrics_off_removes_them(host, bcd):

@@ -10,12 +10,14 @@ controller for a plan's report, so both assign MIG devices and slots to allocati
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Iterable, Iterator, Mapping
 from textwrap import TextWrapper
 from typing import Any
 
 from ...engine import unit_names
 from ...engine.results import UnitResult
+from ...engine.state_format import is_unix_time
 from ...formats.text import join_first, printable_line
 from ...nvidia.gpu import mig_atom
 from ...nvidia.gpu_users import is_service_program
@@ -100,13 +102,15 @@ def format_status(result: Result) -> list[str]:
         reboot = ", next boot broken"
     sick = ", sick GPUs" if is_sick(result) else ""
     rollout = f", {rollout_label(result['rollout'])}" if result.get("rollout") else ""
+    overdue = ", patch overdue" if is_overdue(result) else ""
     conditions = (entry for part in ("section", "devices") for entry in (result[part] or {}).get("conditions", ()))
     state = with_conditions(result["state"], conditions)
-    lines = [printable_line(f"{result['hostname']}: {state}{rollout}{reboot}{sick}")]
+    lines = [printable_line(f"{result['hostname']}: {state}{rollout}{reboot}{sick}{overdue}")]
     lines += wrapped("  configuration: ", result["kept"])
     parts = (
         ("next boot", _format_next_boot),
         ("rollout", _format_rollout),
+        ("patch", _format_patch),
         ("units", _format_units),
         ("devices", _format_devices),
         ("GPUs", _format_gpus),
@@ -134,6 +138,48 @@ def _format_next_boot(result: Result) -> Iterator[str]:
 def _format_rollout(result: Result) -> Iterator[str]:
     if result.get("rollout"):  # an older helper has no such key
         yield from wrapped("  ", result["rollout"]["message"])
+
+
+def is_overdue(host: Result) -> bool:
+    """Return whether the patch of a status, or of a host in a report, is known to be overdue."""
+    return bool((host.get("patch") or host.get("pool_note") or {}).get("overdue"))
+
+
+def has_patch_state(host: Result) -> bool:
+    """Return whether a host is known to have had a request or a patch, or to expect one."""
+    patch = host.get("patch") or {}
+    return any(patch.get(key) for key in ("last_request", "pending", "patched_at", "overdue_at"))
+
+
+def format_date(seconds: int | None) -> str:
+    """Format a Unix time as a day in UTC. Return "" if it is unknown."""
+    return time.strftime("%Y-%m-%d", time.gmtime(seconds)) if seconds and is_unix_time(seconds) else ""
+
+
+def patch_facts(patch: Result) -> Iterator[tuple[str, str]]:
+    """Yield the label and text of each part of a patch state."""
+    finished = format_date(patch["finished_at"])
+    patched = format_date(patch["patched_at"])
+    if patch["last_request"]:
+        yield "last request", f"{patch['last_request']}, finished {finished or 'on an unknown date'}"
+    else:
+        yield "last request", "none"
+    if patched and patched != finished:
+        yield "last patch", patched
+    if patch["overdue_at"]:
+        yield "overdue since" if patch["overdue"] else "next patch due by", format_date(patch["overdue_at"])
+    if patch["pending"]:
+        yield "pending request", abbreviate(patch["pending"])
+    if wait := patch["wait"]:
+        yield "waiting", f"{wait['code']}: {wait['message']}"
+
+
+def _format_patch(result: Result) -> Iterator[str]:
+    if not has_patch_state(result):
+        return
+    for label, text in (*patch_facts(result["patch"]), ("kernel", result["kernel"]), ("driver", result["driver"])):
+        if text:
+            yield from wrapped(f"  {label}: ", text)
 
 
 def _format_units(result: Result) -> Iterator[str]:

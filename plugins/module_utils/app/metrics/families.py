@@ -11,6 +11,7 @@ from typing import NamedTuple
 from ...engine.host import Host
 from ...engine.predicted_host import is_known
 from ...engine.state_files import StateFiles
+from ...engine.state_format import PATCH_WATCH
 from ...errors import BcdError, StepFailed
 from ...health.assessment import is_monitored
 from ...health.cap import read_marker
@@ -19,6 +20,7 @@ from ...installation import VERSION
 from ...nvidia import pci
 from ...nvidia.next_boot.check import check_next_boot
 from ...nvidia.smi.per_gpu import query_gpu_rows
+from ...system import kept_drain, patch_record
 from ...system.rollout_status import PHASES, WAITING
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, UNKNOWN, Kind
@@ -171,6 +173,7 @@ def _rdma(host: Host) -> Iterator[Family]:
 
 def _rollout(host: Host) -> Iterator[Family]:
     rollout = read_rollout(host)
+    drain = kept_drain.FILE.read(host)
     phases = [
         ({"phase": phase}, int(rollout is not None and rollout["phase"] == phase)) for phase in (*PHASES, WAITING)
     ]
@@ -179,6 +182,36 @@ def _rollout(host: Host) -> Iterator[Family]:
         "bcd_rollout_interrupted",
         "Whether a rollout had begun on the host, and no run was working on it.",
         [({}, int(rollout is not None and rollout["interrupted"]))],
+    )
+    yield Family(
+        "bcd_kept_drain_timestamp_seconds",
+        "Since when the host has been kept drained between runs.",
+        [({"playbook": drain.playbook}, drain.since)] if drain else [],
+    )
+
+
+def _patch(host: Host) -> Iterator[Family]:
+    record = patch_record.read_record(host)
+    patched_at = record.patched_at
+    overdue_at = None
+    if host.exists(PATCH_WATCH):
+        from ...system import patch_watch
+
+        if watch := patch_watch.FILE.read(host):
+            patched_at = watch.patched_at(record)
+            overdue_at = watch.overdue_at(record)
+    yield Family(
+        "bcd_last_request_timestamp_seconds",
+        "When the host finished its last bcd_reboot_request, or 0 if the date is unknown.",
+        [({"request": record.last_request}, record.finished_at)] if record.last_request else [],
+    )
+    yield Family(
+        "bcd_last_patch_timestamp_seconds", "When the host was last patched.", [({}, patched_at)] if patched_at else []
+    )
+    yield Family(
+        "bcd_patch_due_timestamp_seconds",
+        "When the host becomes overdue, unless it is patched before.",
+        [({}, overdue_at)] if overdue_at else [],
     )
 
 
@@ -190,4 +223,5 @@ SOURCES: dict[str, Callable[[Host], Iterator[Family]]] = {
     "health": _health,
     "rdma": _rdma,
     "rollout": _rollout,
+    "patch": _patch,
 }

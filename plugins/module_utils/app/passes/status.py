@@ -50,6 +50,7 @@ from .section import run_section
 HOSTNAME = "/proc/sys/kernel/hostname"
 ROOT_ONLY = "Only root can read this."
 OLDER_HELPER = "tenants: The helper is too old to report the GPUs' owners. Update it with the playbook enroll."
+NO_PATCH_STATE = "patch: The helper is too old to report the patch state. Update it with the playbook enroll."
 UNKNOWN, UNMANAGED = "unknown", "unmanaged"
 DEVICE_KEYS = (
     "bound", "kept", "released", "releasing", "holds", "failures", "steps", "pending", "notes", "reason", "retryable",
@@ -76,15 +77,24 @@ def status_text(result: Mapping[str, Any]) -> str:
 
 
 def _correct_older_helper(result: dict[str, Any]) -> dict[str, Any]:
-    """An older helper reads no tenants, and reports a host that has neither section as converged."""
-    if "gpus" not in result or "unlisted_gpus" in result:
+    """Add the keys that an older helper lacks, as unknown."""
+    if "gpus" not in result:
         return result
+    if "unlisted_gpus" not in result:
+        result = _with_unknown_owners(result)
+    if "patch" not in result:
+        result = {**result, "patch": None, "unreadable": [*result["unreadable"], NO_PATCH_STATE]}
+    return {**result, "report": format_status(result)}
+
+
+def _with_unknown_owners(result: dict[str, Any]) -> dict[str, Any]:
+    """The oldest helper reads no tenants, and reports a host that has neither section as converged."""
     result = {**result, **with_owners(result["gpus"], None, result.get("health"))}
     if result["gpus"]:
         result["unreadable"] = [*result["unreadable"], OLDER_HELPER]
     if result["state"] == "converged" and result["section"] is None and not result["devices"]:
         result["state"] = UNMANAGED
-    return {**result, "report": format_status(result)}
+    return result
 
 
 def _status(helper_errors: list[str]) -> dict[str, Any]:
@@ -121,7 +131,21 @@ def _status(helper_errors: list[str]) -> dict[str, Any]:
     result.update(with_owners(result["gpus"], tenants, health, on_bus))
     fact_errors = [*facts["unreadable"], *errors.messages, *tenant_errors(tenants or ())]
     result["unreadable"] = helper_errors + _unreadable(result, list(dict.fromkeys(fact_errors)))
+    _add_patch(result, PredictedHost(host))
     return {**result, "report": format_status(result)}
+
+
+def _add_patch(result: dict[str, Any], host: Host) -> None:
+    """Add the patch state, or None and the reason why it is unknown."""
+    from ...system.patch_status import read_patch_status  # the command and the helper import this file for a pass too
+
+    result["patch"] = None
+    try:
+        result["patch"] = read_patch_status(host)
+    except NotKnownYet:
+        result["unreadable"].append(f"patch: {ROOT_ONLY}")
+    except BcdError as error:
+        result["unreadable"].append(f"patch: {error.message}")
 
 
 def _add_next_boot(result: dict[str, Any], host: Host) -> None:

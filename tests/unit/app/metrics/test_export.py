@@ -32,6 +32,7 @@ from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.hold_host import assign, hold_host, uuids
 from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 from tests.unit.fakes.whole_host import UNITS, WholeHost
+from tests.unit.report import patches
 
 SYSCTL = {"sysctl": {"vm.swappiness": 10}}
 
@@ -83,6 +84,25 @@ def test_a_whole_host_with_a_hold(host, series):
     assert now["gpus_expected"] == now["gpus_seen"] == len(uuids(host)) > 0
     converge({name: UNITS[name] for name in ("nvidia-driver", "fabric-manager", "container-toolkit")})
     assert not [name for name in series() if "sysctl" in name]
+
+
+def test_the_dates_of_patches_and_drains(host, series):
+    def dates(*files):
+        for file in files:
+            host.put(*file)
+        assert export.export_metrics(None) == []
+        return {name.replace("_timestamp_seconds", ""): at for name, at in series().items() if "timestamp" in name}
+
+    assert dates() == {}
+    assert dates(patches.record("old")) == {'last_request{request="old"}': 0}
+    assert dates(patches.watch(overdue_days=10))["patch_due"] == patches.at("2026-01-11")
+    assert dates(patches.finished("2026-10"), patches.drain()) == {
+        'last_request{request="2026-10"}': patches.at("2026-10-24"),
+        "last_patch": patches.at("2026-10-24"),
+        "patch_due": patches.at("2026-11-03"),
+        'kept_drain{playbook="reboot"}': patches.at("2026-11-28"),
+    }
+    assert "patch_due" not in dates(patches.watch(overdue_days=0))
 
 
 @pytest.fixture

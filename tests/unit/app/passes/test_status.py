@@ -31,11 +31,12 @@ from tests.pki import ControlPlane
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.hold_host import assign, hold_host, part, uuids
 from tests.unit.fakes.shelf import Shelf
+from tests.unit.report import patches
 
 STATE = "/var/lib/bcd-hostconfig"
 KEYS = {
     "changed", "state", "kept", "hostname", "version", "root", "units", "section", "devices", "reboot", "gpus", "holds",
-    "numa", "kernel", "driver", "trust", "agent", "unreadable", "report", "unlisted_gpus", "rollout",
+    "numa", "kernel", "driver", "trust", "agent", "unreadable", "report", "unlisted_gpus", "rollout", "patch",
 }  # fmt: skip
 UNIT_KEYS = {"unit", "state", "pending", "conditions", "steps", "notes", "absent", "removal"}
 REBOOT = "cpu: CPUs 1 are isolated from the next boot: reboot the node"
@@ -245,6 +246,46 @@ def test_an_unresponsive_helper_is_reported(host: FakeHost) -> None:
     host.user = 1000
     host.put(SOCKET, "")
     assert any(sentence.startswith("helper: ") for sentence in told(host)["unreadable"])
+
+
+# -- patches
+
+
+def test_the_patch_state_is_shown_once_there_is_one(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert "patch" not in told(host)["report"]
+    monkeypatch.setattr(host, "time", lambda: patches.at("2026-12-01"))
+    host.put(*patches.finished("2026-09"))
+    host.put(*patches.watch(code="WindowClosed", message="The window is closed."))
+    report = told(host)["report"]
+    assert report[0] == "gpu-1: unmanaged, patch overdue"
+    assert report[report.index("patch") + 1 :][:5] == [
+        "  last request: 2026-09, finished 2026-09-24",
+        "  overdue since: 2026-11-08",
+        "  pending request: 2026-11",
+        "  waiting: WindowClosed: The window is closed.",
+        "  kernel: 6.12.48",
+    ]
+
+
+@pytest.mark.parametrize("file", [patches.finished("2026-11"), patches.watch()], ids=["record", "watch"])
+def test_a_patch_state_that_the_account_may_not_read_is_unknown(host: FakeHost, file: patches.File) -> None:
+    host.put(*file)
+    host.user = 1000
+    host.unreadable.add(file[0])
+    result = told(host)
+    assert result["patch"] is None
+    assert "patch: Only root can read this." in result["unreadable"]
+
+
+def test_the_patch_state_of_an_older_helper_is_unknown(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    answer = told(host)
+    del answer["patch"]
+    host.user = 1000
+    host.put(SOCKET, "")
+    monkeypatch.setattr(status, "call_helper", lambda _op: answer)
+    result = told(host)
+    assert result["patch"] is None
+    assert status.NO_PATCH_STATE in result["unreadable"]
 
 
 # -- GPUs

@@ -1,0 +1,100 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The result key `patch`, in which the status and the report show a host's requests and what it waits for."""
+
+from __future__ import annotations
+
+from typing import TypedDict
+
+from ..engine.host import Host
+from ..engine.lease import read_lease
+from . import kept_drain, patch_watch, pool_notes
+from .kept_drain import KeptDrain
+from .patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord, read_record
+from .unverified import read_unverified
+
+IN_PROGRESS, UNFINISHED, KEPT_DRAIN = "InProgress", "PatchUnfinished", "KeptDrain"
+
+
+class Wait(TypedDict):
+    """`request` is set if the wait is known to apply only to that request."""
+
+    code: str
+    message: str
+    request: str | None
+
+
+class PoolNote(TypedDict):
+    """What the report can still say of another host while that one is unreachable."""
+
+    noted_at: int
+    in_maintenance: bool
+    overdue_at: int | None
+    overdue: bool
+
+
+class PatchStatus(TypedDict):
+    """The result key `patch`, which host_status documents."""
+
+    last_request: str | None
+    finished_at: int | None
+    patched_at: int | None
+    overdue_at: int | None
+    overdue: bool
+    finished: list[str]
+    pending: list[str]
+    wait: Wait | None
+    leased: bool
+    pool_notes: dict[str, PoolNote]
+
+
+def read_patch_status(host: Host) -> PatchStatus:
+    """Return the host's patch state. Raises StepFailed."""
+    record = read_record(host)
+    drain = kept_drain.FILE.read(host)
+    watch = patch_watch.FILE.read(host) or patch_watch.PatchWatch(since=0, overdue_days=0)
+    overdue_at = watch.overdue_at(record)
+    requests = {record.request, drain.request if drain else "", watch.request}
+    return {
+        "last_request": record.last_request or None,
+        "finished_at": record.finished_at or None,
+        "patched_at": watch.patched_at(record) or None,
+        "overdue_at": overdue_at,
+        "overdue": overdue_at is not None and host.time() >= overdue_at,
+        "finished": list(record.finished),
+        "pending": sorted(requests - {"", *record.finished}),
+        "wait": _wait(host, record, drain, watch),
+        "leased": read_lease(host) is not None,
+        "pool_notes": _read_pool_notes(host, watch.overdue_days),
+    }
+
+
+def _read_pool_notes(host: Host, overdue_days: int) -> dict[str, PoolNote]:
+    """Return this host's notes on its pool. The notes have no limit of their own, so this host's applies."""
+    notes = {}
+    now = host.time()
+    for name, note in (pool_notes.FILE.read(host) or {}).items():
+        overdue_at = None
+        if note.unpatched_since and overdue_days:
+            overdue_at = note.unpatched_since + overdue_days * patch_watch.DAY
+        notes[name] = PoolNote(
+            noted_at=note.noted_at,
+            in_maintenance=note.is_in_maintenance,
+            overdue_at=overdue_at,
+            overdue=overdue_at is not None and now >= overdue_at,
+        )
+    return notes
+
+
+def _wait(host: Host, record: PatchRecord, drain: KeptDrain | None, watch: patch_watch.PatchWatch) -> Wait | None:
+    is_rebooting = record.phase == UNPATCHED and read_unverified(host) is not None
+    if is_rebooting or record.phase in (PATCHING, PATCHED):
+        if lease := read_lease(host):
+            return Wait(code=IN_PROGRESS, message=f"A run is working on the host ({lease.holder}).", request=None)
+        return Wait(code=UNFINISHED, message="The patch or its reboot failed or was interrupted.", request=None)
+    if drain:
+        return Wait(code=KEPT_DRAIN, message=drain.describe(), request=None)
+    if watch.code and watch.request not in record.finished:
+        return Wait(code=watch.code, message=watch.message, request=watch.request or None)
+    return None

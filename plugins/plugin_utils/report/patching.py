@@ -1,0 +1,102 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Summarize the patch state of each pool: its newest request, who has it, and what the other hosts wait for."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ...module_utils.app.diagnostics.text import abbreviate, has_patch_state, is_overdue
+from ...module_utils.system.patch_status import IN_PROGRESS, KEPT_DRAIN, UNFINISHED
+
+Host = Mapping[str, Any]
+Hosts = Mapping[str, Host]
+
+MONTH = re.compile(r"[0-9]{4}-(?:0[1-9]|1[0-2])")
+UNREACHABLE, UNKNOWN, POOL_STOPPED, TURN = "Unreachable", "Unknown", "PoolStopped", "Turn"
+LOST = "LostInMaintenance"
+# Causes come before their effects. A host's own blocker has rank 0.
+RANKS = {LOST: -3, UNFINISHED: -2, UNREACHABLE: -1, KEPT_DRAIN: 1, IN_PROGRESS: 2, UNKNOWN: 3, POOL_STOPPED: 4, TURN: 5}
+
+
+def patching_by_pool(hosts: Hosts) -> list[dict[str, Any]]:
+    """Return the document's `patching`: an entry for each pool in which a host has a patch state."""
+    pools: dict[str | None, dict[str, Host]] = {}
+    for name, host in hosts.items():
+        pools.setdefault(host["pool"], {})[name] = host
+    return [
+        {"pool": pool, **_summarize(pools[pool])}
+        for pool in sorted(pools, key=lambda pool: (pool is None, pool))
+        if any(map(has_patch_state, pools[pool].values()))
+    ]
+
+
+def _summarize(hosts: Hosts) -> dict[str, Any]:
+    patches = {name: host["patch"] for name, host in hosts.items() if host["patch"]}
+    request = _newest_request(list(patches.values()))
+    finished = {name for name, patch in patches.items() if request in patch["finished"]}
+    has_live_run = any(patch["leased"] for patch in patches.values())
+    own_waits = {name: _own_wait(host, request, has_live_run=has_live_run) for name, host in hosts.items()}
+    pool_wait = _pool_wait([name for name, wait in own_waits.items() if wait and wait[0] in (UNFINISHED, LOST)])
+    waits: dict[str, dict[str, str]] = {}
+    for name in hosts:
+        if name in finished:
+            continue
+        code, message = own_waits[name] or pool_wait
+        if request or code != TURN:
+            waits.setdefault(code, {})[name] = message
+    codes = sorted(waits, key=lambda code: (RANKS.get(code, 0), code))
+    return {
+        "request": request,
+        "hosts": len(hosts),
+        "finished": len(finished),
+        "overdue": [name for name, host in hosts.items() if is_overdue(host)],
+        "waits": [{"code": code, "hosts": waits[code]} for code in codes],
+    }
+
+
+def _newest_request(patches: Sequence[Mapping[str, Any]]) -> str | None:
+    """Return the newest of the hosts' last and pending requests.
+
+    Dates alone cannot decide: release 1.3.0 stored none, and a slow host may finish an old request after a new one.
+    """
+    pending = {request for patch in patches for request in patch["pending"]}
+    superseded = {request for patch in patches for request in patch["finished"][:-1]}
+    dates: dict[str, list[int]] = {}
+    for patch in patches:
+        if patch["last_request"]:
+            dates.setdefault(patch["last_request"], []).append(patch["finished_at"] or 0)
+    candidates = pending.union(dates)
+    older_months = sorted(filter(MONTH.fullmatch, candidates))[:-1]
+
+    def recency(request: str) -> tuple[bool, bool, int, str]:
+        first_finished = min(dates.get(request, [0]))
+        return request not in superseded, request in pending, first_finished, request
+
+    return max(candidates.difference(older_months), key=recency, default=None)
+
+
+def _own_wait(host: Host, request: str | None, *, has_live_run: bool) -> tuple[str, str] | None:
+    """Return the code and message of a reason that lies with the host itself."""
+    if "pool_note" in host and host["pool_note"]["in_maintenance"]:
+        if has_live_run:
+            return IN_PROGRESS, "It does not answer, and a run is working on its pool."
+        return LOST, "It went down during its maintenance, and has not returned."
+    if host["state"] == "unreachable":
+        return UNREACHABLE, ""
+    if host["patch"] is None:
+        errors = [line.removeprefix("patch: ") for line in host["unreadable"] if line.startswith("patch: ")]
+        return UNKNOWN, " ".join(errors) or "The host did not report its patch state."
+    wait = host["patch"]["wait"]
+    if wait and wait["request"] in (None, request):
+        return wait["code"], wait["message"]
+    return None
+
+
+def _pool_wait(failed: Sequence[str]) -> tuple[str, str]:
+    if failed:
+        return POOL_STOPPED, f"The maintenance of {abbreviate(failed)} must be finished first."
+    return TURN, ""

@@ -1,0 +1,91 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Put the patch state of a fleet document into words, for the terminal and the page."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+from ...module_utils.app.diagnostics.text import abbreviate, format_date, is_overdue, table, wrapped
+from ...module_utils.system.patch_status import IN_PROGRESS, KEPT_DRAIN, UNFINISHED
+from .messages import mask_host_name, unmask_host_name
+from .patching import LOST, POOL_STOPPED, TURN, UNKNOWN, UNREACHABLE
+
+HOST_COLUMNS = ("host", "last request", "finished", "kernel", "driver", "next patch")
+# Any other code is shown as the reboot playbook prints it.
+TITLES = {
+    UNFINISHED: "patch unfinished",
+    LOST: "lost in maintenance",
+    UNREACHABLE: "unreachable",
+    KEPT_DRAIN: "draining",
+    IN_PROGRESS: "in progress",
+    UNKNOWN: "unknown",
+    POOL_STOPPED: "pool stopped",
+    TURN: "waiting for a turn",
+}
+
+
+class WaitGroup(NamedTuple):
+    """The hosts of a pool that wait for the same kind of reason. `lines` has each distinct message with its hosts."""
+
+    title: str
+    size: int
+    lines: list[tuple[str, list[str]]]
+
+
+def wait_groups(pool: Mapping[str, Any]) -> Iterator[WaitGroup]:
+    """Yield the waits of an entry of `patching`."""
+    for wait in pool["waits"]:
+        by_message: dict[str, list[str]] = {}
+        for name, message in wait["hosts"].items():
+            by_message.setdefault(mask_host_name(name, message), []).append(name)
+        lines = [(unmask_host_name(names, message), names) for message, names in by_message.items()]
+        yield WaitGroup(TITLES.get(wait["code"], wait["code"]), len(wait["hosts"]), lines)
+
+
+def host_rows(document: Mapping[str, Any], pool: Mapping[str, Any]) -> list[tuple[str, ...]]:
+    """Return the HOST_COLUMNS of each host in an entry of `patching`."""
+    return [
+        (name, *_last_request(host["patch"]), host["kernel"] or "-", host["driver"] or "-", _next_patch(host))
+        for name, host in document["hosts"].items()
+        if host["pool"] == pool["pool"]
+    ]
+
+
+def _last_request(patch: Mapping[str, Any] | None) -> tuple[str, str]:
+    if patch is None:
+        return "unknown", "-"
+    if not patch["last_request"]:
+        return "none", "-"
+    return patch["last_request"], format_date(patch["finished_at"]) or "unknown"
+
+
+def _next_patch(host: Mapping[str, Any]) -> str:
+    date = format_date((host["patch"] or host.get("pool_note") or {}).get("overdue_at"))
+    if not date:
+        return "-"
+    return f"overdue since {date}" if is_overdue(host) else f"due by {date}"
+
+
+def patching_lines(document: Mapping[str, Any]) -> list[str]:
+    """Return the terminal's lines on each pool's patch state."""
+    lines = []
+    for pool in document.get("patching", ()):
+        lines += wrapped("", _headline(pool))
+        lines += table([HOST_COLUMNS, *host_rows(document, pool)])
+        for group in wait_groups(pool):
+            lines += wrapped("  ", f"{group.title} ({group.size}):")
+            for message, names in group.lines:
+                lines += wrapped("    ", f"{abbreviate(names)}: {message}" if message else abbreviate(names))
+    return lines
+
+
+def _headline(pool: Mapping[str, Any]) -> str:
+    name = f"pool {pool['pool']}" if pool["pool"] else "the default pool"
+    progress = "no request"
+    if pool["request"]:
+        progress = f"{pool['finished']} of {pool['hosts']} hosts have {pool['request']}"
+    overdue = f", {len(pool['overdue'])} overdue" if pool["overdue"] else ""
+    return f"Patches in {name}: {progress}{overdue}"

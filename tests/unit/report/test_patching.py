@@ -1,0 +1,136 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A pool's patch state, from its hosts' state files to the document and the terminal."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.patching_text import host_rows, patching_lines
+from tests.shown_output import assert_shown
+
+from .patches import at, drain, finished, live_run, notes, record, state, watch
+from .test_document_status import SAMPLES, status, whole
+
+DOWN = {"unreachable": True, "msg": "No route to host"}
+HALF_PATCHED = finished("2026-10", phase="patching", request="2026-11")
+
+
+def host(*files, kernel="6.8.0-79-generic"):
+    return status(patch=state(*files), kernel=kernel, driver="580.95.05")
+
+
+def report(*results):
+    named = {f"gpu-{number:02}": result for number, result in enumerate(results, 1)}
+    return whole(fleet_document(named, places={name: {"pool": "train"} for name in named}, source="status"))
+
+
+def waits(*results):
+    [pool] = report(*results)["patching"]
+    return {wait["code"]: list(wait["hosts"]) for wait in pool["waits"]}
+
+
+def test_the_terminal_shows_each_host_and_what_it_waits_for():
+    taken_out = watch(code="TakenOutByOthers", message="The Slurm node is drained: firmware update.")
+    document = report(
+        host(finished("2026-11"), watch(), kernel="6.8.0-85-generic"),
+        host(finished("2026-10"), watch(), drain()),
+        host(finished("2026-10"), watch()),
+        host(finished("2026-09"), taken_out),
+    )
+    assert_shown("reports-patches", "\n".join(patching_lines(document)))
+    assert document["summary"]["pools"]["train"]["overdue"] == 1
+
+
+def test_a_fleet_without_requests_and_an_older_report_show_nothing():
+    older = whole(json.loads((SAMPLES / "status.json").read_text(encoding="utf-8")))
+    for entry in older["hosts"].values():
+        entry.pop("patch", None)
+    for document in (older, report(host(), host(drain(playbook="rollout", settings=[])), status(), DOWN)):
+        assert patching_lines(document) == []
+        assert "last request" not in render_page(document)
+
+
+@pytest.mark.parametrize(
+    ("files", "newest", "count"),
+    [
+        ([finished("2026-10"), watch()], "2026-11", 0),
+        ([finished("2026-10"), drain()], "2026-11", 0),
+        ([finished("2026-10"), HALF_PATCHED], "2026-11", 0),
+        ([finished("2026-11"), watch("2026-10")], "2026-11", 1),
+        ([record("2026-11", finished_at=1), record("2026-10", finished_at=2)], "2026-11", 1),
+        ([record("spring", "autumn"), record("spring")], "autumn", 1),
+        ([record("spring", "autumn"), watch("spring")], "autumn", 1),
+        ([record("spring", "autumn", finished_at=1), record("spring", finished_at=2)], "autumn", 1),
+        ([record("autumn", finished_at=2), record("spring", finished_at=1)], "autumn", 1),
+        ([record("2026-10", "cve"), watch()], "2026-11", 0),
+        ([record("2026-11", "cve"), record("2026-11")], "cve", 1),
+    ],
+)
+def test_the_newest_request(files, newest, count):
+    [pool] = report(*map(host, files))["patching"]
+    assert pool["request"] == newest
+    assert pool["finished"] == count
+
+
+def test_unknown_is_not_never_patched():
+    document = report(host(record("2026-11")), host(), status(patch=None), status(), DOWN)
+    rows = host_rows(document, document["patching"][0])
+    assert [row[1:3] for row in rows] == [("2026-11", "unknown"), ("none", "-"), *[("unknown", "-")] * 3]
+    assert [wait["code"] for wait in document["patching"][0]["waits"]] == ["Unreachable", "Unknown", "Turn"]
+
+
+def test_a_failed_patch_stops_the_pool_and_a_running_one_does_not():
+    assert waits(host(HALF_PATCHED, drain()), host()) == {"PatchUnfinished": ["gpu-01"], "PoolStopped": ["gpu-02"]}
+    assert waits(host(HALF_PATCHED, live_run()), host()) == {"InProgress": ["gpu-01"], "Turn": ["gpu-02"]}
+
+
+def test_a_failed_patch_does_not_stop_another_pool():
+    results = {"a": host(HALF_PATCHED), "b": host(watch())}
+    pools = fleet_document(results, places={"a": {"pool": "train"}}, source="status")["patching"]
+    assert [(pool["pool"], pool["waits"][0]["code"]) for pool in pools] == [
+        ("train", "PatchUnfinished"),
+        (None, "Turn"),
+    ]
+
+
+def test_the_blocker_of_a_finished_or_older_request_is_stale():
+    blocked = watch("2026-10", code="GpuInUse")
+    assert state(finished("2026-10"), blocked)["wait"] is None
+    assert waits(host(blocked), host(finished("2026-11"))) == {"Turn": ["gpu-01"]}
+
+
+def test_the_newest_note_says_whether_an_unreachable_host_was_lost():
+    lost = notes("gpu-01", is_in_maintenance=True)
+    assert waits(DOWN, host(watch(), lost)) == {"LostInMaintenance": ["gpu-01"], "PoolStopped": ["gpu-02"]}
+    assert list(waits(DOWN, host(watch(), lost, live_run()))) == ["InProgress", "Turn"]
+    assert list(waits(DOWN, host(notes("gpu-01", noted_at=2)), host(watch(), lost))) == ["Unreachable", "Turn"]
+
+
+def test_an_unreachable_host_is_overdue_by_its_pools_notes():
+    document = report(DOWN, host(finished("2026-11"), watch(), notes("gpu-01", unpatched_since=at("2026-10-01"))))
+    assert document["patching"][0]["overdue"] == ["gpu-01"]
+    assert host_rows(document, document["patching"][0])[0][-1] == "overdue since 2026-11-15"
+
+
+@pytest.mark.parametrize(("days", "is_overdue"), [(0, False), (7, True), (8, False)])
+def test_a_host_with_the_newest_request_becomes_overdue_by_the_sites_limit(days, is_overdue):
+    [pool] = report(host(finished("2026-11"), watch(overdue_days=days)))["patching"]
+    assert bool(pool["overdue"]) is is_overdue
+
+
+def test_a_pool_that_is_patched_without_requests_can_be_overdue():
+    assert patching_lines(report(host(watch(""))))[0] == "Patches in pool train: no request, 1 overdue"
+
+
+def test_a_hosts_text_and_dates_cannot_break_the_output():
+    odd = "<img src=x>\x1b[2J"
+    result = host(record(odd), watch(f"{odd}2", code=odd, message=odd))
+    result["patch"].update(finished_at=2**63, overdue_at=-(2**63))
+    assert all(line.isprintable() for line in patching_lines(report(result)))
+    assert "<img" not in render_page(report(result))

@@ -1,7 +1,10 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Measure what a driver rollout costs the controller, or with --scale play a bad, a killed and a resumed one."""
+"""Measure what a driver rollout and an unattended patch run with nothing due cost the controller.
+
+With --scale, play a bad, a killed and a resumed rollout instead.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +19,20 @@ from pathlib import Path
 
 from tests.bench.cgroups import Groups
 from tests.bench.fleet import JOIN_GROUPS, TRIVIAL_MODULE
-from tests.bench.measure import Figure, install_release, report, write_play
+from tests.bench.measure import Figure, install_release, medians, report, write_play
 from tests.sim import controller, driver_rollout
 from tests.sim.driver_rollout import GOOD, OLD, Pool, section
+from tests.sim.few_hosts import RECORDS
 
 RESULTS = ("ok:", "changed:", "skipping: [", "included:")
 ROLLOUT = "bettercompute.bcd.rollout"
+UNATTENDED = {
+    "bcd_converge_units": section(OLD),
+    "bcd_maintenance_unattended": True,
+    "bcd_maintenance_max_unavailable": "25%",
+    "bcd_reboot_update_system": True,
+    "bcd_reboot_request": "2027-01",
+}
 
 
 @contextmanager
@@ -42,26 +53,31 @@ def counted_pool(hosts):
             groups.remove()
 
 
+def _run(pool, groups, play, given, **settings):
+    """Return the controller's CPU seconds for a playbook, and its lines. Raise if it fails."""
+    before = groups.cpu("controller")
+    played = controller.playbook(
+        str(pool.scratch),
+        pool.inventory,
+        play,
+        "-e",
+        json.dumps(given),
+        variables={**pool.environment, **settings},
+        within=pool.within,
+        timeout=3600,
+    )
+    if played.rc:
+        raise RuntimeError(played.out[-3000:] + played.err[-1000:])
+    return groups.cpu("controller") - before, (played.out + played.err).splitlines()
+
+
 def measure(hosts):
     """Return the figures of a rollout with a budget of half the hosts, for each host."""
     with counted_pool(hosts) as (pool, groups):
 
         def run(play, version=OLD, **settings):
             given = {"bcd_converge_units": section(version), "bcd_rollout_max_unavailable": "50%"}
-            before = groups.cpu("controller")
-            played = controller.playbook(
-                str(pool.scratch),
-                pool.inventory,
-                play,
-                "-e",
-                json.dumps(given),
-                variables={**pool.environment, **settings},
-                within=pool.within,
-                timeout=3600,
-            )
-            if played.rc:
-                raise RuntimeError(played.out[-3000:] + played.err[-1000:])
-            return groups.cpu("controller") - before, (played.out + played.err).splitlines()
+            return _run(pool, groups, play, given, **settings)
 
         (pool.scratch / "library").mkdir()
         (pool.scratch / "library" / "trivial.py").write_text(TRIVIAL_MODULE)
@@ -111,6 +127,53 @@ def _calm_config(scratch):
     return str(scratch / "calm.cfg")
 
 
+def measure_unattended(hosts):
+    """Patch a pool, and return the figures of the runs that follow, which have nothing to do."""
+    with counted_pool(hosts) as (pool, groups):
+        patch, status = "bettercompute.bcd.reboot", "bettercompute.bcd.status"
+        empty = write_play(pool.scratch / "empty.yml", [])
+        _patch_pool(pool)
+        changed = set()
+
+        def run(play, is_warm_up):
+            before = _host_files(pool)
+            seconds, _lines = _run(pool, groups, play, UNATTENDED)
+            if play == patch and not is_warm_up:  # a host's first unattended run starts its watch
+                changed.update(path for path, _stamp in before ^ _host_files(pool))
+            return {"cpu": seconds}
+
+        cpu = {play: result["cpu"] for play, result in medians((patch, status, empty), 3, run).items()}
+    for path in sorted(changed):
+        print(f"Changed: {path}")
+    idle = cpu[patch] - cpu[empty]
+    return [
+        Figure(f"files that an unattended run with nothing due changes on {hosts} hosts", len(changed), at_most=0),
+        Figure("controller CPU for that run, seconds a host", idle / hosts),
+        Figure("the same, × status", idle / (cpu[status] - cpu[empty]), at_most=2),
+        Figure("the same with Ansible's start", cpu[patch] / cpu[status]),
+    ]
+
+
+def _patch_pool(pool):
+    """Patch one host, and give the others its record."""
+    first, *others = pool.names
+    played = pool.play("reboot", "--limit", first, **UNATTENDED)
+    assert pool.state(first, "patch").get("patched_at"), played.out
+    path = f"{RECORDS}/patch.json"
+    for name in others:
+        pool.hosts[name].write(path, pool.hosts[first].read(path), 0o600)
+
+
+def _host_files(pool):
+    """Return each path on the hosts with its ctime, except the simulator's own records.
+
+    A folder's ctime also shows a file that came and went.
+    """
+    trees = pool.scratch / "trees"
+    paths = (path for path in trees.rglob("*") if "sim" not in path.relative_to(trees).parts)
+    return {(str(path.relative_to(trees)), path.lstat().st_ctime_ns) for path in paths}
+
+
 def measure_scale(hosts, budget):
     """Let the checkout and the newest release each take a pool of its own."""
     peak, most = _play_stories(hosts, budget, is_release=False)
@@ -144,10 +207,14 @@ def _play_stories(hosts, budget, is_release):
 def main():
     parser = argparse.ArgumentParser(prog="python -m tests.bench.rollout", description=__doc__)
     parser.add_argument("--scale", action="store_true")
-    parser.add_argument("--hosts", type=int, help="10, or with --scale 200")
+    parser.add_argument("--unattended", action="store_true", help="measure only the patch run")
+    parser.add_argument("--hosts", type=int, help="10 for the rollout and 20 for the patch run, or with --scale 200")
     parser.add_argument("--budget", type=int, default=20, help="with --scale")
     given = parser.parse_args()
-    return report(measure_scale(given.hosts or 200, given.budget) if given.scale else measure(given.hosts or 10))
+    if given.scale:
+        return report(measure_scale(given.hosts or 200, given.budget))
+    figures = [] if given.unattended else measure(given.hosts or 10)
+    return report(figures + measure_unattended(given.hosts or 20))
 
 
 if __name__ == "__main__":

@@ -7,4 +7,5 @@ minor_changes:
 bugfixes:
   - Where drains are kept, patch day takes the longest unpatched hosts first, and leaves another request's drain alone.
   - A Slurm node that someone else drained is no longer patch day's canary, and is reported as still drained.
-  - A drain evicts no other pod while a disruption budget protects one.
+  - A drain evicts no other pod while a disruption budget protects one. The override is ``bcd_maintenance_evict_at_once``.
+  - A drain no longer waits for Longhorn's instance manager as a job.

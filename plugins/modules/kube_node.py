@@ -57,6 +57,13 @@ options:
     type: bool
     default: false
     version_added: 1.1.0
+  evict_at_once:
+    description:
+      - With O(state=drained), evict the other pods even while one is protected, as C(kubectl drain) does.
+      - Use it if a PodDisruptionBudget blocks until other pods have left the Node, as that of a storage system may.
+    type: bool
+    default: false
+    version_added: 1.4.0
 extends_documentation_fragment:
   - bettercompute.bcd.everywhere
   - bettercompute.bcd.attributes
@@ -208,6 +215,7 @@ OPTIONS = {
     "state": {"type": "str", "choices": ["cordoned", "drained", "schedulable"], "required": True},
     "timeout": {"type": "int", "default": 300},
     "keep_cordon": {"type": "bool", "default": False},
+    "evict_at_once": {"type": "bool", "default": False},
     "wait_for_jobs": {"type": "bool", "default": False},
     **GROUP_OPTIONS,
 }

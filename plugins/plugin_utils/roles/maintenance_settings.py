@@ -92,6 +92,7 @@ class DrainOptions(Group):
     cordon = Setting("flag", "reboot", default=True)  # this and `drain` are folded into `kubernetes`
     drain = Setting("flag", "reboot", default=False)
     wait_for_jobs = Setting("flag", default=False)
+    evict_at_once = Setting("flag", default=False)
     job_timeout = Setting("time", default=3600)
     drain_timeout = Setting("time", default=300)
     slurm = Setting("flag", default=True)

@@ -45,6 +45,7 @@ class Settings(NamedTuple):
     timeout: int = 300
     wait_for_jobs: bool = False
     keep_cordon: bool = False  # after a drain that failed
+    evict_at_once: bool = False  # even while a pod is protected
 
 
 class CordonRecord(NamedTuple):
@@ -78,7 +79,11 @@ class State(NamedTuple):
 def check(options: Mapping[str, Any]) -> Settings:
     """Convert the module's options, which Ansible has already validated."""
     return Settings(
-        options["state"], options["timeout"], bool(options.get("wait_for_jobs")), bool(options.get("keep_cordon"))
+        options["state"],
+        options["timeout"],
+        wait_for_jobs=bool(options.get("wait_for_jobs")),
+        keep_cordon=bool(options.get("keep_cordon")),
+        evict_at_once=bool(options.get("evict_at_once")),
     )
 
 
@@ -212,7 +217,12 @@ def _plan_cordon(
             pods = awaited_pods(settings, observed, history) if node.unschedulable else found
             if pods:
                 drain = drain_step(
-                    joined, pods, settings.timeout, DRAIN, wait_for_jobs=settings.wait_for_jobs, protected_first=True
+                    joined,
+                    pods,
+                    settings.timeout,
+                    DRAIN,
+                    wait_for_jobs=settings.wait_for_jobs,
+                    protected_first=not settings.evict_at_once,
                 )
                 builder.add(drain)
             else:
@@ -272,10 +282,13 @@ def _report_remaining_pods(
         )
         return
     if refusal:
-        advice = "Have the pods' owners allow the eviction, or raise the timeout, and run again."
+        advice = (
+            "Have the pods' owners allow the eviction, or raise the timeout, and run again. If the other pods must "
+            "leave first, set bcd_maintenance_evict_at_once, or evict_at_once in kube_node."
+        )
         builder.wait("Busy", f"{refusal.rstrip('.')}{undone}. {advice}")
         return
-    advice = "Check kubectl describe pod, or raise the timeout, and run again."
+    advice = "Check the pods and their PodDisruptionBudgets, or raise the timeout, and run again."
     builder.wait("Busy", f"{describe_timeout(pods, node.name, settings.timeout)}{undone}. {advice}")
 
 

@@ -97,7 +97,12 @@ def _empty_node(context: Context, listed: Result) -> None:
         context.host.say(f"Draining Node {name}" + _named(", and waiting for pod", listed.get("pods") or []))
         # The cordon stays after a failure, because the host may be unverified.
         _change_node(
-            context.host, state="drained", keep_cordon=True, timeout=drain.drain_timeout, wait_for_jobs=waits_for_jobs
+            context.host,
+            state="drained",
+            keep_cordon=True,
+            timeout=drain.drain_timeout,
+            wait_for_jobs=waits_for_jobs,
+            evict_at_once=drain.evict_at_once,
         )
 
 

@@ -288,7 +288,13 @@ class Machine:
         return rollout_state.state_result(module_params(rollout_state_module, options), check)
 
     def kube_node(
-        self, check: bool, state: str, timeout: int = 300, wait_for_jobs: bool = False, keep_cordon: bool = False
+        self,
+        check: bool,
+        state: str,
+        timeout: int = 300,
+        wait_for_jobs: bool = False,
+        keep_cordon: bool = False,
+        evict_at_once: bool = False,
     ) -> Result:
         result: Result = {}
         if not self.has_node:

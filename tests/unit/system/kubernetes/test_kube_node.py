@@ -334,6 +334,14 @@ def test_a_drain_finishes_under_a_budget_that_allows_one_pod_at_a_time(host, clu
     assert not cluster.pods
 
 
+@pytest.mark.usefixtures("budget")
+def test_the_printed_override_evicts_the_other_pods(task, cluster):
+    assert "evict_at_once" in task("drained")["pending"][0]["message"]
+    assert "app" in pod_names(cluster)
+    task("drained", evict_at_once=True)
+    assert "app" not in pod_names(cluster)
+
+
 def test_a_drain_without_refusals_needs_no_time(host, budget):
     budget.allowed = 2
     assert go(host, "drained", timeout=0).state == "converged"

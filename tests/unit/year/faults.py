@@ -1,0 +1,213 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What goes wrong in a pool, and how its administrator repairs it."""
+
+from __future__ import annotations
+
+from math import inf
+
+from tests.unit.fakes import sick_host
+
+from .dates import DAY, start_of
+from .hosts import KINDS, PACKAGE, release_of
+
+
+class Fault:
+    """It lasts for `days`, or else until some days after a failing run has named one of its `hosts`."""
+
+    kinds = tuple(KINDS)
+    days = inf
+    latest_day = 1  # of its month
+    fails_runs = False  # even before a host is overdue
+
+    def __init__(self, month, day=1):
+        self.month = month
+        self.begins = start_of(month) + (day - 1) * DAY
+        self.ends = self.begins + self.days * DAY
+        self.hosts = []
+        self.was_met = False  # by a run
+
+    def __str__(self):
+        return " ".join((type(self).__name__, *(host.name for host in self.hosts)))
+
+    def begin(self, pool):
+        for host in self.choose([host for host in pool.shuffled() if not host.fault], pool.budget):
+            self.claim(host)
+            self.strike(host)
+
+    def choose(self, hosts, _budget):
+        return [next(host for host in hosts if not host.is_out)]
+
+    def claim(self, host):
+        host.fault = self
+        self.hosts.append(host)
+
+    def is_over(self, now):
+        return now >= self.ends
+
+    def end(self, _pool):
+        for host in self.hosts:
+            self.repair(host)
+            host.fault = None
+
+    def strike(self, host):
+        raise NotImplementedError
+
+    def repair(self, host):
+        raise NotImplementedError
+
+    def after_boot(self, host):
+        """Take effect on a host that bcd has rebooted."""
+
+    def harm(self, _host):
+        """Return what bcd has done to the host that this fault forbids, or ""."""
+        return ""
+
+
+class DeadHost(Fault):
+    def strike(self, host):
+        host.power_off()
+
+    def repair(self, host):
+        host.boot()
+
+
+class PowerCut(DeadHost):
+    """It strikes in the middle of the patch days, if possible a host that bcd is draining."""
+
+    days = 2
+    latest_day = 6
+
+    def choose(self, hosts, _budget):
+        return [max(hosts, key=lambda host: host.is_out)]
+
+
+class DeadRack(DeadHost):
+    """It leaves a budget of one, so that a month may end before all hosts have had their turn."""
+
+    days = 36
+
+    def choose(self, hosts, budget):
+        return hosts[: budget - 1]
+
+
+class Xid119(Fault):
+    """Nobody repairs it but the reset timer."""
+
+    latest_day = 20
+    xid = 119
+
+    def strike(self, host):
+        host.is_sick = True
+        sick_host.xid(host, 1, self.xid)
+
+    def is_over(self, _now):
+        return not self.hosts[0].is_sick
+
+    def repair(self, host):
+        pass
+
+
+class Xid79(Xid119):
+    xid = 79
+
+
+class AdminDrain(Fault):
+    kinds = ("slurm", "kubernetes")
+
+    def strike(self, host):
+        host.set_drained(True)
+        self.before = host.boots, host.release
+
+    def repair(self, host):
+        host.set_drained(False)
+
+    def harm(self, host):
+        if (host.boots, host.release) != self.before:
+            return "was patched or rebooted, although an administrator had taken it out"
+        return "" if host.is_drained else "has lost an administrator's drain"
+
+
+class GpuSwap(AdminDrain):
+    """The administrator has taken a sick host out, so the reset timer must leave it alone too."""
+
+    days = 6
+    latest_day = 20
+
+    def strike(self, host):
+        super().strike(host)
+        host.is_sick = True
+        sick_host.xid(host, 1, 79)
+
+    def repair(self, host):
+        host.boot()
+        super().repair(host)
+
+
+class ForgottenPod(Fault):
+    kinds = ("kubernetes",)
+    pod, owner = "debug", ""
+
+    def strike(self, host):
+        host.run_pod(self.pod, owner=self.owner)
+        self.boots = host.boots
+
+    def repair(self, host):
+        host.cluster.delete_pod("default", self.pod)
+
+    def harm(self, host):
+        is_running = ("default", self.pod) in host.cluster.pods and host.boots == self.boots
+        return "" if is_running else f"has lost the pod {self.pod}"
+
+
+class BlockingBudget(ForgottenPod):
+    pod, owner = "database", "ReplicaSet"
+
+    def strike(self, host):
+        super().strike(host)
+        host.cluster.faults.eviction = 429
+
+    def repair(self, host):
+        host.cluster.faults.eviction = 0
+
+
+class BadUpdate(Fault):
+    """CUDA fails with the month's release. The administrator downgrades the host, and a fixed release appears."""
+
+    fails_runs = True
+
+    def choose(self, _hosts, _budget):
+        return []
+
+    def after_boot(self, host):
+        if host.release == release_of(self.month):
+            if host not in self.hosts:
+                self.claim(host)
+            self.strike(host)
+
+    def strike(self, host):
+        host.machine.cards[0].cuda = "46"
+
+    def end(self, pool):
+        super().end(pool)
+        pool.publish(release_of(self.month, is_fix=True))
+
+    def repair(self, host):
+        host.machine.cards[0].cuda = ""
+        host.apt.set_up([[f"{PACKAGE}={release_of(0).version}"]])
+        host.boot()
+
+
+class UnbootableUpdate(BadUpdate):
+    def strike(self, host):
+        host.is_down = True
+
+
+def draw_year(random):
+    """Return each fault once. They share five months, so that they overlap, and other months have none."""
+    months = random.sample(range(2, 11), 5)
+    faults = [BadUpdate(months[0]), UnbootableUpdate(months[1]), DeadRack(months[2])]
+    for fault in (DeadHost, PowerCut, Xid119, Xid79, AdminDrain, GpuSwap, ForgottenPod, BlockingBudget):
+        faults.append(fault(random.choice(months), random.randint(1, fault.latest_day)))
+    return faults

@@ -1,0 +1,137 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What must hold throughout a pool's year. Of bcd's output, it reads only whether a run failed, and for which hosts."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from .dates import DAY, HOUR, stamp, start_of
+from .faults import BadUpdate
+from .hosts import release_of
+
+OVERDUE = 45 * DAY
+
+
+class Patch(NamedTuple):
+    """A boot with a month's good release. bcd dates it up to an hour later, when it has verified the host."""
+
+    month: int
+    time: float
+
+
+class Judge:
+    """`violations` has the first message for each property, so that one does not hide the others."""
+
+    def __init__(self, pool):
+        self.pool = pool
+        self.hosts = list(pool.hosts.values())
+        self.last_patch = dict.fromkeys(self.hosts, Patch(0, start_of(1)))
+        self.taken = {}  # the hosts that the current run took out, each with the month of its patch before
+        self.bad_releases = {
+            release_of(fault.month).version: set() for fault in pool.faults if isinstance(fault, BadUpdate)
+        }
+        self.faulty_months = set()
+        self.violations = {}
+        self.patches = self.failed_runs = self.most_out = self.longest_gap = 0
+
+    def report(self, name, message):
+        self.pool.log(f"VIOLATION of {name}: {message}")
+        self.violations.setdefault(name, f"{stamp(self.pool.clock.now)}: {message}")
+
+    def unpatched(self):
+        """Return the hosts that lack this month's release."""
+        return [host for host in self.hosts if self.last_patch[host].month < self.pool.month]
+
+    def quiet_months(self):
+        return set(range(1, self.pool.month + 1)) - self.faulty_months
+
+    def overdue(self, now):
+        return [host for host in self.hosts if now - self.last_patch[host].time >= OVERDUE]
+
+    @contextmanager
+    def watching(self, host):
+        """Check one operation of bcd on a host."""
+        was_out = host.is_out
+        yield
+        if host.is_out and not was_out:
+            self.taken.setdefault(host, self.last_patch[host].month)
+            out = [other.name for other in self.hosts if other.is_out]
+            self.most_out = max(self.most_out, len(out))
+            if len(out) > self.pool.budget:
+                self.report("budget", f"{host.name} was taken out, so that {', '.join(out)} are out")
+        if host.has_lost_job:
+            self.report("jobs", f"the job on {host.name} was ended")
+        if host.fault and (harm := host.fault.harm(host)):
+            self.report("others' work", f"{host.name} {harm}")
+        if host.release.version in self.bad_releases:
+            reached = self.bad_releases[host.release.version]
+            reached.add(host.name)
+            if len(reached) > 1:
+                self.report("canary", f"a bad update has reached {', '.join(sorted(reached))}")
+
+    def note_boot(self, host):
+        month = int(host.release.version.partition(".")[0])
+        last = self.last_patch[host]
+        if month > last.month and host.release.version not in self.bad_releases:
+            self.patches += 1
+            self.longest_gap = max(self.longest_gap, self.pool.clock.now - last.time)
+            self.last_patch[host] = Patch(month, self.pool.clock.now)
+
+    @contextmanager
+    def watching_run(self, run):
+        self.taken = {}
+        yield
+        if run.has_failed:
+            self.failed_runs += 1
+            self._check_failure(run)
+        if run.playbook == "reboot":
+            self._check_order()
+            if silent := [host.name for host in self.overdue(run.started - HOUR) if host.name not in run.named]:
+                self.report("overdue", f"the run did not fail for {', '.join(silent)}")
+        elif not self._has_broken_host():
+            self._check_sick_hosts()
+
+    def _has_broken_host(self):
+        return any(fault.fails_runs and fault.hosts for fault in self.pool.active_faults)
+
+    def _check_sick_hosts(self):
+        has_room = sum(host.is_out for host in self.hosts) < self.pool.budget
+        for host in self.hosts:
+            if host.is_sick and host.can_be_taken and has_room:
+                self.report("sick hosts", f"reset has left {host.name} in service")
+
+    def _check_failure(self, run):
+        pool = self.pool
+        if pool.month not in self.faulty_months:
+            self.report("quiet months", f"{run.playbook} failed in a month without a fault: {run.summary}")
+        elif not (self._has_broken_host() or self.overdue(pool.clock.now)):
+            self.report("false alarms", f"{run.playbook} failed with no broken or overdue host: {run.summary}")
+
+    def _check_order(self):
+        for waiting in (host for host in self.hosts if host.can_be_taken and not host.fault):
+            for host, month in self.taken.items():
+                if self.last_patch[waiting].month < month:
+                    self.report("fairness", f"{host.name} was taken again while {waiting.name} still waits")
+
+    def end_month(self):
+        """The hosts that a fault has delayed carry it into the next month."""
+        if self.pool.month in self.faulty_months and self.unpatched():
+            self.faulty_months.add(self.pool.month + 1)
+        for host in self.hosts:
+            if not (host.fault or host.is_out) and host.faults():
+                self.report("workloads", f"{host.name} is in service, but {host.faults()[0]}")
+
+    def end(self):
+        for fault in self.pool.faults:
+            if not fault.was_met:
+                self.report("coverage", f"no run has met {fault}")
+        if not self.quiet_months():
+            self.report("coverage", "no month was without a fault")
+        for fault in self.pool.active_faults:
+            self.report("recovery", f"{fault} was never repaired")
+        for host in self.hosts:
+            if host.is_out or host in self.unpatched():
+                self.report("recovery", f"{host.name} ends unpatched or out of service")

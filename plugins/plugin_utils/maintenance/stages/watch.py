@@ -23,6 +23,8 @@ def update_watch(host: RemoteHost, facts: Facts, options: Options, blocker: Bloc
         watch = watch._replace(request=request, code="", message="")
         if blocker:
             watch = watch._replace(code=blocker.code, message=blocker.message)
+    elif request and watch.request not in facts.stored.patch.finished:  # it may have been mistyped or given up
+        watch = watch._replace(request="", code="", message="")
     if watch == facts.stored.patch_watch:
         return
     if problem := problem_of(host.save_patch_watch(watch)):

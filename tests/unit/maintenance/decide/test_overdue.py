@@ -67,6 +67,17 @@ def test_the_host_is_told_why_it_waits(tmp_path):
     assert watch.code == "DevicesHeld"
 
 
+def test_the_timer_clears_a_request_that_was_given_up(tmp_path):
+    pool = Timer(tmp_path, 1)
+    pool.patch()
+    pool["a0"].tenants = [HOLD]
+    pool.patch("2072-01")
+
+    pool.patch()
+
+    assert patch_watch.FILE.read(pool["a0"].disk).request == ""
+
+
 def test_a_preview_and_a_run_with_nothing_due_only_probe(tmp_path):
     pool = Timer(tmp_path, 5)
     preview = pool.patch(check=True)

@@ -15,6 +15,7 @@ from .patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord, read_record
 from .unverified import read_unverified
 
 IN_PROGRESS, UNFINISHED, KEPT_DRAIN = "InProgress", "PatchUnfinished", "KeptDrain"
+TAKEN_OUT = "TakenOutByOthers"
 
 
 class Wait(TypedDict):
@@ -93,7 +94,7 @@ def _wait(host: Host, record: PatchRecord, drain: KeptDrain | None, watch: patch
         if lease := read_lease(host):
             return Wait(code=IN_PROGRESS, message=f"A run is working on the host ({lease.holder}).", request=None)
         return Wait(code=UNFINISHED, message="The patch or its reboot failed or was interrupted.", request=None)
-    if drain:
+    if drain and watch.code != TAKEN_OUT:
         return Wait(code=KEPT_DRAIN, message=drain.describe(), request=None)
     if watch.code and watch.request not in record.finished:
         return Wait(code=watch.code, message=watch.message, request=watch.request or None)

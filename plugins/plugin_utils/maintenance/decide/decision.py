@@ -68,8 +68,10 @@ def decide(facts: Facts, options: Options, work: Work, moment: Moment, now: floa
     situation = Situation.before_drain(facts, options, work, moment, now)
     blocker = find_blocker(situation)
     finishes_patch = work.reboot.request_reason and work.reboot.open_record
-    if blocker and blocker.effect in (Effect.SKIP, Effect.FAIL) and finishes_patch:
-        blocker = unfinished_patch(blocker)
+    if blocker and finishes_patch:
+        hides_stopped_pool = blocker.effect is Effect.WAIT and options.pool.unattended
+        if hides_stopped_pool or blocker.effect in (Effect.SKIP, Effect.FAIL):
+            blocker = unfinished_patch(blocker)
     return Decision(work, blocker, situation.availability)
 
 

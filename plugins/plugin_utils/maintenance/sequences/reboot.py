@@ -48,6 +48,8 @@ def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
         driver_update = check_updates(context)
         context.require(Moment.DISRUPTION)
     except Stop as stop:
+        if decision.is_ready and _continues_timers_drain(context):  # a mirror's bad hour must not undo days of it
+            return Outcome(stop.blocker, is_unavailable=True, keeps_drain=True)
         return _leave_untouched(context, decision, stop.blocker)
     if context.work.reboot.repeats_patch and (failure := _check_repair(context)):
         return failure
@@ -73,6 +75,12 @@ def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
     except Stop as stop:
         keep_out(context)  # someone may have returned it to service meanwhile
         return _failed(context, stop.blocker, is_cordoned=context.cordons, is_drained=context.drains_slurm)
+
+
+def _continues_timers_drain(context: Context) -> bool:
+    """Return whether an earlier run has kept the host drained, and a later one will follow by itself."""
+    options = context.options
+    return bool(context.start.maintenance.waiting) and options.pool.unattended and options.drain.keep_draining
 
 
 def _await_go_ahead(context: Context) -> Facts:

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...module_utils.app.diagnostics.text import abbreviate, has_patch_state, is_overdue
-from ...module_utils.system.patch_status import IN_PROGRESS, KEPT_DRAIN, UNFINISHED
+from ...module_utils.system.patch_status import IN_PROGRESS, KEPT_DRAIN, TAKEN_OUT, UNFINISHED
 
 Host = Mapping[str, Any]
 Hosts = Mapping[str, Host]
@@ -40,7 +40,7 @@ def _summarize(hosts: Hosts) -> dict[str, Any]:
     finished = {name for name, patch in patches.items() if request in patch["finished"]}
     has_live_run = any(patch["leased"] for patch in patches.values())
     own_waits = {name: _own_wait(host, request, has_live_run=has_live_run) for name, host in hosts.items()}
-    pool_wait = _pool_wait([name for name, wait in own_waits.items() if wait and wait[0] in (UNFINISHED, LOST)])
+    pool_wait = _pool_wait({name: wait[0] for name, wait in own_waits.items() if wait})
     waits: dict[str, dict[str, str]] = {}
     for name in hosts:
         if name in finished:
@@ -96,7 +96,10 @@ def _own_wait(host: Host, request: str | None, *, has_live_run: bool) -> tuple[s
     return None
 
 
-def _pool_wait(failed: Sequence[str]) -> tuple[str, str]:
-    if failed:
+def _pool_wait(codes: Mapping[str, str]) -> tuple[str, str]:
+    """Return the wait of a host without a reason of its own, from the codes of those that have one."""
+    if failed := [name for name, code in codes.items() if code in (UNFINISHED, LOST)]:
         return POOL_STOPPED, f"The maintenance of {abbreviate(failed)} must be finished first."
+    if out := [name for name, code in codes.items() if code in (UNREACHABLE, TAKEN_OUT, KEPT_DRAIN)]:
+        return TURN, f"The disruption budget must have room beside {abbreviate(out)}."
     return TURN, ""

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import contextmanager
 
 import pytest
@@ -83,3 +84,14 @@ def test_an_administrator_takes_a_kept_drain_over(kind):
 
         host.set_drained(False)
         assert patch(pool, after=HOUR).stats["rebooted"] == [host.name]
+
+
+@pytest.mark.parametrize("name", ["patch-watch.json", "pool-notes.json"])
+def test_a_run_replaces_its_damaged_file(name):
+    path = f"/var/lib/bcd-hostconfig/{name}"
+    with one_host("slurm") as (pool, host):
+        patch(pool, after=HOUR)
+        host.files[path] = host.files[path]._replace(text='{"version": 1, "')
+
+        assert not patch(pool, after=HOUR).has_failed
+        assert json.loads(host.files[path].text)["version"] == 1

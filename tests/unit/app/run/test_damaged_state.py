@@ -100,16 +100,16 @@ WITHOUT_SAMPLE = [
     "health.json",
     "kept-drain.json",
     "kube-node-health.json",
-    "patch-watch.json",
     "patch.json",
     "paused.json",
-    "pool-notes.json",
     "rollout-plan.json",
     "rollout.json",
     "slurm-gres.json",
     "unverified.json",
     "vfio.json",
 ]
+# The next unattended run replaces these (see tests/unit/year/test_setbacks.py).
+REWRITTEN = ["patch-watch.json", "pool-notes.json"]
 MARK = "@@"
 WRONG_SHAPE = "[[null]]"
 BEYOND_LIMITS = ["9" * 5000, "[" * 100 + "]" * 100, "[" * 200_000, '"\\ud800"', "NaN"]
@@ -217,7 +217,8 @@ def test_every_state_file_is_covered(server):
     in_code = set(re.findall(r'STATE}/([\w-]+\.json)"', source))
     # The join record is signed (see tests/unit/trust/test_acceptance.py), a damaged record of downloads only costs
     # another download, and the content of the last is never read.
-    assert in_code - {*NAMES, *WITHOUT_SAMPLE} == {"join-record.json", "package-downloads.json", "quarantine.json"}
+    others = {"join-record.json", "package-downloads.json", "quarantine.json"}
+    assert in_code - {*NAMES, *WITHOUT_SAMPLE, *REWRITTEN} == others
 
 
 @pytest.mark.parametrize("name", WITHOUT_SAMPLE)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from ..errors import Unreadable
 from ..installation import PROXY_CONFIG
@@ -15,6 +15,8 @@ from .codes import ConditionReason, ConditionType, Disruption, FailureReason, Re
 from .host import Host
 from .observations import File
 from .step import Step, StepKey
+
+T = TypeVar("T")
 
 HIDDEN_TEXT = "(content hidden: the file is not world-readable)\n"
 # Except for the proxy file, files here appear in diffs whatever their mode: people need to compare the pins.
@@ -149,17 +151,27 @@ def merge_outcomes(main: Outcome, parts: Sequence[Outcome]) -> Outcome:
     return main._replace(
         changed=any(part.changed for part in parts),
         state=min((part.state for part in parts), key=worst_first.index),
-        pending=tuple(wait for part in parts for wait in part.pending),
-        conditions=tuple(dict.fromkeys(condition for part in parts for condition in part.conditions)),
-        steps=tuple(step for part in parts for step in part.steps),
-        notes=tuple(dict.fromkeys(note for part in parts for note in part.notes)),
-        diff=tuple(entry for part in parts for entry in part.diff),
+        pending=_concatenate(part.pending for part in parts),
+        conditions=_union(part.conditions for part in parts),
+        steps=_concatenate(part.steps for part in parts),
+        notes=_union(part.notes for part in parts),
+        diff=_concatenate(part.diff for part in parts),
         failure=failures[0] if len(failures) == 1 else combine_failures(failures),
-        needs=tuple(dict.fromkeys(need for part in parts for need in part.needs)),
-        warnings=tuple(dict.fromkeys(warning for part in parts for warning in part.warnings)),
-        step_notes=tuple(note for part in parts for note in part.step_notes),
+        needs=_union(part.needs for part in parts),
+        warnings=_union(part.warnings for part in parts),
+        step_notes=_concatenate(part.step_notes for part in parts),
         is_new=any(part.is_new for part in parts),
     )
+
+
+def _concatenate(groups: Iterable[Iterable[T]]) -> tuple[T, ...]:
+    """Return the items of all groups in order."""
+    return tuple(item for group in groups for item in group)
+
+
+def _union(groups: Iterable[Iterable[T]]) -> tuple[T, ...]:
+    """Return the items of all groups in order, without repeats."""
+    return tuple(dict.fromkeys(_concatenate(groups)))
 
 
 def combine_failures(failures: list[Failure]) -> Failure | None:

@@ -159,17 +159,16 @@ def to_container(
     identifier: str, config: dict[str, Any], options: dict[str, Any], installation: Installation
 ) -> Container:
     """Return a container from its configuration and its HostConfig, which Podman reports in the same form."""
-    capabilities = {name.upper().removeprefix("CAP_") for name in options.get("CapAdd") or ()}
     policy = _restart_policy(options)
     state = config.get("State") or {}
-    network = str(options.get("NetworkMode"))
-    check = (config.get("Config") or {}).get("Healthcheck") or {}
-    labels = (config.get("Config") or {}).get("Labels") or {}
+    settings = config.get("Config") or {}
+    check = settings.get("Healthcheck") or {}
+    labels = settings.get("Labels") or {}
     return Container(
         id=identifier,
         name=config.get("Name", "").removeprefix("/") or identifier[:12],
         uses_variable=_uses_variable(config, options),
-        is_privileged=bool(options.get("Privileged") or capabilities & {"SYS_ADMIN", "ALL"}),
+        is_privileged=_is_privileged(options),
         devices=tuple(_requested_devices(config, options)),
         is_running=_is_running(config),
         is_kept=policy != "no" or bool(config.get("HasBeenManuallyStopped")),
@@ -180,11 +179,11 @@ def to_container(
         has_cdi_names=_has_cdi_names(options),
         pid=state.get("Pid") or 0,
         is_frozen=bool(state.get("Paused")),
-        joins=network.removeprefix("container:") if network.startswith("container:") else "",
+        joins=_joined_container(options),
         health_check=tuple(check.get("Test") or ()),
-        has_crashed=bool(state.get("ExitCode") and (state.get("Restarting") or not _is_running(config))),
+        has_crashed=_has_crashed(state),
         restarts=config.get("RestartCount") or 0,
-        health_delay=((check.get("StartPeriod") or 0) + (check.get("Interval") or 0)) / NANOSECONDS,
+        health_delay=_health_delay(check),
         is_one_off=labels.get("com.docker.compose.oneoff") == "True",
         project=labels.get("com.docker.compose.project.working_dir", ""),
         is_new=str(state.get("StartedAt")).startswith("0001-"),
@@ -192,6 +191,31 @@ def to_container(
         workload_label=labels.get(WORKLOAD_LABEL),
         scheduler=next((name for label, name in SCHEDULERS.items() if labels.get(label)), ""),
     )
+
+
+def _is_privileged(options: dict[str, Any]) -> bool:
+    """Return whether the container has CAP_SYS_ADMIN."""
+    capabilities = {name.upper().removeprefix("CAP_") for name in options.get("CapAdd") or ()}
+    return bool(options.get("Privileged") or capabilities & {"SYS_ADMIN", "ALL"})
+
+
+def _joined_container(options: dict[str, Any]) -> str:
+    """Return the name or ID of the container whose network this one uses, or ""."""
+    mode, _colon, name = str(options.get("NetworkMode")).partition(":")
+    return name if mode == "container" else ""
+
+
+def _has_crashed(state: dict[str, Any]) -> bool:
+    """Return whether the container has exited with an error, and has not started since."""
+    is_down = state.get("Restarting") or not state.get("Running")
+    return bool(is_down and state.get("ExitCode"))
+
+
+def _health_delay(check: dict[str, Any]) -> float:
+    """Return the seconds of a health check's start period and one interval."""
+    start_period = check.get("StartPeriod") or 0
+    interval = check.get("Interval") or 0
+    return (start_period + interval) / NANOSECONDS
 
 
 def _addresses(config: dict[str, Any]) -> dict[str, tuple[int, ...]]:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...engine import host as machine
+from ...engine.host import Host
 from ...engine.state_format import AGENT
 from ...errors import BcdError, Refused, StaleGeneration
 from ...holds.assignment import UNIT as NAME
@@ -60,27 +61,26 @@ def _fails_task(result: Mapping[str, Any], fail_on: str) -> bool:
 
 
 def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
-
+    """Run the pass here or through the helper, and return its result with the warnings."""
     root = machine.open_machine().uid() == 0
     warnings: list[str] = []
     host, failure = None, None
     try:
         options = normalized(options)
-        if options.assignments is None and options.acknowledge is None and options.signed_spec is None:
+        only_acknowledges = options.assignments is None and options.signed_spec is None
+        if only_acknowledges and options.acknowledge is None:
             raise Refused(NO_ASSIGNMENTS)
         if needs_helper():
             from ..helper_client.client import holds_result_by_helper
 
             return holds_result_by_helper(options, check_mode)
         # A host whose units another tool manages still has health checks, whose events must be able to leave it.
-        only_acknowledges = options.assignments is None and options.signed_spec is None
         outside = only_acknowledges and root and wants_condition_events(machine.open_machine())
         with open_host(check_mode or not root, "cdi_holds", outside) as (host, records):
             warnings = config_warnings(host)
             finished = converge_holds(with_signed_options(options, host), host, records, root or check_mode)
-            if root and not finished.partial and host.exists(AGENT):
-                is_last = not (options.origin.is_replay or is_refused(finished.outcome))
-                finished = finished._replace(agent=take_report(host, is_last))
+            if root:
+                finished = _with_agent_report(finished, options, host)
     except BcdError as error:
         finished = HoldsRun(failed_outcome(NAME, error), broken=True)
         failure = error
@@ -93,3 +93,11 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     if not (check_mode or finished.partial or is_late):
         warnings += export_if_configured(Pass(DEVICES, [result], failure), host)
     return with_warnings(result, warnings)
+
+
+def _with_agent_report(finished: HoldsRun, options: HoldsOptions, host: Host) -> HoldsRun:
+    """Add the agent's report to a whole pass, on a host that has one."""
+    if finished.partial or not host.exists(AGENT):
+        return finished
+    is_last = not (options.origin.is_replay or is_refused(finished.outcome))
+    return finished._replace(agent=take_report(host, is_last))

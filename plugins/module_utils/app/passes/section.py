@@ -60,16 +60,19 @@ def run_section(
             finished = with_repairs(converge_section(options, host, records, catalog), options, host)
             if not (finished.error or options.origin.is_replay):  # the agent and `status` run their own check
                 finished = _with_health(finished, host, records)
-            if not options.ignore_rollout and (predicted or _is_in_maintenance(host)):
-                finished = _with_rollout(finished, host, plans)
-            if plans and options.ignore_rollout and not finished.error:
-                from .superseded import superseded_units
-
-                finished = finished._replace(superseded=superseded_units(finished.settings, host))
+            finished = _with_maintenance(finished, options, host, predicted, plans)
     except BcdError as error:
         host = PredictedHost(machine.open_machine())
         finished = finish((), error, options, host, StateFiles(host))
         finished = finished._replace(declined=isinstance(error, Refused) and options.needs_control_plane)
+    return _publish(finished, options, host, check_mode, plans)
+
+
+def _publish(
+    finished: SectionRun, options: SectionOptions, host: Host, check_mode: bool, plans: bool
+) -> dict[str, Any]:
+    """Return the result of a finished pass, and export the metrics of a real one."""
+    predicted = plans or check_mode
     result = report(
         finished,
         options.fail_on,
@@ -120,6 +123,19 @@ def converge_section(
 
     unusable = refresh_holds(finished.outcomes, host, records)
     return finished._replace(inventory=inventory(host, records), warnings=(*finished.warnings, *unusable))
+
+
+def _with_maintenance(
+    finished: SectionRun, options: SectionOptions, host: Host, predicted: bool, plans: bool
+) -> SectionRun:
+    """Add the status of the host's maintenance. A plan that ignores the rollout gets the superseded units instead."""
+    if not options.ignore_rollout and (predicted or _is_in_maintenance(host)):
+        return _with_rollout(finished, host, plans)
+    if plans and options.ignore_rollout and not finished.error:
+        from .superseded import superseded_units
+
+        return finished._replace(superseded=superseded_units(finished.settings, host))
+    return finished
 
 
 def _is_in_maintenance(host: Host) -> bool:

@@ -31,9 +31,7 @@ def undone_warnings(
     if not changed:
         return []
     awaits_reboot = any(wait.reason == "RebootRequired" for outcome in changed for wait in outcome.pending)
-    forecast = dependents_of((outcome.unit for outcome in changed), GPU_UNITS)
-    if any(step.resets_gpu for outcome in changed for step in outcome.steps):
-        forecast.append(GPU_SETTINGS)
+    forecast = _forecast_undone(changed)
     warnings = []
     if CONTAINER_TOOLKIT in forecast and not is_spec_managed(records):
         forecast.remove(CONTAINER_TOOLKIT)
@@ -44,13 +42,26 @@ def undone_warnings(
         return warnings
     if awaits_reboot and any(outcome.unit == NVIDIA_DRIVER for outcome in changed):  # no GPU can be probed until then
         return warnings
+    return [*warnings, *_left_out_warnings(left_out, forecast, host)]
+
+
+def _forecast_undone(changed: Sequence[Outcome]) -> list[str]:
+    """Return the units that these disruptive changes are expected to undo."""
+    units = dependents_of((outcome.unit for outcome in changed), GPU_UNITS)
+    if any(step.resets_gpu for outcome in changed for step in outcome.steps):
+        units.append(GPU_SETTINGS)
+    return units
+
+
+def _left_out_warnings(left_out: Sequence[str], forecast: Sequence[str], host: Host) -> list[str]:
+    """Return the advice to converge the left-out units that are undone. Check mode goes by the forecast."""
     from ..run.applied import converge_advice, unconverged_units  # not for a converged pass
 
     if host.predicted:  # the driver starts Fabric Manager again
         units = [unit for unit in left_out if unit in forecast and unit != FABRIC_MANAGER]
     else:
         units = unconverged_units(left_out, host)
-    return [*warnings, *converge_advice(units)]
+    return converge_advice(units)
 
 
 def _is_rollout(host: Host, ignore_rollout: bool) -> bool:

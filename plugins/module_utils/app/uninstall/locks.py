@@ -102,7 +102,8 @@ def _why_driver_stays(packages: Packages, history: History, own: list[Lock], ver
     """Return why the locks of the driver, Fabric Manager and the kernel stay, or "". Raises Refused."""
     if version is None:
         return ""
-    installed, locked = packages.installed, {lock.name for lock in own}
+    installed = packages.installed
+    locked = {lock.name for lock in own}
     fabric = [package.name for package in FABRIC.installed(installed)]
     locks_fabric = bool(locked.intersection(fabric))
     if locks_fabric and not FABRIC.matching(installed, version):
@@ -110,13 +111,8 @@ def _why_driver_stays(packages: Packages, history: History, own: list[Lock], ver
             f"Fabric Manager has yet to follow the driver to {version}, which only bcd does. Run {COMMAND}reboot -e "
             f"{IF_NEEDED}, then converge."
         )
-    others = {package.name for companion in companions.COMPANIONS for package in companion.installed(installed)}
-    driver = [name for name in companions.driver_names(installed, version) if name not in others]
-    tied = [*driver, *fabric]
-    if kernel_lock.is_prebuilt(installed):
-        tied += [name for name in installed if kernel_lock.selects_kernel(name, packages)]
-
-    if by_site := [name for name in locks.foreign_locks(packages, history, dict.fromkeys(tied, "")) if name in tied]:
+    driver = _driver_packages(packages, version)
+    if by_site := _locked_by_site(packages, history, [*driver, *fabric]):
         reason = f"they have to move together with {join_first(by_site, MAX_NAMED)}, which you have locked"
     elif locks_fabric and _have_different_branches(packages, driver, version):
         reason = "an update would take the driver and Fabric Manager to different branches"
@@ -129,6 +125,22 @@ def _why_driver_stays(packages: Packages, history: History, own: list[Lock], ver
             "with hold: true first. Those locks then stay."
         )
     return reason
+
+
+def _driver_packages(packages: Packages, version: str) -> list[str]:
+    """Return the names of the driver's own packages, without companions such as Fabric Manager."""
+    installed = packages.installed
+    others = {package.name for companion in companions.COMPANIONS for package in companion.installed(installed)}
+    return [name for name in companions.driver_names(installed, version) if name not in others]
+
+
+def _locked_by_site(packages: Packages, history: History, names: list[str]) -> list[str]:
+    """Return the packages that the site has locked, among these and the kernel that a prebuilt module ties to them."""
+    tied = list(names)
+    if kernel_lock.is_prebuilt(packages.installed):
+        tied += [name for name in packages.installed if kernel_lock.selects_kernel(name, packages)]
+    locked = locks.foreign_locks(packages, history, dict.fromkeys(tied, ""))
+    return [name for name in locked if name in tied]
 
 
 def _have_different_branches(packages: Packages, driver: list[str], version: str) -> bool:

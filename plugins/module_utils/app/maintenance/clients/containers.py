@@ -77,18 +77,27 @@ def find_containers(host: Host, processes: Sequence[Process], selection: Selecti
         # These would keep the network of the stopped container, and could not start at boot without it.
         joining = [it for it in running if _is_among(container, [it.joins])]
         joined = [_client(host, it, members_of(it, processes), declared[it.id]) for it in joining]
-        is_monitor = client.declared != JOB and only_monitor(members, MONITORS | {"nv-hostengine"})
-        if client.obstacle or is_named or is_monitor:
-            clients[client.id] = client._replace(pauses=not client.obstacle)
-        elif busy := next((it for it in joined if it.job), None):
-            clients[client.id] = client._replace(job=f"{busy.job} of its sidecar {busy.name}", may_be_server=False)
-        elif container.is_frozen or not all(map(_can_restart, (client, *joined))):
-            clients[client.id] = client
-        else:
-            clients[client.id] = client._replace(pauses=selection.covers(container.name), is_workload=True)
+        clients[client.id] = _decide_pause(client, container, members, joined, selection)
         if clients[client.id].pauses:
             sidecars.update((it.id, it._replace(pauses=True)) for it in filter(_can_restart, joined))
     return [*(client for client in clients.values() if client.id not in sidecars), *sidecars.values()]
+
+
+def _decide_pause(
+    client: Client, container: Container, members: Sequence[Process], sidecars: Sequence[Client], selection: Selection
+) -> Client:
+    """Return the container's client, marked with whether it pauses, or with the sidecar's job that prevents that."""
+    if client.obstacle:
+        return client._replace(pauses=False)
+    is_monitor = client.declared != JOB and only_monitor(members, MONITORS | {"nv-hostengine"})
+    if is_monitor or _is_among(container, selection.containers):
+        return client._replace(pauses=True)
+    for sidecar in sidecars:
+        if sidecar.job:
+            return client._replace(job=f"{sidecar.job} of its sidecar {sidecar.name}", may_be_server=False)
+    if container.is_frozen or not all(map(_can_restart, (client, *sidecars))):
+        return client
+    return client._replace(pauses=selection.covers(container.name), is_workload=True)
 
 
 def with_attached(

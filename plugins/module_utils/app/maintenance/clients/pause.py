@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 from ....engine.cached_host import CachedHost
@@ -83,22 +83,39 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     if not earlier.entries:
         pause = Pause(playbook, host.boot_id(), _driver_version(host), _device_uuids(host))
     new = [*found, *others]
-    if others or selection.services or selection.containers or any(it.is_workload and it.pauses for it in clients):
-        new = _with_expectations(CachedHost(host), new, clients)  # monitors alone are not worth a minute on each host
-    entries: dict[tuple[str, str, str], Entry] = {}
-    for entry in (*earlier.entries, *new):  # the first has the site's own setting
-        entries.setdefault((entry.kind, entry.name, entry.id), entry)
+    if others or _pauses_workloads(clients, selection):  # monitors alone are not worth a minute on each host
+        new = _with_expectations(CachedHost(host), new, clients)
     addresses = read_addresses(host, clients).union(pause.addresses)
-    pause = pause._replace(entries=tuple(entries.values()), addresses=tuple(sorted(addresses)))
+    pause = pause._replace(entries=_merge_entries(earlier.entries, new), addresses=tuple(sorted(addresses)))
     if pause != earlier:
         save_pause(host, pause)
+    _stop_all(host, pause)
+    pods.await_exit(host, [client for client in clients if client.pauses])
+    _require_stopped(host, [entry for entry in found if entry.kind in LOCAL_KINDS])
+    return pause
+
+
+def _pauses_workloads(clients: Sequence[Client], selection: Selection) -> bool:
+    """Return whether the site has named something to pause, or a workload pauses without being named."""
+    if selection.services or selection.containers:
+        return True
+    return any(client.is_workload and client.pauses for client in clients)
+
+
+def _merge_entries(earlier: Sequence[Entry], new: Sequence[Entry]) -> tuple[Entry, ...]:
+    """Return one entry for each client. The first wins, because it has the site's own setting."""
+    entries: dict[tuple[str, str, str], Entry] = {}
+    for entry in (*earlier, *new):
+        entries.setdefault((entry.kind, entry.name, entry.id), entry)
+    return tuple(entries.values())
+
+
+def _stop_all(host: Host, pause: Pause) -> None:
+    """Have the pause's pods leave, and stop its services and containers. Raises BcdError."""
     pods.pause(host, [entry.name for entry in pause.of_kind(LABEL)])
     for kind, backend in LOCAL_KINDS.items():
         for entry in pause.of_kind(kind):
             backend.pause(host, entry)
-    pods.await_exit(host, [client for client in clients if client.pauses])
-    _require_stopped(host, [entry for entry in found if entry.kind in LOCAL_KINDS])
-    return pause
 
 
 def _read_own_pause(host: Host) -> Pause:
@@ -145,21 +162,14 @@ def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, lis
     if kept := pause.of_kind(HOLD):
         errors.update(holds.restore(host, kept))
     others = bystanders.affected(host, pause)
-    ended, unstarted = bystanders.not_running(host, others), {}
-    for entry in ended:  # first, because a server may need its database
-        unstarted.update(_attempt([entry], containers.start, host, entry))
-    failed = _start_all(host, local)
-    for entry in unstarted:  # it may be linked to a container that has started since
-        failed.update(_attempt([entry], containers.start, host, entry))
+    ended = bystanders.not_running(host, others)
+    failed = _start_with_bystanders(host, local, ended)
     if started := [entry for entry in (*others, *local) if entry not in failed]:
         failed.update(_watch_all(host, started, timeouts, proxies))
     missing = {entry: holds.describe_missing(host, entry, pause.playbook) for entry in failed}
     for entry, error in failed.items():
         errors[entry] = missing[entry] or error
-    remaining = [entry._replace(has_failed=True) for entry in errors]
-    if has_mismatch(host) or _awaits_driver(host, pause):  # these lack their GPUs, so the repair has to restart them
-        remaining += [entry for entry in local if entry not in errors]
-    save_pause(host, pause._replace(entries=tuple(remaining)))
+    _save_unrestored(host, pause, local, errors)
     reloaded = sorted(proxies.reloaded)
     if errors:
         messages = [*dict.fromkeys(errors.values()), *(f"Container {name} was reloaded." for name in reloaded)]
@@ -168,6 +178,25 @@ def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, lis
         raise failure(" ".join(messages), retryable=errors.keys().isdisjoint((*local, *started)))
     restored = tuple(entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended)
     return pause._replace(entries=restored), reloaded
+
+
+def _start_with_bystanders(host: Host, local: Sequence[Entry], ended: Sequence[Entry]) -> dict[Entry, str]:
+    """Start the paused services and containers, and the bystanders that have ended. Return the errors."""
+    unstarted = {}
+    for entry in ended:  # first, because a server may need its database
+        unstarted.update(_attempt([entry], containers.start, host, entry))
+    errors = _start_all(host, local)
+    for entry in unstarted:  # it may be linked to a container that has started since
+        errors.update(_attempt([entry], containers.start, host, entry))
+    return errors
+
+
+def _save_unrestored(host: Host, pause: Pause, local: Sequence[Entry], errors: Mapping[Entry, str]) -> None:
+    """Save the pause with only the entries that a later run still has to restore."""
+    remaining = [entry._replace(has_failed=True) for entry in errors]
+    if has_mismatch(host) or _awaits_driver(host, pause):  # these lack their GPUs, so the repair has to restart them
+        remaining += [entry for entry in local if entry not in errors]
+    save_pause(host, pause._replace(entries=tuple(remaining)))
 
 
 def _awaits_driver(host: Host, pause: Pause) -> bool:

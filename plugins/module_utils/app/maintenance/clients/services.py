@@ -68,21 +68,37 @@ def find_services(
         members = [*own, *(process for process in processes if process.pid in pids)]
         if name not in named and not has_gpu(members):
             continue
-        outside = [process for process in own if process.pid not in pids]
-        state = unit_state(host, name)
-        if state in RUNNING_STATES:
-            is_named = name in named or _has_named_containers(attached, members, selection)
-            declared = _declared(name, attached, outside, selection.declarations)
-            client = client_of(SERVICE, name, members)._replace(
-                pauses=is_named or (declared != JOB and _is_monitor(name, members)),
-                is_up=state in ACTIVE_STATES,
-                declared=declared,
-            )
-            client = _with_job(host, client, attached, outside)
-            if not (client.pauses or client.job) and _can_restart(host, name):
-                client = client._replace(pauses=selection.covers(name), is_workload=True)
+        if client := _read_client(host, name, members, attached, selection, is_named=name in named):
             clients[name] = client
     return _with_dependents(host, clients, groups, selection, containers)
+
+
+def _read_client(
+    host: Host,
+    name: str,
+    members: Sequence[Process],
+    attached: Sequence[Client],
+    selection: Selection,
+    *,
+    is_named: bool,
+) -> Client | None:
+    """Return a service's client, with its job and whether it pauses, or None if the service does not run."""
+    state = unit_state(host, name)
+    if state not in RUNNING_STATES:
+        return None
+    in_containers = {pid for container in attached for pid in container.pids}
+    outside = [process for process in members if process.pid not in in_containers]
+    is_selected = is_named or _has_named_containers(attached, members, selection)
+    declared = _declared(name, attached, outside, selection.declarations)
+    client = client_of(SERVICE, name, members)._replace(
+        pauses=is_selected or (declared != JOB and _is_monitor(name, members)),
+        is_up=state in ACTIVE_STATES,
+        declared=declared,
+    )
+    client = _with_job(host, client, attached, outside)
+    if client.pauses or client.job or not _can_restart(host, name):
+        return client
+    return client._replace(pauses=selection.covers(name), is_workload=True)
 
 
 def _declared(name: str, attached: Sequence[Client], outside: Sequence[Process], declarations: Declarations) -> str:
@@ -206,7 +222,10 @@ def _with_dependents(
     selection: Selection,
     containers: Sequence[Client],
 ) -> list[Client]:
-    """systemd stops a service's dependents with it, but does not start them again. Only its own parts go unasked."""
+    """Return the clients with the dependents of each paused service, or with the obstacle to its pause.
+
+    systemd stops a service's dependents with it, but does not start them again.
+    """
     selected = [name for name, client in clients.items() if client.pauses]
     job_containers = {container.name for container in containers if container.declared == JOB}
 
@@ -217,24 +236,38 @@ def _with_dependents(
     for name in selected:
         states = RUNNING_STATES if clients[name].is_workload else ACTIVE_STATES
         dependents = [unit for unit in _dependents(host, name, states) if unit not in selected]
-        prefix = f"{name.removesuffix(SUFFIX)}-"  # as in datadog-agent-trace
-        others = [unit for unit in dependents if not unit.startswith(prefix) or has_gpu(groups.get(unit, ()))]
         jobs = set(filter(is_declared_job, dependents))
         if selection.workloads:
             jobs.update(it for it in dependents if _has_job(host, it, clients.get(it), groups.get(it, ()), selection))
-            others = [unit for unit in others if not _can_restart(host, unit)]
-        if _is_transient(host, name):
-            obstacle = f"{name} is transient, so it could not be started again. Stop it yourself."
-        elif jobs:
-            obstacle = f"Pausing {name} would stop {', '.join(sorted(jobs))} too. Let that end, or declare it a server."
-        elif others:
-            obstacle = f"Pausing {name} would stop {', '.join(others)} too. Add that to the services to pause."
-        else:
-            for unit in dependents:
-                clients[unit] = client_of(SERVICE, unit, groups.get(unit, ()))._replace(pauses=True)
+        unselected = _unselected_dependents(host, name, dependents, groups, selection)
+        if obstacle := _obstacle(host, name, sorted(jobs), unselected):
+            clients[name] = clients[name]._replace(pauses=False, is_workload=False, obstacle=obstacle)
             continue
-        clients[name] = clients[name]._replace(pauses=False, is_workload=False, obstacle=obstacle)
+        for unit in dependents:
+            clients[unit] = client_of(SERVICE, unit, groups.get(unit, ()))._replace(pauses=True)
     return list(clients.values())
+
+
+def _unselected_dependents(
+    host: Host, name: str, dependents: Sequence[str], groups: Mapping[str, list[Process]], selection: Selection
+) -> list[str]:
+    """Return the dependents that may stop only if the site names them. A service's own parts without a GPU may stop."""
+    prefix = f"{name.removesuffix(SUFFIX)}-"  # as in datadog-agent-trace
+    others = [unit for unit in dependents if not unit.startswith(prefix) or has_gpu(groups.get(unit, ()))]
+    if selection.workloads:
+        return [unit for unit in others if not _can_restart(host, unit)]
+    return others
+
+
+def _obstacle(host: Host, name: str, jobs: Sequence[str], unselected: Sequence[str]) -> str:
+    """Return why a service with these dependents cannot pause, or ""."""
+    if _is_transient(host, name):
+        return f"{name} is transient, so it could not be started again. Stop it yourself."
+    if jobs:
+        return f"Pausing {name} would stop {', '.join(jobs)} too. Let that end, or declare it a server."
+    if unselected:
+        return f"Pausing {name} would stop {', '.join(unselected)} too. Add that to the services to pause."
+    return ""
 
 
 def _has_job(host: Host, name: str, client: Client | None, members: Sequence[Process], selection: Selection) -> bool:

@@ -24,7 +24,6 @@ HELPER_SOCKET, HELPER_SERVICE = "bcd-helper.socket", "bcd-helper.service"
 AGENT_TIMER, AGENT_SERVICE = "bcd-agent.timer", "bcd-agent.service"
 FABRIC_REPAIR_SERVICE = "bcd-fabric-manager.service"
 HOLDS_SERVICE = "bcd-holds.service"
-ENROLL = "the enroll playbook"
 
 VERSION = "1.3.0"  # as in galaxy.yml
 VERSION_MISMATCH_FIX = "install the collection's version of the helper with the bcd_helper role"

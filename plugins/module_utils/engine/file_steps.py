@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-from .codes import Disruption
 from .observations import File
 from .plan import PlanBuilder
 from .step import remove, write
@@ -34,7 +33,6 @@ def ensure_file(
     mode: int = 0o644,
     group: str = "",
     schedules: tuple[str, ...] = (),
-    disruption: Disruption = "none",
     why: str = REWRITE_REASON,
 ) -> bool:
     """Plan a write unless the file matches, and return whether one was planned.
@@ -44,7 +42,7 @@ def ensure_file(
     if file_matches(observed, text, mode):
         return False
     action = f"Write {path}" if observed is None else f"Update {path}{why}"
-    builder.add(write(path, text, action, mode=mode, group=group, schedules=schedules, disruption=disruption))
+    builder.add(write(path, text, action, mode=mode, group=group, schedules=schedules))
     return True
 
 
@@ -55,10 +53,9 @@ def ensure_absent(
     *,
     group: str = "",
     schedules: tuple[str, ...] = (),
-    disruption: Disruption = "none",
 ) -> bool:
     """Plan a removal if the file exists, and return whether one was planned."""
     if observed is None:
         return False
-    builder.add(remove(path, f"Remove {path}", group=group, schedules=schedules, disruption=disruption))
+    builder.add(remove(path, f"Remove {path}", group=group, schedules=schedules))
     return True

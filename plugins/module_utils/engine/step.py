@@ -204,10 +204,7 @@ def set_value(
     retry: bool = False,
     group: str = "",
     disruption: Disruption = "none",
-    barrier: bool = False,
-    settle: float = 0.0,
     schedules: tuple[str, ...] = (),
-    completes: tuple[str, ...] = (),
     effects: tuple[Effect, ...] = (),
 ) -> Step:
     """Return a step that writes a value to a file in /proc or /sys."""
@@ -220,10 +217,7 @@ def set_value(
         retry=retry,
         group=group,
         disruption=disruption,
-        barrier=barrier,
-        settle=settle,
         schedules=schedules,
-        completes=completes,
         effects=effects,
     )
 

@@ -66,9 +66,9 @@ def with_reboot_postponed(message: str) -> str:
     return message.replace(REBOOT_PHRASE, f"repair the next boot before you {REBOOT_PHRASE}")
 
 
-def join_reboot_reasons(messages: Sequence[str], limit: int = MESSAGE_BYTES) -> str:
-    """Join reboot reasons within `limit` bytes of UTF-8. A shortened one keeps its start and "reboot the node"."""
-    return join_within(messages, limit, f" ... {REBOOT_PHRASE}.")
+def join_reboot_reasons(messages: Sequence[str]) -> str:
+    """Join reboot reasons within MESSAGE_BYTES of UTF-8. A shortened one keeps its start and "reboot the node"."""
+    return join_within(messages, MESSAGE_BYTES, f" ... {REBOOT_PHRASE}.")
 
 
 def join_within(messages: Sequence[str], limit: int = MESSAGE_BYTES, tail: str = " ...") -> str:

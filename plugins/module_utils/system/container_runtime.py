@@ -24,11 +24,6 @@ NVIDIA_RUNTIME_BINARY = "/usr/bin/nvidia-container-runtime"
 CDI_SPEC_DIR = "/etc/cdi"
 
 
-def is_nvidia_runtime(path: Any) -> bool:
-    """Whether a configured runtime path names nvidia-container-runtime."""
-    return isinstance(path, str) and path.rpartition("/")[2] == NVIDIA_RUNTIME_BINARY.rpartition("/")[2]
-
-
 def with_cdi_spec_dir(folders: Any) -> list[str] | None:
     """Return the directories with /etc/cdi appended, or None if they already include it."""
     directories = [folder for folder in folders if isinstance(folder, str)] if isinstance(folders, list) else []

@@ -26,7 +26,6 @@ class Distribution(NamedTuple):
     id: str
     like: tuple[str, ...] = ()
     version: str = ""
-    codename: str = ""
     family: str = ""
     arch: str = "x86_64"
     image: str = ""
@@ -67,7 +66,6 @@ def parse_os_release(text: str, arch: str = "x86_64", image: str = "") -> Distri
         id=name,
         like=like,
         version=fields.get("VERSION_ID", "").strip(),
-        codename=(fields.get("VERSION_CODENAME") or fields.get("UBUNTU_CODENAME") or "").strip(),
         family=_family(name, like),
         arch=arch,
         image=image,

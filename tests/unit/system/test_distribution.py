@@ -76,7 +76,7 @@ def test_an_older_amazon_linux_is_refused() -> None:
 
 def test_values_come_bare_or_in_either_quotes() -> None:
     found = parse_os_release("ID=ubuntu\nVERSION_ID='24.04'\nVERSION_CODENAME=\"noble\"\n# ID=x\n")
-    assert (found.id, found.version, found.codename, found.major) == ("ubuntu", "24.04", "noble", 24)
+    assert (found.id, found.version, found.major) == ("ubuntu", "24.04", 24)
 
 
 def test_usr_lib_os_release_is_the_fallback() -> None:

@@ -33,7 +33,6 @@ NAMED_OTHERWISE = ("RebootRequired", "GpuUnhealthy", "NextBootBroken")  # a host
 
 Result = Mapping[str, Any]
 
-SUMMARY_KEYS = ("reboot", "gpus", "holds", "numa", "kernel", "driver")
 GPU_KEYS = (
     "index", "uuid", "pci", "name", "mig_mode", "layout", "slices", "sharing", "allocations", "processes", "holders",
 )  # fmt: skip
@@ -322,7 +321,7 @@ def _format_agent(result: Result) -> Iterator[str]:
 
 
 def summarize_facts(facts: Facts) -> dict[str, Any]:
-    """Return the SUMMARY_KEYS from host_info's facts, with None for unreadable values.
+    """Return a summary of host_info's facts, with None for unreadable values.
 
     `reboot` has "required" and "reasons" as of the last pass in this boot. `gpus` lists each GPU with its MIG
     devices and slots and their holders. `driver` is the loaded version.

@@ -43,7 +43,7 @@ TYPE_NAMES = {
     type(None): "null",
 }
 
-TEXT, NUMBER, FLAG, LIST, OBJECT, NULL = str, int, bool, list, dict, type(None)
+TEXT, NUMBER, FLAG, OBJECT, NULL = str, int, bool, dict, type(None)
 
 
 class UnitRequest(NamedTuple):

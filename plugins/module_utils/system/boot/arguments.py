@@ -38,9 +38,8 @@ class Arguments(NamedTuple):
     """The status of the wanted arguments before any step of this plan."""
 
     active: bool  # they are in effect or, if none are wanted, the running kernel has none that the unit owns
-    written: bool  # the next boot has them
-    booted_without: bool  # they were written before this boot, but the kernel did not get them
-    loader: str  # the name for messages
+    booted_without: bool = False  # they were written before this boot, but the kernel did not get them
+    loader: str = ""  # the name for messages
     lines: tuple[str, ...] = ()  # the command lines of the boot entries
 
 
@@ -94,7 +93,7 @@ def ensure_arguments(
     result: list[Arguments] = []
     with builder.group(STEP_GROUP):
         result.append(_plan_arguments(builder, unit, wanted, boot, history))
-    return result[0] if result else Arguments(False, False, False, "")  # the group reports why it is unknown
+    return result[0] if result else Arguments(active=False)  # the group reports why it is unknown
 
 
 def _plan_arguments(
@@ -107,13 +106,12 @@ def _plan_arguments(
     if history.is_image and not _is_editable_in_image(boot, wanted):
         if has_work:
             builder.defer(f"Set the boot arguments ({' '.join(wanted) or 'none'}): the image has {loader}")
-        return Arguments(active, False, False, "")
+        return Arguments(active)
     if not boot.loader.tool:
-        if boot.loader.kind == OSTREE and active and ostree.image_has(boot, wanted):
-            return Arguments(active, True, False, loader)
-        if has_work:
+        is_from_image = boot.loader.kind == OSTREE and active and ostree.image_has(boot, wanted)
+        if has_work and not is_from_image:
             builder.add(fail(f"Set the boot arguments of {unit}", _missing_tool_message(unit, boot)))
-        return Arguments(active, False, False, loader)
+        return Arguments(active, loader=loader)
 
     change = _change_for(unit, wanted, previous, boot, history)
     loader_plan = _plan_loader(builder, boot, change, history)
@@ -127,7 +125,7 @@ def _plan_arguments(
         builder.add(*_fail_overridden(boot, _checked_groups(unit, wanted), loader_plan))
     builder.advise(*loader_plan.notes)
     booted_without = bool(wanted) and not active and written_in not in ("", history.boot_id)
-    return Arguments(active, written, booted_without, loader, loader_plan.lines)
+    return Arguments(active, booted_without, loader, loader_plan.lines)
 
 
 def _is_active(unit: str, wanted: tuple[str, ...], previous: Record, running: str) -> bool:

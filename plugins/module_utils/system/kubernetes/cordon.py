@@ -31,7 +31,7 @@ from .probe import find_cluster, own_node, pods, require_idle
 NAME = "kube-node"
 RECORD = f"{STATE}/kube-node.json"
 HEALTH_RECORD = HEALTH_CORDON
-CORDONED, DRAINED, SCHEDULABLE = "cordoned", "drained", "schedulable"
+DRAINED, SCHEDULABLE = "drained", "schedulable"
 DRAIN = "drain the node for a reboot"  # the key under which a failed drain is remembered
 PODS_GROUP = "pods"  # the step group
 US, HEALTH, OTHERS = "us", "health", "others"

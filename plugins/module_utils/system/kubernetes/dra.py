@@ -41,8 +41,8 @@ def driver_folder(kubelet: Kubelet) -> str:
     return f"{kubelet.root_dir}/plugins/{DRIVER}"
 
 
-def registration_socket(kubelet: Kubelet, driver: str = DRIVER) -> str:
-    return f"{kubelet.root_dir}/plugins_registry/{driver}-reg.sock"
+def registration_socket(kubelet: Kubelet) -> str:
+    return f"{kubelet.root_dir}/plugins_registry/{DRIVER}-reg.sock"
 
 
 def has_claims(host: Host, kubelet: Kubelet) -> bool:

@@ -70,7 +70,6 @@ def destroy_compute_instances(gpu: Gpu, gis: tuple[int, ...], cis: tuple[int, ..
     which = ("-ci", _comma_separated(cis)) if cis else ()
     what = f"compute instance(s) {_comma_separated(cis)}" if cis else "the compute instances"
     return _gpu_step(
-        gpu,
         ("mig", "-i", gpu.selector, "-dci", "-gi", _comma_separated(gis), *which),
         f"Destroy {what} of GPU instance(s) {_comma_separated(gis)} on {label(gpu)}",
         f"compute instances of GPU {gpu.index} are destroyed",
@@ -82,7 +81,6 @@ def _comma_separated(numbers: tuple[int, ...]) -> str:
 
 
 def _gpu_step(
-    gpu: Gpu,
     arguments: tuple[str, ...],
     action: str,
     after: str,
@@ -112,7 +110,6 @@ def _gpu_step(
 def destroy_gpu_instances(gpu: Gpu, gis: tuple[int, ...], why: str) -> Step:
     """Return the step that destroys empty GPU instances. `why` ends its description."""
     return _gpu_step(
-        gpu,
         ("mig", "-i", gpu.selector, "-dgi", "-gi", _comma_separated(gis)),
         f"Destroy GPU instance(s) {_comma_separated(gis)} on {label(gpu)}: {why}",
         f"GPU instances of GPU {gpu.index} are destroyed",
@@ -129,7 +126,6 @@ def _destroy_reason(goal: Goal, layout: Layout) -> str:
 def create_compute_instances(gpu: Gpu, gi: int, names: tuple[str, ...]) -> Step:
     """Return the step that creates compute instances in a GPU instance."""
     return _gpu_step(
-        gpu,
         ("mig", "-i", gpu.selector, "-cci", ",".join(names), "-gi", str(gi)),
         f"Create compute instance(s) {', '.join(names)} in GPU instance {gi} on {label(gpu)}",
         f"compute instances of GPU {gpu.index} are created",
@@ -153,7 +149,6 @@ def create_gpu_instances(gpu: Gpu, instances: tuple[tuple[str, int | None], ...]
     arguments = ",".join(name if start is None else f"{name}:{start}" for name, start in instances)
     description = ", ".join(name if start is None else f"{name} at {start}" for name, start in instances)
     return _gpu_step(
-        gpu,
         ("mig", "-i", gpu.selector, "-cgi", arguments, *(("-C",) if filled else ())),
         f"Create {description} on {label(gpu)}",
         f"GPU instances of GPU {gpu.index} are created",
@@ -183,7 +178,6 @@ def set_mode(gpu: Gpu, on: bool, tries: str = "", resets: bool = False) -> Step:
     `resets` is whether the driver resets the GPU for the change, which it does if nothing has the GPU open.
     """
     return _gpu_step(
-        gpu,
         ("-i", gpu.selector, "-mig", "1" if on else "0"),
         f"{'Enable' if on else 'Disable'} MIG mode on {label(gpu)}",
         f"MIG mode of GPU {gpu.index} is {'enabled' if on else 'disabled'}",
@@ -196,7 +190,6 @@ def set_mode(gpu: Gpu, on: bool, tries: str = "", resets: bool = False) -> Step:
 def reset_gpu(gpu: Gpu, tries: str = "") -> Step:
     """Return the step that resets one GPU to apply its pending MIG mode."""
     return _gpu_step(
-        gpu,
         ("--gpu-reset", "-i", gpu.selector),
         f"Reset {label(gpu)} to apply its MIG mode",
         f"GPU {gpu.index} is reset",

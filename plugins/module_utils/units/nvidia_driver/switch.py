@@ -165,7 +165,7 @@ def plan_driver(builder: PlanBuilder, target: Target, observed: State, history: 
     if observed.loaded == driver:
         return is_installed(target, observed)
     if not reloads_later or _load_blocker(target, observed, history, installs=False):
-        _plan_reload(builder, target, driver, observed, history)
+        _plan_reload(builder, target, observed, history)
     return False
 
 
@@ -217,7 +217,7 @@ def needs_reboot(step: Step) -> bool:
     return any(effect.value in (REBOOTED, NEW_KERNEL) for effect in step.effects)
 
 
-def _plan_reload(builder: PlanBuilder, target: Target, driver: Loaded, observed: State, history: History) -> None:
+def _plan_reload(builder: PlanBuilder, target: Target, observed: State, history: History) -> None:
     """Load the driver that is on disk, in place of the loaded one."""
     installs = not is_installed(target, observed)
     blocker = _load_blocker(target, observed, history, installs)

@@ -8,7 +8,6 @@ from __future__ import annotations
 from typing import Any
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.text import (
-    SUMMARY_KEYS,
     summarize_facts,
     summary_errors,
 )
@@ -72,7 +71,7 @@ def test_slots_are_unknown_if_the_holds_are() -> None:
 
 
 def test_unreadable_facts_are_null() -> None:
-    assert summarize_facts(facts()) == dict.fromkeys(SUMMARY_KEYS)
+    assert summarize_facts(facts()) == dict.fromkeys(("reboot", "gpus", "holds", "numa", "kernel", "driver"))
     assert summarize_facts(facts(gpus=[gpu(A, mig_devices=None)]))["gpus"][0]["mig_devices"] is None
 
 

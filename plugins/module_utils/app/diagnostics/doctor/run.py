@@ -37,7 +37,6 @@ from .upgrades import UPGRADE_CHECKS
 
 LEVELS = (FAILURE, WARNING, OK)  # the worst first
 ACCOUNT_CHECK = "account"  # the finding that lists the checks this account could not run
-FAIL_ON = ("failure", "warning", "never")
 
 Check = Callable[[Snapshot], Iterable[CheckResult]]
 CHECKS: dict[str, Check] = {
@@ -142,7 +141,7 @@ def run_checks(observed: Snapshot) -> tuple[Finding, ...]:
             hidden.append(name)
         except BcdError as error:
             results.append(Finding(name, WARNING, f"This check could not run. {error.message}"))
-    results += _account_findings(observed, hidden)
+    results += _account_findings(hidden)
     return sort_findings(results)
 
 
@@ -153,7 +152,7 @@ def sort_findings(results: Iterable[Finding]) -> tuple[Finding, ...]:
     )
 
 
-def _account_findings(observed: Snapshot, hidden: list[str]) -> Iterator[Finding]:
+def _account_findings(hidden: list[str]) -> Iterator[Finding]:
     if hidden:
         yield Finding(
             ACCOUNT_CHECK,

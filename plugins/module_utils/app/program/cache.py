@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Cache a compiled copy of the program on a host where it is not installed.
 
-An entry is one file: a line with the path of the interpreter, a line with a checksum, and a zip with MAIN and the
-bytecode. The controller chooses its name and checks its ownership before it runs it (see
+An entry is one file: a line with the path of the interpreter, a line with a checksum, the bytecode, and a zip with
+MAIN. The controller chooses its name and checks its ownership before it runs it (see
 plugin_utils/transport/commands.py). Entries appear in one rename. A running program holds a shared lock on its file,
 because zipimport reopens it.
 """
@@ -35,16 +35,19 @@ from .protocol import CACHE, TEMPORARY_FOLDER, TEMPORARY_PREFIX
 MAX_ENTRIES = 3
 # zipimport verifies no checksums, so an entry verifies itself. The checksum covers the bytecode version too. A damaged
 # or outdated entry exits before it starts the request, and the controller then sends the program again.
-# The package has an importer of its own, because zipimport reads and unpacks every module twice.
+# The package has an importer of its own, because zipimport reads and unpacks every module twice. The file is mapped,
+# because a pass needs less than half of its megabytes.
 MAIN = """\
-import fcntl, functools, gc, marshal, os, sys, zipimport, zlib
+import fcntl, functools, gc, marshal, mmap, os, sys, zipimport, zlib
 from importlib.machinery import ModuleSpec
 from importlib.util import MAGIC_NUMBER
 
 entry = open(sys.path[0], "rb")
 fcntl.flock(entry, fcntl.LOCK_SH)
 entry.readline()
-if int(entry.readline()) != zlib.crc32(MAGIC_NUMBER + entry.read()) or not os.fstat(entry.fileno()).st_nlink:
+checksum = int(entry.readline())
+BODY = memoryview(mmap.mmap(entry.fileno(), 0, access=mmap.ACCESS_READ))[entry.tell() :]
+if checksum != zlib.crc32(BODY, zlib.crc32(MAGIC_NUMBER)) or not os.fstat(entry.fileno()).st_nlink:
     sys.exit("bcd: the cached program is damaged or outdated")
 MODULES = marshal.loads(zipimport.zipimporter(sys.path[0]).get_data("modules"))
 
@@ -57,7 +60,8 @@ class Importer:
         return None
 
     def exec_module(self, module):
-        exec(marshal.loads(MODULES[module.__name__][1]), vars(module))
+        _is_package, offset = MODULES[module.__name__]
+        exec(marshal.loads(BODY[offset:]), vars(module))
 
     def get_source(self, name):
         return read_sources()[name]
@@ -138,21 +142,24 @@ def _remove_unused(paths: Iterable[str]) -> None:
 
 
 def _compile(archive: bytes) -> bytes:
-    """Return a zip that `python -I` can run. Its `modules` has, by name, whether each is a package, and its code.
+    """Return the code of all modules, followed by a zip that `python -I` can run.
 
-    Its `sources` are for engine/standalone.py.
+    The zip's `modules` has, by name, whether each is a package, and the offset of its code. Its `sources` are for
+    engine/standalone.py.
     """
     modules, texts = {}, {}
+    bytecode = bytearray()
     with zipfile.ZipFile(io.BytesIO(archive)) as sources:
         for path in sources.namelist():
             if path != "__main__.py":
                 code = compile(sources.read(path), f"{CACHE}/{path}", "exec", dont_inherit=True)
                 name = path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
-                modules[name] = (path.endswith("/__init__.py"), marshal.dumps(code))
+                modules[name] = (path.endswith("/__init__.py"), len(bytecode))
+                bytecode += marshal.dumps(code)
                 texts[name] = sources.read(path).decode()
     output = io.BytesIO()
     with zipfile.ZipFile(output, "w") as compiled:
         compiled.writestr(zipfile.ZipInfo("__main__.py"), MAIN.format(digest=hashlib.sha256(archive).hexdigest()))
         compiled.writestr(zipfile.ZipInfo("modules"), marshal.dumps(modules))
         compiled.writestr(zipfile.ZipInfo("sources"), marshal.dumps(texts), zipfile.ZIP_DEFLATED, 1)
-    return output.getvalue()
+    return bytes(bytecode) + output.getvalue()

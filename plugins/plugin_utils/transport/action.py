@@ -32,7 +32,7 @@ from ..templates import is_plain
 from .batch import Batch
 from .commands import CAN_RECEIVE, cache_name, run_kept_program, run_sent_program
 from .module_action import ModuleAction
-from .program import program
+from .program import program, program_digest
 from .progress import SSH_ARGUMENTS
 from .request import Call, Request, answer_lines, encode_request, may_have_started, task_result
 
@@ -43,8 +43,7 @@ FORCES_TERMINAL = re.compile(r"(^|\s)-[46AaCqvXxY]*t|(?i:requesttty\W+(yes|force
 PROXY_VARIABLE = re.compile(r"(^|\s)(https?|no)_proxy=", re.IGNORECASE)
 
 # Ansible imports an action before it forks the workers, so this is computed once in a run.
-PROGRAM = program()
-DIGEST = PROGRAM.sha256
+DIGEST = program_digest(Path(constants.ANSIBLE_HOME, "bcd"))
 
 
 class ProgramAction(ModuleAction):
@@ -202,7 +201,7 @@ def _program_input() -> bytes:
     try:
         compressed = path.read_bytes()
     except OSError:
-        compressed = zlib.compress(PROGRAM.data, 1)
+        compressed = zlib.compress(program().data, 1)
         with suppress(OSError):
             draft = path.with_suffix(f".{os.getpid()}")
             draft.write_bytes(compressed)

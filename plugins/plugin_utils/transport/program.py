@@ -11,11 +11,16 @@ from __future__ import annotations
 
 import hashlib
 import io
+import os
+import re
 import zipfile
+from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from ...module_utils.installation import VERSION
+from ..files import PRIVATE, write_atomically
 
 PACKAGE = "bcd"
 SOURCES = str(Path(__file__).resolve().parents[2] / "module_utils")
@@ -57,11 +62,44 @@ class Program(NamedTuple):
 def program(sources: str = SOURCES) -> Program:
     """Build the program from a module_utils directory."""
     files = {"__main__.py": MAIN.encode()}
-    for path in Path(sources).rglob("*.py"):
-        name = path.relative_to(sources).as_posix()
+    for path in _python_files(sources):
+        name = path.removeprefix(sources).lstrip("/")
         if name not in NEEDS_ANSIBLE:
-            files[f"{PACKAGE}/{name}"] = path.read_bytes()
+            files[f"{PACKAGE}/{name}"] = Path(path).read_bytes()
     return Program(VERSION, _zip(files))
+
+
+def program_digest(cache: Path, sources: str = SOURCES) -> str:
+    """Return the program's `sha256`, which is all that a converged host needs.
+
+    The directory `cache` remembers it for each copy of the collection, until a source file changes.
+    """
+    record = cache / f"program-{hashlib.sha256(os.fsencode(sources)).hexdigest()[:16]}"
+    fingerprint = _fingerprint([__file__, *_python_files(sources)])
+    with suppress(OSError, ValueError):
+        recorded, digest = record.read_text("ascii").split()
+        if recorded == fingerprint and re.fullmatch(r"[0-9a-f]{64}", digest):  # it becomes part of a shell command
+            return digest
+    digest = program(sources).sha256
+    with suppress(OSError):  # the next run is only slower
+        cache.mkdir(mode=0o700, exist_ok=True)
+        write_atomically(record, f"{fingerprint} {digest}\n", PRIVATE)
+    return digest
+
+
+def _python_files(directory: str) -> Iterator[str]:
+    for folder, folders, names in os.walk(directory):
+        folders[:] = sorted(set(folders) - {"__pycache__"})
+        yield from (os.path.join(folder, name) for name in sorted(names) if name.endswith(".py"))
+
+
+def _fingerprint(paths: list[str]) -> str:
+    """Return a digest of the files' metadata. Unlike the modification time, no installer preserves the change time."""
+    metadata = []
+    for path in paths:
+        status = os.stat(path)
+        metadata.append((path, status.st_size, status.st_mtime_ns, status.st_ctime_ns))
+    return hashlib.sha256(repr((VERSION, metadata)).encode()).hexdigest()
 
 
 def _zip(files: dict[str, bytes]) -> bytes:

@@ -21,8 +21,7 @@ from ansible import constants, context
 from ansible.parsing.dataloader import DataLoader
 from ansible.parsing.splitter import parse_kv
 
-from ..module_utils.system.maintenance_state import IF_NEEDED
-from ..module_utils.system.rollout_status import COMMAND
+from ..module_utils.formats.playbook_commands import COMMAND, IF_NEEDED
 from .roles.maintenance_settings import ALL
 from .roles.names import NODE_SPECS
 

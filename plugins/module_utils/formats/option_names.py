@@ -17,6 +17,7 @@ NAME = re.compile(
     r"(?<![\w'\"/.=-])(?<!\] )(?<!the )[a-z]+(?:_[a-z0-9]+)+(?![\w'\"/=-])"
     r"|(?<=Invalid )\w+(?= ['\"\d-]|:|\[)|(?<=argument ')\w+(?=')|(?<=unit in )only"
 )
+QUOTED = re.compile(r"(?<!argument )'(\w+)'")  # the user's own text
 
 
 def rename_options(result: Any, names: Mapping[str, str], is_message: bool = False) -> Any:
@@ -28,8 +29,8 @@ def rename_options(result: Any, names: Mapping[str, str], is_message: bool = Fal
         }
     if isinstance(result, list):
         return [rename_options(item, names, is_message) for item in result]
-    if not (is_message and isinstance(result, str)):
+    if not (is_message and result and isinstance(result, str)):
         return result
-    quoted = re.findall(r"(?<!argument )'(\w+)'", result)  # the user's own text
+    quoted = QUOTED.findall(result)
     renamed = NAME.sub(lambda it: it[0] if it[0] in quoted or names.get(it[0], "") in result else names[it[0]], result)
     return result if renamed == result else renamed

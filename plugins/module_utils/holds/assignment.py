@@ -14,6 +14,11 @@ from ..errors import Refused
 from ..nvidia.cdi.validation import VERSIONS
 from ..nvidia.gpu import is_gpu
 
+SLOT = "gpu.slot"  # a device class, like GPU and MIG
+NUMBER = r"(0|[1-9][0-9]{0,8})"  # no leading zeros, so that a device has only one id
+MIG_ID = re.compile(rf"([^/]+)/gi{NUMBER}/ci{NUMBER}")
+SLOT_ID = re.compile(rf"([^/]+)/s{NUMBER}")
+
 UNIT = "devices"  # the section's name in results, follow-ups and messages
 HOLD, KUBERNETES = "BINDING_HOLD", "BINDING_KUBERNETES"
 BINDINGS = (HOLD, KUBERNETES)

@@ -20,7 +20,7 @@ from ..nvidia.cdi.validation import VERSIONS, minimum_version, spec_errors
 from ..nvidia.claims import CDI, DEVICE_ID, EVERY_GPU_HELD, KIND, spec_devices
 from ..nvidia.gpu import GPU, MIG, is_slot
 from ..nvidia.mps import PIPE
-from .assignment import HOLD, KUBERNETES, RESERVED_VARIABLES, Device, Limits
+from .assignment import HOLD, KUBERNETES, RESERVED_VARIABLES, SLOT, Device, Limits
 from .cdi_edits import (
     REGENERATE_HINT,
     Edits,
@@ -33,7 +33,7 @@ from .cdi_edits import (
     merge_edits,
     without_variables,
 )
-from .conflicts import SLOT, ResolvedDevice
+from .conflicts import ResolvedDevice
 from .slices import slice_name
 from .state import Held, Vendor
 

@@ -8,7 +8,6 @@ Claims are indexed by GPU, so the cost of a check depends only on the size of th
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
@@ -16,12 +15,7 @@ from ..engine.codes import AssignmentReason
 from ..engine.predicted_host import is_known
 from ..errors import NotReady, StepFailed
 from ..nvidia.gpu import GPU, MIG, Card, is_slot, parent_gpu
-from .assignment import Device
-
-SLOT = "gpu.slot"  # a device class, like GPU and MIG
-NUMBER = r"(0|[1-9][0-9]{0,8})"  # no leading zeros, so that a device has only one id
-MIG_ID = re.compile(rf"([^/]+)/gi{NUMBER}/ci{NUMBER}")
-SLOT_ID = re.compile(rf"([^/]+)/s{NUMBER}")
+from .assignment import MIG_ID, SLOT, SLOT_ID, Device
 
 
 class _GpuClaims:

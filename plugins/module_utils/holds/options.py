@@ -19,8 +19,7 @@ from ..errors import Refused
 from ..formats.coercion import normalize_keys, to_bool, to_cpu_list, to_int, to_list, to_text
 from ..formats.gpu_selector import selector_advice
 from ..nvidia.gpu import MIG
-from .assignment import FIELDS, UNIT
-from .conflicts import MIG_ID, SLOT, SLOT_ID
+from .assignment import FIELDS, MIG_ID, SLOT, SLOT_ID, UNIT
 
 SIZE = re.compile(r"([0-9]{1,19}(?:\.[0-9]{1,9})?) ?([KMGT])i?B?", re.IGNORECASE)
 UUID = re.compile(r"(GPU|MIG)(-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?:/.*)?)", re.IGNORECASE)

@@ -6,12 +6,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
 from ..nvidia.gpu import GPU, MIG, Card, Gpu, is_gpu, parent_gpu
 from .assignment import Device
-from .state import State
+
+if TYPE_CHECKING:  # the controller imports this file, and needs none of the probes
+    from .state import State
 
 UNITS = (HUGEPAGES, VFIO, NVIDIA_DRIVER, GPU_SHARING, CONTAINER_TOOLKIT)  # beside mig-layout
 

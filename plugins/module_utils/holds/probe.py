@@ -43,7 +43,6 @@ from .cdi_spec import RELEASING_SPEC, env_path, hold_from_spec, parse_assigned_e
 from .events import read_events
 from .kubernetes_releases import pod_users, read_releases, unknown_users
 from .passthrough import gpus_on_vfio
-from .plugin_status import read_conditions
 from .record import DAMAGED_SUFFIX, parse, record_path
 from .rejected import with_rejected_holds
 from .runtimes import docker_obstacle, has_other_runtime
@@ -93,6 +92,8 @@ def probe(host: Host, section: Section, history: History) -> State:
         observed = _with_bind_obstacles(host, observed, history, new)
     observed = _with_capacity(host, observed, wanted, new)
     if any(entry.binding == KUBERNETES for entry in wanted):
+        from .plugin_status import read_conditions
+
         observed = observed._replace(plugin_conditions=read_conditions(host))
     return _with_pods(host, observed)
 

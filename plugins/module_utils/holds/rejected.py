@@ -7,14 +7,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..engine.settings import wire_settings
 from ..errors import Refused
 from ..formats.coercion import normalize_keys, to_text
 from .assignment import FIELDS, UNIT, Assignment, Section, check
 from .options import normalize_options
-from .state import Held
+
+if TYPE_CHECKING:  # the controller imports this file, and needs none of the probes
+    from .state import Held
 
 MAX_MESSAGE = 1000  # characters
 

@@ -14,14 +14,13 @@ from typing import NamedTuple
 
 from ..engine.unit_names import ORDER
 from ..formats.pci_address import normalize_pci_address
+from ..formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
 from . import rollout_record as phases
 from .kept_drain import KeptDrain
 from .patch_record import PATCHED, PATCHING, PatchRecord
 from .unverified import Unverified
 
 ROLLOUT, REBOOT, RESET = "rollout", "reboot", "reset"
-IF_NEEDED, AGAIN = "bcd_reboot_if_needed=true", "bcd_reboot_again=true"
-RETRY, ROLL_BACK = "bcd_rollout_retry=true", "bcd_rollout_rollback=true"
 GIVEN_UP = "A reboot has not cured the host's GPU either, so it is not tried again unasked. Check the hardware."
 
 

@@ -13,7 +13,6 @@ from .rollout_record import APPLYING, DRAINING, FAILED, ROLLED_BACK, ROLLING_BAC
 
 PLANNED, PAUSED, UNVERIFIED, UNKNOWN = "planned", "paused", "unverified", "unknown"
 WAITING = "waiting"
-COMMAND = "ansible-playbook bettercompute.bcd."  # the controller adds its inventory
 PHASES = {
     PLANNED: "A rollout has yet to change this host, and other runs hold that change back",
     DRAINING: "A rollout has begun to drain this host",

@@ -34,6 +34,7 @@ def read_section_options(variables: Variables, names: Collection[str], tags: Sel
     section = read_section(variables) if "units" in names else {}
     readers = {
         "known": lambda: read_known_units(variables),
+        "label": lambda: _read_label(variables),
         "only": lambda: _apply_tags(_read_only(variables), tags, section),
     }
     options = {"fail_on": "failed", "label": variables.values["inventory_hostname"]}  # the role's defaults
@@ -46,6 +47,12 @@ def read_section_options(variables: Variables, names: Collection[str], tags: Sel
     if "only" in options:
         options["only"] = without_kept(options["only"], {**options, **section})
     return {**options, **{name: value for name, value in section.items() if value is not None}}
+
+
+def _read_label(variables: Variables) -> Any:
+    """Return bcd_converge_label, or UNSET for the role's default, which is usually the only template to compile."""
+    name = f"{PREFIX}label"
+    return UNSET if variables.values.get(name) == "{{ inventory_hostname }}" else variables.get(name)
 
 
 def without_kept(units: Iterable[str], options: Mapping[str, Any]) -> list[str]:

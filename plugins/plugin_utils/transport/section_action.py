@@ -9,8 +9,9 @@ the pass at once. Any other host is first queried with host_info, in the same ta
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ansible.errors import AnsibleActionFail
 
@@ -18,13 +19,21 @@ from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.units.normalize import normalize_unit_name
 from ...modules import host_info
 from ..fleet.gate_names import GROUP, WAITS
-from ..fleet.layout_waits import Gate, gate_of
 from ..fleet.sources import missed_fleet
 from ..roles.units import read_overrides
 from ..templates import as_template
 from ..variables import Variables
 from .action import ProgramAction, target_variables
 from .request import Call
+
+if TYPE_CHECKING:
+    from ..fleet.layout_waits import Gate
+
+# Without the fleet plugin, as in an AWX job, each host's worker would compile a fleet's code anew.
+if "AWX_PRIVATE_DATA_DIR" in os.environ:
+    from ..fleet.preload import preload_fleet_code
+
+    preload_fleet_code()
 
 NO_GPU_INFO = "Nothing was changed, because host_info could not report which GPUs are in use. Fix this before retrying."
 
@@ -61,6 +70,7 @@ class SectionAction(ProgramAction):
     def _gate(self, call: Call, values: Mapping[str, Any]) -> Gate | None:
         """Return None if the task requests another layout, has its own precondition, or has invalid options."""
         from ..fleet.host_variables import SOURCES, sources_of  # loads every unit's checks, which only a fleet needs
+        from ..fleet.layout_waits import gate_of
 
         params = call.params()
         if params is None or params["if_converged"]:

@@ -12,9 +12,10 @@ from ...engine.lease import read_lease
 from ...engine.plan import Unit
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
+from ...formats.playbook_commands import COMMAND
 from ...nvidia.driver import library_version, loaded_driver
 from ...system.rollout_record import ROLLED_BACK
-from ...system.rollout_status import COMMAND, PLANNED
+from ...system.rollout_status import PLANNED
 from ...units import registry
 from ..passes.hold_back import HoldBackPlans, is_disruptive
 from ..run.maintenance_status import rollout_status

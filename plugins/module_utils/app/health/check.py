@@ -20,7 +20,6 @@ from ...health.verdicts import IGNORE, VERDICTS
 from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu import EVERY_GPU, Gpu, describe_unmatched, matches, parse_selects
 from ..helper_client.client import call_helper
-from ..metrics.export import export_metrics
 from ..run.result import error_result, with_warnings
 from ..run.session import NO_ROOT, condition_journal, needs_helper, open_host
 from .pools import IN_INVENTORY, describe_capped
@@ -67,6 +66,8 @@ def health_result(
     cleared = len(assessed.findings) - len(health.findings)
     result = {**result, "cleared": cleared, "changed": result["changed"] or bool(cleared)}
     failure = {"msg": result["error"], "reason": "StepFailed", "retryable": True} if result["error"] else {}
+    from ..metrics.export import export_metrics  # a pass imports this file too
+
     warnings = [] if check_mode else export_metrics(None, host)
     return with_warnings({**result, **failure, "report": format_health(result)}, warnings)
 

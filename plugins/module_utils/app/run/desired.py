@@ -14,8 +14,6 @@ from ...engine.state_files import StateFiles
 from ...engine.unit_names import ORDER
 from ...errors import Refused
 from ...formats.coercion import to_list
-from ...trust.acceptance import why_signature_required
-from ...trust.accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, parse
 from ...trust.config import is_config_empty, read_pins
 from ...trust.envelope import parse_desired_state, parse_envelope
 from ..exit_status import UsageError
@@ -134,6 +132,8 @@ def _required_spec_record(host: Host) -> Any:
     root = None if is_config_empty(host) else read_pins(host)
     if not root:
         return None
+    from ...trust.acceptance import why_signature_required
+    from ...trust.accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, parse
 
     memory = parse(read_root_file(host, ACCEPTED_STATE_FILE))
     return memory if why_signature_required(root, read_root_file(host, JOIN_RECORD_FILE), memory) else None

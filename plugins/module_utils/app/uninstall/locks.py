@@ -17,6 +17,7 @@ from ...engine.plan import History, Plan, PlanBuilder, Question
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import CONTAINER_TOOLKIT
 from ...errors import Refused
+from ...formats.playbook_commands import COMMAND, IF_NEEDED
 from ...formats.text import join_first
 from ...nvidia import companions, kernel_lock
 from ...nvidia.companions import FABRIC
@@ -24,11 +25,9 @@ from ...nvidia.driver import library_version
 from ...nvidia.package_globs import package_globs
 from ...nvidia.package_names import PIN
 from ...system.distribution import distribution
-from ...system.maintenance_state import IF_NEEDED
 from ...system.packages import locks
 from ...system.packages.install import unlock
 from ...system.packages.model import Lock, Packages
-from ...system.rollout_status import COMMAND
 from ...system.systemd.probe import is_enabled
 from ...units.k8s_join.packages.state import DEFAULT_SOURCE, HELD_FILE
 from ...units.nvidia_driver.pinning import exact_pin_advice, is_exact_pin

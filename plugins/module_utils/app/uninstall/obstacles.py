@@ -10,11 +10,11 @@ from collections.abc import Iterator
 from ...engine.host import Host
 from ...engine.lease import read_lease
 from ...engine.state_files import FOLLOW_UPS
+from ...formats.playbook_commands import COMMAND
 from ...formats.text import join_first
 from ...nvidia.claims import read_holds, read_pending_releases
 from ...system.kubernetes import cordon, dra, health_cordon
 from ...system.kubernetes.kubelet import find_kubelet
-from ...system.rollout_status import COMMAND
 from ...system.slurm import drain
 from ...system.slurm.model import HEALTH, MAINTENANCE
 from ...system.systemd.model import DAEMON_RELOAD

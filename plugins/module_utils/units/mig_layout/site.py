@@ -24,7 +24,6 @@ from ...nvidia.gpu import Gpu
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.site_commands import MIG_OPTION, read_site_commands
 from ...system.kubernetes.kubelet import DEVICE_PLUGINS
-from ...system.paused import LABEL, POD, read_pause
 from ...system.systemd.probe import is_enabled_by_link
 from ...tenants.account import read_tenants
 from ...tenants.model import Kind, Tenant, ids_of
@@ -110,6 +109,8 @@ def _admits_pods(host: Host) -> bool:
 
 
 def _restarts_plugin(host: Host) -> bool:
+    from ...system.paused import LABEL, POD, read_pause
+
     pause = read_pause(host)
     return bool(pause.of_kind(POD) or pause.of_kind(LABEL))
 

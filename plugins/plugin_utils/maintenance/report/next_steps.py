@@ -8,8 +8,9 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from ....module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, RESET, RETRY, ROLLOUT, NextRun
-from ....module_utils.system.maintenance_state import ROLL_BACK as ROLLBACK_SETTING
+from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
+from ....module_utils.formats.playbook_commands import ROLL_BACK as ROLLBACK_SETTING
+from ....module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT, NextRun
 from ...next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from ...roles.maintenance_settings import ALL
 from ..model.blocker import FAILED_OUTSIDE_RUN, OTHER_PATCH, POOL_LEASED, WINDOW_CLOSED

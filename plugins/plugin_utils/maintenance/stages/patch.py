@@ -8,8 +8,9 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from ....module_utils.engine.unit_names import NVIDIA_DRIVER
+from ....module_utils.formats.playbook_commands import IF_NEEDED
 from ....module_utils.system.boot.reboot_causes import KERNEL
-from ....module_utils.system.maintenance_state import IF_NEEDED, REBOOT, ROLLOUT, NextRun
+from ....module_utils.system.maintenance_state import REBOOT, ROLLOUT, NextRun
 from ....module_utils.system.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
 from ...sentences import sentences
 from ..decide.situation import Moment

@@ -10,8 +10,9 @@ from typing import Any, NamedTuple
 
 from ....module_utils.app.run.summary import reboot_reasons
 from ....module_utils.engine.results import UnitResult
+from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
 from ....module_utils.system import rollout_record as phases
-from ....module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, RETRY, ROLLOUT, NextRun
+from ....module_utils.system.maintenance_state import REBOOT, ROLLOUT, NextRun
 from ..decide.situation import Moment
 from ..decide.work.plans import is_disruptive
 from ..decide.work.reboot import awaited_units

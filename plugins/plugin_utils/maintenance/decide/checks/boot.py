@@ -9,8 +9,9 @@ from collections.abc import Mapping
 
 from .....module_utils.engine.codes import DRIVER_PROBLEMS
 from .....module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
+from .....module_utils.formats.playbook_commands import IF_NEEDED
 from .....module_utils.system.abilities import DEVICES
-from .....module_utils.system.maintenance_state import IF_NEEDED, REBOOT, NextRun
+from .....module_utils.system.maintenance_state import REBOOT, NextRun
 from .....module_utils.tenants.model import describe
 from ....roles.maintenance_settings import BootOptions
 from ....sentences import sentences

@@ -5,8 +5,9 @@
 
 from __future__ import annotations
 
+from .....module_utils.formats.playbook_commands import RETRY
 from .....module_utils.system import rollout_record as phases
-from .....module_utils.system.maintenance_state import GIVEN_UP, RETRY
+from .....module_utils.system.maintenance_state import GIVEN_UP
 from .....module_utils.system.patch_record import PATCHING
 from ....sentences import sentences
 from ...model.work import WorkKind

@@ -10,6 +10,7 @@ import os
 import subprocess
 import sys
 import tempfile
+from collections import Counter
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
@@ -17,13 +18,14 @@ from pathlib import Path
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.wire_section import to_section
 from tests.bench import replay
 from tests.bench.cgroups import GROUPS, Groups
-from tests.bench.measure import ROLE, Figure, install_release, medians, run_playbook, write_play
+from tests.bench.measure import ROLE, Figure, install_release, medians, progress, run_playbook, write_play
 from tests.kubelet.grpc_server import Server
 from tests.sim import twelve_units
 from tests.sim.machine import put
 
 HERE = Path(__file__).resolve().parent
 HOSTS = 50
+IMPORT_TOLERANCE = 0.05  # the count has no noise
 CHECKOUT, RELEASE = "collections", "release"  # the collection paths, in the scratch directory
 PLAYBOOKS = {"converge": ROLE, "plan": "bettercompute.bcd.plan", "status": "bettercompute.bcd.status"}
 FROM_SPEC = "converge from NodeSpec files"
@@ -49,7 +51,7 @@ def measure(rounds, hosts=HOSTS):
         def run_case(case, is_warm_up):
             return run(plays[case], hosts, 20, is_warm_up, from_spec=case == FROM_SPEC)
 
-        cost = medians(plays, rounds, run_case)
+        cost = medians(f"{hosts} hosts beside a trivial module", plays, rounds, run_case)
 
     def over_empty(case, side):
         return cost[case][side] - cost["empty"][side]
@@ -70,49 +72,62 @@ def measure(rounds, hosts=HOSTS):
 
 
 def measure_scale():
-    """Return the controller's memory and time for 1,000 hosts with 50 forks."""
+    """Yield the controller's memory and time for 1,000 hosts with 50 forks."""
     with _fleet(64, with_release=True) as (_scratch, run):
+        progress("Warming up")
         for version in (RELEASE, CHECKOUT):
             run(ROLE, 64, 50, True, version=version)
+        progress("Converging 100 hosts, and then 1,000")
         hundred, thousand = (run(ROLE, count, 50, False) for count in (100, 1000))
+        growth = thousand["controller"] / 10 / hundred["controller"]
+        yield Figure("controller memory at 1,000 hosts, GiB", thousand["peak"] / 2**30, at_most=0.4)
+        yield Figure("controller time a host, 1,000 hosts over 100", growth)
+        yield Figure("1,000 hosts by the clock, seconds", thousand["wall"])
+        progress("Converging 1,000 hosts with the release")
         released = run(ROLE, 1000, 50, False, version=RELEASE)
-    return [
-        Figure("controller memory at 1,000 hosts, GiB", thousand["peak"] / 2**30, at_most=0.4),
-        Figure("controller time a host, 1,000 hosts over 100", thousand["controller"] / 10 / hundred["controller"]),
-        Figure("1,000 hosts by the clock, seconds", thousand["wall"]),
-        Figure("controller memory", thousand["peak"] / released["peak"], of_release=True),
-        Figure("controller CPU", thousand["controller"] / released["controller"], of_release=True),
-    ]
+        yield Figure("controller memory", thousand["peak"] / released["peak"], of_release=True)
+        yield Figure("controller CPU", thousand["controller"] / released["controller"], of_release=True)
 
 
 def measure_against_release(rounds, hosts=10):
-    """Return the processor time of each playbook as a multiple of the newest release's, on the same hosts."""
+    """Yield the processor time and the imports of each playbook as multiples of the newest release's."""
     with _fleet(hosts, with_release=True) as (scratch, run):
         plays = {**PLAYBOOKS, FROM_SPEC: ROLE}
         empty = write_play(scratch / "empty.yml", [])
 
-        def run_case(name, case, is_warm_up):
+        def run_case(name, case, is_warm_up, count=hosts, **options):
             play, version = (empty, CHECKOUT) if case == "empty" else (plays[name], case)
-            return run(play, hosts, 1, is_warm_up, from_spec=name == FROM_SPEC, version=version)
+            return run(play, count, 1, is_warm_up, from_spec=name == FROM_SPEC, version=version, **options)
+
+        def over_empty(cost, *sides):
+            empty, checkout, release = (sum(case[side] for side in sides) for case in cost.values())
+            return checkout - empty, release - empty
 
         # One playbook after another: the first run with other input saves that, which would count against one side.
-        cost = {name: medians(("empty", CHECKOUT, RELEASE), rounds, partial(run_case, name)) for name in plays}
+        for name, play in plays.items():
+            cost = medians(f"{name} beside the release", ("empty", CHECKOUT, RELEASE), rounds, partial(run_case, name))
+            goal = 0.85 if play == ROLE else None
+            for label, sides in (("controller", ["controller"]), ("host and its programs", ["host", "tools"])):
+                checkout, release = over_empty(cost, *sides)
+                yield Figure(f"{name}: {label}", checkout / release, at_most=goal, of_release=True)
+            imports = {case: _count_imports(partial(run_case, name, case, False, count=1)) for case in cost}
+            for side in ("controller", "host"):
+                checkout, release = over_empty(imports, side)
+                label = f"{name}: {checkout} imported modules on the {side}"
+                yield Figure(label, checkout / release, of_release=True, tolerance=IMPORT_TOLERANCE)
 
-    def ratio(name, *sides):
-        empty, checkout, release = (sum(case[side] for side in sides) for case in cost[name].values())
-        return (checkout - empty) / (release - empty)
 
-    figures = []
-    for name in plays:
-        goal = 1.05 if name == "converge" else None
-        figures.append(Figure(f"{name}: controller", ratio(name, "controller"), at_most=goal, of_release=True))
-        figures.append(Figure(f"{name}: host and its programs", ratio(name, "host", "tools"), goal, of_release=True))
-    return figures
+def _count_imports(run):
+    """Return how many modules a run imports on each side. Each process counts by itself."""
+    with tempfile.NamedTemporaryFile("r") as log:
+        run(PYTHONPATH=str(HERE / "import_log"), BENCH_IMPORT_LOG=log.name)
+        return Counter(line.split()[0] for line in log)
 
 
 @contextmanager
 def _fleet(tree_count, with_release=False):
     """Yield a scratch directory and `run(play, hosts, forks, is_warm_up)`. Hosts beyond `tree_count` share trees."""
+    progress(f"Setting up {tree_count} simulated hosts")
     with ExitStack() as stack:
         scratch = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bcd-bench-", dir="/dev/shm")))
         groups = Groups(scratch.name)
@@ -127,7 +142,7 @@ def _fleet(tree_count, with_release=False):
         spec = scratch / "node-spec.json"
         spec.write_text(json.dumps({"generation": 1, "host": to_section(hosts.units)}))
 
-        def run(play, count, forks, is_warm_up, from_spec=False, version=CHECKOUT):
+        def run(play, count, forks, is_warm_up, from_spec=False, version=CHECKOUT, **environment):
             inventory = {
                 f"host-{at:04}": {"held_tree": trees[at % tree_count], "held_pid": pids[at % tree_count]}
                 for at in range(count)
@@ -146,6 +161,7 @@ def _fleet(tree_count, with_release=False):
                 "ANSIBLE_COLLECTIONS_PATH": str(scratch / version),
                 "ANSIBLE_CONNECTION_PLUGINS": str(HERE / "connection_plugins"),
                 "ANSIBLE_PIPELINING": "true",
+                **environment,
             }
             arguments = [play, "--inventory", "held.json", "--forks", str(forks)]
             prefix = ["sh", "-c", JOIN_GROUPS, "sh", " ".join(groups.member_files("controller"))]

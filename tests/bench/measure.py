@@ -30,6 +30,7 @@ class Figure(NamedTuple):
     at_most: float | None = None
     at_least: float | None = None
     of_release: bool = False
+    tolerance: float = TOLERANCE
 
     @property
     def goal(self):
@@ -44,18 +45,24 @@ class Figure(NamedTuple):
 
     @property
     def is_regression(self):
-        return self.of_release and self.value > 1 + TOLERANCE
+        return self.of_release and self.value > 1 + self.tolerance
+
+
+def progress(text):
+    """Print what the benchmark is doing, apart from its figures."""
+    print(f"  {time.strftime('%H:%M:%S')} {text}", file=sys.stderr, flush=True)
 
 
 def report(figures):
-    """Print the figures as Markdown, and return the exit status. Only a regression fails, and no missed goal."""
-    print("| figure | measured | goal | |\n|---|---|---|---|")
+    """Print each figure as Markdown when it arrives, and return the exit status. Only a regression fails."""
+    print("| figure | measured | goal | |\n|---|---|---|---|", flush=True)
+    regressions = 0
     for figure in figures:
         name = f"{figure.name}, × release {RELEASES[-1]}" if figure.of_release else figure.name
         verdict = "regression" if figure.is_regression else "missed" if figure.is_missed else ""
-        print(f"| {name} | {figure.value:.3g} | {figure.goal} | {verdict} |")
-    regressions = sum(figure.is_regression for figure in figures)
-    print(f"\nCosts that exceed the release's by more than {TOLERANCE:.0%}: {regressions}")
+        print(f"| {name} | {figure.value:.3g} | {figure.goal} | {verdict} |", flush=True)
+        regressions += figure.is_regression
+    print(f"\nRegressions against release {RELEASES[-1]}: {regressions}")
     return int(regressions > 0)
 
 
@@ -98,13 +105,14 @@ def run_playbook(scratch, arguments, settings, is_warm_up=False, prefix=()):
     return seconds
 
 
-def medians(cases, rounds, run):
+def medians(subject, cases, rounds, run):
     """Return {case: {measure: median}}. `run(case, is_warm_up)` returns the measures of one run.
 
     The first round is not counted. Each round runs every case, so that a change in the machine's speed affects all.
     """
     runs = {case: [] for case in cases}
     for number in range(rounds + 1):
+        progress(f"{subject}: round {number} of {rounds}" if number else f"{subject}: warming up")
         for case in cases:
             runs[case].append(run(case, number == 0))
     return {

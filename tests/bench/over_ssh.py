@@ -16,7 +16,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.bench.measure import ROLE, Figure, install_release, medians, run_playbook, write_play
+from tests.bench.measure import ROLE, Figure, install_release, medians, progress, run_playbook, write_play
 from tests.real import install
 from tests.real.systemd.gpu_container import DEVICES, UUID
 from tests.real.systemd.nvidia_packages import PROGRAMS
@@ -63,6 +63,7 @@ HOLD = {"allocation_id": "job_1", "binding": "BINDING_HOLD", "devices": [{"id": 
 
 def measure(rounds):
     """Return the figures. The runs happen in new namespaces, which end with everything in them."""
+    progress("Setting up a Debian host with sshd")
     install.system_packages("openssh-client", "iproute2")
     root = install.debian_root("bench-host", "bookworm", ["openssh-server", "sudo", "python3"])
     with tempfile.TemporaryDirectory(prefix="bcd-bench-") as scratch:
@@ -163,7 +164,8 @@ def _measure_inside(root, scratch, rounds):
             assert status["sections"]["devices"]["bound"] == ["job_1"], status
         return {"wall": seconds, "kB": (_loopback_bytes() - before) / 1000}
 
-    return {**medians(short, rounds * SHORT_RUNS, run), **medians(long, rounds, run)}
+    cost = medians("Short runs over ssh", short, rounds * SHORT_RUNS, run)
+    return cost | medians("Long runs over ssh", long, rounds, run)
 
 
 if __name__ == "__main__":

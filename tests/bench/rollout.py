@@ -19,7 +19,7 @@ from pathlib import Path
 
 from tests.bench.cgroups import Groups
 from tests.bench.fleet import JOIN_GROUPS, TRIVIAL_MODULE
-from tests.bench.measure import Figure, install_release, medians, report, write_play
+from tests.bench.measure import Figure, install_release, medians, progress, report, write_play
 from tests.sim import controller, driver_rollout
 from tests.sim.driver_rollout import GOOD, OLD, Pool, section
 from tests.sim.few_hosts import RECORDS
@@ -38,6 +38,7 @@ UNATTENDED = {
 @contextmanager
 def counted_pool(hosts):
     """Yield a pool whose runs are in the control group `controller`, and the groups. Hosts are in another."""
+    progress(f"Setting up {hosts} simulated hosts")
     with tempfile.TemporaryDirectory(prefix="bcd-bench-") as folder:
         groups = Groups(Path(folder).name)
         try:
@@ -72,10 +73,11 @@ def _run(pool, groups, play, given, **settings):
 
 
 def measure(hosts):
-    """Return the figures of a rollout with a budget of half the hosts, for each host."""
+    """Yield the figures of a rollout with a budget of half the hosts, for each host."""
     with counted_pool(hosts) as (pool, groups):
 
         def run(play, version=OLD, **settings):
+            progress(f"Running {Path(play).name} with driver {version}")
             given = {"bcd_converge_units": section(version), "bcd_rollout_max_unavailable": "50%"}
             return _run(pool, groups, play, given, **settings)
 
@@ -84,27 +86,23 @@ def measure(hosts):
         plays = [write_play(pool.scratch / f"{count}.yml", [{"trivial": {}}] * count) for count in (0, 1)]
         run(plays[1])
         empty, trivial = (run(play)[0] for play in plays)
+        module = trivial - empty
+
+        def results(output):
+            return sum(line.startswith(RESULTS) for line in output) / hosts
+
         started = time.monotonic()
         change, lines = run(ROLLOUT, GOOD)
-        seconds = time.monotonic() - started
+        yield Figure(f"a driver change on {hosts} hosts by the clock, seconds", time.monotonic() - started)
+        yield Figure("task results, a host", results(lines), at_most=12)
+        yield Figure("lines of default output", len(lines) / hosts, at_most=40)
+        yield Figure("controller CPU for a driver change, seconds a host", (change - empty) / hosts)
+        yield Figure("the same, × a trivial module", (change - empty) / module, at_most=15)
         _idle, idle_lines = run(ROLLOUT, GOOD)
         calm, _lines = run(ROLLOUT, OLD, ANSIBLE_CONFIG=_calm_config(pool.scratch))
-        against_release = _against_release(run, pool.scratch, empty)
-
-    def results(output):
-        return sum(line.startswith(RESULTS) for line in output) / hosts
-
-    module = trivial - empty
-    return [
-        Figure(f"task results for a driver change, a host of {hosts}", results(lines), at_most=12),
-        Figure("lines of default output", len(lines) / hosts, at_most=40),
-        Figure("controller CPU for a driver change, seconds a host", (change - empty) / hosts),
-        Figure("the same, × a trivial module", (change - empty) / module, at_most=15),
-        Figure("the same with internal_poll_interval 0.05", (calm - empty) / module),
-        Figure("the driver change by the clock, seconds", seconds),
-        Figure("task results with nothing to do", results(idle_lines), at_most=3),
-        *against_release,
-    ]
+        yield Figure("the same with internal_poll_interval 0.05", (calm - empty) / module)
+        yield Figure("task results with nothing to do", results(idle_lines), at_most=3)
+        yield from _against_release(run, pool.scratch, empty)
 
 
 def _against_release(run, scratch, empty):
@@ -142,7 +140,8 @@ def measure_unattended(hosts):
                 changed.update(path for path, _stamp in before ^ _host_files(pool))
             return {"cpu": seconds}
 
-        cpu = {play: result["cpu"] for play, result in medians((patch, status, empty), 3, run).items()}
+        cost = medians("An unattended run and status", (patch, status, empty), 3, run)
+    cpu = {play: result["cpu"] for play, result in cost.items()}
     for path in sorted(changed):
         print(f"Changed: {path}")
     idle = cpu[patch] - cpu[empty]
@@ -213,8 +212,8 @@ def main():
     given = parser.parse_args()
     if given.scale:
         return report(measure_scale(given.hosts or 200, given.budget))
-    figures = [] if given.unattended else measure(given.hosts or 10)
-    return report(figures + measure_unattended(given.hosts or 20))
+    parts = [(measure_unattended, 20)] if given.unattended else [(measure, 10), (measure_unattended, 20)]
+    return report(figure for part, hosts in parts for figure in part(given.hosts or hosts))
 
 
 if __name__ == "__main__":

@@ -20,14 +20,16 @@ def main():
     parser = argparse.ArgumentParser(prog="python -m tests.bench.run", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--scale", action="store_true", help="run 1,000 hosts instead")
-    parser.add_argument("--release", action="store_true", help="only compare the CPU time with the newest release's")
+    parser.add_argument("--release", action="store_true", help="only compare the costs with the newest release's")
     options = parser.parse_args()
     if os.geteuid():
         sys.exit("The benchmark makes namespaces and control groups, so it has to run as root.")
     if options.scale:
         return report(fleet.measure_scale())
-    figures = [] if options.release else [*over_ssh.measure(options.rounds), *fleet.measure(options.rounds)]
-    return report([*figures, *fleet.measure_against_release(options.rounds)])
+    parts = [fleet.measure_against_release]
+    if not options.release:
+        parts = [over_ssh.measure, fleet.measure, *parts]
+    return report(figure for measure in parts for figure in measure(options.rounds))
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ import tempfile
 from pathlib import Path
 from statistics import geometric_mean
 
-from tests.bench.measure import Figure, install_release, report
+from tests.bench.measure import Figure, install_release, progress, report
 from tests.tools.paths import TOP
 
 ROUNDS = 2
@@ -46,11 +46,13 @@ def main(benchmark):
         collections = install_release(Path(folder), "tests", "docs")
         source = Path(collections, "ansible_collections/bettercompute/bcd")
         ratios = []
-        for _round in range(ROUNDS):
+        for number in range(1, ROUNDS + 1):
+            progress(f"The release: round {number} of {ROUNDS}")
             _done, released = run(benchmark, source, collections)
+            progress(f"The checkout: round {number} of {ROUNDS}")
             done, times = run(benchmark, TOP, TOP / ".build")
             ratios += [time / released[case] for case, time in times.items() if time and released.get(case)]
-    print(done.stdout)
+            print(done.stdout, flush=True)
     return (
         report([Figure("time, geometric mean of the cases", geometric_mean(ratios), of_release=True)])
         or done.returncode

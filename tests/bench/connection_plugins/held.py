@@ -24,6 +24,8 @@ options:
     vars: [{name: held_groups}]
 """
 
+import os
+import re
 import subprocess
 
 from ansible.plugins.connection.local import Connection as Local
@@ -37,6 +39,14 @@ class Connection(Local):
     has_pipelining = True
 
     def exec_command(self, cmd, in_data=None, sudoable=True):
+        if "BENCH_IMPORT_LOG" not in os.environ:
+            return self._enter(cmd, in_data)
+        status, stdout, stderr = self._enter(cmd.replace(" -I ", " -v -I "), in_data)
+        with open(os.environ["BENCH_IMPORT_LOG"], "ab") as log:
+            log.writelines(b"host %s\n" % name for name in re.findall(rb"(?m)^import '(.+?)'", stderr))
+        return status, stdout, b""
+
+    def _enter(self, cmd, in_data):
         command = ["/bin/sh", "-c", ENTER, "sh", self.get_option("groups"), str(self.get_option("pid")), cmd]
         done = subprocess.run(command, input=in_data or b"", capture_output=True, env=ENVIRONMENT, cwd="/", check=False)
         return done.returncode, done.stdout, done.stderr

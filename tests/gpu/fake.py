@@ -56,11 +56,11 @@ class GpuHost(FakeHost):
         seen: Seen = (
             machine.loaded, machine.library, machine.flavour, machine.uvm, machine.modeset, machine.drm,
             tuple(machine.clients), tuple(machine.mps),
-            *(
+            [
                 (card.uuid, card.dead, card.minor, card.mig, [process.pid for process in card.processes],
                  [(gi.id, [ci.id for ci in gi.cis]) for gi in card.instances])
                 for card in machine.cards
-            ),
+            ],
         )  # fmt: skip
         if seen == self._shown:
             return

@@ -56,9 +56,14 @@ class Services:
         """The unit's file, followed by the drop-in of a pause, or by all if it is one of NVIDIA's daemons."""
         found = self.host.text(f"{FOLDER}/{unit}")
         found = self.host.text(f"{PACKAGED}/{unit}") if found is None else found
-        drop_ins = sorted(path for path in self.host.files if path.startswith(f"{FOLDER}/{unit}.d/"))
-        drop_ins = [path for path in drop_ins if unit in CLIENTS or path.endswith("/bcd-paused.conf")]
-        return None if found is None else "\n".join((found, *map(self.host.text, drop_ins)))
+        if found is None:
+            return None
+        folder = f"{FOLDER}/{unit}.d/"
+        if unit in CLIENTS:
+            drop_ins = sorted(path for path in self.host.files if path.startswith(folder))
+        else:
+            drop_ins = list(self.host.files.keys() & {f"{folder}bcd-paused.conf"})
+        return "\n".join((found, *map(self.host.text, drop_ins)))
 
     def stale(self, unit: str) -> bool:
         """Whether the manager has loaded another text than is on disk."""

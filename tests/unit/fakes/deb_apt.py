@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 from fnmatch import fnmatchcase
+from functools import cache
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes.driver_packages import find
@@ -21,6 +22,7 @@ class Unresolvable(Exception):
     pass
 
 
+@cache
 def _numbers(version):
     return [int(number) for number in re.findall(r"\d+", version)]
 

@@ -70,6 +70,7 @@ class FakeHost(Host):
         self.unix = 1_800_000_000
         self.user = 0
         self._listed: tuple[list[str], list[str]] = [], []  # cache for `names`: all paths, unsorted and sorted
+        self._listings: dict[str, tuple[str, ...]] = {}  # and its answers for those paths
 
     def text(self, path: str) -> str | None:
         """Return a file's text, or None if it is missing. For use in assertions."""
@@ -104,9 +105,12 @@ class FakeHost(Host):
         paths = [*self.files, *self.links]
         if paths != self._listed[0]:
             self._listed = paths, sorted(paths)
-        ordered = self._listed[1]
-        inside = ordered[bisect_left(ordered, prefix) : bisect_left(ordered, prefix[:-1] + "0")]  # "0" follows "/"
-        return tuple(sorted({name[len(prefix) :].split("/", 1)[0] for name in inside}))
+            self._listings = {}
+        if prefix not in self._listings:
+            ordered = self._listed[1]
+            inside = ordered[bisect_left(ordered, prefix) : bisect_left(ordered, prefix[:-1] + "0")]  # "0" follows "/"
+            self._listings[prefix] = tuple(sorted({name[len(prefix) :].split("/", 1)[0] for name in inside}))
+        return self._listings[prefix]
 
     def exists(self, path: str) -> bool:
         end = self._followed(path)

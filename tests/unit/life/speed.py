@@ -8,10 +8,9 @@ from __future__ import annotations
 from functools import cache
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages import model as versions
-from tests.sim import bls, slurm
-from tests.unit.fakes import deb_apt
+from tests.sim import slurm
 
-PURE = ((bls, "sourced"), (deb_apt, "_numbers"), (versions, "version_key"), (versions, "upstream"))
+PURE = ((versions, "version_key"), (versions, "upstream"))
 CACHED = [(module, name, cache(getattr(module, name))) for module, name in PURE]
 
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 import itertools
 import re
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from tests.gpu import nodes, persistenced
 from tests.gpu.fake import PROGRAMS, RELEASE
 from tests.gpu.fake_systemd import CLIENTS, Services
@@ -45,6 +45,7 @@ SECRET_FILES = {
     ),
 }
 UNIT_OF = {program: unit for unit, program in CLIENTS.items()}
+CGROUP_OF = {program: File(f"0::/system.slice/{unit}\n") for program, unit in UNIT_OF.items()}
 SERVICE = "[Service]\nExecStart=/usr/bin/{}\n[Install]\nWantedBy=multi-user.target\n"
 
 
@@ -215,8 +216,9 @@ class LivedInHost(WholeHost):
             if program in self.pids and f"/proc/{pid}/exe" in self.links:
                 end_process(self, pid)
             elif program in UNIT_OF:
-                self.put(f"/proc/{pid}/cgroup", f"0::/system.slice/{UNIT_OF[program]}\n")
-                self._own.add(f"/proc/{pid}/cgroup")
+                path = f"/proc/{pid}/cgroup"
+                self.files[path] = CGROUP_OF[program]
+                self._own.add(path)
 
     def settle(self):
         """Let the site's schedulers and controllers react."""

@@ -17,14 +17,20 @@ COLLECTION := $(BUILD)/ansible_collections/bettercompute/bcd
 TOOLS := tests/tools
 REQUIREMENTS := tests/requirements
 RUN := $(VENV)/bin/python -m
-JOBS ?= 2
+ifndef JOBS
+JOBS := $(shell $(PYTHON) $(TOOLS)/jobs.py)
+endif
+# Real programs share the kernel's limits and have timeouts, so their tests do not grow with the cores.
+REAL_JOBS ?= 2
 PYTEST = pytest -q -n $(JOBS) --dist worksteal --durations 10
-# Runs parts in parallel, groups the output by part, and starts no further part after a failure.
-TOGETHER = --no-print-directory --jobs $(JOBS) --output-sync=recurse
+REAL_PYTEST = pytest -q -n $(REAL_JOBS) --dist loadfile --durations 10
+# Runs two parts at a time, groups the output by part, and starts no further part after a failure.
+TOGETHER = --no-print-directory --jobs $(if $(filter 1,$(JOBS)),1,2) --output-sync=recurse
 timed = $(addprefix timed-,$(1))
 # Linters write caches and logs to the home directory.
 LINTER := HOME="$(CURDIR)/$(BUILD)/home" PATH="$(CURDIR)/$(VENV)/bin:$$PATH"
 
+QUICK_PLAYBOOK_TESTS = $(shell grep -l mark.quick tests/sim/test_*.py)
 CLUSTER_TESTS := tests/real/kubernetes tests/real/slurm
 OLDEST := $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready
 REAL_SUBJECTS := $(patsubst tests/real/%/,%,$(sort $(dir $(wildcard tests/real/*/test_*.py))))
@@ -103,7 +109,7 @@ check: $(VENV)/.quick  ## Run the checks that take seconds: ruff, yamllint, the 
 	@$(RUN) pytest -q tests/source
 
 .PHONY: test
-test: timed-check  ## Run check, mypy, the unit tests and two playbook tests, without root
+test: timed-check  ## Run check, mypy, a sample of the unit tests and a playbook test, without root
 	@$(MAKE) --no-print-directory --jobs $(JOBS) $(call timed,quick types)
 
 .PHONY: test-package
@@ -127,9 +133,9 @@ timed-%:
 	@trap 'echo "make $* took $$SECONDS s"' EXIT; $(MAKE) --no-print-directory $*
 
 .PHONY: quick
-quick: $(VENV)/.quick  ## Part of test: the unit tests, with fewer generated examples, and two playbook tests
+quick: $(VENV)/.quick  ## Part of test: the unit tests, with fewer cases and generated examples, and a playbook test
 	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) $(PYTEST) --hypothesis-profile quick -m quick tests/sim tests/unit
+	@$(RUN) $(PYTEST) --hypothesis-profile quick -m quick $(QUICK_PLAYBOOK_TESTS) tests/unit
 
 .PHONY: types
 types: $(VENV)/.quick  ## Part of test: mypy
@@ -160,13 +166,13 @@ format: $(VENV)/.quick  ## Format the Python files and apply ruff's fixes
 .PHONY: clusters
 clusters: venv  ## Part of test-real: real Kubernetes and Slurm in namespaces
 	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) $(PYTEST) --dist loadfile -m "not matrix" $(CLUSTER_TESTS)
+	@$(RUN) $(REAL_PYTEST) -m "not matrix" $(CLUSTER_TESTS)
 
 .PHONY: real
 real: venv $(OLDEST)  ## Part of test-real: the other real programs in namespaces, and the report in Chromium
 	@$(RUN) $(COMPILE_SIMULATOR)
 	@$(RUN) tests.browser.chromium
-	@$(RUN) $(PYTEST) --dist loadfile -m "not matrix" $(addprefix --ignore=,$(CLUSTER_TESTS)) tests/real tests/browser
+	@$(RUN) $(REAL_PYTEST) -m "not matrix" $(addprefix --ignore=,$(CLUSTER_TESTS)) tests/real tests/browser
 
 .PHONY: lab
 lab: venv  ## Part of test-real: a Debian guest with its own kernel, in QEMU
@@ -199,7 +205,7 @@ sanity: venv  ## Part of test-package: ansible-test sanity
 # A subject runs whole, because a variant may continue on the host that the main scenario has set up.
 $(addprefix matrix-,$(REAL_SUBJECTS)): matrix-%: venv $(OLDEST)
 	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) $(PYTEST) --dist loadfile tests/real/$*
+	@$(RUN) $(REAL_PYTEST) tests/real/$*
 
 matrix-unit matrix-sim matrix-compat: matrix-%: venv
 	@$(RUN) $(COMPILE_SIMULATOR)
@@ -207,7 +213,7 @@ matrix-unit matrix-sim matrix-compat: matrix-%: venv
 
 matrix-browser: venv
 	@$(RUN) tests.browser.chromium
-	@$(RUN) $(PYTEST) --dist loadfile tests/browser
+	@$(RUN) $(REAL_PYTEST) tests/browser
 
 matrix-lab: venv
 	@$(RUN) pytest -q --durations 10 tests/lab
@@ -216,7 +222,7 @@ matrix-oldest-core:
 	@$(MAKE) --no-print-directory oldest-core OLDEST_CORE_TESTS="not newest_core"
 
 matrix-oldest-python:
-	@$(MAKE) --no-print-directory oldest-python OLDEST_PYTHON_TESTS=quick OLDEST_PYTHON_PATHS="$(HOST_TESTS)"
+	@$(MAKE) --no-print-directory oldest-python OLDEST_PYTHON_TESTS="(quick or not slow)" OLDEST_PYTHON_PATHS="$(HOST_TESTS)"
 
 matrix-portable: demo venv
 	@$(RUN) tests.tools.portable demo test

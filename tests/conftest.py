@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, configuration, settings
 
-TESTS_OF_STAND_INS = ("tests/unit/cluster/", "tests/unit/gpu/", "tests/unit/kubelet/", "tests/unit/sim/")
+from tests.suites import assign_suites
 
 os.umask(0o022)  # with Ubuntu's 002, bcd would refuse the hosts' group-writable directories
 configuration.set_hypothesis_home_dir(Path(__file__).resolve().parents[1] / ".build" / "hypothesis")
@@ -32,21 +32,9 @@ def pytest_collection_finish() -> None:
     gc.freeze()
 
 
-def is_product_unit_test(nodeid):
-    return nodeid.startswith("tests/unit/") and not nodeid.startswith(TESTS_OF_STAND_INS)
-
-
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    """Mark the product's unit tests quick, unless they are marked slow. Other tests must have the mark themselves."""
-    seen = set()
-    for item in items:
-        function = item.nodeid.partition("[")[0]
-        if function not in seen:
-            seen.add(function)
-            item.add_marker("first_case")
-        if is_product_unit_test(item.nodeid) and not item.get_closest_marker("slow"):
-            item.add_marker("quick")
+    assign_suites(items)
 
 
 def pytest_sessionfinish(session):

@@ -159,7 +159,6 @@ def held(played: dict[str, Any]) -> dict[str, Any]:
     return found
 
 
-@pytest.mark.quick
 def test_a_hold_is_bound_kept_and_released_by_the_playbook(hosts: Fleet) -> None:
     hosts.set("gpu", bcd_devices_assignments=[hold(1, 0, env=[TOKEN])], bcd_devices_generation=4)
     checked = held(hosts.play("-l", "gpu", "--check", "--diff"))
@@ -306,6 +305,7 @@ def test_an_invalid_variable_stops_the_role_before_its_module_runs(cases: Cases,
     assert (message in result["msg"], "section" in result) == (True, False), result
 
 
+@pytest.mark.matrix
 def test_each_host_runs_its_own_tasks_under_a_free_strategy(tmp_path: Path) -> None:
     """With fewer forks than hosts, so that one has not begun when the first has ended."""
     variables = {"broken": {"bcd_devices_signed_spec": FAILS}, "gpu": {"bcd_devices_assignments": [hold(1, 0)]}}

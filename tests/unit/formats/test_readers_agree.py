@@ -112,6 +112,7 @@ def disagreements(
     return found
 
 
+@pytest.mark.slow
 def test_toml_is_read_as_tomllib_reads_it() -> None:
     loads = importlib.import_module("tomllib").loads
     texts = [
@@ -124,6 +125,7 @@ def test_toml_is_read_as_tomllib_reads_it() -> None:
         assert disagreements(text, toml.parse, loads) == []
 
 
+@pytest.mark.slow
 def test_the_toolkits_yaml_is_read_as_pyyaml_reads_it() -> None:
     load = importlib.import_module("yaml").safe_load
     whole = captures.session("ctk_cdi_full_gpu_yaml_default")[0].text

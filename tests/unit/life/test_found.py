@@ -144,6 +144,7 @@ WALKS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("fault", WALKS)
 def test_the_fault_stays_fixed(fault):
     run(Walk.parse(WALKS[fault]))

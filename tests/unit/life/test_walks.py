@@ -11,6 +11,8 @@ from tests.unit.life.machine import draw
 from tests.unit.life.walk import run
 
 
+@pytest.mark.sampled
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1, 2, 3, 10, 5])
 def test_the_properties_hold(seed):
     walk = draw(seed)

@@ -11,6 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run 
 from tests.unit.lived_in.sections import driver, mig, toolkit
 
 
+@pytest.mark.sampled
 @pytest.mark.slow
 @pytest.mark.parametrize("job", [mig, toolkit, driver])
 def test_a_capture_has_all_that_the_plan_needs(host, admin, job):

@@ -16,6 +16,8 @@ from tests.unit.lived_in.maintenance import assert_done, snapshot
 from tests.unit.lived_in.steering import WAITS, kernel_locks, update_both
 from tests.unit.lived_in.system_update import DRIVER_UPDATES, NEW_KERNEL, system_update, use_prebuilt_modules
 
+pytestmark = pytest.mark.slow
+
 ALONE = {"fabric-manager": {}}
 KERNEL_LOCKS = {"linux-generic", "linux-image-generic", "linux-modules-nvidia-580-server-open-generic"}
 

@@ -17,7 +17,7 @@ from tests.unit.maintenance.support.decisions import decide_change
 from tests.unit.maintenance.support.probes import probe_result
 from tests.unit.maintenance.support.results import options, section
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
 LIMIT = {"gpu-settings": {"powerLimitWatts": 400}}
 MPS = {"gpu-sharing": {"mode": "mps", "replicas": 4}}

@@ -18,7 +18,7 @@ from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_ch
 from tests.unit.lived_in.sections import HALVES, SEVENTHS, on
 from tests.unit.lived_in.steering import after, follow, kill
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 TOOLKIT = {"container-toolkit": {"cdiOnly": False}}
 MPS = {"gpu-sharing": {"mode": "mps", "replicas": 4}}
 DRIVER = {"nvidia-driver": {"branch": "580"}}

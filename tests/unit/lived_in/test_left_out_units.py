@@ -27,7 +27,7 @@ from tests.unit.lived_in.sections import (
 )
 from tests.unit.lived_in.system_update import system_update
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
 
 @on("docker")

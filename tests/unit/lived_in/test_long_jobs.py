@@ -18,7 +18,7 @@ from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_ch
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.slurm_node import JOB, SlurmNode
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
 
 @pytest.fixture(autouse=True)

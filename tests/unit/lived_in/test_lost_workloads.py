@@ -22,7 +22,7 @@ from tests.unit.lived_in.steering import after
 from tests.unit.lived_in.workloads import CHECKED, FINISHED, LISTENER, LOGIN, SWITCH, add, bench, changing, line, repair
 from tests.unit.maintenance.support.clock import Killed
 
-pytestmark = [pytest.mark.slow, on("docker")]
+pytestmark = [pytest.mark.slow, on("docker"), pytest.mark.sampled]
 NAMED = {"pause_containers": "notebook,llm-serve-1,transcoder"}
 FAULTS = {
     "crashes at once": ({"is_crashing": True}, "stay up"),

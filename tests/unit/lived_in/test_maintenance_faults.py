@@ -19,7 +19,7 @@ from tests.unit.lived_in.sections import HALVES, add_site_service, on
 from tests.unit.lived_in.steering import settings_for
 from tests.unit.maintenance.support.controller import Action
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
 JOBS = (driver_change, pytest.param(patch, marks=pytest.mark.matrix))
 AGENT = "site-agent.service"

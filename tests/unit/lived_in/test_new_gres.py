@@ -15,7 +15,7 @@ from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.slurm_node import MIG_MANAGER, SLURM_CONF
 
-pytestmark = [pytest.mark.slow, on("slurm")]
+pytestmark = [pytest.mark.slow, on("slurm"), pytest.mark.sampled]
 HALVES = {"mig-layout": {"layout": "all-3g.40gb"}}
 
 

@@ -33,6 +33,7 @@ def pausing(host, *names):
     return {client.name for client in find_clients(host, Selection(*names)) if client.pauses}
 
 
+@pytest.mark.sampled
 @pytest.mark.slow
 @pytest.mark.parametrize("then", ["restore", "boot", "pause"])
 @on("docker", "kubernetes", "operator", "workstation")

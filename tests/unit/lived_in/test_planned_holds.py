@@ -13,6 +13,8 @@ from tests.unit.fakes.hold_host import assign
 from tests.unit.fakes.vfio_host import VfioHost
 from tests.unit.lived_in.playbooks import Site
 
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
+
 TOOLKIT = {"nvidia-driver": {"branch": "550"}, "container-toolkit": {}}
 ABSENT = "GPU-99999999-0000-4000-8000-000000000009"
 

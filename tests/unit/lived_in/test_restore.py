@@ -27,7 +27,7 @@ from tests.unit.lived_in.sections import (
     refuse_power_limits,
 )
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
 JOBS = {
     "rollout": lambda site: driver_change(site)(),

@@ -15,7 +15,7 @@ from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.sections import CONTAINERS, SECOND_GPU, new_driver, on
 from tests.unit.maintenance.support.controller import Action
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
 AGENT = "site-agent.service"
 

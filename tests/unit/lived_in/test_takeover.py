@@ -13,7 +13,7 @@ from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_ch
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.steering import after, follow, kill
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
 
 def fail_reset(host, site):

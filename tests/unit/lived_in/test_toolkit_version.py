@@ -13,7 +13,7 @@ from tests.unit.lived_in.host import NAME, TOOLKIT
 from tests.unit.lived_in.maintenance import assert_done, patch, snapshot
 from tests.unit.lived_in.sections import CONTAINERS, apply, new_driver, on
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 OLD, NEW = "1.18.1", "1.18.2"
 
 

@@ -17,7 +17,7 @@ from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_ch
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.steering import after, follow
 
-pytestmark = [pytest.mark.slow, on("slurm")]
+pytestmark = [pytest.mark.slow, on("slurm"), pytest.mark.sampled]
 CLOSED = {"bcd_maintenance_window": "Mon 00:00-04:00 UTC"}  # the clock starts on a Thursday
 
 

@@ -15,7 +15,7 @@ from tests.unit.lived_in.host import FABRIC_MANAGER, MONITOR, NAME
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.steering import after
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 DRIVER = {"nvidia-driver": {"branch": "580"}}
 IOMMU = {"iommu": {"passthrough": True}}
 SYSCTL = {"sysctl": {"vm.swappiness": 10}}

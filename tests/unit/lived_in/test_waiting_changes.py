@@ -21,7 +21,7 @@ from tests.unit.lived_in.maintenance import assert_done, driver_change, patch
 from tests.unit.lived_in.sections import CONTAINERS, on
 from tests.unit.lived_in.steering import after, kill
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 DRIVER = "nvidia-driver"
 MPS = {"gpu-sharing": {"mode": "mps", "replicas": 2}}
 NEW = {DRIVER: {"branch": "580"}}

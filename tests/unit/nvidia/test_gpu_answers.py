@@ -25,7 +25,7 @@ from tests.gpu.model import Machine
 from tests.unit.fakes.container_host import ContainerHost
 from tests.unit.fakes.sweeps import sample, sampled_params, sweep
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
 LAYOUT = {"layout": "off", "gpus": [{"select": {"index": 0}, "layout": "2g.10gb:2,3g.20gb"}]}
 UNITS: dict[str, Any] = {

@@ -67,6 +67,7 @@ def test_devices_and_dynamic_resources_are_read_except_for_plain_init_containers
     assert (dynamic.driver, dynamic.device) == ("gpu.example.com", "gpu-0")
 
 
+@pytest.mark.slow
 def test_20000_pods_are_parsed() -> None:
     pods = [Pod(str(at), f"p{at}", (Container("main", (f"dev-{at}",)),)) for at in range(20_000)]
     message = written.listed(pods)

@@ -34,6 +34,7 @@ def test_excessive_growth_exits_with_1(monkeypatch: pytest.MonkeyPatch, capsys: 
         assert ("one of 100 assignments costs 2.1 times" in capsys.readouterr().out) == bool(status)
 
 
+@pytest.mark.matrix
 @pytest.mark.slow
 def test_every_kind_is_measured_in_every_pass(tmp_path: Path) -> None:
     """Four assignments, of which one overlaps, on a host of three slots."""

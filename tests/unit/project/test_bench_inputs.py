@@ -10,6 +10,7 @@ import pytest
 from tests.bench.inputs import CASES, measure
 
 
+@pytest.mark.slow
 @pytest.mark.real_machine  # it reads a spec file
 @pytest.mark.parametrize("name", CASES)
 def test_a_case_is_measured_at_its_usual_size(name):

@@ -258,6 +258,7 @@ def bent(draw: st.DrawFn, source: str) -> Any:
     return host
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(60))  # each holds a whole document to the schema
 @given(bent("status"))
 def test_a_malformed_status_still_makes_a_document(result: Any) -> None:

@@ -18,6 +18,8 @@ from tests.unit.fakes.sweeps import sampled_params
 
 from .conftest import Maker
 
+pytestmark = pytest.mark.matrix
+
 NODE = "/sys/devices/system/node/node{}/hugepages/hugepages-{}/nr_hugepages"
 
 

@@ -22,6 +22,8 @@ from tests.sim.marks import in_namespace
 
 from .conftest import Maker
 
+pytestmark = pytest.mark.matrix
+
 SWAPPINESS = "/proc/sys/vm/swappiness"
 STEPS = (
     write("/etc/sysctl.d/90-bcd.conf", "vm.swappiness = 10\n", "write the file"),

@@ -9,10 +9,14 @@ import json
 import os
 from pathlib import Path
 
+import pytest
+
 from tests.sim import containers
 from tests.sim import machine as files
 
 from .conftest import Maker
+
+pytestmark = pytest.mark.matrix
 
 FORMAT = "${db:Status-Abbrev}|${Package}|${Version}\\n"
 SERVER = "nvidia-headless-580-server-open=580.95.05-0ubuntu0.24.04.1"

@@ -14,6 +14,8 @@ from tests.sim import bls, grub, standins
 
 from .conftest import Maker
 
+pytestmark = pytest.mark.matrix
+
 
 def cmdline(text: str | None) -> list[str]:
     return (text or "").split()

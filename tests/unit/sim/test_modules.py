@@ -11,6 +11,8 @@ from tests.sim import modules
 
 from .conftest import Maker
 
+pytestmark = pytest.mark.matrix
+
 
 def test_modprobe_loads_dependencies_and_adds_sysctl_keys(make: Maker) -> None:
     host = make()

@@ -131,6 +131,7 @@ def first_run(tmp_path_factory):
     return hosts, {task["host"].removesuffix("-01"): task for task in played.events()["tasks"]}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("group", ["plain", "oldest"])
 def test_the_collections_modules_run_on_the_simulated_kernel(first_run, group: str) -> None:
     host, task = (by_group[group] for by_group in first_run)
@@ -141,6 +142,7 @@ def test_the_collections_modules_run_on_the_simulated_kernel(first_run, group: s
     assert "run modprobe -- tun" in host.changes()
 
 
+@pytest.mark.matrix
 def test_a_module_killed_at_a_change_fails(first_run) -> None:
     host, task = (by_group["killed"] for by_group in first_run)
     assert task["status"] == "failed"
@@ -148,11 +150,13 @@ def test_a_module_killed_at_a_change_fails(first_run) -> None:
     assert host.read("/sys/module/vhost_net/refcnt") is None
 
 
+@pytest.mark.matrix
 def test_a_host_that_is_down_is_unreachable(first_run) -> None:
     _hosts, tasks = first_run
     assert tasks["down"]["status"] == "unreachable"
 
 
+@pytest.mark.matrix
 def test_without_namespaces_only_the_collections_modules_run(tmp_path: Path) -> None:
     inventory, host = one_host(tmp_path)
     mark = tmp_path / "mark"

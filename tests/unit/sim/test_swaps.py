@@ -7,9 +7,13 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from tests.sim.host import SimulatedHost
 
 from .conftest import Maker
+
+pytestmark = pytest.mark.matrix
 
 TITLES = "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n"
 UNIT = "[Swap]\nWhat=/var/swap\n[Install]\nWantedBy=swap.target\n"

@@ -11,6 +11,8 @@ from tests.sim import units
 
 from .conftest import Maker
 
+pytestmark = pytest.mark.matrix
+
 MOUNT = """[Unit]
 DefaultDependencies=no
 Before=sysinit.target

@@ -246,6 +246,7 @@ def test_without_a_gpu_listing_a_mig_device_matches_any_gpu(kubelet: Kubelet) ->
     assert users_of(host_of(kubelet), B) == f"pod team-a/train uses {MIG}"
 
 
+@pytest.mark.slow
 def test_20000_pods_are_handled(kubelet: Kubelet) -> None:
     many = [Pod(f"uid-{at}", f"p{at}", (Container("main", (f"other-{at}",)),)) for at in range(20_000)]
     kubelet.server.handler = lambda _method, _request: written.listed([*many, pod(f"{A}_s7")])

@@ -84,8 +84,18 @@ def test_every_kind_has_one_source():
     assert sorted(kind.value for _read, _subject, kinds in SOURCES for kind in kinds) == sorted(it.value for it in Kind)
 
 
-@pytest.mark.parametrize("kind", [kind.value for kind in Kind])
-@pytest.mark.parametrize("action", Action, ids=lambda action: action.name)
+def cells():
+    """`make test` has one tenant for each verdict of an action, and every tenant against a reset."""
+    for action in Action:
+        seen = set()
+        for kind in Kind:
+            verdict = RULES[action].verdict(kind)
+            marks = pytest.mark.slow if verdict in seen and action is not Action.RESET else ()
+            seen.add(verdict)
+            yield pytest.param(action, kind.value, id=f"{action.name}-{kind.value}", marks=marks)
+
+
+@pytest.mark.parametrize(("action", "kind"), list(cells()))
 def test_a_cell(action, kind, request):
     name, happened, text, drained = run(action, request, lambda tenants: getattr(tenants, kind)())
     verdict = verdict_of(action, kind)

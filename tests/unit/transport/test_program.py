@@ -99,6 +99,7 @@ def test_the_zip_has_all_of_module_utils_except_the_ansible_adapter(zipped: zipf
     assert set(zipped.namelist()) == code - {"bcd/app/ansible_module.py"} | {"__main__.py"}
 
 
+@pytest.mark.slow
 def test_nothing_but_the_standard_library_is_imported(zipped: zipfile.ZipFile) -> None:
     """The exceptions are cryptography, for signatures, and the device plugin's grpcio; bcd's imports are relative."""
     wrong = []
@@ -113,6 +114,7 @@ def test_nothing_but_the_standard_library_is_imported(zipped: zipfile.ZipFile) -
     assert wrong == []
 
 
+@pytest.mark.slow
 def test_python_runs_the_zip_without_other_files(made: Program, tmp_path: Path) -> None:
     (tmp_path / made.name).write_bytes(made.data)
     argv = [sys.executable, "-ISB", str(tmp_path / made.name)]

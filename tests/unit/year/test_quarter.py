@@ -30,6 +30,7 @@ def violations(kind, planned, months=3, **variables):
     return pool.judge.violations
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", QUARTERS)
 def test_the_properties_hold(kind):
     assert violations(kind, QUARTERS[kind]()) == {}

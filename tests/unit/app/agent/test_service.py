@@ -287,6 +287,7 @@ JSON = some.recursive(
 )
 
 
+@pytest.mark.slow
 @given(
     some.fixed_dictionaries(
         {"version": some.just(1)},

@@ -350,6 +350,7 @@ VALUES = some.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(150), deadline=None, suppress_health_check=list(HealthCheck))
 @given(
     host_section=some.dictionaries(some.sampled_from(ORDER) | some.text(max_size=8), VALUES, max_size=3),

@@ -73,6 +73,7 @@ def ran(module: str, **options: Any) -> dict[str, Any]:
     return result
 
 
+@pytest.mark.slow
 @pytest.mark.needs_ansible
 def test_the_modules_accept_action_group_options_and_change_nothing() -> None:
     doctor = ran("host_doctor", fail_on="never")

@@ -230,6 +230,7 @@ def test_echoed_values_are_short_and_printable() -> None:
         assert told.isprintable()
 
 
+@pytest.mark.slow
 def test_a_pathological_request_is_parsed_quickly() -> None:
     for sent in (
         b"[" * 2_000_000,

@@ -120,6 +120,7 @@ def test_slow_clients_do_not_block_others() -> None:
             client.close()
 
 
+@pytest.mark.slow
 def test_a_hundred_clients_get_an_answer_each() -> None:
     with server(QUICK._replace(read_timeout=20.0, grace_period=20.0)) as found, ThreadPoolExecutor(100) as many:
         answers = list(many.map(lambda number: found.ask(f"{number}".encode()), range(100)))

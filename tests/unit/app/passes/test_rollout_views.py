@@ -65,6 +65,7 @@ def host(monkeypatch):
     return machine
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("states", "is_alive", "label", "state", "words"), CASES)
 def test_every_view_has_the_phase_the_reason_and_the_next_step(host, states, is_alive, label, state, words):
     for name in states.split():

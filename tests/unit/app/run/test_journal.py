@@ -75,6 +75,7 @@ def test_root_drops_no_event_on_a_host_of_the_first_release(host):
     assert result["journal"] == {"waiting": 5, "dropped": 4}
 
 
+@pytest.mark.slow
 def test_the_helper_releases_a_hold_behind_more_than_10000_events(host):
     old = fill(host, 10_002)
     result = helped.ask(helped.DEVICES, assignments=[], generation=2)

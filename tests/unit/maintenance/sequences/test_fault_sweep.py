@@ -8,11 +8,13 @@ fleet.py checks after every operation that the budget holds, no workload has end
 
 from __future__ import annotations
 
+from itertools import cycle
 from typing import Any, NamedTuple
 
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.unverified import read_unverified
+from tests.unit.fakes.sweeps import OUTSIDE_CI, sample
 from tests.unit.maintenance.support.faults import FAULTS, kill_after, lose_after
 from tests.unit.maintenance.support.fleet import NEW_DRIVER, SYSCTL, TASKS, Fleet
 from tests.unit.maintenance.support.machine import JOB, NEW, OLD, POD, REBOOT_REASON, XID
@@ -84,13 +86,22 @@ def finish(fleet, name):
     FINISHED.add(state)
 
 
-@pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.__name__)
-@pytest.mark.parametrize("name", SCENARIOS)
-def test_a_fault_at_any_operation_costs_no_workload_and_the_next_run_finishes(tmp_path, name, fault):
+def cases():
+    """`make test` has each fault in one scenario and CI in all, at every fourth operation. The matrix skips none."""
+    for fault, quick_scenario in zip(FAULTS, cycle(SCENARIOS)):
+        for name in SCENARIOS:
+            marks = () if name == quick_scenario else pytest.mark.slow
+            yield pytest.param(name, fault, 4, id=f"{name}-{fault.__name__}-sample", marks=marks)
+            yield pytest.param(name, fault, 1, id=f"{name}-{fault.__name__}-whole", marks=OUTSIDE_CI)
+
+
+@pytest.mark.parametrize(("name", "fault", "stride"), list(cases()))
+def test_a_fault_at_any_operation_costs_no_workload_and_the_next_run_finishes(tmp_path, name, fault, stride):
     scenario = SCENARIOS[name]
     operations = fleet_of(tmp_path, scenario).run(**scenario.given).by_host["a0"]
     assert len(operations) > 10
-    for number, operation_name in enumerate(operations):
+    turn = FAULTS.index(fault) + list(SCENARIOS).index(name)
+    for number, operation_name in sample(enumerate(operations), stride, turn):
         is_repeat = fault in (lose_after, kill_after) and operation_name in (
             "probe",
             "plan",

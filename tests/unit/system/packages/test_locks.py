@@ -30,6 +30,8 @@ def locks(host):
     return {*host.held, *(line for line in lines if "nvidia" in line)}
 
 
+@pytest.mark.sampled
+@pytest.mark.slow
 @pytest.mark.parametrize("distribution", DISTRIBUTIONS)
 def test_kill_at_any_step_of_a_pin_change_keeps_locks_and_their_record(distribution):
     def state(host):

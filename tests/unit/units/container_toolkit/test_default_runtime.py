@@ -67,6 +67,7 @@ def test_the_default_is_replaced_and_restored(docker, containerd, ending):
     second_pass_is_quiet(UNIT, host, ending)
 
 
+@pytest.mark.sampled
 @pytest.mark.slow
 @pytest.mark.parametrize(("before", "after"), [(OPEN, ON), (ON, OFF), (ON, None)])
 def test_check_mode_and_kills(before, after):

@@ -760,6 +760,7 @@ def test_a_killed_rollback_still_restores_the_previous_files(name: str, how: str
     assert a_kill_loses_nothing(unit, lambda: broken(how), settings, shown, stride=stride) > 6
 
 
+@pytest.mark.slow
 @UNITS
 def test_one_unit_finishes_the_killed_change_of_the_other(name: str) -> None:
     other = "toolkit" if name == "kube" else "kube"

@@ -20,7 +20,7 @@ from tests.unit.fakes import promises
 from tests.unit.fakes.sweeps import sample, sweep
 from tests.unit.units.mig_layout.test_mig_placement import MIG, feasible, one_too_many
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
 # Profiles that came with a later branch are not offered by an old driver, which takes no starts either.
 BRANCHES = [(key, "550.163.01") for key in MIG] + [("A100-40GB", "460.106.00"), ("A30-24GB", "465.19.01")]

@@ -21,7 +21,7 @@ from tests.gpu.model import Fault, Machine
 from tests.unit.fakes import promises
 from tests.unit.fakes.sweeps import sample, sweep
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
 SERVICE = "/etc/systemd/system/bcd-mig.service"
 

@@ -38,7 +38,7 @@ from tests.gpu.products import products
 from tests.unit.examples import examples
 from tests.unit.fakes.sweeps import sample, sweep
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
 MIG = tuple(key for key, product in products().items() if product.mig)
 Multiset = tuple[str, ...]  # sorted names of profiles

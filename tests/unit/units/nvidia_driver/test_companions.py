@@ -154,6 +154,7 @@ def test_the_unit_can_be_removed_before_the_reboot():
     assert go(host, None).state == "converged"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "machine", [lambda: site(*COMPANIONS), lambda: site(IMEX, driver=NEW, at=OLD)], ids=["change", "left behind"]
 )

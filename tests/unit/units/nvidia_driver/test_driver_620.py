@@ -42,6 +42,8 @@ from tests.unit.fakes.driver_hosts import go, reasons
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.units.nvidia_driver.test_successors import converge, refusal
 
+pytestmark = pytest.mark.slow
+
 DAEMON, LIBRARY = f"{FABRIC}-direct", "libnvidia-fmdrv1"
 AT_580 = (("nvidia-driver-pinning-580",), ("nvidia-dkms-580-open", "libnvidia-compute-580", *SERVICES))
 AT_620 = (

@@ -244,6 +244,7 @@ def test_a_transitional_package_is_not_a_driver_of_its_branch() -> None:
     assert host.packages == {}
 
 
+@pytest.mark.slow
 def test_a_package_that_pins_the_branch_comes_first() -> None:
     def machine() -> DriverMachine:
         return DriverMachine("debian", nvidia_debian(OLD, NEW, "590.48.01"))

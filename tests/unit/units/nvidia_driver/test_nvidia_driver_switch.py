@@ -381,6 +381,7 @@ def test_a_pass_killed_anywhere_is_finished_by_the_next(machine: Any) -> None:
     assert promises.a_kill_loses_nothing(UNIT, machine, TO_580, shown) > 2
 
 
+@pytest.mark.slow
 def test_a_pass_killed_anywhere_is_finished_after_a_reboot() -> None:
     def machine() -> DriverMachine:
         return running().load("nvidia_drm").serve("nvidia-dcgm")

@@ -67,6 +67,7 @@ def test_a_stock_host_gets_the_source_with_only_the_pinned_key():
     assert not {"GET", "apt-cache"} & {argv[0] for argv in host.asked}
 
 
+@pytest.mark.slow
 def test_a_kill_loses_nothing_when_the_source_is_added_or_removed():
     promises.a_kill_loses_nothing(UNIT, StockHost, SETTINGS, lambda host: (apt_files(host), host.running))
     promises.a_kill_loses_nothing(UNIT, converged, {"branch": "580"}, apt_files)

@@ -96,6 +96,7 @@ def test_ubuntus_full_driver_moves_whole_and_back(site):
         assert host.running == f"{version} open"
 
 
+@pytest.mark.slow
 def test_dgx_os_keeps_nvidias_packages_and_moves_its_pin(site):
     host = site(DGX_OS_7)
     before = dict(host.packages)
@@ -147,6 +148,7 @@ def test_a_job_on_dgx_os_postpones_the_pin_too(site):
     assert host.packages == before
 
 
+@pytest.mark.slow
 def test_packages_that_nvidia_split_or_merged_are_no_loss(site):
     host = site(DGX_OS_7)
     before = dict(host.packages)
@@ -314,6 +316,7 @@ def test_an_abandoned_change_takes_its_pin_back(site):
     assert host.packages == before
 
 
+@pytest.mark.matrix
 @pytest.mark.slow
 def test_a_kill_at_any_step_loses_nothing_on_dgx_os(site):
     def shown(host):

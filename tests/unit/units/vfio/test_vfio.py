@@ -236,6 +236,7 @@ def test_a_variant_driver_is_preferred():
     assert drivers(host) == ["nvgrace_gpu_vfio_pci", "vfio-pci", "nvidia"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("select", [{"index": 0}, {"index": 2}, {"model": "*"}])
 def test_the_other_units_stay_converged_and_keep_their_gpus(select):
     host = VfioHost(driver=False)

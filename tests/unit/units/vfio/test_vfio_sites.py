@@ -86,6 +86,7 @@ def test_a_member_of_another_bus_counts():
     assert "AMDI0020:00 (dw-apb-uart)" in go(UNIT, host, gpus(FIRST)).failure.message
 
 
+@pytest.mark.slow
 def test_the_gpus_of_one_group_move_and_return_together():
     host = paired()
     assert f"{SECOND} (nvidia)" in go(UNIT, host, gpus(FIRST)).failure.message

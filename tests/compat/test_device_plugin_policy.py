@@ -38,9 +38,8 @@ def test_the_policy_alone_maintains_a_plugin_but_installs_none(current, tmp_path
     assert "The pool has policy.kubernetes.gpu" in warnings(run)
 
 
-@pytest.mark.parametrize(
-    ("policy", "maintained"), [({}, []), pytest.param({"gpu": True}, ["old-01"], marks=pytest.mark.matrix)]
-)
+@pytest.mark.matrix
+@pytest.mark.parametrize(("policy", "maintained"), [({}, []), ({"gpu": True}, ["old-01"])])
 def test_the_policys_api_alone_checks_no_cluster_and_switches_no_plugin(current, tmp_path, policy, maintained):
     own = {
         "plain": {},

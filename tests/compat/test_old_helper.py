@@ -17,6 +17,8 @@ from tests.compat.hosts import GPU1, INSTALL_PROGRAM
 from tests.compat.versions import TIMEOUT, Version, simulated
 from tests.sim import helper_socket
 
+pytestmark = pytest.mark.matrix
+
 HOST = "gpu-01"
 # Does the job of bcd-helper.socket: starts the installed program for a connection, with the socket as descriptor 3.
 SOCKET_UNIT = f"""
@@ -52,9 +54,7 @@ class Login:
         return (self.tree / path.lstrip("/")).read_text()
 
 
-@pytest.fixture(
-    scope="module", params=["released helper", pytest.param("released collection", marks=pytest.mark.matrix)]
-)
+@pytest.fixture(scope="module", params=["released helper", "released collection"])
 def login(request, release, current, tmp_path_factory):
     helper, collection = (release, current) if request.param == "released helper" else (current, release)
     tree = release.build_fleet(tmp_path_factory.mktemp("helper"), gpu="h100") / HOST
@@ -105,7 +105,6 @@ def test_check_converge_hold_status_and_release(login):
     assert not (login.tree / "etc/cdi/bcd-job1.json").exists()
 
 
-@pytest.mark.matrix
 @pytest.mark.parametrize("login", ["released helper"], indirect=True)
 def test_a_partial_node_spec(login, tmp_path):
     spec = tmp_path / "spec.json"
@@ -114,7 +113,6 @@ def test_a_partial_node_spec(login, tmp_path):
     assert login.read("/proc/sys/vm/swappiness") == "21\n"
 
 
-@pytest.mark.matrix
 def test_unit_modules_facts_and_doctor(login):
     sysctl = {"bettercompute.bcd.sysctl": {"values": {"vm.swappiness": 30}}}
     tasks = [
@@ -132,7 +130,6 @@ def test_unit_modules_facts_and_doctor(login):
     assert GPU1 in [gpu["uuid"] for gpu in results[-1]["ansible_facts"]["bcd"]["gpus"]]
 
 
-@pytest.mark.matrix
 def test_a_release_behind_10000_undelivered_events(login):
     hold = {"allocation_id": "job2", "binding": "BINDING_HOLD", "devices": [{"id": GPU1}]}
     login.play([{"bettercompute.bcd.cdi_holds": {"assignments": [hold]}}])

@@ -232,6 +232,7 @@ def test_the_rulebook_launches_declared_templates_with_the_variables_of_their_su
     assert f"- alert: {alert}\n" in (PAGE.parent / "prometheus" / "bcd.rules.yml").read_text(encoding="utf-8")
 
 
+@pytest.mark.matrix
 def test_a_run_with_a_password_restores_the_objects_and_shows_no_secret(awx: Awx, tmp_path: Path) -> None:
     """Each task that sends something has something to send. The project is a release's, without verify.yml."""
     filled(awx, "without sudo")

@@ -58,6 +58,7 @@ def test_the_manuals_spec_gets_the_status_that_it_shows(tmp_path):
     assert_shown("node-status", json.dumps(shown, indent=2))
 
 
+@pytest.mark.matrix
 def test_the_example_program_drives_the_installed_collection(tmp_path):
     large = machine("debian", cpus=128, memory_mb=262144, runtime_1g=40, boot_1g=80)
     hosts = build(tmp_path, {"sandbox": None, "gpu": None}, {"sandbox": large, "gpu": PROFILES["h100"]})

@@ -22,6 +22,7 @@ class ActionModule(ActionBase):
 """
 
 
+@pytest.mark.matrix
 @pytest.mark.newest_core
 @pytest.mark.parametrize(("as_json", "loop"), [(False, {}), (True, {}), (True, {"loop": [1], "no_log": True})])
 def test_a_deprecation_warning_fails_the_test(tmp_path, as_json, loop):

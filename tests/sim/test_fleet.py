@@ -254,6 +254,7 @@ def test_a_pool_name_that_cannot_be_resolved_yet_fails_every_command(site: Fleet
     assert "INVALID_INPUT: $.pools: Cannot render bcd_pool of host h while the inventory is read" in seen.err
 
 
+@pytest.mark.matrix
 def test_a_source_that_is_loaded_too_late_is_explained(site: Fleet) -> None:
     site.write("hosts.yml", {"all": {"hosts": {"node-1": {"bcd_pool": "a"}}}})
     site.write("fleet.yml", {"version": 1, "pools": [pool("a")]})
@@ -296,6 +297,7 @@ def test_two_documents_must_not_share_a_host_or_a_pool(site: Fleet) -> None:
     assert sorted(re.findall(r"INVALID_INPUT: (\S+): ", seen.err)) == ["$.pools[0].hosts.h1", "$.pools[1].name"]
 
 
+@pytest.mark.matrix
 @newest_core
 def test_documents_in_one_directory_load_in_any_order_or_alone(site: Fleet) -> None:
     site.write("hosts.yml", {"all": {"hosts": {"h1": {"bcd_pool": "eu"}, "h2": {"bcd_pool": "us"}}}})
@@ -384,6 +386,7 @@ pools:
 """
 
 
+@pytest.mark.matrix
 @pytest.mark.oldest_core
 def test_ranges_templates_and_overrides_reach_the_hosts(site: Fleet) -> None:
     """node-03 lacks the variable of a setting, and node-04 that of a label: both fail untouched."""

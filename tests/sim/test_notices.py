@@ -110,12 +110,13 @@ def waiting_units(warnings, start):
     return [unit for group in groups for unit in group.split(", ")]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "route",
     [
         pytest.param("program", marks=pytest.mark.newest_core),
-        pytest.param("module", marks=pytest.mark.matrix),
-        pytest.param("helper", marks=[pytest.mark.matrix, with_accounts]),
+        "module",
+        pytest.param("helper", marks=with_accounts),
     ],
 )
 def test_every_unit_says_once_that_it_waits(tmp_path, cluster, route):
@@ -145,6 +146,7 @@ def test_the_playbooks_print_every_wait_once(tmp_path, cluster):
     assert waiting_units(run(hosts, f"{PREFIX}converge").split("[WARNING]: "), "one-01 waits") == list(ORDER)
 
 
+@pytest.mark.matrix
 def test_equal_warnings_are_printed_for_each_host_and_loop_item(tmp_path):
     hosts = build(tmp_path, dict.fromkeys(("program", "module")), variables=ROUTES)
     loop = task("kernel_arguments", {"arguments": ["{{ item }}"]}, loop=["net.ifnames=0", "nosmt"], check_mode=True)

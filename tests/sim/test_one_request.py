@@ -43,6 +43,7 @@ def play(hosts, playbook, *arguments, **more):
     return sum("bcd request" in line for line in commands), json.loads(seen.read_text())
 
 
+@pytest.mark.matrix
 @pytest.mark.oldest_core
 def test_both_sections_take_one_request(tmp_path):
     hosts = with_spec(tmp_path, generation=1, host=SYSCTL, devices=[HOLD])

@@ -66,6 +66,7 @@ def test_converge_prints_each_wait_with_a_command_that_ends_it(waiting):
     assert "waits" not in flat(waiting.play("converge", *shlex.split(again[1])))
 
 
+@pytest.mark.matrix
 def test_with_the_callback_a_wait_is_printed_once(waiting):
     text = flat(waiting.play("converge", variables=TABLE))
     parts = ("reboot the node", "bettercompute.bcd.reboot --limit a-01", "-e bcd_converge_max_disruption=service")

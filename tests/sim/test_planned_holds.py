@@ -18,7 +18,8 @@ UNITS = {"mig-layout": {"layout": "all-3g.40gb"}}
 HOLDS = [{"allocation_id": "a4", "binding": "BINDING_HOLD", "devices": [{"id": "0/gi1/ci0"}]}]
 
 
-@pytest.mark.parametrize("command", [["plan"], pytest.param(["converge", "--check"], marks=pytest.mark.matrix)])
+@pytest.mark.matrix
+@pytest.mark.parametrize("command", [["plan"], ["converge", "--check"]])
 def test_a_hold_on_a_future_mig_device_fails_no_plan(tmp_path, command):
     spec = tmp_path / "spec.json"
     spec.write_text(json.dumps({"generation": 1, "complete": True, "host": UNITS, "devices": HOLDS}))

@@ -160,6 +160,7 @@ def test_a_plan_shows_its_steps(planned):
     assert ". cpu: Set the governor of CPU 0 to performance (now: powersave), and 7 similar\n" in steps
 
 
+@pytest.mark.matrix
 @newest_core
 def test_plan_reports_a_fleet_with_no_reachable_host(make: Maker) -> None:
     hosts = make(gone=SYSCTL)

@@ -132,6 +132,7 @@ def test_a_host_is_planned_converged_and_then_unchanged(each: Site) -> None:
     }
 
 
+@pytest.mark.matrix
 @newest_core
 def test_closed_output_streams_and_a_missing_locale_do_not_stop_a_pass(site: Site) -> None:
     """A reader that goes, a full disk's like, no streams at all, and a locale that there is not: the host converges."""
@@ -148,6 +149,7 @@ def test_closed_output_streams_and_a_missing_locale_do_not_stop_a_pass(site: Sit
     assert site.host.read("/proc/sys/vm/swappiness") == "10\n"
 
 
+@pytest.mark.matrix
 @newest_core
 @with_accounts
 def test_a_group_member_runs_a_pass_as_root_through_the_helper(site: Site) -> None:

@@ -84,6 +84,7 @@ def test_an_entry_that_is_writable_by_others_or_damaged_is_not_run(site):
     assert site.play(SECTION, SECTION) == ["request", "program", "request"]
 
 
+@pytest.mark.matrix
 @pytest.mark.newest_core
 def test_old_entries_and_leftovers_are_removed_unless_in_use(site):
     site.cache.mkdir(parents=True)

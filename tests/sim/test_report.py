@@ -108,6 +108,7 @@ def _shows_parts(host: dict[str, Any], uuids: list[str]) -> None:
     assert host["driver"].startswith("580.")
 
 
+@pytest.mark.matrix
 @pytest.mark.newest_core
 def test_status_needs_no_report_directory_and_rejects_an_invalid_one(tmp_path: Path) -> None:
     hosts = Fleet(tmp_path / "fleet", "odd")
@@ -124,7 +125,8 @@ def test_status_needs_no_report_directory_and_rejects_an_invalid_one(tmp_path: P
     assert "odd-01: unmanaged" in failed.out, "the hosts have said how they are"
 
 
-@pytest.mark.parametrize("is_fatal", [False, pytest.param(True, marks=pytest.mark.matrix)])
+@pytest.mark.matrix
+@pytest.mark.parametrize("is_fatal", [False, True])
 def test_status_reports_a_fleet_with_no_reachable_host(tmp_path, is_fatal):
     hosts = Fleet(tmp_path / "fleet", "down")
     hosts.take_down("down")

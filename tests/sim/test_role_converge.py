@@ -357,6 +357,7 @@ def test_a_missing_section_is_an_error_and_is_not_treated_as_empty(cases: Cases,
 # -- the modules by themselves
 
 
+@pytest.mark.matrix
 @newest_core
 def test_without_root_a_plan_works_and_a_pass_is_refused(site: Open) -> None:
     one = site(sim_user="admin")

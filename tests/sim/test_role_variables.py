@@ -63,6 +63,7 @@ def test_a_unit_tag_applies_that_unit_and_no_holds(tmp_path):
     assert not [event for event in played.events()["tasks"] if event["action"].endswith("_devices")]
 
 
+@pytest.mark.matrix
 def test_tags_work_on_an_imported_and_an_included_role(tmp_path):
     hosts = build(tmp_path, dict.fromkeys(("own", "always", "never", "included"), UNITS))
     role = {"name": "bettercompute.bcd.bcd_converge", "rolespec_validate": False}
@@ -79,6 +80,7 @@ def test_tags_work_on_an_imported_and_an_included_role(tmp_path):
     assert [applied(hosts.host(name)) for name in tasks] == [*[["sysctl", "kernel-modules"]] * 2, [], ["sysctl"]]
 
 
+@pytest.mark.matrix
 def test_plan_uses_tags_and_overrides_and_reports_an_invalid_variable(tmp_path):
     variables = {"one": {"bcd_converge_overrides": OVERRIDES}, "slip": {"bcd_converge_overrides": {"cpu": MISSING}}}
     hosts = build(tmp_path, dict.fromkeys(variables, UNITS), variables=variables)

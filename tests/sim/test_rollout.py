@@ -124,6 +124,7 @@ def test_connection_variables_with_the_inventory_name_reach_the_other_hosts(tmp_
     assert set(re.findall(r"(\w+)-01 \(its Slurm node cannot be queried", reason)) == set(others), reason
 
 
+@pytest.mark.matrix
 @pytest.mark.oldest_core
 def test_a_host_outside_the_run_is_not_sent_the_password_of_another(tmp_path):
     other = {"sim_user": "admin", "ansible_become": True, "ansible_become_exe": "/opt/sudo"}

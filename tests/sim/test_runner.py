@@ -203,6 +203,7 @@ def test_a_sync_that_would_lose_the_hosts_fails(awx: Awx, tmp_path: Path) -> Non
     assert sync(project, "inventory", "directory").returncode == 4
 
 
+@pytest.mark.matrix
 def test_a_slice_fails_for_a_mistyped_name_and_not_for_a_host_of_another_slice(awx: Awx) -> None:
     second = awx._replace(inventory=job_inventory(awx.inventory, 2, 2))
     mistyped = second.run("plan", bcd_hosts="node-1", **SLICE)
@@ -213,6 +214,7 @@ def test_a_slice_fails_for_a_mistyped_name_and_not_for_a_host_of_another_slice(a
     assert "The AWX inventory sets" not in elsewhere.printed()
 
 
+@pytest.mark.matrix
 def test_a_slice_succeeds_when_the_limit_names_a_host_of_another_slice(awx: Awx) -> None:
     job = awx._replace(inventory=job_inventory(awx.inventory, 2, 2)).run("every", "-l node-01", **SLICE)
     assert job.status == "successful", job.printed()

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.sim import controller, few_hosts
 from tests.sim.marks import in_namespace
 
@@ -29,6 +31,7 @@ PLAYBOOK = """
 CONFIG = '\ufeffunits = false\r\n[sysctl]\r\nallowed_keys = [\r\n  "kernel.perf_event_paranoid",\r\n]\r\n'
 
 
+@pytest.mark.matrix
 def test_the_role_keeps_shared_keys_and_ansible_shows_the_warnings(tmp_path):
     section = {"sysctl": {"kernel.perf_event_paranoid": 1}}
     fleet = few_hosts.build(tmp_path, {"one": section})

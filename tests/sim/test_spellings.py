@@ -16,7 +16,7 @@ from tests.sim import controller, few_hosts
 from tests.sim.marks import in_namespace
 from tests.sim.tree import PROFILES
 
-pytestmark = in_namespace
+pytestmark = [in_namespace, pytest.mark.matrix]
 
 HUGEPAGES = {"hugepages": {"pages2m": 16, "perNuma": True}}
 # For each host: the text of its host_vars file, and the clean form that it must remember.
@@ -109,7 +109,6 @@ def run(tmp_path_factory):
     return fleet, controller.playbook(str(scratch), fleet.inventory, *arguments, as_json=True)
 
 
-@pytest.mark.matrix
 def test_each_spelling_is_applied_and_stored_in_normalized_form(run):
     fleet, played = run
     expected = {name: clean for name, (_text, clean) in HOST_VARS.items()}

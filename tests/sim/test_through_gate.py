@@ -91,6 +91,7 @@ def test_the_role_also_leaves_the_idle_gpu_unchanged(tmp_path: Path) -> None:
     assert waits == dict.fromkeys(("by_unit-01", "module-01"), WAITS)
 
 
+@pytest.mark.matrix
 @pytest.mark.oldest_core
 def test_a_delegated_task_is_gated_for_the_target_host_with_the_labels_of_the_run(site: Fleet) -> None:
     document = gpu_fleet("3g.40gb:2")
@@ -104,6 +105,7 @@ def test_a_delegated_task_is_gated_for_the_target_host_with_the_labels_of_the_ru
     assert (ran.events["tasks"][-1]["result"]["msg"], instances(site.host(MIG))) == (WAITS, [[], []])
 
 
+@pytest.mark.matrix
 def test_an_asynchronous_task_passes_the_gate_and_leaves_no_module_behind(site):
     occupy(site)
     task = {"bettercompute.bcd.host_section": {"units": "{{ bcd_converge_units }}"}}

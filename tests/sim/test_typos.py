@@ -45,6 +45,7 @@ def test_no_role_or_module_changes_a_host_under_a_supposed_dry_run(tmp_path):
     assert state_of(fleet.host("one")) == before
 
 
+@pytest.mark.matrix
 @pytest.mark.oldest_core
 def test_a_typo_fails_one_task_and_stays_in_the_status(tmp_path):
     errors = {"variable": "is not defined", "unit": "Unknown unit", "setting": "Unknown key"}
@@ -63,6 +64,7 @@ def test_a_typo_fails_one_task_and_stays_in_the_status(tmp_path):
     assert played.err.count("Unknown variable") == 1
 
 
+@pytest.mark.matrix
 def test_the_role_obeys_module_defaults_unless_its_variable_is_set(tmp_path):
     cases = {"default": {}, "variable": {"bcd_converge_max_disruption": "gpu"}}
     units = {"mig-layout": {"layout": "all-1g.5gb"}}

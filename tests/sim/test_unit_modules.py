@@ -28,7 +28,7 @@ from tests.sim.test_through_program import (
 )
 from tests.sim.tree import PROFILES, build
 
-pytestmark = in_namespace
+pytestmark = [in_namespace, pytest.mark.matrix]
 
 
 @pytest.fixture(scope="module")
@@ -68,15 +68,11 @@ def ending(result: dict[str, Any]) -> str:
     return str(result.get("reason", result["state"]))
 
 
-@pytest.mark.parametrize(
-    "cases",
-    [pytest.param(ASKS_OF_UNITS[1::4], id="sample"), pytest.param(ASKS_OF_UNITS, id="all", marks=pytest.mark.matrix)],
-)
-def test_a_unit_module_returns_the_same_result_through_the_program(seed: str, tmp_path: Path, cases: list[Any]) -> None:
+def test_a_unit_module_returns_the_same_result_through_the_program(seed: str, tmp_path: Path) -> None:
     """Where the program is installed, and sent: as root, with differences; wrong options are the module's."""
     hosts = Fleet(tmp_path, seed, {"program": {}, "sent": {}, "module": {"bcd_program_pass": False}})
     hosts.hosts["sent"].remove(BCD)
-    asks = [task for task, _ending in cases]
+    asks = [task for task, _ending in ASKS_OF_UNITS]
     leaves = [unit("k8s_join", token=TOKEN, labels=TOKEN)]
     tasks = [
         {"ignore_errors": True, "register": f"result_{number}", **task} for number, task in enumerate((*asks, *leaves))
@@ -90,10 +86,10 @@ def test_a_unit_module_returns_the_same_result_through_the_program(seed: str, tm
         assert installed == theirs
         assert sent == theirs
     results = [result for _action, _status, result in found["program"]]
-    for (task, wanted), result in zip(cases, results):
+    for (task, wanted), result in zip(ASKS_OF_UNITS, results):
         assert not wanted or ending(result) == wanted, (task, result)
     registered = found["program"][-1][2]["msg"]
-    failed_step, loaded = (registered[cases.index(ASKS_OF_UNITS[number])] for number in (1, 5))
+    failed_step, loaded = registered[1], registered[5]
     assert (failed_step["failed"], bool(failed_step["diff"]), bool(loaded["diff"])) == (True, True, True)
     if not IS_OLDEST_CORE:  # which registers no invocation
         assert failed_step["invocation"]["module_args"]["max_disruption"] == "service"
@@ -116,7 +112,6 @@ def test_host_info_returns_the_same_result_through_the_program(seed: str, tmp_pa
 
 
 @pytest.mark.newest_core
-@pytest.mark.matrix  # the rest of the sweep above, on a host with GPUs
 def test_gpu_unit_modules_return_the_same_results_through_the_program(tmp_path: Path) -> None:
     controller.freeze(str(tmp_path))
     seed = build(str(tmp_path / "tree"), PROFILES["h100"], "one")
@@ -136,7 +131,6 @@ def test_gpu_unit_modules_return_the_same_results_through_the_program(tmp_path: 
     assert [result["changed"] for result in results] == [True, False, True, False, True, False]
 
 
-@pytest.mark.matrix
 @pytest.mark.newest_core
 def test_a_join_through_the_unit_module_never_shows_its_token(tmp_path: Path) -> None:
     """In no output, on no command line, in no environment and no file."""

@@ -96,6 +96,7 @@ def test_converge_over_ssh_needs_no_second_login_or_sudo(host):
     assert "running-step" not in host.read("/run/sudo.log")
 
 
+@pytest.mark.matrix
 def test_a_module_on_a_local_connection_leaves_the_json_intact(host):
     output = run_until_printed(host, ["env", *AS_JSON, *playbook(host, MODULE, "-c", "local")], f"node: {LINE}")
     assert json.loads(output)["stats"]["node"]["changed"] == 1

@@ -79,6 +79,7 @@ def test_arguments_reach_every_kernel_including_the_next_and_are_removed(real, l
     assert arguments(real) == dict.fromkeys(names, BASE)
 
 
+@pytest.mark.matrix
 def test_an_image_gets_a_bare_semicolon_and_a_new_order(real):
     prepare(real, "uki")
     wanted = ["pci=realloc=off", "pci=disable_acs_redir=1:0.0;2:0.0"]
@@ -89,6 +90,7 @@ def test_an_image_gets_a_bare_semicolon_and_a_new_order(real):
     assert list(arguments(real).values()) == [BASE]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("layout", ["bls", "uki"])
 def test_a_missing_cmdline_file_is_created_for_the_next_kernel(real, layout):
     prepare(real, layout)
@@ -98,6 +100,7 @@ def test_a_missing_cmdline_file_is_created_for_the_next_kernel(real, layout):
     assert list(arguments(real).values()) == [BASE + IOMMU] * 2
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "other",
     [f"{'f' * 32}-{SECOND}.efi", f"debian-{SECOND}.efi", "rescue.efi", f"{MACHINE}-{FIRST}.efi"],
@@ -111,6 +114,7 @@ def test_an_image_that_kernel_install_does_not_rebuild_is_ignored(real, other):
     assert real.converge("iommu", {}).steps == []
 
 
+@pytest.mark.matrix
 def test_an_outdated_image_is_found_under_an_entry_token_and_a_boot_counter(real):
     real.write("/etc/kernel/entry-token", "site\n")
     real.write("/etc/kernel/tries", "3\n")

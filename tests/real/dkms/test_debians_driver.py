@@ -71,6 +71,7 @@ def test_module_options_reach_the_renamed_file(host):
     assert promises.go(KERNEL_MODULES, host, None).state == "converged"
 
 
+@pytest.mark.matrix
 def test_a_failed_download_changes_nothing_and_leaves_the_locks_in_place(host, debian):
     before = held(debian)
     debian.check("mv /srv/debs /srv/away")
@@ -82,6 +83,7 @@ def test_a_failed_download_changes_nothing_and_leaves_the_locks_in_place(host, d
     assert not promises.go(DRIVER, host, settings(host, "open")).changed
 
 
+@pytest.mark.matrix
 def test_a_failed_build_is_reported_with_its_cause(host, debian):
     debian.set_build("proprietary", fails=True)
     outcome = promises.go(DRIVER, host, settings(host, "proprietary"))

@@ -9,11 +9,15 @@ import os
 import shutil
 from contextlib import nullcontext
 
+import pytest
+
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from tests.real.dkms.debian import Debian
 from tests.real.dkms.host import PROGRAMS, REAL_PATHS, RealCommands
+
+pytestmark = pytest.mark.matrix
 
 
 class Builder(RealCommands):

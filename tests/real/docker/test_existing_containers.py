@@ -70,6 +70,7 @@ def test_every_container_restarts_with_its_gpu_after_the_readmes_example(host):
     assert gpus_after_restart(host) == GPUS
 
 
+@pytest.mark.matrix
 def test_the_default_waits_and_names_the_running_and_the_stopped_container(host):
     host.run("docker stop compose")
     run = converge(host)
@@ -79,6 +80,7 @@ def test_the_default_waits_and_names_the_running_and_the_stopped_container(host)
     assert gpus_after_restart(host) == GPUS
 
 
+@pytest.mark.matrix
 def test_an_unused_host_is_closed_and_cdi_still_works(host):
     host.run("docker rm --force gpus compose")
     assert converge(host).state == "CONVERGED"
@@ -90,6 +92,7 @@ def test_an_unused_host_is_closed_and_cdi_still_works(host):
     }
 
 
+@pytest.mark.matrix
 def test_the_doctors_advice_gives_a_container_its_gpus_back(host):
     assert "Docker container gpus. Converge container-toolkit with cdiOnly: false" in str(
         Login(host).play("doctor").tasks

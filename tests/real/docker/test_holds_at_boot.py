@@ -16,6 +16,8 @@ from tests.real.systemd.host_state import unit_property
 from tests.real.systemd.nvidia_packages import LIBRARIES
 from tests.real.systemd.playbooks import Login
 
+pytestmark = pytest.mark.matrix
+
 GPU = MACHINE.cards[1].uuid
 DEVICE = f"bcd.dev/gpu={GPU}"
 HOLD = {"allocation_id": "serve", "binding": "BINDING_HOLD", "devices": [GPU], "limits": {}, "env": ["TOKEN=dummy"]}
@@ -58,7 +60,6 @@ def test_a_hold_is_bound_only_once_docker_has_cdi(host):
     host.run("docker", "run", "--rm", "--network=none", f"--device={DEVICE}", "--entrypoint=/bin/sh", IMAGE, "-c", ":")
 
 
-@pytest.mark.matrix
 def test_the_module_writes_the_same_program_as_the_cached_bcd(host):
     program = host.read(PROGRAM)
     host.run("rm", PROGRAM)

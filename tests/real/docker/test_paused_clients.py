@@ -5,10 +5,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.real.busybox import IMAGE
 from tests.real.docker.host import DockerHost
 from tests.real.systemd.host_state import unit_property
 from tests.real.systemd.playbooks import Login
+
+pytestmark = pytest.mark.matrix
 
 POLICIES = {"always": "always", "retries": "on-failure:5", "unless": "unless-stopped", "once": "no"}
 SERVICE = "[Unit]\n{}\n[Service]\nExecStart={}\nRestart=always\n[Install]\nWantedBy=multi-user.target\n"

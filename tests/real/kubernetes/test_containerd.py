@@ -6,7 +6,10 @@
 
 from __future__ import annotations
 
+import pytest
 import tomllib
+
+pytestmark = pytest.mark.matrix
 
 CONFIG = "/etc/containerd/config.toml"
 TOOLKIT_DROP_IN = "/etc/containerd/conf.d/99-nvidia.toml"

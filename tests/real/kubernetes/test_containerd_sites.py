@@ -117,10 +117,9 @@ def test_containerd_2_needs_no_change(text):
     assert converge(host_with("2.1.9", {CONFIG: text})) == set()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("version", VERSIONS)
-@pytest.mark.parametrize(
-    "commit", [*(pytest.param(old, marks=pytest.mark.matrix) for old in RELEASES[:2]), RELEASES[2]]
-)
+@pytest.mark.parametrize("commit", RELEASES[:3])
 def test_the_changes_of_a_release_are_found_and_repaired(version, commit, tmp_path):
     release = Version(extract_release(commit, tmp_path / "source", "plugins", "tests"), tmp_path, os.devnull)
     sites = [SITES[name] for name in HARMED]

@@ -27,6 +27,8 @@ from tests.real.kubernetes.control_plane import IPV6, VERSION
 from tests.real.kubernetes.worker import KUBELET_CONF
 from tests.unit.fakes.kube_host import KubeHost
 
+pytestmark = pytest.mark.matrix
+
 FORWARDING = "/proc/sys/net/ipv4/ip_forward"
 
 

@@ -10,11 +10,15 @@ import json
 import re
 import shutil
 
+import pytest
+
 from tests.real.nvidia.programs import nvidia_smi
 from tests.sim import controller, fleet
 from tests.sim.gpu import REAL_SMI
 from tests.sim.host import SimulatedHost
 from tests.sim.tree import PROFILES
+
+pytestmark = pytest.mark.matrix
 
 
 def fleet_config(driver_branch):

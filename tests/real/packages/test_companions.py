@@ -256,7 +256,7 @@ def apt_files(host):
     return [name for name in SHARED if host.exists(f"/etc/apt/{name}")]
 
 
-@on("ubuntu")
+@on(matrix=["ubuntu"])
 def test_a_stock_b200_gets_nvlsm_in_the_first_run_and_the_rest_from_ubuntu(host, manager, vendor):
     make_b200(host)
     settings = {"branch": "580", "repository": "vendor"}
@@ -270,7 +270,7 @@ def test_a_stock_b200_gets_nvlsm_in_the_first_run_and_the_rest_from_ubuntu(host,
     assert not apt_files(host)
 
 
-@on("ubuntu")
+@on(matrix=["ubuntu"])
 def test_the_source_for_nvlsm_does_not_replace_ubuntus_driver(host, manager, vendor):
     make_b200(host)
     administer(host, "apt-get update")
@@ -354,7 +354,7 @@ def test_hold_locks_the_toolkit_until_it_is_false(manager):
     assert manager.locked() == set()
 
 
-@on("ubuntu")
+@on(matrix=["ubuntu"])
 def test_a_held_toolkit_survives_an_upgrade_and_keeps_an_administrators_lock(manager):
     host = FakeHost()
     attach(host, manager, partial(show_toolkit, host))

@@ -183,7 +183,7 @@ def test_rpm_managers_need_no_mirror_after_the_drain(manager, serve):
     assert (fabric_manager(OLD), f"{OLD}-1") in manager.installed()
 
 
-@on("ubuntu", matrix=["el9"])
+@on(matrix=["ubuntu", "el9"])
 def test_a_new_source_and_its_key_are_needed_only_before_the_drain(tmp_path, distribution, serve):
     manager = StockManager(tmp_path / "manager", distribution)
     mirror, host = serve(manager), GpuHost(manager)

@@ -100,7 +100,8 @@ def pin_like_an_earlier_release(host, server):
     host.real.write("/etc/apt/sources.list.d/nvidia.list", f"deb [trusted=yes] {url}/nvidia ./\n")
 
 
-@pytest.mark.parametrize("keeps_source", [False, pytest.param(True, marks=pytest.mark.matrix)])
+@pytest.mark.matrix
+@pytest.mark.parametrize("keeps_source", [False, True])
 def test_apt_takes_ubuntus_driver_to_620_past_the_pin_on_dkms_and_back(site, serve, keeps_source):
     commands = [["nvidia-headless-580-server-open", "nvidia-utils-580-server", f"{FABRIC}-580"]]
     host = site(commands, sources=["ubuntu"])

@@ -39,7 +39,7 @@ def lock_as_released(host, *commands):
         administer(host, f"dnf versionlock add {names}")
 
 
-@on("sles", matrix=["el9", "ubuntu"])
+@on(matrix=["sles", "el9", "ubuntu"])
 def test_pin_of_the_first_release_can_be_removed_and_changed(host, manager):
     converge(host, {"version": NEW})
     as_released(host)
@@ -51,7 +51,7 @@ def test_pin_of_the_first_release_can_be_removed_and_changed(host, manager):
     assert driver_versions(manager.installed()) == {OLD}
 
 
-@on("ubuntu", matrix=["el9"])
+@on(matrix=["ubuntu", "el9"])
 def test_locks_that_the_first_release_kept_after_unpinning_are_lifted(host, manager):
     converge(host, {"version": NEW})
     converge(host, {"branch": "580"})
@@ -123,7 +123,7 @@ def test_administrators_lock_blocks_the_change(host, manager, name):
     assert driver_versions(manager.installed()) == {OLD}
 
 
-@on("ubuntu", matrix=["el9", "sles"])
+@on(matrix=["ubuntu", "el9", "sles"])
 def test_the_advice_for_an_administrators_pattern_allows_the_change(host, manager):
     converge(host, {"branch": "580"})
     if manager.name == "dnf":

@@ -86,7 +86,7 @@ def package_stage(name, look, plan):
     return Unit(name, (), dict, lambda host, _settings, history: look(host, history), plan_stage, None)
 
 
-@on("sles", matrix=["el9", "fedora"])
+@on(matrix=["sles", "el9", "fedora"])
 def test_container_toolkit_is_installed_without_a_lock(manager):
     def plan(todo, state, history):
         if not container_toolkit_install.is_fully_installed(state):

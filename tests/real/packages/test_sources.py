@@ -191,7 +191,7 @@ def test_a_held_driver_is_built_for_a_kernel_that_came_without_headers(tmp_path,
     assert not host.real.locked()
 
 
-@on("ubuntu", matrix=["el9", "sles"])
+@on(matrix=["ubuntu", "el9", "sles"])
 def test_a_rollout_tries_a_new_source_and_takes_it_out_again(host, manager):
     if manager.name == "zypper":
         administer(host, "zypper --non-interactive install dkms")

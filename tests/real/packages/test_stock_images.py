@@ -104,6 +104,7 @@ def test_the_example_on_debian_shows_the_kernel_that_its_headers_bring(stock):
     assert f"linux-image-{new}" in " ".join(note for unit in result["units"] for note in unit["notes"])
 
 
+@pytest.mark.matrix
 def test_hold_brings_no_kernel_on_debian_if_that_is_forbidden(stock):
     host = stock("debian")
     outcome = converge(host, {**example("debian")["nvidia-driver"], "allowNewKernel": False})
@@ -132,6 +133,7 @@ def test_the_example_with_secure_boot_needs_the_next_kernel(stock):
     assert f"Available versions: {NEWER}" in promises.go(DRIVER, host, {"version": NEW}).failure.message
 
 
+@pytest.mark.matrix
 def test_updating_the_kernel_oneself_works_too(stock):
     host, new = stock("ubuntu", secure_boot=True), max(UBUNTU_KERNELS)
     assert "Or update the kernel and boot it" in assert_asks_for_the_option(host, {"branch": "580"}, new)
@@ -181,6 +183,7 @@ def test_a_signed_driver_is_not_replaced_by_one_that_the_kernel_would_reject(sto
     assert "Install" in " ".join(promises.lines(promises.go(DRIVER, host, {"branch": "595", **VENDOR}, check=True)))
 
 
+@pytest.mark.matrix
 def test_a_host_with_an_enrolled_key_builds_its_own_module(stock):
     host, certificate = stock("ubuntu", secure_boot=True), "/var/lib/shim-signed/mok/MOK.der"
     host.put(certificate, "")
@@ -213,6 +216,7 @@ def test_a_kernel_that_the_repositories_have_left_behind_is_replaced_whole(stock
     converge(host, settings)
 
 
+@pytest.mark.matrix
 def test_suse_takes_the_module_that_fits_the_running_kernel(stock):
     host = stock("suse")
     host.real.enable("previous")
@@ -250,6 +254,7 @@ def test_a_missing_component_is_named(stock, name, unit, component):
     assert states(go(host, units)) == dict.fromkeys(units, "converged")
 
 
+@pytest.mark.matrix
 def test_nvidia_s_ubuntu_driver_comes_at_its_version_and_without_an_x_server(stock):
     host = stock("ubuntu")
     converge(host, {"version": EARLY_595, **VENDOR})
@@ -257,7 +262,8 @@ def test_nvidia_s_ubuntu_driver_comes_at_its_version_and_without_an_x_server(sto
     assert not [name for name, _version in host.packages if "xserver" in name]
 
 
-@pytest.mark.parametrize("name", ["ubuntu", pytest.param("debian", marks=pytest.mark.matrix)])
+@pytest.mark.matrix
+@pytest.mark.parametrize("name", ["ubuntu", "debian"])
 def test_an_installed_metapackage_moves_with_its_driver(stock, name):
     host = stock(name)
     converge(host, {"branch": "595", **VENDOR})

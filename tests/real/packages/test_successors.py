@@ -115,11 +115,11 @@ def site(tmp_path):
 
 
 test_ubuntu = cases.test_ubuntus_full_driver_moves_whole_and_back
-test_dgx_os = cases.test_dgx_os_keeps_nvidias_packages_and_moves_its_pin
 
 
 @pytest.mark.matrix
 class TestVariants:
+    test_dgx_os = staticmethod(cases.test_dgx_os_keeps_nvidias_packages_and_moves_its_pin)
     test_exact_version = staticmethod(cases.test_an_exact_version_from_nvidia_includes_its_tools)
     test_series = staticmethod(cases.test_the_series_and_kind_of_module_stay)
     test_same_names = staticmethod(cases.test_nvidias_builds_of_the_same_names_do_not_replace_ubuntus)
@@ -169,7 +169,8 @@ def test_the_pin_and_the_sites_fabric_settings_outlive_the_renames(site):
     assert host.real.installed() == before
 
 
-@pytest.mark.parametrize("branch", ["595", pytest.param("580", marks=pytest.mark.matrix)])
+@pytest.mark.matrix
+@pytest.mark.parametrize("branch", ["595", "580"])
 def test_apt_is_killed_between_two_unpacked_packages(site, branch):
     host = site(UBUNTU_FULL, cases.NVIDIAS)
     apt_get = host.programs["apt-get"]
@@ -214,7 +215,7 @@ def desktop(manager):
     return GpuHost(manager)
 
 
-@on("el10", matrix=["el9", "fedora"])
+@on(matrix=["el10", "el9", "fedora"])
 def test_dnf_moves_the_desktop_and_its_32_bit_libraries_both_ways(desktop, manager):
     converge(desktop, {"branch": "570", "components": ["video", "display"]})
     build = f"3:{OLD}-1.el9"
@@ -240,7 +241,7 @@ def test_dnf_keeps_the_x_driver_when_it_gets_a_package_of_its_own(desktop, manag
     assert driver_versions(manager.installed()) == {R550}
 
 
-@on("sles")
+@on(matrix=["sles"])
 def test_zypper_moves_the_desktop_to_the_next_generation_and_back(desktop, manager):
     converge(desktop, {"branch": "580", "components": ["video"]})
     administer(desktop, "zypper --non-interactive install nvidia-gl-G06-32bit")

@@ -122,7 +122,7 @@ def test_another_removal_is_reported(host, manager):
     assert update_system(host, only_checks=False)["update"] == "Updated or installed 1 package, and removed plugin"
 
 
-@on("ubuntu")
+@on(matrix=["ubuntu"])
 def test_the_manuals_task_removes_what_the_update_left_unused(host, manager):
     publish_debs(manager, Deb("editor", "1", "spelling"), Deb("spelling", "1"))
     install(host, "editor")

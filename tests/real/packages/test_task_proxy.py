@@ -43,7 +43,7 @@ def url():
         server.shutdown()
 
 
-@on("ubuntu", matrix=["el9", "fedora", "sles"])
+@on(matrix=["ubuntu", "el9", "fedora", "sles"])
 def test_a_mirror_that_the_proxy_refuses_is_reached_without_it(tmp_path, monkeypatch, url, distribution):
     manager = Manager(tmp_path, distribution)
     manager.namespaces = ("--mount",)

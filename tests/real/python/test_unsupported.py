@@ -59,15 +59,8 @@ def test_tasks_are_refused_as_a_module_and_through_the_program(tmp_path, invento
     assert [(result["reason"], result["retryable"]) for result in results] == [("Refused", False)] * 2
 
 
-@pytest.mark.parametrize(
-    "playbook",
-    [
-        "converge",
-        "status",
-        "enroll",
-        *(pytest.param(name, marks=pytest.mark.matrix) for name in ("plan", "doctor", "reboot")),
-    ],
-)
+@pytest.mark.matrix
+@pytest.mark.parametrize("playbook", ["converge", "status", "enroll", "plan", "doctor", "reboot"])
 def test_playbooks_fail_with_the_message(tmp_path, inventory, playbook):
     ran = play(tmp_path, inventory, playbook, ansible=OLD_CORE)
     failed = [task["result"] for task in ran[HOST] if task["status"] == "failed"]
@@ -75,6 +68,7 @@ def test_playbooks_fail_with_the_message(tmp_path, inventory, playbook):
     assert "Traceback" not in json.dumps(ran)
 
 
+@pytest.mark.matrix
 def test_the_program_is_not_installed(tmp_path, inventory, version):
     ran = play(tmp_path, inventory, [{"import_role": {"name": "bettercompute.bcd.bcd_program"}}], ansible=OLD_CORE)
     assert ran[HOST][-1]["result"]["msg"] == message(version, "bcd_program_python")

@@ -18,6 +18,8 @@ from tests.real.systemd.gpu_container import UUID, gpu_container
 from tests.real.systemd.host_state import unit_property
 from tests.real.systemd.nvidia_packages import LIBRARIES, PROGRAMS
 
+pytestmark = pytest.mark.matrix
+
 CONFIG, FOREIGN = "/etc/containerd/config.toml", "/etc/containerd/conf.d/50-mirrors.toml"
 CRI = "io.containerd.grpc.v1.cri"
 RUNC = f'plugins."{CRI}".containerd.runtimes.runc'

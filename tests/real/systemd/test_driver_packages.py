@@ -17,6 +17,8 @@ from tests.real.systemd.host_state import STATE, file_listing, unit_property
 from tests.real.systemd.nvidia_packages import OPEN, PROPRIETARY, Driver
 from tests.real.systemd.playbooks import Login
 
+pytestmark = pytest.mark.matrix
+
 
 @pytest.fixture(scope="module")
 def host():
@@ -63,7 +65,6 @@ def test_a_newer_branch_replaces_the_packages_and_the_branch_pin(host, root):
     assert unit_property(host, "nvidia-persistenced", "InvocationID") != before
 
 
-@pytest.mark.matrix
 def test_an_older_version_of_the_other_flavour_is_installed_and_held(host, root):
     converge(root, Driver("580.95.05", PROPRIETARY), version="580.95.05", open=False)
     assert {"nvidia-driver-cuda", "nvidia-kernel-dkms"} <= held(host)
@@ -71,7 +72,6 @@ def test_an_older_version_of_the_other_flavour_is_installed_and_held(host, root)
     assert_installed(host, Driver("580.95.05", PROPRIETARY))
 
 
-@pytest.mark.matrix
 def test_debians_own_packages_are_installed():
     with gpu_container("debian") as host:
         run = Login(host).converge({"nvidia-driver": {"branch": "550", "open": False}})

@@ -14,6 +14,8 @@ from tests.real.systemd.gpu_container import gpu_container
 from tests.real.systemd.host_state import unit_property
 from tests.real.systemd.nvidia_packages import PROGRAMS
 
+pytestmark = pytest.mark.matrix
+
 DAEMON = "nvidia-persistenced.service"
 UNITS = {"nvidia-driver": {"branch": "550", "open": False}, "gpu-settings": {"powerLimitWatts": 500}}
 SCHEDULERS = ("kubelet", "rke2-agent", "snap.microk8s.daemon-kubelite", "slurmd")

@@ -11,6 +11,8 @@ import pytest
 from tests.real.systemd import podman, shared_gpus
 from tests.real.systemd.shared_gpus import COMMON_NODES, MIG_NODES, NUMBERS, PARTITIONED, SHARED, WHOLE
 
+pytestmark = pytest.mark.matrix
+
 MIG, SLOT = f"{PARTITIONED}/gi1/ci0", f"{SHARED}/s3"
 # For each held device: its own nodes, and the value of NVIDIA_VISIBLE_DEVICES.
 EXPECTED = {

@@ -13,6 +13,7 @@ from .faults import BadUpdate
 from .hosts import release_of
 
 OVERDUE = 45 * DAY
+LONGEST_CLOSURE = 90 * HOUR  # of the recipe's window: from Friday at 04:00 to Monday at 22:00
 
 
 class Patch(NamedTuple):
@@ -97,6 +98,17 @@ class Judge:
     def _has_broken_host(self):
         return any(fault.fails_runs and fault.hosts for fault in self.pool.active_faults)
 
+    def _awaits_window_for_retest(self):
+        """Only a test shows bcd that a host was repaired, so the pool stays stopped until its window allows one."""
+        if "bcd_reboot_window" not in self.pool.recipe:
+            return False
+        updates = [fault for fault in self.pool.faults if isinstance(fault, BadUpdate)]
+        return any(
+            self.last_patch[host].month < fault.month and self.pool.clock.now < fault.ends + LONGEST_CLOSURE
+            for fault in updates
+            for host in fault.hosts
+        )
+
     def _check_sick_hosts(self):
         has_room = sum(host.is_out for host in self.hosts) < self.pool.budget
         for host in self.hosts:
@@ -107,7 +119,7 @@ class Judge:
         pool = self.pool
         if pool.month not in self.faulty_months:
             self.report("quiet months", f"{run.playbook} failed in a month without a fault: {run.summary}")
-        elif not (self._has_broken_host() or self.overdue(pool.clock.now)):
+        elif not (self._has_broken_host() or self._awaits_window_for_retest() or self.overdue(pool.clock.now)):
             self.report("false alarms", f"{run.playbook} failed with no broken or overdue host: {run.summary}")
 
     def _check_order(self):

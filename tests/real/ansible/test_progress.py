@@ -34,6 +34,7 @@ chmod 755 /root  # the bound Python may be below it
     -o ListenAddress=127.0.0.1 -o 'Subsystem sftp internal-sftp'
 """
 COLLECTION = "/usr/share/ansible/collections/ansible_collections/bettercompute/bcd"
+VENV = "/opt/venv"  # not its own path, which the container would hide if it is below /tmp
 UNITS = {"kernel-modules": {"load": ["slow"]}}
 VARIABLES = {
     "ansible_host": "127.0.0.1",
@@ -51,8 +52,10 @@ LINE = "In progress: Load kernel module slow"
 
 @pytest.fixture(scope="module")
 def container():
-    pythons = {path: path for path in (sys.prefix, sys.base_prefix) if path != "/usr"}
-    with Container(binds={COLLECTION: CHECKOUT, **pythons}, root=root_with("ssh", "openssh-server")) as started:
+    binds = {COLLECTION: CHECKOUT, VENV: sys.prefix}
+    if sys.base_prefix != "/usr":
+        binds[sys.base_prefix] = sys.base_prefix
+    with Container(binds=binds, root=root_with("ssh", "openssh-server")) as started:
         started.write("/usr/local/sbin/modprobe", MODPROBE, mode=0o755)
         started.run(SETUP)
         yield started
@@ -70,7 +73,8 @@ def playbook(host, what, *options):
     if isinstance(what, dict):
         path = "/srv/play.yml"
         host.write(path, json.dumps([{"hosts": "all", "gather_facts": False, "tasks": [what]}]))
-    return [sys.executable, "-m", "ansible", "playbook", "-bi", "node,", "-e", json.dumps(VARIABLES), *options, path]
+    python = f"{VENV}/bin/python"
+    return [python, "-m", "ansible", "playbook", "-bi", "node,", "-e", json.dumps(VARIABLES), *options, path]
 
 
 def run_until_printed(host, command, line, user="admin"):

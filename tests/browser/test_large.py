@@ -5,11 +5,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.browser.conftest import OpenPage, count, fleet, names
 
 SOUGHT = ["s", "sand", "sandbox", "", "alloc", "fra", "refused", "GPU-", ""]
 
 
+@pytest.mark.matrix
 def test_a_thousand_hosts_lay_out_no_more_rows_than_a_hundred(open_page: OpenPage) -> None:
     """Layout is what makes a large table slow to search and to sort."""
     page = open_page(1000)
@@ -25,6 +28,7 @@ def test_a_thousand_hosts_lay_out_no_more_rows_than_a_hundred(open_page: OpenPag
     assert count(page) == "450 of 1000 hosts"
 
 
+@pytest.mark.matrix
 def test_rows_are_rendered_on_scrolling(open_page: OpenPage) -> None:
     page = open_page(1000, "#sort=host&q=sandbox")
     assert len(names(page)) == 100

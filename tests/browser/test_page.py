@@ -75,6 +75,7 @@ BROKEN_WORDS = """() => [...document.querySelectorAll("#matrix thead th")].flatM
 })"""
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("scripts", [True, False])
 @pytest.mark.parametrize("width", [768, 1280])
 def test_no_word_of_the_header_is_broken(open_page: OpenPage, width: int, scripts: bool) -> None:
@@ -135,6 +136,7 @@ def test_a_search_finds_names_messages_and_allocations(open_page: OpenPage) -> N
     assert count(page) == "200 hosts"
 
 
+@pytest.mark.matrix
 def test_filters_combine(open_page: OpenPage) -> None:
     page = open_page(200)
     page.get_by_label("State", exact=True).select_option("failed")
@@ -150,6 +152,7 @@ def test_filters_combine(open_page: OpenPage) -> None:
     assert names(page) == []
 
 
+@pytest.mark.matrix
 def test_every_count_filters_to_the_hosts_that_it_counts(open_page: OpenPage) -> None:
     page = open_page(200)
     for tile in page.locator(".tile:has(button)").all():
@@ -165,6 +168,7 @@ def test_every_count_filters_to_the_hosts_that_it_counts(open_page: OpenPage) ->
     assert count(page) == "30 of 200 hosts"
 
 
+@pytest.mark.matrix
 def test_column_headers_sort_ascending_descending_and_back(open_page: OpenPage) -> None:
     page = open_page(200)
     first = names(page)
@@ -215,6 +219,7 @@ def test_the_keyboard_navigates_the_table_and_opens_a_host(open_page: OpenPage) 
     assert page.get_by_label("Search").input_value() == "a/b"
 
 
+@pytest.mark.matrix
 def test_tab_stops_once_in_the_table(open_page: OpenPage) -> None:
     page = open_page(200)
     page.get_by_role("button", name="k8s-join", exact=True).focus()
@@ -233,6 +238,7 @@ def test_a_cell_opens_its_unit_in_the_panel(open_page: OpenPage) -> None:
     assert "<host name>" not in panel.inner_text()
 
 
+@pytest.mark.matrix
 def test_the_panel_steps_through_the_filtered_hosts(open_page: OpenPage) -> None:
     page = open_page(200, "#state=failed&sort=host")
     page.get_by_role("link", name=FAILED[0], exact=True).first.click()
@@ -245,6 +251,7 @@ def test_the_panel_steps_through_the_filtered_hosts(open_page: OpenPage) -> None
 # -- shareable views
 
 
+@pytest.mark.matrix
 def test_the_url_fragment_stores_the_view(open_page: OpenPage) -> None:
     page = open_page(200)
     page.get_by_label("Pool", exact=True).select_option("sandbox-fra")
@@ -263,6 +270,7 @@ def test_the_url_fragment_stores_the_view(open_page: OpenPage) -> None:
 # -- accessibility
 
 
+@pytest.mark.matrix
 def test_the_page_describes_its_content_to_a_screen_reader(open_page: OpenPage) -> None:
     page = open_page(200, "#sort=host")  # only the first rows are laid out
     grid = page.get_by_role("grid")
@@ -280,6 +288,7 @@ def test_the_page_describes_its_content_to_a_screen_reader(open_page: OpenPage) 
     ]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_all_text_has_enough_contrast(open_page: OpenPage, scheme: str) -> None:
     page = open_page(100, color_scheme=scheme)
@@ -291,6 +300,7 @@ def test_all_text_has_enough_contrast(open_page: OpenPage, scheme: str) -> None:
     assert (ground == "rgb(20, 22, 26)") == (scheme == "dark")
 
 
+@pytest.mark.matrix
 def test_the_colour_scheme_can_be_switched_and_persists(open_page: OpenPage) -> None:
     page = open_page(200, color_scheme="light")
     page.get_by_label("Theme").select_option("dark")
@@ -301,6 +311,7 @@ def test_the_colour_scheme_can_be_switched_and_persists(open_page: OpenPage) -> 
     assert page.evaluate("getComputedStyle(document.body).backgroundColor") != dark
 
 
+@pytest.mark.matrix
 def test_no_width_makes_the_page_scroll_sideways(open_page: OpenPage) -> None:
     page = open_page(100)
 
@@ -317,6 +328,7 @@ def test_no_width_makes_the_page_scroll_sideways(open_page: OpenPage) -> None:
     assert list(too_narrow("html")) == []
 
 
+@pytest.mark.matrix
 def test_a_phone_shows_cards_that_name_the_unconverged_units(open_page: OpenPage) -> None:
     page = open_page(200, f"#q={REBOOT[0]}", width=360)
     row = page.locator("#matrix tbody tr").first
@@ -332,6 +344,7 @@ def test_a_phone_shows_cards_that_name_the_unconverged_units(open_page: OpenPage
 # -- printing, and pages without scripts
 
 
+@pytest.mark.matrix
 def test_a_printout_has_every_row_and_all_host_details(open_page: OpenPage) -> None:
     page = open_page(100, color_scheme="dark")
     page.evaluate("dispatchEvent(new Event('beforeprint'))")
@@ -348,6 +361,7 @@ def test_a_printout_has_every_row_and_all_host_details(open_page: OpenPage) -> N
     assert page.pdf().startswith(b"%PDF")
 
 
+@pytest.mark.matrix
 def test_an_open_host_is_printed_alone(open_page: OpenPage) -> None:
     page = open_page(200, f"#host={ONE}")
     page.evaluate("dispatchEvent(new Event('beforeprint'))")

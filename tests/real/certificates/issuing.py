@@ -32,10 +32,11 @@ SECTIONS = "[acme]\nO = ACME\n[other]\nO = Other\n"
 
 
 class Issuer:
-    """Issues chains in a folder. Keys are reused across chains, because RSA keys are slow to generate."""
+    """Issues chains in a folder. Chains share their keys and equal certificates, which are slow to make."""
 
     def __init__(self, folder):
         self.folder = folder
+        self._issued = {}
 
     def _key(self, level, kind):
         path = self.folder / f"{level}-{kind}.key"
@@ -61,7 +62,10 @@ class Issuer:
             config.write_text("".join(["[this]\n", *lines, SECTIONS]))
             signing = ("-force_pubkey", _public(key), "-CA", files[0], "-CAkey", issuer) if files else ("-key", key)
             request = ("x509", "-new", "-subj", subject, "-days", "30", "-extfile", config, "-extensions", "this")
-            run(OPENSSL, *request, *signing, *options, "-out", file)
+            inputs = (key, subject, *options, *lines, *(above.read_text() for above in files))
+            if inputs not in self._issued:
+                self._issued[inputs] = run(OPENSSL, *request, *signing, *options)
+            file.write_text(self._issued[inputs])
             if edit:
                 edits.append((file, *map(bytes.fromhex, edit), issuer))
             files.insert(0, file)

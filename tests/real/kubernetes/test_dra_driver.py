@@ -218,6 +218,7 @@ def test_a_container_that_restarted_while_cdi_was_off_is_named_until_it_has_its_
     wait_until(lambda: not reported(), "the condition to end")
 
 
+@pytest.mark.matrix
 def test_maintenance_sees_the_published_devices_as_usable(worker):
     probed = worker.task("_maintenance", request="probe", arguments={"health": True})
     assert probed["ansible_facts"]["bcd"]["unusable"] == {}

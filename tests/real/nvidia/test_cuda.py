@@ -135,6 +135,7 @@ def test_nvidia_s_stub_library_is_recognized_and_has_every_function(toolkit, tmp
     assert all(f"\0{call}\0".encode() in Path(stub).read_bytes() for call in CALLS)
 
 
+@pytest.mark.matrix
 def test_the_process_runs_from_the_program_and_from_the_module(library, tmp_path):
     names = ("program", "module")
     variables = {"module": {"bcd_program_pass": False}}

@@ -137,6 +137,7 @@ def test_install_downgrade_lock_and_unlock(subject):
     assert subject.installed() == {package: (NEWER, False), dependency: (NEWER, False)}
 
 
+@pytest.mark.matrix
 @subjects("el9")
 def test_stream_switch_needs_a_reset_and_flavour_change_needs_erasing(subject):
     def enabled():
@@ -155,6 +156,7 @@ def test_stream_switch_needs_a_reset_and_flavour_change_needs_erasing(subject):
     assert list(subject.installed(*KMODS.values())) == [KMODS["dkms"]]
 
 
+@pytest.mark.matrix
 @subjects("el9", "fedora")
 def test_swap_and_query_by_capability(subject):
     subject.check(subject.tool.install((Wanted(TOOLKIT),), ()))

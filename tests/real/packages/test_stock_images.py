@@ -88,7 +88,10 @@ def assert_waits_for_reboot(host, outcome, kernel):
     assert (host.kernels()[-1], kernel in host.modules) == (kernel, True)
 
 
-@pytest.mark.parametrize("name", ["ubuntu", "rocky", pytest.param("amazon", marks=pytest.mark.matrix)])
+@pytest.mark.parametrize(
+    "name",
+    ["ubuntu", pytest.param("rocky", marks=pytest.mark.matrix), pytest.param("amazon", marks=pytest.mark.matrix)],
+)
 def test_the_example_converges_on_the_running_kernel(stock, name):
     host = stock(name)
     assert_example_converges(host, example(name), NEWER)
@@ -97,6 +100,7 @@ def test_the_example_converges_on_the_running_kernel(stock, name):
     assert_boots_a_new_kernel(host, NEWER)
 
 
+@pytest.mark.matrix
 def test_the_example_on_debian_shows_the_kernel_that_its_headers_bring(stock):
     host, (old, new) = stock("debian"), DEBIAN_KERNELS
     result = assert_example_converges(host, example("debian"), LATE_595)

@@ -149,6 +149,7 @@ def start_error(node):
     return node.run("journalctl --sync; journalctl -u slurmd | grep 'Run slurm_gres' | tail -1").stdout
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("version", VERSIONS)
 def test_jobs_get_the_gpus_that_no_hold_has(version):
     with Cluster("node1", version=version, settings=SETTINGS) as cluster:

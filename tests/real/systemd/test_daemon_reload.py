@@ -94,6 +94,7 @@ def test_exactly_the_containers_that_were_given_a_gpu_are_tenants(host, scopes):
     assert host.run("python3", "-c", TENANTS).stdout.split() == expected
 
 
+@pytest.mark.matrix
 def test_the_device_plugin_is_installed_but_not_changed(host, root, scopes):
     run = install_plugin(root, "bcd.dev/gpu", "bcd.dev/gpu", "example.com/new")
     checks = [task["status"] for task in run.tasks if "can take effect" in task["task"]]
@@ -102,6 +103,7 @@ def test_the_device_plugin_is_installed_but_not_changed(host, root, scopes):
     assert has_gpu(host, "hook")
 
 
+@pytest.mark.matrix
 def test_settings_that_an_interrupted_run_wrote_fail_until_they_can_take_effect(host, root, scopes):
     host.run(f"sed -i 's|=bcd.dev/gpu |=example.com/new |' /etc/systemd/system/{PLUGIN}")
     run = install_plugin(root, "example.com/new")
@@ -114,6 +116,7 @@ def test_exactly_the_containers_that_a_reload_cuts_off_are_found(host, scopes):
     assert (has_gpu(host, "cdi"), has_gpu(host, "hook")) == (True, False)
 
 
+@pytest.mark.matrix
 def test_the_device_plugin_is_restarted_once_although_that_reload_hid_the_change(host, root, scopes):
     assert unit_property(host, PLUGIN, "NeedDaemonReload") == "no"
     run = install_plugin(root, "example.com/new", "example.com/new")
@@ -121,6 +124,7 @@ def test_the_device_plugin_is_restarted_once_although_that_reload_hid_the_change
     assert "=example.com/new" in host.run(f"cat /proc/{unit_property(host, PLUGIN, 'MainPID')}/cmdline").stdout
 
 
+@pytest.mark.matrix
 def test_the_reload_follows_once_the_container_has_ended(host, root, scopes):
     host.run(f"podman rm --force --time=0 hook; touch /etc/systemd/system/{SERVICE}")
     assert unit_property(host, SERVICE, "NeedDaemonReload") == "yes"

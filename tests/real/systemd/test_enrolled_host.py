@@ -130,6 +130,7 @@ def test_the_doctor_finds_no_problem(host, bcd):
     assert run.rc == 0, run.messages
 
 
+@pytest.mark.matrix
 def test_the_memlock_warning_follows_the_running_containerd(host, bcd):
     """A container without CAP_SYS_RESOURCE gets its own hard limit for "infinity". tests/lab has the real one."""
 

@@ -196,6 +196,7 @@ class BadUpdate(Fault):
     def repair(self, host):
         host.machine.cards[0].cuda = ""
         host.apt.set_up([[f"{PACKAGE}={release_of(0).version}"]])
+        host.power_off()  # without a scheduler, it may have got a job meanwhile
         host.boot()
 
 

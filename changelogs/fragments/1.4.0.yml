@@ -23,6 +23,7 @@ minor_changes:
     branch.
   - The playbooks ``doctor`` and ``verify`` warn of the toolkit's ``no-cgroups = true``.
   - The example ``docs/examples/gpu_server.yml`` sets up a whole server, with Docker, the CUDA toolkit and DCGM.
+  - A converged run imports less, and the controller remembers the program's digest in ``~/.ansible/bcd``.
 breaking_changes:
   - >-
     **If a control plane sends complete specs, through AWX or as files**, set ``bcd_node_spec_complete: true`` in the

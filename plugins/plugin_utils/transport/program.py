@@ -72,9 +72,9 @@ def program(sources: str = SOURCES) -> Program:
 def program_digest(cache: Path, sources: str = SOURCES) -> str:
     """Return the program's `sha256`, which is all that a converged host needs.
 
-    The directory `cache` remembers it for each copy of the collection, until a source file changes.
+    The directory `cache` remembers the last one, until a source file or its path changes.
     """
-    record = cache / f"program-{hashlib.sha256(os.fsencode(sources)).hexdigest()[:16]}"
+    record = cache / "program-digest"
     fingerprint = _fingerprint([__file__, *_python_files(sources)])
     with suppress(OSError, ValueError):
         recorded, digest = record.read_text("ascii").split()

@@ -62,3 +62,12 @@ def test_a_truncated_record_is_ignored(source, tmp_path, length):
 def test_the_cache_is_optional(source, tmp_path):
     (tmp_path / "cache").touch()
     assert remembered(source) == built(source)
+
+
+def test_another_copy_of_the_collection_replaces_the_record(source, tmp_path):
+    other = tmp_path / "copy" / "engine" / "plan.py"
+    other.parent.mkdir(parents=True)
+    other.write_text("a = 2")
+    for path in (source, other, source):
+        assert remembered(path) == built(path)
+    assert len(list((tmp_path / "cache").iterdir())) == 1

@@ -94,8 +94,9 @@ def _wait(host: Host, record: PatchRecord, drain: KeptDrain | None, watch: patch
         if lease := read_lease(host):
             return Wait(code=IN_PROGRESS, message=f"A run is working on the host ({lease.holder}).", request=None)
         return Wait(code=UNFINISHED, message="The patch or its reboot failed or was interrupted.", request=None)
-    if drain and watch.code != TAKEN_OUT:
+    code = "" if watch.request in record.finished else watch.code
+    if drain and code != TAKEN_OUT:
         return Wait(code=KEPT_DRAIN, message=drain.describe(), request=None)
-    if watch.code and watch.request not in record.finished:
-        return Wait(code=watch.code, message=watch.message, request=watch.request or None)
+    if code:
+        return Wait(code=code, message=watch.message, request=watch.request or None)
     return None

@@ -134,3 +134,8 @@ def test_a_hosts_text_and_dates_cannot_break_the_output():
     result["patch"].update(finished_at=2**63, overdue_at=-(2**63))
     assert all(line.isprintable() for line in patching_lines(report(result)))
     assert "<img" not in render_page(report(result))
+
+
+def test_the_takeover_of_a_finished_request_hides_no_later_drain():
+    document = report(host(finished("2026-11"), watch(code="TakenOutByOthers", message="Firmware."), drain()))
+    assert document["hosts"]["gpu-01"]["patch"]["wait"]["code"] == "KeptDrain"

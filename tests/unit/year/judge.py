@@ -99,7 +99,7 @@ class Judge:
         return any(fault.fails_runs and fault.hosts for fault in self.pool.active_faults)
 
     def _awaits_window_for_retest(self):
-        """Only a test shows bcd that a host was repaired, so the pool stays stopped until its window allows one."""
+        """Return whether a repaired host may still wait for its window. Only a test shows bcd the repair."""
         if "bcd_reboot_window" not in self.pool.recipe:
             return False
         updates = [fault for fault in self.pool.faults if isinstance(fault, BadUpdate)]

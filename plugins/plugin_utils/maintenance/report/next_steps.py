@@ -55,10 +55,15 @@ class NextSteps:
         steps = [self._begin()] if is_preview else self._continue()
         steps += self._other_needs()
         if not steps:
-            status = repeat_with_playbook(self.argv, self.playbook, "status")
-            steps.append(f"nothing is left to do. To check the fleet, run {status}")
+            steps.append(self._finished())
         alternatives = [] if is_preview else self._alternatives()
         return [f"Next: {steps[0]}", *(f"Then: {step}" for step in steps[1:]), *alternatives]
+
+    def _finished(self) -> str:
+        status = repeat_with_playbook(self.argv, self.playbook, "status")
+        if self.tally.briefing.is_limited:
+            return f"nothing is left to do on these hosts, but the run left others out. To check these, run {status}"
+        return f"nothing is left to do. To check the fleet, run {status}"
 
     def _settings_of(self, host: str) -> tuple[str, ...]:
         return tuple(self.blockers[host].remedy.settings) if host in self.blockers else ()

@@ -27,6 +27,7 @@ class Briefing(NamedTuple):
     overdue: Mapping[str, str] = {}  # host -> why, before this run
     left_to_do: Sequence[str] = ()  # the hosts outside the run that still lack its rollout or its request
     other_drains: Sequence[str] = ()  # the hosts that are kept drained for another playbook or request
+    is_limited: bool = False  # its pools have hosts outside the run
     is_retry: bool = False
     has_patch: bool = False
     has_dry_run_variable: bool = False

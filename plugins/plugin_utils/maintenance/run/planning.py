@@ -142,6 +142,7 @@ def _briefing(plan: Plan, entries: list[Entry], overdue: Mapping[str, str]) -> B
         overdue=overdue,
         left_to_do=_left_to_do(plan.playbook, own),
         other_drains=[entry.member.host for entry in own if entry.has_other_drain],
+        is_limited=len(targets) < len(entries),
         is_retry=any(ChangeOptions(entry.options).retry for entry in entries),
         has_patch=any(entry.request.has_patch for entry in entries),
         has_dry_run_variable=_has_dry_run_variable(entries),

@@ -107,6 +107,12 @@ def test_a_dry_run_with_nothing_to_do_does_not_offer_to_begin(tmp_path):
     assert "nothing is left to do" in next_lines(tmp_path, section={}, dry_run=True)[0]
 
 
+def test_a_run_on_one_rack_does_not_call_the_fleet_finished(tmp_path):
+    fleet = Fleet(tmp_path, 2)
+    assert "but the run left others out" in fleet.run(limit=["a0"]).text
+    assert "nothing is left to do. To check the fleet" in fleet.run().text
+
+
 def test_without_a_command_line_none_is_made_up(tmp_path):
     assert (
         "run the same command again, adding -e bcd_rollout_retry=true" in Fleet(tmp_path, 1, bad_driver=NEW).run().text

@@ -4,7 +4,7 @@
 ---
 namespace: bettercompute
 name: bcd
-version: 1.3.0
+version: 1.4.0
 readme: README.md
 authors:
   - bettercompute

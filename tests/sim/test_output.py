@@ -12,7 +12,7 @@ import pytest
 
 from tests.shown_output import excerpt
 from tests.sim import controller
-from tests.sim.few_hosts import ISOLATED, SYSCTL, build
+from tests.sim.few_hosts import ISOLATED, SYSCTL, build, state_of
 
 STOCK = {"ANSIBLE_CALLBACK_RESULT_FORMAT": "json"}
 TABLE = {"ANSIBLE_CALLBACKS_ENABLED": "bettercompute.bcd.pass_report"}
@@ -24,11 +24,15 @@ def flat(played):
     return " ".join((played.out + played.err).split())
 
 
-def test_plan_prints_each_distinct_plan_once(tmp_path):
-    hosts = build(tmp_path, {"a": {**SYSCTL, **ISOLATED}, "b": {**SYSCTL, **ISOLATED}, "c": SYSCTL, "idle": {}})
+def test_plan_prints_each_distinct_plan_once_writes_the_report_and_changes_nothing(tmp_path):
+    sections = {"a": {**SYSCTL, **ISOLATED}, "b": {**SYSCTL, **ISOLATED}, "c": SYSCTL, "idle": {}}
+    hosts = build(tmp_path, sections)
     hosts.host("c").write("/etc/sysctl.d/90-bcd.conf", "vm.swappiness = 30\n")
+    before = [state_of(hosts.host(name)) for name in sections]
     played = hosts.play("plan", variables=STOCK)
     assert played.rc == 0, played.out
+    assert [state_of(hosts.host(name)) for name in sections] == before
+
     lines = [line.strip() for line in excerpt(played.out, "^a-01: ", "^ok: ").splitlines()]
     assert [line for line in lines if line.endswith("would:")] == ["a-01, b-01 would:", "c-01 would:"]
     assert lines[lines.index("c-01 would:") + 1 : -1] == [
@@ -40,6 +44,15 @@ def test_plan_prints_each_distinct_plan_once(tmp_path):
     ]
     assert played.out.count("isolcpus=") == played.out.count("reboot the node") == 1
     assert not [line for line in lines if line.startswith("/var/lib/bcd-hostconfig")]
+
+    reported = hosts.report()["hosts"]
+    assert reported["idle-01"]["state"] == "converged"
+    assert reported["a-01"]["drift"] == ["sysctl", "cpu"]
+    diffs = {diff["after_header"]: (diff["before"], diff["after"]) for diff in reported["c-01"]["units"][0]["diff"]}
+    assert diffs["/proc/sys/vm/swappiness"] == ("60\n", "10\n")
+    page = tmp_path / "bcd-report/fleet.html"
+    assert str(page) in played.out
+    assert "idle-01" in page.read_text(encoding="utf-8")
 
 
 @pytest.fixture

@@ -8,32 +8,16 @@ from __future__ import annotations
 import json
 import re
 import stat
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from tests.sim import controller
-from tests.sim.few_hosts import SYSCTL, Fleet, build, put_down, state_of
+from tests.sim.few_hosts import SYSCTL, build, put_down
 
 newest_core = pytest.mark.newest_core
-MODULES = {"kernel-modules": {"load": ["br_netfilter"]}}
 TABLE = {"ANSIBLE_CALLBACKS_ENABLED": "bettercompute.bcd.pass_report"}
 REFUSED = {"sysctl": {"kernel.core_pattern": "|/tmp/x"}}
-
-
-Maker = Callable[..., Fleet]
-
-
-@pytest.fixture
-def make(tmp_path: Path) -> Maker:
-    """Makes a fleet of one host a name, with the section of each."""
-
-    def make_fleet(**sections: Any) -> Fleet:
-        return build(tmp_path / "fleet", sections)
-
-    return make_fleet
 
 
 # -- the pass report
@@ -93,26 +77,6 @@ def test_the_json_report_is_private_and_matches_the_table(reported):
 # -- plan
 
 
-def test_plan_reports_the_fleet_and_changes_nothing(make: Maker) -> None:
-    hosts = make(drifted={**MODULES, **SYSCTL}, converged=SYSCTL)
-    assert hosts.play("converge", "-e", "bcd_hosts=converged").rc == 0
-    before = [state_of(hosts.host(name)) for name in ("drifted", "converged")]
-    played = hosts.play("plan")
-    assert played.rc == 0, played.out
-    assert [state_of(hosts.host(name)) for name in ("drifted", "converged")] == before
-    document = hosts.report()
-    assert (document["kind"], document["version"], document["source"]) == ("FleetReport", 2, "plan")
-    assert document["hosts"]["converged-01"]["state"] == "converged"
-    assert document["hosts"]["drifted-01"]["drift"] == ["kernel-modules", "sysctl"]
-    entry = {each["after_header"]: each for each in document["hosts"]["drifted-01"]["units"][1]["diff"]}
-    assert (entry["/proc/sys/vm/swappiness"]["before"], entry["/proc/sys/vm/swappiness"]["after"]) == ("60\n", "10\n")
-    page = (hosts.scratch / "bcd-report" / "fleet.html").read_text(encoding="utf-8")
-    assert page.startswith("<!DOCTYPE html>")
-    assert "drifted-01" in page
-    assert str(hosts.scratch / "bcd-report" / "fleet.html") in played.out
-    assert "sysctl: Set vm.swappiness to 10 (now: 60)" in played.out
-
-
 @pytest.fixture(scope="module")
 def planned(tmp_path_factory):
     """Plan a host for each outcome, in check mode. Return the output and the hosts of the report."""
@@ -162,8 +126,8 @@ def test_a_plan_shows_its_steps(planned):
 
 @pytest.mark.matrix
 @newest_core
-def test_plan_reports_a_fleet_with_no_reachable_host(make: Maker) -> None:
-    hosts = make(gone=SYSCTL)
+def test_plan_reports_a_fleet_with_no_reachable_host(tmp_path: Path) -> None:
+    hosts = build(tmp_path, {"gone": SYSCTL})
     put_down(hosts.host("gone"))
     assert hosts.play("plan").rc != 0
     assert hosts.report()["summary"] == {

@@ -34,5 +34,3 @@ def test_a_gpu_with_an_xid_is_reset_once_its_slurm_node_is_empty(tmp_path):
         [call for call in hosts.host(name).calls("nvidia-smi") if {"-r", "--gpu-reset"} & {*call}] for name in names
     ]
     assert list(map(len, resets)) == [1, 0]
-    again = hosts.play("reset", "--limit", "sick")
-    assert (again.rc, "No reset is needed on the host." in again.out) == (0, True), again.out

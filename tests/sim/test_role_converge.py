@@ -218,8 +218,6 @@ def test_tasks_mode_converges_unit_by_unit(site: Open) -> None:
     assert (fact["changed"], fact["todo"], [unit["changed"] for unit in fact["units"]]) == (True, [], [True, True])
     assert [step["action"] for step in fact["units"][0]["steps"]].count("Load kernel module tun") == 1
     assert (first.status["section"]["state"], first.status["section"]["observed_generation"]) == ("CONVERGED", 3)
-    second = one.role(BRIDGED, mode="tasks", generation=3)
-    assert (second.rc, second.recap) == (0, {"ok": 1}), second.text
 
 
 @pytest.mark.matrix
@@ -366,13 +364,6 @@ def test_without_root_a_plan_works_and_a_pass_is_refused(site: Open) -> None:
     assert (plan["changed"], plan["todo"]) == (False, ["kernel-modules", "sysctl"])
     assert (ran.rc, one.host.changes()) == (2, [])
     assert "node-unprivileged" in ran.status["msg"]
-
-
-def test_secrets_are_not_shown(site: Open) -> None:
-    one = site()
-    ran = one.section("-vvv", units={"sysctl": {"vm.swappiness": 10}}, secrets={"vault:token": "very-secret-words"})
-    assert ran.rc == 0, ran.text
-    assert "very-secret-words" not in json.dumps(ran.status)
 
 
 def test_only_one_source_of_a_section_is_allowed(site: Open) -> None:

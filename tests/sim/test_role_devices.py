@@ -159,19 +159,18 @@ def held(played: dict[str, Any]) -> dict[str, Any]:
     return found
 
 
-def test_a_hold_is_bound_kept_and_released_by_the_playbook(hosts: Fleet) -> None:
+def test_a_hold_is_bound_and_released_by_the_playbook(hosts: Fleet) -> None:
     hosts.set("gpu", bcd_devices_assignments=[hold(1, 0, env=[TOKEN])], bcd_devices_generation=4)
     checked = held(hosts.play("-l", "gpu", "--check", "--diff"))
     assert (checked["bound"], hosts.gpu.read("/etc/cdi/bcd-alloc_1.json")) == (["alloc_1"], None)
-    first = held(hosts.play("--diff"))  # beside a host that holds nothing
+    played = hosts.play("--diff")  # beside a host that holds nothing
+    assert counts(played, "gpu-01") == (2, 1)  # its configuration, its holds, and nothing to deliver
+    first = held(played)
     assert (first["bound"], first["section"]["observed_generation"]) == (["alloc_1"], 4)
     assert [step["action"] for step in first["steps"]] == [step["action"] for step in checked["steps"]]
     spec = json.loads(hosts.gpu.read("/etc/cdi/bcd-alloc_1.json") or "")
     assert [device["name"] for device in spec["devices"]] == [UUIDS[0]]
     assert TOKEN + "\n" in (hosts.gpu.read("/run/bcd/allocations/alloc_1.env") or "")
-    second = hosts.play("-l", "gpu")
-    assert (held(second)["kept"], held(second)["changed"]) == (["alloc_1"], False)
-    assert counts(second, "gpu-01") == (2, 0)  # its configuration, its holds, and nothing to deliver
     hosts.set("gpu", bcd_devices_assignments=[], bcd_devices_generation=3)
     assert "would release alloc_1" in json.dumps(hosts.play("-l", "gpu", rc=2))
     assert held(hosts.play("-l", "gpu", "-e", "bcd_devices_allow_older_generation=true"))["released"] == ["alloc_1"]

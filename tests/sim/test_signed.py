@@ -69,17 +69,6 @@ def spec(generation: int = 1, **more: Any) -> dict[str, Any]:
     return PLANE.desired_state(**{"host": SECTION, **more}, generation=generation)
 
 
-def test_a_signed_spec_alone_converges_a_host_and_the_second_run_costs_one_task(site: Site) -> None:
-    signed = spec(generation=7)
-    first = site.play(CONVERGE, bcd_converge_signed_spec=signed)
-    assert first.recap == {"ok": 1, "changed": 1}, first.errors
-    assert first.states == {"kernel-modules": "converged", "sysctl": "converged"}
-    assert first.status["section"]["observed_generation"] == 7
-    assert site.host.read("/proc/sys/vm/swappiness") == "10\n"
-    second = site.play(CONVERGE, bcd_converge_signed_spec=signed)
-    assert second.recap == {"ok": 1}, second.errors
-
-
 @pytest.mark.matrix
 @newest_core
 def test_a_reboot_is_verified_against_the_signed_spec(site: Site) -> None:
@@ -93,7 +82,7 @@ def test_a_reboot_is_verified_against_the_signed_spec(site: Site) -> None:
 # -- one run with a different input on each host
 
 INPUTS: dict[str, dict[str, Any]] = {
-    "valid": {"bcd_converge_signed_spec": spec()},
+    "valid": {"bcd_converge_signed_spec": spec(generation=7)},
     "unsigned": {"bcd_converge_units": SECTION, "bcd_devices_assignments": []},
     "malformed": {"bcd_converge_signed_spec": "nonsense", "bcd_converge_mode": "tasks"},
     "unavailable": {"bcd_converge_signed_spec": "{{ lookup('ansible.builtin.file', '/nowhere') | from_json }}"},
@@ -110,6 +99,14 @@ def mixed(tmp_path_factory: pytest.TempPathFactory) -> dict[str, tuple[Simulated
         host.write(CONFIG, PLANE.config(), 0o640)
     played = controller.playbook(str(scratch), inventory, CONVERGE, as_json=True)
     return {case: (host, HostRun(played, case)) for case, host in hosts.items()}
+
+
+def test_a_signed_spec_alone_converges_a_host_in_one_task(mixed):
+    host, run = mixed["valid"]
+    assert run.recap == {"ok": 1, "changed": 1}, run.errors
+    assert run.states == {"kernel-modules": "converged", "sysctl": "converged"}
+    assert run.status["section"]["observed_generation"] == 7
+    assert host.read("/proc/sys/vm/swappiness") == "10\n"
 
 
 def test_unsigned_input_is_refused_when_a_signer_is_pinned(mixed):

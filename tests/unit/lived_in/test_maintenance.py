@@ -119,7 +119,9 @@ def test_reset(host, site):
     before = host.site_state()
     xid(host, 0, 119)
     assert_done(attempt(host, partial(site.run, "reset"), *reset_settings_for(host)))
-    assert "nothing is left to do" in site.run("reset").text
+    again = site.run("reset")
+    assert "No reset is needed on the host." in again.printed
+    assert "nothing is left to do" in again.text
     assert_works(site, before)
 
 

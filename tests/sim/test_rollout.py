@@ -84,14 +84,14 @@ def test_check_mode_and_failed_prechecks_touch_no_host(tmp_path, seed):
     assert (played.rc, stats(played)["waves"]) == (0, [["gpu-01"]])
     slurm.install(pool.hosts["gpu-02"].tree, "gpu-02", up=False)
     with pool.hosts["gpu-01"].gpus() as gpus:
-        gpus.loaded = "580.65.06"  # no repository has it
+        gpus.loaded = "575.57.08"  # no repository has its branch
     before = [state_of(host) for host in pool.hosts.values()]
     soak = "{{ 'soon' if inventory_hostname == 'gpu-03' else 0 }}"
     played = pool.roll_out(GOOD, bcd_rollout_rollback=True, bcd_rollout_soak=soak)
     assert played.rc != 0
     assert "gpu-03: Invalid bcd_rollout_soak" in errors(played)
     assert "gpu-02: Cannot query the host's Slurm node: Cannot reach slurmctld" in errors(played)
-    assert "gpu-01: No package source offers driver 580.65.06 (open)" in errors(played)
+    assert "gpu-01: No package source offers driver 575.57.08 (open)" in errors(played)
     assert [state_of(host) for host in pool.hosts.values()] == before
     assert [pool.state(name, "asked")["units"]["nvidia-driver"] for name in pool.names] == [{"branch": "580"}] * 3
     assert pool.out_of_service() == [set()]

@@ -34,7 +34,7 @@ QUICK_PLAYBOOK_TESTS = $(shell grep -l mark.quick tests/sim/test_*.py)
 CLUSTER_TESTS := tests/real/kubernetes tests/real/slurm
 OLDEST := $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready
 REAL_SUBJECTS := $(patsubst tests/real/%/,%,$(sort $(dir $(wildcard tests/real/*/test_*.py))))
-ALL_SUBJECTS := unit sim compat oldest-core oldest-python portable sanity $(REAL_SUBJECTS) browser lab
+ALL_SUBJECTS := unit sim compat oldest-core oldest-python portable sanity galaxy $(REAL_SUBJECTS) browser lab
 SUBJECTS ?= $(ALL_SUBJECTS)
 # The tests that CI repeats on the oldest versions. `make test-matrix` runs the others too.
 OLDEST_CORE_TESTS := oldest_core
@@ -113,17 +113,17 @@ test: timed-check  ## Run check, mypy, a sample of the unit tests and a playbook
 	@$(MAKE) --no-print-directory --jobs $(JOBS) $(call timed,quick types)
 
 .PHONY: test-package
-test-package: venv  ## Check what is shipped: ansible-lint, sanity tests, the documentation and Galaxy's importer
-	@$(MAKE) $(TOGETHER) $(call timed,sanity lint-workflow lint-docs lint-ansible galaxy-import docs)
+test-package: venv  ## Check what is shipped: ansible-lint, sanity tests, the documentation and the tarball
+	@$(MAKE) $(TOGETHER) $(call timed,sanity lint-ansible build lint-docs lint-workflow)
 
 .PHONY: test-slow
-test-slow: venv $(OLDEST)  ## As root: run the other unit and playbook tests, upgrades, ansible-core 2.16 and Python 3.9
+test-slow: venv  ## As root: run the other unit and playbook tests, upgrades, ansible-core 2.16 and Python 3.9
 	@$(MAKE) $(TOGETHER) $(call timed,remainder oldest-python oldest-core portable)
 
-# The lab and the real programs often wait, so another part always runs beside them.
+# The lab and the clusters often wait, so they run together. The last part can use the cores alone.
 .PHONY: test-real
 test-real: venv $(OLDEST)  ## As root: test with real Docker, Kubernetes, systemd, nvidia-smi, package managers, a browser and a kernel
-	@$(MAKE) $(TOGETHER) $(call timed,real lab clusters)
+	@$(MAKE) $(TOGETHER) $(call timed,lab clusters real)
 
 .PHONY: test-matrix
 test-matrix: venv  ## As root: run every version, distribution and variant, or only those of SUBJECTS="docker slurm"
@@ -229,7 +229,10 @@ matrix-portable: demo venv
 
 matrix-sanity: venv
 	@$(RUN) tests.tools.run_sanity --python 3.9 --test import --exclude tests/ --exclude extensions/
-	@$(RUN) tests.tools.run_sanity --test pylint --exclude tests/ --exclude extensions/
+	@$(RUN) tests.tools.run_sanity --python default --test import --exclude tests/ --exclude extensions/ --exclude plugins/module_utils/
+	@$(RUN) tests.tools.run_sanity --test pylint --test pep8 --exclude tests/ --exclude extensions/
+
+matrix-galaxy: galaxy-import docs ;
 
 matrix-%:
 	@echo "Unknown subject '$*': use one of $(ALL_SUBJECTS)." >&2; exit 64
@@ -317,7 +320,7 @@ $(IMPORTER)/.ready: $(REQUIREMENTS)/importer.txt
 
 # The importer exits with 0 after a warning, and Galaxy shows warnings to users. `make lint-ansible` runs its lint profile.
 .PHONY: galaxy-import
-galaxy-import: build $(IMPORTER)/.ready  ## Part of test-package: run Galaxy's importer on the tarball
+galaxy-import: build $(IMPORTER)/.ready  ## Run Galaxy's importer on the tarball
 	@cd $(IMPORTER); env -u ANSIBLE_COLLECTIONS_PATH HOME="$$PWD" PATH="$$PWD/bin:$$PATH" \
 	  GALAXY_IMPORTER_RUN_ANSIBLE_LINT=false python -m galaxy_importer.main ../dist/*.tar.gz \
 	  > import.log 2>&1 < /dev/null || { cat import.log; exit 1; }

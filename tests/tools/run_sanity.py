@@ -108,11 +108,10 @@ def main(argv: list[str]) -> int:
     if argv:
         return sanity(argv)
     # The tests are not shipped, and ruff checks them. test_imports.py imports module_utils, on the oldest Python too.
-    # pylint takes minutes and mostly repeats ruff and mypy, so `make test-matrix` runs it.
+    # pylint, pep8 and import take minutes and mostly repeat those checks and mypy, so `make test-matrix` runs them.
     shipped = ["--exclude", "tests/", "--exclude", "extensions/"]
     runs = (
-        ["--python", AnyPython.version, "--skip-test", "import", "--skip-test", "pylint"],
-        ["--python", AnyPython.version, "--test", "import", "--exclude", "plugins/module_utils/"],
+        ["--python", AnyPython.version, "--skip-test", "import", "--skip-test", "pylint", "--skip-test", "pep8"],
         ["--python", KNOWN[0], "--test", "compile"],
     )
     return max(sanity([*words, *shipped]) for words in runs)

@@ -9,8 +9,12 @@ import json
 
 import pytest
 
-from tests.compat.hosts import GPU0, cluster_for, read_files
+from tests.compat.hosts import GPU0, NAMES_RELEASE, cluster_for, read_files
 from tests.compat.versions import CHECKOUT, RELEASES, Version, extract_release, simulated
+
+
+def files_of(tree):
+    return {path: "exists" if path in NAMES_RELEASE else digest for path, digest in read_files(tree).items()}
 
 
 @pytest.mark.matrix
@@ -27,7 +31,7 @@ def test_the_switch_protects_its_units_and_holds(current, tmp_path):
             (tmp_path / f"{name}.json").write_text(json.dumps(spec))
             variables["bcd_node_spec_dir"] = str(tmp_path)
         version.play("converge", simulated(trees, dict.fromkeys(hosts, variables)))
-        return [read_files(trees / name) for name in hosts]
+        return [files_of(trees / name) for name in hosts]
 
     with cluster_for(release, tmp_path / "cluster", trees / "worker-01") as joining:
         hold = {"allocation_id": "job", "binding": "BINDING_HOLD", "devices": [{"id": GPU0}]}

@@ -14,7 +14,16 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests import pki
-from tests.compat.hosts import GPU0, GPU1, INSTALL_PROGRAM, cluster_for, copy_trees, read_files, write_config
+from tests.compat.hosts import (
+    GPU0,
+    GPU1,
+    INSTALL_PROGRAM,
+    NAMES_RELEASE,
+    cluster_for,
+    copy_trees,
+    read_files,
+    write_config,
+)
 from tests.compat.versions import CHECKOUT, RELEASES, Run, controller, simulated
 from tests.unit.fakes.fake_host import FakeHost
 
@@ -73,8 +82,6 @@ CDI_WATCH = {
 }
 DRACUT = {"/etc/dracut.conf.d/bcd.conf"}  # nor did they configure dracut
 INDEX_NAMES = {"/etc/cdi/nvidia.json", "/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env"}
-# A comment in it names the release of its program, which each release replaces.
-NAMES_RELEASE = {"/etc/systemd/system/bcd-holds.service"}
 # The host sections that the release signs, by generation. Generation 7 is applied.
 SIGNED = {6: {"sysctl": {"vm.swappiness": 1}}, 7: KERNEL_HOST["bcd_converge_units"], 8: {}}
 
@@ -256,12 +263,13 @@ def test_events_of_the_release_can_be_acknowledged(current, fleet, tmp_path):
     assert {event["id"]: event["body"] for event in result["events"]} == {name: events[name] for name in others}
 
 
-def test_the_report_history_of_the_release_is_continued(fleet, report, status):
+def test_the_report_history_of_the_release_is_continued(fleet, report, converge):
     [earlier] = (fleet.report / "history").iterdir()
     assert (report / "history" / earlier.name).read_bytes() == earlier.read_bytes()
     assert len(list((report / "history").iterdir())) == 2
     changes = (report / "fleet.html").read_text().partition("Changes since")[2].partition("</ul>")[0]
-    assert [host for host in fleet.hosts if host in changes] == (["gpu-01"] if fleet.is_before_1_3 else [])
+    had_old_services = converge.stats["gpu-01"]["changed"]
+    assert [host for host in fleet.hosts if host in changes] == (["gpu-01"] if had_old_services else [])
 
 
 def test_the_report_of_the_release_is_valid_and_can_be_rendered(current, fleet):

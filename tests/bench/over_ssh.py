@@ -62,32 +62,43 @@ HOLD = {"allocation_id": "job_1", "binding": "BINDING_HOLD", "devices": [{"id": 
 
 
 def measure(rounds):
-    """Return the figures. The runs happen in new namespaces, which end with everything in them."""
+    """Yield the figures. The runs happen in new namespaces, which end with everything in them."""
     progress("Setting up a Debian host with sshd")
     install.system_packages("openssh-client", "iproute2")
     root = install.debian_root("bench-host", "bookworm", ["openssh-server", "sudo", "python3"])
     with tempfile.TemporaryDirectory(prefix="bcd-bench-") as scratch:
         unshare = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
         inside = [sys.executable, "-m", __name__, str(root), scratch, str(rounds)]
-        cost = json.loads(subprocess.check_output([*unshare, *inside]))
+        with subprocess.Popen([*unshare, *inside], stdout=subprocess.PIPE) as runs:
+            for line in runs.stdout:
+                yield Figure(*json.loads(line))
+        if runs.returncode:
+            raise subprocess.CalledProcessError(runs.returncode, runs.args)
 
-    def over_empty(case):
-        return cost[case]["wall"] - cost["empty"]["wall"]
 
+def _short_figures(cost):
     return [
         Figure("converged host over ssh and sudo, × ping, with pipelining", _ratio(cost, "role", "ping"), at_most=1.05),
         Figure("the same without pipelining", _ratio(cost, "role, copied", "ping, copied"), at_most=1.05),
         Figure("one bind from a NodeSpec, × ping, with pipelining", _ratio(cost, "bind", "ping"), at_most=1.3),
         Figure("kB on the wire for a converged host", max(cost["role"]["kB"], cost["role, copied"]["kB"]), at_most=30),
-        Figure("the same as an ordinary module, × ping, with pipelining", _ratio(cost, "module", "ping")),
         Figure("ping with pipelining, seconds", cost["ping"]["wall"]),
+        Figure("converged host over ssh", _ratio(cost, "role", "role, released"), of_release=True),
+        Figure("one bind over ssh", _ratio(cost, "bind", "bind, released"), of_release=True),
+    ]
+
+
+def _long_figures(cost):
+    def over_empty(case):
+        return cost[case]["wall"] - cost["empty"]["wall"]
+
+    return [
+        Figure("converged host as an ordinary module, × ping, with pipelining", _ratio(cost, "module", "ping")),
         Figure(
             f"{SYSCTLS} sysctls, ansible.posix over ours, wall time over an empty play",
             over_empty("ansible.posix") / over_empty("sysctl"),
             at_least=25,
         ),
-        Figure("converged host over ssh", _ratio(cost, "role", "role, released"), of_release=True),
-        Figure("one bind over ssh", _ratio(cost, "bind", "bind, released"), of_release=True),
     ]
 
 
@@ -165,8 +176,10 @@ def _measure_inside(root, scratch, rounds):
         return {"wall": seconds, "kB": (_loopback_bytes() - before) / 1000}
 
     cost = medians("Short runs over ssh", short, rounds * SHORT_RUNS, run)
-    return cost | medians("Long runs over ssh", long, rounds, run)
+    yield from _short_figures(cost)
+    yield from _long_figures(cost | medians("Long runs over ssh", long, rounds, run))
 
 
 if __name__ == "__main__":
-    print(json.dumps(_measure_inside(sys.argv[1], Path(sys.argv[2]), int(sys.argv[3]))))
+    for figure in _measure_inside(sys.argv[1], Path(sys.argv[2]), int(sys.argv[3])):
+        print(json.dumps(figure), flush=True)

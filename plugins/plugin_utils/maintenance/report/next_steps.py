@@ -62,7 +62,7 @@ class NextSteps:
     def _finished(self) -> str:
         status = repeat_with_playbook(self.argv, self.playbook, "status")
         if self.tally.briefing.is_limited:
-            return f"nothing is left to do on these hosts, but the run left others out. To check these, run {status}"
+            return f"nothing is left to do on the hosts of this run. To check them, run {status}"
         return f"nothing is left to do. To check the fleet, run {status}"
 
     def _settings_of(self, host: str) -> tuple[str, ...]:

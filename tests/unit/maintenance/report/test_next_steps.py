@@ -109,7 +109,7 @@ def test_a_dry_run_with_nothing_to_do_does_not_offer_to_begin(tmp_path):
 
 def test_a_run_on_one_rack_does_not_call_the_fleet_finished(tmp_path):
     fleet = Fleet(tmp_path, 2)
-    assert "but the run left others out" in fleet.run(limit=["a0"]).text
+    assert "nothing is left to do on the hosts of this run" in fleet.run(limit=["a0"]).text
     assert "nothing is left to do. To check the fleet" in fleet.run().text
 
 

@@ -19,8 +19,7 @@ minor_changes:
   - The unit ``container-toolkit`` has the new settings ``defaultRuntime`` and ``version``.
   - With ``bcd_awx_node_specs``, AWX also gets templates that reboot and roll out from NodeSpecs.
   - With ``complete``, ``sign_spec`` signs a node's whole desired state.
-  - With ``new_driver``, the ``check_source`` of ``rollout_state`` accepts the newest version of a superseded driver's
-    branch.
+  - The module ``rollout_state`` has the new option ``new_driver``.
   - The playbooks ``doctor`` and ``verify`` warn of the toolkit's ``no-cgroups = true``.
   - The example ``docs/examples/gpu_server.yml`` sets up a whole server, with Docker, the CUDA toolkit and DCGM.
   - A converged run imports less, and the controller remembers the program's digest in ``~/.ansible/bcd``.
@@ -30,7 +29,8 @@ breaking_changes:
     inventory, and run ``enroll`` on hosts with the helper. Otherwise a run without a spec, such as AWX's
     ``bcd converge``, can still remove a host's units and holds until its next spec. On AWX, also rebuild the execution
     environment, run ``awx_setup`` with the new ``bcd_awx_image``, and grant the control plane *Execute* on the new
-    templates ``bcd node specs reboot`` and ``bcd node specs rollout``. The latter needs ``bcd_awx_rollout``.
+    templates ``bcd node specs reboot`` and ``bcd node specs rollout``. They need ``bcd_awx_node_specs``, and the
+    latter also ``bcd_awx_rollout``.
   - >-
     **If a control plane removes units or holds**, it must raise the generation of its complete spec. To empty a node
     that has units, a spec with ``acknowledge`` must now say ``"host": []``. To hand a host over to the inventory, run
@@ -50,10 +50,14 @@ breaking_changes:
     **If a timer or an AWX schedule runs patch day**, it keeps working, but reports no overdue host. Set
     ``bcd_maintenance_unattended: true``, and remove ``bcd_maintenance_fail_on_skipped``, which would fail every run
     while a host is down or drained. Allow at least two hosts in ``bcd_maintenance_max_unavailable``, or in the AWX
-    schedule's answer, which overrides it. If jobs run for over seven days, raise ``bcd_maintenance_max_drain_days``. A
-    Slurm or Kubernetes pool needs no window, so remove it and start the run every hour. Once no host has an unfinished
-    patch, ``bcd_reboot_update_system: true`` can replace your update tasks. Copy the alert rules again for
-    ``BcdPatchOverdue`` and ``BcdLongDrain``.
+    schedule's answer, which overrides it. If jobs run for over seven days, raise ``bcd_maintenance_max_drain_days``.
+  - >-
+    **If that timer patches a Slurm or Kubernetes pool**, it needs no window. Remove ``bcd_maintenance_window``, and
+    copy ``bcd-patch.timer`` again or make the AWX schedule hourly.
+  - >-
+    **If you have your own update tasks**, ``bcd_reboot_update_system: true`` can replace them once no host has an
+    unfinished patch. On apt, keep a task for ``apt-get autoremove``.
+  - "**If you use the alert rules**, copy them again for ``BcdPatchOverdue`` and ``BcdLongDrain``."
   - >-
     **If a PodDisruptionBudget blocks until a Node's other pods have left**, set ``bcd_maintenance_evict_at_once``. A
     drain now evicts no other pod while one is protected.

@@ -49,6 +49,7 @@ class Situation(Occupancy):
 
     @classmethod
     def before_drain(cls, facts: Facts, options: Options, work: Work, moment: Moment, now: float) -> Situation:
+        # pylint: disable-next=redundant-keyword-arg  # it misses the inherited fields
         return cls(facts, options, work.pause, work, start=facts, moment=moment, now=now)
 
     @property

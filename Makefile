@@ -229,7 +229,8 @@ matrix-portable: demo venv
 
 matrix-sanity: venv
 	@$(RUN) tests.tools.run_sanity --python 3.9 --test import --exclude tests/ --exclude extensions/
-	@$(RUN) tests.tools.run_sanity --python default --test import --exclude tests/ --exclude extensions/ --exclude plugins/module_utils/
+	@version="$$($(VENV)/bin/python -c 'import sysconfig; print(sysconfig.get_python_version())')"; \
+	$(RUN) tests.tools.run_sanity --python "$$version" --test import --exclude tests/ --exclude extensions/ --exclude plugins/module_utils/
 	@$(RUN) tests.tools.run_sanity --test pylint --test pep8 --exclude tests/ --exclude extensions/
 
 matrix-galaxy: galaxy-import docs ;

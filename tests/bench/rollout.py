@@ -176,12 +176,10 @@ def _host_files(pool):
 def measure_scale(hosts, budget):
     """Let the checkout and the newest release each take a pool of its own."""
     peak, most = _play_stories(hosts, budget, is_release=False)
+    yield Figure(f"controller memory for {hosts} hosts, GiB", peak / 2**30, at_most=0.5)
+    yield Figure("hosts out of service at once", most, at_most=budget)
     released, _most = _play_stories(hosts, budget, is_release=True)
-    return [
-        Figure(f"controller memory for {hosts} hosts, GiB", peak / 2**30, at_most=0.5),
-        Figure("controller memory", peak / released, of_release=True),
-        Figure("hosts out of service at once", most, at_most=budget),
-    ]
+    yield Figure("controller memory", peak / released, of_release=True)
 
 
 def _play_stories(hosts, budget, is_release):
@@ -191,13 +189,12 @@ def _play_stories(hosts, budget, is_release):
         if is_release:
             pool.runs_release = True
             pool.environment["ANSIBLE_COLLECTIONS_PATH"] = install_release(pool.scratch / "release")
-        started = time.monotonic()
         for story in (
             driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back,
             driver_rollout.a_killed_rollout_resumes_within_the_budget,
         ):
+            progress(f"Checking that {story.__name__.replace('_', ' ')}")
             story(pool, budget)
-            print(f"Passed after {time.monotonic() - started:.0f} s: {story.__name__.replace('_', ' ')}", flush=True)
         most = max(map(len, pool.out_of_service()))
         assert most <= budget, f"{most} hosts were out of service at once"
         return groups.peak("controller"), most

@@ -18,7 +18,7 @@ from pathlib import Path
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.wire_section import to_section
 from tests.bench import replay
 from tests.bench.cgroups import GROUPS, Groups
-from tests.bench.measure import ROLE, Figure, install_release, medians, progress, run_playbook, write_play
+from tests.bench.measure import ROLE, Figure, install_release, long_step, medians, progress, run_playbook, write_play
 from tests.kubelet.grpc_server import Server
 from tests.sim import twelve_units
 from tests.sim.machine import put
@@ -74,17 +74,17 @@ def measure(rounds, hosts=HOSTS):
 def measure_scale():
     """Yield the controller's memory and time for 1,000 hosts with 50 forks."""
     with _fleet(64, with_release=True) as (_scratch, run):
-        progress("Warming up")
-        for version in (RELEASE, CHECKOUT):
-            run(ROLE, 64, 50, True, version=version)
-        progress("Converging 100 hosts, and then 1,000")
-        hundred, thousand = (run(ROLE, count, 50, False) for count in (100, 1000))
+        with long_step("Warming up"):
+            for version in (RELEASE, CHECKOUT):
+                run(ROLE, 64, 50, True, version=version)
+        with long_step("Converging 100 hosts, and then 1,000"):
+            hundred, thousand = (run(ROLE, count, 50, False) for count in (100, 1000))
         growth = thousand["controller"] / 10 / hundred["controller"]
         yield Figure("controller memory at 1,000 hosts, GiB", thousand["peak"] / 2**30, at_most=0.4)
         yield Figure("controller time a host, 1,000 hosts over 100", growth)
         yield Figure("1,000 hosts by the clock, seconds", thousand["wall"])
-        progress("Converging 1,000 hosts with the release")
-        released = run(ROLE, 1000, 50, False, version=RELEASE)
+        with long_step("Converging 1,000 hosts with the release"):
+            released = run(ROLE, 1000, 50, False, version=RELEASE)
         yield Figure("controller memory", thousand["peak"] / released["peak"], of_release=True)
         yield Figure("controller CPU", thousand["controller"] / released["controller"], of_release=True)
 

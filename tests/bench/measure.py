@@ -11,7 +11,9 @@ import re
 import statistics
 import subprocess
 import sys
+import threading
 import time
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
@@ -51,6 +53,23 @@ class Figure(NamedTuple):
 def progress(text):
     """Print what the benchmark is doing, apart from its figures."""
     print(f"  {time.strftime('%H:%M:%S')} {text}", file=sys.stderr, flush=True)
+
+
+@contextmanager
+def long_step(text):
+    """Print a step when it starts, and again each minute until it ends."""
+    ended = threading.Event()
+
+    def repeat():
+        while not ended.wait(60):
+            progress(f"{text} (still running)")
+
+    progress(text)
+    threading.Thread(target=repeat, daemon=True).start()
+    try:
+        yield
+    finally:
+        ended.set()
 
 
 def report(figures):

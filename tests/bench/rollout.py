@@ -19,7 +19,7 @@ from pathlib import Path
 
 from tests.bench.cgroups import Groups
 from tests.bench.fleet import JOIN_GROUPS, TRIVIAL_MODULE
-from tests.bench.measure import Figure, install_release, medians, progress, report, write_play
+from tests.bench.measure import Figure, install_release, long_step, medians, progress, report, write_play
 from tests.sim import controller, driver_rollout
 from tests.sim.driver_rollout import GOOD, OLD, Pool, section
 from tests.sim.few_hosts import RECORDS
@@ -193,8 +193,8 @@ def _play_stories(hosts, budget, is_release):
             driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back,
             driver_rollout.a_killed_rollout_resumes_within_the_budget,
         ):
-            progress(f"Checking that {story.__name__.replace('_', ' ')}")
-            story(pool, budget)
+            with long_step(f"Checking that {story.__name__.replace('_', ' ')}"):
+                story(pool, budget)
         most = max(map(len, pool.out_of_service()))
         assert most <= budget, f"{most} hosts were out of service at once"
         return groups.peak("controller"), most

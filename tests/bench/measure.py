@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from tests.compat.versions import RELEASES, extract_release
 
-TOLERANCE = 0.25  # on two virtual cores, the same ratio differs by up to 0.2 between two runs
+TOLERANCE = 0.25  # on two virtual cores, the same ratio often differs by 0.2 between two runs
 PLAYBOOK = str(Path(sys.executable).with_name("ansible-playbook"))
 ROLE = "bettercompute.bcd.converge"
 

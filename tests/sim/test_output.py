@@ -55,6 +55,24 @@ def test_plan_prints_each_distinct_plan_once_writes_the_report_and_changes_nothi
     assert "idle-01" in page.read_text(encoding="utf-8")
 
 
+def test_converge_names_the_changed_units(tmp_path):
+    hosts = build(tmp_path, {"a": {**SYSCTL, **ISOLATED}, "idle": {}})
+    played = hosts.play("converge", variables=STOCK)
+    assert re.findall(r"^\S+ changed: .*", played.out, re.MULTILINE) == ["a-01 changed: sysctl, cpu"]
+
+
+@pytest.mark.matrix
+def test_the_changed_units_follow_check_mode_no_log_and_the_callbacks(tmp_path):
+    hosts = build(tmp_path, {"a": SYSCTL})
+    line = "a-01 would change: sysctl"
+    assert line in hosts.play("converge", "--check", variables=STOCK).out
+    assert line not in flat(hosts.play("converge", "--check", variables=TABLE))
+    assert "sysctl" not in flat(hosts.play("converge", "--check", variables={"ANSIBLE_NO_LOG": "true"}))
+    for_program = hosts.play("converge", "--check", variables={"ANSIBLE_STDOUT_CALLBACK": "minimal"})
+    assert line not in for_program.out
+    assert line in for_program.err
+
+
 @pytest.fixture
 def waiting(tmp_path):
     hosts = build(

@@ -16,6 +16,8 @@ from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC
 from ..next_command import complete_commands
 from ..roles.names import COLLECTION, check_names
 from ..templates import as_data
+from ..terminal.changes import describe_changes
+from ..terminal.plain_lines import format_lines, is_for_people
 from ..terminal.waits import IS_LOCAL, Caller, describe_for_task, has_callback
 from ..variables import InvalidVariable, Variables
 from .progress import showing_progress
@@ -123,6 +125,8 @@ class ModuleAction(ActionBase):
             return result
         caller = Caller(self.IS_ROLE, is_local, bool(self._task.become))
         planned = bool(self._task.check_mode) or self.MODULE == "host_plan"
+        if self.IS_ROLE and not self._task.no_log and (changes := describe_changes(result, host, planned)):
+            Display().display(format_lines(changes), stderr=not is_for_people())
         notices = describe_for_task(result, host, caller, planned, self._only)
         if notices and self._task.no_log:  # ansible-core 2.16 then drops a result's warnings, and newer ones print them
             Display().warning(f"{host}: A task waits or needs attention, and no_log hides the reason.")

@@ -1,0 +1,30 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Name the units and holds that a role's task has changed. Ansible itself says only "changed"."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...module_utils.app.run.notices import units_of
+from ...module_utils.formats.text import join_first
+
+MAX_HOLDS = 10
+
+
+def describe_changes(result: Mapping[str, Any], host: str, planned: bool) -> list[str]:
+    """Return one line, or none if nothing has changed. An acknowledgement of events has no section, and no line."""
+    names = [_name(unit) for unit in units_of(result) if unit["changed"]] if "section" in result else []
+    if not names:
+        return []
+    verb = "would change" if planned else "changed"
+    return [f"{host} {verb}: {', '.join(names)}"]
+
+
+def _name(unit: Mapping[str, Any]) -> str:
+    """Removals and releases have a warning of their own."""
+    if unit.get("bound"):
+        return f"{unit['unit']} (new holds: {join_first(unit['bound'], MAX_HOLDS)})"
+    return str(unit["unit"])

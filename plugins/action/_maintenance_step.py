@@ -18,6 +18,7 @@ from ansible.utils.display import Display
 from ..module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT
 from ..plugin_utils.ansible_internals.actions import load_action, remove_temporary_directory
 from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
+from ..plugin_utils.command_line import typed_words
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.maintenance.decide.overdue import read_patch_age
 from ..plugin_utils.maintenance.model.budget import parse_limit
@@ -57,7 +58,6 @@ from ..plugin_utils.maintenance.variables.options import (
     read_reboot_section,
     read_rollout_section,
 )
-from ..plugin_utils.next_command import typed_words
 from ..plugin_utils.node_spec.source import pin_node_spec
 from ..plugin_utils.roles.failure import wants_brief_failure
 from ..plugin_utils.roles.maintenance_settings import SHARED, ChangeOptions, VerificationOptions

@@ -1,187 +1,101 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Build the command that a message tells the user to run next, without showing a secret.
+"""Build the commands that messages advise, from the command that started the run.
 
-A message either repeats the typed command, or passes this run's inventories and files to another playbook. The first
-must be whole, so it is left out if any word may be a secret. The second leaves out only those words.
-A job of AWX or ansible-runner has no command line that anyone could repeat, so its messages name variables.
+A command keeps the run's inventories, login and vault options. An argument that may hold a secret is left out, and the
+message says so. A job of AWX or ansible-runner has no command line to repeat, so its messages name variables.
+Each command, or its description, follows the word "run".
 """
 
 from __future__ import annotations
 
-import json
-import os
 import re
 import shlex
+import sys
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from ansible import constants, context
-from ansible.parsing.dataloader import DataLoader
-from ansible.parsing.splitter import parse_kv
 
 from ..module_utils.formats.playbook_commands import COMMAND, IF_NEEDED
+from .command_line import (
+    PLAYBOOK,
+    PREFIX,
+    PROGRAM,
+    Argument,
+    is_launched,
+    parse_arguments,
+    printable_variables,
+    shipped_playbook,
+    typed_words,
+)
 from .roles.maintenance_settings import ALL
-from .roles.names import NODE_SPECS
+from .roles.tags import OBEYING, units_named
+from .templates import as_data
 
-PROGRAM = "ansible-playbook"
-PREFIX = "bettercompute.bcd."
-EXTRA_VARS = ("-e", "--extra-vars")
 LIMIT = ("--limit", "-l")
-LONG_CHECK = ("--check", "--chec", "--che", "--ch")
-SHORT_FLAGS = re.compile(r"^-[bCDJkKv]+")  # those without a value
-MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|reboot|reset|maintenance)_(\w+)=(.*)")
-# Any other extra variable may be a secret.
-PRINTABLE = re.compile(r"@\S+|(\s*bcd_(hosts|(rollout|reboot|reset|maintenance|verify)_(?!\w*spec)\w+)=[^\s{]*)+\s*")
+CHECK = ("--check", "-C")
+TAGS = ("--tags", "-t")
+BECOME = ("--become", "-b")
+SHOWN_KEYS = ("msg", "warnings", "lines", "errors")
+MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|reboot|reset|maintenance)_(\w+)")
 HOSTS_COMMAND = re.compile(re.escape(COMMAND) + r"(\w+)((?: -e (?:'[^']*'|[\w@%+=:,./-]*[\w%=]))*)")
 NAMES_WORKLOADS = re.compile(r"bcd_[a-z]+_(pause_services|pause_containers|servers|jobs)=")
-MAY_HOLD_SECRET = re.compile(r"-[^-]*e|--e|--ssh|--s[cf]")  # any spelling of -e, and the arguments of ssh
-
-
-def is_launched() -> bool:
-    """Return whether ansible-runner started the run, as it does for AWX."""
-    return "AWX_ISOLATED_DATA_DIR" in os.environ
-
-
-def describe_arguments(words: Sequence[str]) -> str:
-    """Return pairs of -e or --limit and a value as the user has to pass them."""
-    if not is_launched():
-        return shlex.join(words)
-    settings = [f"bcd_hosts={value}" if flag in LIMIT else value for flag, value in zip(words[::2], words[1::2])]
-    return " and ".join(settings)
-
-
-def typed_words(argv: Sequence[str], variables: Mapping[str, Any]) -> Sequence[str]:
-    """Return the command line, or no words if a program such as AWX started the run."""
-    if "awx_job_id" in variables or is_launched() or os.path.basename(argv[0]) != PROGRAM:
-        return ()
-    return argv
+ADVISED_LIMIT = re.compile(r"\b(Add|with) --limit")
+ADVISED_SETTINGS = re.compile(r"(?<!\S)-e '?bcd_\S+(?: -e '?bcd_\S+)*")
 
 
 def repeat_command(argv: Sequence[str], *settings: str, limit: Sequence[str] = ()) -> str:
-    """Return the typed command with these extra variables, each NAME=VALUE, and hosts, or a description of it."""
-    more = _arguments(settings, limit)
-    if _is_printable(argv):
-        words = _without_variables(argv, {setting.partition("=")[0] for setting in settings})
-        if limit:  # Ansible takes the last one, however it is spelt
-            words = [word for before, word in zip(["", *words], words) if before not in LIMIT and word not in LIMIT]
-        return shlex.join([*words, *more])
+    """Return the typed command with these extra variables, each NAME=VALUE, and hosts."""
+    typed = parse_arguments(argv)
+    more = _additions(settings, limit)
+    if _is_printable(typed):
+        return _build(typed, more)
     return _described("the same job again" if is_launched() else "the same command again", more)
-
-
-def _arguments(settings: Sequence[str], limit: Sequence[str]) -> list[str]:
-    words = [word for setting in dict.fromkeys(settings) for word in ("-e", setting)]
-    return [*words, "--limit", ",".join(limit)] if limit else words
-
-
-def _without_variables(argv: Sequence[str], names: set[str]) -> list[str]:
-    """Drop each -e that sets nothing but one of these variables."""
-    words = [PROGRAM]
-    for word in argv[1:]:
-        if words[-1] in EXTRA_VARS and word.rpartition("=")[0] in names:
-            words.pop()
-        else:
-            words.append(word)
-    return words
 
 
 def repeat_without_dry_run(argv: Sequence[str], settings: Sequence[str], switch: str) -> str:
     """Return the command that does what a dry run has planned. `switch` is the variable to turn off, or ""."""
-    if not _is_printable(argv):
-        return _described("it without the dry run", _arguments(settings, ()))
+    typed = parse_arguments(argv)
+    if not _is_printable(typed):
+        return _described("it without the dry run", _additions(settings))
     if switch:
         settings = [*settings, f"{switch}=false"]
-    return repeat_command(_without_check_mode(argv), *settings)
-
-
-def _without_check_mode(argv: Sequence[str]) -> list[str]:
-    """Return the words without --check, its abbreviations, and the C in a group of flags such as -vCD."""
-    words = []
-    for word in argv:
-        rest = SHORT_FLAGS.sub(lambda flags: flags[0].replace("C", ""), word)
-        is_only_check = word in LONG_CHECK or (rest == "-" and word != "-")
-        if not is_only_check:
-            words.append(rest)
-    return words
+    return _build(_without(typed, *CHECK), _additions(settings))
 
 
 def repeat_with_playbook(
     argv: Sequence[str],
     playbook: str,
-    other: str,
     settings: Sequence[str] = (),
     shared: Collection[str] = (),
     limit: Sequence[str] = (),
 ) -> str:
-    """Return the typed command with another of the collection's playbooks, or a description of it.
+    """Return the typed command with another of the collection's playbooks.
 
-    Of this playbook's own settings, it has only the `shared` options, under the other playbook's name.
+    Of the typed playbook's own settings, it has only the `shared` options, under the other playbook's name.
     """
-    if PREFIX + playbook not in argv or not _is_printable(argv):
-        return _described(f"the {other} playbook", _arguments(settings, limit))
-    words = [PROGRAM]
-    for word in argv[1:]:
-        if words[-1] not in EXTRA_VARS:
-            words.append(word.replace(PREFIX + playbook, PREFIX + other))
-        elif kept := _settings_for(other, word, shared):
-            words.append(kept)
-        else:
-            words.pop()
-    return repeat_command(_without_check_mode(words), *settings, limit=limit)
-
-
-def _settings_for(playbook: str, value: str, shared: Collection[str]) -> str:
-    kept = []
-    for setting in value.split():
-        match = MAINTENANCE_SETTING.fullmatch(setting)
-        if match is None or match[1] == playbook:
-            kept.append(setting)
-        elif match[1] == "maintenance":
-            if playbook in ALL and match[2] != "dry_run":
-                kept.append(setting)
-        elif match[2] in shared:
-            kept.append(f"bcd_{playbook}_{match[2]}={match[3]}")
-    return " ".join(kept)
-
-
-def _described(command: str, more: Sequence[str]) -> str:
-    return f"{command}, adding {describe_arguments(more)}" if more else command
-
-
-def _is_printable(argv: Sequence[str]) -> bool:
-    """Return whether this is a command line that a person typed, and that shows no secret."""
-    if not argv or any(MAY_HOLD_SECRET.match(word) and word not in EXTRA_VARS for word in argv):
-        return False
-    return all(PRINTABLE.fullmatch(value) for flag, value in zip(argv, argv[1:]) if flag in EXTRA_VARS)
+    return _with_playbook(parse_arguments(argv), playbook, _additions(settings, limit), shared)
 
 
 def playbook_command(playbook: str, becomes: bool, more: Sequence[str] = ()) -> str:
-    """Return the command that runs a playbook with this run's inventories, files and NodeSpecs, and `more`."""
-    if is_launched():
-        return _described(f"the {playbook} playbook", more)
-    words = [PROGRAM]
-    inventories = list(context.CLIARGS.get("inventory") or ())
-    if inventories != list(constants.DEFAULT_HOST_LIST):
-        for path in inventories:
-            words += ["-i", _shortest(path)]
-    for text in _extra_vars():
-        if text.startswith("@"):
-            words += ["-e", "@" + _shortest(text[1:])]
-    words += _node_spec_arguments()
-    if becomes:
-        words.append("--become")
-    return shlex.join([*words, PREFIX + playbook, *more])
+    """Return this run's command with a playbook, without its limit, and with `more` pairs of a flag and a value."""
+    typed = _without(_arguments_of_run(), *LIMIT)
+    if typed and becomes and not any(argument.flag in BECOME for argument in typed):  # the site's play has the keyword
+        typed.insert([argument.flag for argument in typed].index(PLAYBOOK), Argument("--become"))
+    return _with_playbook(typed, playbook, _pairs(more))
 
 
 def complete_commands(text: str, host: str, becomes: bool, limited: Collection[str] = ()) -> str:
-    """Add this run's inventories and files to the commands in a host's message.
+    """Add this run's arguments to the commands in a host's message.
 
     The command takes only that host if it reboots on request, names workloads, or has a `limited` playbook.
     """
 
     def complete(match: re.Match[str]) -> str:
-        playbook, more = match[1], shlex.split(match[2])
+        playbook = match[1]
+        more = shlex.split(match[2])
         if playbook in limited or IF_NEEDED in more or any(map(NAMES_WORKLOADS.match, more)):
             more = ["--limit", host, *more]
         return playbook_command(playbook, becomes, more)
@@ -189,28 +103,142 @@ def complete_commands(text: str, host: str, becomes: bool, limited: Collection[s
     return HOSTS_COMMAND.sub(complete, text)
 
 
-def has_only_files() -> bool:
-    """Return whether `playbook_command` gives another playbook all of this run's input."""
-    arguments = context.CLIARGS
-    is_shipped = tuple(arguments.get("args") or ()) == (f"{PREFIX}converge",)
-    is_whole = set(arguments.get("tags") or ()) <= {"all"} and not arguments.get("skip_tags")
-    return is_shipped and is_whole and all(text.startswith("@") for text in _extra_vars())
+def describe_arguments(words: Sequence[str]) -> str:
+    """Return pairs of -e or --limit and a value as the user has to pass them."""
+    if not is_launched():
+        return shlex.join(words)
+    return " and ".join(f"bcd_hosts={value}" if flag in LIMIT else str(value) for flag, value in _pairs(words))
 
 
-def _extra_vars() -> Sequence[str]:
-    return context.CLIARGS.get("extra_vars") or ()
+def adapt_advice(text: str) -> str:
+    """Return a message as its reader can follow it: a job of AWX has variables and a limit, but no flags."""
+    if not is_launched():
+        return text
+
+    def name_variables(match: re.Match[str]) -> str:
+        settings = match[0].removeprefix("-e ").split(" -e ")
+        noun = "variable" if len(settings) == 1 else "variables"
+        return f"the {noun} {' and '.join(settings)}"
+
+    text = HOSTS_COMMAND.sub(lambda match: playbook_command(match[1], False, shlex.split(match[2])), text)
+    return ADVISED_LIMIT.sub(r"\1 the limit", ADVISED_SETTINGS.sub(name_variables, text))
 
 
-def _shortest(path: str) -> str:
-    return min(path, os.path.relpath(path), key=len)
+def adapt_result(result: dict[str, Any]) -> dict[str, Any]:
+    """Return a task's result with `adapt_advice` applied to the texts that a job shows."""
+    if not is_launched():
+        return result
+    return {key: _adapt_texts(value) if key in SHOWN_KEYS else value for key, value in result.items()}
 
 
-def _node_spec_arguments() -> list[str]:
-    words = []
-    for text in _extra_vars():
-        if text.startswith("@"):
-            continue
-        given = DataLoader().load(text) if text.startswith("{") else parse_kv(text)
-        if specs := {name: str(given[name]) for name in NODE_SPECS if name in given}:
-            words += ["-e", json.dumps(specs, separators=(",", ":"))]
-    return words
+def _adapt_texts(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: _adapt_texts(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return list(map(_adapt_texts, value))
+    return as_data(adapt_advice(value)) if isinstance(value, str) else value
+
+
+def _arguments_of_run() -> list[Argument]:
+    """Return the typed arguments. Of an ad hoc command, only the inventories are of use."""
+    if is_launched():
+        return []
+    if typed := parse_arguments(typed_words(sys.argv, {})):
+        return typed
+    inventories = [path for path in context.CLIARGS.get("inventory") or () if path not in constants.DEFAULT_HOST_LIST]
+    return [*(Argument("-i", path) for path in inventories), Argument(PLAYBOOK, f"{PREFIX}converge")]
+
+
+def _with_playbook(typed: list[Argument], playbook: str, more: list[Argument], shared: Collection[str] = ()) -> str:
+    if not typed:
+        return _described(f"the {playbook} playbook", more)
+    arguments: list[Argument] = []
+    for argument in _without(typed, *CHECK, "--step", "--start-at-task", *TAGS, "--skip-tags"):
+        if argument.flag == PLAYBOOK:
+            arguments = [*_without(arguments, PLAYBOOK), Argument(PLAYBOOK, PREFIX + playbook)]
+        elif variables := argument.variables():
+            arguments += argument.with_variables(_settings_for(playbook, printable_variables(variables), shared))
+        elif argument.is_printable():
+            arguments.append(argument)
+    command = _build([*arguments, *_unit_selection(typed, playbook)], more)
+    if missing := _describe_missing(typed, playbook):
+        return f"this, with {missing}: {command}"
+    return command
+
+
+def _settings_for(playbook: str, variables: Mapping[str, Any], shared: Collection[str]) -> dict[str, Any]:
+    kept = {}
+    for name, value in variables.items():
+        match = MAINTENANCE_SETTING.fullmatch(name)
+        if match is None or match[1] == playbook:
+            kept[name] = value
+        elif match[1] == "maintenance":
+            if playbook in ALL and match[2] != "dry_run":
+                kept[name] = value
+        elif match[2] in shared:
+            kept[f"bcd_{playbook}_{match[2]}"] = value
+    return kept
+
+
+def _unit_selection(typed: list[Argument], playbook: str) -> list[Argument]:
+    """Return the arguments that have a playbook select the units that the typed tags did."""
+    selection = []
+    for flags in (TAGS, ("--skip-tags",)):
+        tags = [tag.strip() for value in _values_of(typed, *flags) for tag in value.split(",")]
+        units = [] if "all" in tags else units_named(tags)
+        if units and playbook in OBEYING[flags[0]]:
+            selection.append(Argument(flags[0], ",".join(f"bcd_{unit}" for unit in units)))
+        elif units and playbook == "rollout":
+            selection.append(Argument("-e", f"bcd_converge_only={','.join(units)}"))
+    return selection
+
+
+def _describe_missing(typed: list[Argument], playbook: str) -> str:
+    """Return which of the run's input the command of another playbook lacks, or ""."""
+    missing = []
+    if flags := sorted({argument.flag for argument in typed if not argument.is_printable()}):
+        missing.append(f"your other arguments ({', '.join(flags)})")
+    if playbook != "status" and not shipped_playbook(_values_of(typed, PLAYBOOK)):
+        missing.append("any variables that your playbook sets")
+    return " and ".join(missing)
+
+
+def _build(typed: list[Argument], more: list[Argument]) -> str:
+    """Return a command in which `more` replaces the typed limit, and the typed variables of the same names."""
+    if _values_of(more, *LIMIT):
+        typed = _without(typed, *LIMIT)
+    replaced = {name for argument in more for name in argument.variables()}
+    arguments = []
+    for argument in typed:
+        kept = {name: value for name, value in argument.variables().items() if name not in replaced}
+        arguments += argument.with_variables(kept)
+    return shlex.join([PROGRAM, *_words([*arguments, *more])])
+
+
+def _described(command: str, more: list[Argument]) -> str:
+    return f"{command}, adding {describe_arguments(_words(more))}" if more else command
+
+
+def _additions(settings: Sequence[str], limit: Sequence[str] = ()) -> list[Argument]:
+    arguments = [Argument("-e", setting) for setting in dict.fromkeys(settings)]
+    return [*arguments, Argument("--limit", ",".join(limit))] if limit else arguments
+
+
+def _is_printable(typed: list[Argument]) -> bool:
+    return bool(typed) and all(argument.is_printable() for argument in typed)
+
+
+def _pairs(words: Sequence[str]) -> list[Argument]:
+    return list(map(Argument, words[::2], words[1::2]))
+
+
+def _words(arguments: list[Argument]) -> list[str]:
+    return [word for argument in arguments for word in argument.words()]
+
+
+def _values_of(arguments: list[Argument], *flags: str) -> list[str]:
+    return [argument.value or "" for argument in arguments if argument.flag in flags]
+
+
+def _without(arguments: list[Argument], *flags: str) -> list[Argument]:
+    return [argument for argument in arguments if argument.flag not in flags]

@@ -21,6 +21,8 @@ from ...module_utils.units.normalize import normalize_unit_name
 PREFIX = "bcd_"
 ROLE_IS_SELECTED = "bcd_converge_is_selected"  # set in the role's tasks/unit_tags.yml
 OWN_TAGS = {"always", "untagged"}  # the shipped tasks have no others
+# The playbooks that obey a unit's tag in each option
+OBEYING = {"--tags": ("converge", "plan"), "--skip-tags": ("converge", "plan", "rollout", "node_specs")}
 
 
 class Selection(NamedTuple):
@@ -81,3 +83,29 @@ def describe_skipped(tags: Selection, read_units: Callable[[], Collection[str]])
     """Return a warning for each unit of the section that --skip-tags skips."""
     units = read_units() if tags.skipped else ()
     return [f"--skip-tags skips the unit {unit}, so it is not applied." for unit in tags.skipped if unit in units]
+
+
+def describe_ignored_tags(playbook: str, variables: Mapping[str, Any], *, is_alone: bool) -> str:
+    """Return why one of the collection's playbooks cannot obey the run's unit tags, or "".
+
+    Unless the playbook is alone in the run, a tag such as `sysctl` or `bcd_setup` may be the site's own.
+    """
+    for option, variable in (("--tags", "ansible_run_tags"), ("--skip-tags", "ansible_skip_tags")):
+        tags = sorted(map(str, variables.get(variable, ())))
+        if "all" in tags:
+            continue
+        prefixed = [tag for tag in tags if tag.startswith(PREFIX)]
+        units = units_named(tags if is_alone else prefixed)
+        if units and playbook not in OBEYING[option]:
+            return f"The {playbook} playbook cannot select units with {option}. {_advise_selection(playbook, units)}"
+        unknown = [tag for tag in prefixed if not units_named([tag])]
+        if unknown and is_alone:
+            valid = ", ".join(PREFIX + unit.replace("-", "_") for unit in ORDER)
+            return f"{option} {unknown[0]} names no unit. Leave it out, or use one of {valid}."
+    return ""
+
+
+def _advise_selection(playbook: str, units: list[str]) -> str:
+    if playbook == "rollout":
+        return f"Leave that out, and add -e bcd_converge_only={','.join(units)}."
+    return "Leave that out to run it for all units."

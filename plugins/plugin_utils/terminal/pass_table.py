@@ -18,6 +18,7 @@ from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.formats.text import join_first
 from ...module_utils.holds.assignment import UNIT as DEVICES
 from ...module_utils.system.rollout_status import state_with_rollout
+from ..next_command import adapt_advice
 from ..report.document import normalize_unit
 from ..report.host_facts import after_release, as_unit, devices_of, is_devices_result, is_events_result, rollout_of
 from ..report.messages import describe_progress, describe_rollout, mask_host_name, name_units, unmask_host_name
@@ -185,7 +186,7 @@ class PassReport:
         header = PLAN_HEADER if self._planned and all(self._planned.values()) else HEADER
         lines = format_table([header, *(self._row(name, header) for name in names)])
         for detail in self.details():
-            lines += wrap(detail)
+            lines += wrap(adapt_advice(detail))
         return lines
 
     def details(self) -> list[str]:

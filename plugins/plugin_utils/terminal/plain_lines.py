@@ -12,6 +12,7 @@ from typing import Any
 from ansible import constants
 from ansible.utils.display import Display
 
+from ..next_command import adapt_advice
 from .layout import wrap
 from .text import sanitize
 
@@ -28,7 +29,7 @@ def is_for_people() -> bool:
 
 def format_lines(lines: Iterable[str]) -> str:
     """Return the lines without control characters, and wrapped between words and commands."""
-    return "\n".join(part for line in lines for part in wrap(sanitize(line)))
+    return "\n".join(part for line in lines for part in wrap(sanitize(adapt_advice(line))))
 
 
 def show(task: Any, message: Any, lines: Iterable[str]) -> dict[str, Any]:

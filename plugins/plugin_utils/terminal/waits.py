@@ -15,8 +15,9 @@ from ...module_utils.app.run.summary import is_held_for_rollout, needs_consent, 
 from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT
+from ..command_line import PREFIX, PROGRAM
 from ..fleet.gate_names import WAITS
-from ..next_command import PREFIX, describe_arguments, has_only_files, playbook_command
+from ..next_command import describe_arguments, playbook_command
 from .text import sanitize
 
 DEVICES = "devices"
@@ -34,9 +35,10 @@ class Remedy(NamedTuple):
     def describe(self, hosts: Iterable[str], becomes: bool = False) -> str:
         """Return the sentence for these hosts. `becomes` is whether the run's tasks have the keyword become."""
         words = ["--limit", ",".join(hosts), *self.arguments]
-        if self.playbook:
-            return f"{self.text}: {playbook_command(self.playbook, becomes, words)}"
-        return f"{self.text}: {describe_arguments(words)}"
+        if not self.playbook:
+            return f"{self.text}: {describe_arguments(words)}"
+        command = playbook_command(self.playbook, becomes, words)
+        return f"{self.text}: {command}" if command.startswith(PROGRAM) else f"{self.text} {command}"
 
 
 class Caller(NamedTuple):
@@ -126,6 +128,4 @@ def _held_back_remedy(unit: UnitResult) -> Remedy:
 
 def _drain_remedy() -> Remedy:
     text = "End that use or release its hold, and run again. To have a rollout free the host instead, run"
-    if has_only_files():
-        return Remedy(text, "rollout")
-    return Remedy(f"{text} {PREFIX}rollout with the variables of this run and")
+    return Remedy(text, "rollout")

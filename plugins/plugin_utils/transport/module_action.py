@@ -13,7 +13,7 @@ from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 
 from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC
-from ..next_command import complete_commands
+from ..next_command import adapt_result, complete_commands
 from ..roles.names import COLLECTION, check_names
 from ..templates import as_data
 from ..terminal.changes import describe_changes
@@ -44,7 +44,7 @@ class ModuleAction(ActionBase):
         result = super().run(tmp, task_vars)
         self._check_names(task_vars)
         result.update(self._run_task(Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES), task_vars))
-        return self._with_notices(result, task_vars)
+        return adapt_result(self._with_notices(result, task_vars))
 
     def _complete_commands(self, result: dict[str, Any], host: str) -> None:
         message = complete_commands(result["rollout"]["message"], host, bool(self._task.become))

@@ -95,8 +95,7 @@ class Terminal(Pool):
         """Run a command, and return its `Output`. The hook gets each operation's name, and a function to do it."""
         argv = shlex.split(command)
         typed = PARSER.parse_args(argv[1:])
-        arguments = {**vars(typed), "inventory": [typed.inventory], "args": [typed.playbook], "tags": [typed.tags]}
-        self.monkeypatch.setattr(next_command, "context", SimpleNamespace(CLIARGS=arguments))
+        self.monkeypatch.setattr(next_command, "sys", SimpleNamespace(argv=argv))
         extra = dict(setting.split("=", 1) for value in typed.extra_vars for setting in value.split())
         names = typed.limit.split(",") if typed.limit else list(self.hosts)
         output = Output(typed.playbook.rpartition(".")[2], names, command, {**self.inventory.settings, **extra})

@@ -16,8 +16,6 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits i
 )
 
 SHIPPED = {"args": ("bettercompute.bcd.converge",), "inventory": ("hosts.yml",), "tags": ("all",)}
-ROLLOUT = "run: ansible-playbook -i hosts.yml -e @mig.yml bettercompute.bcd.rollout --limit a"
-NO_COMMAND = "run bettercompute.bcd.rollout with the variables of this run and: --limit a"
 
 
 def unit(reason="", messages=("It waits.",), step=""):
@@ -29,28 +27,11 @@ def unit(reason="", messages=("It waits.",), step=""):
     }
 
 
-@pytest.mark.parametrize(
-    ("arguments", "ending"),
-    [
-        ({"extra_vars": ("@mig.yml",)}, ROLLOUT),
-        ({"extra_vars": ("token=5ecret",)}, NO_COMMAND),
-        ({"args": ("site.yml",)}, NO_COMMAND),
-        ({"skip_tags": ("cpu",)}, NO_COMMAND),
-    ],
-)
-def test_a_rollout_is_a_whole_command_only_if_it_applies_what_this_run_was_asked(monkeypatch, arguments, ending):
-    monkeypatch.setattr(context, "CLIARGS", {**SHIPPED, **arguments})
+def test_a_busy_unit_is_offered_a_rollout(monkeypatch):
+    monkeypatch.setattr(context, "CLIARGS", SHIPPED)
     (line,) = describe_for_task({"units": [unit("Busy", ("GPU 0 is in use.", "GPU 1 is in use."))]}, "a")
     assert line.startswith("a waits: cpu: GPU 0 is in use. GPU 1 is in use. ")
-    assert line.endswith(ending)
-
-
-@pytest.mark.parametrize("given", ["token=5ecret bcd_node_spec_dir='my specs'", "{bcd_node_spec_dir: my specs}"])
-def test_the_reboot_command_keeps_the_node_specs(monkeypatch, given):
-    monkeypatch.setattr(context, "CLIARGS", {**SHIPPED, "extra_vars": (given,)})
-    (line,) = describe_for_task({"units": [unit("RebootRequired", ("reboot the node",))]}, "a")
-    assert """-e '{"bcd_node_spec_dir":"my specs"}'""" in line
-    assert "5ecret" not in line
+    assert line.endswith("run: ansible-playbook -i hosts.yml bettercompute.bcd.rollout --limit a")
 
 
 def test_a_reboot_is_offered_only_when_it_would_help(monkeypatch):

@@ -60,7 +60,7 @@ class NextSteps:
         return [f"Next: {steps[0]}", *(f"Then: {step}" for step in steps[1:]), *alternatives]
 
     def _finished(self) -> str:
-        status = repeat_with_playbook(self.argv, self.playbook, "status")
+        status = repeat_with_playbook(self.argv, "status")
         if self.tally.briefing.is_limited:
             return f"nothing is left to do on the hosts of this run. To check them, run {status}"
         return f"nothing is left to do. To check the fleet, run {status}"
@@ -211,7 +211,7 @@ class NextSteps:
             return self._repeat_for(limit, *settings)
         argv = self.argv if self.targets >= set(hosts) else _without_names(self.argv)
         carried = CARRIED if playbook in ALL else ()
-        return repeat_with_playbook(argv, self.playbook, playbook, settings, carried, limit)
+        return repeat_with_playbook(argv, playbook, settings, carried, limit)
 
 
 def _without_names(argv: Sequence[str]) -> list[str]:

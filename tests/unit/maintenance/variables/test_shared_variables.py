@@ -86,4 +86,4 @@ def test_the_shared_dry_run_changes_nothing(tmp_path):
 @pytest.mark.parametrize(("other", "kept"), [("reboot", " -e bcd_maintenance_slurm_timeout=60"), ("status", "")])
 def test_another_playbooks_command_has_the_shared_settings_that_it_reads(other, kept):
     argv = ["ansible-playbook", "bettercompute.bcd.reset", "-e", "bcd_maintenance_slurm_timeout=60"]
-    assert repeat_with_playbook(argv, "reset", other) == f"ansible-playbook bettercompute.bcd.{other}{kept}"
+    assert repeat_with_playbook(argv, other) == f"ansible-playbook bettercompute.bcd.{other}{kept}"

@@ -7,20 +7,21 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 name: _check_hosts
-short_description: Fail a play that would silently leave out hosts
+short_description: Fail a play that would silently leave out hosts or ignore input
 version_added: 1.1.0
 description:
-  - Private to this collection's playbooks, which call it once, in a play's C(hosts).
+  - Private to this collection's playbooks, which call it once with their name, in a play's C(hosts).
   - Fails if a FleetConfig among the inventory sources was not read, or if the extra variable C(bcd_hosts) names a
     group or host that does not exist. Warns of variables that AWX kept after they were deleted from the project.
-  - With C(named=true), also fails unless C(bcd_hosts) or C(--limit) names the hosts.
+  - Fails or warns if the playbook would ignore a unit's tag, or the project's C(group_vars) or C(host_vars).
+  - For C(uninstall), also fails unless C(bcd_hosts) or C(--limit) names the hosts.
 author:
   - bettercompute (@bettercompute)
 """
 
 EXAMPLES = r"""
 - name: Converge the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
+  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', 'converge') }}"
 """
 
 RETURN = r"""
@@ -30,45 +31,86 @@ _raw:
   elements: bool
 """
 
+import os
+from pathlib import Path
 from typing import Any
 
 from ansible import context
 from ansible.errors import AnsibleLookupError
+from ansible.plugins.loader import lookup_loader
 from ansible.plugins.lookup import LookupBase
 from ansible.utils.display import Display
 from ansible.utils.vars import load_extra_vars
 
+from ..plugin_utils.command_line import shipped_playbook
 from ..plugin_utils.fleet.launch import (
     PATTERN,
     awx_variables,
+    has_own_vars,
     pattern_error,
     stale_variables_warning,
     unread_fleet_error,
 )
+from ..plugin_utils.next_command import adapt_advice
+from ..plugin_utils.roles.names import COLLECTION
+from ..plugin_utils.roles.tags import describe_ignored_tags
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 
 NOT_NAMED = f"This playbook needs its hosts named. Add --limit HOST or -e {PATTERN}=PATTERN, which may be all."
+# These change no host and judge none by its variables, so they are still of use without them.
+INSPECTIONS = ("adopt", "doctor", "status")
 
 
 class LookupModule(LookupBase):
-    """Check the inventory and the host pattern of a play."""
+    """Check the inventory, the host pattern, the tags and the project of a play."""
 
     def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[bool]:
         """Return true, or raise."""
+        playbook = terms[0]
         try:
             pattern = Variables(variables, self._templar).get(PATTERN)
         except InvalidVariable as error:
             raise AnsibleLookupError(error.message) from None
-        is_named = pattern is not UNSET or variables.get("ansible_limit")
-        if kwargs.get("named") and not is_named and not context.CLIARGS.get("syntax"):
-            raise AnsibleLookupError(NOT_NAMED)
         shared = awx_variables(variables)
-        problem = unread_fleet_error(variables)
+        _report(unread_fleet_error(variables), is_fatal=True)
         # A site's playbook may import ours for a group that some of its inventories lack, as is usual in Ansible.
-        if not problem and PATTERN in load_extra_vars(self._loader):
-            problem = pattern_error(pattern, variables, shared)
-        if problem:
-            raise AnsibleLookupError(problem)
-        if warning := stale_variables_warning(shared):
-            Display().warning(warning)
+        if PATTERN in load_extra_vars(self._loader):
+            _report(pattern_error(pattern, variables, shared), is_fatal=True)
+        _report(stale_variables_warning(shared), is_fatal=False)
+        if context.CLIARGS.get("syntax"):
+            return [True]
+        if playbook == "uninstall" and pattern is UNSET and not variables.get("ansible_limit"):
+            _report(NOT_NAMED, is_fatal=True)
+
+        playbooks = context.CLIARGS.get("args") or ()
+        is_alone = shipped_playbook(playbooks) == playbook  # otherwise another play may obey the tags
+        _report(describe_ignored_tags(playbook, variables, is_alone=is_alone), is_fatal=is_alone)
+        for folder in sorted(set(map(_project_folder, playbooks))):
+            if has_own_vars(folder, variables):
+                from ..plugin_utils.roles.project_vars import Project
+
+                project = Project(folder, self._loader, variables, shared)
+                _report(project.describe_ignored(self._hosts(pattern, variables)), is_fatal=playbook not in INSPECTIONS)
         return [True]
+
+    def _hosts(self, pattern: Any, variables: Any) -> list[str]:
+        """Return the play's hosts. Until its pattern is rendered, Ansible lists all that --limit allows."""
+        hosts = set(variables["ansible_play_hosts_all"])
+        if pattern is not UNSET:
+            hosts &= set(lookup_loader.get("inventory_hostnames", self._loader).run(pattern, variables))
+        return sorted(hosts)
+
+
+def _project_folder(playbook: str) -> str:
+    """Return the folder of a site's playbook, or the working directory for one of a collection."""
+    path = Path(playbook)
+    if path.is_file() and not path.resolve().is_relative_to(COLLECTION.resolve() / "playbooks"):
+        return os.path.abspath(path.parent)
+    return os.getcwd()
+
+
+def _report(problem: str, *, is_fatal: bool) -> None:
+    if problem and is_fatal:
+        raise AnsibleLookupError(adapt_advice(problem))
+    if problem:
+        Display().warning(adapt_advice(problem))

@@ -28,12 +28,26 @@ PATTERN = "bcd_hosts"
 AWX_INVENTORY = "hosts"  # the file name of a job's inventory script
 ALWAYS_VALID = ("localhost", "127.0.0.1", "::1", GATE_GROUP)  # the group exists only while it has hosts
 GROUP_PREFIX = "bcd_"  # of a FleetConfig's groups, which exist even if they are empty
+FOLDERS = ("group_vars", "host_vars")
 SUBSCRIPT = re.compile(r"(?<=.)\[(-?\d+|\d+[:-]\d*)\]$")
 
 
 def unread_fleet_error(play: Mapping[str, Any]) -> str:
     """Return which FleetConfig was given as an inventory source and not read, or ""."""
     return unread_fleet(play.get("ansible_inventory_sources") or (), read_paths, is_fleet)
+
+
+def inventory_folders(play: Mapping[str, Any]) -> list[str]:
+    """Return the folders whose group_vars and host_vars belong to the inventory."""
+    sources = filter(os.path.exists, map(str, play.get("ansible_inventory_sources") or ()))
+    return [source if os.path.isdir(source) else os.path.dirname(source) for source in sources]
+
+
+def has_own_vars(project: str, play: Mapping[str, Any]) -> bool:
+    """Return whether a folder has group_vars or host_vars that are not the inventory's."""
+    read = {os.path.realpath(os.path.join(folder, name)) for folder in inventory_folders(play) for name in FOLDERS}
+    own = {os.path.realpath(os.path.join(project, name)) for name in FOLDERS}
+    return any(map(os.path.isdir, own - read))
 
 
 def awx_variables(play: Mapping[str, Any]) -> dict[str, Any]:

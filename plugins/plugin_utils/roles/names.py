@@ -17,7 +17,7 @@ from .maintenance_settings import ALL, OWN_NAMES, SHARED, SHARED_NAMES
 COLLECTION = Path(__file__).parents[3]
 # The variables that a user sets, by prefix. A test compares them with the manual of each release.
 INPUTS = {
-    "bcd": "hosts labels pool site class adopt_file",
+    "bcd": "hosts labels pool site class adopt_file ignore_project_vars",
     "bcd_agent": "state",
     "bcd_awx": """api approval_timeout become credentials delay drift drift_enabled extra_vars fleet forks image name
         node_specs organization password playbooks project_branch project_credential project_url rollout

@@ -34,10 +34,10 @@ def changed(run):
 @pytest.mark.parametrize(
     ("options", "by_release", "now"),
     [
-        pytest.param(["--tags", "sysctl"], ([], ["sysctl"], [], [], []), [], id="the site's own tag"),
+        pytest.param(["--tags", "sysctl"], ([], ["sysctl"], [], [], [], []), [], id="the site's own tag"),
         pytest.param(
             ["--skip-tags", "cpu"],
-            (["sysctl", "cpu"], ["sysctl"], ["sysctl"], ["sysctl"], ["sysctl"]),
+            (["sysctl", "cpu"], ["sysctl"], ["sysctl"], ["sysctl"], ["sysctl"], ["sysctl"]),
             ["sysctl"],
             id="skipping it",
         ),

@@ -26,6 +26,7 @@ RELEASES = [
     "19e96ed8",  # 1.1.0
     "412c3381",  # 1.2.0
     "af9f8aa9",  # 1.3.0
+    "2eac9325",  # 1.4.0
 ]
 
 CHECKOUT = Path(__file__).resolve().parents[2]

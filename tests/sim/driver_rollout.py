@@ -32,7 +32,6 @@ class Pool:
     """Hosts with the driver OLD and a sysctl, whose GPUs fail under BAD. Only the first `due` get a new section."""
 
     within, environment = (), None  # for a benchmark
-    runs_release = False
 
     def __init__(self, scratch, size, due=None, seed=None):
         self.scratch, self.log = scratch, scratch / "service.log"
@@ -121,8 +120,7 @@ def a_bad_version_stops_at_the_canary_and_goes_back(pool, budget):
     assert pool.out_of_service()[-1] == set()
     # The agent of no host has the bad version to apply.
     assert all(pool.state(name, "asked") == accepted for name in others)
-    if not pool.runs_release:  # 1.2.0 keeps the rollback's exact version
-        assert pool.state(canary, "asked")["units"] == accepted["units"]
+    assert pool.state(canary, "asked")["units"] == accepted["units"]
 
 
 def a_killed_rollout_resumes_within_the_budget(pool, budget):

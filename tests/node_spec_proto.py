@@ -32,6 +32,7 @@ MESSAGES = {
         "complete": "bool",
     },
 }
+MESSAGES["AcknowledgingSpec"] = {**MESSAGES["NodeSpec"], "acknowledge": "repeated string"}  # never a signed body
 # The options of MessageToJson: either spelling of keys, and defaults omitted or present.
 STYLES = [
     {"preserving_proto_field_name": is_snake_case, "always_print_fields_with_no_presence": has_defaults}
@@ -40,7 +41,7 @@ STYLES = [
 ]
 
 
-def _node_spec_class():
+def _message_class(wanted):
     file = descriptor_pb2.FileDescriptorProto(name="node_spec.proto", syntax="proto3")
     binding = file.enum_type.add(name="Binding")
     for number, name in enumerate(BINDINGS):
@@ -57,12 +58,14 @@ def _node_spec_class():
                 field.type_name = kind
     pool = descriptor_pool.DescriptorPool()
     pool.Add(file)
-    return message_factory.GetMessageClass(pool.FindMessageTypeByName("NodeSpec"))
+    return message_factory.GetMessageClass(pool.FindMessageTypeByName(wanted))
 
 
-NodeSpec = _node_spec_class()
+NodeSpec = _message_class("NodeSpec")
+AcknowledgingSpec = _message_class("AcknowledgingSpec")
 
 
 def protojson(style=STYLES[0], **fields) -> bytes:
     """Return the JSON of a NodeSpec message with these fields."""
-    return json_format.MessageToJson(NodeSpec(**fields), **style).encode()
+    message = AcknowledgingSpec if "acknowledge" in fields else NodeSpec
+    return json_format.MessageToJson(message(**fields), **style).encode()

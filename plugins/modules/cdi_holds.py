@@ -362,7 +362,10 @@ section:
       description: The failures, each prefixed with its allocation ID, and anything that has not converged yet.
       type: str
     reason:
-      description: V(StaleGeneration) if the input was refused for its age, otherwise absent.
+      description:
+        - V(StaleGeneration) if the input was refused for its age.
+        - V(OnlyAcknowledged) if O(node_spec=acknowledgement) left its generation unapplied.
+        - Otherwise absent.
       type: str
       version_added: 1.3.0
     observed_generation:

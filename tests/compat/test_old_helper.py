@@ -8,13 +8,16 @@ from __future__ import annotations
 import json
 import sys
 import time
+from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from tests.compat.control_planes import WrittenFor13, WrittenFor14, assert_fills_and_empties, through_files
 from tests.compat.hosts import GPU1, INSTALL_PROGRAM
-from tests.compat.versions import TIMEOUT, Version, simulated
+from tests.compat.versions import RELEASES, TIMEOUT, Version, simulated
 from tests.sim import helper_socket
 
 pytestmark = pytest.mark.matrix
@@ -58,6 +61,13 @@ class Login:
 def login(request, release, current, tmp_path_factory):
     helper, collection = (release, current) if request.param == "released helper" else (current, release)
     tree = release.build_fleet(tmp_path_factory.mktemp("helper"), gpu="h100") / HOST
+    with serving(helper, tree):
+        yield Login(collection, tree)
+
+
+@contextmanager
+def serving(helper, tree):
+    """Install this version's helper on a host, and serve its socket."""
     helper.play([INSTALL_PROGRAM], simulated(tree.parent, {HOST: {}}))
     helper_socket.accounts(str(tree))
     helper_socket.configure(str(tree), "")
@@ -68,7 +78,7 @@ def login(request, release, current, tmp_path_factory):
             assert socket_unit.poll() is None
             assert time.monotonic() < deadline
             time.sleep(0.05)
-        yield Login(collection, tree)
+        yield
 
 
 def test_check_converge_hold_status_and_release(login):
@@ -143,3 +153,12 @@ def test_a_release_behind_10000_undelivered_events(login):
     assert (result["released"], len(result["events"])) == (["job2"], 1000)
     assert result["notes"][0].startswith("Dropped the oldest undelivered events")
     assert len(list(journal.iterdir())) == 10_000
+
+
+@pytest.mark.parametrize("release", RELEASES[4:], indirect=True)
+@pytest.mark.parametrize("program", [WrittenFor13, WrittenFor14])
+def test_a_control_plane_on_protobuf_empties_a_node(release, current, program, tmp_path):
+    tree = release.build_fleet(tmp_path / "fleet", gpu="h100") / HOST
+    converge = partial(Login(current, tree).play, "converge")
+    with serving(release, tree):
+        assert_fills_and_empties(program(through_files(converge, tmp_path)), tree)

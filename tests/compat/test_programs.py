@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Programs that were written for 1.2.0 or 1.3.0, on the real ansible-runner.
+"""Programs that were written for 1.2.0 or later, on the real ansible-runner.
 
 Each test runs on the working tree. The matrix also runs it on the release from which its expected values come.
 """
@@ -18,11 +18,12 @@ from pathlib import Path
 import ansible_runner
 import pytest
 
+from tests.compat.control_planes import WrittenFor13, WrittenFor14, assert_fills_and_empties, through_files
 from tests.compat.hosts import GPU0
 from tests.compat.versions import CHECKOUT, RELEASES, TIMEOUT, Version, controller, extract_release, simulated
 from tests.sim.host import SimulatedHost
 
-V1_2, V1_3 = RELEASES[3:5]
+V1_2, V1_3, V1_4 = RELEASES[3:6]
 UNITS = {"sysctl": {"vm.swappiness": 10}}
 HOLD = {"allocation_id": "job", "binding": "BINDING_HOLD", "devices": [{"id": GPU0}]}
 
@@ -167,3 +168,18 @@ def test_no_plugin_announces_its_removal(version):
     assert job.rc == 0
     assert "DEPRECATION" not in json.dumps(list(job.events))
     assert "removal_" not in (version.source / "meta/runtime.yml").read_text()
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("version", "program"),
+    [(None, WrittenFor13), (None, WrittenFor14), (V1_3, WrittenFor13), (V1_4, WrittenFor14)],
+    indirect=["version"],
+)
+def test_a_control_plane_on_protobuf_empties_a_node(version, program, tmp_path):
+    trees = version.build_fleet(tmp_path / "fleet", gpu="h100")
+
+    def converge(**variables):
+        assert launch(version, simulated(trees, {"gpu-01": variables}), shipped("converge")).rc == 0
+
+    assert_fills_and_empties(program(through_files(converge, tmp_path)), trees / "gpu-01")

@@ -241,6 +241,22 @@ def test_reboot_and_rollout_work_from_the_same_files(tmp_path):
 
 @pytest.mark.matrix
 @pytest.mark.newest_core
+def test_no_playbook_takes_an_acknowledgement_for_an_empty_node(tmp_path):
+    hosts = build(tmp_path, {"node": None})
+    send(hosts, "converge", {"node": {"generation": 1, "complete": True, "host": ISOLATED}})
+    bare = {"node": {"generation": 2, "complete": True, "acknowledge": ["stored"]}}
+
+    for playbook in ("reboot", "rollout", "plan"):
+        played, statuses = send(hosts, playbook, bare, "-e", "bcd_rollout_remove_units=true")
+        print(played.out)
+        assert played.rc == 0, played.out
+
+    assert hosts.host("node").read("/sys/devices/system/cpu/isolated") == "2-3\n"
+    assert [status["reason"] for status in statuses.values()] == ["OnlyAcknowledged"]
+
+
+@pytest.mark.matrix
+@pytest.mark.newest_core
 def test_a_host_is_not_rebooted_with_a_signed_spec_that_could_not_verify_it(tmp_path):
     plane, hosts = pki.ControlPlane(), build(tmp_path, {"signed": None})
     hosts.host("signed").write("/etc/bcd/config.toml", plane.config(), 0o640)

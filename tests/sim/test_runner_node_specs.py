@@ -17,6 +17,7 @@ from tests import pki
 from tests.awx import server
 from tests.awx.launch import encode_specs, extra_variables
 from tests.awx.objects import filled, named
+from tests.compat.control_planes import WrittenFor13, assert_fills_and_empties
 from tests.sim import fleet
 from tests.sim.boot import DOWN
 from tests.sim.host import SimulatedHost
@@ -97,6 +98,12 @@ def test_a_complete_spec_releases_the_last_hold_and_a_late_one_does_not_bind_it_
         ("CONVERGED", None, 0),
         ("FAILED", "StaleGeneration", 0),
     ]
+
+
+def test_a_control_plane_on_protobuf_empties_a_node(awx, tmp_path):
+    awx.inventory["all"]["vars"]["bcd_node_spec_complete"] = True
+    plane = WrittenFor13(lambda spec: statuses_of(launch(awx, {"gpu-01": json.loads(spec)}))["gpu-01"])
+    assert_fills_and_empties(plane, tmp_path / "trees/gpu-01")
 
 
 def test_each_host_of_the_launch_gets_a_status_whatever_happens_to_the_others(awx):

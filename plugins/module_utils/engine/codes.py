@@ -14,7 +14,8 @@ from typing import Literal, get_args
 WaitReason = Literal["RebootRequired", "Busy", "NotReady", "HeldBack"]
 # No unit fails with AssignmentFailed: reports give it to the holds if one of them has an `AssignmentReason`.
 FailureReason = Literal["StepFailed", "Refused", "AssignmentFailed"]
-SectionReason = Literal["StaleGeneration"]  # why a whole section was refused
+SectionReason = Literal["StaleGeneration", "OnlyAcknowledged"]  # why a whole section was not applied
+ONLY_ACKNOWLEDGED: SectionReason = "OnlyAcknowledged"
 STALE_GENERATION: SectionReason = "StaleGeneration"
 Reason = Literal[WaitReason, FailureReason, SectionReason]
 AssignmentReason = Literal[

@@ -11,7 +11,8 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable
 from tests import pki
-from tests.node_spec_proto import protojson
+from tests.compat.control_planes import WrittenFor13, WrittenFor14
+from tests.node_spec_proto import STYLES, protojson
 from tests.unit.app.run.guarded import STATE
 from tests.unit.node_spec.driven import DrivenHost, wire
 
@@ -155,7 +156,7 @@ def test_a_host_that_requires_signatures_repairs_its_signed_units_and_takes_no_o
 
 
 @pytest.mark.parametrize("has_record", [True, False])
-@pytest.mark.parametrize("more", [{}, {"complete": True}, *({"generation": number} for number in (40, 41, 42))])
+@pytest.mark.parametrize("more", [{}, {"complete": True}, *({"generation": number} for number in (40, 41))])
 def test_an_acknowledgement_removes_only_its_events(node, more, has_record):
     [event] = node.send({"acknowledge": []})["events"]
     if not has_record:
@@ -177,6 +178,74 @@ def test_an_acknowledgement_with_a_new_generation_says_how_to_empty_the_node(nod
 
     assert node.send({"generation": 42, **advised})["observed_generation"] == 42
     assert present(node) == set()
+
+
+@pytest.mark.parametrize("has_record", [True, False])
+@pytest.mark.parametrize("check", [False, True])
+def test_an_acknowledgement_with_a_new_generation_is_progressing(node, check, has_record):
+    [event] = node.send({"acknowledge": []})["events"]
+    if not has_record:
+        drop_record(node)
+
+    status = node.send(protojson(generation=42, acknowledge=[event["id"]]), check=check)
+
+    assert status["state"] == "PROGRESSING"
+    assert status["reason"] == "OnlyAcknowledged"
+    assert status["events"] == ([event] if check else [])
+    assert [hold["allocation_id"] for hold in status["sections"]["devices"]["holds"]] == ["a0"]
+    assert_intact(node)
+    assert node.send({"generation": 41, "host": UNITS, "devices": [node.hold("a0")]})["state"] == "CONVERGED"
+
+
+@pytest.mark.parametrize("style", STYLES)
+@pytest.mark.parametrize("program", [WrittenFor13, WrittenFor14])
+def test_a_control_plane_on_protobuf_empties_a_node(fresh, program, style):
+    plane = program(fresh.send, style)
+    plane.apply(host=UNITS, devices=[fresh.hold("a0")])
+    assert_intact(fresh)
+
+    status = plane.apply()
+
+    assert present(fresh) == set()
+    assert status["state"] == "CONVERGED"
+    assert status["observed_generation"] == 2
+    assert plane.stored == ["AllocationBound", "AllocationReleased"]
+
+
+def test_an_acknowledgement_does_not_call_an_unfinished_removal_converged(node):
+    unfinished = node.send(protojson(generation=42), bcd_converge_only=["sysctl"])
+    events = [event["id"] for event in unfinished["events"]]
+
+    assert node.send(protojson(generation=42, acknowledge=events))["reason"] == "OnlyAcknowledged"
+    assert present(node) == {"k8s-join"}
+    assert node.send(protojson(generation=42))["state"] == "CONVERGED"
+    assert node.send(protojson(generation=42, acknowledge=events))["state"] == "CONVERGED"
+
+
+def test_a_node_with_only_the_inventorys_units_is_emptied_too(fresh):
+    plane = WrittenFor13(fresh.send)
+    plane.apply(devices=[fresh.hold("a0")])
+    fresh.role("host", bcd_converge_units=OWN_UNIT)
+    assert plane.apply()["state"] == "CONVERGED"
+    assert present(fresh) == set()
+
+
+@pytest.mark.parametrize(("fail_on", "fails"), [("progressing", True), ("failed", False)])
+def test_an_unapplied_generation_is_a_wait_for_fail_on(node, fail_on, fails):
+    spec = node.folder / "spec.json"
+    spec.write_bytes(protojson(generation=42, acknowledge=["stored"], complete=True))
+    paths = {"bcd_node_spec_file": str(spec), "bcd_node_status_dir": str(node.folder)}
+    assert node.role("devices", bcd_devices_fail_on=fail_on, **paths).get("failed", False) is fails
+
+
+def test_a_signed_spec_empties_a_node_while_it_acknowledges(fresh):
+    plane = pki.ControlPlane()
+    fresh.machine.put("/etc/bcd/config.toml", plane.config())
+    for generation, units in ((1, ["sysctl"]), (2, [])):
+        body = protojson(node_id="node-1", generation=generation, host=wire(**dict.fromkeys(units, "x")), complete=True)
+        status = fresh.send({**pki.envelope(body, pki.DESIRED_STATE, plane.worker), "acknowledge": ["stored"]})
+        assert status["observed_generation"] == generation
+        assert present(fresh) == set(units)
 
 
 def test_protobuf_releases_the_last_hold_of_a_node_without_units_while_it_acknowledges(fresh):

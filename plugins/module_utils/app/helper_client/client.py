@@ -233,13 +233,31 @@ def holds_result_by_helper(options: HoldsOptions, check_mode: bool) -> dict[str,
     if isinstance(accepted, list) and len(accepted) > ACKNOWLEDGE_BATCH:
         changed = _acknowledge(accepted[ACKNOWLEDGE_BATCH:], check_mode)["changed"]
         options = options._replace(acknowledge=accepted[:ACKNOWLEDGE_BATCH])
+    send = _send_bare_spec if options.node_spec == "acknowledgement" else holds_by_helper
     try:
-        result = holds_by_helper(options, check_mode)
+        result = send(options, check_mode)
     except Refused as refusal:
         if check_mode or not is_event_backlog(refusal.message):
             raise
         result = _drop_events_and_retry(options)
     return {**result, "changed": result["changed"] or changed}
+
+
+def _send_bare_spec(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
+    """The helper of 1.3.0 knows no bare specs, and that of 1.4.0 does not say whether one is unapplied."""
+    try:
+        result = holds_by_helper(options, check_mode)
+    except Refused as refusal:
+        if not lacks_node_spec(refusal.message):
+            raise
+        journal = HoldsOptions(acknowledge=options.acknowledge or [], signing_key=options.signing_key)
+        result = holds_by_helper(journal, check_mode)
+    if "section" in result or "unapplied" in result:
+        return result
+    status = call_helper("host.status")
+    sections = (status["section"], status["devices"])
+    observed = min((section["observed_generation"] or 0 for section in sections if section), default=0)
+    return {**result, "unapplied": observed < (options.generation or 0)}
 
 
 def _acknowledge(ids: Sequence[str], check_mode: bool = False) -> dict[str, Any]:

@@ -41,15 +41,20 @@ def run_holds(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     version of it.
     """
     result = first_page(_pass_result(options, check_mode))
+    is_unapplied = result.pop("unapplied", False) and "reason" not in result
+    if options.describe_node or is_unapplied:
+        from .node import with_node
+
+        result = with_node(result, options.describe_units)
+    if is_unapplied:
+        from ..run.bare_spec import with_waiting_section
+
+        result = with_waiting_section(result, options.generation)
     if "holds" in result:
         result["holds"] = [{**held, "cdi_devices": list(map(cdi_name, held["devices"]))} for held in result["holds"]]
         result["cdi_devices"] = [name for held in result["holds"] for name in held["cdi_devices"]]
     if "section" in result and _fails_task(result, options.fail_on):
         result.setdefault("msg", result["section"]["message"])
-    if options.describe_node:
-        from .node import with_node
-
-        return with_node(result, options.describe_units)
     return result
 
 

@@ -27,7 +27,7 @@ def admit_units(options: SectionOptions, units: Mapping[str, Any], records: Stat
     Every allocation makes a new generation, and a drain ends allocations. So a rollout's section counts as the newest
     for as long as that has the same units.
     """
-    newest = _newest_of_node(records)
+    newest = newest_of_node(records)
     if options.ignore_rollout and records.accepted_input().get("newest_units") == _digest(newest, units):
         options = options._replace(generation=max(newest, options.generation or 0))
     generation = _current_generation(options, records)
@@ -40,21 +40,10 @@ def admit_holds(options: HoldsOptions, records: StateFiles) -> None:
     remember_generation("devices", _current_generation(options, records), records)
 
 
-def acknowledgement_warnings(generation: int | None, records: StateFiles) -> list[str]:
-    """Return a warning if an acknowledgement has a new generation, and so may be meant to empty the node."""
-    if (generation or 0) <= _newest_of_node(records):
-        return []
-    warning = (
-        f"This spec only acknowledges events, so generation {generation} is not applied. To empty the node, send it "
-        'without acknowledge, or with "host": [].'
-    )
-    return [warning]
-
-
 def _current_generation(options: SectionOptions | HoldsOptions, records: StateFiles) -> int:
     if not options.generation or options.generation < 0:
         raise Refused("A complete spec needs a generation. Set generation to 1 or more.")
-    newest = _newest_of_node(records)
+    newest = newest_of_node(records)
     if options.generation < newest and not options.allow_older_generation:
         raise StaleGeneration(
             f"Generation {options.generation} is older than generation {newest}, which this host has received, so "
@@ -63,7 +52,8 @@ def _current_generation(options: SectionOptions | HoldsOptions, records: StateFi
     return options.generation
 
 
-def _newest_of_node(records: StateFiles) -> int:
+def newest_of_node(records: StateFiles) -> int:
+    """Return the newest generation that either section has received, or 0."""
     return max(newest_generation(records.accepted_input(), part) or 0 for part in ("host", "devices"))
 
 

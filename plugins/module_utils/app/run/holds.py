@@ -77,6 +77,7 @@ class HoldsRun(NamedTuple):
     dropped: int = 0  # undelivered events that the journal has ever dropped
     warnings: tuple[str, ...] = ()
     is_stale: bool = False  # it was refused for its generation
+    is_unapplied: bool | None = None  # set for a bare spec that only acknowledged
 
 
 def normalized(options: HoldsOptions) -> HoldsOptions:
@@ -134,6 +135,26 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     If `root` is false, the host is a predicted one. Raises Refused for an invalid signing key or a stale
     complete spec, before any hold changes.
     """
+    is_bare = options.node_spec == "acknowledgement" and options.assignments is not None
+    if is_bare and (acknowledged := _acknowledge_bare_spec(options, host, records, root)):
+        return acknowledged
+    return _run_pass(options, host, records, root)
+
+
+def _acknowledge_bare_spec(options: HoldsOptions, host: Host, records: StateFiles, root: bool) -> HoldsRun | None:
+    """Return the pass that only acknowledges, or None if the spec's empty list of holds applies."""
+    from .bare_spec import is_unapplied, only_acknowledges, unapplied_message
+
+    if not only_acknowledges(options, records):
+        return None
+    journal = HoldsOptions(acknowledge=options.acknowledge or [], signing_key=options.signing_key)
+    finished = _run_pass(journal._replace(origin=options.origin), host, records, root)
+    if not is_unapplied(options, records, read_observed(host)):
+        return finished._replace(is_unapplied=False)
+    return finished._replace(is_unapplied=True, warnings=(*finished.warnings, unapplied_message(options.generation)))
+
+
+def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool) -> HoldsRun:
     older: list[str] = []
     warnings: list[str] = []
     if options.assignments is not None:
@@ -187,13 +208,9 @@ def _admit_input(options: HoldsOptions, records: StateFiles) -> tuple[HoldsOptio
     """Return the options that a control plane's earlier specs allow, and warnings. Raises Refused."""
     if not guard.may_have_control_plane(options, records):
         return options, []
-    from .generations import acknowledgement_warnings, admit_holds
+    from .generations import admit_holds
     from .spec_fallback import with_accepted_holds
-    from .spec_record import only_acknowledges
 
-    if only_acknowledges(options, records):
-        journal = HoldsOptions(acknowledge=options.acknowledge or [], signing_key=options.signing_key)
-        return journal._replace(origin=options.origin), acknowledgement_warnings(options.generation, records)
     if guard.is_ordered_by_node(options):
         admit_holds(options, records)
     return with_accepted_holds(options, records)
@@ -369,6 +386,8 @@ def report(finished: HoldsRun) -> dict[str, Any]:
         result["journal"] = {"waiting": len(finished.events), "dropped": finished.dropped}
     if finished.agent is not None:
         result["agent"] = finished.agent
+    if finished.is_unapplied is not None:
+        result["unapplied"] = finished.is_unapplied
     if not finished.partial:
         result.update(_section(finished, state, result["conditions"]))
     return result

@@ -69,21 +69,6 @@ def admit(part: str, names: Collection[str], options: Options, records: StateFil
     return [name for name in record.owned if name not in names]
 
 
-def only_acknowledges(options: HoldsOptions, records: StateFiles) -> bool:
-    """Return whether a spec that has only a generation and `acknowledge` leaves the holds alone.
-
-    It is also how protobuf writes the release of the last hold, on a node that has no units.
-    """
-    if options.node_spec != "acknowledgement":
-        return False
-    units = read_record("host", options, records)
-    leaving = records.applied().keys() - records.accepted_units().keys()
-    if units.owned or leaving:
-        return True
-    holds = read_record("devices", options, records)
-    return bool(holds.listed) and holds.generation == options.generation
-
-
 def kept_warning(kind: str, names: Sequence[str]) -> str:
     """Return the warning for a pass that has kept these "units" or "holds"."""
     return (

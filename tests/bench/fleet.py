@@ -104,7 +104,7 @@ def measure_against_release(rounds, hosts=10):
             return checkout - empty, release - empty
 
         # One playbook after another: the first run with other input saves that, which would count against one side.
-        for name, play in plays.items():
+        for name in plays:
             cost = medians(f"{name} beside the release", ("empty", CHECKOUT, RELEASE), rounds, partial(run_case, name))
             for label, sides in (("controller", ["controller"]), ("host and its programs", ["host", "tools"])):
                 checkout, release = over_empty(cost, *sides)

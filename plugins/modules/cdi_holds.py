@@ -98,6 +98,10 @@ options:
       gpu:
         description: For V(mig-layout), the UUID of a GPU whose layout would change. Defaults to every GPU.
         type: str
+      waits:
+        description: Whether the change has to wait. A hold that needs it then waits too.
+        type: bool
+        version_added: 1.5.0
   describe_node:
     description: Whether to return RV(node). This plans the host's last accepted configuration.
     type: bool

@@ -162,3 +162,14 @@ def test_a_control_plane_on_protobuf_empties_a_node(release, current, program, t
     converge = partial(Login(current, tree).play, "converge")
     with serving(release, tree):
         assert_fills_and_empties(program(through_files(converge, tmp_path)), tree)
+
+
+@pytest.mark.parametrize("release", RELEASES[5:], indirect=True)
+def test_a_plan_keeps_its_planned_changes_beside_one_that_waits(release, current, tmp_path):
+    tree = release.build_fleet(tmp_path, gpu="h100") / HOST
+    hold = {"allocation_id": "job", "binding": "BINDING_HOLD", "devices": [{"id": f"{GPU1}/gi1/ci0"}]}
+    changes = [{"unit": "mig-layout"}, {"unit": "hugepages", "waits": True}]
+    task = {"bettercompute.bcd.cdi_holds": {"assignments": [hold], "planned_changes": changes}}
+    with serving(release, tree):
+        [result] = Login(current, tree).play([task], "--check").results(HOST)
+    assert [step["action"] for step in result["steps"]] == ["job: known after mig-layout"]

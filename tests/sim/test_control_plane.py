@@ -248,7 +248,6 @@ def test_no_playbook_takes_an_acknowledgement_for_an_empty_node(tmp_path):
 
     for playbook in ("reboot", "rollout", "plan"):
         played, statuses = send(hosts, playbook, bare, "-e", "bcd_rollout_remove_units=true")
-        print(played.out)
         assert played.rc == 0, played.out
 
     assert hosts.host("node").read("/sys/devices/system/cpu/isolated") == "2-3\n"

@@ -32,3 +32,23 @@ def test_a_hold_on_a_future_mig_device_fails_no_plan(tmp_path, command):
     plans = [task["result"] for task in played.events()["tasks"] if "bound" in task["result"]]
     assert [step["action"] for plan in plans for step in plan["steps"]] == ["a4: known after mig-layout"] * 2
     assert json.loads((tmp_path / "bcd-status/spec-01.json").read_text())["state"] == "PROGRESSING"
+
+
+@pytest.mark.matrix
+def test_one_spec_releases_a_hold_changes_the_layout_and_binds(tmp_path):
+    spec = tmp_path / "spec.json"
+    spec.write_text(json.dumps({"generation": 1, "complete": True, "host": UNITS, "devices": HOLDS}))
+    hosts = build(tmp_path, {"spec": None}, {"spec": PROFILES["h100"]}, {"spec": {"bcd_node_spec_file": str(spec)}})
+    assert hosts.play("converge").rc == 0
+    thirds = {"mig-layout": {"layout": "2g.20gb:3"}}
+    hold = {**HOLDS[0], "allocation_id": "b", "devices": [{"id": "0/gi3/ci0"}]}
+    spec.write_text(json.dumps({"generation": 2, "complete": True, "host": thirds, "devices": [hold]}))
+
+    for playbook, state in (("plan", "PROGRESSING"), ("converge", "PROGRESSING"), ("converge", "CONVERGED")):
+        played = hosts.play(playbook)
+        status = json.loads((tmp_path / "bcd-status/spec-01.json").read_text())
+        assert played.rc == 0, played.out[-3000:]
+        assert status["sections"]["devices"]["state"] == state
+        assert status["sections"]["devices"]["failures"] == []
+
+    assert [event["type"] for event in status["events"]] == ["AllocationBound", "AllocationReleased", "AllocationBound"]

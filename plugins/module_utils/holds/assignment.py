@@ -68,6 +68,7 @@ class PlannedChange(NamedTuple):
 
     unit: str
     gpu: str = ""
+    waits: bool = False  # the change would not take place in this run
 
 
 class Section(NamedTuple):
@@ -110,7 +111,7 @@ INSTANCE_FIELDS = (
     Field("hugepages", "hugepages", (bool,)),
 )
 REJECTED_FIELDS = (Field("allocation_id", "allocation_id", (str,)), Field("problem", "problem", (str,)))
-PLANNED_FIELDS = (Field("unit", "unit", (str,)), Field("gpu", "gpu", (str,)))
+PLANNED_FIELDS = (Field("unit", "unit", (str,)), Field("gpu", "gpu", (str,)), Field("waits", "waits", (bool,)))
 FIELDS = (
     Field("assignments", "assignments", (list,), ASSIGNMENT_FIELDS),
     Field("generation", "generation", (int,)),

@@ -27,9 +27,9 @@ from .env_file import env_error, env_notes
 from .keep import PlanContext, fill_from_assignment, finish_bind, plan_slice, render_spec
 from .kubernetes_releases import awaiting_bind
 from .passthrough import passthrough_owners
-from .planned import first_planned, split_devices
+from .planned import first_planned, split_awaited, split_devices
 from .record import HOLD_FILES, record_path
-from .state import BINDING, RELEASES, Held, Outage, State
+from .state import BINDING, RELEASES, Awaited, Held, Outage, State
 
 UNPRIVILEGED = (
     "bcd node runs without root and without [helper]: it cannot write /etc/cdi or create hold slices "
@@ -113,18 +113,30 @@ class Binder:
             return failure
         with self._unknown_until(NVIDIA_DRIVER, VFIO):
             cards = self._context.cards()
-        devices, awaited_unit = split_devices(wanted.devices, cards, self._context.observed)
+        devices, planned_unit = split_devices(wanted.devices, cards, self._context.observed)
+        is_new = wanted.allocation not in self._context.observed.held and wanted.allocation not in self._cancelled
+        awaited = self._context.observed.awaited if is_new else Awaited()
+        devices, waiting_unit = split_awaited(devices, cards, awaited)
         resolved = resolve_devices(devices, cards, self._context.section.slots)
         if isinstance(resolved, Failure):
             return resolved
+        if waiting_unit == VFIO:  # until then, the GPU counts as passed through
+            self._wait_for_unit(wanted, VFIO)
         conflict = self._conflict(wanted)
         if conflict:
             return Failure("overlap", conflict)
-        is_new = wanted.allocation not in self._context.observed.held and wanted.allocation not in self._cancelled
         if is_new and (sickness := self._sickness(resolved) or self._outage(wanted).failure):
             return Failure("device-unhealthy", sickness)
+        if waiting_unit:
+            self._wait_for_unit(wanted, waiting_unit)
         if is_new and self._wait_for_users(wanted, resolved):
             return None
+        return self._book_and_bind(wanted, resolved, planned_unit, is_new=is_new)
+
+    def _book_and_bind(
+        self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...], planned_unit: str, *, is_new: bool
+    ) -> Failure | None:
+        """Continue `_bind` for a hold that may have its devices."""
         obstacle: str | Failure = self._leaving.conflict(wanted.devices)
         error = "" if obstacle else slices.cpulist_error(wanted.limits)
         if error:  # a later pass may succeed, so keep its devices claimed
@@ -134,6 +146,8 @@ class Binder:
         if isinstance(obstacle, Failure):
             if first_planned(self._context.observed, HUGEPAGES):  # its pools also decide how much memory is left
                 self._postpone(wanted, HUGEPAGES)
+            if wanted.allocation in self._context.observed.awaited.short_of_pages:
+                self._wait_for_unit(wanted, HUGEPAGES)
             return obstacle
         if obstacle:
             self._leaving.add(wanted.allocation, wanted.devices)
@@ -142,14 +156,19 @@ class Binder:
                 "NotReady", f"{wanted.allocation}: {obstacle}. It will be bound after that release finishes."
             )
             return None
-        if awaited_unit:
-            self._postpone(wanted, awaited_unit)
+        if planned_unit:
+            self._postpone(wanted, planned_unit)
         self._firm_claims().add(wanted.allocation, wanted.devices)
         if is_new and wanted.binding != KUBERNETES:
             with self._unknown_until(CONTAINER_TOOLKIT):
                 self._require_runtime(wanted)
         self._plan_steps(wanted, resolved)
         return None
+
+    def _wait_for_unit(self, wanted: Assignment, unit: str) -> None:
+        """Claim the hold's devices on known GPUs, and raise NotReady."""
+        self._firm_claims().add(wanted.allocation, [device for device in wanted.devices if parent_gpu(device.id)])
+        raise NotReady(f"{wanted.allocation}: It waits for {unit}. Converge again once that unit can finish.")
 
     def _postpone(self, wanted: Assignment, unit: str) -> None:
         """Claim the hold's devices on known GPUs, and raise NotKnownYet."""

@@ -1,35 +1,52 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The units' planned changes that a new hold may depend on. In check mode, the host does not have them yet."""
+"""The units' changes that a new hold may depend on: those that check mode has only planned, and those that wait."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from ..engine.predicted_host import is_known
 from ..engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
 from ..nvidia.gpu import GPU, MIG, Card, Gpu, is_gpu, parent_gpu
-from .assignment import Device
+from .assignment import MIG_ID, Device
 
 if TYPE_CHECKING:  # the controller imports this file, and needs none of the probes
-    from .state import State
+    from .state import Awaited, State
 
 UNITS = (HUGEPAGES, VFIO, NVIDIA_DRIVER, GPU_SHARING, CONTAINER_TOOLKIT)  # beside mig-layout
 
 
-def planned_changes(units: Iterable[Mapping[str, Any]]) -> list[dict[str, str]]:
-    """Return the option `planned_changes` for the units' results. A unit that only waits changes nothing."""
-    changes = []
+def planned_changes(units: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    """Return the option `planned_changes` for the units' results."""
+    changes: list[dict[str, Any]] = []
     for result in units:
         unit, steps = result["unit"], result["steps"]
-        if not result["changed"] or any(step["done"] for step in steps):
+        if any(step["done"] for step in steps):
+            continue
+        changes += [{**change, "waits": True} for change in _waiting_changes(result)]
+        if not result["changed"]:
             continue
         if unit == MIG_LAYOUT and "planned_gpus" in result:
             changes += [{"unit": unit, "gpu": gpu} for gpu in result["planned_gpus"]]
         elif unit in UNITS or (unit == MIG_LAYOUT and any("known_after" in step for step in steps)):
             changes.append({"unit": unit})
     return changes
+
+
+def _waiting_changes(result: Mapping[str, Any]) -> Iterator[dict[str, str]]:
+    unit = result["unit"]
+    if unit in (HUGEPAGES, VFIO) and result["pending"]:
+        yield {"unit": unit}
+    if unit != MIG_LAYOUT:
+        return
+    for wait in result["pending"]:
+        if gpus := wait.get("gpus") or result.get("planned_gpus"):
+            yield from ({"unit": unit, "gpu": gpu} for gpu in gpus if is_gpu(gpu))
+        elif wait["reason"] != "NotReady":  # as for a restart of the site's daemons, which follows the layout
+            yield {"unit": unit}
 
 
 def first_planned(observed: State, *units: str) -> str:
@@ -53,6 +70,30 @@ def split_devices(devices: Sequence[Device], cards: Mapping[str, Card], observed
         elif gpu and gpu in cards:
             checkable.append(Device(gpu, GPU) if device.device_class == MIG else device)
     return checkable, awaited
+
+
+def split_awaited(devices: Sequence[Device], cards: Mapping[str, Card], awaited: Awaited) -> tuple[list[Device], str]:
+    """Like `split_devices`, for the units that wait. A device that exists waits only on a vacated GPU."""
+    checkable, unit = [], ""
+    for device in devices:
+        gpu = parent_gpu(device.id) or ""
+        if gpu and any(_may_be(gpu, returning, cards) for returning in awaited.returning):
+            unit = VFIO
+            continue
+        is_future = gpu in awaited.partitioned and is_missing_instance(device, cards)
+        if is_future or gpu in awaited.vacated:
+            unit = unit or MIG_LAYOUT
+        checkable.append(Device(gpu, GPU) if is_future else device)
+    return checkable, unit
+
+
+def is_missing_instance(device: Device, cards: Mapping[str, Card]) -> bool:
+    """Return whether this is a MIG device whose GPU is present, and is known to lack it."""
+    match = MIG_ID.fullmatch(device.id)
+    card = cards.get(parent_gpu(device.id) or "")
+    if not (match and card and is_known(card.mig)):
+        return False
+    return device.device_class == MIG and (int(match[2]), int(match[3])) not in card.mig
 
 
 def _changing_unit(gpu: str | None, cards: Mapping[str, Card], observed: State) -> str:

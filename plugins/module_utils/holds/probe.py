@@ -74,7 +74,7 @@ def probe(host: Host, section: Section, history: History) -> State:
     root = host.uid() == 0
     observed = State(root, host.time(), history.boot_id, held=read_held(host, root))
     if host.predicted:
-        observed = observed._replace(planned=section.planned)
+        observed = observed._replace(planned=tuple(change for change in section.planned if not change.waits))
     if root:
         observed = _with_root_state(host, observed)
     wanted = with_rejected_holds(section, observed.held).assignments

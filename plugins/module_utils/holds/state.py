@@ -123,6 +123,15 @@ class Outage(NamedTuple):
     awaited: frozenset[str] = frozenset()  # the atoms that may be bound regardless, because a retry needs them
 
 
+class Awaited(NamedTuple):
+    """What unfinished units will provide to new holds."""
+
+    partitioned: frozenset[str] = frozenset()  # the GPUs that get new MIG devices
+    vacated: frozenset[str] = frozenset()  # the GPUs that get another layout, and whose last holds are leaving
+    returning: tuple[Gpu, ...] = ()  # from vfio-pci
+    short_of_pages: frozenset[str] = frozenset()  # the allocations that fit into a huge page pool that is to grow
+
+
 class State(NamedTuple):
     """The result of one probe. `cards`, `memory` and `pods` may be Unknown values, which raise when used."""
 
@@ -162,3 +171,4 @@ class State(NamedTuple):
     outage: Outage = Outage()
     plugin_conditions: tuple[Condition, ...] = ()  # those of the running device plugin
     planned: tuple[PlannedChange, ...] = ()  # only in check mode
+    awaited: Awaited = Awaited()

@@ -81,10 +81,9 @@ def test_an_outcome_that_the_layout_cannot_change_is_predicted(site, device, out
     assert real == ["bound", outcome]
 
 
-def test_a_layout_that_has_converged_or_waits_excuses_no_hold(site):
+def test_a_layout_that_has_converged_excuses_no_hold(site):
     site.admin.converge(HALVES)
     assert plan_and_converge(site, HALVES, "0/gi1/ci0", "0/gi9/ci0") == (["bound", "device-missing"],) * 2
-    assert plan_and_converge(site, SEVENTHS, "0/gi1/ci0", "0/gi9/ci0") == (["device-missing"],) * 2
 
 
 def test_a_host_without_a_driver(site):

@@ -237,6 +237,10 @@ def holds_result_by_helper(options: HoldsOptions, check_mode: bool) -> dict[str,
     try:
         result = send(options, check_mode)
     except Refused as refusal:
+        changes = options.planned_changes or ()
+        if any(change.get("waits") for change in changes):  # the helper of 1.4.0 knows only the others
+            others = [change for change in changes if not change.get("waits")]
+            return holds_result_by_helper(options._replace(planned_changes=others or None), check_mode)
         if check_mode or not is_event_backlog(refusal.message):
             raise
         result = _drop_events_and_retry(options)

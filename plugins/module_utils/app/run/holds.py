@@ -29,7 +29,7 @@ from ...holds.options import normalize_options
 from ...holds.probe import read_cards
 from ...holds.probe import read_held as read_holds
 from ...holds.rejected import split_assignments
-from ...holds.state import BOUND, Event, Held, State
+from ...holds.state import BOUND, Awaited, Event, Held, State
 from ...holds.unit import ACKNOWLEDGEMENT_UNIT as ACKNOWLEDGEMENT
 from ...holds.unit import UNIT
 from ...limits import check_limits
@@ -258,7 +258,7 @@ def _resolved(options: HoldsOptions, host: Host, selections: Selections) -> Hold
 def _unit(options: HoldsOptions, selections: Selections, host: Host, records: StateFiles) -> Unit:
     if options.assignments is None:
         return ACKNOWLEDGEMENT
-    unit = UNIT
+    unit = UNIT.with_hook(_AwaitUnits(host, records))
     if guard.is_older(options, "devices", records):
         unit = unit._replace(check=partial(_check_older_generation, options, host, records))
     if host.predicted:
@@ -271,6 +271,24 @@ def _check_older_generation(options: HoldsOptions, host: Host, records: StateFil
     settings = UNIT.check(given)
     guard.refuse_older_holds(options, read_holds(host), records)
     return settings
+
+
+class _AwaitUnits(Hook):
+    """Adds what unfinished units will provide to new holds. That is read once, before the pass releases any hold."""
+
+    def __init__(self, host: Host, records: StateFiles) -> None:
+        self._host = host
+        self._records = records
+        self._awaited: Awaited | None = None
+
+    def after_probe(self, settings: Any, observed: Any) -> Any:
+        if all(entry.allocation in observed.held for entry in settings.assignments):
+            return observed
+        if self._awaited is None:
+            from ...holds.awaited import read_awaited  # not for a converged pass
+
+            self._awaited = read_awaited(self._host, self._records, settings, observed)
+        return observed._replace(awaited=self._awaited)
 
 
 class _RecordRounds(Hook):

@@ -52,7 +52,7 @@ ASSIGNMENT = {
     "instance_id": {"type": "str"},
 }
 REJECTED = {"allocation_id": {"type": "str", "required": True}, "problem": {"type": "str", "required": True}}
-PLANNED_CHANGE = {"unit": {"type": "str", "required": True}, "gpu": {"type": "str"}}
+PLANNED_CHANGE = {"unit": {"type": "str", "required": True}, "gpu": {"type": "str"}, "waits": {"type": "bool"}}
 PASSTHROUGH = {"gpu": {"type": "str", "required": True}, "instance": {"type": "str", "required": True}}
 INSTANCE = {"id": {"type": "str", "required": True}, "memory_bytes": {"type": "int"}, "hugepages": {"type": "bool"}}
 

@@ -2,9 +2,10 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# Turns a bare Ubuntu or Debian host into a GPU server, and reboots it if needed. See docs/getting-started.md.
+# Turns a bare Ubuntu or Debian host into a GPU server, with the README's inventory. See docs/getting-started.md.
+# It skips a host that has workloads, never replaces a loaded driver, and reboots only to load the first one.
 ---
-- name: Install Docker, and add NVIDIA's repository
+- name: Install Docker, the driver and the container toolkit
   hosts: all
   vars:
     cuda_repositories: "{{ cuda_mirror | default('https://developer.download.nvidia.com/compute/cuda/repos') }}"
@@ -13,17 +14,65 @@
     debian: debian{{ ansible_facts.distribution_major_version }}
     architecture: "{{ ansible_facts.architecture | replace('aarch64', 'sbsa') }}"
     cuda_repository: "{{ cuda_repositories }}/{{ ubuntu if is_ubuntu else debian }}/{{ architecture }}"
+    had_driver: "{{ before.ansible_facts.bcd.driver.loaded is not none }}"
+    use_rollout: To apply the inventory, repeat your command with bettercompute.bcd.rollout as the playbook.
   tasks:
-    - name: Preview only bcd, because a bare host has no package index
-      when: ansible_check_mode
-      ansible.builtin.meta: end_play
+    - name: Require the units
+      when: "'nvidia-driver' not in bcd_converge_units | default({}, true)"
+      ansible.builtin.fail:
+        msg: The inventory has no nvidia-driver in bcd_converge_units. Save gpus.yml from bcd's README, and pass -i gpus.yml.
+
+    - name: Refuse bcd_hosts, which would override the hosts to reboot
+      when: bcd_hosts is defined
+      ansible.builtin.fail:
+        msg: This playbook does not take bcd_hosts. Use --limit.
+
+    - name: Read the driver and the GPUs' users
+      bettercompute.bcd.host_info:
+        availability: true
+      register: before
+
+    - name: List the running containers
+      ansible.builtin.command:
+        cmd: docker ps --format 'container {% raw %}{{.Names}}{% endraw %}'
+        removes: /run/docker.pid
+      check_mode: false
+      changed_when: false
+      register: containers
+
+    - name: Find the workloads
+      vars:
+        tenants: "{{ before.ansible_facts.bcd.tenants | default([], true) }}"
+        users: "{{ tenants | rejectattr('kind', 'in', ['service', 'client', 'unlisted', 'vfio']) }}"
+      ansible.builtin.set_fact:
+        workloads: "{{ containers.stdout_lines | select('match', 'container ') | list or users | map(attribute='description') | list }}"
+
+    # Even a package can harm them: it reloads systemd, which takes the GPUs from `docker run --gpus`.
+    - name: Report a host that is in service
+      when: workloads | length > 0
+      ansible.builtin.debug:
+        msg:
+          - "Skipped, because the host is in use: {{ workloads | join('; ') }}."
+          - "{{ use_rollout }}"
+          - To install Docker, CUDA or DCGM, stop the workloads and run this playbook again.
+
+    - name: Skip a host that is in service
+      when: workloads | length > 0
+      ansible.builtin.meta: end_host
 
     - name: Install Docker
+      when: not ansible_check_mode # a bare host has no package index
       ansible.builtin.apt:
         name: [docker.io, xz-utils] # Ansible needs xz to read cuda-keyring
         update_cache: true
         install_recommends: true # Debian 13 only recommends the docker command
         fail_on_autoremove: true # never replace another Docker
+      # A new host often installs its updates first. lock_timeout does not cover dpkg, nor the installation of python3-apt.
+      <<: &wait_for_apt
+        register: apt
+        until: apt is success or apt | string is not search('Could not get lock|locked by another process')
+        retries: 90
+        delay: 10
 
     # cuda-keyring gives NVIDIA's packages priority 600. apt takes the first file that matches.
     - name: Prefer Ubuntu's driver packages to NVIDIA's
@@ -32,46 +81,69 @@
         dest: /etc/apt/preferences.d/00-prefer-ubuntu
         mode: "0644"
         content: |
+          Explanation: A branch that only NVIDIA offers needs a newer dkms than Ubuntu's.
+          Package: dkms
+          Pin: release l=NVIDIA CUDA
+          Pin-Priority: 500
+
           Package: *
           Pin: release l=NVIDIA CUDA
           Pin-Priority: 400
 
     - name: Add NVIDIA's repository
+      when: not ansible_check_mode
       ansible.builtin.apt:
         deb: "{{ cuda_repository }}/cuda-keyring_1.1-1_all.deb"
+      <<: *wait_for_apt
 
-- name: Install the driver and the container toolkit
-  ansible.builtin.import_playbook: bettercompute.bcd.converge
-  vars: &units
-    bcd_converge_units:
-      nvidia-driver:
-        branch: "595"
-        repository: vendor
-        hold: true # no other package or update may change the driver
-      fabric-manager: {} # does nothing without NVSwitches
-      container-toolkit:
-        repository: vendor
-        cdiOnly: false # allows `docker run --gpus`
-        defaultRuntime: true
+    - name: Apply the units, but keep the loaded driver
+      when: had_driver and hostvars[inventory_hostname].bcd_converge_max_disruption | default('gpu') == 'gpu'
+      ansible.builtin.include_role: &converge
+        name: bettercompute.bcd.bcd_converge
+        rolespec_validate: false
+      vars:
+        bcd_converge_max_disruption: service
 
-- name: Reboot the hosts that need it
+    # This also follows a complete run of the task above, because the host remembers that limit.
+    - name: Apply the units
+      when: not had_driver or not bcd_converge_status.unconverged | default([])
+      ansible.builtin.include_role: *converge
+
+    - name: Report the units that wait
+      when: had_driver and bcd_converge_status.unconverged | length > 0
+      ansible.builtin.debug:
+        msg: "Not applied: {{ bcd_converge_status.unconverged | join(', ') }}. {{ use_rollout }}"
+
+    - name: Select a host whose first driver needs a reboot
+      vars:
+        waiting: "{{ bcd_converge_status.units | selectattr('reboot_required') | map(attribute='unit') }}"
+      when: not had_driver and 'nvidia-driver' in waiting
+      ansible.builtin.group_by:
+        key: first_driver
+
+- name: Reboot those hosts
   ansible.builtin.import_playbook: bettercompute.bcd.reboot
-  vars: *units
+  vars:
+    bcd_hosts: "{{ 'first_driver' if 'first_driver' in groups else '!all' }}"
 
 - name: Install CUDA and DCGM, and try a container
   hosts: all
   gather_facts: false
+  vars:
+    # Driver 595 comes with CUDA 13.2, but NVIDIA supports Ubuntu 26.04 only from 13.3.
+    cuda_toolkit: cuda-toolkit-{{ '13-3' if ansible_facts.distribution_version == '26.04' else '13-2' }}
   tasks:
-    - name: End a preview, which has not added the repository
-      when: ansible_check_mode
-      ansible.builtin.meta: end_play
+    - name: Skip a host that is in service, and end a preview
+      when: workloads | length > 0 or ansible_check_mode
+      ansible.builtin.meta: end_host
 
     - name: Install the CUDA toolkit and DCGM
       ansible.builtin.apt:
-        name: [cuda-toolkit-13-2, datacenter-gpu-manager-4-cuda13] # `cuda` would bring a driver of its own
+        name: ["{{ cuda_toolkit }}", datacenter-gpu-manager-4-cuda13] # `cuda` would bring a driver of its own
         update_cache: true
         install_recommends: true
         fail_on_autoremove: true
+      <<: *wait_for_apt
 
     - name: Start DCGM
       ansible.builtin.systemd_service:

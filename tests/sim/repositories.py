@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-DRIVERS = ("535.261.03", "550.163.01", "580.95.05", "580.105.08")
+DRIVERS = ("535.261.03", "550.163.01", "580.95.05", "580.105.08", "595.71.05")
 TOOLKIT = "1.17.8"
 PERSISTENCED = ("program:nvidia-persistenced", "service:nvidia-persistenced.service")
 MPS = ("program:nvidia-cuda-mps-control",)

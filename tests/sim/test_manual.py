@@ -32,7 +32,6 @@ CONTAINER = "workloads: Give a GPU to a container"
 SIMULATED = {
     "inventory.yml": "sim-sandbox/inventory.yml",
     "gpus.yml": "sim-gpu/inventory.yml",
-    "training.yml": "sim-gpu/inventory.yml",
     "fleet.yml": "sim-fleet/inventory.yml",
     "workers.yml": "sim-workers.yml",
 }
@@ -48,7 +47,7 @@ class Reader:
 
     def save(self, *names: str) -> None:
         for name in names:
-            (self.folder / name).parent.mkdir(exist_ok=True)
+            (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
             (self.folder / name).write_text(FILES[name], encoding="utf-8")
 
     def simulate(self, kind: str) -> SimulatedHost:
@@ -156,7 +155,9 @@ def test_units_work_as_modules(reader: Reader) -> None:
 def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -> None:
     host = reader.simulate("gpu")
     reader.save("gpus.yml", "holds.yml")
-    planned, converged = reader.play_all("README")
+    plan, converge, _rollout = commands("README", "ansible-playbook")
+    planned = reader.play(plan)
+    converged = reader.play(converge)
     assert "known after" in " ".join(planned.split())
     assert row(converged, "gpu-01").startswith("converged nvidia-driver, fabric-manager, ")
     assert_shown("readme-converge", pass_report(converged, until=": note: "))
@@ -173,7 +174,7 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     assert_shown("gpu-owners", textwrap.dedent(excerpt(status, "^ *GPUs", r"^ {0,2}[A-Za-z]|^$")))
 
     [limit] = texts("gpus: Set power limits and ECC", "yaml")
-    limited = reader.play(commands("README", "ansible-playbook")[0], "-e", json.dumps(yaml.safe_load(limit)))
+    limited = reader.play(plan, "-e", json.dumps(yaml.safe_load(limit)))
     assert_shown("power-plan", excerpt(limited, " would:$", r"^\S|^$|^ +/etc/"))
 
     reader.save("host_vars/gpu-01.yml")
@@ -194,7 +195,7 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
 def test_a_training_host_converges_and_is_then_left_alone(reader: Reader) -> None:
     host = reader.simulate("gpu")
     host.write("/etc/security/limits.d/README", "")  # the directory comes with PAM
-    reader.save("training.yml", "training-host.yml")
+    reader.save("gpus.yml", "group_vars/all/training.yml", "training-host.yml")
     converge, _reboot = commands("gpus: Set up a training host", "ansible-playbook")
     converge += ["-e", '{"job_services": ["containerd"]}']  # each further service costs seconds
     assert row(reader.play(converge), "gpu-01").endswith("RebootRequired: kernel-arguments -")
@@ -228,7 +229,7 @@ def test_a_fleet_converges_and_previews_its_reboots(reader: Reader) -> None:
     assert "mig-layout" in row(converged, "gpu-01")
 
     preview, reboot = (
-        [word.replace("pool.yml", "fleet.yml") for word in words]
+        [word.replace("gpus.yml", "fleet.yml") for word in words]
         for words in commands("maintenance: Reboot hosts", "ansible-playbook")
     )
     assert preview == [*reboot, "--check"]

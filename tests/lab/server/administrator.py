@@ -19,11 +19,8 @@ from tests.lab.server import archive
 from tests.real.container import ansible_environment
 
 INVENTORY = "gpus.yml"
-PLAN, CONVERGE = manual.commands("README: Example", "ansible-playbook")
-PATCH_DAY = [
-    word.replace("pool.yml", INVENTORY)
-    for word in manual.commands("maintenance: Patch the operating system", "ansible-playbook")[0]
-]
+PLAN, CONVERGE, _ROLLOUT = manual.commands("README: Example", "ansible-playbook")
+[PATCH_DAY] = manual.commands("maintenance: Patch the operating system", "ansible-playbook")
 REBOOT = ["ansible-playbook", "-i", INVENTORY, "bettercompute.bcd.reboot"]
 
 

@@ -1,22 +1,36 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""docs/examples/gpu_server.yml, from a host without Docker to a container that lists its GPU.
+"""The first hour: gpu_server.yml and the README's commands, with the README's inventory.
 
 apt installs Debian's real Docker. NVIDIA's packages, the image's nvidia-smi and nouveau are stand-ins.
 """
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
+import signal
+import subprocess
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
+from tests.manual import FILES, commands
 from tests.real import install
 from tests.real.busybox import archive
-from tests.real.container import CHECKOUT, SHUTDOWN, Container, base_root, run_with_reboots
+from tests.real.container import (
+    CHECKOUT,
+    REBOOT_REQUEST,
+    SHUTDOWN,
+    Container,
+    ansible_environment,
+    base_root,
+    run_with_reboots,
+    wait_until,
+)
 from tests.real.nvidia.container_gpus import BOOT_UNIT
 from tests.real.packages.mirror import fingerprint, key
 from tests.real.systemd import gpu_container, nvidia_packages
@@ -24,10 +38,14 @@ from tests.real.systemd.apt_repository import File, Package, publish
 from tests.real.systemd.driver_state import assert_installed
 from tests.real.systemd.host_state import file_listing, unit_property
 from tests.real.systemd.nvidia_packages import MODULES, OPEN, Contents, Driver
-from tests.real.systemd.playbooks import Login
 
 pytestmark = pytest.mark.matrix
-EXAMPLE = CHECKOUT / "docs/examples/gpu_server.yml"
+EXAMPLE = "docs/examples/gpu_server.yml"
+PREVIEW, SET_UP = commands("getting-started: Set up a GPU server", "ansible-playbook")
+PLAN, CONVERGE, ROLLOUT = commands("README", "ansible-playbook")
+IMAGE = "localhost/gpus"
+ADVICE = "repeat your command with bettercompute.bcd.rollout"
+LOCK = "import fcntl, time; lock = open('/var/lib/dpkg/lock-frontend', 'w'); fcntl.lockf(lock, 2); time.sleep(900)"
 DRIVER, NEXT_BRANCH = Driver("595.58.03", OPEN), Driver("610.43.02", OPEN)
 MIRROR = "http://127.0.0.1:8000"  # in the host's own network namespace
 URL = f"{MIRROR}/debian13/x86_64/"
@@ -95,45 +113,174 @@ def host(tmp_path):
         yield bare
 
 
-def play(host, *options, **variables):
-    source = {"repository": {"url": URL, "key": key("mirror"), "fingerprint": fingerprint("mirror")}}
-    variables |= {
-        "cuda_mirror": MIRROR,
-        "gpu_image": "localhost/gpus",
-        "bcd_converge_overrides": {"nvidia-driver": source, "container-toolkit": source},
-    }
-    run = run_with_reboots(lambda: Login(host).play(EXAMPLE, *options, **variables), host)
-    assert run.rc == 0, (run.messages, run.tasks[-1])
-    return run
+class Project:
+    """A directory with the README's inventory and the example. host_vars has the connection and the mirror."""
+
+    def __init__(self, folder, host):
+        self.folder = folder
+        self.host = host
+        source = {"repository": {"url": URL, "key": key("mirror"), "fingerprint": fingerprint("mirror")}}
+        variables = {
+            **host.variables(),
+            "cuda_mirror": MIRROR,
+            "gpu_image": IMAGE,
+            "bcd_converge_overrides": {"nvidia-driver": source, "container-toolkit": source},
+            "bcd_maintenance_verify_gpus": False,  # the stand-in driver has no libcuda
+            "bcd_maintenance_drain_timeout": 5,
+        }
+        (folder / "host_vars").mkdir(parents=True)
+        (folder / "host_vars/gpu-01.json").write_text(json.dumps(variables))
+        (folder / "gpus.yml").write_text(FILES["gpus.yml"])
+        shutil.copy(CHECKOUT / EXAMPLE, folder)
+
+    def set_branch(self, branch):
+        (self.folder / "gpus.yml").write_text(FILES["gpus.yml"].replace('branch: "595"', f'branch: "{branch}"'))
+
+    def output(self):
+        return " ".join((self.folder / "log").read_text().split())
+
+    @contextmanager
+    def start(self, command):
+        """Start a command, and kill it at the end if it still runs."""
+        with (self.folder / "log").open("w") as log:
+            streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
+            process = subprocess.Popen(command, cwd=self.folder, env=ansible_environment(), process_group=0, **streams)
+        try:
+            yield process
+        finally:
+            if process.poll() is None:
+                os.killpg(process.pid, signal.SIGINT)
+                process.wait()
+            print(*command, (self.folder / "log").read_text())
+
+    def run(self, command, rc=0):
+        with self.start(command) as process:
+            assert run_with_reboots(lambda: process.wait(900), self.host) == rc
+        return self.output()
+
+
+@pytest.fixture
+def project(tmp_path, host):
+    return Project(tmp_path / "project", host)
 
 
 def boot_id(host):
     return host.read("/proc/sys/kernel/random/boot_id")
 
 
-def test_a_preview_of_a_bare_host_changes_nothing(host):
-    before = file_listing(host, "/etc", "/var/lib/dpkg")
-    assert "nvidia-driver" in play(host, "--check").steps
-    assert file_listing(host, "/etc", "/var/lib/dpkg") == before
+def snapshot(host):
+    """Return the state that must not change on a host in service."""
+    return {
+        "boot": boot_id(host),
+        "packages": host.run("dpkg-query --show; apt-mark showhold").stdout,
+        "dockerd": unit_property(host, "docker", "InvocationID"),
+        "runtime": host.run("docker info --format={{.DefaultRuntime}}").stdout,
+        "containers": host.run("docker ps --quiet | xargs -r docker inspect --format={{.State.StartedAt}}").stdout,
+    }
 
 
-@pytest.mark.parametrize("has_nouveau", [False, True], ids=["no driver", "nouveau"])
-def test_one_run_sets_the_server_up_and_a_second_changes_nothing(host, has_nouveau):
-    assert not host.exists("/usr/bin/docker")
-    variables = {}
-    if has_nouveau:
-        host.run(NOUVEAU)
-        variables["bcd_maintenance_verify_gpus"] = False  # the stand-in driver has no libcuda
-    first_boot = boot_id(host)
+def start_training(host, *options):
+    script = "echo 'while :; do sleep 1; done' >/train.sh; exec sh /train.sh"
+    host.run("docker", "run", "--detach", "--name=train", "--network=none", *options, IMAGE, "sh", "-c", script)
 
-    run = play(host, **variables)
 
-    assert run.tasks[-1]["result"]["gpus.stdout_lines"] == ["/dev/nvidia0"]
-    assert (boot_id(host) != first_boot) is has_nouveau
-    assert host.run("docker info --format={{.DefaultRuntime}}").stdout == "nvidia\n"
+def assert_serves(host, driver):
+    assert_installed(host, driver)
+    assert host.run("nvidia-smi --query-gpu=driver_version").stdout.strip() == driver.version
+    [command] = commands("README", "docker")
+    assert host.run(*(IMAGE if word == "ubuntu" else word for word in command)).stdout == "/dev/nvidia0\n"
     assert unit_property(host, "nvidia-dcgm", "ActiveState") == "active"
     assert "install ok installed" in host.run("dpkg --status cuda-toolkit-13-2").stdout
 
-    assert [task for task in play(host).tasks if task["result"].get("changed")] == []
+
+def test_the_first_hour_downgrades_and_ends_nothing(host, project):
+    assert not host.exists("/usr/bin/docker")
+    first_boot = boot_id(host)
+    assert "/dev/nvidia0" in project.run(SET_UP)
+    assert boot_id(host) == first_boot
+    assert_serves(host, DRIVER)
+
+    before = snapshot(host)
+    project.run(PLAN)
+    assert "changed=0" in project.run(CONVERGE)
+    project.set_branch("610")
+    assert ADVICE in project.run(SET_UP)
+    assert snapshot(host) == before
+
+    project.run(ROLLOUT)
+    assert_serves(host, NEXT_BRANCH)
+
+    start_training(host, "--gpus=all")
+    before = snapshot(host)
+    project.set_branch("595")
+    output = project.run(SET_UP)
+    assert "in use: container train" in output
+    assert ADVICE in output
+    assert "Skipped (1)" in project.run(ROLLOUT)
+    assert snapshot(host) == before
+    assert_serves(host, NEXT_BRANCH)
+
+
+def test_a_preview_and_wrong_input_change_nothing(host, project):
+    before = file_listing(host, "/etc", "/var/lib/dpkg")
+    assert "changed: [gpu-01]" in project.run(PREVIEW)
+    assert "pass -i gpus.yml" in project.run(["ansible-playbook", "-i", "gpu-01,", "gpu_server.yml"], rc=2)
+    assert "Use --limit" in project.run([*SET_UP, "-e", "bcd_hosts=gpu-01"], rc=2)
+    assert file_listing(host, "/etc", "/var/lib/dpkg") == before
+
+
+def test_one_run_replaces_nouveau_and_a_second_changes_nothing(host, project):
+    host.run(NOUVEAU)
+    first_boot = boot_id(host)
+    project.run(SET_UP)
+    assert boot_id(host) != first_boot
+
+    assert "changed=0" in project.run(SET_UP)
+    accepted = json.loads(host.read("/var/lib/bcd-hostconfig/asked.json"))
+    assert accepted["host"]["max_disruption"] == "gpu"  # a lower limit would bind the agent
     host.run("apt-get --yes dist-upgrade")
-    assert_installed(host, DRIVER)
+    assert_serves(host, DRIVER)
+
+
+def test_a_run_that_is_interrupted_before_and_during_the_reboot_is_finished(host, project):
+    host.run(NOUVEAU)
+    with project.start(SET_UP):
+        wait_until(lambda: "Assess the hosts" in project.output(), "the end of the first play", 600)
+
+    start_training(host)
+    before = snapshot(host)
+    assert "in use: container train" in project.run(SET_UP)
+    assert snapshot(host) == before
+    host.run("docker rm --force train")
+
+    with project.start(SET_UP):
+        wait_until(lambda: host.exists(REBOOT_REQUEST), "the reboot", 200)
+    host.reboot()
+    project.run(SET_UP)
+    assert_serves(host, DRIVER)
+    assert "bcd.reboot" not in project.run(["ansible-playbook", "-i", "gpus.yml", "bettercompute.bcd.status"])
+    project.set_branch("610")
+    project.run(ROLLOUT)
+    assert_serves(host, NEXT_BRANCH)
+
+
+@pytest.mark.parametrize("task", ["Install Docker", "Add NVIDIA's repository"])
+def test_a_locked_apt_is_waited_for(host, project, task):
+    if task != "Install Docker":
+        host.run("apt-get update && apt-get install --yes docker.io xz-utils")
+    host.run("systemd-run", "--unit=updates", "python3", "-c", LOCK)
+    with project.start(SET_UP) as process:
+        wait_until(lambda: f"RETRYING: [gpu-01]: {task}" in project.output(), "a retry", 200)
+        host.run("systemctl stop updates")
+        assert process.wait(900) == 0
+    assert_serves(host, DRIVER)
+
+
+def test_a_copy_from_release_1_4_0_still_works(host, project):
+    released = subprocess.check_output(["git", "show", f"2eac9325:{EXAMPLE}"], cwd=CHECKOUT)
+    (project.folder / "gpu_server.yml").write_bytes(released)
+    (project.folder / "hosts").write_text("gpu-01\n")
+    host.run(NOUVEAU)
+    project.run(["ansible-playbook", "-i", "hosts", "--become", "gpu_server.yml"])
+    assert_serves(host, DRIVER)
+    assert snapshot(host)["runtime"] == "nvidia\n"

@@ -127,7 +127,7 @@ def nvidia_debs(is_ubuntu):
             "nvidia-open": f"nvidia-driver-open {later}",
             "nvidia-driver-open": f"libnvidia-compute {same}, nvidia-dkms-open {same}, {display}",
             "libnvidia-compute": f"nvidia-persistenced {same}",
-            "nvidia-dkms-open": f"dkms, nvidia-kernel-source-open {same}, nvidia-kernel-common {same}",
+            "nvidia-dkms-open": f"dkms (>= 3.1.8), nvidia-kernel-source-open {same}, nvidia-kernel-common {same}",
             "nvidia-kernel-source-open": "",
             "nvidia-kernel-common": "",
         }
@@ -146,6 +146,8 @@ def nvidia_debs(is_ubuntu):
         files = {"/etc/apt/preferences.d/nvidia-driver-pin": pin}
         yield Deb(f"nvidia-driver-pinning-{branch}", f"{branch}-1", slot="nvidia-driver-pinning", files=files)
     yield Deb("xserver-xorg-core", "21.1.16-1")
+    if is_ubuntu:
+        yield Deb("dkms", "1:3.2.1-1ubuntu2")
 
 
 def red_hat_kernel(version):
@@ -191,8 +193,9 @@ def build_red_hat(builder):
     for version in AMAZON_KERNELS:
         builder.build("amazon/main", f"1:{version}", amazon_kernel(version))
     builder.build("amazon/image", f"1:{AMAZON_KERNELS[0]}", {"kernel6.12": ["Provides: installonlypkg(kernel)"]})
-    builder.build("nvidia/rpm", f"3:{NEWER}-1.el9", red_hat_driver(NEWER))
-    builder.build("nvidia/rpm", f"{NEWER}-1", {"nvidia-fabricmanager": []})
+    for driver in (NEWER, LATE_595):
+        builder.build("nvidia/rpm", f"3:{driver}-1.el9", red_hat_driver(driver))
+        builder.build("nvidia/rpm", f"{driver}-1", {"nvidia-fabricmanager": []})
     builder.build("toolkit/rpm", TOOLKIT[1], {TOOLKIT[0]: []})
 
 
@@ -253,12 +256,13 @@ def archives():
                 write_debs(out / name, packages)
                 index = (out / name / "Packages").read_bytes()
                 digest = f"SHA256:\n {hashlib.sha256(index).hexdigest()} {len(index)} Packages\n"
-                (out / name / "Release").write_text(f"Date: Thu, 01 Jan 2026 00:00:00 UTC\n{digest}")
+                label = "Label: NVIDIA CUDA\n" if name in vendors else ""
+                (out / name / "Release").write_text(f"{label}Date: Thu, 01 Jan 2026 00:00:00 UTC\n{digest}")
             build_red_hat(builder)
             build_prebuilt_rpms(builder)
             build_suse(builder)
             chroot.check("sh", "-ec", SIGN)
-            builder.add_streams("nvidia/rpm", (NEWER,))
+            builder.add_streams("nvidia/rpm", (NEWER, LATE_595))
             shutil.copytree(out, folder, dirs_exist_ok=True)
 
     sources = [Path(path).read_text() for path in (__file__, repositories.__file__)]

@@ -8,17 +8,19 @@ from __future__ import annotations
 import re
 
 import pytest
+import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_source import require_source
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
-from tests.manual import FILES, units_of
+from tests.manual import units_of
 from tests.real.packages.hosts import DRIVER, administer, converge
 from tests.real.packages.repositories import KERNEL, NEW, NEWER, NEXT_KERNEL
 from tests.real.packages.stock_archives import DEBIAN_KERNELS, EARLY_595, LATE_595, SUSE_KERNELS, UBUNTU_KERNELS
 from tests.real.packages.stock_host import StockHost, trust_test_key
+from tests.tools.paths import TOP
 from tests.unit.app.run.test_whole_host import go, states
 from tests.unit.fakes import promises
 
@@ -34,10 +36,10 @@ def stock(tmp_path, monkeypatch):
 
 
 def example(name):
-    """Return the README's units, with the branch that its comment gives for Debian."""
+    """Return the README's units. For Ubuntu they get branch 580, the only one in the test's copy of its archive."""
     units = units_of("gpus.yml")
-    if name == "debian":
-        units["nvidia-driver"]["branch"] = re.search(r'on Debian 13, use "(\d+)"', FILES["gpus.yml"])[1]
+    if name == "ubuntu":
+        units["nvidia-driver"]["branch"] = "580"
     return units
 
 
@@ -94,10 +96,20 @@ def assert_waits_for_reboot(host, outcome, kernel):
 )
 def test_the_example_converges_on_the_running_kernel(stock, name):
     host = stock(name)
-    assert_example_converges(host, example(name), NEWER)
+    version = NEWER if name == "ubuntu" else LATE_595
+    assert_example_converges(host, example(name), version)
     assert host.kernels() == [host.release]
     host.update_system()
-    assert_boots_a_new_kernel(host, NEWER)
+    assert_boots_a_new_kernel(host, version)
+
+
+@pytest.mark.matrix
+def test_the_pin_of_gpu_server_admits_the_dkms_that_nvidias_driver_needs(stock):
+    host = stock("ubuntu")
+    tasks = yaml.safe_load((TOP / "docs/examples/gpu_server.yml").read_text())[0]["tasks"]
+    [pin] = [task["ansible.builtin.copy"] for task in tasks if "ansible.builtin.copy" in task]
+    host.real.write(pin["dest"], pin["content"])
+    assert_example_converges(host, units_of("gpus.yml"), LATE_595)
 
 
 @pytest.mark.matrix

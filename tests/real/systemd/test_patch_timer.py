@@ -45,7 +45,7 @@ def host():
         running.run(
             f"cd {COLLECTION}; {PYTHON} -m tests.sim.fleet {PROJECT} --hosts a=rtx --hosts b=rtx", user="ansible"
         )
-        running.run(f"mv {PROJECT}/inventory.yml {PROJECT}/pool.yml")
+        running.run(f"mv {PROJECT}/inventory.yml {PROJECT}/gpus.yml")
         for unit in (SERVICE, TIMER):
             running.write(f"{UNITS}/{unit}", (EXAMPLES / unit).read_text(encoding="utf-8"))
         yield running

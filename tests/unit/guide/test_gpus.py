@@ -6,11 +6,9 @@
 from __future__ import annotations
 
 import pytest
-import yaml
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import merge_units
 from tests.gpu.products import Product, products
-from tests.manual import texts, units_of
+from tests.manual import units_of
 from tests.shown_output import assert_shown, excerpt
 from tests.unit.guide.hosts import NewServer, pass_report
 from tests.unit.lived_in import toolkit
@@ -69,8 +67,8 @@ def test_a_host_with_nouveau_needs_a_reboot_and_a_second_run(monkeypatch):
 def test_a_docker_host_keeps_its_containers(monkeypatch):
     host = DockerServer()
     admin, processes = Administrator(host, monkeypatch), dict(host.pids)
-    [override] = texts("gpus: A host that already runs Docker", "yaml")
-    units = merge_units(units_of("gpus.yml"), yaml.safe_load(override)["bcd_converge_overrides"])
+    units = units_of("gpus.yml")
+    units["nvidia-driver"].update(branch="570", open=True)
 
     result = admin.converge(units)
     assert result["section"]["state"] == "CONVERGED"

@@ -62,7 +62,7 @@ def test_a_job_finishes_in_one_run_and_all_containers_run(host, site, database, 
 
 @pytest.mark.usefixtures("database")
 def test_the_manuals_preview(site):
-    preview = site.run("rollout", section=units_of("server.yml"), check=True, **SWITCH)
+    preview = site.run("rollout", section=units_of("gpus.yml"), check=True, **SWITCH)
     assert_shown("restart-workloads", format_lines(excerpt(preview.printed, "^Drain", until="^pool").splitlines()))
 
 

@@ -9,7 +9,6 @@ from contextlib import ExitStack
 
 import pytest
 import yaml
-from ansible.plugins.inventory import expand_hostname_range
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
@@ -31,6 +30,7 @@ from tests.unit.lived_in.system_update import publish_updates
 pytestmark = pytest.mark.slow
 
 ROLLOUT = "maintenance: Roll out a driver"
+POOL = yaml.safe_load(FILES["group_vars/all/rollout.yml"])
 UNINDENTED = r"^\S"
 
 
@@ -50,16 +50,17 @@ def pass_report(result, host=NAME, planned=False):
 
 @pytest.fixture
 def pool(monkeypatch, tmp_path):
-    """The workers of pool.yml. Each has a cluster of its own, because all their Nodes have the same name."""
-    [pattern] = inventory("pool.yml")["hosts"]
+    """Four workers with driver 580. Each has a cluster of its own, because all their Nodes have the same name."""
+    units = units_of("gpus.yml")
+    units["nvidia-driver"]["branch"] = "580"
     with ExitStack() as clusters:
         hosts = {}
-        for name in expand_hostname_range(pattern):
+        for name in ("gpu-01", "gpu-02", "gpu-03", "gpu-04"):
             cluster = clusters.enter_context(Cluster())
             cluster.token()
             hosts[name] = KubeWorker(cluster)
-        workers = Pool(inventory("pool.yml")["vars"]["bcd_pool"], hosts, monkeypatch, tmp_path)
-        earlier = workers.run("rollout", bcd_converge_units={"nvidia-driver": {"branch": "580"}})
+        workers = Pool(POOL["bcd_pool"], hosts, monkeypatch, tmp_path)
+        earlier = workers.run("rollout", bcd_converge_units=units)
         assert earlier.stats["changed"] == list(hosts)
         for host in hosts.values():
             host.next_branch = "595"
@@ -67,9 +68,9 @@ def pool(monkeypatch, tmp_path):
 
 
 def play(pool, words, **more):
-    """Run a command line on pool.yml."""
-    assert words[1:3] == ["-i", "pool.yml"]
-    variables = {**inventory("pool.yml")["vars"], **extra_vars(words), **more}
+    """Run a command line on gpus.yml."""
+    assert words[1:3] == ["-i", "gpus.yml"]
+    variables = {**inventory("gpus.yml")["vars"], **POOL, **extra_vars(words), **more}
     del variables["ansible_become"]
     run = pool.run(words[3].rpartition(".")[2], argv=words, check="--check" in words, **variables)
     assert not run.error
@@ -102,7 +103,7 @@ def test_a_bad_driver_stops_at_the_canary_and_converge_holds_it_back(pool):
     assert_shown("rollout-stopped", format_lines(play(pool, rollout).end["lines"]))
 
     pool.select("gpu-02")
-    [driver] = pool.admin.converge(inventory("pool.yml")["vars"]["bcd_converge_units"])["units"]
+    driver, *_others = pool.admin.converge(units_of("gpus.yml"))["units"]
     assert [wait["reason"] for wait in driver["pending"]] == ["HeldBack"]
 
 
@@ -110,7 +111,7 @@ def test_a_reboot_and_a_reset(pool):
     play(pool, commands(ROLLOUT, "ansible-playbook")[-1])
     pool.select(NAME)
     overrides = yaml.safe_load(texts("maintenance: Reboot hosts", "yaml")[0])["bcd_converge_overrides"]
-    pool.admin.converge({**units_of("pool.yml"), **overrides})
+    pool.admin.converge({**units_of("gpus.yml"), **overrides})
     words = commands("maintenance: Reboot hosts", "ansible-playbook")[-1]
     run = play(pool, words)
     assert run.stats["rebooted"] == [NAME], run.printed
@@ -138,7 +139,7 @@ def test_gres_conf_waits_for_slurmctld(tmp_path):
 
 @on("docker")
 def test_a_model_server_skips_its_host(site):
-    run = site.run("rollout", section=units_of("server.yml"))
+    run = site.run("rollout", section=units_of("gpus.yml"))
     assert_shown("rollout-skipped", excerpt(format_lines(run.end["lines"]), "^Skipped", "^Next"))
 
 
@@ -182,7 +183,8 @@ def test_the_doctor_finds_the_kubelet(host):
 
 @on("docker")
 def test_the_doctor_after_a_system_update(host, site):
-    variables = inventory("server.yml")["vars"]
+    variables = inventory("gpus.yml")["vars"] | yaml.safe_load(FILES["group_vars/all/workloads.yml"])
+    variables["bcd_converge_units"] = {"nvidia-driver": {"branch": "580"}}  # without `hold`
     del variables["ansible_become"]
     assert site.run("rollout", **variables).stats["changed"] == [NAME]
     host.upgrade_driver()

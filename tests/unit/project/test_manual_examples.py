@@ -23,7 +23,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.options im
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config import text_warnings
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import merge_units, normalize_units
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.settings import refusal
-from tests.manual import BLOCKS, FILES, Block, commands
+from tests.manual import BLOCKS, FILES, Block, commands, units_of
 from tests.tools.paths import TOP
 from tests.unit.fleet.fleets import check_fleet
 from tests.unit.fleet.test_schema import SCHEMA
@@ -90,7 +90,7 @@ def test_settings_and_options_are_valid(block: Block) -> None:
             assert_valid_section(normalize_units(value))
         elif key == "bcd_converge_overrides":
             assert set(value) <= set(ORDER)
-            section = yaml.safe_load(FILES["inventory.yml"])["all"]["vars"]["bcd_converge_units"]
+            section = units_of("inventory.yml") | units_of("gpus.yml")
             assert_valid_section(merge_units(section, value))
         elif key == "bcd_devices_assignments":
             assert assignment.check(normalize_options({"assignments": value}))

@@ -70,7 +70,7 @@
       # A new host often installs its updates first. lock_timeout does not cover dpkg, nor the installation of python3-apt.
       <<: &wait_for_apt
         register: apt
-        until: apt is success or apt | string is not search('Could not get lock|locked by another process')
+        until: apt is success or apt | string is not search('Could not get lock|locked by .* process')
         retries: 90
         delay: 10
 
@@ -114,17 +114,22 @@
       ansible.builtin.debug:
         msg: "Not applied: {{ bcd_converge_status.unconverged | join(', ') }}. {{ use_rollout }}"
 
-    - name: Select a host whose first driver needs a reboot
+    - name: Select a host whose first driver needs a reboot, or whose reboot an interrupted run has not verified
       vars:
         waiting: "{{ bcd_converge_status.units | selectattr('reboot_required') | map(attribute='unit') }}"
-      when: not had_driver and 'nvidia-driver' in waiting
+        needs_reboot: "{{ not had_driver and 'nvidia-driver' in waiting }}"
+        was_rebooted: "{{ 'nvidia-driver' in before.ansible_facts.bcd.rebooted_for }}"
+      when: needs_reboot or (was_rebooted and not bcd_converge_status.unconverged)
       ansible.builtin.group_by:
         key: first_driver
+      changed_when: false
 
 - name: Reboot those hosts
   ansible.builtin.import_playbook: bettercompute.bcd.reboot
   vars:
     bcd_hosts: "{{ 'first_driver' if 'first_driver' in groups else '!all' }}"
+    bcd_reboot_request: "" # this is not patch day
+    bcd_reboot_if_needed: false
 
 - name: Install CUDA and DCGM, and try a container
   hosts: all

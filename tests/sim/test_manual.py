@@ -157,10 +157,11 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     reader.save("gpus.yml", "holds.yml")
     plan, converge, _rollout = commands("README", "ansible-playbook")
     planned = reader.play(plan)
-    converged = reader.play(converge)
     assert "known after" in " ".join(planned.split())
-    assert row(converged, "gpu-01").startswith("converged nvidia-driver, fabric-manager, ")
-    assert_shown("readme-converge", pass_report(converged, until=": note: "))
+    default = controller.playbook(str(reader.folder), *converge[2:], "-i", SIMULATED["gpus.yml"])
+    assert default.rc == 0, default.out
+    assert "waits" not in default.err
+    assert_shown("readme-converge", excerpt(default.out + default.err, "^gpu-01 changed", until="^"))
 
     [query] = commands(CONTAINER, "ansible")
     assert re.search(r"- id: (\S+)", FILES["holds.yml"])[1] in reader.run(query)

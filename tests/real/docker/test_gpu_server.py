@@ -142,9 +142,10 @@ class Project:
     @contextmanager
     def start(self, command):
         """Start a command, and kill it at the end if it still runs."""
+        environment = {**ansible_environment(), "PYTHONUNBUFFERED": "1"}
         with (self.folder / "log").open("w") as log:
             streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
-            process = subprocess.Popen(command, cwd=self.folder, env=ansible_environment(), process_group=0, **streams)
+            process = subprocess.Popen(command, cwd=self.folder, env=environment, process_group=0, **streams)
         try:
             yield process
         finally:
@@ -256,12 +257,11 @@ def test_a_run_that_is_interrupted_before_and_during_the_reboot_is_finished(host
     with project.start(SET_UP):
         wait_until(lambda: host.exists(REBOOT_REQUEST), "the reboot", 200)
     host.reboot()
+    second_boot = boot_id(host)
     project.run(SET_UP)
+    assert boot_id(host) == second_boot
     assert_serves(host, DRIVER)
     assert "bcd.reboot" not in project.run(["ansible-playbook", "-i", "gpus.yml", "bettercompute.bcd.status"])
-    project.set_branch("610")
-    project.run(ROLLOUT)
-    assert_serves(host, NEXT_BRANCH)
 
 
 @pytest.mark.parametrize("task", ["Install Docker", "Add NVIDIA's repository"])

@@ -20,7 +20,7 @@
     - name: Require the units
       when: "'nvidia-driver' not in bcd_converge_units | default({}, true)"
       ansible.builtin.fail:
-        msg: The inventory has no nvidia-driver in bcd_converge_units. Save gpus.yml from bcd's README, and pass -i gpus.yml.
+        msg: bcd_converge_units has no nvidia-driver. Save gpus.yml from bcd's README, and pass -i gpus.yml.
 
     - name: Refuse bcd_hosts, which would override the hosts to reboot
       when: bcd_hosts is defined
@@ -44,8 +44,9 @@
       vars:
         tenants: "{{ before.ansible_facts.bcd.tenants | default([], true) }}"
         users: "{{ tenants | rejectattr('kind', 'in', ['service', 'client', 'unlisted', 'vfio']) }}"
+        running: "{{ containers.stdout_lines | select('match', 'container ') | list }}"
       ansible.builtin.set_fact:
-        workloads: "{{ containers.stdout_lines | select('match', 'container ') | list or users | map(attribute='description') | list }}"
+        workloads: "{{ running or users | map(attribute='description') | list }}"
 
     # Even a package can harm them: it reloads systemd, which takes the GPUs from `docker run --gpus`.
     - name: Report a host that is in service
@@ -67,12 +68,10 @@
         update_cache: true
         install_recommends: true # Debian 13 only recommends the docker command
         fail_on_autoremove: true # never replace another Docker
-      # A new host often installs its updates first. lock_timeout does not cover dpkg, nor the installation of python3-apt.
-      <<: &wait_for_apt
-        register: apt
-        until: apt is success or apt | string is not search('Could not get lock|locked by .* process')
-        retries: 90
-        delay: 10
+      # A new host often installs its updates first, and lock_timeout does not cover every call of apt-get and dpkg.
+      register: apt
+      until: &unlocked apt is success or apt | string is not search('Could not get lock|locked by .* process')
+      retries: 180
 
     # cuda-keyring gives NVIDIA's packages priority 600. apt takes the first file that matches.
     - name: Prefer Ubuntu's driver packages to NVIDIA's
@@ -94,7 +93,9 @@
       when: not ansible_check_mode
       ansible.builtin.apt:
         deb: "{{ cuda_repository }}/cuda-keyring_1.1-1_all.deb"
-      <<: *wait_for_apt
+      register: apt
+      until: *unlocked
+      retries: 180
 
     - name: Apply the units, but keep the loaded driver
       when: had_driver and hostvars[inventory_hostname].bcd_converge_max_disruption | default('gpu') == 'gpu'
@@ -148,7 +149,9 @@
         update_cache: true
         install_recommends: true
         fail_on_autoremove: true
-      <<: *wait_for_apt
+      register: apt
+      until: *unlocked
+      retries: 180
 
     - name: Start DCGM
       ansible.builtin.systemd_service:

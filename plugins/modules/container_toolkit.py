@@ -58,6 +58,8 @@ options:
     description:
       - If V(true), C(nvidia) becomes the default runtime of Docker, containerd and CRI-O, for containers and pods that
         are created afterwards. Docker is reloaded for that, and the others are restarted.
+      - It does not reach Podman, or the containerd of k3s, RKE2, k0s or MicroK8s. For those four, a warning names their
+        own setting until you have made it.
       - With O(cdi_only=false), any image that sets C(NVIDIA_VISIBLE_DEVICES=all) then gets every GPU, even a held one.
       - If it is V(false) or omitted, the site's own default applies, even if that is C(nvidia). A default that bcd has
         replaced is restored.

@@ -46,6 +46,7 @@ from .device_links import DEV_CHAR, UDEV_RULE, UDEV_RULE_TEXT, plan_links
 from .device_names import name_strategies
 from .docker import plan_docker, restore_docker_default
 from .docker_daemon import HOOK
+from .embedded import EmbeddedContainerd
 from .settings import Settings
 from .spec_path import WATCH, Watch, plan_watch, remove_watch
 from .version import plan_version
@@ -99,6 +100,7 @@ class State(NamedTuple):
     spec_path: str = OUTPUT
     watch: Watch = Watch()
     has_docker_snap: bool = False
+    embedded: EmbeddedContainerd | None = None  # read only for defaultRuntime, or if there is no other runtime
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -108,6 +110,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     a GPU are closed last, once CDI works.
     """
     builder = PlanBuilder()
+    if settings.default_runtime and observed.embedded and not observed.embedded.has_nvidia_default:
+        builder.warn(observed.embedded.default_runtime_advice)
     source = plan_source(builder, observed.source, history)
     if source.planned:
         return builder.plan()
@@ -156,8 +160,17 @@ def _advise(builder: PlanBuilder, settings: Settings, observed: State) -> None:
         builder.advise("Docker's snap has a daemon.json of its own, so defaultRuntime does not reach it.")
     if observed.has_docker_snap:
         builder.advise("Docker's snap has a toolkit and a CDI spec of its own, so cdiOnly and holds do not reach it.")
-    elif settings.runtimes is None and not observed.runtimes:
+    elif observed.embedded:
+        builder.note(f"Skipped the containerd of {observed.embedded.distribution}, which writes its configuration.")
+    else:
+        _report_missing_runtime(builder, settings, observed)
+
+
+def _report_missing_runtime(builder: PlanBuilder, settings: Settings, observed: State) -> None:
+    if settings.runtimes is None and not observed.runtimes:
         builder.advise("No container runtime is installed. If you install one, the next pass configures it.")
+    if settings.default_runtime and observed.runtimes.keys().isdisjoint(SERVICES):
+        builder.advise("defaultRuntime has no effect: bcd configures none of Docker, containerd and CRI-O here.")
 
 
 def absent(observed: State, history: History) -> Plan:

@@ -53,6 +53,7 @@ from .config import (
 )
 from .device_links import DEV_CHAR, UDEV_RULE, MissingLink
 from .docker_daemon import probe_daemon
+from .embedded import probe_embedded
 from .locks import PACKAGES, probe_locks
 from .plan import INSTALL_FOLLOW_UP, PROGRAM, SOURCE, State, is_fully_installed
 from .settings import Settings
@@ -67,6 +68,8 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     if settings and set(settings.runtimes or ()) & set(gpu_operator.TOOLKIT_RUNTIMES):
         gpu_operator.refuse_beside(host, gpu_operator.TOOLKIT, CONTAINER_TOOLKIT)
     observed = _probe_toolkit(host, settings, history)
+    if settings and (settings.default_runtime or not observed.runtimes):
+        observed = observed._replace(embedded=probe_embedded(host))
     request = None
     if settings and settings.repository is not None:
         installs = observed.packages is not None

@@ -132,7 +132,7 @@ def test_the_containerd_of_rke2_and_k3s_is_left_alone(distribution: str, runtime
     done = go(UNIT, host, {})
     assert (done.state, host.restarts) == ("converged", list(runtimes))
     assert {path: file.text for path, file in host.files.items() if "/rancher/" in path} == generated
-    assert any("No container runtime is installed" in note for note in done.notes) == (not runtimes)
+    assert "No container runtime is installed" not in " ".join(done.notes)
 
 
 def test_a_toolkit_that_no_repository_offers_is_a_failed_step() -> None:

@@ -71,7 +71,7 @@ options:
       - The version of all packages of the toolkit and of C(libnvidia-container), such as V(1.18.1) or V(1.18.1-1). They
         are upgraded or downgraded together, and locked as with O(hold=true).
       - If no source has it after a refresh of the index, the unit fails before it changes a package, lock or runtime.
-      - If it is omitted, the installed version stays.
+      - If it is omitted, the installed version stays. So do earlier locks, until you set O(hold=false).
     type: str
     version_added: 1.4.0
   hold:

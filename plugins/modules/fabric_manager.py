@@ -11,6 +11,7 @@ version_added: 0.1.0
 description:
   - Installs Fabric Manager at the exact version of the loaded driver, locks the package, and enables and starts the
     service.
+  - Ubuntu's package is not locked if the driver has O(bettercompute.bcd.nvidia_driver#module:hold=false).
   - From branch 620, installs and locks two packages. C(libnvidia-fmdrv) has the driver's version, and
     C(nvidia-fabricmanager-direct) has the version that the package manager accepts with it.
   - Does nothing on a host without NVSwitches, so it is safe to use on a mixed pool.

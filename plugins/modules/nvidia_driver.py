@@ -60,6 +60,8 @@ options:
         is prebuilt, see O(hold_kernel).
       - V(false) lifts the locks that bcd set, unless only they keep the branch, as on RHEL 10, Fedora and SUSE. It
         cannot be combined with O(version). If the option is omitted, existing locks stay.
+      - V(false) also unlocks Ubuntu's Fabric Manager, which apt updates with the driver. NVIDIA's stays locked, and
+        follows the driver at the next boot.
       - V(false) also replaces the C(nvidia-driver-pinning) package that bcd installed for O(version) with the branch's.
         For yours, or one from a release before 1.3.0, it prints the command.
     type: bool

@@ -21,6 +21,7 @@ from ..system.distribution import distribution
 from ..system.packages.install import settle_holds, unlock
 from ..system.packages.locks import existing_locks, lock_of, managed_locks, packages_with_locks
 from ..system.packages.model import Lock, Packages, is_driver_version
+from .companions import FABRIC
 from .package_globs import package_globs
 from .package_lineage import SIGNED_MODULES
 
@@ -82,11 +83,15 @@ def settle_kernel_lock(
     *,
     hold_kernel: bool,
     locks_driver: bool = False,
+    frees_driver: bool = False,
     may_unlock: bool = True,
 ) -> bool:
-    """Set or lift the kernel's locks, and return whether that is planned. `locks_driver` counts a lock yet to come."""
+    """Set or lift the kernel's locks, and return whether that is planned.
+
+    `locks_driver` counts a lock yet to come. `frees_driver` means that the driver has `hold: false`.
+    """
     wanted = []
-    if hold_kernel and _needs_lock(packages, history, locks_driver):
+    if hold_kernel and _needs_lock(packages, history, locks_driver, frees_driver):
         wanted = [package for package in packages.installed.values() if selects_kernel(package.name, packages)]
     lifted = follow_ups(history.follow_ups, "hold")  # the driver's transaction sets these again
     if due := tuple(package.name for package in wanted if not (package.held or package.name in lifted)):
@@ -105,10 +110,16 @@ def settle_kernel_lock(
 def lacks_kernel_lock(packages: Packages, history: History) -> bool:
     """Return whether an update could bring a kernel while bcd's lock keeps its prebuilt module back."""
     images = [package for package in packages.installed.values() if selects_kernel(package.name, packages)]
-    return _needs_lock(packages, history, locks_driver=False) and not all(package.held for package in images)
+    is_needed = _needs_lock(packages, history, locks_driver=False, frees_driver=is_hold_off(history))
+    return is_needed and not all(package.held for package in images)
 
 
-def _needs_lock(packages: Packages, history: History, locks_driver: bool) -> bool:
+def is_hold_off(history: History) -> bool:
+    """Return whether nvidia-driver is applied with `hold: false`."""
+    return history.applied.get(UNIT, {}).get("hold") is False
+
+
+def _needs_lock(packages: Packages, history: History, locks_driver: bool, frees_driver: bool) -> bool:
     """Locks outlast the setting that asked for them. Fabric Manager's counts too, since it may depend on the driver."""
     if packages.distribution.image or not is_prebuilt(packages.installed):
         return False
@@ -116,5 +127,7 @@ def _needs_lock(packages: Packages, history: History, locks_driver: bool) -> boo
         return False
     if locks_driver:
         return True
-    locked = (*dict(managed_locks(packages, history)), *follow_ups(history.follow_ups, "hold"))
+    locked = {*dict(managed_locks(packages, history)), *follow_ups(history.follow_ups, "hold")}
+    if frees_driver:  # a Fabric Manager that depends on the driver is unlocked with it
+        locked -= {package.name for package in FABRIC.installed(packages.installed)}
     return any(is_driver_version(packages.version(name)) for name in locked if not SELECTORS.fullmatch(name))

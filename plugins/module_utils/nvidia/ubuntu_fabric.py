@@ -9,11 +9,11 @@ programs, and in older builds the libraries too.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from fnmatch import fnmatchcase
 
 from ..system.packages.model import Package, upstream
-from .companions import FABRIC
+from .companions import FABRIC, FABRIC_MANAGER
 
 # Without the firmware, whose name has the version.
 DRIVER_GLOBS = ("libnvidia-*-server", "nvidia-*-server", "nvidia-*-server-open")
@@ -27,3 +27,9 @@ def locked_with_fabric(installed: Mapping[str, Package]) -> tuple[str, ...]:
         for name, package in installed.items()
         if upstream(package.version) in versions and any(fnmatchcase(name, glob) for glob in DRIVER_GLOBS)
     )
+
+
+def fabric_follows_driver(names: Collection[str]) -> bool:
+    """Return whether these packages have Ubuntu's Fabric Manager and driver, which apt updates together."""
+    branches = (name.rpartition("-")[2] for name in names if name.startswith(f"{FABRIC_MANAGER}-"))
+    return any(f"nvidia-kernel-common-{branch}-server" in names for branch in branches)

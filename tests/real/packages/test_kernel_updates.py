@@ -12,10 +12,11 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.waiting_kernel import INDEX_FOLDERS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.boot_repair import repair_at_boot
 from tests.real.packages import test_stock_images
 from tests.real.packages.hosts import DRIVER, administer, converge
 from tests.real.packages.managers import driver_versions, on
-from tests.real.packages.repositories import NEW, NEWER, NEXT_KERNEL
+from tests.real.packages.repositories import NEW, NEWER, NEXT_KERNEL, RpmBuilder
 from tests.real.packages.stock_archives import LATE_595
 from tests.real.packages.stock_host import IMAGES, UPDATES
 from tests.real.packages.test_sources import unattended_command
@@ -36,7 +37,8 @@ def converge_all(host, units):
 def signed_ubuntu(stock, **changes):
     """Run the README's example under Secure Boot, then publish a kernel and a driver."""
     host, units = stock("ubuntu", secure_boot=True, without=IMAGES["ubuntu"].sources), example("ubuntu")
-    units["nvidia-driver"].update(changes)
+    settings = {**units["nvidia-driver"], **changes}
+    units["nvidia-driver"] = {name: value for name, value in settings.items() if value is not None}
     host.real.enable("earlier")
     converge_all(host, units)
     for source in IMAGES["ubuntu"].sources:
@@ -54,7 +56,7 @@ def assert_updates_both(host, units):
     assert not converge_all(host, units)["changed"]
 
 
-@pytest.mark.parametrize("hold", [True, pytest.param(False, marks=matrix)], ids=["hold", "fabric manager's lock"])
+@pytest.mark.parametrize("hold", [True, pytest.param(None, marks=matrix)], ids=["hold", "fabric manager's lock"])
 def test_the_kernel_waits_for_a_locked_signed_driver(stock, hold):
     host, units = signed_ubuntu(stock, hold=hold)
     for command in ("apt -y upgrade", "apt-get -y dist-upgrade"):
@@ -199,3 +201,42 @@ def test_fabric_manager_alone_keeps_the_kernel_of_a_signed_driver(stock):
     assert "add the unit nvidia-driver" in str(converge_all(host, alone))
     converge_all(host, {**driver, **alone})
     assert_updates_both(host, {**driver, **alone})
+
+
+@matrix
+def test_hold_false_frees_the_kernel_beside_ubuntus_fabric_manager(stock):
+    host, units = signed_ubuntu(stock, hold=True)
+    units["nvidia-driver"]["hold"] = False
+    converge_all(host, units)
+    assert host.real.locked() == set()
+    host.update_system("apt-get -y dist-upgrade")
+    assert_boots_a_new_kernel(host, NEWER)
+    assert ("nvidia-fabricmanager-580", f"{NEWER}-1") in host.packages
+
+
+@matrix
+@pytest.mark.parametrize("kind", ["signed", "precompiled"])
+def test_hold_false_frees_the_kernel_beside_nvidias_fabric_manager(stock, kind):
+    host = stock("rocky")
+    host.put("/etc/os-release", "ID=almalinux\nVERSION_ID=9.6\n")
+    host.real.enable(f"{kind}-old")
+    builder = RpmBuilder(host.real)
+    for version in (NEW, NEWER):
+        builder.build("fabric", f"{version}-1", {"nvidia-fabricmanager": []})
+    host.real.check("createrepo_c", "/out/fabric")
+    host.real.write("/etc/yum.repos.d/fabric.repo", "[fabric]\nbaseurl=file:///out/fabric\ngpgcheck=0\n")
+    administer(host, "dnf -y install nvidia-driver-cuda")
+    host.boot()
+    units = {"nvidia-driver": {"branch": "580", "hold": True}, "fabric-manager": {}}
+    converge_all(host, units)
+
+    units["nvidia-driver"]["hold"] = False
+    result = converge_all(host, units)
+    assert host.real.locked() == {"nvidia-fabricmanager"}
+    assert "Fabric Manager stays locked" in str(result)
+    host.real.enable(f"{kind}-new")
+    host.update_system()
+    assert_boots_a_new_kernel(host, NEWER)
+    assert host.exists("/etc/systemd/system/bcd-fabric-manager.service")
+    assert repair_at_boot(host) == 0
+    assert ("nvidia-fabricmanager", f"{NEWER}-1") in host.packages

@@ -93,6 +93,8 @@ def test_all_packages_move_together_and_stay_through_a_system_update(host, manag
     assert not failure.retryable
     assert_at(manager, OLD)
 
+    assert "set hold: false" in " ".join(converge(host, {}, UNIT).advice)
+    assert_at(manager, OLD)
     converge(host, {"hold": False}, UNIT)
     manager.upgrade_everything()
     assert_at(manager, CANDIDATE, locked=())
@@ -117,3 +119,11 @@ def test_a_lock_of_the_site_stops_the_change_until_the_printed_command(host, man
     administer(host, message.partition("run: ")[2])
     converge(host, {"version": OLD}, UNIT)
     assert_at(manager, OLD)
+
+
+@EVERYWHERE
+def test_the_removal_prints_a_command_that_lifts_the_locks(host, manager):
+    converge(host, {"version": OLD}, UNIT)
+    [advice] = [text for text in go(UNIT, host, None).advice if "run: " in text]
+    administer(host, advice.partition("run: ")[2])
+    assert_at(manager, OLD, locked=())

@@ -10,7 +10,9 @@ import re
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.system_update import update_system
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.real.packages import test_stock_images
 from tests.real.packages.hosts import administer
 from tests.real.packages.repositories import NEW, NEWER, OLD, ubuntu_driver, write_debs
@@ -18,6 +20,7 @@ from tests.real.packages.test_kernel_updates import converge_all
 from tests.real.packages.test_stock_images import assert_boots_a_new_kernel, driver_versions
 from tests.unit.app.run.test_whole_host import go
 
+FABRIC = "nvidia-fabricmanager-580"
 stock = test_stock_images.stock
 pytestmark = [pytest.mark.matrix, pytest.mark.parametrize("tied", [True, False], ids=["current", "before 2025-09"])]
 
@@ -56,14 +59,41 @@ def test_an_update_leaves_the_whole_driver_to_patch_day(host, tied, command):
 
 
 @pytest.mark.parametrize("keeps_unit", [True, False])
-def test_the_end_of_the_drivers_hold_leaves_it_whole(host, tied, keeps_unit):
-    converge_all(host, units(hold=True))
-    later = units(hold=False) if keeps_unit else {"nvidia-driver": units(hold=False)["nvidia-driver"]}
+@pytest.mark.parametrize("earlier", [{"hold": True}, {}], ids=["held", "locked by fabric-manager"])
+def test_after_hold_false_an_update_moves_the_driver_with_fabric_manager(host, tied, earlier, keeps_unit):
+    converge_all(host, units(**earlier))
+    later = units(hold=False)
+    if not keeps_unit:
+        del later["fabric-manager"]
     go(host, later)
+    assert host.real.locked() == set()
     assert not converge_all(host, later)["changed"]
     publish(host, NEWER, tied)
     host.update_system()
+    assert driver_versions(host) == {NEWER}
+    assert_boots_a_new_kernel(host, NEWER)
+    assert (FABRIC, f"{NEWER}-1") in host.packages
+
+
+def test_a_sites_lock_on_fabric_manager_keeps_the_driver_whole_until_the_printed_command(host, tied):
+    converge_all(host, units(hold=False))
+    assert host.real.locked() == set()
+    administer(host, f"apt-mark hold {FABRIC}")
+    converge_all(host, units(hold=True))
+    [command] = set(re.findall(r"apt-mark unhold [-\w ]+", str(converge_all(host, units(hold=False)))))
+    publish(host, NEWER, tied)
+    host.update_system()
     assert driver_versions(host) == {NEW}
+    administer(host, command)
+    converge_all(host, units(hold=False))
+    assert host.real.locked() == set()
+
+
+def test_patch_day_does_not_lose_an_unlocked_fabric_manager_that_the_mirror_lacks(host, tied):
+    converge_all(host, units(hold=False))
+    write_debs(host.real.path("/srv/builds"), [deb for deb in ubuntu_driver(NEWER, tied) if deb.name != FABRIC])
+    with pytest.raises(StepFailed, match=f"would remove {FABRIC}"):
+        update_system(host, only_checks=True)
 
 
 def test_only_the_printed_command_lets_an_update_move_the_driver(host, tied):

@@ -21,11 +21,12 @@ from ...system.distribution import distribution
 from ...system.packages.locks import existing_locks, record_locks
 from ...system.packages.model import Packages, is_driver_version
 from ...system.rollout_record import Pinning
-from ...units.nvidia_driver.packages import INDEPENDENT, unlock_driver
+from ...units.nvidia_driver.packages import INDEPENDENT
 from ...units.nvidia_driver.pinning import is_exact_pin, plan_pin
 from ...units.nvidia_driver.plan import plan_kernel_lock
 from ...units.nvidia_driver.settings import Settings
 from ...units.nvidia_driver.target import branch_of
+from ...units.nvidia_driver.unlocking import unlock_driver, unlock_with_fabric
 
 
 def read_pinning(host: Host, version: str) -> Pinning | None:
@@ -59,6 +60,8 @@ def _plan(before: Pinning | None, driver: Loaded, settings: Settings, packages: 
     builder = PlanBuilder()
     record_locks(builder, packages, history)
     if plan_pin(builder, packages, history, _wanted_pin(before, driver, packages)).planned:
+        return builder.plan()
+    if settings.hold is False and unlock_with_fabric(builder, packages, history):
         return builder.plan()
     kept = _kept_locks(before, driver, packages)
     if settings.hold:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder, follow_ups
@@ -70,6 +70,16 @@ def record_locks(builder: PlanBuilder, state: Packages, history: History, new: t
         builder.add(record(LOCK_RECORD, FILE.render(units)))
 
 
+def take_over_locks(builder: PlanBuilder, state: Packages, history: History, other: str) -> Packages:
+    """Record the `other` unit's locks as this unit's, and return the state with that record."""
+    units = dict(state.lock_record or {})
+    locks = {*units.get(state.unit, ()), *locks_of(state.unit, state, history), *locks_of(other, state, history)}
+    units[state.unit] = tuple(sorted(locks))
+    units[other] = ()
+    builder.add(record(LOCK_RECORD, FILE.render(units)))
+    return state._replace(lock_record=units)
+
+
 def is_installed_by_bcd(name: str, state: Packages, history: History) -> bool:
     """Return whether the unit has noted that it installed this package. The note ends with the package's lock."""
     recorded = (state.lock_record or {}).get(state.unit, ())
@@ -101,6 +111,14 @@ def unlock_command(state: Packages, names: tuple[str, ...]) -> str:
     packages = [Package(name, state.version(name)) for name in names]
     entries = [entry for package in packages for entry in backend.lock_entries(state.locks, package)]
     return shlex.join(backend.unhold(tuple(dict.fromkeys(entries))))
+
+
+def report_site_locks(builder: PlanBuilder, state: Packages, history: History, names: Iterable[str]) -> None:
+    """Name the administrator's locks on these installed packages, which `hold: false` does not lift."""
+    if locked := tuple(foreign_locks(state, history, dict.fromkeys(names, ""))):
+        builder.advise(
+            f"hold: false leaves the locks that bcd did not set. To lift them, run: {unlock_command(state, locked)}"
+        )
 
 
 def existing_locks(state: Packages) -> list[Lock]:

@@ -9,9 +9,17 @@ from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Effect, command_line
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
+from ...system.distribution import distribution
 from ...system.packages.backends import installed_query
 from ...system.packages.install import settle_holds, unlock
-from ...system.packages.locks import locks_of, locks_to_record, packages_with_locks, record_locks
+from ...system.packages.locks import (
+    locks_of,
+    locks_to_record,
+    packages_with_locks,
+    record_locks,
+    report_site_locks,
+    unlock_command,
+)
 from ...system.packages.model import Packages
 
 GROUP = "package locks"
@@ -20,10 +28,10 @@ PACKAGES = ("libnvidia-container*", "nvidia-container-toolkit*")
 
 
 def probe_locks(host: Host, hold: bool | None) -> Packages | None:
-    """Read the packages if they are to be locked, or if bcd's locks are to be lifted and it has set any."""
-    if hold is None:
-        return None
-    return packages_with_locks(host, PACKAGES, UNIT) if hold else locks_to_record(host, PACKAGES, UNIT, False)
+    """Read the packages if `hold` is set, or if bcd has locked any."""
+    if hold or (hold is False and distribution(host).is_known):
+        return packages_with_locks(host, PACKAGES, UNIT)
+    return locks_to_record(host, PACKAGES, UNIT, new_settings=False)
 
 
 def installed_names(packages: Packages) -> tuple[str, ...]:
@@ -39,10 +47,23 @@ def plan_locks(builder: PlanBuilder, hold: bool | None, packages: Packages | Non
     if hold and not names:
         builder.advise("nvidia-ctk does not come from a package, so hold has nothing to lock.")
     record_locks(builder, packages, history)
+    own = tuple(locks_of(UNIT, packages, history))
     if hold:
         settle_holds(builder, packages, history, names, hold)
-    else:
-        unlock(builder, packages, history, tuple(locks_of(UNIT, packages, history)))
+    elif hold is False:
+        unlock(builder, packages, history, own)
+        report_site_locks(builder, packages, history, names)
+    elif own:
+        builder.advise(
+            "The toolkit's packages stay locked from an earlier version or hold, so system updates skip them. To lift "
+            "the locks, set hold: false."
+        )
+
+
+def report_remaining_locks(builder: PlanBuilder, packages: Packages, history: History) -> None:
+    """Say how to lift the locks that outlast the unit."""
+    if names := tuple(lock.name for lock in locks_of(UNIT, packages, history)):
+        builder.advise(f"The toolkit's packages stay locked. To lift the locks, run: {unlock_command(packages, names)}")
 
 
 def unknown_packages(manager: str, after: str) -> Effect:

@@ -94,7 +94,7 @@ class State(NamedTuple):
     programs: Mapping[str, str] = {}
     source: SourceState = SourceState(SOURCE)
     has_operator: bool = False  # the GPU Operator's toolkit configures the kubelet's runtime
-    lockable: Packages | None = None  # all the toolkit's packages, if `hold` may change their locks
+    lockable: Packages | None = None  # all the toolkit's packages, if `hold` is set or bcd has locked any
     boot_service: OrderedService = OrderedService()
     containerd: Any = None  # its files, if it is installed and the unit is being removed
     spec_path: str = OUTPUT
@@ -185,9 +185,11 @@ def absent(observed: State, history: History) -> Plan:
     if is_known(observed.containerd) and observed.containerd and not all_parts(observed.containerd).kube:
         warn_of_unmanaged_drop_in(builder, UNIT, observed.containerd, history)
     builder.advise(
-        "nvidia-container-toolkit stays installed with its package locks, and the runtimes stay configured for it.",
+        "nvidia-container-toolkit stays installed, and the runtimes stay configured for it.",
         f"The CDI spec, {VENDOR_SERVICE}, {WATCH}, {UDEV_RULE} and the settings in {CONFIG} are left unchanged.",
     )
+    if is_known(observed.lockable) and observed.lockable:
+        locks.report_remaining_locks(builder, observed.lockable, history)
     return builder.plan()
 
 

@@ -105,6 +105,7 @@ def _probe_toolkit(host: Host, settings: Settings | None, history: History) -> S
     toolkit_packages = _packages_to_change(host, settings.version if settings else "", history, has_program=installed)
     if settings is None:
         observed = State(installed, toolkit_packages, _read_runtime_configs(host, _runtimes_to_restore(host)))
+        observed = observed._replace(lockable=deferred(probe_locks, host, None))
         if host.which("containerd"):
             with suppress(Refused):  # an invalid configuration must not stop the removal
                 observed = observed._replace(containerd=deferred(partial(probe_containerd, daemon=False), host))

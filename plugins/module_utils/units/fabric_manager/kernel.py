@@ -65,3 +65,10 @@ def plan_kernel(builder: PlanBuilder, kernel: Kernel | None, history: History) -
         return True
     report_kernel_lock(builder, kernel.packages, kernel.last_check, history, FABRIC_MANAGER)
     return False
+
+
+def report_overruled_setting(builder: PlanBuilder, settings: Settings, history: History) -> None:
+    """Report a `holdKernel: false` that the applied nvidia-driver does not share."""
+    driver = history.applied.get(NVIDIA_DRIVER)
+    if not settings.hold_kernel and driver is not None and driver.get("holdKernel") is not False:
+        builder.advise(f"holdKernel has no effect beside {NVIDIA_DRIVER}. Set holdKernel: false on that unit.")

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
 from ...engine.codes import Disruption
@@ -15,10 +15,10 @@ from ...engine.step import Effect
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
 from ...nvidia.companion_builds import Moves, describe_offers, moves_to, newest_build, nvlsm_upgrade
 from ...nvidia.companions import FABRIC, NVLSM
-from ...nvidia.kernel_lock import has_kernel_lock
+from ...nvidia.kernel_lock import has_kernel_lock, is_hold_off
 from ...nvidia.package_choice import fabric_manager_names
 from ...nvidia.package_names import archive_advice
-from ...nvidia.ubuntu_fabric import DRIVER_GLOBS, locked_with_fabric
+from ...nvidia.ubuntu_fabric import DRIVER_GLOBS, fabric_follows_driver, locked_with_fabric
 from ...system.packages.backends import backend_for, is_installed
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages, settle_holds
@@ -55,7 +55,7 @@ def plan_packages(
     matching = FABRIC.matching(observed.installed, requirement.driver)
     lacking = _missing_nvlink5_packages(observed.installed, requirement.nvlink5)
     if matching and not lacking:
-        settle_holds(builder, observed, history, matching, hold=True)
+        settle_holds(builder, observed, history, matching, hold=_needs_lock(observed.installed, history))
         return InstallOutcome()
     if not matching and requirement.library not in (None, requirement.driver):
         builder.wait(
@@ -76,6 +76,11 @@ def plan_packages(
             return InstallOutcome(stuck=True)
 
     return _install_exact(builder, observed, history, requirement, matching, lacking)
+
+
+def _needs_lock(names: Collection[str], history: History) -> bool:
+    """A lock on Ubuntu's Fabric Manager would keep a driver that has `hold: false`. That unit lifts an earlier one."""
+    return not (is_hold_off(history) and fabric_follows_driver(names))
 
 
 def _missing_nvlink5_packages(packages: Mapping[str, Package], nvlink5: bool) -> tuple[str, ...]:
@@ -124,7 +129,7 @@ def _install_exact(
         return InstallOutcome(stuck=True)
     if first and install_packages(builder, observed, history, InstallRequest(first)).stuck:
         return InstallOutcome(stuck=True)
-    settle_holds(builder, observed, history, matching, hold=True)
+    settle_holds(builder, observed, history, matching, hold=_needs_lock(observed.installed, history))
     return InstallOutcome()
 
 
@@ -160,7 +165,7 @@ def _install_manager(
         return install_packages(builder, observed, history, request)
     request = InstallRequest(
         tuple(moves),
-        hold=True,
+        hold=_needs_lock((*observed.installed, program.name), history),
         may_go=REMOVABLE,
         removal_advice=_advise_on_removal,
         instead_of=moves[program],
@@ -207,15 +212,17 @@ def lock_ubuntus_driver(builder: PlanBuilder, observed: Packages, history: Histo
     return bool(unlocked)
 
 
-def report_locked_driver(builder: PlanBuilder, observed: Packages) -> None:
-    """Say how to unlock Ubuntu's driver. If the kernel is locked too, its warning has the command for all three."""
-    driver = locked_with_fabric(observed.installed)
+def report_remaining_locks(builder: PlanBuilder, observed: Packages, history: History) -> None:
+    """Say how to lift the locks that outlast the unit. If the kernel is locked too, its warning says that for all."""
     recorded = (lock.name for locks in (observed.lock_record or {}).values() for lock in locks)
-    if driver and not has_kernel_lock(recorded):
-        command = unlock_command(
-            observed, (*(package.name for package in FABRIC.installed(observed.installed)), *driver)
-        )
+    if has_kernel_lock(recorded):
+        return
+    driver = locked_with_fabric(observed.installed)
+    command = unlock_command(observed, (*(package.name for package in FABRIC.installed(observed.installed)), *driver))
+    if driver:
         builder.advise(f"The driver stays locked with Fabric Manager. To let system updates move both, run: {command}")
+    elif is_locked(observed, history):
+        builder.advise(f"To keep Fabric Manager at the driver's version yourself, run: {command}")
 
 
 def is_locked(observed: Packages, history: History) -> bool:
@@ -228,11 +235,12 @@ def is_locked(observed: Packages, history: History) -> bool:
 
 
 def packages_are_converged(packages: Mapping[str, Package], driver: str, nvlink5: bool, history: History) -> bool:
-    """Return whether the packages are installed at the driver's version and held, with no hold pending."""
+    """Return whether the packages are installed at the driver's version and held if needed, with no hold pending."""
     matching = FABRIC.matching(packages, driver)
     if not matching or _missing_nvlink5_packages(packages, nvlink5):
         return False
+    to_lock = matching if _needs_lock(packages, history) else ()
     return not any(
-        not package.held and (name in matching or follow_up("hold", name) in history.follow_ups)
+        not package.held and (name in to_lock or follow_up("hold", name) in history.follow_ups)
         for name, package in packages.items()
     )

@@ -28,8 +28,8 @@ from ...system.systemd.steps import control
 from ...tenants.model import Tenant, describe
 from ...tenants.table import Action, blockers
 from .boot_service import RepairService, plan_repair_service
-from .kernel import Kernel, plan_kernel
-from .packages import Requirement, lock_ubuntus_driver, plan_packages, report_locked_driver
+from .kernel import Kernel, plan_kernel, report_overruled_setting
+from .packages import Requirement, lock_ubuntus_driver, plan_packages, report_remaining_locks
 from .settings import Settings
 
 SERVICE = "nvidia-fabricmanager.service"
@@ -66,9 +66,10 @@ class State(NamedTuple):
     ubuntu_packages: Packages | None = None  # if the driver is Ubuntu's, and Fabric Manager's packages are converged
 
 
-def plan(_settings: Settings, observed: State, history: History) -> Plan:
+def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Plan Fabric Manager on an NVSwitch board. On any other host, only report GPUs that wait for a fabric."""
     builder = PlanBuilder()
+    report_overruled_setting(builder, settings, history)
     if plan_kernel(builder, observed.kernel, history):
         return builder.plan()
     if observed.ubuntu_packages and lock_ubuntus_driver(builder, observed.ubuntu_packages, history):
@@ -124,9 +125,9 @@ def absent(observed: State, history: History) -> Plan:
     if observed.kernel:
         report_remaining_lock(builder, observed.kernel.packages, history, UNIT)
     plan_repair_service(builder, observed.repair)
-    builder.advise("Fabric Manager keeps running if it is installed, and its package stays locked.")
+    builder.advise("Fabric Manager keeps running if it is installed, and a lock on its package stays.")
     if observed.locks:
-        report_locked_driver(builder, observed.locks)
+        report_remaining_locks(builder, observed.locks, history)
     return builder.plan()
 
 

@@ -6,18 +6,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
 from ...engine.codes import Disruption
 from ...engine.plan import History, Plan, PlanBuilder, follow_up
 from ...engine.step import Effect, Step, fail, run
-from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
-from ...nvidia.companions import FABRIC, driver_names
+from ...nvidia.companions import driver_names
 from ...nvidia.driver import OPEN
-from ...nvidia.kernel_lock import selects_kernel
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_lineage import installed_packager
 from ...nvidia.package_names import (
@@ -28,9 +26,7 @@ from ...nvidia.package_names import (
     PIN,
     archive_advice,
     component_packages,
-    driver_sets,
 )
-from ...nvidia.ubuntu_fabric import locked_with_fabric
 from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import (
@@ -42,15 +38,15 @@ from ...system.packages.install import (
     unlock,
     with_downloads,
 )
-from ...system.packages.locks import FABRIC_MANAGER_PACKAGES, INSTALLED, existing_locks, locks_of, managed_locks
-from ...system.packages.model import InstallOutcome, Package, Packages, is_driver_version, upstream
+from ...system.packages.locks import INSTALLED, existing_locks, managed_locks
+from ...system.packages.model import InstallOutcome, Package, Packages, upstream
 from ...system.packages.streams import enable_stream, has_streams, switches_stream
 from .choice import Installation, choose_packages, is_choice_installed, leaves_prebuilt
 from .companions import service_follow_ups, with_companions, with_removed_companions
 from .components import find_components
 from .cuda_packages import removal_advice
 from .dkms_version import with_dkms
-from .pinning import future_preferences, is_exact_pin, plan_pin, release_pin, with_pin
+from .pinning import future_preferences, is_exact_pin, plan_pin, with_pin
 from .successors import describe_losses, versions_before_change, with_successors
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, has_proprietary_module, parse_modinfo
 
@@ -274,44 +270,6 @@ def plan_holds(builder: PlanBuilder, target: Target, installation: Installation,
     """Hold the packages of the installed driver, if the target asks for that."""
     names = _names_at_version(installation.packages, installation.library)
     settle_holds(builder, installation.packages, history, names, hold=target.hold)
-
-
-def release_holds(builder: PlanBuilder, target: Target, packages: Packages, history: History) -> bool:
-    """Lift the unit's own locks, unless nothing else keeps the branch. Return whether that is planned."""
-    sets = driver_sets(packages.distribution, target.branch, target.flavour == OPEN, kernel="", signed=False)
-    if any(package_set.hold for package_set in sets):
-        builder.advise(
-            f"The driver's packages stay locked: nothing else keeps {packages.distribution.words} on a branch."
-        )
-        return False
-    return release_pin(builder, target.branch, packages, history) or unlock_driver(builder, packages, history)
-
-
-def unlock_driver(builder: PlanBuilder, packages: Packages, history: History, names: Iterable[str] = ()) -> bool:
-    """Lift the unit's own locks, except the kernel's and those on `names`. Return whether that is planned."""
-    # An exact version also locks Fabric Manager, whose own unit would lock it again.
-    kept = list(names)
-    if FABRIC_MANAGER in history.applied:
-        kept += [package.name for package in FABRIC.installed(packages.installed)]
-    own = locks_of(UNIT, packages, history)
-    lifts_fabric_lock = any(lock.name not in kept and FABRIC_MANAGER_PACKAGES.fullmatch(lock.name) for lock in own)
-    if not lifts_fabric_lock:
-        kept += locked_with_fabric(packages.installed)
-    locks = tuple(lock for lock in own if lock.name not in kept)
-    locks = tuple(lock for lock in locks if not selects_kernel(lock.name, packages))  # those go after all others
-    unlock(builder, packages, history, locks)
-    return bool(locks)
-
-
-def release_stale_locks(builder: PlanBuilder, packages: Packages, history: History, version: str) -> bool:
-    """Lift the unit's locks on what an earlier driver left, such as its firmware. Return whether that is planned."""
-    stale = []
-    for lock in locks_of(UNIT, packages, history):
-        locked = packages.version(lock.name)
-        if is_driver_version(locked) and upstream(locked) != version and not INDEPENDENT.search(lock.name):
-            stale.append(lock)
-    unlock(builder, packages, history, tuple(stale))
-    return bool(stale)
 
 
 def install_choice(

@@ -24,7 +24,7 @@ from .companions import restore_enablement
 from .components import plan_components
 from .headers import FIRST_INSTALL, plan_headers
 from .needrestart import plan_needrestart, plan_needrestart_removal
-from .packages import release_holds, release_stale_locks, unlock_headers
+from .packages import unlock_headers
 from .persistence import plan_persistence, plan_persistence_removal
 from .pinning import release_pin
 from .reload import finish_interrupted_reload
@@ -39,6 +39,7 @@ from .switch import (
     wait_if_held,
 )
 from .target import INSTALL_FOLLOW_UP, ModuleFile, Target, host_gpus
+from .unlocking import release_holds, release_stale_locks, report_earlier_locks, report_remaining_locks
 from .upkeep import (
     BLACKLIST,
     DRIVER_GROUP,
@@ -124,12 +125,15 @@ def _plan_unlocking(
     """Once the driver is installed, lift the locks that are no longer wanted. Return whether that is planned."""
     if not (observed.locks and is_installed(target, observed)):
         return False
-    if settings.hold is False and release_holds(builder, target, observed.locks, history):
+    version = observed.library or ""
+    if settings.hold is False and release_holds(builder, target, observed.locks, history, version):
         return True
+    if settings.hold is None and not settings.version:
+        report_earlier_locks(builder, target, observed.locks, history)
     drops_version = history.applied.get(NVIDIA_DRIVER, {}).get("version") and not settings.version
     if settings.hold and drops_version and release_pin(builder, target.branch, observed.locks, history):
         return True
-    return release_stale_locks(builder, observed.locks, history, observed.library or "")
+    return release_stale_locks(builder, observed.locks, history, version)
 
 
 def plan_kernel_lock(builder: PlanBuilder, settings: Settings, packages: Packages, history: History) -> bool:
@@ -140,6 +144,7 @@ def plan_kernel_lock(builder: PlanBuilder, settings: Settings, packages: Package
         history,
         hold_kernel=settings.hold_kernel,
         locks_driver=bool(settings.hold or settings.version),
+        frees_driver=settings.hold is False,
         may_unlock=INSTALL_FOLLOW_UP not in history.follow_ups,  # the module may be missing only until that is finished
     )
 
@@ -180,6 +185,8 @@ def absent(observed: State, history: History) -> Plan:
         plan_persistence_removal(builder, observed.persistence, history)
     if observed.loaded or observed.library:
         builder.advise("The NVIDIA driver stays installed and loaded, and its package locks stay in place.")
+    if observed.locks:
+        report_remaining_locks(builder, observed.locks, history)
     if observed.native.file is not None:
         builder.advise(
             f"{BLACKLIST} still blacklists nouveau. To use nouveau again, remove the file and rebuild the initramfs."

@@ -188,7 +188,10 @@ def _with_package_state(host: Host, settings: Settings, target: Target, observed
         observed = _with_packages(host, target, observed, observed.library)
     applied = history.applied.get(NVIDIA_DRIVER)
     is_new = applied is None or (applied.get("version", ""), applied.get("hold")) != (settings.version, settings.hold)
-    observed = observed._replace(locks=driver_locks(host, is_new))
+    if settings.hold is False and distribution(host).is_known:  # Fabric Manager's locks and the site's count too
+        observed = observed._replace(locks=packages_with_locks(host, package_globs(host), NVIDIA_DRIVER))
+    else:
+        observed = observed._replace(locks=driver_locks(host, is_new))
     installed = is_installed(target, observed)
     is_settled = installed and is_loaded(observed.loaded, observed.on_disk) and not is_unfinished(history)
     if not is_settled or has_stray_service(observed.packages, observed.library or ""):

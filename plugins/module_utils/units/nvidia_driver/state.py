@@ -51,7 +51,7 @@ class State(NamedTuple):
     signature_requirement: str = ""  # why the kernel rejects unsigned modules; read only before loading one
     signature_problem: str = ""  # why it rejects the one on disk, and the steps to fix that
     known_after: str = ""  # in check mode, the event after which the driver's state is known
-    locks: Packages | None = None  # the packages, if the record of their locks may need an update
+    locks: Packages | None = None  # the packages, if their locks or the record of those may need an update
     companions: Companions = Companions()
     source: SourceState = SourceState(SOURCE)
     pin: Pin = Pin()

@@ -45,7 +45,7 @@ from ..plugin_utils.maintenance.run.lease import describe_run, take_lease
 from ..plugin_utils.maintenance.run.ledger import Ledger
 from ..plugin_utils.maintenance.run.link import ActionLink
 from ..plugin_utils.maintenance.run.marks import hosts_to_unmark, mark_host, supersede, unmark_host
-from ..plugin_utils.maintenance.run.planning import plan_run
+from ..plugin_utils.maintenance.run.planning import Scope, plan_run
 from ..plugin_utils.maintenance.run.plays import left_paused
 from ..plugin_utils.maintenance.run.turn import TurnRunner
 from ..plugin_utils.maintenance.run.visit import visit_host
@@ -237,14 +237,16 @@ class ActionModule(_section.ActionModule):
     def _step_others(self) -> Result:
         """Return the hosts outside the run that count towards the budget of a pool with work to do."""
         values = self.variables.values
+        inside = set(values["ansible_play_hosts_all"])
+        named = set(self.args["named"])
+        unnamed = set(values["groups"]["all"]) - named - inside
+        self.ledger.write("scope", "", {"limited": sorted(named - inside), "unnamed": sorted(unnamed)})
         entries = [self.ledger.entry(host) for host in values["ansible_play_hosts"]]
         wanted = {entry.member.pool for entry in entries if entry.member.has_work or entry.earlier.is_marked}
         wanted |= {entry.member.pool for entry in entries if entry.member.is_skipped_unreachable}  # for their notes
         if not wanted:
             return {"hosts": []}
         peers = {entry.member.pool: entry.member.host for entry in reversed(entries)}
-        inside = set(values["ansible_play_hosts_all"])
-        named = set(self.args["named"])
         hosts = []
         for host in values["groups"]["all"]:
             if host in inside:
@@ -287,7 +289,8 @@ class ActionModule(_section.ActionModule):
         in_play = list(values["ansible_play_hosts"])
         entries = [self.ledger.entry(host) for host in (*in_play, *self.args["others"])]
         entries += map(self._lost_entry, sorted({*values["ansible_play_hosts_all"]} - {*in_play}))
-        planned = plan_run(self.playbook, entries, now=self.remote.clock(), check_mode=self._task.check_mode)
+        scope = Scope(**self.ledger.read("scope", ""))
+        planned = plan_run(self.playbook, entries, scope, now=self.remote.clock(), check_mode=self._task.check_mode)
         plan = planned.plan
         if problems := describe_abort(plan):
             self.ledger.clear()

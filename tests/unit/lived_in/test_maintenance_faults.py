@@ -285,8 +285,21 @@ def local_connection(monkeypatch):
 @on("operator")
 def test_a_host_on_a_local_connection_is_not_patched(host, site, local_connection):
     untouched = snapshot(host)
-    assert "cannot reboot its own machine" in patch(site)().stats["failed"][NAME]
+    run = patch(site)()
+    assert "cannot reboot its own machine" in run.stats["failed"][NAME]
     assert snapshot(host) == untouched
+    assert f"Next: for {NAME}, run the playbook from another machine" in run.summary
+    assert "ansible-playbook" not in run.summary
+    assert "again" not in run.end["errors"][NAME]
+
+
+@on("operator")
+def test_a_host_on_a_local_connection_is_rebooted_by_hand_before_the_printed_command(host, site, local_connection):
+    host.upgrade_driver()
+    run = site.run("reboot")
+    assert f"reboot {NAME} yourself, then run" in run.summary
+    host.boot()
+    assert "nothing is left to do" in site.run("reboot", **run.advice[0]).summary
 
 
 @on("operator")

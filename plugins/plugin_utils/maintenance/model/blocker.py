@@ -13,6 +13,7 @@ from ....module_utils.system.maintenance_state import NextRun
 from ...sentences import sentences
 
 # The codes that some decision reads. docs/reference/maintenance.md lists all.
+CANNOT_REBOOT_CONTROLLER = "CannotRebootController"
 DEVICES_HELD = "DevicesHeld"
 DRAIN_FAILED = "DrainFailed"
 FAILED_OUTSIDE_RUN = "FailedOutsideRun"

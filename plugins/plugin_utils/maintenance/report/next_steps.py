@@ -6,18 +6,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
 from ....module_utils.formats.playbook_commands import ROLL_BACK as ROLLBACK_SETTING
 from ....module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT, NextRun
-from ...next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
+from ...next_command import is_launched, repeat_command, repeat_with_playbook, repeat_without_dry_run
 from ...roles.maintenance_settings import ALL
-from ..model.blocker import FAILED_OUTSIDE_RUN, OTHER_PATCH, POOL_LEASED, WINDOW_CLOSED
+from ..model.blocker import CANNOT_REBOOT_CONTROLLER, FAILED_OUTSIDE_RUN, OTHER_PATCH, POOL_LEASED, WINDOW_CLOSED
 from ..model.names import first_names
 from ..model.options import CARRIED
 from ..model.window import ALWAYS
-from .lines import KERNEL_WAITS, NEEDS_REQUEST, NEEDS_SPEC
+from .lines import BROKEN_BOOT, KERNEL_WAITS, NEEDS_REQUEST, NEEDS_SPEC, NOT_PATCHED
 from .tally import Tally
 
 RUN_ORDER = (REBOOT, RESET, ROLLOUT, "converge")
@@ -36,7 +36,13 @@ class NextSteps:
         self.argv = argv
         self.playbook = tally.plan.playbook
         self.targets = tally.plan.pool_of.keys()
-        self.blockers = tally.skipped | tally.waiting | tally.failed
+        blockers = tally.skipped | tally.waiting | tally.failed
+        # No command from this machine gets past these.
+        self.controllers = [
+            host for host, it in blockers.items() if it.code == CANNOT_REBOOT_CONTROLLER and not it.remedy.settings
+        ]
+        self.blockers = {host: blocker for host, blocker in blockers.items() if host not in self.controllers}
+        self.next_runs = {host: run for host, run in tally.next_runs.items() if host not in self.controllers}
         self.awaits_window = any(blocker.code == WINDOW_CLOSED for blocker in tally.waiting.values())
         # Settings go into the whole run's command only if they are the remedy of every host.
         remedies = {host: self._settings_of(host) for host in self.targets}
@@ -44,7 +50,7 @@ class NextSteps:
         self.shared = next(iter(remedies.values())) if is_shared else ()
         self.remedies = {host: settings for host, settings in remedies.items() if settings and not is_shared}
         # The next runs that this run's own command serves
-        self.repeats = {host: run for host, run in tally.next_runs.items() if self._is_repeat(host, run)}
+        self.repeats = {host: run for host, run in self.next_runs.items() if self._is_repeat(host, run)}
         self.restorable = [
             host for host, run in tally.next_runs.items() if run.can_roll_back and self.playbook == ROLLOUT
         ]
@@ -54,6 +60,7 @@ class NextSteps:
         is_preview = self.tally.plan.is_dry and bool(self.tally.plan.queue)
         steps = [self._begin()] if is_preview else self._continue()
         steps += self._other_needs()
+        steps += self._manual_steps()
         if not steps:
             steps.append(self._finished())
         alternatives = [] if is_preview else self._alternatives()
@@ -61,7 +68,7 @@ class NextSteps:
 
     def _finished(self) -> str:
         status = repeat_with_playbook(self.argv, "status")
-        if self.tally.briefing.is_limited:
+        if self.tally.briefing.outside or self.tally.briefing.unnamed:
             return f"nothing is left to do on the hosts of this run. To check them, run {status}"
         return f"nothing is left to do. To check the fleet, run {status}"
 
@@ -97,19 +104,44 @@ class NextSteps:
         if hosts := self.tally.briefing.left_to_do:
             work = "rollout" if self.playbook == ROLLOUT else "request"
             return [f"to finish the {work} on {first_names(hosts)}, run {self._repeat_for(hosts)}"]
-        if KERNEL_WAITS in self.tally.notes:
-            return ["update the kernels that are kept back, as described above."]
+        if self.playbook == ROLLOUT and self.tally.changed and (hosts := self.tally.briefing.outside):
+            preview = self._repeat_for(hosts, "bcd_rollout_dry_run=true")  # their sections are unknown
+            return [f"this run left out {first_names(hosts)}. To see what is left to change there, run {preview}"]
         return []
 
     def _other_needs(self) -> list[str]:
         tally = self.tally
         steps = []
-        if tally.notes.get(NEEDS_REQUEST, {}).keys() - tally.next_runs.keys():
-            steps.append(f"to reboot the hosts that need it, run {repeat_command(self.argv, IF_NEEDED)}")
+        if due := tally.notes.get(NEEDS_REQUEST, {}).keys() - tally.next_runs.keys():
+            command = repeat_command(self.argv, IF_NEEDED)
+            steps.append(f"to reboot the hosts that need it, {self._reboot_lead(due)} {command}")
         if hosts := list(tally.notes.get(NEEDS_SPEC, ())):
             steps.append(f"for {first_names(hosts)}, run the rollout with their NodeSpecs.")
-        if hosts := [host for host in tally.overdue if host not in self.blockers and host not in tally.plan.turns]:
+        handled = {*self.blockers, *self.controllers, *tally.plan.turns}
+        if hosts := sorted({*tally.notes.get(NOT_PATCHED, ()), *(tally.overdue.keys() - handled)}):
             steps.append(f"to patch {first_names(hosts)}, give bcd_reboot_request a new name, such as the month.")
+        return steps
+
+    def _reboot_lead(self, hosts: Collection[str]) -> str:
+        """Return the words before a command that reboots on need. On the controller, it can only verify."""
+        local = [host for host in self.tally.briefing.local if host in hosts]
+        return f"reboot {first_names(local)} yourself, then run" if local else "run"
+
+    def _manual_steps(self) -> list[str]:
+        """Return the work that no playbook can do from here."""
+        tally = self.tally
+        steps = []
+        if self.controllers:
+            step = f"for {first_names(self.controllers)}, run the playbook from another machine, over ssh."
+            if self.playbook == REBOOT:
+                step += " Or update and reboot it yourself." if tally.briefing.has_patch else " Or reboot it yourself."
+            steps.append(step)
+        if KERNEL_WAITS in tally.notes:
+            steps.append("update the kernels that are kept back, as described above.")
+        if hosts := list(tally.notes.get(BROKEN_BOOT, ())):
+            steps.append(f"repair the next boot of {first_names(hosts)}, as described above.")
+        if tally.kept_out:
+            steps.append(f"for {first_names(tally.kept_out)}, resolve the cause of the drain or cordon, and lift it.")
         if any(outcome.not_back for outcome in tally.outcomes.values()):
             steps.append("start or repair what did not come back, if you need it.")
         return steps
@@ -130,12 +162,14 @@ class NextSteps:
     def _other_playbooks(self) -> list[str]:
         groups: dict[tuple[str, tuple[str, ...]], list[str]] = {}
         for playbook in RUN_ORDER:
-            for host, run in self.tally.next_runs.items():
+            for host, run in self.next_runs.items():
                 if run.playbook == playbook and host not in self.repeats:
                     groups.setdefault((playbook, tuple(run.settings)), []).append(host)
         steps = []
         for (playbook, settings), hosts in groups.items():
             lead = "fix the host or the section, then run" if RETRY in settings else "run"
+            if IF_NEEDED in settings:
+                lead = self._reboot_lead(hosts)
             steps.append(f"for {first_names(hosts)}, {lead} {self._command(playbook, settings, hosts)}")
         return steps
 
@@ -191,7 +225,10 @@ class NextSteps:
             host for host, run in self.tally.next_runs.items() if run.playbook == RESET and host in self.tally.failed
         ]
         if sick and self.playbook == RESET:
-            lines.append(f"Or, if a reset does not help, run {self._command(REBOOT, (IF_NEEDED, AGAIN), sick)}")
+            if remote := [host for host in sick if host not in self.tally.briefing.local]:
+                lines.append(f"Or, if a reset does not help, run {self._command(REBOOT, (IF_NEEDED, AGAIN), remote)}")
+            else:
+                lines.append(f"Or, if a reset does not help, reboot {first_names(sick)} yourself.")
         return lines
 
     def _repeat(self, *settings: str) -> str:
@@ -202,7 +239,13 @@ class NextSteps:
         """Return this run's command with another limit, if any. Names and remedies reach no host outside the run."""
         if self.targets >= set(limit):
             return repeat_command(self.argv, *settings, *self.shared, limit=limit)
-        return repeat_command(_without_names(self.argv), *settings, limit=limit)
+        return repeat_command(_without_names(self.argv), *settings, *self._widened(limit), limit=limit)
+
+    def _widened(self, limit: Sequence[str]) -> list[str]:
+        """Return the setting for a limit beyond this run's bcd_hosts. A launched job gets it in place of any limit."""
+        if is_launched() or set(limit).isdisjoint(self.tally.briefing.unnamed):
+            return []
+        return [f"bcd_hosts={','.join(limit)}"]
 
     def _command(self, playbook: str, settings: Sequence[str], hosts: list[str]) -> str:
         """Return the command of a playbook for only these hosts."""
@@ -211,7 +254,7 @@ class NextSteps:
             return self._repeat_for(limit, *settings)
         argv = self.argv if self.targets >= set(hosts) else _without_names(self.argv)
         carried = CARRIED if playbook in ALL else ()
-        return repeat_with_playbook(argv, playbook, settings, carried, limit)
+        return repeat_with_playbook(argv, playbook, [*settings, *self._widened(limit)], carried, limit)
 
 
 def _without_names(argv: Sequence[str]) -> list[str]:

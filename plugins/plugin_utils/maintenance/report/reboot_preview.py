@@ -17,7 +17,7 @@ from ..decide.regressions import subjects_of
 from ..decide.work.reboot import awaited_units, reboot_causes
 from ..model.facts import Facts
 from ..model.work import Reboot, Work, WorkKind
-from .lines import KERNEL_WAITS, NEEDS_REQUEST, HostPreview, Line
+from .lines import BROKEN_BOOT, KERNEL_WAITS, NEEDS_REQUEST, NOT_PATCHED, HostPreview, Line
 from .units import MAY_REBOOT_AGAIN, following_line, following_units, reboot_conditions, restore_line
 from .workloads import job_line, label_warning, workload_lines
 
@@ -91,11 +91,11 @@ def _notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
     if request.name:
         notes["Already finished"] = f"Request {request.name} is done. To repeat it, use a new name."
     elif request.has_patch:
-        notes["Not patched"] = "To patch every host, set bcd_reboot_request to a name, such as the month."
+        notes[NOT_PATCHED] = "To patch every host, set bcd_reboot_request to a name, such as the month."
     if reboot.units:
         return notes
     if problems := facts.boot.next.problems:
-        notes["Broken next boot"] = sentences(*problems.values())
+        notes[BROKEN_BOOT] = sentences(*problems.values())
     elif causes := reboot_causes(facts):
         notes[NEEDS_REQUEST] = sentences(*causes.values())
     return notes

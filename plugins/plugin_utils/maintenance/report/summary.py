@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from ....module_utils.system.maintenance_state import REBOOT, ROLLOUT
 from ...sentences import sentences
-from ..model.blocker import POOL_STOPPED, Blocker, Effect
+from ..model.blocker import CANNOT_REBOOT_CONTROLLER, POOL_STOPPED, Blocker, Effect
 from ..model.names import first_names, pool_label
 from ..model.outcome import Outcome
 from ..pool.plan import Plan
@@ -25,8 +25,7 @@ def summary_lines(tally: Tally) -> list[str]:
     """Return the hosts, grouped by how the run has ended for them."""
     outcomes = tally.outcomes
     reloaded = {host: _name_containers(outcome.reloaded) for host, outcome in outcomes.items() if outcome.reloaded}
-    passed = [host for host, outcome in outcomes.items() if outcome.blocker is None]
-    kept_out = [host for host in passed if outcomes[host].is_unavailable and host not in tally.next_runs]
+    kept_out = dict.fromkeys(tally.kept_out, "Someone else or a health check keeps it out.")
     drained = {host: outcome.foreign_drain for host, outcome in outcomes.items() if outcome.foreign_drain}
     return [
         *_describe_changes(tally),
@@ -36,7 +35,7 @@ def summary_lines(tally: Tally) -> list[str]:
         *describe_groups("Failed", _texts(tally, tally.failed)),
         *describe_groups("Waiting", _texts(tally, tally.waiting)),
         *describe_groups("Skipped", _texts(tally, tally.skipped)),
-        *describe_groups("Out of service", dict.fromkeys(kept_out, "Someone else or a health check keeps it out.")),
+        *describe_groups("Out of service", kept_out),
         *describe_groups("Still drained", drained),
         *describe_groups("Unfinished", _unfinished(tally)),
         *describe_groups("Overdue", tally.overdue),
@@ -112,7 +111,7 @@ def _describe_failure(tally: Tally, host: str, cause: str, limit: str) -> str:
     if blocked:
         parts.append(f"Not {PAST_TENSE[plan.playbook]} in {pool_label(pool)} ({len(blocked)}): {first_names(blocked)}")
     has_advice = (plan.playbook == ROLLOUT and is_culprit) or pool in plan.taken
-    if not has_advice:
+    if not has_advice and tally.failed[host].code != CANNOT_REBOOT_CONTROLLER:
         parts.append(_failure_advice(plan, host, limit, blocks_others=bool(blocked)))
     return sentences(*parts)
 

@@ -27,7 +27,9 @@ class Briefing(NamedTuple):
     overdue: Mapping[str, str] = {}  # host -> why, before this run
     left_to_do: Sequence[str] = ()  # the hosts outside the run that still lack its rollout or its request
     other_drains: Sequence[str] = ()  # the hosts that are kept drained for another playbook or request
-    is_limited: bool = False  # its pools have hosts outside the run
+    outside: Sequence[str] = ()  # the hosts that --limit leaves out, and the rest of the pools with work
+    unnamed: Sequence[str] = ()  # the inventory's hosts that bcd_hosts leaves out
+    local: Sequence[str] = ()  # the hosts with a local connection
     is_retry: bool = False
     has_patch: bool = False
     has_dry_run_variable: bool = False
@@ -73,6 +75,12 @@ class Tally:
     def skipped(self) -> dict[str, Blocker]:
         others = {*self.waiting, *self.partial}
         return {host: blocker for host, blocker in self.left_out.items() if host not in others}
+
+    @cached_property
+    def kept_out(self) -> list[str]:
+        """The hosts that have passed, but that someone else or a health check keeps out of service."""
+        passed = [host for host, outcome in self.outcomes.items() if outcome.blocker is None]
+        return [host for host in passed if self.outcomes[host].is_unavailable and host not in self.next_runs]
 
     @cached_property
     def overdue(self) -> dict[str, str]:

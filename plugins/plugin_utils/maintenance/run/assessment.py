@@ -147,6 +147,7 @@ def _entry(identity: Identity, facts: Facts, options: Options, decision: Decisio
         other_run=facts.other_run,
         next_run=first_run or next_run_after(options.playbook, facts),
         has_other_drain=bool(facts.maintenance.waiting) and not decision.work.leftovers.owns_drain,
+        is_local=options.is_local,
         fails_if_skipped=_why_skip_fails(facts, options),
         files=options.task_files,
         request=decision.work.reboot.request,

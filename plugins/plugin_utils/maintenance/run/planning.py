@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
 from typing import NamedTuple
@@ -26,6 +26,16 @@ from .lease import leased_blocker
 from .ledger import Ledger
 from .marks import plan_pool_marks
 from .notes import PoolNotes, read_notes
+
+
+class Scope(NamedTuple):
+    """The inventory's hosts outside a run."""
+
+    limited: Sequence[str] = ()  # --limit leaves them out
+    unnamed: Sequence[str] = ()  # bcd_hosts does
+
+
+WHOLE_INVENTORY = Scope()
 
 
 class PlannedRun(NamedTuple):
@@ -56,7 +66,7 @@ class PlannedRun(NamedTuple):
             ledger.write("notes", pool.name, vars(self.notes[pool.name]))
 
 
-def plan_run(playbook: str, entries: list[Entry], *, now: float = 0, check_mode: bool = False) -> PlannedRun:
+def plan_run(playbook: str, entries: list[Entry], scope: Scope = WHOLE_INVENTORY, *, now: float = 0, check_mode: bool = False) -> PlannedRun:
     """Return the plan of the run, with each pool as it is before its first host."""
     is_dry = check_mode or _has_dry_run_variable(entries)
     by_pool: dict[str, list[Entry]] = {}
@@ -77,7 +87,7 @@ def plan_run(playbook: str, entries: list[Entry], *, now: float = 0, check_mode:
     pools = [_new_pool(name, plan, of_pool, notes[name].witnesses) for name, of_pool in by_pool.items()]
     for pool in pools:
         notes[pool.name].begin_turns(pool.turns, now)
-    briefing = _briefing(plan, entries, _overdue(entries, notes, now))
+    briefing = _briefing(plan, entries, scope, _overdue(entries, notes, now))
     return PlannedRun(plan, _preview(plan, entries), briefing, pools, marks, notes)
 
 
@@ -126,7 +136,7 @@ def _preview(plan: Plan, entries: list[Entry]) -> Preview:
     return preview_run(plan, hosts, {member.host: member.blocker for member in waiting if member.blocker})
 
 
-def _briefing(plan: Plan, entries: list[Entry], overdue: Mapping[str, str]) -> Briefing:
+def _briefing(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mapping[str, str]) -> Briefing:
     targets = {entry.member.host: entry for entry in entries if entry.member.is_target}
     own = [entry for entry in entries if entry.member.pool not in plan.taken]
     notes: dict[str, dict[str, str]] = {}
@@ -142,7 +152,9 @@ def _briefing(plan: Plan, entries: list[Entry], overdue: Mapping[str, str]) -> B
         overdue=overdue,
         left_to_do=_left_to_do(plan.playbook, own),
         other_drains=[entry.member.host for entry in own if entry.has_other_drain],
-        is_limited=len(targets) < len(entries),
+        outside=sorted({entry.member.host for entry in entries}.union(scope.limited).difference(targets)),
+        unnamed=scope.unnamed,
+        local=[host for host, entry in targets.items() if entry.is_local],
         is_retry=any(ChangeOptions(entry.options).retry for entry in entries),
         has_patch=any(entry.request.has_patch for entry in entries),
         has_dry_run_variable=_has_dry_run_variable(entries),

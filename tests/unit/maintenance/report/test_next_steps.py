@@ -109,8 +109,37 @@ def test_a_dry_run_with_nothing_to_do_does_not_offer_to_begin(tmp_path):
 
 def test_a_run_on_one_rack_does_not_call_the_fleet_finished(tmp_path):
     fleet = Fleet(tmp_path, 2)
+    fleet.run(limit=["a0"])
     assert "nothing is left to do on the hosts of this run" in fleet.run(limit=["a0"]).text
+    assert "nothing is left to do on the hosts of this run" in fleet.run(limit=["a0"], bcd_hosts="a0").text
     assert "nothing is left to do. To check the fleet" in fleet.run().text
+
+
+def run_command(fleet, command):
+    """Run a command on the hosts that both --limit and bcd_hosts name, and return the one after `Next:`."""
+    argv = shlex.split(command)
+    options = parse_command(argv)
+    hosts = list(fleet.machines)
+    for pattern in filter(None, (options["subset"], options["extra_vars"].get("bcd_hosts"))):
+        hosts = [host for host in hosts if host in pattern.split(",")]
+    assert hosts, command
+    run = fleet.run(argv=argv, limit=hosts, **options["extra_vars"])
+    return run.end["lines"][-1].rpartition(" run ")[2]
+
+
+@pytest.mark.parametrize(("pools", "more"), [(2, "-l a0"), (2, "-e bcd_hosts=a0"), ({"a": 1, "b": 1}, "-l a0")])
+def test_the_commands_after_a_limited_rollout_preview_and_change_the_other_hosts(tmp_path, pools, more):
+    fleet = Fleet(tmp_path, pools)
+    preview = run_command(fleet, f"{COMMAND} {more}")
+    begin = run_command(fleet, preview)
+    assert fleet.having(is_changed=True) == ["a0"]
+    run_command(fleet, begin)
+    assert fleet.having(is_changed=False) == []
+
+
+def test_a_host_that_is_not_patched_is_left_to_do(tmp_path):
+    run = Fleet(tmp_path, 1).run("reboot", patch_tasks="patch.yml")
+    assert run.end["lines"][-1] == "Next: to patch a0, give bcd_reboot_request a new name, such as the month."
 
 
 def test_without_a_command_line_none_is_made_up(tmp_path):

@@ -228,6 +228,7 @@ def test_a_host_that_a_health_check_keeps_out_uses_the_budget(tmp_path):
     run = Fleet(tmp_path, is_health_cordoned=True).run()
     assert (run.stats["changed"], "is now used up by a0" in run.stats["left_out"]["a1"]) == (["a0"], True)
     assert "Out of service (1): a0" in run.text
+    assert "for a0, resolve the cause of the drain or cordon" in run.end["lines"][-1]
 
 
 @pytest.mark.parametrize("traits", [{"tenants": [POD], "has_disruption_budget": True}, {"tenants": [HOLD]}])

@@ -233,7 +233,8 @@ class Run:
     def _plan_waves(self) -> None:
         for host in self.hosts:
             self._task("assess", host)
-        others = self._task("others", named=list(self.fleet.machines))["hosts"]
+        named = self.given["bcd_hosts"].split(",") if "bcd_hosts" in self.given else list(self.fleet.machines)
+        others = self._task("others", named=named)["hosts"]
         for host in others:
             self._task("probe", host=host)
         self.plan = self._task("plan", others=others)

@@ -72,7 +72,7 @@ class ActionModule(ActionBase):
             notable = {name: host for name, host in document["hosts"].items() if is_sick(host) or "rollout" in host}
             text = host_lines(notable)
         elif params["source"] == PLAN:
-            text = [*lines, *_describe_plans(results, devices)]
+            text = [*lines, *_describe_plans(results, devices, bool(self._task.become))]
         else:
             text = [*lines, *removals]
         return {
@@ -105,11 +105,11 @@ def _registered(hosts: Mapping[str, Mapping[str, Any]], name: str | None) -> dic
     return found
 
 
-def _describe_plans(results: Mapping[str, Any], devices: Mapping[str, Any]) -> list[str]:
+def _describe_plans(results: Mapping[str, Any], devices: Mapping[str, Any], becomes: bool) -> list[str]:
     report = PassReport()
     for host, result in (*results.items(), *devices.items()):
         if isinstance(result, Mapping):
             report.add(host, result, planned=True)
             if waits := result.get("ansible_facts", {}).get(WAITS):
                 report.layout_waits(host, waits)
-    return report.details()
+    return [*report.details(), *report.remedies(becomes)]

@@ -42,6 +42,8 @@ class Pending(NamedTuple):
     containers: tuple[str, ...] = ()  # running ones that would get no GPU after the change, so a pause does not help
     blocked: bool = False  # a reboot that must not happen yet, because the next boot is broken
     by_slurm_conf: bool = False  # only another Gres in slurm.conf ends the wait
+    by_hold: bool = False  # a hold is among the tenants in the way
+    way_back: str = ""  # the settings of the driver that stays loaded, in place of the requested one
 
 
 class Condition(NamedTuple):

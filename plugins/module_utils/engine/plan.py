@@ -168,13 +168,17 @@ class PlanBuilder:
         """Return whether the current group has failed in this pass."""
         return self._group in history.failed
 
-    def wait(self, reason: WaitReason, message: str, ineffective: bool = False) -> None:
+    def wait(self, reason: WaitReason, message: str, ineffective: bool = False, *, by_hold: bool = False) -> None:
         """Report something that the unit waits for. See `Pending`."""
-        self._pending.append(Pending(reason, message, self._group, ineffective))
+        self._pending.append(Pending(reason, message, self._group, ineffective, by_hold=by_hold))
 
-    def wait_for_gpus(self, gpus: Iterable[str], message: str, containers: Iterable[str] = ()) -> None:
+    def wait_for_gpus(
+        self, gpus: Iterable[str], message: str, containers: Iterable[str] = (), *, by_hold: bool = False
+    ) -> None:
         """Wait until these GPUs are free. A rollout judges their tenants before it drains the host."""
-        self._pending.append(Pending("Busy", message, self._group, gpus=tuple(gpus), containers=tuple(containers)))
+        self._pending.append(
+            Pending("Busy", message, self._group, gpus=tuple(gpus), containers=tuple(containers), by_hold=by_hold)
+        )
 
     def wait_for_site(self, message: str, reason: WaitReason = "NotReady") -> None:
         """Wait until the site changes its own setup, which is in the way of a setting. A rollout skips such a host."""

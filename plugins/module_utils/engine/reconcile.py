@@ -308,7 +308,7 @@ class _Pass:
     def _hold_back(self, step: Step) -> None:
         allowed = DISRUPTIONS[self.max_disruption_rank]
         message = (
-            f"{self.name}: Step '{step.action}' is held back: its disruption is {step.disruption}, and max_disruption "
+            f"{self.name}: A change is held back: its disruption is {step.disruption}, and max_disruption "
             f"is {allowed}. Run again with max_disruption: {step.disruption}."
         )
         self._postpone(step, "HeldBack", message)

@@ -30,6 +30,8 @@ class _OptionalWaitKeys(TypedDict, total=False):
     blocked: bool
     by_slurm_conf: bool
     by_site: bool
+    by_hold: bool
+    way_back: str
     gpus: list[str]
     containers: list[str]
 

@@ -117,6 +117,11 @@ def unreadable(kind: Kind, subject: str, error: str, devices: tuple[str, ...] | 
     return Tenant(kind, UNKNOWN, devices, f"{subject} cannot be determined ({error.removesuffix('.')})", True)
 
 
+def has_hold(tenants: Iterable[Tenant]) -> bool:
+    """Return whether one of the tenants is a hold that has not been released."""
+    return any(tenant.kind in (Kind.HOLD, Kind.KUBERNETES_HOLD) and not tenant.unreadable for tenant in tenants)
+
+
 def overlaps(one: str, other: str) -> bool:
     """Return whether two devices share silicon. Only different MIG devices, or different slots, of a GPU are apart."""
     gpus = [parent_gpu(device) for device in (one, other)]

@@ -42,7 +42,7 @@ def guard_services(host: Host, step: Step) -> str:
     harm = describe_cut_off(host, with_monitors=not step.changes_driver)
     if harm and (step.optional or not _is_drained(host)):
         advice = "Stop those containers for one run, or let a rollout pause them."
-        return f"Step '{step.action}' waits: it leads to a reload, and {harm}. {advice}"
+        return f"The change waits, because {harm}. {advice}"
     return ""
 
 

@@ -28,7 +28,7 @@ from ..sentences import sentences
 from .layout import format_table, wrap
 from .plans import describe_plan, planned_steps
 from .text import sanitize, truncate
-from .waits import IS_LOCAL, Caller, Remedy, remedy_of
+from .waits import IS_LOCAL, Caller, Remedy, planned_remedy_of, remedy_of
 
 KIND, VERSION = "PassReport", 1
 HEADER = ("host", "state", "changed", "waits for", "failed")
@@ -37,6 +37,7 @@ MAX_HOST_NAMES = 5  # named for a shared message
 RETRYABLE, NOT_RETRYABLE = "A retry may help.", "Fix this before retrying."
 IGNORED = "The play ignored or rescued this error."
 GPU_UUID = re.compile(r"\b(GPU|MIG)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+WAIT_HINTS = ("blocked", "by_hold", "by_site", "way_back")
 MAX_NOTE_LENGTH = 300  # characters; the result has the full note
 MAX_CELL_WIDTH, MAX_LINE_WIDTH = 120, 4000  # columns of a cell of the table, and of a message below it
 
@@ -104,8 +105,9 @@ class PassReport:
         else:
             return False
         self._add_host(host, result, units, planned)
-        caller = Caller(is_role, bool(result.get(IS_LOCAL)))
-        for unit in map(normalize_unit, units):
+        normalized = list(map(_normalize_with_hints, units))
+        caller = Caller(is_role, bool(result.get(IS_LOCAL))).after({"units": normalized, "rollout": rollout_of(result)})
+        for unit in normalized:
             self._add_unit(
                 host, {**unit, "predicted": predicted, "raised": failed, "devices": devices, "caller": caller}
             )
@@ -405,12 +407,21 @@ class PassReport:
         hosts: dict[Remedy, dict[str, None]] = {}
         for name in self._hosts():
             for unit in self._units_of(name):
-                if unit["predicted"]:
-                    continue
+                find_remedy = planned_remedy_of if unit["predicted"] else remedy_of
                 for wait in unit["pending"]:
-                    if remedy := remedy_of(wait["reason"], unit, unit["caller"]):
+                    if remedy := find_remedy(wait["reason"], unit, unit["caller"]):
                         hosts.setdefault(remedy, {})[name] = None
         return [sanitize(remedy.describe(waiting, becomes)) for remedy, waiting in hosts.items()]
+
+
+def _normalize_with_hints(result: Mapping[str, Any]) -> UnitResult:
+    """Normalize a unit, but keep the keys of its waits that select a remedy. The fleet report has no use for them."""
+    unit = normalize_unit(result)
+    if unit["pending"]:
+        originals = [wait for wait in result["pending"] if isinstance(wait, Mapping)]
+        for wait, original in zip(unit["pending"], originals):
+            wait.update(cast(WaitEntry, {key: original[key] for key in WAIT_HINTS if key in original}))
+    return unit
 
 
 def _group_by_message(messages: list[tuple[str, str]]) -> list[tuple[list[str], str]]:

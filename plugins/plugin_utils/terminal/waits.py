@@ -14,7 +14,7 @@ from ...module_utils.app.run.notices import describe_result, units_of
 from ...module_utils.app.run.summary import is_held_for_rollout, needs_consent, steps_left
 from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
 from ..command_line import PREFIX, PROGRAM
 from ..fleet.gate_names import WAITS
 from ..next_command import describe_arguments, playbook_command
@@ -47,6 +47,14 @@ class Caller(NamedTuple):
     is_role: bool = True  # a module's own task obeys no variable of a role, and no rollout would apply its settings
     is_local: bool = False  # Ansible cannot reboot through the connection
     becomes: bool = False
+    way_back: str = ""  # the loaded driver's settings, if the task replaces it
+
+    def after(self, result: Mapping[str, Any]) -> Caller:
+        """Add the result's change of driver, unless unfinished maintenance would keep a rollout from the host."""
+        if result.get("rollout"):
+            return self
+        waits = [wait for unit in units_of(result) for wait in unit.get("pending", ())]
+        return self._replace(way_back=next((wait["way_back"] for wait in waits if wait.get("way_back")), ""))
 
 
 ROLE = Caller()
@@ -61,6 +69,8 @@ def remedy_of(reason: WaitReason, unit: UnitResult, caller: Caller = ROLE) -> Re
     """Return what ends a unit's wait, or None if the user has to choose, or steps are still to do before a reboot."""
     if needs_consent(unit):
         return None
+    if caller.way_back and unit["unit"] != NVIDIA_DRIVER and reason != "HeldBack":  # the driver comes first
+        return None
     if reason == "RebootRequired":
         return _reboot_remedy(unit, caller)
     if not caller.is_role:
@@ -70,10 +80,15 @@ def remedy_of(reason: WaitReason, unit: UnitResult, caller: Caller = ROLE) -> Re
     is_sites = any(wait.get("by_site") for wait in unit["pending"])
     if reason != "Busy" or is_sites or unit["unit"] in (DEVICES, CONTAINER_TOOLKIT):  # no drain ends these
         return Remedy("Once that is resolved, run again with")
-    if unit.get("removal"):
-        only = f"bcd_converge_only={unit['unit']}"  # or it would remove every unit that the section lacks
-        return _drain_remedy()._replace(arguments=("-e", "bcd_rollout_remove_units=true", "-e", only))
-    return _drain_remedy()
+    return _busy_remedy(unit)
+
+
+def planned_remedy_of(reason: WaitReason, unit: UnitResult, caller: Caller = ROLE) -> Remedy | None:
+    """Return the rollout for a planned change of a driver that is in use. Other waits have nothing to end yet."""
+    is_in_use = reason == "Busy" or (reason == "RebootRequired" and caller.way_back)
+    if unit["unit"] != NVIDIA_DRIVER or not is_in_use or not caller.is_role:
+        return None
+    return _rollout_remedy("The driver is in use, so do not change it with converge.", unit)
 
 
 def describe_for_task(
@@ -86,8 +101,9 @@ def describe_for_task(
     """Return the warnings on a task's result, with the command that ends each wait."""
 
     def describe_remedy(reason: WaitReason, unit: UnitResult) -> str:
-        remedy = remedy_of(reason, unit, caller)
-        if planned or remedy is None:
+        find_remedy = planned_remedy_of if planned else remedy_of
+        remedy = find_remedy(reason, unit, caller.after(result))
+        if remedy is None:
             return ""
         return remedy.describe([host], caller.becomes)
 
@@ -107,14 +123,17 @@ def _is_left_out(unit: UnitResult, only: Collection[str] | None) -> bool:
 
 
 def _reboot_remedy(unit: UnitResult, caller: Caller) -> Remedy | None:
-    if any(step["disruption"] != "reboot" for step in steps_left(unit)):
+    if is_held_for_rollout(unit) or any(step["disruption"] != "reboot" for step in steps_left(unit)):
         return None
+    back = f"To go back to the loaded driver, set {caller.way_back} and run again. " if caller.way_back else ""
     if any(wait.get("blocked") for wait in unit["pending"]):
-        return Remedy("Do not reboot yet. Once the next boot is repaired, run again with")
+        return Remedy(f"{back}Do not reboot yet. Once the next boot is repaired, run again with")
     if caller.is_local:
-        return Remedy("Ansible cannot reboot its own machine. Reboot it yourself, then run again with")
+        return Remedy(f"{back}Ansible cannot reboot its own machine. Reboot it yourself, then run again with")
+    if back and caller.is_role:
+        return _rollout_remedy(f"{back}To go on, use a rollout.", unit)
     # A plain reboot would end a training run, and leave containers without a restart policy stopped.
-    return Remedy("To reboot, run", "reboot", ("-e", "bcd_reboot_restart_workloads=true"))
+    return Remedy(f"{back}To reboot, run", "reboot", ("-e", "bcd_reboot_restart_workloads=true"))
 
 
 def _held_back_remedy(unit: UnitResult) -> Remedy:
@@ -126,6 +145,25 @@ def _held_back_remedy(unit: UnitResult) -> Remedy:
     return Remedy("To allow this once, add", arguments=("-e", f"{role}_max_disruption={limit}"))
 
 
-def _drain_remedy() -> Remedy:
-    text = "End that use or release its hold, and run again. To have a rollout free the host instead, run"
-    return Remedy(text, "rollout")
+def _busy_remedy(unit: UnitResult) -> Remedy:
+    if not _is_held(unit):
+        return _rollout_remedy("End that use and run again, or use a rollout.", unit)
+    if unit["unit"] == NVIDIA_DRIVER:
+        return _rollout_remedy("Release the hold and run again, or use a rollout that keeps it.", unit)
+    return Remedy("Release the hold and end any other use, then run again with")  # no rollout takes a held device
+
+
+def _is_held(unit: UnitResult) -> bool:
+    return any(wait.get("by_hold") for wait in unit["pending"])
+
+
+def _rollout_remedy(lead: str, unit: UnitResult) -> Remedy:
+    """Return a rollout with the settings without which it would skip the host."""
+    arguments: tuple[str, ...] = ("-e", "bcd_rollout_restart_workloads=true")
+    if _is_held(unit):
+        arguments += ("-e", "bcd_rollout_keep_holds=true")
+    if unit.get("removal"):
+        only = f"bcd_converge_only={unit['unit']}"  # or it would remove every unit that the section lacks
+        arguments += ("-e", "bcd_rollout_remove_units=true", "-e", only)
+    text = f"{lead} A rollout drains the host and restarts its servers. Once no job runs outside a scheduler, run"
+    return Remedy(text, "rollout", arguments)

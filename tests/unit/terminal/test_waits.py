@@ -31,7 +31,7 @@ def test_a_busy_unit_is_offered_a_rollout(monkeypatch):
     monkeypatch.setattr(context, "CLIARGS", SHIPPED)
     (line,) = describe_for_task({"units": [unit("Busy", ("GPU 0 is in use.", "GPU 1 is in use."))]}, "a")
     assert line.startswith("a waits: cpu: GPU 0 is in use. GPU 1 is in use. ")
-    assert line.endswith("run: ansible-playbook -i hosts.yml bettercompute.bcd.rollout --limit a")
+    assert line.endswith("-i hosts.yml bettercompute.bcd.rollout --limit a -e bcd_rollout_restart_workloads=true")
 
 
 def test_a_reboot_is_offered_only_when_it_would_help(monkeypatch):
@@ -71,3 +71,13 @@ def test_a_module_gets_no_advice_that_only_a_role_could_follow(reason):
 def test_held_back_holds_name_the_variable_of_their_own_role():
     [line] = describe_for_task({**unit("HeldBack"), "unit": "devices"}, "a")
     assert line.endswith("-e bcd_devices_max_disruption=service")
+
+
+@pytest.mark.parametrize(("reason", "hint"), [("RebootRequired", "blocked"), ("Busy", "by_site"), ("Busy", "by_hold")])
+def test_the_callback_offers_no_playbook_that_would_refuse(reason, hint):
+    result = unit(reason)
+    result["pending"][0][hint] = True
+    report = PassReport()
+    report.add("a", result)
+    [line] = report.remedies()
+    assert line.endswith("run again with: --limit a")

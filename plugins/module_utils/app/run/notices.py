@@ -27,8 +27,10 @@ def describe_result(result: Result, host: str, planned: bool, remedy: DescribeRe
         if not result.get("msg"):  # otherwise the task fails with them
             messages += [f"{unit['unit']} failed: {text}" for text in describe_failures(unit)]
         messages += [named(unit["unit"], text) for text in (*describe_conditions(unit), *unit.get("advice", ()))]
-    if "section" in result and (result.get("rollout") or {}).get("state") == "failed":
-        messages.append(result["rollout"]["message"])
+    rollout = result.get("rollout")
+    is_held = any(wait.get("by_rollout") for unit in units for wait in unit["pending"])
+    if "section" in result and rollout and (is_held or rollout.get("state") == "failed"):
+        messages.append(rollout["message"])  # which has the command
     lines = [f"{host}: {message}" for message in dict.fromkeys(messages)]
 
     verb = "would wait" if planned else "waits"
@@ -86,7 +88,7 @@ def describe_conditions(unit: Result) -> list[str]:
 
 def _waits(unit: Result, remedy: DescribeRemedy | None) -> Iterator[str]:
     for messages, reason in group_by_text((wait["message"], wait["reason"]) for wait in unit["pending"]):
-        parts = [f"{unnamed(unit['unit'], message).removesuffix('.')}." for message in messages]
+        parts = [f"{unnamed(unit['unit'], message).removesuffix('.')}." for message in dict.fromkeys(messages)]
         if remedy:
             parts.append(remedy(reason, unit))
         yield " ".join(parts).rstrip()

@@ -60,6 +60,10 @@ def _wait_entry(wait: Pending) -> WaitEntry:
         entry["by_site"] = True
     if wait.by_slurm_conf:
         entry["by_slurm_conf"] = True
+    if wait.by_hold:
+        entry["by_hold"] = True
+    if wait.way_back:
+        entry["way_back"] = wait.way_back
     if wait.blocked:
         entry["blocked"] = True
     if wait.gpus:

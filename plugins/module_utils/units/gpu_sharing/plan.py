@@ -19,7 +19,7 @@ from ...nvidia.mps import RESTART, SERVICE, Share
 from ...nvidia.vfio import wants_vfio
 from ...system.systemd import steps as systemd
 from ...system.systemd.model import DAEMON_RELOAD
-from ...tenants.model import Kind, Tenant, describe
+from ...tenants.model import Kind, Tenant, describe, has_hold
 from ...tenants.table import Action, blockers
 from . import daemon
 from .daemon import MEMORY
@@ -125,9 +125,9 @@ def _wait_if_busy(
         if observed.unit.file is None and not observed.runs:
             message += f" {HOW_TO_SHARE}"
         if any(user.kind is Kind.SLURM for user in users):  # which no drain moves
-            builder.wait_for_gpus(uuids, message)
+            builder.wait_for_gpus(uuids, message, by_hold=has_hold(users))
         else:
-            builder.wait("Busy", message)
+            builder.wait("Busy", message, by_hold=has_hold(users))
     return bool(users)
 
 

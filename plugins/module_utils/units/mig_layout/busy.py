@@ -15,7 +15,7 @@ from ...engine.unit_names import MIG_LAYOUT as UNIT
 from ...nvidia.gpu import Gpu
 from ...nvidia.mig.layout_syntax import MIG_OFF, Layout
 from ...nvidia.mig.model import format_layout
-from ...tenants.model import HOLDS, Kind, Tenant, describe, ids_of
+from ...tenants.model import HOLDS, Kind, Tenant, describe, has_hold, ids_of
 from .goal import Goal
 from .site import RECREATE
 from .state import ObservedGpu
@@ -46,7 +46,8 @@ def wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, BusyGpu], con
     """Add one wait for all the GPUs, and the result key `blocked_by`."""
     details = " ".join(busy.message for busy in waiting.values())
     ids = [name for gpu in waiting for name in ids_of(gpu)]
-    builder.wait_for_gpus(ids, f"{UNIT}: {_summarize(waiting)} {details}", containers)
+    is_held = any(has_hold(busy.users) for busy in waiting.values())
+    builder.wait_for_gpus(ids, f"{UNIT}: {_summarize(waiting)} {details}", containers, by_hold=is_held)
     holds, has_others = set(), False
     for busy in waiting.values():
         for user in busy.users:

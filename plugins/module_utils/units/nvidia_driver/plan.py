@@ -37,6 +37,7 @@ from .switch import (
     restore_modules_and_services,
     unable_to_start,
     wait_if_held,
+    with_way_back,
 )
 from .target import INSTALL_FOLLOW_UP, ModuleFile, Target, host_gpus
 from .unlocking import release_holds, release_stale_locks, report_earlier_locks, report_remaining_locks
@@ -54,6 +55,7 @@ from .upkeep import (
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Plan the packages, then the loaded driver, then its device nodes and services."""
     planned = _plan(settings, observed, history)
+    planned = planned._replace(pending=tuple(with_way_back(wait, settings, observed) for wait in planned.pending))
     if observed.library is None and observed.loaded is None:
         planned = planned._replace(steps=tuple(map(_as_first_install, planned.steps)))
     if observed.usage is None:  # it is read only if the loaded driver has to go

@@ -9,6 +9,7 @@ from functools import partial
 
 from ...engine.codes import Disruption, WaitReason
 from ...engine.host import Host
+from ...engine.outcome import Pending
 from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.step import Step, run, unknown_step
 from ...engine.unit_names import FABRIC_MANAGER
@@ -18,7 +19,7 @@ from ...nvidia.companions import COMPANIONS, FABRIC, NVLINK5, left_behind
 from ...nvidia.driver import OPEN, Loaded
 from ...nvidia.signed_modules import signature_attempt
 from ...system.packages.model import upstream
-from ...tenants.model import describe
+from ...tenants.model import describe, has_hold
 from ...tenants.table import Action, blockers
 from .companions import GROUP as COMPANIONS_GROUP
 from .companions import SERVICES as COMPANION_SERVICES
@@ -42,7 +43,7 @@ from .reload import (
 )
 from .settings import Settings
 from .state import State, is_installed, is_on_disk, target_of
-from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, ModuleFile, Target
+from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, ModuleFile, Target, branch_of
 from .upkeep import DRIVER_GROUP, NODES_GROUP, PERSISTENCED, UVM
 
 SIGNATURE = "signature"  # the target of the step that checks it, once a pass
@@ -73,6 +74,22 @@ def plan_after_predicted_install(settings: Settings, observed: State, history: H
     return builder.plan()
 
 
+def with_way_back(wait: Pending, settings: Settings, observed: State) -> Pending:
+    """Add the loaded driver's settings to a wait for a reboot, if the site has asked for another driver."""
+    loaded = observed.loaded
+    if wait.reason != "RebootRequired" or loaded is None:
+        return wait
+    target, _notes = target_of(settings, observed)
+    changes = []
+    if target.branch != branch_of(loaded.version):
+        changes.append(f'branch: "{branch_of(loaded.version)}"')  # which prefers the loaded version
+    if target.version not in ("", loaded.version):
+        changes.append(f'version: "{loaded.version}"')
+    if target.flavour != loaded.flavour:
+        changes.append(f"open: {str(loaded.flavour == OPEN).lower()}")
+    return wait._replace(way_back=", ".join(changes))
+
+
 def wait_if_held(builder: PlanBuilder, target: Target, observed: State, history: History) -> bool:
     """Return whether tenants block a package change, and if so wait for them."""
     if observed.loaded is None or observed.usage is None or is_installed(target, observed):
@@ -97,7 +114,7 @@ def wait_if_held(builder: PlanBuilder, target: Target, observed: State, history:
         message += f" Only the default of open differs. Set open: {keeps} to keep the driver, or else {changes}."
         if observed.installation:  # no system update may change the driver meanwhile
             plan_holds(builder, target, observed.installation, history)
-    builder.wait("Busy", message)
+    builder.wait("Busy", message, by_hold=has_hold(tenants))
     return True
 
 

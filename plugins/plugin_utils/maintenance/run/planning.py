@@ -66,7 +66,9 @@ class PlannedRun(NamedTuple):
             ledger.write("notes", pool.name, vars(self.notes[pool.name]))
 
 
-def plan_run(playbook: str, entries: list[Entry], scope: Scope = WHOLE_INVENTORY, *, now: float = 0, check_mode: bool = False) -> PlannedRun:
+def plan_run(
+    playbook: str, entries: list[Entry], scope: Scope = WHOLE_INVENTORY, *, now: float = 0, check_mode: bool = False
+) -> PlannedRun:
     """Return the plan of the run, with each pool as it is before its first host."""
     is_dry = check_mode or _has_dry_run_variable(entries)
     by_pool: dict[str, list[Entry]] = {}

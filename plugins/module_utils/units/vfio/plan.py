@@ -187,7 +187,9 @@ def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[lis
             ]
             if busy:
                 builder.wait_for_gpus(
-                    ids_of(card.gpu), f"{UNIT}: GPU {card.gpu.pci} is in use and was not moved: {'; '.join(busy)}."
+                    ids_of(card.gpu),
+                    f"{UNIT}: GPU {card.gpu.pci} is in use and was not moved: {'; '.join(busy)}.",
+                    by_hold=card.users.is_held,
                 )
                 continue
             admitted.append(card)

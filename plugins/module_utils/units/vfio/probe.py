@@ -31,7 +31,7 @@ from ...system.systemd.probe import is_active, probe_systemd, probe_unit_file
 from ...tenants.account import read_tenants
 from ...tenants.imex import reset_blockers
 from ...tenants.libvirt import defined_guests
-from ...tenants.model import Kind, Tenant, describe, ids_of, possible_ids
+from ...tenants.model import Kind, Tenant, describe, has_hold, ids_of, possible_ids
 from ...tenants.table import Action, blockers
 from ...tenants.waivers import Waivers
 from .files import HOOK, IDENTITY_FUNCTION, SERVICE, WANTED_BY
@@ -226,7 +226,7 @@ def _host_users(host: Host, card: Card, gpus: tuple[Gpu, ...], openers: ResetBlo
     if any(host.names(f"{types}/{name}/devices") for name in host.names(types)):
         busy.append("it has vGPUs")
     users = _driver_users(host, card.gpu, openers, services) if card.is_on_nvidia else Users()
-    return users._replace(busy=tuple(dict.fromkeys((*busy, *users.busy))))
+    return users._replace(busy=tuple(dict.fromkeys((*busy, *users.busy))), is_held=has_hold(found))
 
 
 def _shows_console(host: Host, address: str) -> bool:

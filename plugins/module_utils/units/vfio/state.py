@@ -36,6 +36,7 @@ class Users(NamedTuple):
     busy: tuple[str, ...] = ()
     resident: tuple[str, ...] = ()
     persistent: bool = False  # persistence mode keeps the GPU open without a process
+    is_held: bool = False
 
 
 class Card(NamedTuple):

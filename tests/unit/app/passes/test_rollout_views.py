@@ -128,7 +128,9 @@ def test_a_wait_for_a_rollout_never_points_to_max_disruption(host):
     jsonschema.validate(document, SCHEMA)
     table.add("a", result)
     for text in (describe_for_task(result, "a"), table.remedies()):
-        assert [line.endswith("-e bcd_converge_ignore_rollout=true") for line in text] == [True]
+        finish, override = text
+    assert "bettercompute.bcd.rollout" in finish
+    assert override.endswith("-e bcd_converge_ignore_rollout=true")
     assert "max_disruption" not in " ".join([render_page(document), *table.lines()])
 
 

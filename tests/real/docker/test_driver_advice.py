@@ -21,7 +21,7 @@ pytestmark = pytest.mark.matrix
 QUICK = {"bcd_rollout_verify_gpus": False, "bcd_rollout_stable_time": 5}
 
 
-def test_the_old_branch_repairs_the_host_and_the_rollout_finishes_the_change():
+def test_the_way_back_repairs_the_host_and_the_rollout_finishes_the_change():
     with converged_host({}) as host:
         login = Login(host)
         new = units(branch="590")
@@ -32,8 +32,9 @@ def test_the_old_branch_repairs_the_host_and_the_rollout_finishes_the_change():
 
         advice = " ".join(warning for task in login.converge(new).tasks for warning in task["warnings"])
         assert "bettercompute.bcd.reboot" not in advice
-        assert 'set branch: "580" and run again' in advice
-        assert login.converge(units(branch="580")).state == "CONVERGED"
+        assert f'set branch: "580", version: "{OLD}" and run again' in advice
+        back = login.converge(units(branch="580", version=OLD))
+        assert back.state == "CONVERGED", back.message
         host.run("docker restart model")
         assert f"libnvidia-ml.so.{OLD} " in host.docker_exec("model", "cat /proc/mounts")
         assert "train.sh" in host.run("docker top train").stdout

@@ -71,7 +71,13 @@ def test_the_rollout_finishes_a_half_changed_host_after_its_job(host, admin, sit
 
 @on("docker")
 @pytest.mark.parametrize(
-    "driver", [{"branch": "580"}, {"branch": "570", "open": False}, {"branch": "580", "version": "580.105.08"}]
+    "driver",
+    [
+        {"branch": "580"},
+        {"branch": "580", "hold": False},
+        {"branch": "570", "open": False},
+        {"branch": "580", "version": "580.105.08"},
+    ],
 )
 def test_the_way_back_repairs_the_host_under_its_job(host, admin, training, driver):
     advice = printed(admin.converge({"nvidia-driver": driver, **OTHERS}))

@@ -127,10 +127,10 @@ def test_a_wait_for_a_rollout_never_points_to_max_disruption(host):
     document, table = fleet_document({"a": result}), PassReport()
     jsonschema.validate(document, SCHEMA)
     table.add("a", result)
-    for text in (describe_for_task(result, "a"), table.remedies()):
-        finish, override = text
+    finish, *waits = describe_for_task(result, "a")
     assert "bettercompute.bcd.rollout" in finish
-    assert override.endswith("-e bcd_converge_ignore_rollout=true")
+    for [line] in (waits, table.remedies()):
+        assert line.endswith("-e bcd_converge_ignore_rollout=true")
     assert "max_disruption" not in " ".join([render_page(document), *table.lines()])
 
 

@@ -92,7 +92,7 @@ class Administrator:
             if result["section"]["state"] == "CONVERGED":
                 self.host.resume()
                 return units
-            if "To reboot, run" in advice:
+            if "To reboot, run" in advice or "is in use; reboot the node" in advice:
                 self.host.boot()
                 actions = ["reboot"]
             else:

@@ -11,7 +11,8 @@ from collections.abc import Collection, Sequence
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
 from ....module_utils.formats.playbook_commands import ROLL_BACK as ROLLBACK_SETTING
 from ....module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT, NextRun
-from ...next_command import is_launched, repeat_command, repeat_with_playbook, repeat_without_dry_run
+from ...command_line import is_launched
+from ...next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from ...roles.maintenance_settings import ALL
 from ..model.blocker import CANNOT_REBOOT_CONTROLLER, FAILED_OUTSIDE_RUN, OTHER_PATCH, POOL_LEASED, WINDOW_CLOSED
 from ..model.names import first_names

@@ -115,7 +115,8 @@ def _against_release(run, scratch, empty):
         cpu[name] += seconds - empty
         lines[name] += len(output)
     return [
-        Figure("controller CPU for a driver change", cpu["checkout"] / cpu["release"], of_release=True),
+        # The goal is the cost of release 1.3.0, and 1.4.0 costs 1.16 times that.
+        Figure("controller CPU for a driver change", cpu["checkout"] / cpu["release"], at_most=0.86, of_release=True),
         Figure("lines of default output", lines["checkout"] / lines["release"], at_most=1, of_release=True),
     ]
 

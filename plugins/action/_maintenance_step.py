@@ -51,7 +51,7 @@ from ..plugin_utils.maintenance.run.turn import TurnRunner
 from ..plugin_utils.maintenance.run.visit import visit_host
 from ..plugin_utils.maintenance.run.witnesses import note_outcomes, save_first_notes, save_notes
 from ..plugin_utils.maintenance.stages.watch import update_watch
-from ..plugin_utils.maintenance.variables.control_plane import SpecUnits, query_spec_units
+from ..plugin_utils.maintenance.variables.control_plane import SpecUnits, describe_bare_spec, query_spec_units
 from ..plugin_utils.maintenance.variables.options import (
     read_max_disruption,
     read_options,
@@ -232,6 +232,8 @@ class ActionModule(_section.ActionModule):
         sent = self._spec_units()
         if sent and sent.warning:
             return entry._replace(keeps_mark=True, preview=entry.preview._replace(notes={NEEDS_SPEC: sent.warning}))
+        if self.playbook == ROLLOUT and (warning := describe_bare_spec(self.variables)):
+            return entry._replace(preview=entry.preview._replace(notes={NEEDS_SPEC: warning}))
         return entry
 
     def _step_others(self) -> Result:

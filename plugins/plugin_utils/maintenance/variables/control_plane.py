@@ -21,6 +21,7 @@ from .options import read_rollout_section
 
 AWAITS_SPEC = "A rollout from NodeSpecs is unfinished. Only a rollout with the host's current spec can finish it."
 SIGNED = "The host requires signatures, so only a rollout with its signed spec can change it."
+BARE = "The NodeSpec only acknowledges events, so its generation is not rolled out. Send it without acknowledge."
 
 
 class SpecUnits(NamedTuple):
@@ -56,3 +57,9 @@ def query_spec_units(host: RemoteHost, variables: Variables) -> Mapping[str, Any
     if problem := problem_of(result):
         raise InvalidVariable(f"The inventory has no units, and the host's cannot be read. {problem}")
     return dict(result["spec_units"])
+
+
+def describe_bare_spec(variables: Variables) -> str:
+    """Return why a rollout does not apply the host's NodeSpec, or ""."""
+    spec = read_node_spec(variables)
+    return BARE if spec and spec.is_bare else ""

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import base64
+import json
 import shlex
 
 import pytest
@@ -224,3 +226,13 @@ def test_text_from_a_host_or_a_task_never_reaches_a_next_command(tmp_path, playb
 
     advice = f"Add -e bcd_{playbook}_pause_containers=x or -e bcd_{playbook}_keep_draining=true to go on"
     assert commands_after(advice) == commands_after("It broke down")
+
+
+def test_a_spec_that_only_acknowledges_is_not_called_rolled_out(tmp_path):
+    specs = {"a0": '{"generation": "6", "acknowledge": ["bound-a-5"]}'}
+    launch = base64.b64encode(json.dumps(specs).encode()).decode()
+
+    run = Fleet(tmp_path, 1).run(section=None, bcd_node_specs_base64=launch, bcd_node_spec_complete=True)
+
+    assert "Send it without acknowledge" in run.text
+    assert "nothing is left to do" not in run.text

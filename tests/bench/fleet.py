@@ -104,7 +104,7 @@ def measure_against_release(rounds, hosts=10):
             return checkout - empty, release - empty
 
         # One playbook after another: the first run with other input saves that, which would count against one side.
-        for name in plays:
+        for name, play in plays.items():
             cost = medians(f"{name} beside the release", ("empty", CHECKOUT, RELEASE), rounds, partial(run_case, name))
             goal = 0.93 if play == ROLE else None  # 0.85 times release 1.3.0, of which 1.4.0 costs 0.91
             for label, sides in (("controller", ["controller"]), ("host and its programs", ["host", "tools"])):

@@ -39,7 +39,7 @@
       ansible.builtin.set_fact:
         bcd_health_capped: >-
           {{ ansible_play_hosts | bettercompute.bcd._capped_hosts(
-             hostvars, query('ansible.builtin.inventory_hostnames', bcd_hosts | default('all'))) }}
+             hostvars, query('ansible.builtin.inventory_hostnames', *[bcd_hosts | default('all')] | flatten)) }}
 
     - name: Check the GPUs
       bettercompute.bcd.gpu_health:

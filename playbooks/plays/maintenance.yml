@@ -22,7 +22,7 @@
         - name: Find the other hosts of the pools
           bettercompute.bcd._maintenance_step:
             step: others
-            named: "{{ query('ansible.builtin.inventory_hostnames', bcd_hosts | default('all')) }}"
+            named: "{{ query('ansible.builtin.inventory_hostnames', *[bcd_hosts | default('all')] | flatten) }}"
           register: bcd_run
 
         - name: Probe the other hosts of the pools

@@ -100,7 +100,7 @@ def test_a_rollout_of_one_unit_follows_the_refusal_of_its_tag(tmp_path):
 
     advice = re.search(r"add\s+(-e\s+\S+)\.", project.run(f"{rollout} --tags bcd_sysctl", fails=True))[1]
     project.run(f"{rollout} {advice}")
-    project.run(f"{rollout} --skip-tags bcd_cpu")
+    project.run(f"{rollout} --skip-tags bcd_cpu -e '{{bcd_hosts: [node-01]}}'")
 
     assert project.host.read("/proc/sys/vm/swappiness").strip() == "10"
     assert project.host.read(BOOT_ID) == boot

@@ -32,8 +32,8 @@ def test_the_way_back_repairs_the_host_and_the_rollout_finishes_the_change():
 
         advice = " ".join(warning for task in login.converge(new).tasks for warning in task["warnings"])
         assert "bettercompute.bcd.reboot" not in advice
-        assert f'set branch: "580", version: "{OLD}" and run again' in advice
-        back = login.converge(units(branch="580", version=OLD))
+        assert 'set branch: "580" and run again' in advice
+        back = login.converge(units(branch="580"))
         assert back.state == "CONVERGED", back.message
         host.run("docker restart model")
         assert f"libnvidia-ml.so.{OLD} " in host.docker_exec("model", "cat /proc/mounts")

@@ -305,7 +305,9 @@ def _candidate_versions(target: Target, installation: Installation, sets: tuple[
         return (target.version,)
     packages = installation.packages
     names = {name for package_set in sets for name in package_set.driver if name in packages.installed}
-    present = {upstream(packages.version(name)) for name in names} or {installation.loaded}
+    present = {upstream(packages.version(name)) for name in names}
+    if target.branch not in map(branch_of, present):  # NVIDIA's names are the same in every branch
+        present = {installation.loaded}
     held = {upstream(packages.version(name)) for name in names if packages.installed[name].held}
     in_branch = (version for version in present if branch_of(version) == target.branch)
     return (*sorted(in_branch, key=lambda version: (version in held, version_numbers(version)), reverse=True), "")

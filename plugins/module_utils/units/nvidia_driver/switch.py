@@ -80,12 +80,11 @@ def with_way_back(wait: Pending, settings: Settings, observed: State) -> Pending
     if wait.reason != "RebootRequired" or loaded is None:
         return wait
     target, _notes = target_of(settings, observed)
-    if target.accepts(loaded.version, loaded.flavour):
-        return wait
-    # The branch alone may get a newer release, which would not match the loaded module either.
-    changes = [f'branch: "{branch_of(loaded.version)}"', f'version: "{loaded.version}"']
-    if settings.hold is False:  # which contradicts a version
-        changes.append("hold: true")
+    changes = []
+    if target.branch != branch_of(loaded.version):
+        changes.append(f'branch: "{branch_of(loaded.version)}"')  # which prefers the loaded version
+    if target.version not in ("", loaded.version):
+        changes.append(f'version: "{loaded.version}"')
     if target.flavour != loaded.flavour:
         changes.append(f"open: {str(loaded.flavour == OPEN).lower()}")
     return wait._replace(way_back=", ".join(changes))

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ..engine.predicted_host import is_known
 from ..engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
+from ..errors import NotKnownYet
 from ..nvidia.gpu import GPU, MIG, Card, Gpu, is_gpu, parent_gpu
 from .assignment import MIG_ID, Device
 
@@ -91,9 +91,12 @@ def is_missing_instance(device: Device, cards: Mapping[str, Card]) -> bool:
     """Return whether this is a MIG device whose GPU is present, and is known to lack it."""
     match = MIG_ID.fullmatch(device.id)
     card = cards.get(parent_gpu(device.id) or "")
-    if not (match and card and is_known(card.mig)):
+    if not (match and card and device.device_class == MIG):
         return False
-    return device.device_class == MIG and (int(match[2]), int(match[3])) not in card.mig
+    try:
+        return (int(match[2]), int(match[3])) not in card.mig
+    except NotKnownYet:
+        return False
 
 
 def _changing_unit(gpu: str | None, cards: Mapping[str, Card], observed: State) -> str:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ..engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
-from ..errors import NotKnownYet
+from ..errors import BcdError, NotKnownYet
 from ..nvidia.gpu import GPU, MIG, Card, Gpu, is_gpu, parent_gpu
 from .assignment import MIG_ID, Device
 
@@ -95,7 +95,7 @@ def is_missing_instance(device: Device, cards: Mapping[str, Card]) -> bool:
         return False
     try:
         return (int(match[2]), int(match[3])) not in card.mig
-    except NotKnownYet:
+    except (BcdError, NotKnownYet):  # the probe has deferred its error
         return False
 
 

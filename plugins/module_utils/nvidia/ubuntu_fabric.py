@@ -32,4 +32,4 @@ def locked_with_fabric(installed: Mapping[str, Package]) -> tuple[str, ...]:
 def fabric_follows_driver(names: Collection[str]) -> bool:
     """Return whether these packages have Ubuntu's Fabric Manager and driver, which apt updates together."""
     branches = (name.rpartition("-")[2] for name in names if name.startswith(f"{FABRIC_MANAGER}-"))
-    return any(f"nvidia-kernel-common-{branch}-server" in names for branch in branches)
+    return any(fnmatchcase(name, f"nvidia-*-{branch}-server") for branch in branches for name in names)

@@ -42,7 +42,6 @@ from ansible.plugins.lookup import LookupBase
 from ansible.utils.display import Display
 from ansible.utils.vars import load_extra_vars
 
-from ..plugin_utils.command_line import shipped_playbook
 from ..plugin_utils.fleet.launch import (
     PATTERN,
     awx_variables,
@@ -54,6 +53,7 @@ from ..plugin_utils.fleet.launch import (
 from ..plugin_utils.next_command import adapt_advice
 from ..plugin_utils.roles.names import COLLECTION
 from ..plugin_utils.roles.tags import describe_ignored_tags
+from ..plugin_utils.site_playbooks import importing_folders, shipped_playbook
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 
 NOT_NAMED = f"This playbook needs its hosts named. Add --limit HOST or -e {PATTERN}=PATTERN, which may be all."
@@ -85,7 +85,7 @@ class LookupModule(LookupBase):
         playbooks = context.CLIARGS.get("args") or ()
         is_alone = shipped_playbook(playbooks) == playbook  # otherwise another play may obey the tags
         _report(describe_ignored_tags(playbook, variables, is_alone=is_alone), is_fatal=is_alone)
-        for folder in sorted(set(map(_project_folder, playbooks))):
+        for folder in sorted({folder for typed in playbooks for folder in _project_folders(typed, playbook)}):
             if has_own_vars(folder, variables):
                 from ..plugin_utils.roles.project_vars import Project
 
@@ -101,12 +101,12 @@ class LookupModule(LookupBase):
         return sorted(hosts)
 
 
-def _project_folder(playbook: str) -> str:
-    """Return the folder of a site's playbook, or the working directory for one of a collection."""
-    path = Path(playbook)
+def _project_folders(typed: str, playbook: str) -> set[str]:
+    """Return the folders of the site's playbooks that lead to ours, or the working directory if ours was typed."""
+    path = Path(typed)
     if path.is_file() and not path.resolve().is_relative_to(COLLECTION.resolve() / "playbooks"):
-        return os.path.abspath(path.parent)
-    return os.getcwd()
+        return {os.path.abspath(path.parent), *importing_folders(typed, playbook)}
+    return {os.getcwd()}
 
 
 def _report(problem: str, *, is_fatal: bool) -> None:

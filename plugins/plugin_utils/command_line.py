@@ -131,28 +131,3 @@ def parse_arguments(argv: Sequence[str]) -> list[Argument]:
         if rest:
             arguments.append(Argument(PLAYBOOK, rest.pop(0)))
     return arguments
-
-
-def shipped_playbook(playbooks: Sequence[str]) -> str:
-    """Return the name of the collection's playbook if a run consists of only that, or "".
-
-    A file that does nothing but import it counts too, because AWX needs one.
-    """
-    if len(playbooks) != 1:
-        return ""
-    name = _only_import(playbooks[0]) if os.path.isfile(playbooks[0]) else playbooks[0]
-    return name.removeprefix(PREFIX).removesuffix(".yml") if name.startswith(PREFIX) else ""
-
-
-def _only_import(path: str) -> str:
-    try:
-        with open(path, "rb") as file:
-            plays = yaml_load(file)
-    except (OSError, yaml.YAMLError):
-        return ""
-    if not isinstance(plays, list) or len(plays) != 1:
-        return ""
-    keywords = [keyword for keyword in plays[0] if keyword != "name"]
-    if keywords not in (["import_playbook"], ["ansible.builtin.import_playbook"]):
-        return ""
-    return str(plays[0][keywords[0]])

@@ -27,11 +27,11 @@ from .command_line import (
     is_launched,
     parse_arguments,
     printable_variables,
-    shipped_playbook,
     typed_words,
 )
 from .roles.maintenance_settings import ALL
 from .roles.tags import OBEYING, units_named
+from .site_playbooks import shipped_playbook
 from .templates import as_data
 
 LIMIT = ("--limit", "-l")

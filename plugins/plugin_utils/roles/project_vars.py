@@ -55,12 +55,12 @@ class Project:
         files = [f"{path} ({join_first(sorted(names), MAX_NAMES)})" for path, names in sorted(ignored.items())]
         return (
             f"bcd's playbooks do not get the variables in {join_first(files, MAX_NAMES)}, because Ansible reads those "
-            f"folders of {self.folder} only for your own plays. {self._describe_move()} "
+            f"folders of {self.folder} only for your own plays. {self._describe_move(list(ignored))} "
             f"To run without these variables, add -e {OVERRIDE}=true."
         )
 
-    def _describe_move(self) -> str:
-        folders = " and ".join(name for name in FOLDERS if os.path.isdir(os.path.join(self.folder, name)))
+    def _describe_move(self, paths: list[str]) -> str:
+        folders = " and ".join(name for name in FOLDERS if any(path.startswith(name) for path in paths))
         if "awx_job_id" in self.play:
             return f"Put {folders} beside the project's inventory file, and sync the inventory."
         if targets := inventory_folders(self.play):

@@ -97,6 +97,19 @@ def test_no_alarm_if_nothing_is_lost(check, files, options):
     assert check(files, **options) == []
 
 
+def test_the_folders_of_nested_imports_count_if_they_lead_to_the_playbook(check):
+    files = {
+        "site.yml": "- import_playbook: web/site.yml\n- ansible.builtin.import_playbook: gpus/patch.yml",
+        "web/site.yml": "- hosts: all",
+        "web/group_vars/all.yml": WINDOW,
+        "gpus/patch.yml": SITE + "  vars: {note: !unsafe x}",
+    }
+    assert check(files) == []
+
+    with pytest.raises(AnsibleLookupError, match="/gpus only for your own plays"):
+        check({**files, "gpus/group_vars/all.yml": WINDOW})
+
+
 def test_a_roles_default_does_not_hide_a_lost_variable(check):
     with pytest.raises(AnsibleLookupError, match="bcd_converge_fail_on"):
         check({"group_vars/all.yml": "bcd_converge_fail_on: never"}, "converge", bcd_converge_fail_on="failed")

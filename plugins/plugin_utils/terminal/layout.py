@@ -21,7 +21,8 @@ PROGRAMS = (
 # Messages also talk about these, so they begin a command only after "run".
 ALSO_NAMES = "bcd|bootc|dcgmi|dkms|docker|dpkg|kubeadm|modprobe|nvidia-ctk|nvidia-smi|podman|rpm-ostree|swapoff"
 START = rf"(?:(?:{PROGRAMS})|(?:(?<=[Rr]un )|(?<=[Rr]un: ))(?:{ALSO_NAMES})) "
-COMMAND = rf"{START}(?:(?<=[ =])'[^']*'|.)*?(?:[.,](?= )|$)"  # a quoted argument may have a sentence of its own
+# A quoted argument may have a sentence of its own, and an inventory may be a list that ends in a comma.
+COMMAND = rf"{START}(?:(?<=[ =])'[^']*'|-i \S+|.)*?(?:[.,](?= )|$)"
 WORD = re.compile(rf" *(?:{COMMAND}|-e \S+(?: -e \S+)*|\S+)")
 
 
@@ -37,6 +38,11 @@ def wrap(text: str, width: int = COLUMNS, indent: str = HANGING_INDENT) -> list[
         else:
             lines[-1] += word
     return lines
+
+
+def find_playbook_commands(text: str) -> list[str]:
+    """Return the commands of ansible-playbook in a message, without their punctuation."""
+    return [command.rstrip(".,") for command in re.findall(COMMAND, text) if command.startswith("ansible-playbook")]
 
 
 def format_table(rows: Sequence[Sequence[str]]) -> list[str]:

@@ -15,8 +15,9 @@ from ansible.utils.display import Display
 from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC
 from ..next_command import adapt_result, complete_commands
 from ..roles.names import COLLECTION, check_names
-from ..templates import as_data
+from ..templates import HAS_TRUST_TAGS, as_data
 from ..terminal.changes import describe_changes
+from ..terminal.layout import find_playbook_commands
 from ..terminal.plain_lines import format_lines, is_for_people
 from ..terminal.waits import IS_LOCAL, Caller, describe_for_task, has_callback
 from ..variables import InvalidVariable, Variables
@@ -132,4 +133,14 @@ class ModuleAction(ActionBase):
             Display().warning(f"{host}: A task waits or needs attention, and no_log hides the reason.")
         elif notices:
             result["warnings"] = [*result.get("warnings", ()), *notices]
+            _repeat_wrapped_commands(host, notices)
         return result
+
+
+def _repeat_wrapped_commands(host: str, warnings: list[str]) -> None:
+    """Before 2.19, Ansible breaks a warning into lines. A command's first line alone could run without its limit."""
+    if HAS_TRUST_TAGS:
+        return
+    commands = (command for warning in warnings for command in find_playbook_commands(warning))
+    for command in dict.fromkeys(commands):
+        Display().display(f"{host}: To copy the command of the warning below: {command}", stderr=True)

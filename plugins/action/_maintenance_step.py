@@ -62,7 +62,7 @@ from ..plugin_utils.node_spec.source import pin_node_spec
 from ..plugin_utils.roles.failure import wants_brief_failure
 from ..plugin_utils.roles.maintenance_settings import SHARED, ChangeOptions, VerificationOptions
 from ..plugin_utils.roles.names import check_names
-from ..plugin_utils.roles.options import read_known_units, read_section_options
+from ..plugin_utils.roles.options import ONLY, read_known_units, read_section_options
 from ..plugin_utils.roles.tags import selection
 from ..plugin_utils.templates import as_data, defuse_templates
 from ..plugin_utils.terminal.plain_lines import SHOWN_ABOVE, show
@@ -381,7 +381,9 @@ class ActionModule(_section.ActionModule):
         """Return the summary and publish the statistics."""
         values = self.variables.values
         tally = self.ledger.tally()
-        lines = summary_lines(tally) + NextSteps(tally, typed_words(sys.argv, values)).lines()
+        selects_units = self.playbook == ROLLOUT and bool(values.get(ONLY) or selection(values).skipped)
+        next_steps = NextSteps(tally, typed_words(sys.argv, values), selects_units=selects_units)
+        lines = summary_lines(tally) + next_steps.lines()
         errors = host_errors(tally, values.get("ansible_limit") or "", is_brief=wants_brief_failure())
         marked = hosts_to_unmark(self.ledger, tally)
         paused = left_paused(self.ledger, tally.plan)

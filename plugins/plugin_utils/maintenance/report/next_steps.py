@@ -30,9 +30,10 @@ NAMED_CLIENTS = re.compile(r"\s*\bbcd_[a-z]+_pause_(services|containers)=\S*")
 
 
 class NextSteps:
-    """The commands after a run that was typed as `argv`."""
+    """The commands after a run that was typed as `argv`. `selects_units` is whether it left some units out."""
 
-    def __init__(self, tally: Tally, argv: Sequence[str]) -> None:
+    def __init__(self, tally: Tally, argv: Sequence[str], *, selects_units: bool) -> None:
+        self.selects_units = selects_units
         self.tally = tally
         self.argv = argv
         self.playbook = tally.plan.playbook
@@ -69,6 +70,8 @@ class NextSteps:
 
     def _finished(self) -> str:
         status = repeat_with_playbook(self.argv, "status")
+        if self.selects_units:
+            return f"nothing is left to do for the units and hosts of this run. To check the other units, run {status}"
         if self.tally.briefing.outside or self.tally.briefing.unnamed:
             return f"nothing is left to do on the hosts of this run. To check them, run {status}"
         return f"nothing is left to do. To check the fleet, run {status}"

@@ -236,3 +236,8 @@ def test_a_spec_that_only_acknowledges_is_not_called_rolled_out(tmp_path):
 
     assert "Send it without acknowledge" in run.text
     assert "nothing is left to do" not in run.text
+
+
+def test_a_rollout_of_some_units_does_not_call_the_others_finished(tmp_path):
+    run = Fleet(tmp_path, 1).run(bcd_converge_only=["nvidia-driver"])
+    assert "nothing is left to do for the units and hosts of this run" in run.text

@@ -89,7 +89,8 @@ def test_hostile_strings_are_rendered_as_text(open_page: OpenPage) -> None:
         assert seen(text) in panel.inner_text()
         page.keyboard.press("Escape")
     assert page.locator("img, iframe, object, embed, link, base").count() == 0
-    assert (page.locator("script").count(), page.locator("style").count()) == (2, 1)
+    assert page.locator("script").count() == 2
+    assert page.locator("style").count() == 1
     assert page.evaluate("window.struck") is None
     assert (
         page.evaluate(

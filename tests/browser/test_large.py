@@ -17,7 +17,8 @@ def test_a_thousand_hosts_lay_out_no_more_rows_than_a_hundred(open_page: OpenPag
     """Layout is what makes a large table slow to search and to sort."""
     page = open_page(1000)
     rows = page.locator("#matrix tbody th")
-    assert (count(page), rows.count()) == ("1000 hosts", 100)
+    assert count(page) == "1000 hosts"
+    assert rows.count() == 100
     for text in SOUGHT:
         page.fill("#q", text)
         assert rows.count() == min(100, int(count(page).split()[0])), text

@@ -143,7 +143,8 @@ def test_filters_combine(open_page: OpenPage) -> None:
     assert sorted(names(page)) == FAILED
     page.get_by_label("Pool", exact=True).select_option("train-fra")
     wanted = [name for name in FAILED if name.startswith("train-fra")]
-    assert (names(page), count(page)) == (wanted, f"{len(wanted)} of 200 hosts")
+    assert names(page) == wanted
+    assert count(page) == f"{len(wanted)} of 200 hosts"
     page.get_by_role("button", name="Clear").click()
     page.get_by_label("Reason", exact=True).select_option(label="Waiting for a reboot")
     page.get_by_label("Unconverged unit").select_option("cpu")
@@ -183,7 +184,8 @@ def test_column_headers_sort_ascending_descending_and_back(open_page: OpenPage) 
     assert names(page) == sorted(HOSTS, reverse=True)[:100]
     assert head.get_attribute("aria-sort") == "descending"
     head.get_by_role("button").click()
-    assert (names(page), head.get_attribute("aria-sort")) == (first, None)
+    assert names(page) == first
+    assert head.get_attribute("aria-sort") is None
     page.get_by_role("button", name="sysctl", exact=True).click()
     refused = {name for name in FAILED if name.startswith("sandbox")}
     assert set(names(page)[: len(refused)]) == refused
@@ -260,7 +262,8 @@ def test_the_url_fragment_stores_the_view(open_page: OpenPage) -> None:
     page.get_by_role("link", name=REBOOT[3], exact=True).first.click()
     seen, fragment = names(page), page.evaluate("location.hash")
     again = open_page(200, fragment)
-    assert (names(again), again.evaluate("location.hash")) == (seen, fragment)
+    assert names(again) == seen
+    assert again.evaluate("location.hash") == fragment
     expect(again.get_by_role("dialog", name=REBOOT[3])).to_be_visible()
     assert again.locator("#f-pool").input_value() == "sandbox-fra"
     again.keyboard.press("Escape")

@@ -33,7 +33,8 @@ def test_the_policy_alone_maintains_a_plugin_but_installs_none(current, tmp_path
 
     installing = sorted(line.partition(":")[0] for line in run.failures() if "Invalid resource name" in line)
     assert installing == ["asked-01", "installed-01"]
-    assert (run.stats["plain-01"]["failures"], run.stats["plain-01"]["changed"]) == (0, 0)
+    assert run.stats["plain-01"]["failures"] == 0
+    assert run.stats["plain-01"]["changed"] == 0
     assert "set bcd_device_plugin_state to present" in " ".join(run.results("plain-01")[-1]["msg"].split())
     assert "The pool has policy.kubernetes.gpu" in warnings(run)
 

@@ -49,7 +49,8 @@ def test_discovery_neither_removes_nor_adds_a_unit_unasked(release, current, tmp
     assert [unit["unit"] for unit in run.results(HOST)[-1]["units"] if unit["steps"] or unit["absent"]] == []
 
     if release.commit == RELEASES[0]:
-        assert (applied(tree), read_files(tree)) == (["kernel-modules", "sysctl"], files)
+        assert applied(tree) == ["kernel-modules", "sysctl"]
+        assert read_files(tree) == files
     else:  # later releases follow discovery, though 1.0.0 took the count of 0 for true
         assert applied(tree) == ["cpu", "kernel-modules"]
         assert files.items() <= read_files(tree).items()

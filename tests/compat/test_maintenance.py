@@ -67,7 +67,8 @@ def test_its_records_stay_in_force(release, current, tmp_path):
     )
 
     old, new = (results["host_info"]["ansible_facts"]["bcd"] for results in (before, after))
-    assert (old["rollout"]["reason"], old["slurm_node"]["purposes"]) == ("The canary failed.", ["maintenance"])
+    assert old["rollout"]["reason"] == "The canary failed."
+    assert old["slurm_node"]["purposes"] == ["maintenance"]
     for fact in ("rollout", "slurm_node"):
         assert {key: new[fact][key] for key in old[fact]} == old[fact]
     assert not after["host_status"]["unreadable"]

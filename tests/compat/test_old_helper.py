@@ -150,7 +150,8 @@ def test_a_release_behind_10000_undelivered_events(login):
         (journal / f"{event['id']}.json").write_text(json.dumps(event))
 
     [result] = login.play([{"bettercompute.bcd.cdi_holds": {"assignments": []}}]).results(HOST)
-    assert (result["released"], len(result["events"])) == (["job2"], 1000)
+    assert result["released"] == ["job2"]
+    assert len(result["events"]) == 1000
     assert result["notes"][0].startswith("Dropped the oldest undelivered events")
     assert len(list(journal.iterdir())) == 10_000
 

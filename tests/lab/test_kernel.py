@@ -100,7 +100,8 @@ def test_drift_is_repaired_and_the_other_units_are_left_alone(guest, repaired):
 def test_removed_units_leave_no_files_or_boot_arguments(guest, removed):
     assert removed.result["unconverged"] == ["kernel-arguments", "nvidia-driver"], removed.messages
     assert list(removed.pending["kernel-arguments"]) == ["RebootRequired"]
-    assert (pools(guest, KIB_2M), pools(guest, KIB_1G)) == ([0, 0], [0, 0])
+    assert pools(guest, KIB_2M) == [0, 0]
+    assert pools(guest, KIB_1G) == [0, 0]
     assert "/dev/hugepages1G" not in guest.read("/proc/mounts")
     names = "-name bcd.conf -o -name 90-bcd.conf -o -name '90-bcd-*.cfg' -o -name '*hugepages*'"
     assert guest.run(f"find /etc {names}").stdout == ""

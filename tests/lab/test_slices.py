@@ -52,7 +52,8 @@ def test_a_workload_in_the_slice_has_the_limits(guest, bcd, converged):
 @pytest.mark.matrix
 def test_a_workload_that_outlives_its_hold_keeps_its_limits(guest, bcd, converged):
     result = bcd.hold(assignments("second"))
-    assert (result["released"], result["bound"]) == (["first"], ["second"])
+    assert result["released"] == ["first"]
+    assert result["bound"] == ["second"]
     assert unit_property(guest, "workload", "ActiveState") == "active"
     assert limits(guest, "first") == limits(guest, "second") == CGROUP_FILES
 

@@ -69,7 +69,8 @@ def original(guest):
 
 def test_swap_is_turned_off(guest, root, converged, original):
     result = root.script(PASS, "off")
-    assert (result["state"], result["says"]) == ("converged", [])
+    assert result["state"] == "converged"
+    assert result["says"] == []
     assert guest.read("/etc/fstab") == original[0].replace(FSTAB_LINE, MARK + FSTAB_LINE)
     guest.run("systemd-run --wait true")  # starting any service pulls in swap.target
     assert_ready_for_kubelet(guest)
@@ -78,13 +79,15 @@ def test_swap_is_turned_off(guest, root, converged, original):
 def test_swap_stays_off_after_a_reboot(guest, root, rebooted, original):
     assert_ready_for_kubelet(guest)
     again = root.script(PASS, "off")
-    assert (again["changed"], again["state"]) == (False, "converged")
+    assert again["changed"] is False
+    assert again["state"] == "converged"
 
 
 def test_swap_is_restored_exactly(guest, root, rebooted, original):
     assert root.script(PASS, "on")["says"] == []
     restored = priorities(guest)
     assert restored.keys() == AREAS
-    assert (restored["/srv/by-hand"], restored["/swapfile"]) == ("7", "5")
+    assert restored["/srv/by-hand"] == "7"
+    assert restored["/swapfile"] == "5"
     assert swap_files(guest) == original
     assert not guest.exists(f"{STATE}/k8s-swap.json")

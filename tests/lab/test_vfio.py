@@ -47,7 +47,8 @@ def test_the_search_for_a_serial_number_visits_the_capabilities_that_lspci_lists
     done = guest.run("sh", "-xc", f"{IDENTITY_FUNCTION}identity {ROOT_PORT}")
     listed = re.findall(r"Capabilities: \[(\w{3}) v", guest.run("lspci", "-vvs", ROOT_PORT).stdout)
     visited = re.findall(rf"dword {ROOT_PORT} (\d+)", done.stderr)
-    assert ([f"{int(offset):x}" for offset in visited], bool(listed)) == (listed, True)
+    assert [f"{int(offset):x}" for offset in visited] == listed
+    assert listed
     assert done.stdout == guest.read(f"{BUS}/{ROOT_PORT}/device")
 
 
@@ -64,14 +65,16 @@ def test_the_boot_script_leaves_another_device_at_the_address_alone(guest, reboo
     device = f"{BUS}/{address}/device"
     guest.run(f"echo 0x2330 >/srv/lab/device; mount --bind /srv/lab/device {device}")
     done = guest.run(f"sh /etc/bcd-vfio.sh || echo $?; umount {device}")
-    assert (done.stdout, f"{address} is not the recorded GPU" in done.stderr) == ("1\n", True)
+    assert done.stdout == "1\n"
+    assert f"{address} is not the recorded GPU" in done.stderr
 
 
 @pytest.mark.matrix
 def test_the_kernel_refuses_the_unbind_if_a_guest_has_started_since_the_probe(guest, repaired, address):
     node = f"/dev/vfio/{link(guest, address, 'iommu_group')}"
     done = guest.run("sh", "-c", UNBIND_SCRIPT, "unbind", node, address, check=False)
-    assert (done.returncode != 0, "Device or resource busy" in done.stderr) == (True, True)
+    assert done.returncode != 0
+    assert "Device or resource busy" in done.stderr
     assert link(guest, address, "driver") == "vfio-pci"
 
 
@@ -93,10 +96,13 @@ def test_it_comes_back_once_nothing_has_it_open(guest, removed, address):
 def test_a_driverless_device_may_share_the_group_and_a_dynamic_id_is_named(guest, root, removed):
     gpu, other = BELOW_ROOT_PORT
     group = link(guest, gpu, "iommu_group")
-    assert (link(guest, other, "iommu_group"), link(guest, other, "driver")) == (group, "")
+    assert link(guest, other, "iommu_group") == group
+    assert link(guest, other, "driver") == ""
     guest.run(f"for name in vendor class; do mount --bind /srv/lab/$name {BUS}/{gpu}/$name; done")
     seen = root.script(SHARED_GROUP, gpu, f"/dev/vfio/{group}")
     guest.run(f"umount {BUS}/{gpu}/vendor {BUS}/{gpu}/class; echo {other} >{BUS}/{other}/driver/unbind")
-    assert (seen["taken"], seen["viable"]) == (["converged", None, []], 1)
+    assert seen["taken"] == ["converged", None, []]
+    assert seen["viable"] == 1
     assert "vfio-pci took it again" in seen["new_id"][2][0]
-    assert (seen["remove_id"], link(guest, gpu, "driver")) == (["converged", None, []], "")
+    assert seen["remove_id"] == ["converged", None, []]
+    assert link(guest, gpu, "driver") == ""

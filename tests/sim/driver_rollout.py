@@ -113,7 +113,9 @@ def a_bad_version_stops_at_the_canary_and_goes_back(pool, budget):
     accepted = pool.state(canary, "asked")
     played = pool.roll_out(BAD, bcd_rollout_max_unavailable=budget, bcd_rollout_rollback=True)
     end = stats(played)
-    assert (played.rc != 0, end["changed"], end["rolled_back"]) == (True, [], [canary]), end
+    assert played.rc != 0, end
+    assert end["changed"] == [], end
+    assert end["rolled_back"] == [canary], end
     assert "802" in end["failed"][canary]
     assert list(end["left_out"]) == pool.due[1:]
     assert set(pool.drivers()) == {OLD}
@@ -129,7 +131,8 @@ def a_killed_rollout_resumes_within_the_budget(pool, budget):
     assert pool.names[1] in pool.out_of_service()[-1]
     unfinished = [name for name in pool.due if pool.state(name, "rollout").get("phase") != "done"]
     played = pool.roll_out(GOOD, bcd_rollout_max_unavailable=budget)
-    assert (played.rc, sorted(stats(played)["changed"])) == (0, unfinished), stats(played)
+    assert played.rc == 0, stats(played)
+    assert sorted(stats(played)["changed"]) == unfinished, stats(played)
     assert pool.drivers() == [GOOD if name in pool.due else OLD for name in pool.names]
     assert 2 <= max(map(len, pool.out_of_service())) <= budget
     assert pool.out_of_service()[-1] == set()

@@ -62,15 +62,18 @@ def test_adopted_hosts_converge_without_a_live_change(tmp_path: Path) -> None:
     converged = hosts.play("converge", "-i", str(file), "--limit", "bcd_adopted_1")
     assert converged.rc == 0, converged.out
     assert [live_values(one), live_values(two)] == live
-    assert (waiting(one), waiting(two)) == ({}, {})
+    assert waiting(one) == {}
+    assert waiting(two) == {}
     assert "vm.swappiness = 20" in two.read("/etc/sysctl.d/90-bcd.conf")
 
     # Now bcd has configured the host. The host outside the limit keeps its entry.
     again = hosts.play("adopt", "--limit", "one-01", as_json=True)
-    assert (again.rc, again.events()["stats"]["one-01"]["changed"]) == (0, 0), again.out
+    assert again.rc == 0, again.out
+    assert again.events()["stats"]["one-01"]["changed"] == 0, again.out
     file.write_text(written + "# mine\n", encoding="utf-8")
     refused = hosts.play("adopt", "--limit", "one-01")
-    assert (refused.rc, "It was edited" in refused.out) == (2, True), refused.out
+    assert refused.rc == 2, refused.out
+    assert "It was edited" in refused.out, refused.out
     assert file.read_text(encoding="utf-8") == written + "# mine\n"
 
 
@@ -93,4 +96,5 @@ def test_the_ordinary_modules_gather_too(tmp_path: Path) -> None:
     assert one["gathered"] == {"values": whole["units"]["sysctl"]}
     assert whole["units"]["gpu-settings"] == {"ecc": True}
     assert "nvidia-driver" in whole["units"], whole["notes"]
-    assert (save["changed"], (tmp_path / "a.yml").exists()) == (True, False)
+    assert save["changed"] is True
+    assert not (tmp_path / "a.yml").exists()

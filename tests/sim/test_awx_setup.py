@@ -76,11 +76,15 @@ def shown(played: Played) -> str:
 def test_the_inventory_comes_from_the_fleet_config_of_the_project(declared: Awx) -> None:
     project = named(declared, "projects", "project")
     source = named(declared, "inventory_sources", "FleetConfig")
-    assert (project["scm_url"], project["status"]) == (SETTINGS["bcd_awx_project_url"], "successful")
-    assert (source["source_project"], source["source_path"]) == (project["id"], "fleet.json")
+    assert project["scm_url"] == SETTINGS["bcd_awx_project_url"]
+    assert project["status"] == "successful"
+    assert source["source_project"] == project["id"]
+    assert source["source_path"] == "fleet.json"
     image = named(declared, "execution_environments", "execution environment")
-    assert (image["image"], source["execution_environment"]) == (SETTINGS["bcd_awx_image"], image["id"])
-    assert (project["scm_update_on_launch"], project["allow_override"]) == (True, False)
+    assert image["image"] == SETTINGS["bcd_awx_image"]
+    assert source["execution_environment"] == image["id"]
+    assert project["scm_update_on_launch"] is True
+    assert project["allow_override"] is False
     assert all(source[name] for name in ("overwrite", "overwrite_vars", "update_on_launch"))
 
 
@@ -103,7 +107,9 @@ def test_each_playbook_has_a_template_and_only_those_that_ignore_pools_are_slice
         assert template["ask_job_type_on_launch"] is (playbook in ("converge", "reboot", "rollout"))
         assert template["diff_mode"] is (playbook == "plan")
         assert template["ask_variables_on_launch"] is False
-        assert (template["job_type"], template["become_enabled"], template["forks"]) == ("run", True, 20)
+        assert template["job_type"] == "run"
+        assert template["become_enabled"] is True
+        assert template["forks"] == 20
         assert template["execution_environment"] == image["id"]
 
 
@@ -137,9 +143,12 @@ def test_a_launcher_of_node_specs_can_set_only_the_specs_and_the_job_type() -> N
     awx = filled(Awx(), "node specs")
     template = named(awx, "job_templates", "node specs")
     assert [name for name in template if name.startswith("ask_") and template[name]] == ["ask_job_type_on_launch"]
-    assert (template["survey_enabled"], template["job_slice_count"]) == (True, 1)
+    assert template["survey_enabled"] is True
+    assert template["job_slice_count"] == 1
     [question] = template["survey"]["spec"]
-    assert (question["variable"], question["type"], question["required"]) == ("bcd_node_specs_base64", "password", True)
+    assert question["variable"] == "bcd_node_specs_base64"
+    assert question["type"] == "password"
+    assert question["required"] is True
     template["ask_variables_on_launch"] = True
     declare(awx, levels_of("node specs"))
     assert named(awx, "job_templates", "node specs")["ask_variables_on_launch"] is False
@@ -157,7 +166,8 @@ def test_without_sudo_only_the_templates_that_need_root_get_it() -> None:
     for playbook in PLAYBOOKS:
         template, needs_root = named(awx, "job_templates", playbook), playbook in ("verify", "reboot", "rollout")
         credential = awx.one("credentials", name="admin key" if needs_root else "fleet key")
-        assert (template["become_enabled"], template["credentials"]) == (needs_root, [credential["id"]])
+        assert template["become_enabled"] == needs_root
+        assert template["credentials"] == [credential["id"]]
 
 
 @newest_core
@@ -185,14 +195,16 @@ def test_the_workflow_reboots_only_after_an_approval(declared: Awx) -> None:
     ]
     approval = declared.one("workflow_approval_templates")
     assert declared.one(NODES, identifier="approve")["unified_job_template"] == approval["id"]
-    assert (approval["timeout"], "status" in approval["description"]) == (0, True)
+    assert approval["timeout"] == 0
+    assert "status" in approval["description"]
 
 
 @newest_core
 def test_the_schedule_plans_all_hosts(declared: Awx) -> None:
     schedule = declared.one("schedules")
     assert schedule["unified_job_template"] == named(declared, "job_templates", "plan")["id"]
-    assert (schedule["enabled"], schedule["extra_data"]) == (True, {"bcd_hosts": "all"})
+    assert schedule["enabled"] is True
+    assert schedule["extra_data"] == {"bcd_hosts": "all"}
 
 
 @newest_core
@@ -280,7 +292,8 @@ class TestOverTls:
 
     def test_the_token_is_not_sent(self, awx: Awx, tmp_path: Path) -> None:
         played = setup(awx, tmp_path, "-vvv")
-        assert (played.rc, awx.calls) == (2, []), played.out
+        assert played.rc == 2, played.out
+        assert awx.calls == [], played.out
         assert "certificate verify failed" in shown(played).lower()
 
     @pytest.mark.matrix
@@ -291,7 +304,8 @@ class TestOverTls:
         table = [[{**each, "find": {"name": each["find"]["name"]}} for each in objects]]
         settings = {"bcd_awx_validate_certs": False, "bcd_awx_url": address, "bcd_awx_levels": table}
         played = setup(awx, tmp_path, "--check", **settings)
-        assert (played.rc, awx.changes()) == (0, []), played.out
+        assert played.rc == 0, played.out
+        assert awx.changes() == [], played.out
         assert {'Create inventory "bcd & co/ü #1 fleet"', "Remove node stray"} <= set(changed(played))
         assert not any(line.startswith("Sync") for line in changed(played))
         assert TOKEN not in played.out + played.err
@@ -303,7 +317,9 @@ def test_a_redirect_is_reported_and_not_followed(awx: Awx, tmp_path: Path) -> No
     with Awx() as other:
         awx.broken = (302, {"Location": f"{other.url}/x"}, b"")
         played = setup(awx, tmp_path, "-vvv")
-    assert (played.rc, awx.changes(), other.calls) == (2, [], []), played.out
+    assert played.rc == 2, played.out
+    assert awx.changes() == [], played.out
+    assert other.calls == [], played.out
     assert f"redirects to {other.url}/x. Check" in shown(played)
 
 
@@ -311,7 +327,8 @@ def test_a_redirect_is_reported_and_not_followed(awx: Awx, tmp_path: Path) -> No
 def test_credentials_are_not_sent_in_clear_text(awx: Awx, tmp_path: Path) -> None:
     """With a login in it, the stand-in's URL does not get the exception for loopback addresses."""
     played = setup(awx, tmp_path, "-vvv", bcd_awx_url=awx.url.replace("//", f"//{':'.join(LOGIN)}@"))
-    assert (played.rc, awx.calls) == (2, []), played.out
+    assert played.rc == 2, played.out
+    assert awx.calls == [], played.out
     assert f"to {awx.url} in clear text" in shown(played)
 
 
@@ -327,7 +344,8 @@ def test_the_playbook_creates_the_template_for_node_specs(awx: Awx, tmp_path: Pa
 @newest_core
 def test_a_missing_variable_is_named(awx: Awx, tmp_path: Path) -> None:
     played = setup(awx, tmp_path, "-vvv", bcd_awx_project_url=None)
-    assert (played.rc, "awx_setup needs bcd_awx_project_url" in shown(played)) == (2, True), played.out
+    assert played.rc == 2, played.out
+    assert "awx_setup needs bcd_awx_project_url" in shown(played), played.out
 
 
 @pytest.mark.matrix

@@ -47,7 +47,8 @@ def test_hosts_fail_by_their_threshold_after_all_were_checked(tmp_path: Path) ->
         "invalid-01: not checked",
     ]
     [capture] = (tmp_path / "captures").iterdir()
-    assert (capture.name, capture.stat().st_mode & 0o777) == ("warning-01.capture.json", 0o600)
+    assert capture.name == "warning-01.capture.json"
+    assert capture.stat().st_mode & 0o777 == 0o600
     findings = of_task(played, "Run the checks", "warning-01")[0]["findings"]
     assert replay(capture.read_text()).results["doctor"]["findings"] == findings
     assert [change for name in HOSTS for change in hosts.host(name).changes()] == []

@@ -160,7 +160,10 @@ def test_the_proxy_is_stored_for_root_alone(enrolled: Site) -> None:
 
 def test_the_account_logs_in_with_keys_that_only_root_can_change(enrolled: Site) -> None:
     _name, password, _uid, _gid, _comment, home, shell = account(enrolled)
-    assert (password, shadow(enrolled), home, shell) == ("x", "*", "/var/lib/bcd", "/bin/sh")
+    assert password == "x"
+    assert shadow(enrolled) == "*"
+    assert home == "/var/lib/bcd"
+    assert shell == "/bin/sh"
     assert enrolled.owner("/var/lib/bcd") == (0o750, "root", "bcd")
     assert enrolled.owner("/var/lib/bcd/.ssh") == (0o750, "root", "bcd")
     assert enrolled.owner("/var/lib/bcd/.ssh/authorized_keys") == (0o640, "root", "bcd")
@@ -225,12 +228,14 @@ def test_empty_values_remove_pins_and_keys(site: Site) -> None:
     given = {**NO_SERVICES, **empty, "bcd_config_kubelet_root_dir": "/k", "bcd_program_python": PYTHON}
     played = controller.playbook(str(site.scratch), site.inventory, ENROLL, "-e", json.dumps(given))
     # ansible-core 2.22 hides a password wherever it appears, and the account's is "*".
-    assert (played.rc, "PLAY RECAP ***" in played.out) == (0, True), played.out
+    assert played.rc == 0, played.out
+    assert "PLAY RECAP ***" in played.out, played.out
     config = site.read(CONFIG)
     assert "command_root_sha256" not in config
     assert "[host]\nunits = false\n" in config
     assert '[kubelet]\nroot_dir = "/k"\n' in config
-    assert (account(site)[6], site.host.read("/var/lib/bcd/.ssh/authorized_keys")) == ("/bin/false", None)
+    assert account(site)[6] == "/bin/false"
+    assert site.host.read("/var/lib/bcd/.ssh/authorized_keys") is None
     assert site.host.calls("systemctl") == []
 
 
@@ -273,7 +278,9 @@ def test_invalid_input_fails_its_host_with_the_reason(refused, case):
 @pytest.mark.parametrize("case", ["record", "key", "new-pins"])
 def test_invalid_input_leaves_no_identity_on_the_host(refused, case):
     host, _run = refused[case]
-    assert (host.changes(), host.read(CONFIG), host.read(RECORD)) == ([], None, None)
+    assert host.changes() == []
+    assert host.read(CONFIG) is None
+    assert host.read(RECORD) is None
     assert "bcd:" not in host.read("/etc/passwd") + host.read("/etc/group")
 
 

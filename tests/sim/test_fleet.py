@@ -101,7 +101,8 @@ class Fleet:
     def groups(self, *sources: str) -> dict[str, list[str]]:
         """The hosts of our groups, sorted."""
         listed = self.inventory("--list", sources=sources)
-        assert (listed.rc, listed.err) == (0, "")
+        assert listed.rc == 0
+        assert listed.err == ""
         found = {name: sorted(group.get("hosts", ())) for name, group in json.loads(listed.out).items()}
         return {name: hosts for name, hosts in found.items() if name.startswith("bcd_")}
 
@@ -157,7 +158,8 @@ def test_the_example_of_the_specification_loads_unchanged(site: Fleet) -> None:
     site.write("fleet.json", SPECIFIED)
     site.write("hosts.yml", {"all": {"hosts": {"node-1": {"bcd_pool": "sandbox-fra"}}}})
     graph = site.inventory("--graph", sources=("hosts.yml", "fleet.json"))
-    assert (graph.rc, graph.err) == (0, "")
+    assert graph.rc == 0
+    assert graph.err == ""
     assert re.findall(r"@(bcd_\w+):\n *\|  \|--(\S+)", graph.out) == [
         ("bcd_pool_sandbox_fra", "node-1"),
         ("bcd_site_fra", "node-1"),
@@ -215,7 +217,8 @@ def test_an_invalid_document_fails_every_command_with_all_errors(site: Fleet) ->
         "- {name: b, site: fra, profile: none}\n",
     )
     seen = site.inventory("--graph", sources=("hosts.yml", "fleet.yml"))
-    assert (seen.rc, seen.out) == (4, "")
+    assert seen.rc == 4
+    assert seen.out == ""
     paths = re.findall(r"INVALID_INPUT: (\$\S*): ", seen.err)
     assert sorted(paths) == [
         "$.pools",  # lost
@@ -227,7 +230,9 @@ def test_an_invalid_document_fails_every_command_with_all_errors(site: Fleet) ->
         "$.version",
     ]
     played = site.play("bettercompute.bcd.converge", "hosts.yml", "fleet.yml")
-    assert (played.rc, "TASK" in played.out, "$.pools[1].profile" in played.err) == (4, False, True)
+    assert played.rc == 4
+    assert "TASK" not in played.out
+    assert "$.pools[1].profile" in played.err
 
 
 @pytest.mark.oldest_core
@@ -243,14 +248,16 @@ def test_a_playbook_may_be_imported_for_a_group_that_the_inventory_lacks(site: F
     site.write("fleet.yml", {"version": 1, "pools": [pool("a", hosts={"h": {}})]})
     site.write("site.yml", [{"import_playbook": "bettercompute.bcd.converge", "vars": {"bcd_hosts": "bcd_pool_b"}}])
     played = site.play("site.yml", "fleet.yml")
-    assert (played.rc, "no hosts matched" in played.out) == (0, True), played.err
+    assert played.rc == 0, played.err
+    assert "no hosts matched" in played.out, played.err
 
 
 def test_a_pool_name_that_cannot_be_resolved_yet_fails_every_command(site: Fleet) -> None:
     site.write("hosts.yml", {"all": {"hosts": {"h": {"bcd_pool": "{{ not_yet }}"}}}})
     site.write("fleet.yml", {"version": 1, "pools": [pool("a")]})
     seen = site.inventory("--graph", sources=("hosts.yml", "fleet.yml"))
-    assert (seen.rc, seen.out) == (4, "")
+    assert seen.rc == 4
+    assert seen.out == ""
     assert "INVALID_INPUT: $.pools: Cannot render bcd_pool of host h while the inventory is read" in seen.err
 
 
@@ -304,7 +311,8 @@ def test_documents_in_one_directory_load_in_any_order_or_alone(site: Fleet) -> N
     site.write("fleet/eu.fleet.yml", {"version": 1, "pools": [pool("eu")]})
     site.write("fleet/us.fleet.yml", {"version": 1, "pools": [pool("us")]})
     groups = site.groups("hosts.yml", "fleet/us.fleet.yml", "fleet/eu.fleet.yml")
-    assert (groups["bcd_pool_eu"], groups["bcd_pool_us"]) == (["h1"], ["h2"])
+    assert groups["bcd_pool_eu"] == ["h1"]
+    assert groups["bcd_pool_us"] == ["h2"]
     # Two fleets of their own, each of which has a pool of that name, and one that is no document at all.
     site.write("apart/fleet.yml", {"version": 1, "pools": [pool("a", hosts={"production": {}})]})
     site.write("apart/staging.fleet.yml", {"version": 1, "pools": [pool("a", hosts={"staging": {}})]})
@@ -353,7 +361,9 @@ def test_the_inventory_that_awx_imports_is_equivalent(site: Fleet) -> None:
     config = pool("a", profile="p", hosts=hosts, policy={"migLayout": "all-1g.10gb"})
     site.write("fleet.json", {"version": 1, "profiles": [{"name": "p", "hostConfig": profile}], "pools": [config]})
     exported = site.inventory("--list", "--export", sources=("fleet.json",))
-    assert (exported.rc, exported.err, "__ansible" in exported.out) == (0, "", False)
+    assert exported.rc == 0
+    assert exported.err == ""
+    assert "__ansible" not in exported.out
     site.write("exported.json", exported.out)
     site.write("job.sh", '#!/bin/sh\ncat "${0%/*}/exported.json"\n').chmod(0o755)
     layout = {"mig-layout": {"layout": "all-1g.10gb"}}
@@ -406,7 +416,8 @@ def test_ranges_templates_and_overrides_reach_the_hosts(site: Fleet) -> None:
     assert persisted("node-01") == {"vm.swappiness": "11", "vm.max_map_count": "80000"}, ran.played.out
     assert persisted("node-02") == {"vm.swappiness": "12", "vm.max_map_count": "80000", "net.ipv4.ip_forward": "1"}
     for host, variable in (("node-03", "swappiness"), ("node-04", "no_such_rack")):
-        assert (persisted(host), ran.events["stats"][host]["failures"]) == ({}, 1)
+        assert persisted(host) == {}
+        assert ran.events["stats"][host]["failures"] == 1
         assert f"'{variable}' is undefined" in str([task for task in ran.events["tasks"] if task["host"] == host])
 
 
@@ -464,7 +475,8 @@ def test_a_changed_layout_waits_for_gpus_that_are_held(site: Fleet) -> None:
     assert f"{MIG}: note: mig-layout: The pool's layout all-1g.10gb is waiting for GPU 0 (allocation a1)" in said
     assert "The host keeps 3g.40gb:2 until the first run after those GPUs are free." in said
     told = json.loads((site.scratch / "bcd-report" / "fleet.json").read_text(encoding="utf-8"))["hosts"][MIG]
-    assert (told["pool"], told["drift"]) == ("gpus", [])
+    assert told["pool"] == "gpus"
+    assert told["drift"] == []
     [notes] = [unit["notes"] for unit in told["units"] if unit["unit"] == "mig-layout"]
     assert any("is waiting for GPU 0 (allocation a1)" in note for note in notes)
 
@@ -472,7 +484,8 @@ def test_a_changed_layout_waits_for_gpus_that_are_held(site: Fleet) -> None:
     site.write("held.json", {"bcd_devices_assignments": []})
     played = site.play("bettercompute.bcd.converge", extra=("-e", "@held.json"), variables=report)
     assert "This run released a1, so the next run changes the layout" in played.out.partition("PASS REPORT")[2]
-    assert (played.rc, instances(host)) == (0, before)
+    assert played.rc == 0
+    assert instances(host) == before
 
 
 def test_a_host_that_cannot_be_probed_does_not_block_the_others(site: Fleet) -> None:

@@ -50,17 +50,21 @@ def test_a_sick_gpu_fails_the_playbook_until_it_is_reset_or_cleared(tmp_path):
         return played.rc, {task["task"]: task["result"] for task in played.events()["tasks"]}
 
     rc, results = play("bettercompute.bcd.health")
-    assert (rc, results["Summarize all hosts"]["msg"]) == (2, ["gpu-01: sick (reboot)"])
+    assert rc == 2
+    assert results["Summarize all hosts"]["msg"] == ["gpu-01: sick (reboot)"]
     assert "reboot the node" in results["Fail hosts that are sick or could not be checked"]["msg"]
 
     rc, results = play("bettercompute.bcd.health", "-e", f"bcd_health_clear={second.pci}")
-    assert (rc, results["Check the GPUs"]["changed"], results["Show the findings"]["msg"][0]) == (0, True, "healthy")
+    assert rc == 0
+    assert results["Check the GPUs"]["changed"] is True
+    assert results["Show the findings"]["msg"][0] == "healthy"
 
     (tmp_path / "recover.yml").write_text(RECOVER)
     rc, results = play(str(tmp_path / "recover.yml"))
     assert rc == 0, results
     assert [failure["reason"] for failure in results["Hold"]["failures"]] == ["device-unhealthy"]
-    assert (results["Reset"]["reset"], results["Reset"]["health"]["findings"]) == ([first.uuid], [])
+    assert results["Reset"]["reset"] == [first.uuid]
+    assert results["Reset"]["health"]["findings"] == []
     with host.gpus() as gpus:
         assert gpus.cards[0].power == 400
 

@@ -171,7 +171,8 @@ def test_every_module_behaves_the_same_through_the_helper(tmp_path, profile, cal
                 as_root, helped = twins.both(module, check, **options)
                 assert list(as_root) == list(helped), (module, options, service.log())
                 for key in as_root:
-                    assert (key, helped[key]) == (key, as_root[key]), (module, options, check)
+                    assert key == key, (module, options, check)
+                    assert helped[key] == as_root[key], (module, options, check)
                 assert twins.account.changes() == twins.root.changes(), (module, options, check)
                 assert "Unsupported parameters" not in as_root.get("msg", "")
                 seen.add((as_root["changed"], "msg" in as_root))
@@ -215,10 +216,12 @@ def test_check_converge_and_plan_work_without_sudo(tmp_path: Path) -> None:
     with site.host.helper():
         before = site.digest()
         checked = play(site, CONVERGE, "--check", "--diff", bcd_converge_units=SECTION)
-        assert (checked.rc, checked.recap) == (0, {"ok": 1, "changed": 1}), checked.text
+        assert checked.rc == 0, checked.text
+        assert checked.recap == {"ok": 1, "changed": 1}, checked.text
         assert site.digest() == before
         first = play(site, CONVERGE, bcd_converge_units=SECTION, bcd_converge_generation=7)
-        assert (first.rc, first.recap) == (0, {"ok": 1, "changed": 1}), first.text
+        assert first.rc == 0, first.text
+        assert first.recap == {"ok": 1, "changed": 1}, first.text
         assert states(first.status) == {"kernel-modules": "converged", "sysctl": "converged"}
         assert first.status["section"]["observed_generation"] == 7
         assert [unit["diff"] for unit in first.status["units"]] == [unit["diff"] for unit in checked.status["units"]]
@@ -253,7 +256,8 @@ def test_an_account_outside_the_group_gets_an_explanation(tmp_path: Path) -> Non
             "This account cannot use bcd helper because it is not in the group that owns /run/bcd/helper.sock. "
             "Add it to group bcd, then log in again."
         )
-        assert (site.digest(), service.log()) == (before, "")
+        assert site.digest() == before
+        assert service.log() == ""
 
 
 # -- the token of a join
@@ -298,9 +302,12 @@ def test_a_worker_joins_without_sudo_and_its_token_stays_hidden(tmp_path: Path) 
         units = {"k8s-join": one.settings()}
         with one.host.helper() as service, kube_site.Watch(one) as watch, Staged(one.host.tree) as staged:
             joined = one.converge(units, "-vvvv", "--diff", sim_account=helper.MEMBER)
-            assert (joined.rc, joined.unit["state"], one.lookups()) == (0, "converged", 1), joined.unit
+            assert joined.rc == 0, joined.unit
+            assert joined.unit["state"] == "converged", joined.unit
+            assert one.lookups() == 1, joined.unit
         assert list(cluster.nodes) == [kube_site.HOST]
-        assert (watch.told, staged.seen) == (set(), {(0o600, 0)})
+        assert watch.told == set()
+        assert staged.seen == {(0o600, 0)}
         assert watch.joins > 0
         assert [part for part in parts if part in joined.text + service.log()] == []
         assert one.traces() == []

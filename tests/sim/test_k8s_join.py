@@ -42,7 +42,10 @@ def is_quiet(site: Site, units: dict[str, Any], **variables: Any) -> Pass:
     looked = site.lookups()
     site.host.forget_calls()
     again = site.converge(units, **variables)
-    assert (again.rc, again.recap, site.host.changes(), site.lookups()) == (0, {"ok": 1}, [], looked), again.text
+    assert again.rc == 0, again.text
+    assert again.recap == {"ok": 1}, again.text
+    assert site.host.changes() == [], again.text
+    assert site.lookups() == looked, again.text
     return again
 
 
@@ -51,7 +54,8 @@ def test_a_pass_that_is_killed_after_kubeadm_leaves_no_token(site: Opener, clust
     one = site("worker", packages=("containerd", *(f"{name}=1.32.3-1.1" for name in KUBERNETES)))
     one.host.fault({"path": "sh -c *kubeadm*", "do": "kill", "when": "after"})
     killed = one.converge({"k8s-join": one.settings()}, "-vvvv", "--diff")
-    assert (killed.rc in FAILED, list(cluster.nodes)) == (True, [HOST]), killed.text
+    assert killed.rc in FAILED, killed.text
+    assert list(cluster.nodes) == [HOST], killed.text
     assert one.token.rpartition(".")[2] not in killed.text
     assert one.traces() == []
 
@@ -62,6 +66,8 @@ def test_a_bare_host_of_the_red_hat_family_becomes_a_worker(site: Opener, cluste
     one = site("worker-el9")
     units = {"k8s-join": one.settings(kubernetesVersion="1.32.2", taints=[TAINT])}
     first = one.converge(units)
-    assert (first.rc, first.unit["state"], cluster.taints(HOST)) == (0, "converged", [TAINT]), first.text
+    assert first.rc == 0, first.text
+    assert first.unit["state"] == "converged", first.text
+    assert cluster.taints(HOST) == [TAINT], first.text
     assert one.host.run("kubelet", "--version").stdout == "Kubernetes v1.32.2\n"
     is_quiet(one, units)

@@ -109,7 +109,8 @@ class TestTaskFiles:
     def test_a_host_is_changed_and_rebooted_by_modules_without_pipelining(self, hosts, played):
         host = hosts.host("module")
         assert stats(played)["changed"] == ["module-01"]
-        assert (host.read(BOOTS), host.read("/sys/devices/system/cpu/isolated")) == ("2", "2-3\n")
+        assert host.read(BOOTS) == "2"
+        assert host.read("/sys/devices/system/cpu/isolated") == "2-3\n"
         assert not Path(host.tree, "var/cache/bcd-hostconfig").exists()
         assert list(Path(host.tree).rglob("ansible-tmp-*")) == []
 
@@ -122,7 +123,8 @@ def test_a_misspelt_module_in_a_task_file_is_found_before_any_change(tmp_path):
     hosts = build(tmp_path, {"one": ISOLATED})
     before = state_of(hosts.host("one"))
     played = hosts.play("rollout", *task_files(tmp_path, resume=[{"ansible.builtin.comand": "true"}]))
-    assert (played.rc != 0, "ansible.builtin.comand" in played.out + played.err) == (True, True)
+    assert played.rc != 0
+    assert "ansible.builtin.comand" in played.out + played.err
     assert state_of(hosts.host("one")) == before
 
 
@@ -138,8 +140,10 @@ def test_a_second_run_leaves_the_pool_of_the_first_alone_and_changes_another(tmp
     ) as environment:
         first = hosts.play(*arguments, "first", as_json=True, variables=environment)
     [second] = runs
-    assert (first.rc, stats(first)["changed"]) == (0, ["first-01"])
-    assert (second.rc, stats(second)["changed"]) == (2, ["other-01"])
+    assert first.rc == 0
+    assert stats(first)["changed"] == ["first-01"]
+    assert second.rc == 2
+    assert stats(second)["changed"] == ["other-01"]
     assert stats(second)["failed"]["second-01"].startswith("Another run is working on pool a: rollout by ")
     after = state_of(hosts.host("second"))
     del after["/var/lib/bcd-hostconfig/lock"]  # the first run marked and unmarked the host
@@ -155,8 +159,11 @@ def test_a_killed_run_changes_nothing_more_and_a_site_playbook_resumes_it_and_re
     slurm.install(host.tree, "killed")
     only = ("-e", "bcd_hosts=killed")
     played = hosts.play("rollout", *only, as_json=True, variables=interrupt.kill_at("Applying the change"))
-    assert (played.rc, leftovers(hosts, 30)) == (-signal.SIGKILL, [])
-    assert (slurm.node(host.tree)["drain"], waiting(host), host.read(BOOTS)) == (True, {}, "1")
+    assert played.rc == -signal.SIGKILL
+    assert leftovers(hosts, 30) == []
+    assert slurm.node(host.tree)["drain"] is True
+    assert waiting(host) == {}
+    assert host.read(BOOTS) == "1"
 
     site = [
         {"import_playbook": f"bettercompute.bcd.{name}", "vars": {"bcd_hosts": pattern}}
@@ -164,9 +171,12 @@ def test_a_killed_run_changes_nothing_more_and_a_site_playbook_resumes_it_and_re
     ]
     (tmp_path / "site.yml").write_text(json.dumps(site), encoding="utf-8")
     played = controller.playbook(str(tmp_path), hosts.inventory, "site.yml", as_json=True)
-    assert (played.rc, stats(played)["changed"]) == (0, ["killed-01"]), played.out + played.err
+    assert played.rc == 0, played.out + played.err
+    assert stats(played)["changed"] == ["killed-01"], played.out + played.err
     assert played.events()["custom"]["_run"]["bcd_reboot"]["rebooted"] == ["due-01"]
-    assert (slurm.node(host.tree)["drain"], host.read(BOOTS), hosts.host("due").read(BOOTS)) == (False, "2", "2")
+    assert slurm.node(host.tree)["drain"] is False
+    assert host.read(BOOTS) == "2"
+    assert hosts.host("due").read(BOOTS) == "2"
     assert leftovers(hosts) == []
 
 
@@ -194,10 +204,12 @@ class TestPoolsThatStop:
 
     def test_a_changed_host_that_fails_before_the_next_wave_stops_its_pool(self, hosts, end):
         assert end["failed"]["passed-01"].startswith("The host has failed since its change: Cannot probe the host")
-        assert (end["changed"], hosts.host("spared").read(SYSCTL_FILE)) == ([], None)
+        assert end["changed"] == []
+        assert hosts.host("spared").read(SYSCTL_FILE) is None
 
     def test_converge_holds_the_change_of_a_failed_canary_back_even_outside_the_limit(self, hosts, end):
         assert end["failed"]["canary-01"] == "Too slow."
         played = hosts.play("converge", "--limit", "next,outside")
-        assert (played.rc, played.err.count("bcd_converge_ignore_rollout=true")) == (0, 2), played.err
+        assert played.rc == 0, played.err
+        assert played.err.count("bcd_converge_ignore_rollout=true") == 2, played.err
         assert [hosts.host(name).read(SYSCTL_FILE) for name in ("next", "outside")] == [None, None]

@@ -210,7 +210,8 @@ def test_a_training_host_converges_and_is_then_left_alone(reader: Reader) -> Non
     assert "numa_balancing=disable intel_idle.max_cstate=1" in host.read("/proc/cmdline")
     host.forget_calls()
     again = reader.play(converge)
-    assert (row(again, "gpu-01"), "changed=0" in again) == ("converged - - -", True)
+    assert row(again, "gpu-01") == "converged - - -"
+    assert "changed=0" in again
     assert host.changes() == ["write /var/lib/bcd-hostconfig/reboot.json"]  # the reboot is no longer due
 
 

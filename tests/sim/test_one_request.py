@@ -95,5 +95,6 @@ def test_plan_registers_what_the_last_release_did(tmp_path):
     now = play(hosts, "plan")[1]
     for name, result in released.items():
         assert result.keys() - {"invocation"} <= now[name].keys()
-        assert (now[name]["changed"], now[name]["failed"]) == (result["changed"], result["failed"])
+        assert now[name]["changed"] == result["changed"]
+        assert now[name]["failed"] == result["failed"]
     assert now["bcd_plan"]["units"][0]["steps"] == released["bcd_plan"]["units"][0]["steps"]

@@ -90,7 +90,8 @@ def test_converge_prints_each_wait_with_a_command_that_ends_it(waiting):
     assert "after: /var/lib/bcd-hostconfig" not in played.out
     reboot = re.search(r"a-01 waits: cpu: .*?reboot the node\. To reboot, run: (.*? --limit a-01 -e \S+)", flat(played))
     program, option, inventory, *arguments = shlex.split(reboot[1])
-    assert (program, option) == ("ansible-playbook", "-i")
+    assert program == "ansible-playbook"
+    assert option == "-i"
     assert controller.playbook(str(waiting.scratch), inventory, *arguments).rc == 0
     assert "isolcpus" in waiting.host("a").read("/proc/cmdline")
     again = re.search(r"held-01 waits: kernel-modules: .*? add: (--limit held-01 -e \S+)", flat(played))

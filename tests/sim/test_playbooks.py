@@ -69,7 +69,8 @@ def test_the_json_report_is_private_and_matches_the_table(reported):
     _table, path = reported
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     document = json.loads(path.read_text())
-    assert (document["kind"], document["version"]) == ("PassReport", 1)
+    assert document["kind"] == "PassReport"
+    assert document["version"] == 1
     assert [document["hosts"]["rescued-01"][key] for key in ("state", "changed")] == ["converged", ["sysctl"]]
     assert document["hosts"]["gone-01"]["failures"][0].startswith("Unreachable: ")
 

@@ -82,7 +82,8 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], Site]
         found = Site(Path(build(str(tmp_path_factory.mktemp("host") / "tree"), PROFILES["debian"])), python)
         found.zip(program().data)
         done = found.install()
-        assert (done.returncode, done.stderr) == (0, "")
+        assert done.returncode == 0
+        assert done.stderr == ""
         return found
 
     return made
@@ -109,14 +110,16 @@ def test_a_host_is_planned_converged_and_then_unchanged(each: Site) -> None:
     """Installed twice, then: exit statuses 2, 0 and 0, and what a plan says is what is done."""
     before = each.files()
     again = each.install()
-    assert (again.returncode, again.stdout) == (0, f"bcd {VERSION}: unchanged in /usr/lib/bcd/{VERSION}\n")
+    assert again.returncode == 0
+    assert again.stdout == f"bcd {VERSION}: unchanged in /usr/lib/bcd/{VERSION}\n"
     assert each.files() == before
 
     planned = each.bcd("plan", "--json", spec={"host": UNITS, "devices": []})
     assert planned.returncode == 2
     assert each.host.changes() == []
     done = each.bcd("converge", "--json", spec={"host": UNITS, "devices": []})
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0
+    assert done.stderr == ""
     steps = [
         [step["action"] for unit in result(run)["host"]["units"] for step in unit["steps"]] for run in (planned, done)
     ]
@@ -126,7 +129,8 @@ def test_a_host_is_planned_converged_and_then_unchanged(each: Site) -> None:
 
     before = each.files()
     quiet = each.bcd("converge", spec={"host": UNITS, "devices": []})
-    assert (quiet.returncode, quiet.stdout.splitlines()[0]) == (0, "host: CONVERGED")
+    assert quiet.returncode == 0
+    assert quiet.stdout.splitlines()[0] == "host: CONVERGED"
     assert {name: text for name, text in each.files().items() if not name.endswith("/lock")} == {
         name: text for name, text in before.items() if not name.endswith("/lock")
     }
@@ -145,7 +149,8 @@ def test_closed_output_streams_and_a_missing_locale_do_not_stop_a_pass(site: Sit
     }
     for way, status in ways.items():
         done = site.host.run("/bin/bash", "-c", way)
-        assert (done.returncode, done.stderr) == (status, ""), way
+        assert done.returncode == status, way
+        assert done.stderr == "", way
     assert site.host.read("/proc/sys/vm/swappiness") == "10\n"
 
 
@@ -156,15 +161,20 @@ def test_a_group_member_runs_a_pass_as_root_through_the_helper(site: Site) -> No
     text = json.dumps({"host": UNITS, "devices": []})
     with site.host.helper():
         planned = site.bcd("plan", "--json", "--spec", "-", stdin=text, account=MEMBER)
-        assert (planned.returncode, planned.stderr, site.host.changes()) == (2, "", [])
+        assert planned.returncode == 2
+        assert planned.stderr == ""
+        assert site.host.changes() == []
         stranger = site.bcd("converge", "--spec", "-", stdin=text, account=STRANGER)
-        assert (stranger.returncode, site.host.changes()) == (1, [])
+        assert stranger.returncode == 1
+        assert site.host.changes() == []
         assert "group bcd" in stranger.stdout
         done = site.bcd("converge", "--json", "--spec", "-", stdin=text, account=MEMBER)
-        assert (done.returncode, done.stderr) == (0, "")
+        assert done.returncode == 0
+        assert done.stderr == ""
         assert [unit["state"] for unit in result(done)["host"]["units"]] == ["converged", "converged"]
         quiet = site.bcd("converge", "--spec", "-", stdin=text, account=MEMBER)
-        assert (quiet.returncode, quiet.stdout.splitlines()[0]) == (0, "host: CONVERGED")
+        assert quiet.returncode == 0
+        assert quiet.stdout.splitlines()[0] == "host: CONVERGED"
         refused = '{"host": {"sysctl": {"kernel.core_pattern": "|/bin/sh"}}}'
         assert site.bcd("converge", "--spec", "-", stdin=refused, account=MEMBER).returncode == 1
         status = site.bcd("status", "--json", account=MEMBER)

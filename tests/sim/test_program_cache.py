@@ -63,7 +63,8 @@ def test_only_a_run_that_may_change_the_host_caches_the_program(site):
     assert not site.cache.exists()
     assert site.play(SECTION, SECTION, *READ_ONLY) == ["request", "program", "request", "request", "request"]
     [entry] = site.cache.iterdir()
-    assert (site.cache.stat().st_mode & 0o777, entry.stat().st_mode & 0o777) == (0o700, 0o600)
+    assert site.cache.stat().st_mode & 0o777 == 0o700
+    assert entry.stat().st_mode & 0o777 == 0o600
 
 
 @pytest.mark.newest_core

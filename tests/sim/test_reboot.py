@@ -101,10 +101,12 @@ class TestAHoldArrivesAfterPlanning:
 
     def test_its_host_stays_up(self, hosts, played):
         assert end(played)["waves"] == [["held-01"], ["next-01"]]
-        assert (end(played)["left_out"], reboots(hosts, "held")) == ({"held-01": KEPT}, [0])
+        assert end(played)["left_out"] == {"held-01": KEPT}
+        assert reboots(hosts, "held") == [0]
 
     def test_the_next_host_reboots_once_for_all_reasons_and_is_converged(self, hosts, played):
-        assert (end(played)["rebooted"], reboots(hosts, "next")) == (["next-01"], [1])
+        assert end(played)["rebooted"] == ["next-01"]
+        assert reboots(hosts, "next") == [1]
         assert hosts.host("next").read("/sys/devices/system/cpu/isolated") == "2-3\n"
         assert "next-01: No unit needs a reboot any more. All units are converged." in played.err
 
@@ -144,20 +146,26 @@ class TestARunThatSkipsHosts:
     def test_a_host_that_needs_no_reboot_is_only_probed(self, hosts, played):
         tasks = [event["task"] for event in played.events()["tasks"] if event["host"] == "idle-01"]
         assert "Maintain the host" not in tasks
-        assert ("idle-01" in json.dumps(end(played)), reboots(hosts, "idle")) == (False, [0])
+        assert "idle-01" not in json.dumps(end(played))
+        assert reboots(hosts, "idle") == [0]
 
     def test_a_hold_keeps_its_host_up(self, hosts, played):
-        assert (end(played)["left_out"]["held-01"], reboots(hosts, "held")) == (KEPT, [0])
+        assert end(played)["left_out"]["held-01"] == KEPT
+        assert reboots(hosts, "held") == [0]
 
     def test_variables_override_a_hold_an_ineffective_reboot_and_a_lost_slurmctld(self, hosts, played):
-        assert ("forced-01" in end(played)["rebooted"], reboots(hosts, "forced")) == (True, [1])
+        assert "forced-01" in end(played)["rebooted"]
+        assert reboots(hosts, "forced") == [1]
 
     def test_a_slurm_node_is_rebooted_only_when_it_is_empty(self, hosts, played):
         assert "still has jobs after 0 seconds (8)" in end(played)["left_out"]["runs-01"]
         assert reboots(hosts, "ends", "runs") == [1, 0]
         for name in ("ends", "runs"):
             node = slurm.node(hosts.host(name).tree)
-            assert (node["killed"], node["drain"], node["down"], node["reason"]) == ([], False, False, "")
+            assert node["killed"] == []
+            assert node["drain"] is False
+            assert node["down"] is False
+            assert node["reason"] == ""
 
 
 @pytest.mark.matrix
@@ -233,7 +241,9 @@ class TestARunInWhichHostsFail:
     @pytest.mark.usefixtures("played")
     def test_a_slurm_node_that_an_administrator_emptied_reboots_and_keeps_its_drain(self, hosts):
         node = slurm.node(hosts.host("after-resumed").tree)
-        assert (reboots(hosts, "after-resumed"), node["drain"], node["reason"]) == ([1], True, "kernel update")
+        assert reboots(hosts, "after-resumed") == [1]
+        assert node["drain"] is True
+        assert node["reason"] == "kernel update"
 
 
 @pytest.mark.matrix
@@ -253,7 +263,8 @@ def test_check_mode_lists_the_waves_of_each_pool_and_the_excluded_hosts(make: Ma
         "  wave 2: b-01",
     ]
     assert f"Skipping c-01: {KEPT}" in planned(played)
-    assert (end(played)["waves"], end(played)["rebooted"]) == ([["a-01", "x-01", "y-01"], ["b-01"]], [])
+    assert end(played)["waves"] == [["a-01", "x-01", "y-01"], ["b-01"]]
+    assert end(played)["rebooted"] == []
     assert [state_of(hosts.host(name)) for name in variables] == before
 
 
@@ -272,7 +283,8 @@ def test_the_budget_of_a_limited_dry_run_covers_the_whole_pool(make: Maker) -> N
         "one-01": "The disruption budget of pool a (2 hosts) is used up by gone-01 (cannot be probed), "
         "closing-01 (shutting down). Bring them back, or raise bcd_reboot_max_unavailable."
     }
-    assert (end(played)["waves"], reboots(hosts, "one", "other")) == ([["other-01"]], [0, 0])
+    assert end(played)["waves"] == [["other-01"]]
+    assert reboots(hosts, "one", "other") == [0, 0]
 
 
 def test_a_bad_budget_is_one_error_before_anything_is_touched(make: Maker) -> None:
@@ -310,7 +322,8 @@ def test_text_from_hosts_is_never_evaluated_on_the_controller(make: Maker, tmp_p
     assert played.rc != 0
     assert any("due-01: A reboot is needed. { { lookup(" in line for line in planned(played))
     assert set(end(played)["left_out"]) == {"held-01"}
-    assert (end(played)["proved"], set(failed(played))) == (["due-01"], {"vain-01"})
+    assert end(played)["proved"] == ["due-01"]
+    assert set(failed(played)) == {"vain-01"}
     assert list(tmp_path.glob("evaluated*")) == []
 
 
@@ -323,13 +336,17 @@ def test_tasks_mode_records_a_reboot_without_steps_and_one_that_was_not_enough(m
     loaded.write("/sys/module/kvm_intel/parameters/nested", "N\n")
     misbooted.change(misboot="other-loader")
     boot = misbooted.reboot()
-    assert (waiting(loaded), record(misbooted)["boot_id"] == boot) == ({}, False)
+    assert waiting(loaded) == {}
+    assert record(misbooted)["boot_id"] != boot
 
     played = hosts.play("converge", "-e", "bcd_converge_mode=tasks", as_json=True)
-    assert (played.rc, "duplicate" in played.err) == (0, False), played.out + played.err
+    assert played.rc == 0, played.out + played.err
+    assert "duplicate" not in played.err, played.out + played.err
     status = of_task(played, "Converge the host", "loaded-01")[-1]
-    assert (status["todo"], status["reboot_required"]) == ([], True)
-    assert (list(waiting(loaded)), list(waiting(misbooted))) == (["kernel-modules"], ["cpu"])
+    assert status["todo"] == []
+    assert status["reboot_required"] is True
+    assert list(waiting(loaded)) == ["kernel-modules"]
+    assert list(waiting(misbooted)) == ["cpu"]
     assert "reboot the node" in waiting(loaded)["kernel-modules"]
     assert record(misbooted)["boot_id"] == boot
     assert "booted without the argument" in waiting(misbooted)["cpu"]

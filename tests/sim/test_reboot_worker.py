@@ -89,7 +89,8 @@ def test_a_worker_is_drained_rebooted_and_uncordoned_although_the_run_is_killed(
     worker.cluster.pod("agent", HOST, owner="DaemonSet")
     before = worker.boots
     killed = worker.reboot(interrupt.kill_at("Applying the units that waited"), bcd_reboot_drain=True)
-    assert (killed.rc, worker.is_cordoned) == (-signal.SIGKILL, True), killed
+    assert killed.rc == -signal.SIGKILL, killed
+    assert worker.is_cordoned is True, killed
     played = worker.reboot(bcd_reboot_drain=True)
     assert played.rc == 0, played.out
     assert end(played)["proved"] == [HOST]
@@ -109,7 +110,9 @@ def test_a_foreign_cordon_set_after_the_probe_stays_and_excludes_the_host(worker
         played = worker.reboot(environment)
     assert played.rc == 0, played.out
     assert end(played)["left_out"][HOST].startswith(f"Node {HOST} was cordoned by someone else, so bcd leaves it")
-    assert (worker.boots, worker.is_cordoned, worker.site.host.read(RECORD)) == (before, True, None)
+    assert worker.boots == before
+    assert worker.is_cordoned is True
+    assert worker.site.host.read(RECORD) is None
 
 
 @pytest.mark.matrix
@@ -120,7 +123,9 @@ def test_a_foreign_cordon_set_during_a_reboot_without_cordoning_stays(worker: Wo
         played = worker.reboot(environment, bcd_reboot_cordon=False)
     assert played.rc == 0, played.out
     assert end(played)["rebooted"] == [HOST]
-    assert (worker.boots, worker.is_cordoned, worker.site.host.read(RECORD)) == (before + 1, True, None)
+    assert worker.boots == before + 1
+    assert worker.is_cordoned is True
+    assert worker.site.host.read(RECORD) is None
     assert f"PATCH /api/v1/nodes/{HOST}" not in worker.cluster.requests
 
 
@@ -132,7 +137,9 @@ def test_a_stale_cordon_record_is_removed(worker: Worker) -> None:
     Path(f"{worker.site.host.tree}{RECORDS}/reboot.json").unlink()
     worker.site.host.write(RECORD, json.dumps({"version": 1, "node": HOST, "uid": uid}), 0o600)
     played = worker.reboot()
-    assert (played.rc, worker.boots, worker.site.host.read(RECORD)) == (0, before, None), played.out
+    assert played.rc == 0, played.out
+    assert worker.boots == before, played.out
+    assert worker.site.host.read(RECORD) is None, played.out
 
 
 @pytest.mark.matrix
@@ -141,5 +148,7 @@ def test_a_denied_cordon_keeps_the_worker_up_and_fails_it(worker: Worker, monkey
     monkeypatch.setattr(worker.cluster.faults, "webhook", True)
     before = worker.boots
     played = worker.reboot()
-    assert (played.rc, worker.boots, worker.site.host.read(RECORD)) == (2, before, None), played.out
+    assert played.rc == 2, played.out
+    assert worker.boots == before, played.out
+    assert worker.site.host.read(RECORD) is None, played.out
     assert "admission webhook" in end(played)["failed"][HOST]

@@ -63,7 +63,8 @@ def test_plan_and_status_report_the_state_of_every_host(tmp_path: Path) -> None:
     status = hosts.document()
     schema.validate(status)
     assert state_of(hosts) == before
-    assert (plan["source"], status["source"]) == ("plan", "status")
+    assert plan["source"] == "plan"
+    assert status["source"] == "status"
 
     for played, document in ((planned, plan), (asked, status)):
         assert failures_of(played) == {"down-01": 1, "mig-01": 0}
@@ -81,7 +82,8 @@ def test_plan_and_status_report_the_state_of_every_host(tmp_path: Path) -> None:
             assert plan["hosts"][name][key] == status["hosts"][name][key], (name, key)
     _shows_parts(status["hosts"]["mig-01"], hosts.uuids("mig"))
     assert list(status["hosts"]["mig-01"]["reboot"]["reasons"]) == ["cpu"]
-    assert (status["hosts"]["down-01"]["gpus"], "is down" in status["hosts"]["down-01"]["message"]) == (None, True)
+    assert status["hosts"]["down-01"]["gpus"] is None
+    assert "is down" in status["hosts"]["down-01"]["message"]
     assert status["hosts"]["mig-01"]["trust"]["signed"] is False
 
     # The files, and what a workflow is told.
@@ -91,7 +93,8 @@ def test_plan_and_status_report_the_state_of_every_host(tmp_path: Path) -> None:
     assert (folder / "fleet.html").read_text(encoding="utf-8").startswith("<!DOCTYPE html>")
     for played, document in ((planned, plan), (asked, status)):
         told = stats_of(played)
-        assert (told["bcd_report"], told["bcd_fleet_summary"]) == (str(folder / "fleet.html"), document["summary"])
+        assert told["bcd_report"] == str(folder / "fleet.html")
+        assert told["bcd_fleet_summary"] == document["summary"]
         assert list(told["bcd_converge_reboot_required"]["mig-01"]) == ["cpu"]
         assert len(json.dumps(told)) < 5000, "no dump of facts reaches the next job"
 
@@ -103,7 +106,9 @@ def _shows_parts(host: dict[str, Any], uuids: list[str]) -> None:
     assert [(gpu["layout"], gpu["slices"]) for gpu in (first, second)] == [("3g.40gb,2g.20gb,1g.10gb:2", 8)] * 2
     assert sorted(part["profile"] for part in first["mig_devices"]) == ["1g.10gb", "1g.10gb", "2g.20gb", "3g.40gb"]
     held = [part["allocation_id"] for part in first["mig_devices"] if part["allocation_id"]]
-    assert (held, first["allocations"], second["allocations"]) == (["alloc_mig"], ["alloc_mig"], [])
+    assert held == ["alloc_mig"]
+    assert first["allocations"] == ["alloc_mig"]
+    assert second["allocations"] == []
     assert [(hold["allocation_id"], hold["generation"]) for hold in host["holds"]] == [("alloc_mig", 7)]
     assert host["driver"].startswith("580.")
 
@@ -117,7 +122,8 @@ def test_status_needs_no_report_directory_and_rejects_an_invalid_one(tmp_path: P
     assert asked.rc == 0, asked.out
     assert "Patches in the default pool: 1 of 1 hosts have 2026-11" in asked.out
     assert not (hosts.scratch / "bcd-report").exists()
-    assert (stats_of(asked)["bcd_report"], stats_of(asked)["bcd_fleet_summary"]["unmanaged"]) == (None, 1)
+    assert stats_of(asked)["bcd_report"] is None
+    assert stats_of(asked)["bcd_fleet_summary"]["unmanaged"] == 1
     (hosts.scratch / "taken").write_text("a file", encoding="utf-8")
     failed = hosts.play("status", "-e", "bcd_report_dir=taken")
     assert failed.rc != 0

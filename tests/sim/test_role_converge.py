@@ -140,13 +140,15 @@ def states(status: dict[str, Any]) -> dict[str, str]:
 def test_a_first_pass_converges_and_a_second_changes_nothing(site: Open) -> None:
     one = site()
     first = one.role(BRIDGED, generation=7)
-    assert (first.rc, first.recap) == (0, {"ok": 1, "changed": 1}), first.text
+    assert first.rc == 0, first.text
+    assert first.recap == {"ok": 1, "changed": 1}, first.text
     assert states(first.status) == {"kernel-modules": "converged", "sysctl": "converged"}
     assert first.status["section"]["observed_generation"] == 7
     assert first.status["inventory"]["kernel"] == "6.1.0-18-amd64"
     assert one.host.read("/proc/sys/net/bridge/bridge-nf-call-iptables") == "0\n"
     second = one.role(BRIDGED, generation=7)
-    assert (second.rc, second.recap) == (0, {"ok": 1}), second.text
+    assert second.rc == 0, second.text
+    assert second.recap == {"ok": 1}, second.text
     assert "inventory" not in second.status
 
 
@@ -154,7 +156,8 @@ def test_check_mode_makes_one_plan_and_changes_nothing(site: Open) -> None:
     one = site(bcd_converge_mode="tasks")  # in check mode, this runs the one task of the mode `single`
     before = one.digest()
     checked = one.role({**BRIDGED, **ISOLATED}, "--check", "--diff")
-    assert (checked.rc, checked.recap) == (0, {"ok": 1, "changed": 1}), checked.text
+    assert checked.rc == 0, checked.text
+    assert checked.recap == {"ok": 1, "changed": 1}, checked.text
     assert one.digest() == before
     steps = [step["action"] for unit in checked.status["units"] for step in unit["steps"]]
     assert [step for step in steps if "net.bridge.bridge-nf-call-iptables" in step and "known after" in step]
@@ -211,13 +214,17 @@ def test_a_failure_prints_its_reason_without_the_whole_result(site: Open) -> Non
 def test_tasks_mode_converges_unit_by_unit(site: Open) -> None:
     one = site()
     first = one.role(BRIDGED, mode="tasks", generation=3)
-    assert (first.rc, first.recap) == (0, {"ok": 1, "changed": 1}), first.text
+    assert first.rc == 0, first.text
+    assert first.recap == {"ok": 1, "changed": 1}, first.text
     lines = [line for line in first.text.splitlines() if line.startswith("changed: ")]
     assert lines == [f"changed: [{HOST}] => (unit={unit})" for unit in ("kernel-modules", "sysctl")]
     fact = first.status["ansible_facts"]["bcd_converge_status"]
-    assert (fact["changed"], fact["todo"], [unit["changed"] for unit in fact["units"]]) == (True, [], [True, True])
+    assert fact["changed"] is True
+    assert fact["todo"] == []
+    assert [unit["changed"] for unit in fact["units"]] == [True, True]
     assert [step["action"] for step in fact["units"][0]["steps"]].count("Load kernel module tun") == 1
-    assert (first.status["section"]["state"], first.status["section"]["observed_generation"]) == ("CONVERGED", 3)
+    assert first.status["section"]["state"] == "CONVERGED"
+    assert first.status["section"]["observed_generation"] == 3
 
 
 @pytest.mark.matrix
@@ -303,14 +310,18 @@ def cases(tmp_path_factory: pytest.TempPathFactory) -> Cases:
 def test_fail_on_decides_whether_a_host_fails(cases: Cases) -> None:
     """tests/unit/app/run has every pair of a state and a threshold."""
     assert "no.such_key" in cases.failure("strict")
-    assert (cases.failure("lenient"), states(cases.status("lenient"))) == ("", {"sysctl": "failed"})
+    assert cases.failure("lenient") == ""
+    assert states(cases.status("lenient")) == {"sysctl": "failed"}
 
 
 def test_only_applies_the_named_units_and_plans_the_rest(cases: Cases) -> None:
     host, status = cases.host("only"), cases.status("only")
-    assert (host.read(SYSCTL_FILE), host.read("/proc/sys/vm/swappiness")) == (None, "60\n")
+    assert host.read(SYSCTL_FILE) is None
+    assert host.read("/proc/sys/vm/swappiness") == "60\n"
     assert host.read(LOAD_FILE)
-    assert (cases.failure("only"), status["todo"], status["section"]["state"]) == ("", ["sysctl"], "PROGRESSING")
+    assert cases.failure("only") == ""
+    assert status["todo"] == ["sysctl"]
+    assert status["section"]["state"] == "PROGRESSING"
 
 
 def test_steps_above_max_disruption_are_deferred_and_reported(cases: Cases) -> None:
@@ -318,19 +329,19 @@ def test_steps_above_max_disruption_are_deferred_and_reported(cases: Cases) -> N
     (unit,) = cases.status("limited")["units"]
     assert [wait["reason"] for wait in unit["pending"]] == ["HeldBack"]
     assert "Run again with bcd_converge_max_disruption: " in unit["pending"][0]["message"]
-    assert (cases.failure("limited"), cases.host("limited").read(NESTED)) == ("", "N\n")
+    assert cases.failure("limited") == ""
+    assert cases.host("limited").read(NESTED) == "N\n"
 
 
 def test_values_keep_their_types(cases: Cases) -> None:
-    assert (cases.failure("typed"), cases.status("typed")["section"]["observed_generation"]) == ("", 5)
+    assert cases.failure("typed") == ""
+    assert cases.status("typed")["section"]["observed_generation"] == 5
     assert cases.host("typed").read("/proc/sys/vm/swappiness") == "0\n"
 
 
 def test_a_section_in_wire_format_is_accepted_and_validated(cases: Cases) -> None:
-    assert (cases.failure("wire"), states(cases.status("wire"))) == (
-        "",
-        {"kernel-modules": "failed", "sysctl": "converged"},
-    )
+    assert cases.failure("wire") == ""
+    assert states(cases.status("wire")) == {"kernel-modules": "failed", "sysctl": "converged"}
 
 
 @pytest.mark.parametrize(
@@ -349,7 +360,8 @@ def test_an_invalid_variable_fails_the_host_before_any_change(cases: Cases, name
 @pytest.mark.parametrize("name", ["unset", "unset_tasks"])
 def test_a_missing_section_is_an_error_and_is_not_treated_as_empty(cases: Cases, name: str) -> None:
     assert "bcd_converge_units is not defined. Set it to the host's units, or to {} to remove" in cases.failure(name)
-    assert (cases.host(name).changes(), bool(cases.host(name).read(SYSCTL_FILE))) == ([], True)
+    assert cases.host(name).changes() == []
+    assert cases.host(name).read(SYSCTL_FILE)
 
 
 # -- the modules by themselves
@@ -361,11 +373,14 @@ def test_without_root_a_plan_works_and_a_pass_is_refused(site: Open) -> None:
     one = site(sim_user="admin")
     ran = one.play([{f"bettercompute.bcd.{module}": {"units": BRIDGED}} for module in ("host_plan", "host_section")])
     (plan,) = ran.results("host_plan")
-    assert (plan["changed"], plan["todo"]) == (False, ["kernel-modules", "sysctl"])
-    assert (ran.rc, one.host.changes()) == (2, [])
+    assert plan["changed"] is False
+    assert plan["todo"] == ["kernel-modules", "sysctl"]
+    assert ran.rc == 2
+    assert one.host.changes() == []
     assert "node-unprivileged" in ran.status["msg"]
 
 
 def test_only_one_source_of_a_section_is_allowed(site: Open) -> None:
     ran = site().section(units={}, wire_units=[])
-    assert (ran.rc, "mutually exclusive" in ran.status["msg"]) == (2, True), ran.text
+    assert ran.rc == 2, ran.text
+    assert "mutually exclusive" in ran.status["msg"], ran.text

@@ -162,11 +162,13 @@ def held(played: dict[str, Any]) -> dict[str, Any]:
 def test_a_hold_is_bound_and_released_by_the_playbook(hosts: Fleet) -> None:
     hosts.set("gpu", bcd_devices_assignments=[hold(1, 0, env=[TOKEN])], bcd_devices_generation=4)
     checked = held(hosts.play("-l", "gpu", "--check", "--diff"))
-    assert (checked["bound"], hosts.gpu.read("/etc/cdi/bcd-alloc_1.json")) == (["alloc_1"], None)
+    assert checked["bound"] == ["alloc_1"]
+    assert hosts.gpu.read("/etc/cdi/bcd-alloc_1.json") is None
     played = hosts.play("--diff")  # beside a host that holds nothing
     assert counts(played, "gpu-01") == (2, 1)  # its configuration, its holds, and nothing to deliver
     first = held(played)
-    assert (first["bound"], first["section"]["observed_generation"]) == (["alloc_1"], 4)
+    assert first["bound"] == ["alloc_1"]
+    assert first["section"]["observed_generation"] == 4
     assert [step["action"] for step in first["steps"]] == [step["action"] for step in checked["steps"]]
     spec = json.loads(hosts.gpu.read("/etc/cdi/bcd-alloc_1.json") or "")
     assert [device["name"] for device in spec["devices"]] == [UUIDS[0]]
@@ -193,7 +195,8 @@ def test_signed_events_are_delivered_until_they_are_accepted(hosts: Fleet, endpo
     )
     endpoint.accepts = 1
     partly = hosts.play("-l", "gpu")
-    assert (endpoint.ids(), endpoint.headers) == (["bound-alloc_1", "bound-alloc_2"], [SECRET])
+    assert endpoint.ids() == ["bound-alloc_1", "bound-alloc_2"]
+    assert endpoint.headers == [SECRET]
     assert "1 of 2 events were not accepted" in json.dumps(partly["tasks"])
     for event in endpoint.posted[0]:
         assert json.loads(event["body"])["node_id"] == "node_7"
@@ -225,7 +228,9 @@ def test_a_host_without_holds_delivers_its_changes_of_conditions_once(hosts: Fle
     ((event,),) = endpoint.posted
     condition = json.loads(event["body"])["condition"]
     assert event["type"] == "node.condition.changed"
-    assert (condition["type"], condition["status"], condition["reason"]) == ("RebootRequired", "true", "cpu")
+    assert condition["type"] == "RebootRequired"
+    assert condition["status"] == "true"
+    assert condition["reason"] == "cpu"
 
 
 # -- failures: each host of one run is a case
@@ -301,7 +306,8 @@ def test_nothing_is_posted_to_an_untrusted_endpoint(cases: Cases) -> None:
 )
 def test_an_invalid_variable_stops_the_role_before_its_module_runs(cases: Cases, name: str, message: str) -> None:
     result = cases.result(name, HOLDS)
-    assert (message in result["msg"], "section" in result) == (True, False), result
+    assert message in result["msg"], result
+    assert "section" not in result, result
 
 
 @pytest.mark.matrix
@@ -330,7 +336,8 @@ def test_a_delivery_uses_the_task_s_proxy_and_never_quotes_its_url_or_headers(en
         failures = [post(f"{endpoint.url}?5ecret", {}, https_proxy=proxy, no_proxy="", NO_PROXY="")]
     assert proxy not in os.environ.values()
     failures += [post(f"{endpoint.url}?5ecret token", {}), post(endpoint.url, {"Authorization": f"{SECRET}\n"})]
-    assert ([accepted for accepted, _warnings in failures], endpoint.posted) == ([[], [], []], [])
+    assert [accepted for accepted, _warnings in failures] == [[], [], []]
+    assert endpoint.posted == []
     assert "Connection refused" in failures[0][1][0]
     assert "5ecret" not in str(failures)
     assert post(endpoint.url, "Authorization=x") == (["bound-a-1"], [])

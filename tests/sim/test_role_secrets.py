@@ -147,24 +147,29 @@ def first(site: Site) -> controller.Played:
 
 def test_a_join_looks_the_token_up_once(site, first):
     run = HostRun(first, "plain")
-    assert (run.recap.keys(), site.lookups("plain")) == ({"ok", "changed"}, [REFERENCE]), run.errors
+    assert run.recap.keys() == {"ok", "changed"}, run.errors
+    assert site.lookups("plain") == [REFERENCE], run.errors
     assert run.status["removed"] == ["gpu-settings"]  # by the pass before the join
     assert run.states == {"sysctl": "converged", "gpu-settings": "converged", "k8s-join": "converged"}
-    assert (run.status["changed"], run.status["section"]["state"]) == (True, "CONVERGED")
+    assert run.status["changed"] is True
+    assert run.status["section"]["state"] == "CONVERGED"
     assert site.host("plain").read("/etc/gate/names") == "node_01 fra\n"
 
 
 def test_tasks_mode_joins_with_the_token_that_the_signed_section_names(site, first):
     run = HostRun(first, "signed")
-    assert (run.errors, site.lookups("signed")) == ([], [REFERENCE])
+    assert run.errors == []
+    assert site.lookups("signed") == [REFERENCE]
     assert run.states == {"sysctl": "converged", "k8s-join": "converged"}
     assert run.status["section"]["observed_generation"] == 3
 
 
 def test_a_converged_host_causes_no_lookup(site, first):
     second = site.run("--limit", "plain-01,signed-01")
-    assert (HostRun(second, "plain").recap, site.lookups("plain")) == ({"ok": 1}, [REFERENCE])
-    assert (HostRun(second, "signed").recap, site.lookups("signed")) == ({"ok": 1}, [REFERENCE])
+    assert HostRun(second, "plain").recap == {"ok": 1}
+    assert site.lookups("plain") == [REFERENCE]
+    assert HostRun(second, "signed").recap == {"ok": 1}
+    assert site.lookups("signed") == [REFERENCE]
 
 
 def test_no_result_or_file_has_the_token(site, first):
@@ -178,7 +183,8 @@ def test_an_invalid_token_is_reported_with_the_pending_reboot(first):
     (report,) = run.results("fail")
     assert 'token: Invalid value: "********"' in report["msg"].replace('***"', '********"').replace("*" * 13, "*" * 8)
     assert "reboot the node" in report["msg"]
-    assert (run.failed, run.states["k8s-join"]) == (True, "progressing")
+    assert run.failed is True
+    assert run.states["k8s-join"] == "progressing"
     assert run.status["msg"] == report["msg"]
     reboots = first.events()["custom"]["_run"]["bcd_converge_reboot_required"]
     assert list(reboots) == ["wrong-01"]
@@ -197,23 +203,28 @@ def test_a_missing_variable_is_reported_with_its_name_and_the_reference(site, fi
 
 def test_a_failed_lookup_reports_its_cause(first):
     run = HostRun(first, "sealed")
-    assert (run.failed, run.status["secrets_needed"]) == (True, [REFERENCE])
+    assert run.failed is True
+    assert run.status["secrets_needed"] == [REFERENCE]
     assert "the vault is sealed" in run.errors[-1]
 
 
 def test_the_lookup_must_return_a_string(first):
     run = HostRun(first, "mapping")
     error = f"Invalid bcd_converge_join_token: it must be a non-empty string. Check its lookup of '{REFERENCE}'."
-    assert (run.failed, run.errors[-1]) == (True, error)
+    assert run.failed is True
+    assert run.errors[-1] == error
 
 
 def test_a_join_is_not_blocked_by_fail_on_progressing(site, first):
     run = HostRun(first, "strict")
-    assert (run.failed, run.status["section"]["state"], site.lookups("strict")) == (False, "CONVERGED", [REFERENCE])
+    assert run.failed is False
+    assert run.status["section"]["state"] == "CONVERGED"
+    assert site.lookups("strict") == [REFERENCE]
 
 
 def test_a_join_that_is_not_due_causes_no_lookup(site, first):
-    assert (HostRun(first, "unready").recap, site.lookups("unready")) == ({"ok": 1, "changed": 1}, [])
+    assert HostRun(first, "unready").recap == {"ok": 1, "changed": 1}
+    assert site.lookups("unready") == []
 
 
 def test_secrets_passed_up_front_work_in_one_task(site, first):
@@ -223,12 +234,14 @@ def test_secrets_passed_up_front_work_in_one_task(site, first):
 
 @pytest.mark.parametrize(("case", "reference"), [("default", "token"), ("wire", REFERENCE), ("overrides", REFERENCE)])
 def test_each_form_of_a_section_names_the_reference(site, first, case, reference):
-    assert (HostRun(first, case).errors, site.lookups(case)) == ([], [reference])
+    assert HostRun(first, case).errors == []
+    assert site.lookups(case) == [reference]
 
 
 def test_a_host_receives_only_the_secret_that_its_section_names(site, first):
     run = HostRun(first, "compromised")
-    assert (run.failed, site.lookups("compromised")) == (True, [])
+    assert run.failed is True
+    assert site.lookups("compromised") == []
     assert "needs the secret 'vault:root'" in run.errors[0]
 
 
@@ -243,7 +256,8 @@ def test_a_failed_unit_does_not_block_the_join(site, first, case):
 def test_check_mode_plans_the_join_without_a_lookup(tmp_path):
     site = Site(tmp_path, "strict")
     run = HostRun(site.run("--check"), "strict")
-    assert (run.recap, site.lookups("strict")) == ({"ok": 1, "changed": 1}, []), run.errors
+    assert run.recap == {"ok": 1, "changed": 1}, run.errors
+    assert site.lookups("strict") == [], run.errors
     assert run.status["secrets_needed"] == [REFERENCE]
     (join,) = [unit for unit in run.status["units"] if unit["unit"] == "k8s-join"]
     assert [step["action"] for step in join["steps"]] == ["open the gate"]

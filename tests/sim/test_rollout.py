@@ -49,7 +49,8 @@ def test_an_idle_container_keeps_its_host_unchanged_unless_it_is_ignored(tmp_pat
         start_hook_container(host, "jupyter")
     ignores = "{{ inventory_hostname == 'gpu-02' }}"
     played = pool.play("rollout", bcd_converge_units=section(GOOD), bcd_rollout_ignore_processes=ignores)
-    assert (played.rc, pool.drivers()) == (0, [OLD, GOOD]), errors(played)
+    assert played.rc == 0, errors(played)
+    assert pool.drivers() == [OLD, GOOD], errors(played)
     assert "container of process 77 (jupyter) has a GPU" in stats(played)["left_out"]["gpu-01"]
     assert "may lose their GPUs: container of process 77" in played.out
     assert pool.state("gpu-01", "rollout") == {}
@@ -67,7 +68,9 @@ def test_the_default_output_has_the_change_then_its_stages_and_last_the_summary(
     start_hook_container(pool.hosts["gpu-01"], "dcgm-exporter")
     (tmp_path / "driver.yml").write_text(json.dumps({"bcd_converge_units": section(GOOD)}), encoding="utf-8")
     played = controller.playbook(str(tmp_path), pool.inventory, "bettercompute.bcd.rollout", "-e", "@driver.yml")
-    assert (played.rc, played.err, pool.drivers()) == (0, "", [GOOD]), played.out
+    assert played.rc == 0, played.out
+    assert played.err == "", played.out
+    assert pool.drivers() == [GOOD], played.out
     plan, run = played.out.split("PLAY [Run the waves]")
     assert f"Drain and change (1): gpu-01: nvidia-driver: {OLD} to {GOOD}" in plan
     assert "the GPUs from container of process 77 (dcgm-exporter). Restart them" in " ".join(plan.split())
@@ -81,7 +84,8 @@ def test_the_default_output_has_the_change_then_its_stages_and_last_the_summary(
 def test_check_mode_and_failed_prechecks_touch_no_host(tmp_path, seed):
     pool = Pool(tmp_path, 3, seed=seed)
     played = pool.roll_out(GOOD, "--check", "--limit", "gpu-01")
-    assert (played.rc, stats(played)["waves"]) == (0, [["gpu-01"]])
+    assert played.rc == 0
+    assert stats(played)["waves"] == [["gpu-01"]]
     slurm.install(pool.hosts["gpu-02"].tree, "gpu-02", up=False)
     with pool.hosts["gpu-01"].gpus() as gpus:
         gpus.loaded = "575.57.08"  # no repository has its branch
@@ -168,13 +172,16 @@ class TestAFailedHost:
     def test_it_stays_drained_until_it_is_rolled_back_with_a_newer_spec(self, failed, plane):
         pool, spec, _played = failed
         host = pool.hosts["gpu-01"]
-        assert (slurm.node(host.tree)["drain"], pool.drivers(), host.read("/var/lib/sim/boots")) == (True, [GOOD], "2")
+        assert slurm.node(host.tree)["drain"] is True
+        assert pool.drivers() == [GOOD]
+        assert host.read("/var/lib/sim/boots") == "2"
         back = plane.desired_state(host={**section(OLD), **SYSCTL}, generation=3)
         played = pool.play(
             "rollout", bcd_converge_signed_spec=spec, bcd_rollout_rollback=True, bcd_rollout_rollback_signed_spec=back
         )
         assert stats(played)["rolled_back"] == ["gpu-01"], errors(played)
-        assert (slurm.node(host.tree)["drain"], pool.drivers()) == (False, [OLD])
+        assert slurm.node(host.tree)["drain"] is False
+        assert pool.drivers() == [OLD]
 
 
 @pytest.mark.matrix
@@ -232,10 +239,8 @@ def test_a_tenant_that_arrives_after_the_plan_stops_the_host_at_the_next_guard(t
     boots = [hosts.host(name).read(BOOT_ID) for name in names]
     variables = {"bcd_rollout_drain_tasks": str(tasks), "bcd_rollout_drain_timeout": 0}
     played = hosts.play("rollout", "-e", json.dumps(variables), as_json=True)
-    assert (sorted(stats(played)["left_out"]), list(stats(played)["failed"])) == (
-        ["draining-01", "waiting-01"],
-        ["converging-01"],
-    ), errors(played)
+    assert sorted(stats(played)["left_out"]) == ["draining-01", "waiting-01"], errors(played)
+    assert list(stats(played)["failed"]) == ["converging-01"], errors(played)
     assert of_task(played, "Drained", "waiting-01") == []
     assert [hosts.host(name).read(BOOT_ID) for name in names] == boots
     assert hosts.host("draining").read(SYSCTL_FILE) is None

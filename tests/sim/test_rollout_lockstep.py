@@ -29,5 +29,8 @@ def test_a_pause_runs_in_every_wave_and_a_later_play_follows_a_failure(tmp_path)
     (tmp_path / "site.yml").write_text(json.dumps(site), encoding="utf-8")
     played = controller.playbook(str(tmp_path), hosts.inventory, "site.yml", as_json=True, timeout=300)
     end = stats(played)
-    assert (end["changed"], end["failed"], list(end["left_out"])) == (["a-01", "b-01"], {"c-01": "Too slow."}, ["d-01"])
-    assert (played.rc, len(of_task(played, "Notify", "d-01"))) == (2, 1)
+    assert end["changed"] == ["a-01", "b-01"]
+    assert end["failed"] == {"c-01": "Too slow."}
+    assert list(end["left_out"]) == ["d-01"]
+    assert played.rc == 2
+    assert len(of_task(played, "Notify", "d-01")) == 1

@@ -172,7 +172,8 @@ def awx(tmp_path_factory: pytest.TempPathFactory) -> Awx:
     plays = [{"import_playbook": path.name} for path in paths if path.stem != "node_specs"]
     (tmp_path / "project" / "every.yml").write_text(json.dumps(plays), encoding="utf-8")
     synced = sync(tmp_path / "project", "fleet.json")
-    assert (synced.returncode, synced.stderr) == (0, "")
+    assert synced.returncode == 0
+    assert synced.stderr == ""
     hosts = {name: SimulatedHost(tree) for name, tree in trees.items()}
     return Awx(tmp_path, hosts, job_inventory(json.loads(synced.stdout)))
 
@@ -181,7 +182,8 @@ def awx(tmp_path_factory: pytest.TempPathFactory) -> Awx:
 def test_a_sync_that_would_lose_the_hosts_fails(awx: Awx, tmp_path: Path) -> None:
     project = Path(shutil.copytree(awx.scratch / "project", tmp_path / "project"))
     no_collection = sync(project, "fleet.json", ANSIBLE_COLLECTIONS_PATH=str(tmp_path))
-    assert (no_collection.returncode != 0, no_collection.stdout) == (True, "")
+    assert no_collection.returncode != 0
+    assert no_collection.stdout == ""
 
     # A directory may have other inventories, even one with the keys of a FleetConfig among its variables.
     (project / "inventory").mkdir()
@@ -194,9 +196,11 @@ def test_a_sync_that_would_lose_the_hosts_fails(awx: Awx, tmp_path: Path) -> Non
     (project / "inventory" / "fleet.json").rename(project / "inventory" / "prod.json")
     for source in ("inventory", "inventory/prod.json"):
         no_collection = sync(project, source, "directory", ANSIBLE_COLLECTIONS_PATH=str(tmp_path))
-        assert (no_collection.returncode != 0, no_collection.stdout) == (True, "")
+        assert no_collection.returncode != 0
+        assert no_collection.stdout == ""
     misnamed = sync(project, "inventory", "directory")
-    assert (misnamed.returncode, misnamed.stdout) == (4, "")
+    assert misnamed.returncode == 4
+    assert misnamed.stdout == ""
     assert "prod.json is not a valid FleetConfig" in misnamed.stderr
     assert "Rename the file" in misnamed.stderr
     (project / "inventory" / "prod.json").rename(project / "inventory" / "prod")
@@ -210,7 +214,8 @@ def test_a_slice_fails_for_a_mistyped_name_and_not_for_a_host_of_another_slice(a
     assert mistyped.status == "failed"
     assert "the inventory has no group or host 'node-1'" in " ".join(mistyped.printed().split())
     elsewhere = second.run("every", bcd_hosts="node-01,bcd_pool_fra", **SLICE)
-    assert (elsewhere.status, elsewhere.changed()) == ("successful", set()), elsewhere.printed()
+    assert elsewhere.status == "successful", elsewhere.printed()
+    assert elsewhere.changed() == set(), elsewhere.printed()
     assert "The AWX inventory sets" not in elsewhere.printed()
 
 
@@ -251,7 +256,8 @@ def test_a_limit_may_leave_a_group_empty_and_a_deleted_variable_is_named(awx: Aw
     everyone = awx.inventory["all"]  # a sync only adds to its variables (_update_inventory in inventory_import.py)
     inventory = {**awx.inventory, "all": {**everyone, "vars": {"bcd_reboot_with_holds": True, **everyone["vars"]}}}
     job = awx._replace(inventory=inventory).run("every", "-l node-02", bcd_hosts="bcd_pool_fra")
-    assert (job.status, job.changed()) == ("successful", set()), job.printed()
+    assert job.status == "successful", job.printed()
+    assert job.changed() == set(), job.printed()
     assert job.printed().count("The AWX inventory sets bcd_reboot_with_holds for all hosts") == 1
 
 
@@ -262,7 +268,9 @@ def test_the_workflow_hands_its_artifacts_on_although_a_host_fails(awx: Awx) -> 
     answers = extra_variables(template, {}, workflow)
     awx.hosts["node-02"].write("/etc/bcd/config.toml", "[host]\nunits = false\n")
     first = awx.run("converge", **answers)
-    assert (first.rc, first.status, first.changed()) == (2, "failed", {"node-01"}), first.printed()
+    assert first.rc == 2, first.printed()
+    assert first.status == "failed", first.printed()
+    assert first.changed() == {"node-01"}, first.printed()
     assert {event["event_data"]["host"] for event in first.events if event["event"] == "runner_on_failed"} == {
         "node-02"
     }
@@ -273,7 +281,9 @@ def test_the_workflow_hands_its_artifacts_on_although_a_host_fails(awx: Awx) -> 
     # A node gets the artifacts of those before it as variables, which win over every other: they may steer nothing.
     handed = {**answers, **first.artifacts(), "bcd_hosts": "node-01"}
     shown = awx.run_remotely("status", **handed)
-    assert (shown.rc, shown.status, shown.changed()) == (0, "successful", set()), shown.printed()
+    assert shown.rc == 0, shown.printed()
+    assert shown.status == "successful", shown.printed()
+    assert shown.changed() == set(), shown.printed()
     assert shown.waiting() == due
     assert shown.artifacts()["bcd_fleet_summary"]["reboot_required"] == 1
     assert shown.artifacts()["bcd_report"].endswith("/project/bcd-report/fleet.html")
@@ -283,10 +293,14 @@ def test_the_workflow_hands_its_artifacts_on_although_a_host_fails(awx: Awx) -> 
     handed.update(shown.artifacts())
     boots = {name: host.read(BOOT_ID) for name, host in awx.hosts.items()}
     dry = awx.run("reboot", **handed)  # as the pool's variables ask
-    assert (dry.status, dry.artifacts()["bcd_reboot"]["rebooted"]) == ("successful", []), dry.printed()
+    assert dry.status == "successful", dry.printed()
+    assert dry.artifacts()["bcd_reboot"]["rebooted"] == [], dry.printed()
     released = {"bcd_reboot_max_unavailable": "1", "bcd_reboot_drain": "false", "bcd_reboot_with_holds": "false"}
     reboot = awx.run("reboot", **handed, **extra_variables(template, {**released, "bcd_reboot_dry_run": "false"}))
-    assert (reboot.rc, reboot.status) == (0, "successful"), reboot.printed()
+    assert reboot.rc == 0, reboot.printed()
+    assert reboot.status == "successful", reboot.printed()
     done = reboot.artifacts()["bcd_reboot"]
-    assert (done["rebooted"], done["proved"], done["failed"]) == (["node-01"], ["node-01"], {})
+    assert done["rebooted"] == ["node-01"]
+    assert done["proved"] == ["node-01"]
+    assert done["failed"] == {}
     assert [name for name, host in awx.hosts.items() if host.read(BOOT_ID) != boots[name]] == ["node-01"]

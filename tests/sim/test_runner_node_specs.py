@@ -69,11 +69,13 @@ def states_of(job: Job) -> dict:
 def test_a_hold_is_planned_bound_and_released_and_its_env_is_in_no_event(awx):
     specs = {"gpu-01": {**SPEC, "devices": [HOLD]}}
     planned = launch(awx, specs, "--check --diff -vvv")
-    assert (planned.status, states_of(planned)) == ("successful", {"gpu-01": "PROGRESSING"}), planned.printed()
+    assert planned.status == "successful", planned.printed()
+    assert states_of(planned) == {"gpu-01": "PROGRESSING"}, planned.printed()
     assert awx.hosts["gpu-01"].read(SWAPPINESS) == "60\n"
 
     bound = launch(awx, specs, "--diff -vvv")
-    assert (bound.status, states_of(bound)) == ("successful", {"gpu-01": "CONVERGED"}), bound.printed()
+    assert bound.status == "successful", bound.printed()
+    assert states_of(bound) == {"gpu-01": "CONVERGED"}, bound.printed()
     assert [awx.hosts[name].read(SWAPPINESS) for name in ("gpu-01", "gpu-02")] == ["11\n", "60\n"]
     assert ENV in awx.hosts["gpu-01"].read("/run/bcd/allocations/job_7.env")
     [event] = statuses_of(bound)["gpu-01"]["events"]
@@ -82,7 +84,8 @@ def test_a_hold_is_planned_bound_and_released_and_its_env_is_in_no_event(awx):
     last = {"gpu-01": {**SPEC, "generation": 2, "devices": [], "acknowledge": [event["id"]]}}
     released = awx.run_remotely("node_specs", **bound.artifacts(), **{SPECS: encode_specs(last)})
     status = statuses_of(released)["gpu-01"]
-    assert (status["state"], status["observed_generation"]) == ("CONVERGED", 2)
+    assert status["state"] == "CONVERGED"
+    assert status["observed_generation"] == 2
     assert [event["type"] for event in status["events"]] == ["AllocationReleased"]
     for job in (planned, bound, released):
         assert "5ecret" not in json.dumps(job.events)
@@ -133,7 +136,8 @@ def test_each_host_of_the_launch_gets_a_status_whatever_happens_to_the_others(aw
 def test_a_signed_spec_that_the_host_refuses_is_in_no_event(awx):
     envelope = pki.ControlPlane().desired_state(host={}, devices=[HOLD])
     job = launch(awx, {"gpu-01": envelope}, "-vvv")
-    assert (job.status, states_of(job)) == ("failed", {"gpu-01": "FAILED"}), job.printed()
+    assert job.status == "failed", job.printed()
+    assert states_of(job) == {"gpu-01": "FAILED"}, job.printed()
     assert envelope["body"] not in json.dumps(job.events)
     assert "5ecret" not in json.dumps(job.events)
 
@@ -142,7 +146,8 @@ def test_a_signed_spec_that_the_host_refuses_is_in_no_event(awx):
 def test_a_job_fails_with_a_status_if_its_only_host_is_lost(awx, name, state):
     awx.hosts["gpu-02"].write(DOWN, "inf")
     job = launch(awx, {name: SPEC})
-    assert (job.status, states_of(job)) == ("failed", {name: state}), job.printed()
+    assert job.status == "failed", job.printed()
+    assert states_of(job) == {name: state}, job.printed()
 
 
 @pytest.mark.parametrize(

@@ -75,7 +75,8 @@ def test_a_reboot_is_verified_against_the_signed_spec(site: Site) -> None:
     signed = spec(host={"cpu": {"isolate": "2-3"}})
     assert site.play(CONVERGE, bcd_converge_signed_spec=signed).status["reboot_required"]
     rebooted = site.run("bettercompute.bcd.reboot", bcd_converge_signed_spec=signed)
-    assert (rebooted.rc, "All units are converged." in rebooted.err) == (0, True), rebooted.out
+    assert rebooted.rc == 0, rebooted.out
+    assert "All units are converged." in rebooted.err, rebooted.out
     assert site.host.read("/sys/devices/system/cpu/isolated") == "2-3\n"
 
 
@@ -116,24 +117,24 @@ def test_unsigned_input_is_refused_when_a_signer_is_pinned(mixed):
         "sign_spec module and pass it as bcd_{}_signed_spec."
     )
     messages = [result["msg"] for result in run.results("fail") + run.results("_devices")]
-    assert (run.failed, len(messages) > 1, set(messages)) == (
-        True,
-        True,
-        {error.format("converge"), error.format("devices")},
-    )
+    assert run.failed is True
+    assert len(messages) > 1
+    assert set(messages) == {error.format("converge"), error.format("devices")}
     assert host.changes() == []
 
 
 def test_the_host_rejects_a_malformed_spec_with_a_clear_error(mixed):
     host, run = mixed["malformed"]
-    assert (run.failed, host.changes()) == (True, [])
+    assert run.failed is True
+    assert host.changes() == []
     assert [error for error in run.errors if "signed_spec" not in error or "Error was" in error] == []
 
 
 def test_a_host_whose_spec_is_unavailable_does_not_block_the_others(mixed):
     runs = {case: run for case, (_host, run) in mixed.items()}
     assert runs["unavailable"].recap["failures"] == 2  # once in each role
-    assert (runs["valid"].failed, runs["valid"].status["section"]["state"]) == (False, "CONVERGED")
+    assert runs["valid"].failed is False
+    assert runs["valid"].status["section"]["state"] == "CONVERGED"
 
 
 # -- holds
@@ -156,7 +157,9 @@ def test_the_playbook_binds_and_releases_signed_holds(tmp_path: Path) -> None:
     wanted = hold(site.host, env=["TOKEN=5ecret-of-the-workload"])
     first = site.run(CONVERGE, "-vvv", bcd_converge_signed_spec=spec(4, host={}, devices=[wanted]))
     (held,) = HostRun(first, "one").results("_devices")
-    assert (first.rc, held["bound"], held["section"]["observed_generation"]) == (0, ["alloc_1"], 4), first.out
+    assert first.rc == 0, first.out
+    assert held["bound"] == ["alloc_1"], first.out
+    assert held["section"]["observed_generation"] == 4, first.out
     assert "5ecret-of-the-workload" not in first.out + first.err
 
     # A spec without devices manages no holds, and adds no task.
@@ -169,11 +172,13 @@ def test_the_playbook_binds_and_releases_signed_holds(tmp_path: Path) -> None:
     assert not planned.failed, planned.errors
     assert planned.results("._plan")[0]["registered"]["bcd_devices_plan"]["released"] == ["alloc_1"]
     assert planned.results("._plan")[0]["registered"]["bcd_plan"]["todo"] == ["kernel-modules", "sysctl"]
-    assert (site.host.changes(), site.host.read(MEMORY)) == ([], accepted)
+    assert site.host.changes() == []
+    assert site.host.read(MEMORY) == accepted
 
     # A spec of devices alone leaves the host's configuration alone.
     gone = site.play(CONVERGE, bcd_converge_signed_spec=spec(6, host=None, devices=[]), bcd_converge_mode="tasks")
-    assert (gone.failed, gone.results("_devices")[0]["released"]) == (False, ["alloc_1"]), gone.errors
+    assert gone.failed is False, gone.errors
+    assert gone.results("_devices")[0]["released"] == ["alloc_1"], gone.errors
     assert gone.results("_section") + gone.results("_converge") == []
     assert site.host.read("/etc/cdi/bcd-alloc_1.json") is None
 
@@ -210,7 +215,9 @@ def test_modules_take_a_signed_spec_from_the_defaults_of_the_action_group(site: 
     assert [unit["unit"] for unit in ran.results("host_section")[0]["units"] if unit["changed"]] == ["kernel-modules"]
     assert site.host.read("/proc/sys/vm/swappiness") == "10\n"
     (intent,) = ran.results("host_intent")
-    assert (intent["node_id"], intent["generation"], intent["units"]) == ("node-1", 1, SECTION)
+    assert intent["node_id"] == "node-1"
+    assert intent["generation"] == 1
+    assert intent["units"] == SECTION
     assert ran.results("sign_spec")[0]["root_sha256"] == PLANE.root.digest
 
 

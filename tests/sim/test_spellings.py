@@ -131,11 +131,14 @@ def test_loosely_typed_assignments_are_held_and_null_releases_nothing(run):
         gpu = gpus.cards[0].uuid
     results = [event["result"] for event in played.events()["tasks"] if event["host"] == "holds-01"]
     bound, null, absent = (result for result in results if result.get("unit") == "devices")
-    assert (bound["bound"], bound["cdi_devices"]) == (["7"], [f"bcd.dev/gpu={gpu}_s1"])
+    assert bound["bound"] == ["7"]
+    assert bound["cdi_devices"] == [f"bcd.dev/gpu={gpu}_s1"]
     assert "is null" in null["msg"]
-    assert (absent["kept"], absent["msg"]) == (["7"], "absent: GPU-0 not present")
+    assert absent["kept"] == ["7"]
+    assert absent["msg"] == "absent: GPU-0 not present"
     record = json.loads(fleet.host("holds").read(f"{few_hosts.RECORDS}/holds/7.json"))
-    assert (record["generation"], record["limits"]) == (3, {"memory_bytes": 1 << 30})
+    assert record["generation"] == 3
+    assert record["limits"] == {"memory_bytes": 1 << 30}
 
 
 def test_modules_take_selectors_and_durations(run):
@@ -149,5 +152,6 @@ def test_modules_take_selectors_and_durations(run):
     assert "Put it in quotes" in unquoted["msg"]
     assert len([step for step in limit["steps"] if "400 W" in step["action"]]) == 2
     assert "(index 99) matches no GPU" in take["msg"]
-    assert (exclude["state"], drain["state"]) == ("converged", "converged")
+    assert exclude["state"] == "converged"
+    assert drain["state"] == "converged"
     assert "Invalid bcd_verify_timeout 7200" in verify["msg"]

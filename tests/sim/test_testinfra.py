@@ -54,12 +54,17 @@ def test_package(host, machine):
 
 def test_service(host, machine):
     service = host.service("site")
-    assert (service.exists, service.is_running, service.is_masked) == (False, False, False)
+    assert service.exists is False
+    assert service.is_running is False
+    assert service.is_masked is False
     machine.write("/etc/systemd/system/site.service", UNIT)
     host.check_output("systemctl daemon-reload")
-    assert (service.exists, service.is_running, service.is_enabled) == (True, False, False)
+    assert service.exists is True
+    assert service.is_running is False
+    assert service.is_enabled is False
     host.check_output("systemctl enable --now site")
-    assert (service.is_running, service.is_enabled) == (True, True)
+    assert service.is_running is True
+    assert service.is_enabled is True
     assert service.systemd_properties["ActiveState"] == "active"
     # testinfra then searches /etc/rc?.d, which the Rocky profile lacks, and a glob needs a namespace.
     if host.system_info.distribution == "ubuntu" and not refusal():
@@ -70,8 +75,13 @@ def test_file(host, machine):
     file = host.file("/etc/site.conf")
     assert not file.exists
     machine.write("/etc/site.conf", "a=1\n", 0o640)
-    assert (file.is_file, file.is_directory, file.is_symlink) == (True, False, False)
-    assert (file.user, file.group, file.mode, file.size) == ("root", "root", 0o640, 4)
+    assert file.is_file is True
+    assert file.is_directory is False
+    assert file.is_symlink is False
+    assert file.user == "root"
+    assert file.group == "root"
+    assert file.mode == 0o640
+    assert file.size == 4
     assert file.content_string == "a=1\n"
     assert file.contains("^a=")
     assert "site.conf" in host.file("/etc").listdir()

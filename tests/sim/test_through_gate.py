@@ -63,7 +63,9 @@ def test_a_free_host_gets_the_layout_and_is_not_probed_again(site: Fleet) -> Non
     host.forget_calls()
     ran = site.converge()
     [facts] = [task["result"]["ansible_facts"] for task in ran.events["tasks"] if task["status"] != "skipped"]
-    assert (facts["bcd_converge_status"]["changed"], "bcd" in facts, facts["bcd_layout_waits"]) == (False, False, "")
+    assert facts["bcd_converge_status"]["changed"] is False
+    assert "bcd" not in facts
+    assert facts["bcd_layout_waits"] == ""
     queries = [" ".join(call) for call in host.calls("nvidia-smi")]
     assert len(set(queries)) == len(queries) <= 4, queries
 
@@ -102,7 +104,8 @@ def test_a_delegated_task_is_gated_for_the_target_host_with_the_labels_of_the_ru
     task = {"bettercompute.bcd.host_section": {"units": units}, "delegate_to": MIG}
     book = site.write("own.yml", [{"hosts": "localhost", "gather_facts": False, "tasks": [task, SAY]}])
     ran = Ran(site.play(str(book), extra=("-e", '{"bcd_labels": {"rack": "r{{ 1 }}"}}'), as_json=True))
-    assert (ran.events["tasks"][-1]["result"]["msg"], instances(site.host(MIG))) == (WAITS, [[], []])
+    assert ran.events["tasks"][-1]["result"]["msg"] == WAITS
+    assert instances(site.host(MIG)) == [[], []]
 
 
 @pytest.mark.matrix
@@ -110,7 +113,8 @@ def test_an_asynchronous_task_passes_the_gate_and_leaves_no_module_behind(site):
     occupy(site)
     task = {"bettercompute.bcd.host_section": {"units": "{{ bcd_converge_units }}"}}
     [event] = play(site, {**task, "async": 600, "poll": 1}, ansible_pipelining=False).events["tasks"]
-    assert (bool(event["result"]["finished"]), instances(site.host(MIG))) == (True, [[], []])
+    assert event["result"]["finished"]
+    assert instances(site.host(MIG)) == [[], []]
     # Ansible's async wrapper removes the files, up to five seconds after the job has ended.
     temporary = Path(site.host(MIG).tree, "root/.ansible/tmp")
     wait_until(lambda: not any(temporary.iterdir()), "the modules to be removed")

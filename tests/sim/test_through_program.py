@@ -102,7 +102,8 @@ def with_program(scratch: Path) -> str:
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(program(str(scratch / "bcd/plugins/module_utils")).data)
     done = host.run(PYTHON, "-I", ZIP, "install")
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0
+    assert done.stderr == ""
     os.rename(Path(host.tree) / BCD[1:], Path(host.tree) / BEHIND[1:])
     note(host, f'exec {BEHIND} "$@"')
     return host.tree
@@ -245,13 +246,13 @@ def test_the_module_runs_if_the_program_returns_no_result(seed: str, tmp_path: P
         assert hosts.asked(name) == ["request"] * asked, name
     for name, rc in (("talks", 0), ("killed", 137)):
         _action, status, result = found[name][0]
-        assert (status, result.get("rc", 0), "units" in result) == ("ignored", rc, False), result
+        assert status == "ignored", result
+        assert result.get("rc", 0) == rc, result
+        assert "units" not in result, result
     _action, status, result = found["killed"][1]  # the next pass ends what that one began
-    assert (status, result["changed"], result["section"]["state"]) == (
-        "ok",
-        True,
-        found["module"][0][2]["section"]["state"],
-    )
+    assert status == "ok"
+    assert result["changed"] is True
+    assert result["section"]["state"] == found["module"][0][2]["section"]["state"]
 
 
 @pytest.mark.newest_core
@@ -260,7 +261,9 @@ def test_a_program_with_missing_code_reports_it_and_the_pass_runs_without_it(see
     host = fleet.hosts["one"]
     shutil.rmtree(f"{host.tree}/usr/lib/bcd")
     played = fleet.run([{SECTION: {"units": {"sysctl": UNITS["sysctl"]}}}])
-    assert (played.rc, fleet.asked("one"), host.read("/proc/sys/vm/swappiness")) == (0, ["request"], "10\n")
+    assert played.rc == 0
+    assert fleet.asked("one") == ["request"]
+    assert host.read("/proc/sys/vm/swappiness") == "10\n"
     done = host.run(BCD, "status")
     assert done.returncode == 1
     assert done.stderr.endswith("install it again, by the role bcd_program\n")

@@ -90,7 +90,9 @@ def test_a_unit_module_returns_the_same_result_through_the_program(seed: str, tm
         assert not wanted or ending(result) == wanted, (task, result)
     registered = found["program"][-1][2]["msg"]
     failed_step, loaded = registered[1], registered[5]
-    assert (failed_step["failed"], bool(failed_step["diff"]), bool(loaded["diff"])) == (True, True, True)
+    assert failed_step["failed"] is True
+    assert failed_step["diff"]
+    assert loaded["diff"]
     if not IS_OLDEST_CORE:  # which registers no invocation
         assert failed_step["invocation"]["module_args"]["max_disruption"] == "service"
         assert loaded["invocation"]["module_args"]["load"] == ["tun"]
@@ -146,8 +148,10 @@ def test_a_join_through_the_unit_module_never_shows_its_token(tmp_path: Path) ->
         assert played.rc == 0, played.out
         assert len(cluster.nodes) == 1
     shown = played.out + played.err
-    assert (one.token in shown, one.token.rpartition(".")[2] in shown) == (False, False)
-    assert (watch.told, one.traces()) == (set(), [])
+    assert one.token not in shown
+    assert one.token.rpartition(".")[2] not in shown
+    assert watch.told == set()
+    assert one.traces() == []
     commands = [line for line in shown.splitlines() if " EXEC " in line]
     assert [f"{PYTHON} -I -c " in line for line in commands] == [False, True, False]  # the program is sent once
     assert " PUT " not in shown

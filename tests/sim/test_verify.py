@@ -63,7 +63,8 @@ def test_reboot_refuses_a_kernel_without_the_module_unless_overridden(tmp_path):
         host.write(f"{RECORDS}/reboot.json", json.dumps(pending), 0o600)
 
     played = hosts.play("reboot", as_json=True)
-    assert (played.rc, [hosts.host(name).read("/var/lib/sim/boots") for name in variables]) == (2, ["1", "2"])
+    assert played.rc == 2
+    assert [hosts.host(name).read("/var/lib/sim/boots") for name in variables] == ["1", "2"]
     [refusal] = of_task(played, "Fail the hosts that had errors", "refused-01")
     assert "Kernel 9.0.0-1-generic has no NVIDIA" in refusal["msg"]
     assert "bcd_reboot_without_driver=true" in refusal["msg"]

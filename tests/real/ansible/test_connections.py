@@ -64,7 +64,8 @@ def test_each_host_outside_the_run_is_probed_itself(tmp_path, venv, transport, d
     slurm.install(fleet.host("three").tree, "three-01", up=False)
     hosts = dict(zip(addresses, map(fleet.host, NAMES)))
     end = stats(roll_out(fleet, venv, transport, hosts, "--check", "--limit", "one-01"))
-    assert (end["waves"], end["failed"]) == ([], {})
+    assert end["waves"] == []
+    assert end["failed"] == {}
     assert "used up by three-01 (its Slurm node cannot be queried)." in end["left_out"]["one-01"]
 
 
@@ -81,5 +82,6 @@ def test_the_lease_is_renewed_during_the_run_and_released_after_it(tmp_path, ven
 
     with interrupt.before("Collect the results", wait_for_renewal) as environment:
         played = roll_out(fleet, venv, transport, {"one-01:22": host}, **environment)
-        assert (played.rc, stats(played)["changed"]) == (0, ["one-01"])
+        assert played.rc == 0
+        assert stats(played)["changed"] == ["one-01"]
     assert host.read(LEASE) is None

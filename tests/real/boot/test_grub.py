@@ -84,7 +84,8 @@ def test_a_repeated_key_keeps_its_order_in_a_line_that_others_edit(grub):
     assert command_lines(grub)[0] == ["console=tty0", "console=ttyS0", "audit=1", "pci='disable_acs_redir=1:0.0;2:0.0'"]
     assert grub.converge("kernel_arguments", settings).steps == []
     assert grub.converge("kernel_arguments", None).error is None
-    assert (command_lines(grub)[0], grub.read(DEFAULT)) == (["console=ttyS0", "audit=1"], before)
+    assert command_lines(grub)[0] == ["console=ttyS0", "audit=1"]
+    assert grub.read(DEFAULT) == before
 
 
 def test_an_argument_follows_the_values_of_the_image_and_of_a_later_drop_in(grub):
@@ -114,4 +115,6 @@ def test_contract_a_shell_reads_the_settings_and_default_arguments_come_last(any
     host.write("/etc/default/grub.d/99-site.cfg.bak", "GRUB_CMDLINE_LINUX=never\n")
     host.run("update-grub")
     lines = command_lines(host)
-    assert (lines[0], lines[-1][0], lines[-1][-3:]) == (["a", "b", "c", "last"], "single", ["a", "b", "c"])
+    assert lines[0] == ["a", "b", "c", "last"]
+    assert lines[-1][0] == "single"
+    assert lines[-1][-3:] == ["a", "b", "c"]

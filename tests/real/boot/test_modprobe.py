@@ -56,7 +56,9 @@ def test_an_alias_converges(host, name, loads):
     predicted = host.converge("kernel_modules", settings, check=True)
     assert host.run("ls", "/sys") == ""
     first = host.converge("kernel_modules", settings)
-    assert (first.state, first.error, first.steps) == ("converged", None, predicted.steps)
+    assert first.state == "converged"
+    assert first.error is None
+    assert first.steps == predicted.steps
     assert (f"Load kernel module {name}" in first.steps) == loads
     assert host.converge("kernel_modules", settings).steps == []
 

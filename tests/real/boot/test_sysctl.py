@@ -56,7 +56,8 @@ def test_values_hold_now_and_after_a_boot_and_the_file_stays_sorted_if_that_work
     sorted_works = after_boot(host, READERS[0], settings) == settings
 
     outcome = host.converge("sysctl", settings)
-    assert (outcome.state, outcome.error) == ("converged", None)
+    assert outcome.state == "converged"
+    assert outcome.error is None
     assert values(host.run("sysctl", "--values", *settings), settings) == settings
     for reader in READERS:
         assert after_boot(host, reader, settings) == settings

@@ -68,7 +68,9 @@ def test_arguments_reach_every_kernel_including_the_next_and_are_removed(real, l
     prepare(real, layout)
     predicted = real.converge("iommu", {}, check=True)
     first = real.converge("iommu", {})
-    assert (first.error, first.pending, first.steps) == (None, ["RebootRequired"], predicted.steps)
+    assert first.error is None
+    assert first.pending == ["RebootRequired"]
+    assert first.steps == predicted.steps
     install_kernel(real, NEXT)
     names = [f"{MACHINE}-{release}.{suffix}" for release in (SECOND, NEXT)]
     assert arguments(real) == dict.fromkeys(names, BASE + IOMMU)
@@ -147,6 +149,7 @@ def test_contract_bootctl_lists_an_image_by_file_name_without_a_machine_id(uki_h
     for token, options in ((host.machine_id, "root=/dev/vda1 first=1"), ("site", "root=/dev/vda2")):
         name = f"{token}-{host.release}.efi"
         entry = entries[name]
-        assert (entry["type"], entry["path"]) == ("type2", f"/efi/EFI/Linux/{name}")
+        assert entry["type"] == "type2"
+        assert entry["path"] == f"/efi/EFI/Linux/{name}"
         assert arguments(host)[name] == options.split()
         assert "machineId" not in entry

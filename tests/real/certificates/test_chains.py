@@ -226,6 +226,7 @@ def test_a_refusal_names_the_reason(openssl_accepts, errors, name):
 
 @pytest.mark.parametrize("name", RELEASED)
 def test_a_lax_chain_that_the_release_accepted_still_works(openssl_accepts, released_errors, errors, name):
-    assert (openssl_accepts(name), openssl_accepts(name, strict=False)) == (False, name in LAX)
+    assert openssl_accepts(name) is False
+    assert openssl_accepts(name, strict=False) == (name in LAX)
     assert released_errors[name] is None
     assert [found[name] for found in errors.values()] == [None, None]

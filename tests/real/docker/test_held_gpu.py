@@ -53,7 +53,8 @@ def test_one_run_configures_the_gpus_and_docker_and_binds_the_hold(host, first_r
     assert host.run("nvidia-smi --query-gpu=power.limit --format=csv,noheader").stdout == "500.00 W\n" * 2
     info = json.loads(host.run("docker info --format=json").stdout)
     assert int(info["ServerVersion"].partition(".")[0]) == host.version
-    assert (info["CgroupVersion"], info["CgroupDriver"]) == ("2", "systemd")
+    assert info["CgroupVersion"] == "2"
+    assert info["CgroupDriver"] == "systemd"
     assert "nvidia" in info["Runtimes"]
 
 

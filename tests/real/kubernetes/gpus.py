@@ -57,5 +57,6 @@ def assert_only_traces_remain(folder, uid):
     """Assert that the kubelet in `folder` keeps a completed pod's folder and checkpoint entry, but does not list it."""
     assert (folder / "pods" / uid).is_dir()
     [use] = pod_resources.parse_device_checkpoint((folder / kubelet.CHECKPOINT).read_text())
-    assert (use.uid, use.names) == (uid, (GPU,))
+    assert use.uid == uid
+    assert use.names == (GPU,)
     assert pod_resources.parse_list_response(Host().unary(str(folder / kubelet.SOCKET), kubelet.LIST)) == ()

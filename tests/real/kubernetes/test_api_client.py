@@ -181,7 +181,8 @@ def test_a_continue_token_continues_and_expires(server, pair):
 def test_a_throttled_request_is_repeated(server, pair, monkeypatch):
     with server.throttled(pair) as release, monkeypatch.context() as patch:
         status, headers, body = plain_get(server, pair, NODE_PATH)
-        assert (status, body) == (429, b"Too many requests, please try again later.\n")
+        assert status == 429
+        assert body == b"Too many requests, please try again later.\n"
         assert int(headers["Retry-After"]) >= 1
         sleep = https.time.sleep
         patch.setattr(https.time, "sleep", lambda seconds: (seconds >= 1 and release(), sleep(seconds)))

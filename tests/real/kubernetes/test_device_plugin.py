@@ -195,7 +195,8 @@ def test_a_pod_gets_exactly_its_nodes_and_variables(worker, kind, uuid, atoms):
 def test_the_kubelet_knows_the_numa_node(worker):
     checkpoint = json.loads(worker.read("/var/lib/kubelet/device-plugins/kubelet_internal_checkpoint"))
     by_resource = {entry["ResourceName"]: entry["DeviceIDs"] for entry in checkpoint["Data"]["PodDeviceEntries"]}
-    assert (by_resource["nvidia.com/gpu"], by_resource["bcd.dev/mig"]) == ({"0": [WHOLE.uuid]}, {"-1": [MIG]})
+    assert by_resource["nvidia.com/gpu"] == {"0": [WHOLE.uuid]}
+    assert by_resource["bcd.dev/mig"] == {"-1": [MIG]}
 
 
 @pytest.mark.parametrize("command", ["restart kubelet", "kill -s KILL bcd-device-plugin"])
@@ -329,7 +330,8 @@ def test_a_new_program_takes_over_without_a_restart(worker):
     worker.run("echo '# another version' >>/usr/local/sbin/bcd")
     wait_until(lambda: journal(worker).count("Registered ") >= registrations + len(RESOURCES), "new registrations")
     wait_for_offer(worker, ALL)
-    assert (show("MainPID") != pid, show("InvocationID")) == (True, invocation)
+    assert show("MainPID") != pid
+    assert show("InvocationID") == invocation
 
 
 @pytest.mark.matrix
@@ -338,8 +340,10 @@ def test_a_new_node_ip_waits_for_a_pod_whose_init_container_had_a_device(worker)
     started = worker.start_times()
     address = worker.run("ip -o -6 address show eth0 scope global").stdout.split()[3].partition("/")[0]
     [wait] = worker.join(node_ip=address)["pending"]
-    assert (wait["reason"], "/with-init" in wait["message"]) == ("Busy", True)
-    assert (worker.start_times(), "running" in container(worker, "with-init")["state"]) == (started, True)
+    assert wait["reason"] == "Busy"
+    assert "/with-init" in wait["message"]
+    assert worker.start_times() == started
+    assert "running" in container(worker, "with-init")["state"]
 
 
 def test_a_release_evicts_within_the_budget_and_is_then_reported(worker):
@@ -385,5 +389,6 @@ def test_enroll_removes_the_service(worker):
 @pytest.mark.matrix
 def test_the_role_names_what_is_wrong_and_installs_nothing(worker, user, variables, message):
     done = run_playbook([gpus.PLUGIN_PLAY], worker, variables=variables, user=user, check=False)
-    assert (done.returncode, message in done.stdout) == (2, True), done.stdout
+    assert done.returncode == 2, done.stdout
+    assert message in done.stdout, done.stdout
     assert not worker.exists(UNIT)

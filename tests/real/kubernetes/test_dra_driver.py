@@ -212,7 +212,8 @@ def test_a_container_that_restarted_while_cdi_was_off_is_named_until_it_has_its_
     wait_for_slices(worker, ALL)
     wait_until(lambda: "has no GPU" in reported(), "the container's name")
     pod = worker.wait_for_pod("first")["metadata"]["name"]
-    assert (reported().count("has no GPU"), f"pod {worker.name}/{pod} started" in reported()) == (1, True)
+    assert reported().count("has no GPU") == 1
+    assert f"pod {worker.name}/{pod} started" in reported()
     worker.cluster.kubectl("delete", f"--namespace={worker.name}", f"pod/{pod}")
     worker.wait_for_pod("first")
     wait_until(lambda: not reported(), "the condition to end")
@@ -227,7 +228,9 @@ def test_maintenance_sees_the_published_devices_as_usable(worker):
 @pytest.mark.matrix
 def test_the_service_is_not_removed_under_its_pods(worker):
     done = run_playbook([gpus.PLUGIN_PLAY], worker, variables={"bcd_device_plugin_state": "absent"}, check=False)
-    assert (done.returncode, "Pods have claims" in done.stdout, worker.exists(UNIT)) == (2, True, True), done.stdout
+    assert done.returncode == 2, done.stdout
+    assert "Pods have claims" in done.stdout, done.stdout
+    assert worker.exists(UNIT), done.stdout
 
 
 @pytest.mark.matrix
@@ -291,7 +294,8 @@ def test_a_stopped_service_leaves_no_slice_and_is_reported(worker):
         return [it["level"] for it in findings if it["check"] == "device-plugin"], [it["reason"] for it in conditions]
 
     worker.run("systemctl stop bcd-device-plugin")
-    assert (slices(worker), reports()) == ([], (["failure"], ["NotRunning"]))
+    assert slices(worker) == []
+    assert reports() == (["failure"], ["NotRunning"])
     worker.run("systemctl start bcd-device-plugin")
     assert reports() == ([], [])
 

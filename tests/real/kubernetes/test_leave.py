@@ -39,7 +39,9 @@ def test_only_a_mount_with_data_blocks_leaving(member):
     uids = {app: member.wait_for_pod(app)["metadata"]["uid"] for app in ("agent", "logger", "web")}
 
     refused = member.leave()
-    assert (refused["state"], refused["changed"]) == ("failed", True)  # it has drained the node
+    # it has drained the node
+    assert refused["state"] == "failed"
+    assert refused["changed"] is True
     assert uids["logger"] in refused["msg"]
     assert uids["agent"] not in refused["msg"]
     assert member.exists(KUBELET_CONF)
@@ -60,4 +62,5 @@ def test_a_release_does_not_wait_after_leaving(member):
     assert member.run("find /sys/fs/cgroup -maxdepth 2 -name kubepods.slice").stdout
     assert member.task("cdi_holds", assignments=[gpus.HOLD])["bound"] == ["training"]
     result = member.task("cdi_holds", assignments=[])
-    assert (result["released"], result["releasing"]) == (["training"], [])
+    assert result["released"] == ["training"]
+    assert result["releasing"] == []

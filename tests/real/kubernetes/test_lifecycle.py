@@ -97,7 +97,8 @@ def disruption_budget(worker, app):
 
 def test_join(worker):
     result = join(worker)
-    assert (result["state"], result["changed"]) == ("converged", True)
+    assert result["state"] == "converged"
+    assert result["changed"] is True
     node = worker.node()
     assert node["metadata"]["labels"].items() >= {"example.com/rack": "r1", "bcd.dev/gpu.count": "1"}.items()
     assert node["status"]["nodeInfo"]["containerRuntimeVersion"].startswith("containerd://2.")
@@ -111,7 +112,10 @@ def test_a_second_pass_changes_and_restarts_nothing(worker):
     worker.cluster.kubectl("wait", "--timeout=300s", "--for=condition=Ready", f"node/{worker.name}")
     before = worker.start_times()
     result = join(worker)
-    assert (result["state"], result["changed"], result["steps"], result["notes"]) == ("converged", False, [], [])
+    assert result["state"] == "converged"
+    assert result["changed"] is False
+    assert result["steps"] == []
+    assert result["notes"] == []
     assert worker.start_times() == before
 
 
@@ -128,7 +132,8 @@ def test_labels_follow_and_taints_need_an_administrator(worker):
 
 def test_a_job_gets_the_held_gpu(worker):
     result = hold(worker, gpus.HOLD)
-    assert (result["bound"], result["failures"]) == (["training"], [])
+    assert result["bound"] == ["training"]
+    assert result["failures"] == []
     gpus.start_device_plugin(worker)
     script = "test -c /dev/nvidia0 && until test -e /done; do sleep 0.2; done"
     container = {"command": ["/bin/sh", "-c", script], "resources": {"limits": {gpus.RESOURCE: 1}}}
@@ -139,7 +144,8 @@ def test_a_job_gets_the_held_gpu(worker):
 
 def test_the_release_waits_while_the_job_runs(worker):
     result = hold(worker)
-    assert (result["released"], result["releasing"]) == ([], ["training"])
+    assert result["released"] == []
+    assert result["releasing"] == ["training"]
     assert [wait["reason"] for wait in worker.leave("--check")["pending"]] == ["Busy"]
 
 
@@ -150,7 +156,8 @@ def test_the_release_ends_when_the_job_has_completed(worker):
     uid = worker.wait_for_pod("train", "Succeeded")["metadata"]["uid"]
     gpus.assert_only_traces_remain(Path(f"/proc/{worker.pid}/root/var/lib/kubelet"), uid)
     result = hold(worker)
-    assert (result["released"], result["releasing"]) == (["training"], [])
+    assert result["released"] == ["training"]
+    assert result["releasing"] == []
 
 
 def test_drain_does_not_wait_for_pods_that_come_back(worker):
@@ -158,7 +165,9 @@ def test_drain_does_not_wait_for_pods_that_come_back(worker):
     worker.deploy("Deployment", "tolerant", worker.pod_spec(tolerations=[{"operator": "Exists"}]))
     evicted = {worker.wait_for_pod(app)["metadata"]["uid"] for app in ("web", "tolerant")}
     result = worker.task("kube_node", state="drained", timeout=60)
-    assert (result["changed"], result["pending"], result["cordoned_by"]) == (True, [], "us")
+    assert result["changed"] is True
+    assert result["pending"] == []
+    assert result["cordoned_by"] == "us"
     assert not evicted & {pod["metadata"]["uid"] for app in ("web", "tolerant") for pod in worker.live_pods(app)}
     assert [pod["spec"].get("nodeName") for pod in worker.live_pods("web")] == [None]
     assert worker.wait_for_pod("tolerant")["metadata"]["name"] in " ".join(result["notes"])
@@ -172,7 +181,8 @@ def test_a_disruption_budget_prevents_the_reset(worker):
         processes = worker.pod_processes()
         result = converge(worker, {})
         [wait] = result["pending"]
-        assert (result["state"], wait["reason"]) == ("progressing", "Busy")
+        assert result["state"] == "progressing"
+        assert wait["reason"] == "Busy"
         assert pod["name"] in wait["message"]
         assert pod["name"] in worker.run("/usr/local/sbin/bcd agent").stdout
         assert worker.exists(KUBELET_CONF)
@@ -184,7 +194,8 @@ def test_leave_once_the_budget_is_gone(worker):
     orphan = (f"--namespace={worker.name}", "--all", "--cascade=orphan", "--wait=false")
     worker.cluster.kubectl("delete", "deployments,replicasets", *orphan)  # a new pod could survive the reset
     result = converge(worker, {})
-    assert (result["state"], result["changed"]) == ("converged", True)
+    assert result["state"] == "converged"
+    assert result["changed"] is True
     assert not [step for step in result["steps"] if "could not be evicted" in step["action"]]
     assert f"kubectl delete node {worker.name}" in " ".join(result["notes"])
     assert worker.pod_processes() == []

@@ -147,10 +147,14 @@ def test_a_pod_under_a_disruption_budget_is_never_interrupted(worker):
     worker.write("/etc/bcd/config.toml", '[kubelet]\nkubeconfig = "/etc/elsewhere.conf"\n')
     for playbook in ("rollout", "reboot"):
         status, output = maintain(worker, playbook)
-        assert (status, "Set bcd_config_kubelet_kubeconfig" in output) == (2, True)
+        assert status == 2
+        assert "Set bcd_config_kubelet_kubeconfig" in output
     assert worker.task("host_config", kubelet={"kubeconfig": ""})["changed"]
-    assert (worker.exists("/run/reboot-requested"), is_cordoned(worker), host.driver(worker)) == (False, False, OLD)
-    assert (worker.pod_processes(), worker.wait_for_pod("web")["metadata"]["uid"]) == (processes, pod["uid"])
+    assert not worker.exists("/run/reboot-requested")
+    assert is_cordoned(worker) is False
+    assert host.driver(worker) == OLD
+    assert worker.pod_processes() == processes
+    assert worker.wait_for_pod("web")["metadata"]["uid"] == pod["uid"]
 
 
 def test_a_drain_with_a_plugins_certificate_completes_once_the_budget_is_gone(worker):
@@ -162,10 +166,13 @@ def test_a_drain_with_a_plugins_certificate_completes_once_the_budget_is_gone(wo
     give_credential(worker, clientCertificateData=pair, clientKeyData=pair)
     worker.cluster.kubectl("delete", f"--namespace={worker.name}", "poddisruptionbudget/web")
     result = worker.task("kube_node", state="drained")
-    assert (result["state"], result["node"], is_cordoned(worker)) == ("converged", TOKEN_NODE, True)
+    assert result["state"] == "converged"
+    assert result["node"] == TOKEN_NODE
+    assert is_cordoned(worker) is True
     assert [pod for pod in worker.live_pods("web") if pod["spec"].get("nodeName")] == []
     assert [pod["status"]["phase"] for pod in worker.pods("agent")] == ["Running"]
-    assert (worker.task("kube_node", state="schedulable")["state"], is_cordoned(worker)) == ("converged", False)
+    assert worker.task("kube_node", state="schedulable")["state"] == "converged"
+    assert is_cordoned(worker) is False
     search = "grep -rlsF -D skip -f - /etc /run /tmp /var/lib/bcd-hostconfig /var/log /proc/[0-9]*/cmdline"
     assert worker.run(search, stdin=worker.cluster.node_token, check=False).stdout == ""
     assert worker.cluster.node_token not in worker.run("journalctl --all").stdout
@@ -179,11 +186,15 @@ def test_a_drain_lets_a_job_and_a_bare_pod_finish(worker):
     wait_until(lambda: worker.cluster.get("pod", "bare", f"--namespace={worker.name}")["spec"].get("nodeName"), "bare")
 
     result = worker.task("kube_node", state="drained", wait_for_jobs=True, timeout=2)
-    assert (result["jobs"], result["pending"][0]["reason"], is_cordoned(worker)) == (names, "Busy", False)
+    assert result["jobs"] == names
+    assert result["pending"][0]["reason"] == "Busy"
+    assert is_cordoned(worker) is False
     assert not any("deletionTimestamp" in pod["metadata"] for pod in worker.pods("batch"))
 
     result = worker.task("kube_node", state="drained")
-    assert (result["state"], result["jobs"], result["pods"]) == ("converged", [], [])
+    assert result["state"] == "converged"
+    assert result["jobs"] == []
+    assert result["pods"] == []
     worker.task("kube_node", state="schedulable")
 
 
@@ -191,7 +202,8 @@ def test_an_administrators_cordon_in_the_place_of_ours_stays(worker):
     assert worker.task("kube_node", state="cordoned")["cordoned_by"] == "us"
     worker.cluster.kubectl("uncordon", TOKEN_NODE)
     worker.cluster.kubectl("cordon", TOKEN_NODE)
-    assert (worker.task("kube_node", state="schedulable")["cordoned_by"], is_cordoned(worker)) == ("others", True)
+    assert worker.task("kube_node", state="schedulable")["cordoned_by"] == "others"
+    assert is_cordoned(worker) is True
 
 
 def test_a_sick_worker_counts_the_health_cordons_once_a_role_lets_it_list_nodes(worker):

@@ -75,7 +75,9 @@ def test_pods_get_their_gpus_back_with_the_new_driver(workers, tmp_path):
 
     # Someone uncordons the Node after its drain.
     end = roll_out(first, bcd_rollout_drain_tasks=tasks(tmp_path / "drain.yml", f"{kubectl} uncordon {first.name}"))
-    assert (end.get("changed"), list(end.get("left_out", ())), host.driver(first)) == ([], [first.name], OLD), end
+    assert end.get("changed") == [], end
+    assert list(end.get("left_out", ())) == [first.name], end
+    assert host.driver(first) == OLD, end
     wait_for_pods(workers, OLD)
 
     no_pods = tasks(tmp_path / "verify.yml", "! grep -qs kubepods /proc/[0-9]*/cgroup")
@@ -83,6 +85,8 @@ def test_pods_get_their_gpus_back_with_the_new_driver(workers, tmp_path):
     assert sorted(end.get("changed", ())) == sorted(worker.name for worker in workers), end
     for worker, before in zip(workers, holds):
         node = worker.node()
-        assert (node["spec"].get("unschedulable"), node["status"]["allocatable"][gpus.RESOURCE]) == (None, "1")
-        assert (host.driver(worker), worker.run(HOLD_FILES).stdout) == (NEW, before)
+        assert node["spec"].get("unschedulable") is None
+        assert node["status"]["allocatable"][gpus.RESOURCE] == "1"
+        assert host.driver(worker) == NEW
+        assert worker.run(HOLD_FILES).stdout == before
     wait_for_pods(workers, NEW)

@@ -143,7 +143,8 @@ def test_preflight_wants_forwarding_for_the_address_family_of_the_server(machine
     machine.set_forwarding(0)
     ipv4, ipv6 = join(machine), join(machine, apiServerEndpoint=f"[{IPV6}]:6443")
     machine.set_forwarding(1)
-    assert (ipv4[0], ipv6[0]) == (1, 1)
+    assert ipv4[0] == 1
+    assert ipv6[0] == 1
     assert "[ERROR FileContent--proc-sys-net-ipv4-ip_forward]" in ipv4[1]
     assert "[ERROR FileContent--proc-sys-net-ipv6-conf-default-forwarding]" in ipv6[1]
     assert "ip_forward" not in ipv6[1]
@@ -165,7 +166,8 @@ def test_a_join_registers_a_node_with_an_address_and_removes_the_token(machine):
     status, output = join(machine)
     assert status == 0, output
     found = wait_until(lambda: call(machine, probe.own_node), "the Node")
-    assert (found.has_address, found.boot_id) == (True, machine.host.boot_id())
+    assert found.has_address is True
+    assert found.boot_id == machine.host.boot_id()
     assert machine.exists(KUBELET_CONF)
     assert not machine.exists("/etc/kubernetes/bootstrap-kubelet.conf")
 

@@ -31,10 +31,11 @@ def test_a_capture_replays_to_the_same_findings_and_plan(branch, monkeypatch):
     plan = section_result({**SECTION_OPTIONS, "units": UNITS}, False, plans=True)
     text, warnings = capture(host, {"host": UNITS})
     results, _recorded, missing = replay(text)
-    assert (warnings, missing, host.calls) == ([], [], [])
-    assert (results["doctor"], results["host"]["units"]) == (doctor, plan["units"])
+    assert warnings == []
+    assert missing == []
+    assert host.calls == []
+    assert results["doctor"] == doctor
+    assert results["host"]["units"] == plan["units"]
     assert results["health"]["findings"] == health["findings"]
-    assert ({it["code"] for it in health["findings"]}, plan["todo"]) == (
-        {"xid-79", "ecc-uncorrectable", "row-remap-pending"},
-        list(UNITS),
-    )
+    assert {it["code"] for it in health["findings"]} == {"xid-79", "ecc-uncorrectable", "row-remap-pending"}
+    assert plan["todo"] == list(UNITS)

@@ -110,7 +110,8 @@ def test_the_stand_in_fails_like_the_real_process(library, fault, call):
 def test_a_hang_that_ignores_sigterm_times_out(library, monkeypatch):
     monkeypatch.setattr(process, "GRACE", 0.5)
     result = exercise(library, "cuDevicePrimaryCtxRetain hang", timeout=2)
-    assert (result.timed_out, "within 2 seconds" in result.problem) == (True, True)
+    assert result.timed_out is True
+    assert "within 2 seconds" in result.problem
 
 
 def test_a_process_that_no_signal_ends_is_left_behind(library, monkeypatch):

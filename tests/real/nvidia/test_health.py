@@ -32,8 +32,10 @@ def test_findings_and_a_reset(branch, monkeypatch):
     part(host, 0, "3g.40gb", "1g.10gb")
     first.power, second.compute_mode = 300.0, "EXCLUSIVE_PROCESS"
     result = reset("0", "1")
-    assert (result["state"], result["reset"]) == ("converged", [first.uuid, second.uuid])
-    assert (host.machine.instances(0), first.power) == (["1g.10gb", "3g.40gb"], 300)
+    assert result["state"] == "converged"
+    assert result["reset"] == [first.uuid, second.uuid]
+    assert host.machine.instances(0) == ["1g.10gb", "3g.40gb"]
+    assert first.power == 300
     assert second.compute_mode == "EXCLUSIVE_PROCESS"
     assert [it["code"] for it in result["health"]["findings"] if it["verdict"] != "ignore"] == ["row-remap-failed"]
 

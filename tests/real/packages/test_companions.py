@@ -194,7 +194,8 @@ def test_apt_moves_a_sites_companions_with_the_driver_and_across_a_reboot(host, 
     assert [wait.reason for wait in promises.go(DRIVER, host, {"branch": "580"}).pending] == ["RebootRequired"]
     assert host.companions() == dict.fromkeys((f"{FABRIC}-580", f"{IMEX}-580"), f"{NEW}-{BUILD}")
     host.boot()
-    assert (host.running, {FABRIC, IMEX} <= host.active) == (f"{NEW} open", True)
+    assert host.running == f"{NEW} open"
+    assert {FABRIC, IMEX} <= host.active
     converge(host, {"branch": "580"})
 
 
@@ -212,7 +213,8 @@ def test_rpms_follow_the_driver_across_their_renames(host, manager):
     for version in (NEW, NEWER):
         assert promises.go(DRIVER, host, {"version": version}).state == "converged"
         assert host.companions() == {FABRIC: f"{version}-1", IMEX: f"{version}-1", "nvlsm": NVLSM[1]}
-        assert (host.running, {FABRIC, IMEX} <= host.active) == (f"{version} open", True)
+        assert host.running == f"{version} open"
+        assert {FABRIC, IMEX} <= host.active
         assert {FABRIC, IMEX} <= manager.locked()
     promises.second_pass_is_quiet(DRIVER, host, {"version": NEWER})
 
@@ -287,7 +289,8 @@ def test_the_source_for_nvlsm_does_not_replace_ubuntus_driver(host, manager, ven
     assert {version for name, version in manager.installed() if "-580" in name} == {f"{NEW}-{UPDATE}"}
 
     run(host, {"version": NEWER, "repository": "vendor"})  # only NVIDIA has it
-    assert (driver_versions(manager.installed()), host.companions()[FABRIC]) == ({NEWER}, f"{NEWER}-0ubuntu1")
+    assert driver_versions(manager.installed()) == {NEWER}
+    assert host.companions()[FABRIC] == f"{NEWER}-0ubuntu1"
     assert apt_files(host) == list(SHARED[:2])
 
 
@@ -375,7 +378,8 @@ def test_a_driver_change_leaves_the_toolkits_locks_alone(host, manager):
     show_toolkit(host, manager.installed())
     promises.go(TOOLKIT, host, {"cdi": False, "hold": True})  # this host has no ln for the unit's other work
     steps = promises.lines(promises.go(DRIVER, host, {"branch": "580"}))
-    assert (host.running, [step for step in steps if "container" in step]) == (f"{NEWER} open", [])
+    assert host.running == f"{NEWER} open"
+    assert [step for step in steps if "container" in step] == []
     assert set(TOOLKIT_NEEDS) <= manager.locked()
     promises.go(TOOLKIT, host, {"cdi": False, "hold": False})
     assert {"G06" in name for name in manager.locked()} == {True}, "only the driver's locks remain"

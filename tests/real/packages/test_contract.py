@@ -113,7 +113,8 @@ def subjects(*distributions):
 @subjects(*PACKAGES)
 def test_install_downgrade_lock_and_unlock(subject):
     package, dependency, tool = subject.package, subject.dependency, subject.tool
-    assert (subject.installed(), subject.offered("no-such-package")) == ({}, set())
+    assert subject.installed() == {}
+    assert subject.offered("no-such-package") == set()
     assert subject.ask(subject.install("580.1.1")).rc not in tool.installed_ok
     subject.check(subject.install(NEWER))
     subject.check(subject.install(NEW))
@@ -146,7 +147,8 @@ def test_stream_switch_needs_a_reset_and_flavour_change_needs_erasing(subject):
 
     subject.check(subject.tool.install((subject.at(KMODS["open"], NEW),), ()))
     switch = ("dnf", "-y", "module", "enable", "nvidia-driver:580-dkms")
-    assert (subject.ask(switch).rc, enabled()) == (1, ["580-open"])
+    assert subject.ask(switch).rc == 1
+    assert enabled() == ["580-open"]
     subject.check(("dnf", "-y", "module", "reset", "nvidia-driver"))
     subject.check(switch)
     assert enabled() == ["580-dkms"]

@@ -182,4 +182,5 @@ def test_kill_while_the_locks_are_lifted(host, manager):
     assert manager.locked() == set()
     host.programs[program] = real
     converge(host, {"version": NEWER})
-    assert (driver_versions(manager.installed()), manager.locked()) == ({NEWER}, locked)
+    assert driver_versions(manager.installed()) == {NEWER}
+    assert manager.locked() == locked

@@ -67,7 +67,8 @@ def test_apt_does_not_remove_fabric_manager_under_a_job(host, manager):
     host.serve("nvidia-fabricmanager").open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
     before = manager.installed(), manager.locked()
     [wait] = promises.go(DRIVER, host, {"version": NEW}).pending
-    assert (wait.reason, "process 4242" in wait.message) == ("Busy", True)
+    assert wait.reason == "Busy"
+    assert "process 4242" in wait.message
     assert (manager.installed(), manager.locked()) == before
     host.end(4242)
     promises.go(DRIVER, host, {"version": NEW})

@@ -94,7 +94,8 @@ def test_the_stand_ins_print_what_the_real_programs_do(host, distribution):
     )
     real = host.answer(tool.preview_query(tool.install((Wanted("tool", old),), ())))
     made = Answer(*stand_in(dict(host.real.installed()), dict.fromkeys(("below", "helper", "tool"), old), ()))
-    assert (made.rc, tool.parse_preview(made)) == (real.rc, tool.parse_preview(real))
+    assert made.rc == real.rc
+    assert tool.parse_preview(made) == tool.parse_preview(real)
 
 
 @on(matrix=["el10", "sles"])

@@ -85,7 +85,9 @@ def test_a_playbook_installs_the_driver_through_a_proxy(tmp_path, manager, route
 
     assert played.rc == 0, played.out[-3000:] + played.err
     wrong, first, second = [task["result"] for task in played.events()["tasks"]][-3:]
-    assert (wrong["reason"], wrong["changed"], wrong["steps"]) == ("Refused", False, [])
+    assert wrong["reason"] == "Refused"
+    assert wrong["changed"] is False
+    assert wrong["steps"] == []
     assert f"has the fingerprint {fingerprint('mirror')}, but {fingerprint('other')} is expected" in wrong["msg"]
     assert [(result["state"], result["changed"]) for result in (first, second)] == [
         ("converged", True),

@@ -57,7 +57,9 @@ def assert_example_converges(host, units, version):
     assert states(partitioned) == dict.fromkeys(units, "converged"), partitioned["msg"]
     calls = len(host.calls)
     again = go(host, units)
-    assert (again["changed"], states(again), host.calls[calls:]) == (False, states(partitioned), [])
+    assert again["changed"] is False
+    assert states(again) == states(partitioned)
+    assert host.calls[calls:] == []
     machine = host.machine
     assert (machine.loaded, machine.library, host.modules[host.kernels()[-1]][0]) == (version,) * 3
     assert [(card.power, card.persistence) for card in machine.cards] == [(500, True)] * 2
@@ -85,9 +87,11 @@ def assert_asks_for_the_option(host, settings, kernel):
 
 
 def assert_waits_for_reboot(host, outcome, kernel):
-    assert (outcome.failure, [wait.reason for wait in outcome.pending]) == (None, ["RebootRequired"])
+    assert outcome.failure is None
+    assert [wait.reason for wait in outcome.pending] == ["RebootRequired"]
     assert kernel in outcome.pending[0].message
-    assert (host.kernels()[-1], kernel in host.modules) == (kernel, True)
+    assert host.kernels()[-1] == kernel
+    assert kernel in host.modules
 
 
 @pytest.mark.parametrize(
@@ -116,7 +120,8 @@ def test_the_pin_of_gpu_server_admits_the_dkms_that_nvidias_driver_needs(stock):
 def test_the_example_on_debian_shows_the_kernel_that_its_headers_bring(stock):
     host, (old, new) = stock("debian"), DEBIAN_KERNELS
     result = assert_example_converges(host, example("debian"), LATE_595)
-    assert (host.release, host.kernels()) == (old, [old, new])
+    assert host.release == old
+    assert host.kernels() == [old, new]
     assert f"linux-image-{new}" in " ".join(note for unit in result["units"] for note in unit["notes"])
 
 
@@ -163,11 +168,13 @@ def test_a_signed_driver_stays_on_its_kernel_until_a_version_needs_the_next(stoc
     host, new = stock("ubuntu", secure_boot=True), max(UBUNTU_KERNELS)
     host.real.enable("previous")
     converge(host, {"branch": "580", "hold": True, **ALLOW})
-    assert (host.machine.loaded, host.kernels()) == (NEW, [host.release])
+    assert host.machine.loaded == NEW
+    assert host.kernels() == [host.release]
 
     before, update = host.packages, {"version": NEWER, **ALLOW}
     [wait] = promises.go(DRIVER, host, update, max_disruption="service").pending
-    assert (wait.reason, host.packages) == ("HeldBack", before)
+    assert wait.reason == "HeldBack"
+    assert host.packages == before
     assert_waits_for_reboot(host, promises.check_is_truthful(DRIVER, lambda: host, update), new)
     assert host.machine.loaded == NEW
     before = host.packages
@@ -182,7 +189,8 @@ def test_a_signed_driver_stays_on_its_kernel_until_a_version_needs_the_next(stoc
 
     before = host.packages
     assert "No signed module" in promises.go(DRIVER, host, {"version": NEW, **ALLOW}).failure.message
-    assert (host.packages, host.machine.loaded) == (before, NEWER)
+    assert host.packages == before
+    assert host.machine.loaded == NEWER
     require_source({"version": NEWER, "flavour": "open"}, host, StateFiles(host))
     with pytest.raises(StepFailed, match="could not roll back"):
         require_source({"version": NEW, "flavour": "open"}, host, StateFiles(host))
@@ -194,7 +202,8 @@ def test_a_signed_driver_is_not_replaced_by_one_that_the_kernel_would_reject(sto
     converge(host, {"branch": "580"})
     before = host.packages
     assert "would reject the one that DKMS" in promises.go(DRIVER, host, {"branch": "595", **VENDOR}).failure.message
-    assert (host.packages, host.machine.loaded) == (before, NEW)
+    assert host.packages == before
+    assert host.machine.loaded == NEW
     host.put("/etc/dkms/framework.conf", "mok_certificate=/root/mok.der\n")
     assert "Install" in " ".join(promises.lines(promises.go(DRIVER, host, {"branch": "595", **VENDOR}, check=True)))
 
@@ -237,7 +246,8 @@ def test_suse_takes_the_module_that_fits_the_running_kernel(stock):
     host = stock("suse")
     host.real.enable("previous")
     converge(host, {"branch": "580"})
-    assert (host.machine.loaded, host.kernels()) == (NEW, [host.release])
+    assert host.machine.loaded == NEW
+    assert host.kernels() == [host.release]
 
 
 @pytest.mark.matrix

@@ -208,7 +208,9 @@ def test_the_helper_exports_passes_but_not_check_mode(host, bcd):
     series = scrape(host)
     assert series['bcd_passes_total{result="converged",section="host"}'] == 1
     assert series['bcd_unit_state{state="converged",unit="sysctl"}'] == 1
-    assert (series["bcd_reboot_required"], series["bcd_holds"], series["bcd_gpus_seen"]) == (0, 0, 0)
+    assert series["bcd_reboot_required"] == 0
+    assert series["bcd_holds"] == 0
+    assert series["bcd_gpus_seen"] == 0
 
 
 def test_the_agent_and_the_command_export_their_passes(host, bcd):
@@ -227,7 +229,8 @@ def test_a_failed_rollout_shows_without_a_pass_and_through_the_helper(host, bcd)
     assert scrape(host)['bcd_rollout_phase{phase="failed"}'] == 1
     for command in ("status", "doctor"):
         done = host.run(f"runuser -u bcd -- bcd {command}", check=False)
-        assert (done.returncode, "Xid 79" in " ".join(done.stdout.split())) == (1, True)
+        assert done.returncode == 1
+        assert "Xid 79" in " ".join(done.stdout.split())
     record("absent")
     assert scrape(host)['bcd_rollout_phase{phase="failed"}'] == 0
 
@@ -249,7 +252,8 @@ def test_a_failure_to_write_is_a_warning_and_turning_metrics_off_removes_them(ho
     host.run(f"mv {DIRECTORY} {DIRECTORY}.away")
     variables = {"bcd_converge_units": {"sysctl": {KEY: 7}}}
     done = run_playbook("bettercompute.bcd.converge", host, user="bcd", variables=variables)
-    assert ("changed=0" in done.stdout, ": Metrics were not written" in done.stderr) == (True, True)
+    assert "changed=0" in done.stdout
+    assert ": Metrics were not written" in done.stderr
     host.run(f"mv {DIRECTORY}.away {DIRECTORY}")
     task = {"bettercompute.bcd.host_config": {"metrics_directory": ""}}
     assert Login(host).play([{"hosts": "all", "gather_facts": False, "tasks": [task, task]}]).changed == 1

@@ -94,8 +94,10 @@ def worker(request, tmp_path_factory):
 @pytest.mark.parametrize("route", ["cached", "module", "installed"])
 def test_a_route_converges_then_is_quiet_then_reports_damaged_state(worker, route):
     first, again, damaged = (worker.results[f"{route} {step}"] for step in ("converge", "again", "damaged"))
-    assert (first.get("msg"), first["changed"]) == (None, True)
-    assert (again.get("msg"), again["changed"]) == (None, False)
+    assert first.get("msg") is None
+    assert first["changed"] is True
+    assert again.get("msg") is None
+    assert again["changed"] is False
     assert [unit["state"] for unit in again["units"]] == ["converged"] * 3
     assert STATE_FILE in damaged["msg"]
     assert {(unit["reason"], unit["retryable"]) for unit in damaged["units"]} == {("StepFailed", False)}
@@ -109,12 +111,14 @@ def test_the_agent_repairs_drift_and_reads_the_node_over_tls(worker):
     worker.host.write("/proc/sys/vm/swappiness", "60\n")
     worker.cluster.requests.clear()
     agent = worker.host.run("/usr/local/sbin/bcd", "agent")
-    assert (agent.returncode, agent.stderr) == (0, "")
+    assert agent.returncode == 0
+    assert agent.stderr == ""
     assert worker.host.read("/proc/sys/vm/swappiness").strip() == "30"
     assert f"GET /api/v1/nodes/{HOST}" in worker.cluster.requests
 
 
 def test_every_file_of_the_program_imports_without_a_warning(worker):
     done = worker.host.run(worker.host.python, "-I", "-W", "error", "-c", IMPORT_EVERYTHING)
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0
+    assert done.stderr == ""
     assert "bcd.app.cli.main" in done.stdout.split()

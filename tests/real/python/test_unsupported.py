@@ -81,7 +81,8 @@ def test_an_installed_program_whose_python_was_downgraded(host, version):
     host.write(SCRIPT, render(host.python, "version", ""), 0o755)
     for subcommand in ("status", "agent", "helper"):
         done = host.run(SCRIPT, subcommand)
-        assert (done.returncode, done.stderr) == (1, message(version, "bcd_program_python") + "\n")
+        assert done.returncode == 1
+        assert done.stderr == message(version, "bcd_program_python") + "\n"
     # Status 69 makes the action plugin try the next route, which uses ansible_python_interpreter.
     assert host.run(SCRIPT, "request", stdin="{}").returncode == 69
 
@@ -93,5 +94,7 @@ def test_every_module_checks_the_version_first(host, version):
     for module in sorted(modules):
         dotted = f"ansible_collections.bettercompute.bcd.plugins.modules.{module}"
         done = host.run("/usr/bin/env", "PYTHONPATH=/opt", host.python, "-m", dotted)
-        assert (module, done.returncode, done.stderr) == (module, 1, "")
+        assert module == module
+        assert done.returncode == 1
+        assert done.stderr == ""
         assert json.loads(done.stdout)["msg"] == message(version)

@@ -159,34 +159,41 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         assert hold_host.reasons(hold_host.go(host, hold_host.assign("job", held))) == {}
 
         first = gres(host)
-        assert (first.failure, first.extra_results["gres"], node.reason()) == (
-            None,
-            "gpu:h100_80gb_hbm3:2",
-            "bcd: gres",
-        )
+        assert first.failure is None
+        assert first.extra_results["gres"] == "gpu:h100_80gb_hbm3:2"
+        assert node.reason() == "bcd: gres"
         configure(cluster, first.extra_results["gres"])
         done = gres(host)
-        assert (done.failure, done.pending, "DRAIN" in node.state()) == (None, (), False)
+        assert done.failure is None
+        assert done.pending == ()
+        assert "DRAIN" not in node.state()
         check_nested_jobs(node, ("gpu:1", second), ("gpu:1", third))
         assert visible(cluster, "gpu:2") == f"{second},{third}"
         assert not gres(host).changed
 
         job, before = node.submit("--gres=gpu:1"), node.read(CONF)
         node.write(PROLOG, "#!/bin/sh\n", 0o755)  # as after an upgrade
-        assert (gres(host).pending, third in node.read(PROLOG), "DRAIN" in node.state()) == ((), True, False)
+        assert gres(host).pending == ()
+        assert third in node.read(PROLOG)
+        assert "DRAIN" not in node.state()
         waiting = unit_pass(host, "mig-layout", LAYOUT)
-        assert (waiting.pending[0].reason, node.reason(), node.read(CONF)) == ("Busy", "bcd: layout", before)
+        assert waiting.pending[0].reason == "Busy"
+        assert node.reason() == "bcd: layout"
+        assert node.read(CONF) == before
         node.finish(job)
         assert cluster.job_state(job) == "COMPLETED"
         wait_until(lambda: node.state() == {"IDLE", "DRAIN"}, "the node to be idle")
         changed = unit_pass(host, "mig-layout", LAYOUT)
-        assert (changed.failure, node.reason()) == (None, "bcd: gres")
+        assert changed.failure is None
+        assert node.reason() == "bcd: gres"
         cluster.configuration = cluster.configuration.replace("task/none", "task/cgroup")
         node.run("echo ConstrainDevices=yes >>/etc/slurm/cgroup.conf")
         configure(cluster, re.search(r"Set Gres=(\S+)", changed.pending[0].message)[1])
         hold_host.generate(host)  # the site generates its CDI spec again
         done = unit_pass(host, "mig-layout", LAYOUT)
-        assert (done.failure, done.pending, "DRAIN" in node.state()) == (None, (), False)
+        assert done.failure is None
+        assert done.pending == ()
+        assert "DRAIN" not in node.state()
         listed = dict(re.findall(r"MIG (\S+) .*UUID: (MIG-[^)]+)", host.ask(("nvidia-smi", "-L")).out))
         check_nested_jobs(node, ("gpu:1g.10gb:1", listed["1g.10gb"]), ("gpu:3g.40gb:1", listed["3g.40gb"]))
 
@@ -194,7 +201,8 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         node.run(f"sed -i s/{listed['3g.40gb']}/MIG-0/ {host.which('nvidia-smi')}")
         assert f"no longer lists {listed['3g.40gb']}" in start_error(node)
         host.show_gpus()
-        assert (gres(host).failure, node.run("systemctl is-active slurmd").stdout) == (None, "active\n")
+        assert gres(host).failure is None
+        assert node.run("systemctl is-active slurmd").stdout == "active\n"
 
         # As after a boot that numbers the GPUs differently, so that the file names the held GPU.
         cards = host.machine.cards
@@ -202,20 +210,25 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         host.show_gpus()
         assert "is no longer /dev/nvidia2" in start_error(node)
         done = unit_pass(host, "mig-layout", LAYOUT)
-        assert (done.failure, done.pending) == (None, ())
+        assert done.failure is None
+        assert done.pending == ()
         assert visible(cluster, "gpu:h100_80gb_hbm3:1") == third
 
         cards[2].uuid = replacement = "GPU-99999999-0000-4000-8000-000000000009"
         host.show_gpus()
         assert f"is no longer {third}" in start_error(node)
         done = gres(host)
-        assert (done.failure, done.pending) == (None, ())
+        assert done.failure is None
+        assert done.pending == ()
         assert visible(cluster, "gpu:h100_80gb_hbm3:1") == replacement
 
         assert gres(host, state="absent").extra_results["gres"] == ""
         configure(cluster, "")
         done = gres(host, state="absent")
-        assert (done.failure, done.pending, "DRAIN" in node.state(), node.exists(CONF)) == (None, (), False, False)
+        assert done.failure is None
+        assert done.pending == ()
+        assert "DRAIN" not in node.state()
+        assert not node.exists(CONF)
 
         # A site's own names, in an order that is not alphabetical. Its slurm.conf and slurmctld stay as they are.
         assert unit_pass(host, "mig-layout", {"layout": "off"}).failure is None
@@ -225,11 +238,15 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         configure(cluster, "gpu:short:1,gpu:long:1")
         node.run("systemctl start slurmd")
         done = gres(host, take_over=True)
-        assert (done.failure, done.pending, done.extra_results["gres"]) == (None, (), "gpu:short:1,gpu:long:1")
-        assert (visible(cluster, "gpu:long:1"), visible(cluster, "gpu:short:1")) == (second, replacement)
+        assert done.failure is None
+        assert done.pending == ()
+        assert done.extra_results["gres"] == "gpu:short:1,gpu:long:1"
+        assert visible(cluster, "gpu:long:1") == second
+        assert visible(cluster, "gpu:short:1") == replacement
 
         configure(cluster, gres(host, types={"all": ""}).extra_results["gres"])
-        assert (gres(host).pending, visible(cluster, "gpu:2")) == ((), f"{replacement},{second}")
+        assert gres(host).pending == ()
+        assert visible(cluster, "gpu:2") == f"{replacement},{second}"
         gres(host, state="absent")
         configure(cluster, "")
         assert gres(host, state="absent").pending == ()
@@ -240,5 +257,6 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         node.run("sed -i 's/10.77.0.1)/10.77.0.99)/' /etc/slurm/slurm.conf")
         node.run("systemctl daemon-reload; systemctl reset-failed slurmd; systemctl restart slurmd")
         wait_until(lambda: node.exists("/run/slurm/conf/slurm.conf"), "slurmd to fetch its files")
-        assert ("is configless" in gres(host).failure.message, node.exists(CONF)) == (True, False)
+        assert "is configless" in gres(host).failure.message
+        assert not node.exists(CONF)
         assert slurm_facts(host)["name"] == "node1"

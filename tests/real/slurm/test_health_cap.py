@@ -44,4 +44,5 @@ def test_one_of_three_sick_nodes_is_drained():
         drained, waiting = (nodes[states.index(state)] for state in ("cordoned", "capped"))
         assert f"1 of 3 in Slurm partition main ({drained.name})" in play(waiting, CHECK)[0]["capped"]
         play(drained, CLEAR)
-        assert (play(waiting, CHECK)[0]["cordon_state"], waiting.reason()) == ("cordoned", "bcd: health (GpuUnhealthy)")
+        assert play(waiting, CHECK)[0]["cordon_state"] == "cordoned"
+        assert waiting.reason() == "bcd: health (GpuUnhealthy)"

@@ -65,12 +65,16 @@ def test_a_long_job_delays_no_other_node(cluster):
             wait_until(lambda: running.done() or is_back(), "the idle node to return with the new driver", 300)
             assert not running.done(), running.result()
             idle.finish(idle.submit("--gres=gpu:1"))
-            assert (cluster.job_state(job), host.driver(busy), "DRAIN" in busy.state()) == ("RUNNING", OLD, True)
+            assert cluster.job_state(job) == "RUNNING"
+            assert host.driver(busy) == OLD
+            assert "DRAIN" in busy.state()
         finally:
             busy.finish(job)
         end = running.result()
-        assert (sorted(end.get("changed", ())), cluster.job_state(job)) == (["node1", "node2"], "COMPLETED"), end
-        assert (host.driver(busy), [node.read(CONF) for node in cluster.nodes]) == (NEW, confs)
+        assert sorted(end.get("changed", ())) == ["node1", "node2"], end
+        assert cluster.job_state(job) == "COMPLETED", end
+        assert host.driver(busy) == NEW
+        assert [node.read(CONF) for node in cluster.nodes] == confs
         busy.finish(busy.submit("--gres=gpu:1"))
 
 

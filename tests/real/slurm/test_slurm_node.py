@@ -75,11 +75,18 @@ def test_a_drain_leaves_a_job_running(cluster):
     checked, before, timed_out = play(
         node, {**task("drained"), "check_mode": True}, FACTS, task("drained", timeout=1, comment=comment)
     )
-    assert (checked["changed"], checked["pending"]) == (True, [])
+    assert checked["changed"] is True
+    assert checked["pending"] == []
     facts = before["ansible_facts"]["bcd"]["slurm_node"]
-    assert (facts["name"], facts["ready"], facts["drained_by"], facts["jobs"]) == ("node1", True, None, [job])
-    assert (timed_out["changed"], timed_out["jobs"], timed_out["pending"][0]["reason"]) == (True, [job], "Busy")
-    assert (node.reason(), cluster.job_state(job)) == ('bcd: maintenance (driver "580" [é])', "RUNNING")
+    assert facts["name"] == "node1"
+    assert facts["ready"] is True
+    assert facts["drained_by"] is None
+    assert facts["jobs"] == [job]
+    assert timed_out["changed"] is True
+    assert timed_out["jobs"] == [job]
+    assert timed_out["pending"][0]["reason"] == "Busy"
+    assert node.reason() == 'bcd: maintenance (driver "580" [é])'
+    assert cluster.job_state(job) == "RUNNING"
 
     node.finish(job)
     assert cluster.job_state(job) == "COMPLETED"
@@ -108,12 +115,15 @@ def test_a_node_is_resumed_only_once_slurmd_has_registered_in_this_boot(cluster)
     time.sleep(2)  # the boot time is rounded down twice, and a container boots within a second
     node.reboot()
     (early,) = play(node, task("resumed"))
-    assert (early["changed"], early["pending"][0]["reason"], "DRAIN" in node.state()) == (False, "NotReady", True)
+    assert early["changed"] is False
+    assert early["pending"][0]["reason"] == "NotReady"
+    assert "DRAIN" in node.state()
     node.run("systemctl unmask slurmd; systemctl start slurmd")
     if cluster.version == "22.05":
         wait_until(lambda: "DOWN" in node.state(), "slurmctld to notice the reboot")
     play(node, RESUME)
-    assert (node.state(), node.reason()) == ({"IDLE"}, {"22.05": "none", "24.11": "resumed by bcd"}[cluster.version])
+    assert node.state() == {"IDLE"}
+    assert node.reason() == {"22.05": "none", "24.11": "resumed by bcd"}[cluster.version]
 
 
 @pytest.mark.matrix
@@ -121,8 +131,11 @@ def test_an_administrators_drain_stays_and_a_stopped_controller_is_an_error(clus
     node = cluster.nodes[0]
     node.update("state=drain", "reason=bad fan")
     drained, resumed = play(node, task("drained"), task("resumed"))
-    assert (drained["drained_by"], drained["pending"][0]["reason"], resumed["changed"]) == ("others", "Busy", False)
-    assert (node.state(), node.reason()) == ({"IDLE", "DRAIN"}, "bad fan")
+    assert drained["drained_by"] == "others"
+    assert drained["pending"][0]["reason"] == "Busy"
+    assert resumed["changed"] is False
+    assert node.state() == {"IDLE", "DRAIN"}
+    assert node.reason() == "bad fan"
     node.update("state=resume")
     wait_until(lambda: node.state() == {"IDLE"}, "the node to respond")
 
@@ -193,14 +206,16 @@ def test_a_sick_host_lifts_only_its_own_drain(cluster):
     job = node.submit()
     node.write("/etc/bcd/config.toml", "[health]\ncordon = true\n")
     check_sick()
-    assert (node.reason(), cluster.job_state(job)) == ("bcd: health (GpuUnhealthy)", "RUNNING")
+    assert node.reason() == "bcd: health (GpuUnhealthy)"
+    assert cluster.job_state(job) == "RUNNING"
 
     play(node, task("draining"), CLEAR)
     assert node.reason() == "bcd: maintenance"
     check_sick(task("resumed"))
     assert node.reason() == "bcd: health (GpuUnhealthy)"
     play(node, CLEAR)
-    assert ("DRAIN" in node.state(), cluster.job_state(job)) == (False, "RUNNING")
+    assert "DRAIN" not in node.state()
+    assert cluster.job_state(job) == "RUNNING"
 
     node.update("state=drain", "reason=bad fan")
     check_sick(CLEAR)
@@ -219,7 +234,8 @@ def beside_a_job(node, function, is_untouched):
         untouched = is_untouched()
         node.finish(job)
         result = running.result()
-    assert (untouched, node.cluster.job_state(job)) == (True, "COMPLETED"), result
+    assert untouched is True, result
+    assert node.cluster.job_state(job) == "COMPLETED", result
     return result
 
 
@@ -237,4 +253,5 @@ def test_the_reboot_playbook_waits_for_a_job(cluster):
     record = {"version": 1, "boot_id": before, "units": {"cpu": "cpu: reboot the node"}}
     node.write(f"{STATE}/reboot.json", json.dumps(record), 0o600)
     cluster.run_with_reboots(lambda: beside_a_job(node, reboot, lambda: boot_id() == before))
-    assert (boot_id() != before, node.state()) == (True, {"IDLE"})
+    assert boot_id() != before
+    assert node.state() == {"IDLE"}

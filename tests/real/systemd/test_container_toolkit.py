@@ -91,7 +91,8 @@ def test_containerd_restarts_once_despite_a_kill_and_keeps_every_setting(host, r
     assert interrupts.remaining(host) == [], killed.messages
     assert starts(host) == started
     run = root.converge(SECTION)
-    assert (run.rc, run.state) == (0, "CONVERGED"), run.messages
+    assert run.rc == 0, run.messages
+    assert run.state == "CONVERGED", run.messages
     assert starts(host) == started + 1
     assert host.run("ctr plugins list id==cri").stdout.split()[-1] == "ok"
     after = settings(host, "containerd config dump")
@@ -118,14 +119,16 @@ def test_only_cdi_hands_out_gpus_and_the_rest_of_the_packaged_file_stays(host):
 def test_a_second_pass_changes_and_restarts_nothing(host, root):
     before = invocation(host)
     run = root.converge(SECTION)
-    assert (run.rc, run.changed) == (0, 0), run.messages
+    assert run.rc == 0, run.messages
+    assert run.changed == 0, run.messages
     assert invocation(host) == before
 
 
 def test_podman_gets_the_gpu_and_the_library_of_a_driver_that_just_changed(host, root):
     before = invocation(host)
     run = root.converge({**SECTION, "nvidia-driver": {"branch": "590"}})
-    assert (run.rc, run.state) == (0, "CONVERGED"), run.messages
+    assert run.rc == 0, run.messages
+    assert run.state == "CONVERGED", run.messages
     assert invocation(host) == before
     seen = podman.inspect(host, f"nvidia.com/gpu={UUID}")
     assert seen.nodes["/dev/nvidia0"] == (195, 0)

@@ -98,7 +98,8 @@ def test_exactly_the_containers_that_were_given_a_gpu_are_tenants(host, scopes):
 def test_the_device_plugin_is_installed_but_not_changed(host, root, scopes):
     run = install_plugin(root, "bcd.dev/gpu", "bcd.dev/gpu", "example.com/new")
     checks = [task["status"] for task in run.tasks if "can take effect" in task["task"]]
-    assert (checks, HOOK in run.messages) == (["ok", "ok", "failed"], True), run.messages
+    assert checks == ["ok", "ok", "failed"], run.messages
+    assert HOOK in run.messages, run.messages
     assert "example.com/new" not in host.read("/etc/systemd/system/bcd-device-plugin.service")
     assert has_gpu(host, "hook")
 
@@ -107,13 +108,16 @@ def test_the_device_plugin_is_installed_but_not_changed(host, root, scopes):
 def test_settings_that_an_interrupted_run_wrote_fail_until_they_can_take_effect(host, root, scopes):
     host.run(f"sed -i 's|=bcd.dev/gpu |=example.com/new |' /etc/systemd/system/{PLUGIN}")
     run = install_plugin(root, "example.com/new")
-    assert (run.rc != 0, HOOK in run.messages, has_gpu(host, "hook")) == (True, True, True), run.messages
+    assert run.rc != 0, run.messages
+    assert HOOK in run.messages, run.messages
+    assert has_gpu(host, "hook") is True, run.messages
 
 
 def test_exactly_the_containers_that_a_reload_cuts_off_are_found(host, scopes):
     assert host.run("python3", "-c", FIND).stdout.split() == [scopes["hook"]]
     host.run("systemctl daemon-reload")
-    assert (has_gpu(host, "cdi"), has_gpu(host, "hook")) == (True, False)
+    assert has_gpu(host, "cdi") is True
+    assert has_gpu(host, "hook") is False
 
 
 @pytest.mark.matrix

@@ -28,7 +28,8 @@ def host():
 
 def converge(root, driver, **settings):
     run = root.converge({"nvidia-driver": settings})
-    assert (run.rc, run.state) == (0, "CONVERGED"), run.messages
+    assert run.rc == 0, run.messages
+    assert run.state == "CONVERGED", run.messages
     assert_installed(root.host, driver)
     assert loaded_driver(root.host) == driver
     assert unit_property(root.host, "nvidia-persistenced", "ActiveState") == "active"
@@ -41,7 +42,8 @@ def held(host):
 def test_check_mode_does_not_even_refresh_the_index(host, root):
     before = file_listing(host, "/etc", "/var/lib")
     run = root.converge({"nvidia-driver": {"branch": "580"}}, "--check")
-    assert (run.rc, run.changed) == (0, 1), run.messages
+    assert run.rc == 0, run.messages
+    assert run.changed == 1, run.messages
     assert file_listing(host, "/etc", "/var/lib") == before
 
 
@@ -75,6 +77,7 @@ def test_an_older_version_of_the_other_flavour_is_installed_and_held(host, root)
 def test_debians_own_packages_are_installed():
     with gpu_container("debian") as host:
         run = Login(host).converge({"nvidia-driver": {"branch": "550", "open": False}})
-        assert (run.rc, run.state) == (0, "CONVERGED"), run.messages
+        assert run.rc == 0, run.messages
+        assert run.state == "CONVERGED", run.messages
         assert loaded_driver(host) == DEBIAN_DRIVER
         assert installed_packages(host).keys() >= {"nvidia-smi", "nvidia-kernel-dkms", "libnvidia-ml1"}

@@ -84,7 +84,9 @@ def test_an_unsigned_or_altered_spec_changes_nothing(host, bcd, plane):
 
 def test_a_signed_spec_is_applied_by_the_helper(host, bcd, plane):
     run = apply(bcd, signed(plane, SECTION))
-    assert (run.rc, run.state, run.changed) == (0, "CONVERGED", 1), run.messages
+    assert run.rc == 0, run.messages
+    assert run.state == "CONVERGED", run.messages
+    assert run.changed == 1, run.messages
     assert host.read(PATH) == "7\n"
     assert managed_lines(host, DROP_IN) == [f"{KEY} = 7"]
     assert "host.section for uid" in host.run("journalctl --sync; journalctl --unit=bcd-helper").stdout
@@ -118,7 +120,9 @@ def test_the_agent_repairs_drift_after_a_reboot(host, bcd):
 
 def test_the_next_run_reports_the_repairs_and_changes_nothing(bcd, plane):
     run = apply(bcd, signed(plane, SECTION))
-    assert (run.rc, run.state, run.changed) == (0, "CONVERGED", 0), run.messages
+    assert run.rc == 0, run.messages
+    assert run.state == "CONVERGED", run.messages
+    assert run.changed == 0, run.messages
     repairs = " ".join(repair["action"] for repair in run.result["agent"]["repairs"])
     assert KEY in repairs
     assert DROP_IN in repairs
@@ -144,7 +148,8 @@ def test_the_memlock_warning_follows_the_running_containerd(host, bcd):
         "systemctl restart containerd; systemctl stop bcd-agent.timer bcd-helper.service"
     )
     level, advice = memlock()
-    assert (level, "containerd may lock only 64 KiB" in advice) == ("warning", True)
+    assert level == "warning"
+    assert "containerd may lock only 64 KiB" in advice
     line, section, path = re.search(r"Put (.+) under (.+) in (/\S+conf)", advice).groups()
     reload, restart = re.search(r"run (systemctl .+) and (systemctl .+service)", advice).groups()
     host.write(path, f"{section}\n{line}\n")

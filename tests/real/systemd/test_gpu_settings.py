@@ -65,17 +65,20 @@ def host():
 
 def converge(root):
     run = root.converge(UNITS, "-e", "bcd_converge_max_disruption=none")
-    assert (run.rc, run.state) == (0, "CONVERGED"), run.messages
+    assert run.rc == 0, run.messages
+    assert run.state == "CONVERGED", run.messages
     return run
 
 
 def test_a_job_is_not_disturbed(host, root):
     before = unit_property(host, DAEMON, "InvocationID")
-    assert (unit_property(host, DAEMON, "ActiveState"), host.exists("/run/gpu/persistent")) == ("active", False)
+    assert unit_property(host, DAEMON, "ActiveState") == "active"
+    assert not host.exists("/run/gpu/persistent")
     host.run("systemd-run --scope --unit=docker-job sleep infinity >/dev/null 2>&1 </dev/null &")
     wait_until(lambda: unit_property(host, "docker-job.scope", "ActiveState") == "active", "the job")
     converge(root)
-    assert (host.exists("/run/gpu/persistent"), host.read("/run/gpu/watts")) == (True, "500\n")
+    assert host.exists("/run/gpu/persistent")
+    assert host.read("/run/gpu/watts") == "500\n"
     assert unit_property(host, DAEMON, "InvocationID") == before
     # Other units would answer a needed reload with a restart.
     assert [unit_property(host, name, "NeedDaemonReload") for name in (DAEMON, "containerd")] == ["yes", "no"]
@@ -85,7 +88,8 @@ def test_an_idle_host_loads_the_drop_in(host, root):
     host.run("systemctl stop docker-job.scope")
     assert converge(root).steps == {"nvidia-driver": ["Reload systemd's unit files (daemon-reload)"]}
     host.run(f"systemctl stop udev-rule; rm /run/gpu/persistent; systemctl restart {DAEMON}")
-    assert (unit_property(host, DAEMON, "StopWhenUnneeded"), host.exists("/run/gpu/persistent")) == ("no", True)
+    assert unit_property(host, DAEMON, "StopWhenUnneeded") == "no"
+    assert host.exists("/run/gpu/persistent")
 
 
 def test_the_limit_is_back_before_the_schedulers_start(host):

@@ -50,7 +50,8 @@ def run_on(host, device):
 
 def test_each_container_gets_the_device_of_its_hold(host, root):
     result = root.hold(FIRST, 42)
-    assert (sorted(result["bound"]), result["section"]["state"]) == (["notebook", "trainer", "worker"], "CONVERGED")
+    assert sorted(result["bound"]) == ["notebook", "trainer", "worker"]
+    assert result["section"]["state"] == "CONVERGED"
     for device, name in ((WHOLE, "trainer"), (MIG, "notebook"), (SLOT, "worker")):
         seen = run_on(host, device)
         assert seen.environment["BCD_ALLOCATION_ID"] == name
@@ -60,7 +61,8 @@ def test_each_container_gets_the_device_of_its_hold(host, root):
 
 def test_a_gpu_moves_to_another_hold_in_one_pass(host, root):
     result = root.hold(SECOND, 43)
-    assert (result["released"], result["bound"]) == (["trainer"], ["next"])
+    assert result["released"] == ["trainer"]
+    assert result["bound"] == ["next"]
     assert run_on(host, WHOLE).environment["BCD_ALLOCATION_ID"] == "next"
 
 
@@ -70,7 +72,8 @@ def test_holds_survive_a_reboot_that_destroys_the_mig_devices(host, root):
     host.reboot()
     run_on(host, WHOLE)  # before any pass
     result = root.hold(SECOND, 43)
-    assert (sorted(result["kept"]), result["released"]) == (["next", "notebook", "worker"], [])
+    assert sorted(result["kept"]) == ["next", "notebook", "worker"]
+    assert result["released"] == []
     assert result["section"]["state"] == "PROGRESSING"
     assert "notebook" in result["section"]["message"]
     assert host.read("/run/bcd/allocations/next.env") == before

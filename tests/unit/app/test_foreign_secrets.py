@@ -84,7 +84,8 @@ def check_queries(host, units):
         adopt=gather_section(host),
     )
     results, recorded, missing = replay(text)
-    assert (warnings, missing) == ([], [])
+    assert warnings == []
+    assert missing == []
     assert results == recorded
 
 

@@ -140,7 +140,8 @@ class TestWhatIsSent:
         awx.failing = "/survey_spec/"
         with pytest.raises(AssertionError):
             declare(awx, LEVELS)
-        assert (awx.failing, awx.one("job_templates")["survey"]) == ("", {})
+        assert awx.failing == ""
+        assert awx.one("job_templates")["survey"] == {}
         assert declare(awx, LEVELS, check=True) == declare(awx, LEVELS)
         assert awx.one("job_templates")["survey"]["spec"] == [QUESTION]
         assert declare(awx, LEVELS) == []
@@ -159,7 +160,8 @@ class TestWhatIsSent:
         first["success_nodes"], first["always_nodes"] = [last["id"]], []
         last["unified_job_template"] = first["unified_job_template"]
         declare(awx, LEVELS)
-        assert (first["success_nodes"], first["always_nodes"]) == ([], [last["id"]])
+        assert first["success_nodes"] == []
+        assert first["always_nodes"] == [last["id"]]
         assert last["unified_job_template"] in awx.store.rows["workflow_approval_templates"]
 
     def test_an_object_is_found_on_any_page(self, awx: Awx) -> None:
@@ -366,7 +368,9 @@ class TestTheStandIn:
         for number in range(210):
             awx.store.add("organizations", name=f"o{number}")
         _status, page = awx.answer(Call("GET", "/api/v2/organizations/?page_size=500", None))
-        assert (page["count"], len(page["results"]), bool(page["next"])) == (211, 200, True)
+        assert page["count"] == 211
+        assert len(page["results"]) == 200
+        assert page["next"]
 
     def test_invalid_fields_duplicate_names_and_cycles_are_refused(self, awx: Awx) -> None:
         declare(awx, LEVELS)

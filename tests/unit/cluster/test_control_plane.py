@@ -45,9 +45,12 @@ def patch(cluster: Cluster, body: dict[str, Any], name: str = "gpu-01") -> Reply
 
 def test_a_kubelet_reads_its_own_node_and_no_other(cluster: Cluster) -> None:
     own = kubelet(cluster).call("GET", "/api/v1/nodes/gpu-01")
-    assert (own.code, own.body["kind"], own.body["metadata"]["labels"]["team"]) == (200, "Node", "ml")
+    assert own.code == 200
+    assert own.body["kind"] == "Node"
+    assert own.body["metadata"]["labels"]["team"] == "ml"
     other = kubelet(cluster).call("GET", "/api/v1/nodes/other-01")
-    assert (other.code, other.reason) == (403, "Forbidden")
+    assert other.code == 403
+    assert other.reason == "Forbidden"
     assert "node 'gpu-01' cannot read 'other-01', only its own Node object" in other.message
     assert kubelet(cluster).call("GET", "/api/v1/nodes").code == 403
     assert kubelet(cluster, "gone-01").call("GET", "/api/v1/nodes/gone-01").code == 404
@@ -55,7 +58,8 @@ def test_a_kubelet_reads_its_own_node_and_no_other(cluster: Cluster) -> None:
 
 def test_a_kubelet_cannot_delete_a_node(cluster: Cluster) -> None:
     said = kubelet(cluster).call("DELETE", "/api/v1/nodes/gpu-01")
-    assert (said.code, "gpu-01" in cluster.nodes) == (403, True)
+    assert said.code == 403
+    assert "gpu-01" in cluster.nodes
 
 
 @pytest.mark.parametrize(
@@ -83,7 +87,8 @@ def test_a_kubelet_cannot_delete_a_node(cluster: Cluster) -> None:
 )
 def test_a_kubelet_may_set_unrestricted_labels(cluster: Cluster, key: str) -> None:
     said = patch(cluster, {"metadata": {"labels": {key: "v"}}})
-    assert (said.code, cluster.nodes["gpu-01"]["metadata"]["labels"][key]) == (200, "v")
+    assert said.code == 200
+    assert cluster.nodes["gpu-01"]["metadata"]["labels"][key] == "v"
 
 
 @pytest.mark.parametrize(
@@ -114,18 +119,19 @@ def test_labels_can_be_added_and_removed(cluster: Cluster) -> None:
 @pytest.mark.parametrize("value", ["NVIDIA H100 80GB", "x" * 64, "-x", "x-", "a,b", "a=b"])
 def test_invalid_label_values_are_rejected(cluster: Cluster, value: str) -> None:
     said = label(cluster, product=value)
-    assert (said.code, said.reason, "product" in cluster.labels("gpu-01")) == (422, "Invalid", False)
+    assert said.code == 422
+    assert said.reason == "Invalid"
+    assert "product" not in cluster.labels("gpu-01")
 
 
 def test_a_kubelet_cannot_change_taints(cluster: Cluster) -> None:
     cluster.admin("kubectl taint node gpu-01 a=b:NoSchedule")
     for taints in ([], [{"key": "a", "value": "c", "effect": "NoSchedule"}]):
         said = patch(cluster, {"spec": {"taints": taints}, "metadata": {"labels": {"good": "v"}}})
-        assert (said.code, said.message) == (
-            403,
-            'nodes "gpu-01" is forbidden: node "gpu-01" is not allowed to modify taints',
-        )
-    assert (cluster.taints("gpu-01"), cluster.labels("gpu-01")) == (["a=b:NoSchedule"], {"team": "ml"})
+        assert said.code == 403
+        assert said.message == 'nodes "gpu-01" is forbidden: node "gpu-01" is not allowed to modify taints'
+    assert cluster.taints("gpu-01") == ["a=b:NoSchedule"]
+    assert cluster.labels("gpu-01") == {"team": "ml"}
 
 
 def test_a_kubelet_may_cordon_its_node_and_the_controller_adds_the_taint(cluster: Cluster) -> None:
@@ -139,7 +145,8 @@ def test_a_kubelet_may_cordon_its_node_and_the_controller_adds_the_taint(cluster
 
 def test_a_kubelet_cannot_change_another_node(cluster: Cluster) -> None:
     said = patch(cluster, {"metadata": {"labels": {"a": "b"}}}, "other-01")
-    assert (said.code, cluster.labels("other-01")) == (403, {})
+    assert said.code == 403
+    assert cluster.labels("other-01") == {}
 
 
 def test_pods_are_listed_only_with_the_field_selector(cluster: Cluster) -> None:
@@ -159,7 +166,8 @@ def test_pods_are_listed_only_with_the_field_selector(cluster: Cluster) -> None:
 
 def test_an_expired_certificate_does_not_authenticate(cluster: Cluster) -> None:
     said = kubelet(cluster, not_after=int(time.time()) - 60).call("GET", "/api/v1/nodes/gpu-01")
-    assert (said.code, said.message) == (401, "Unauthorized")
+    assert said.code == 401
+    assert said.message == "Unauthorized"
 
 
 def test_without_a_certificate_only_cluster_info_is_shown(cluster: Cluster) -> None:
@@ -187,7 +195,9 @@ def test_cluster_info_is_signed_with_each_token(cluster: Cluster) -> None:
 def test_a_signature_is_a_detached_hs256() -> None:
     """The value is that of `printf %s HEADER.PAYLOAD | openssl dgst -sha256 -mac hmac -macopt key:SECRET`."""
     head, empty, tail = signature("text", "abcdef", "0123456789abcdef").split(".")
-    assert (head, empty, len(tail)) == ("eyJhbGciOiAiSFMyNTYiLCAia2lkIjogImFiY2RlZiJ9", "", 43)
+    assert head == "eyJhbGciOiAiSFMyNTYiLCAia2lkIjogImFiY2RlZiJ9"
+    assert empty == ""
+    assert len(tail) == 43
     assert tail == EXPECTED_TAIL
 
 
@@ -206,7 +216,8 @@ def test_the_pin_is_the_digest_of_the_public_key(cluster: Cluster) -> None:
     assert cluster.pin == digest.finalize().hex()
     mine = x509.load_pem_x509_certificate(cluster.issue("gpu-01", 1_900_000_000).encode())
     raw = mine.public_bytes(serialization.Encoding.DER)
-    assert (der.common_name(raw), der.not_after(raw)) == ("system:node:gpu-01", 1_900_000_000)
+    assert der.common_name(raw) == "system:node:gpu-01"
+    assert der.not_after(raw) == 1_900_000_000
 
 
 # -- what goes wrong

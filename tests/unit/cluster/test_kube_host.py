@@ -46,14 +46,17 @@ def run(host: KubeHost, program: tuple[str, ...] = PROGRAM) -> Answer:
 
 def test_a_real_shell_runs_the_join_script(host: KubeHost) -> None:
     said = run(host)
-    assert (said.rc, "This node has joined the cluster" in said.out, {*host.cluster.nodes}) == (0, True, {"gpu-01"})
+    assert said.rc == 0
+    assert "This node has joined the cluster" in said.out
+    assert {*host.cluster.nodes} == {"gpu-01"}
     assert host.holds(TOKEN) == []
 
 
 def test_the_script_returns_the_exit_status_of_kubeadm(host: KubeHost) -> None:
     host.cluster.expire()
     said = run(host)
-    assert (said.rc, "could not find a JWS signature" in said.err) == (1, True)
+    assert said.rc == 1
+    assert "could not find a JWS signature" in said.err
 
 
 @pytest.mark.parametrize(
@@ -74,14 +77,16 @@ def test_a_power_loss_leaves_the_token_in_both_files(host: KubeHost) -> None:
     with pytest.raises(Killed):
         run(host)
     assert host.holds(TOKEN) == [at.BOOTSTRAP_CONF, PATH]
-    assert (host.files[PATH].mode, host.kubelet) == (0o600, "inactive")
+    assert host.files[PATH].mode == 0o600
+    assert host.kubelet == "inactive"
 
 
 def test_requests_to_the_cluster_use_the_kubelet_certificate(host: KubeHost) -> None:
     run(host)
     url = f"{host.cluster.url}/api/v1/nodes/gpu-01"
     answer = host.get(url, ca=host.cluster.ca, certificate=at.CERTIFICATE)
-    assert (answer.rc, json.loads(answer.out)["metadata"]["name"]) == (200, "gpu-01")
+    assert answer.rc == 200
+    assert json.loads(answer.out)["metadata"]["name"] == "gpu-01"
     assert host.get(url, ca=host.cluster.ca).rc == 403
     with Cluster() as other, pytest.raises(StepFailed, match="certificate"):
         host.get(url, ca=other.ca, certificate=at.CERTIFICATE)

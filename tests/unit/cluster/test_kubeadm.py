@@ -95,7 +95,8 @@ def test_a_valid_configuration_joins(cluster: Cluster, version: str) -> None:
     taints = [{"key": "dedicated", "value": "ml", "effect": "NoSchedule"}]
     wanted = register(host, version, taints=taints, kubeletExtraArgs=labelled(version, "team=ml,bcd.dev/site=x"))
     said = join(host, change=wanted)
-    assert (said.rc, "This node has joined the cluster:" in said.out) == (0, True)
+    assert said.rc == 0
+    assert "This node has joined the cluster:" in said.out
     assert cluster.labels("gpu-01") == {"bcd.dev/site": "x", "team": "ml"}
     assert cluster.taints("gpu-01") == ["dedicated=ml:NoSchedule"]
     instance = [at.INSTANCE_CONFIG] if version == "1.36.2" else []
@@ -144,7 +145,8 @@ def test_the_pin_may_be_uppercase(cluster: Cluster) -> None:
 @pytest.mark.parametrize("version", ALL)
 def test_kubeadm_reports_its_version(cluster: Cluster, version: str) -> None:
     said = kubeadm(machine(cluster, version).worker, ("kubeadm", "version", "-o", "short"))
-    assert (said.rc, said.out) == (0, f"v{version}\n")
+    assert said.rc == 0
+    assert said.out == f"v{version}\n"
 
 
 @pytest.mark.parametrize(
@@ -192,7 +194,8 @@ def test_a_field_of_the_wrong_type_is_rejected(cluster: Cluster, api: str, argum
     wanted["apiVersion"] = f"kubeadm.k8s.io/{api}"
     del wanted["timeouts"]
     said = join(host, change=wanted)
-    assert (said.rc, left(host)) == (1, [])
+    assert said.rc == 1
+    assert left(host) == []
     for word in words.split("|"):
         assert word in said.err
 
@@ -201,9 +204,12 @@ def test_an_unknown_field_is_only_a_warning_of_join_and_an_error_of_validate(clu
     host = machine(cluster)
     host.put(CONFIG, json.dumps(register(host, taint=[{"key": "a", "effect": "NoSchedule"}])))
     judged = kubeadm(host.worker, ("kubeadm", "config", "validate", "--config", CONFIG))
-    assert (judged.rc, 'unknown field "nodeRegistration.taint"' in judged.err) == (1, True)
+    assert judged.rc == 1
+    assert 'unknown field "nodeRegistration.taint"' in judged.err
     said = join(host)
-    assert (said.rc, 'unknown field "nodeRegistration.taint"' in said.err, cluster.taints("gpu-01")) == (0, True, [])
+    assert said.rc == 0
+    assert 'unknown field "nodeRegistration.taint"' in said.err
+    assert cluster.taints("gpu-01") == []
 
 
 def test_config_validate_checks_a_configuration(cluster: Cluster) -> None:
@@ -226,7 +232,9 @@ def test_config_validate_checks_a_configuration(cluster: Cluster) -> None:
 def test_invalid_values_are_rejected(cluster: Cluster, bootstrap: dict[str, Any], words: str) -> None:
     host = machine(cluster)
     said = join(host, change=config(cluster, **bootstrap))
-    assert (said.rc, left(host), cluster.requests) == (3, [], [])
+    assert said.rc == 3
+    assert left(host) == []
+    assert cluster.requests == []
     assert words in said.err
 
 
@@ -241,7 +249,8 @@ def test_a_malformed_token_is_echoed_in_the_error(cluster: Cluster, version: str
 def test_a_name_has_to_be_a_subdomain(cluster: Cluster) -> None:
     host = machine(cluster)
     said = join(host, change=register(host, name="GPU_01"))
-    assert (said.rc, "a lowercase RFC 1123 subdomain must consist of" in said.err) == (3, True)
+    assert said.rc == 3
+    assert "a lowercase RFC 1123 subdomain must consist of" in said.err
 
 
 # -- preflight
@@ -251,7 +260,9 @@ def refused(host: KubeHost) -> set[str]:
     """The names of the checks that failed, in a join that asked nobody and wrote nothing."""
     before, asked = dict(host.files), len(host.cluster.requests)
     said = join(host)
-    assert (said.rc, host.files, len(host.cluster.requests)) == (1, before, asked)
+    assert said.rc == 1
+    assert host.files == before
+    assert len(host.cluster.requests) == asked
     return {line.partition("[ERROR ")[2].partition("]")[0] for line in said.err.splitlines() if "[ERROR " in line}
 
 
@@ -324,7 +335,8 @@ def test_swap_fails_preflight_in_old_versions_and_the_kubelet_in_new_ones(cluste
     host = machine(cluster)
     host.swap_on()
     said = join(host)
-    assert (said.rc, "[WARNING Swap]" in said.err) == (1, True)
+    assert said.rc == 1
+    assert "[WARNING Swap]" in said.err
     assert "running with swap on is not supported" in host.journal[-1]
     cluster.kubelet_config["failSwapOn"] = False
     lenient = machine(cluster)
@@ -338,7 +350,8 @@ def test_the_newest_kubeadm_warns_about_an_old_containerd(
     cluster: Cluster, version: str, containerd: str, warns: bool
 ) -> None:
     said = join(machine(cluster, version, containerd=containerd))
-    assert (said.rc, "[WARNING ContainerRuntimeVersion]" in said.err) == (0, warns)
+    assert said.rc == 0
+    assert ("[WARNING ContainerRuntimeVersion]" in said.err) == warns
 
 
 # -- discovery
@@ -355,7 +368,9 @@ def test_an_expired_token_waits_for_the_whole_discovery_timeout(cluster: Cluster
     cluster.expire()
     host = machine(cluster, version)
     said, seconds = took(host)
-    assert (said.rc, seconds, left(host)) == (1, 30.0, [])
+    assert said.rc == 1
+    assert seconds == 30.0
+    assert left(host) == []
     assert 'could not find a JWS signature in the cluster-info ConfigMap for token ID "abcdef"' in said.err
     cluster.token()
     assert join(host).rc == 0
@@ -372,14 +387,18 @@ def test_the_discovery_timeout_defaults_to_five_minutes(cluster: Cluster) -> Non
 def test_a_wrong_token_secret_fails_immediately(cluster: Cluster) -> None:
     host = machine(cluster)
     said, seconds = took(host, config(cluster, token="abcdef.ffffffffffffffff"))
-    assert (said.rc, seconds, left(host)) == (1, 0.0, [])
+    assert said.rc == 1
+    assert seconds == 0.0
+    assert left(host) == []
     assert "failed to verify JWS signature" in said.err
 
 
 def test_a_wrong_pin_fails_immediately_and_the_error_shows_the_right_one(cluster: Cluster) -> None:
     host = machine(cluster)
     said, seconds = took(host, config(cluster, caCertHashes=["sha256:" + "0" * 64]))
-    assert (said.rc, seconds, left(host)) == (1, 0.0, [])
+    assert said.rc == 1
+    assert seconds == 0.0
+    assert left(host) == []
     assert (
         f'cluster CA found in cluster-info ConfigMap is invalid: none of the public keys "sha256:{cluster.pin}" are '
         "pinned" in said.err
@@ -390,7 +409,9 @@ def test_an_unreachable_endpoint_fails_the_join(cluster: Cluster) -> None:
     host = machine(cluster)
     cluster.stop()
     said, seconds = took(host)
-    assert (said.rc, seconds, left(host)) == (1, 30.0, [])
+    assert said.rc == 1
+    assert seconds == 30.0
+    assert left(host) == []
     assert "failed to request the cluster-info ConfigMap: Get" in said.err
     assert "connect: connection refused" in said.err
     cluster.start()
@@ -404,7 +425,9 @@ def test_a_server_that_accepts_and_never_responds_fails_the_join(cluster: Cluste
     wanted["timeouts"]["discovery"] = "8s"
     said, seconds = took(host, wanted)
     cluster.faults.hang = False
-    assert (said.rc, seconds, left(host)) == (1, 8.0, [])
+    assert said.rc == 1
+    assert seconds == 8.0
+    assert left(host) == []
     assert "context deadline exceeded" in said.err
 
 
@@ -415,7 +438,9 @@ def test_a_token_that_expires_after_discovery_is_unauthorized(cluster: Cluster) 
     cluster.expire()
     cluster.cluster_info = lambda: info  # type: ignore[method-assign]
     said = join(host)
-    assert (said.rc, left(host), "Unauthorized" in said.err) == (1, [], True)
+    assert said.rc == 1
+    assert left(host) == []
+    assert "Unauthorized" in said.err
 
 
 @pytest.mark.parametrize(("version", "of_cluster", "good"), [("1.31.14", "1.30.9", True), ("1.31.14", "1.29.9", False)])
@@ -443,7 +468,8 @@ def test_a_ready_node_with_the_same_name_blocks_the_join(cluster: Cluster, versi
     cluster.node("gpu-01")
     host = machine(cluster, version)
     said = join(host)
-    assert (said.rc, left(host)) == (1, [*bootstrap, at.CA])
+    assert said.rc == 1
+    assert left(host) == [*bootstrap, at.CA]
     assert 'a Node with name "gpu-01" and status "Ready" already exists' in said.err
     assert host.kubelet == "inactive"
 
@@ -457,7 +483,9 @@ def test_a_node_that_is_not_ready_keeps_its_labels_and_taints(cluster: Cluster) 
         kubeletExtraArgs=[{"name": "node-labels", "value": "team=ml"}],
     )
     said = join(host, change=wanted)
-    assert (said.rc, cluster.labels("gpu-01"), cluster.taints("gpu-01")) == (0, {"old": "label"}, [])
+    assert said.rc == 0
+    assert cluster.labels("gpu-01") == {"old": "label"}
+    assert cluster.taints("gpu-01") == []
 
 
 FORBIDDEN: dict[str, Any] = {"kubeletExtraArgs": [{"name": "node-labels", "value": "node-role.kubernetes.io/gpu="}]}
@@ -478,7 +506,8 @@ def test_invalid_kubelet_arguments_fail_the_join(
     host = machine(cluster, version)
     start = host.clock()
     said = join(host, change=register(host, version, **more))
-    assert (said.rc, host.clock() - start) == (1, 60.0)
+    assert said.rc == 1
+    assert host.clock() - start == 60.0
     assert "The kubelet is not healthy after 1m0" in said.out
     assert "The HTTP call equal to 'curl -sSL http://127.0.0.1:10248/healthz' returned error" in said.err
     assert last in host.journal[-1]
@@ -503,7 +532,8 @@ def test_an_unapproved_certificate_request_fails_the_join(cluster: Cluster) -> N
     cluster.faults.no_approval = True
     host = machine(cluster)
     said = join(host)
-    assert (said.rc, host.kubelet) == (1, "active")
+    assert said.rc == 1
+    assert host.kubelet == "active"
     assert left(host) == [at.KUBELET_CONF, at.CONFIG, at.FLAGS, at.CA]
     assert at.CERTIFICATE not in host.links
     assert {"[ERROR Port-10250]", "[ERROR FileAvailable--etc-kubernetes-kubelet.conf]"} <= {
@@ -515,7 +545,8 @@ def test_a_join_can_succeed_without_registering_the_node(cluster: Cluster) -> No
     host = machine(cluster)
     name = "a" * 64
     said = join(host, change=register(host, name=name))
-    assert (said.rc, cluster.nodes) == (0, {})
+    assert said.rc == 0
+    assert cluster.nodes == {}
     assert "Unable to register node with API server" in host.journal[-1]
     assert "must be no more than 63 characters" in host.journal[-1]
 
@@ -523,7 +554,8 @@ def test_a_join_can_succeed_without_registering_the_node(cluster: Cluster) -> No
 def test_the_node_can_register_after_the_join_returns(cluster: Cluster) -> None:
     cluster.faults.no_registration = True
     host = machine(cluster)
-    assert (join(host).rc, cluster.nodes) == (0, {})
+    assert join(host).rc == 0
+    assert cluster.nodes == {}
     cluster.faults.no_registration = False
     host.sleep(5)
     assert {*cluster.nodes} == {"gpu-01"}

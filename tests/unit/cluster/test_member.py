@@ -48,7 +48,8 @@ def test_labels_and_taints_are_set_only_at_first_registration(member: KubeHost) 
     cluster.admin("kubectl taint node gpu-01 dedicated-")
     cluster.admin("kubectl label node gpu-01 team=other")
     member.start_kubelet()
-    assert (cluster.labels("gpu-01"), cluster.taints("gpu-01")) == ({"team": "other"}, [])
+    assert cluster.labels("gpu-01") == {"team": "other"}
+    assert cluster.taints("gpu-01") == []
 
 
 @pytest.mark.parametrize(
@@ -98,7 +99,8 @@ def test_a_kubelet_without_a_configuration_keeps_restarting() -> None:
         assert host.kubelet == "activating"
         assert f"open {at.CONFIG}: no such file or directory" in host.journal[-1]
         answer = host.programs["systemctl"](host, ("systemctl", "is-active", "kubelet.service"))
-        assert (answer.rc, answer.out) == (3, "activating\n")
+        assert answer.rc == 3
+        assert answer.out == "activating\n"
 
 
 # -- kubeadm reset
@@ -114,8 +116,10 @@ def test_reset_removes_the_membership_and_keeps_unrelated_files(version: str) ->
         assert run(member, f"{RESET} {KEEP_ETCD}").rc == 0
         mine = (at.KUBERNETES + "/", at.KUBELET + "/")
         assert [path for path in {*member.files, *member.links} if path.startswith(mine)] == []
-        assert (member.text(ETCD), member.text(CNI)) == ("data", "{}")
-        assert (member.kubelet, member.removed_pods) == ("inactive", 1)
+        assert member.text(ETCD) == "data"
+        assert member.text(CNI) == "{}"
+        assert member.kubelet == "inactive"
+        assert member.removed_pods == 1
         assert member.services.enabled("kubelet.service")
         assert "gpu-01" in cluster.nodes
 
@@ -128,7 +132,9 @@ def test_reset_empties_the_data_directory_of_an_unrelated_etcd(member: KubeHost)
 def test_reset_asks_for_confirmation(member: KubeHost) -> None:
     before = dict(member.files)
     said = run(member, RESET.replace(" --force", ""))
-    assert (said.rc, member.files, member.kubelet) == (1, before, "active")
+    assert said.rc == 1
+    assert member.files == before
+    assert member.kubelet == "active"
 
 
 @pytest.mark.parametrize(("version", "survives"), [("1.28.15", False), ("1.31.14", True), ("1.36.2", True)])

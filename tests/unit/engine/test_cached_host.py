@@ -117,10 +117,14 @@ def test_queries_that_differ_only_in_their_input_are_not_confused():
 def test_writing_a_state_file_forgets_only_that_file_and_its_directories():
     real = Counting()
     host = CachedHost(real)
-    assert (host.read("/etc/dir/y"), host.names("/etc/dir"), host.read(A)) == (None, ("x",), "one\n")
+    assert host.read("/etc/dir/y") is None
+    assert host.names("/etc/dir") == ("x",)
+    assert host.read(A) == "one\n"
     real.put(A, "two\n")
     StateFileHost(real, host).write("/etc/dir/y", "new", 0o600)
-    assert (host.read("/etc/dir/y"), host.names("/etc/dir"), host.read(A)) == ("new", ("x", "y"), "one\n")
+    assert host.read("/etc/dir/y") == "new"
+    assert host.names("/etc/dir") == ("x", "y")
+    assert host.read(A) == "one\n"
 
 
 def test_no_method_of_the_host_bypasses_the_wrapped_one():

@@ -26,7 +26,9 @@ def test_only_a_missing_path_reads_as_absent(tmp_path: Path) -> None:
     (tmp_path / "long").write_bytes("é".encode() * 200_000)
     assert host.read(str(tmp_path / "long")) == "é" * 200_000
     for absent in (tmp_path / "no", there / "below"):
-        assert (host.read(str(absent)), host.file(str(absent)), host.names(str(absent))) == (None, None, ())
+        assert host.read(str(absent)) is None
+        assert host.file(str(absent)) is None
+        assert host.names(str(absent)) == ()
         assert host.exists(str(absent)) is False
     with pytest.raises(Unreadable) as raised:
         host.read(str(tmp_path))
@@ -37,7 +39,10 @@ def test_only_a_missing_path_reads_as_absent(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["/etc/a\0b", "/etc/\ud800"])
 def test_a_name_that_no_file_can_have_reads_as_absent(name: str) -> None:
     host = Host()
-    assert (host.read(name), host.file(name), host.names(name), host.link(name)) == (None, None, (), None)
+    assert host.read(name) is None
+    assert host.file(name) is None
+    assert host.names(name) == ()
+    assert host.link(name) is None
     assert host.exists(name) is False
 
 
@@ -87,7 +92,8 @@ def test_a_symbolic_link_is_not_a_regular_file(tmp_path: Path) -> None:
     link.symlink_to("/etc/passwd")
     seen = Host().file(str(link))
     assert seen is not None
-    assert (seen.regular, seen.text) == (False, "")
+    assert seen.regular is False
+    assert seen.text == ""
     assert Host().link(str(link)) == "/etc/passwd"
     assert Host().link("/etc/passwd") is None
 

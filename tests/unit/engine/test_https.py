@@ -154,7 +154,8 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 
 def test_the_client_certificate_is_sent(site: Site) -> None:
     answer = https.get(f"{site.url}/who", 10, site.ca, site.ours)
-    assert (answer.rc, "'ours'" in answer.out) == (200, True)
+    assert answer.rc == 200
+    assert "'ours'" in answer.out
     assert https.get(f"{site.url}/who", 10, site.ca).out == "'nobody'"
 
 
@@ -362,7 +363,8 @@ def test_retries_are_bounded_by_count_and_deadline(tmp_path, monkeypatch, head, 
     slept = []
     monkeypatch.setattr(https.time, "sleep", slept.append)
     answer, _server = raw(tmp_path, f"HTTP/1.1 {head}\r\n\r\n".encode())
-    assert (answer.rc, [seconds for seconds in slept if seconds >= 1]) == (int(head[:3]), waits)
+    assert answer.rc == int(head[:3])
+    assert [seconds for seconds in slept if seconds >= 1] == waits
 
 
 def test_a_token_is_not_sent_to_another_server(tmp_path):

@@ -55,7 +55,8 @@ def run(module: str, options: dict[str, Any]) -> tuple[dict[str, Any], str]:
 def test_a_token_is_in_no_result_and_no_log(api_server: str) -> None:
     options = {"api_server": api_server, "ca_cert_sha256": PIN, "token": TOKEN, "join_token_ref": "vault:gpu-pool"}
     result, shown = run("k8s_join", options)
-    assert (TOKEN in shown, "0123456789abcdef" in shown) == (False, False)
+    assert TOKEN not in shown
+    assert "0123456789abcdef" not in shown
     assert result["unit"] == "k8s-join"
     assert result["invocation"]["module_args"]["token"] == "VALUE_SPECIFIED_IN_NO_LOG_PARAMETER"
     # The reference is not a secret.
@@ -66,7 +67,8 @@ def test_a_token_is_in_no_result_and_no_log(api_server: str) -> None:
 @pytest.mark.parametrize("secret", [TOKEN, {"data": {"token": TOKEN}}, [TOKEN]])
 def test_secrets_are_in_no_result_and_no_log(module: str, secret: Any) -> None:
     result, shown = run(module, {"units": {}, "secrets": {"vault:gpu-pool": secret}, "fail_on": "never"})
-    assert (TOKEN in shown, "0123456789abcdef" in shown) == (False, False)
+    assert TOKEN not in shown
+    assert "0123456789abcdef" not in shown
     state = result["section"]["state"]
     assert (state, "vault:gpu-pool" in result["section"]["message"]) == (
         ("FAILED", True) if secret != TOKEN else (state, False)

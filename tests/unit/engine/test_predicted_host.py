@@ -31,12 +31,15 @@ def test_steps_predict_themselves() -> None:
     assert host.read("/etc/a/two") == "22\n"
     seen = host.file("/etc/a/three")
     assert seen is not None
-    assert (seen.text, seen.mode) == ("3\n", 0o600)
+    assert seen.text == "3\n"
+    assert seen.mode == 0o600
 
 
 def test_a_removal_hides_everything_below_it_until_it_is_recreated() -> None:
     host = predicted(Effect("gone", "/etc/a"))
-    assert (host.read("/etc/a/one"), host.names("/etc/a"), host.exists("/etc/a")) == (None, (), False)
+    assert host.read("/etc/a/one") is None
+    assert host.names("/etc/a") == ()
+    assert not host.exists("/etc/a")
     host.apply(run(("do",), "again", effects=(Effect("file", "/etc/a/new", "n"),)))
     assert host.names("/etc/a") == ("new",)
     assert host.read("/etc/a/one") is None

@@ -68,7 +68,10 @@ def test_the_child_leads_a_session_and_dies_on_a_broken_pipe() -> None:
     assert len({*of_it}) == 1  # process, group and session have the same ID
     assert os.getsid(0) != int(of_it[0])
     blocked, ignored, caught = (int(line.split()[1], 16) for line in _signals(sh("cat /proc/self/status").out))
-    assert (blocked & ~_own("SigBlk"), ignored & 1 << 12, ignored & 1 << 24, caught) == (0, 0, 0, 0)
+    assert blocked & ~_own("SigBlk") == 0
+    assert ignored & 1 << 12 == 0
+    assert ignored & 1 << 24 == 0
+    assert caught == 0
 
 
 def _signals(status: str) -> list[str]:
@@ -145,7 +148,8 @@ def test_a_package_manager_gets_only_sigterm(tmp_path: Path, monkeypatch: pytest
     end = time.monotonic() + 10
     while not done.exists() and time.monotonic() < end:
         time.sleep(0.02)
-    assert (asked.exists(), done.exists()) == (True, True)
+    assert asked.exists()
+    assert done.exists()
 
 
 def _ends(word: str) -> bool:

@@ -62,18 +62,25 @@ def keeps_files(*paths: str) -> Unit:
 def test_a_pass_converges_and_the_next_one_changes_nothing() -> None:
     host = FakeHost({A: "edited\n"})
     first = go(host, keeps_files(A, B))
-    assert (first.state, first.changed) == ("converged", True)
+    assert first.state == "converged"
+    assert first.changed is True
     assert actions(first) == [(f"write {A}", True), (f"write {B}", True)]
     assert first.diff[0] == {"before_header": A, "after_header": A, "before": "edited\n", "after": "ours\n"}
     second = go(host, keeps_files(A, B))
-    assert (second.state, second.changed, second.steps, second.diff) == ("converged", False, (), ())
+    assert second.state == "converged"
+    assert second.changed is False
+    assert second.steps == ()
+    assert second.diff == ()
 
 
 def test_check_mode_plans_the_same_steps_and_touches_nothing() -> None:
     host = FakeHost({A: "edited\n"})
     before = dict(host.files)
     planned = go(PredictedHost(host), keeps_files(A, B))
-    assert (planned.state, planned.changed, host.files, host.calls) == ("progressing", True, before, [])
+    assert planned.state == "progressing"
+    assert planned.changed is True
+    assert host.files == before
+    assert host.calls == []
     taken = go(host, keeps_files(A, B))
     assert [line.action for line in planned.steps] == [line.action for line in taken.steps]
     assert planned.diff == taken.diff
@@ -102,9 +109,12 @@ def test_a_failed_step_ends_only_its_own_group() -> None:
     host = FakeHost(programs={"false": lambda _host, _argv: Answer(1, "", "it is broken")})
     outcome = go(host, unit(plan))
     assert actions(outcome) == [("break", False), (f"write {B}", True)]
-    assert (host.text(A), host.text(B)) == (None, "ours\n")
+    assert host.text(A) is None
+    assert host.text(B) == "ours\n"
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.retryable, outcome.state) == ("StepFailed", True, "progressing")
+    assert outcome.failure.reason == "StepFailed"
+    assert outcome.failure.retryable is True
+    assert outcome.state == "progressing"
     assert outcome.failure.message == "Cannot break: false exited with 1: it is broken"
     assert outcome.changed
 
@@ -197,7 +207,8 @@ def test_a_refusal_writes_nothing_and_is_final() -> None:
 
     host = FakeHost()
     outcome = go(host, unit(plan))
-    assert (outcome.state, outcome.failure) == ("failed", Failure("Refused", "sample: no", False))
+    assert outcome.state == "failed"
+    assert outcome.failure == Failure("Refused", "sample: no", False)
     assert host.calls == []
 
 
@@ -208,7 +219,8 @@ def test_a_refusal_after_a_step_is_a_failure_that_is_not_retryable() -> None:
         return Plan((write(A, "x", f"write {A}"),))
 
     outcome = go(FakeHost(), unit(plan))
-    assert (outcome.state, outcome.failure) == ("failed", Failure("StepFailed", "sample: no", False))
+    assert outcome.state == "failed"
+    assert outcome.failure == Failure("StepFailed", "sample: no", False)
     assert outcome.changed
 
 
@@ -217,7 +229,8 @@ def test_a_probe_that_is_not_ready_makes_the_unit_wait() -> None:
         raise NotReady("sample: the driver does not answer")
 
     outcome = go(FakeHost(), unit(plan))
-    assert (outcome.state, outcome.failure) == ("progressing", None)
+    assert outcome.state == "progressing"
+    assert outcome.failure is None
     assert outcome.pending[0][:2] == ("NotReady", "sample: the driver does not answer")
 
 
@@ -283,7 +296,8 @@ def test_a_barrier_also_waits_while_the_probe_is_not_ready() -> None:
 
     host = FakeHost(programs={"start": start})
     outcome = go(host, unit(plan))
-    assert (outcome.state, host.text(B)) == ("converged", "x")
+    assert outcome.state == "converged"
+    assert host.text(B) == "x"
     assert 3 <= host.now < 30
 
 
@@ -347,7 +361,9 @@ def test_a_run_with_tries_is_attempted_once_per_boot_and_then_waits() -> None:
     host = FakeHost(programs={"reset": reset})
     for _again in range(2):
         outcome = go(host, unit(plan))
-        assert (outcome.failure, outcome.state, outcome.changed) == (None, "progressing", False)
+        assert outcome.failure is None
+        assert outcome.state == "progressing"
+        assert outcome.changed is False
         assert "not supported" in outcome.pending[0].message
     assert len(calls) == 1
     host.reboot()
@@ -381,7 +397,8 @@ def test_one_dead_device_ends_only_its_own_group() -> None:
 def test_a_bug_fails_the_unit_and_names_its_location() -> None:
     outcome = go(FakeHost({A: "[N/A]"}), unit(lambda host, _history: Plan(notes=(str(int(host.read(A))),))))
     assert outcome.failure is not None
-    assert (outcome.failure.retryable, outcome.state) == (False, "failed")
+    assert outcome.failure.retryable is False
+    assert outcome.state == "failed"
     assert "[N/A]" in outcome.failure.message
     assert "test_reconcile.py line " in outcome.failure.message
 
@@ -483,7 +500,8 @@ def test_a_restarted_service_may_be_stopped_once_more() -> None:
         ("reset b", True),
         ("start the service", True),
     ]
-    assert (host.text("/dev/b"), host.text("/service")) == ("reset\n", "running\n")
+    assert host.text("/dev/b") == "reset\n"
+    assert host.text("/service") == "running\n"
 
 
 def test_a_failed_probe_while_a_service_is_stopped_does_not_prevent_another_stop() -> None:
@@ -507,7 +525,8 @@ def test_a_failed_probe_while_a_service_is_stopped_does_not_prevent_another_stop
     assert outcome.failure is None
     stops = ["stop the service", "reset b", "start the service", "stop the service", "reset c", "start the service"]
     assert [line for line, _done in actions(outcome)] == stops
-    assert (host.text("/dev/c"), host.text("/service")) == ("reset\n", "running\n")
+    assert host.text("/dev/c") == "reset\n"
+    assert host.text("/service") == "running\n"
 
 
 def test_the_read_back_check_fails_a_step_even_if_its_follow_up_runs_each_time() -> None:
@@ -537,7 +556,8 @@ def test_a_held_back_step_has_no_follow_up() -> None:
 
     host = FakeHost(programs={"stop": serves("stopped"), "start": serves("running")})
     outcome = go(host, unit(plan), max_disruption="none")
-    assert (outcome.failure, host.text("/service")) == (None, None)
+    assert outcome.failure is None
+    assert host.text("/service") is None
     assert [wait.reason for wait in outcome.pending] == ["HeldBack"]
     assert actions(outcome) == [("stop it", False)]
 
@@ -566,15 +586,19 @@ def pool() -> Unit:
 def test_a_retry_without_effect_in_one_boot_is_no_change() -> None:
     host = FakeHost({"/sys/pool": "0\n", "/memory": "40"}, kernel={"/sys/pool": short_pool})
     first = go(host, pool())
-    assert (first.changed, first.state) == (True, "progressing")
+    assert first.changed is True
+    assert first.state == "progressing"
     assert first.failure is None
     for _again in range(2):
         again = go(host, pool())
-        assert (again.changed, again.state) == (False, "progressing")
+        assert again.changed is False
+        assert again.state == "progressing"
         assert go(PredictedHost(host), pool()).changed is False
     host.put("/memory", "64")
     healed = go(host, pool())
-    assert (healed.changed, healed.state, host.text("/sys/pool")) == (True, "converged", "64\n")
+    assert healed.changed is True
+    assert healed.state == "converged"
+    assert host.text("/sys/pool") == "64\n"
     assert "64" not in (host.text(f"{STATE}/tried.json") or "")
 
 
@@ -652,7 +676,8 @@ def test_a_prediction_keeps_its_plan_when_its_steps_make_the_probe_unknown() -> 
     made = unit(lambda _host, _history: Plan())._replace(probe=probe, plan=plan)
     outcome = go(PredictedHost(FakeHost(programs={"tool": lambda _h, _a: Answer(0, "")})), made)
     assert [line.action for line in outcome.steps] == ["create"]
-    assert ([wait.reason for wait in outcome.pending], outcome.notes) == (["Busy"], ("Secure Boot is on",))
+    assert [wait.reason for wait in outcome.pending] == ["Busy"]
+    assert outcome.notes == ("Secure Boot is on",)
 
 
 def test_a_reboot_reason_is_saved_with_the_boot_id_and_expires_with_it() -> None:
@@ -713,7 +738,9 @@ def test_check_mode_reports_unknown_values_per_group() -> None:
         "net/x: known after the module tun is loaded and the module br is loaded",
         "vm/y: known after the module br is loaded",
     ]
-    assert (outcome.changed, outcome.state, outcome.failure) == (True, "progressing", None)
+    assert outcome.changed is True
+    assert outcome.state == "progressing"
+    assert outcome.failure is None
 
 
 def test_a_removal_that_failed_is_not_forgotten() -> None:
@@ -777,18 +804,19 @@ def test_an_unwritable_state_file_is_named(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(host, "write", full)
     outcome = go(host, keeps_files(A))
     assert outcome.failure is not None
-    assert (outcome.failure.message, outcome.failure.retryable, host.calls) == (
-        f"Cannot write {STATE}/applied.json: No space left on device (free some disk space).",
-        True,
-        [],
+    assert (
+        outcome.failure.message == f"Cannot write {STATE}/applied.json: No space left on device (free some disk space)."
     )
+    assert outcome.failure.retryable is True
+    assert host.calls == []
 
 
 @pytest.mark.parametrize("text", ['{"version": 1, "units": []}', "garbage"])
 def test_a_damaged_optional_state_file_only_adds_a_note(text: str) -> None:
     host = FakeHost({f"{STATE}/tried.json": text})
     outcome = go(host, keeps_files(A))
-    assert (outcome.state, host.text(A) is not None) == ("converged", True)
+    assert outcome.state == "converged"
+    assert host.text(A) is not None
     (note,) = outcome.notes
     assert note.startswith(f"{STATE}/tried.json is not a valid state file of version 1. Inspect it, then move it away")
 

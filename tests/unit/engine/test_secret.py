@@ -66,14 +66,18 @@ def given(token: str = TOKEN) -> RunContext:
 def test_only_the_program_receives_the_secret() -> None:
     host = GateHost()
     done = opened(host, given())
-    assert (done.state, host.heard) == ("converged", [f"key: {TOKEN}\n"])
+    assert done.state == "converged"
+    assert host.heard == [f"key: {TOKEN}\n"]
     assert TOKEN not in repr((done, host.files, host.calls, given()))
 
 
 def test_a_missing_secret_makes_the_unit_wait_and_is_named() -> None:
     host = GateHost()
     waits = opened(host, RunContext())
-    assert (waits.state, waits.needs, host.heard, waits.failure) == ("progressing", ("vault:gate",), [], None)
+    assert waits.state == "progressing"
+    assert waits.needs == ("vault:gate",)
+    assert host.heard == []
+    assert waits.failure is None
     assert [(wait.reason, "'vault:gate'" in wait.message) for wait in waits.pending] == [("NotReady", True)]
     assert [(line.action, line.done) for line in waits.steps] == [("open the gate", False)]
 
@@ -81,11 +85,14 @@ def test_a_missing_secret_makes_the_unit_wait_and_is_named() -> None:
 def test_check_mode_plans_without_the_secret_and_notes_that_it_is_needed() -> None:
     host = GateHost()
     seen = opened(PredictedHost(host), RunContext())
-    assert ([line.action for line in seen.steps], seen.needs) == (["open the gate"], ("vault:gate",))
+    assert [line.action for line in seen.steps] == ["open the gate"]
+    assert seen.needs == ("vault:gate",)
     # In check mode, a missing secret is only a note.
     result = "gate: Step 'open the gate' needs the secret 'vault:gate' in a real run."
-    assert (seen.pending, seen.notes) == ((), (result,))
-    assert (host.calls, opened(PredictedHost(host), given()).needs) == ([], ())
+    assert seen.pending == ()
+    assert seen.notes == (result,)
+    assert host.calls == []
+    assert opened(PredictedHost(host), given()).needs == ()
 
 
 def test_a_module_with_one_secret_names_its_option() -> None:
@@ -107,11 +114,17 @@ def test_failed_tries_of_this_pass_are_distinguished_from_earlier_ones() -> None
     assert result.failure.message.startswith("the gate stays shut: Cannot open the gate")
     assert "0123456789abcdef" not in repr((result, host.files))
     again = opened(host, given(), {"tries": True})  # a new run tries again
-    assert (len(host.heard), again.failure) == (2, result.failure)
+    assert len(host.heard) == 2
+    assert again.failure == result.failure
 
 
 def test_a_secret_never_prints_its_value() -> None:
     secret = Secret(TOKEN)
-    assert (repr(secret), str(secret), f"{secret}") == ("***", "***", "***")
-    assert (secret == Secret(TOKEN), secret == Secret("other"), secret == TOKEN) == (True, False, False)
-    assert (secret.digest, len(secret.digest)) == (Secret(TOKEN).digest, 16)
+    assert repr(secret) == "***"
+    assert str(secret) == "***"
+    assert f"{secret}" == "***"
+    assert secret == Secret(TOKEN)
+    assert secret != Secret("other")
+    assert secret != TOKEN
+    assert secret.digest == Secret(TOKEN).digest
+    assert len(secret.digest) == 16

@@ -55,7 +55,8 @@ def check_is_truthful(
     host = machine()
     files, calls = dict(host.files), list(host.calls)
     planned = go(unit, host, settings, check=True, given=given)
-    assert (host.files, host.calls) == (files, calls), "check mode changed the host"
+    assert host.files == files, "check mode changed the host"
+    assert host.calls == calls, "check mode changed the host"
     real = go(unit, host, settings, given=given)
     if any(line.later for line in planned.steps):
         taken = iter(lines(real))

@@ -293,7 +293,8 @@ def laughs(levels: int, shape: str) -> str:
 def test_excessive_alias_expansion_is_refused(shape: str) -> None:
     """Whoever reads such a text writes out all that its names stand for, and never ends."""
     [error] = text_errors(laughs(30, shape))
-    assert (error.path, "more than 1000000 values" in error.text) == ("$", True)
+    assert error.path == "$"
+    assert "more than 1000000 values" in error.text
     assert [error.path for error in text_errors(laughs(4, shape))] == ["$.a0.x"]
 
 

@@ -98,7 +98,8 @@ def test_a_grace_hopper_host_is_named_by_its_implementer_and_board():
     host.put("/proc/cpuinfo", "processor\t: 0\nCPU implementer\t: 0x41\n")
     add_device(host, "0009:01:00.0", "0x2342", subsystem="0x1809")
     labels = discover_labels(host)[0]
-    assert (labels["cpu.vendor"], labels["gpu.product"]) == ("arm", "NVIDIA-GH200-480GB")
+    assert labels["cpu.vendor"] == "arm"
+    assert labels["gpu.product"] == "NVIDIA-GH200-480GB"
 
 
 @pytest.mark.parametrize(
@@ -262,7 +263,8 @@ def test_a_discovery_without_root_removes_no_unit_that_the_first_release_may_hav
 
 def test_a_site_can_decline_discovery():
     host = variables("cpu.vendor != amd", bcd_fleet_discovery=False)
-    assert (needs_discovery(host), list(units_of(host))) == (False, ["iommu"])
+    assert needs_discovery(host) is False
+    assert list(units_of(host)) == ["iommu"]
     with pytest.raises(InvalidVariable, match="Invalid bcd_fleet_discovery"):
         units_of(variables("cpu.vendor != amd", bcd_fleet_discovery="flase"))
 

@@ -176,7 +176,8 @@ def test_host_ranges_are_expanded(pattern, hosts):
 )
 def test_an_invalid_range_is_refused(pattern):
     [error] = validate_fleet(changed(WHOLE, "pools.0.hosts", {pattern: None}))
-    assert (error.path, "host range" in error.text) == (f"$.pools[0].hosts['{pattern}']", True)
+    assert error.path == f"$.pools[0].hosts['{pattern}']"
+    assert "host range" in error.text
 
 
 def test_a_name_with_brackets_that_is_no_range_stays_one_host():
@@ -198,7 +199,8 @@ def test_ranges_of_two_pools_must_not_overlap():
 def test_hosts_are_counted_over_all_pools():
     assert host_limit_errors({"a": {"a[1:60000]": None}, "b": {"b[1:40000]": None}}) == []
     [error] = host_limit_errors({"a": {"a[1:60000]": None}, "b": {"b[0:40000]": None}})
-    assert (error.path, "more than 100000 hosts" in error.text) == ("b", True)
+    assert error.path == "b"
+    assert "more than 100000 hosts" in error.text
     [error] = host_limit_errors({"a": {"a[1:60000]": dict.fromkeys(range(20))}})
     assert "more than 1000000 host variables" in error.text
 

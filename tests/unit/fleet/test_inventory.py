@@ -112,7 +112,8 @@ def test_an_unknown_pool_is_refused(name: Any) -> None:
 
 def test_a_pool_name_used_by_another_document_is_refused() -> None:
     [(path, text)] = faults(document(pool("a")), {}, a="eu.fleet.yml")
-    assert (path, text) == ("$.pools[0].name", "Pool 'a' is also defined in eu.fleet.yml. Rename one of them.")
+    assert path == "$.pools[0].name"
+    assert text == "Pool 'a' is also defined in eu.fleet.yml. Rename one of them."
 
 
 def test_an_unread_neighbouring_file_reserves_no_pool_name() -> None:
@@ -207,7 +208,8 @@ def test_the_policy_chooses_the_api(kubernetes, state, api):
     variables = build_fleet(document(pool("a", policy={"kubernetes": kubernetes})), {}, {"a": []}).variables[
         "bcd_pool_a"
     ]
-    assert (variables.get("bcd_device_plugin_state"), variables["bcd_device_plugin_policy_api"]) == (state, api)
+    assert variables.get("bcd_device_plugin_state") == state
+    assert variables["bcd_device_plugin_policy_api"] == api
 
 
 def test_groups_have_their_hosts_and_variables() -> None:
@@ -265,7 +267,8 @@ def test_thousands_of_hosts_are_handled() -> None:
     pools = [pool(f"p{number}", select=f"rack == 'r{number}'") for number in range(40)]
     hosts = {f"h{number}": earlier(None, {"rack": f"r{number % 40}"}) for number in range(4000)}
     placed, wrong = assign_hosts(document(*pools), hosts, {}, {})
-    assert (len(placed["p7"]), wrong) == (100, [])
+    assert len(placed["p7"]) == 100
+    assert wrong == []
 
 
 # -- what waits behind the gate

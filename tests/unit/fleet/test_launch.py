@@ -71,4 +71,5 @@ def test_a_fleet_config_that_was_not_read_fails(tmp_path, name, text, hosts, mes
         (tmp_path / name).write_text(text)
     play = {"groups": {"all": hosts}, "ansible_inventory_sources": [str(tmp_path / name)]}
     error = unread_fleet_error(play)
-    assert (message in error, bool(error)) == (True, bool(message))
+    assert message in error
+    assert bool(error) == bool(message)

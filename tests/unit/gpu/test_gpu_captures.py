@@ -111,7 +111,8 @@ def test_compute_apps_name_the_parent_gpu() -> None:
         machine.cards[index].processes[-1].memory_mib = memory
     commands = session("smi470_compute_apps_mig")
     busy = tuple(one for one in commands if one.text)
-    assert (len(commands), len(busy)) == (3, 2)
+    assert len(commands) == 3
+    assert len(busy) == 2
     assert "\n".join(compared(machine, tuple(one._replace(fail="") for one in busy))) == ""
     assert "\n".join(compared(idle, tuple(one for one in commands if not one.text))) == ""
 
@@ -172,6 +173,7 @@ def test_a_mode_change_can_be_pending_until_a_reboot() -> None:
     machine = Machine.from_products(["A100-40GB"], passthrough=True)
     machine.cards[0].pci = reset.text.split()[2]
     assert "\n".join(compared(machine, (virtual, reset))) == ""
-    assert (machine.cards[0].mig, machine.cards[0].mig_pending) == (False, True)
+    assert machine.cards[0].mig is False
+    assert machine.cards[0].mig_pending is True
     machine.reboot()
     assert machine.cards[0].mig

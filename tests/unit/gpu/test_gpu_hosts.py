@@ -35,7 +35,8 @@ MPS = {"mode": "mps", "replicas": 4}
 def converge(unit, host, settings):
     """Run a pass that must converge, and a second one that must change nothing."""
     outcome = go(unit, host, settings)
-    assert (outcome.state, outcome.failure) == ("converged", None)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
     second_pass_is_quiet(unit, host, settings)
     return outcome
 
@@ -99,7 +100,9 @@ class TestGpuHosts:
         host = make_host(product, product)
         set_fabric(host, "In Progress")
         outcome = go(FABRIC, host, {}, check=check)
-        assert (outcome.state, outcome.changed, outcome.steps) == ("progressing", False, ())
+        assert outcome.state == "progressing"
+        assert outcome.changed is False
+        assert outcome.steps == ()
         assert [condition.type for condition in outcome.conditions] == ["FabricManagerDown"]
         assert advice in outcome.pending[0].message
         (warning,) = doctor_warnings(host)
@@ -160,7 +163,8 @@ class TestGpuHosts:
         lose_gpu(host, 0)
         outcome = go(SETTINGS, host, {"powerLimitWatts": 500, "ecc": False})
         assert "GPU is lost" in outcome.failure.message
-        assert (host.machine.cards[1].power, host.machine.cards[1].ecc_pending) == (500, False)
+        assert host.machine.cards[1].power == 500
+        assert host.machine.cards[1].ecc_pending is False
 
     def test_a_layout_reaches_the_gpu_beside_a_lost_one(self, make_host):
         host = make_host(A100, A100)
@@ -196,7 +200,8 @@ class TestGpuHosts:
         go(SHARING, host, MPS)
         assert host.machine.cards[1].compute_mode == "EXCLUSIVE_PROCESS"
         go(SHARING, host, None)
-        assert (host.machine.cards[1].compute_mode, host.text(MPS_SERVICE)) == ("DEFAULT", None)
+        assert host.machine.cards[1].compute_mode == "DEFAULT"
+        assert host.text(MPS_SERVICE) is None
 
     def test_facts_and_holds_see_the_gpu_beside_a_lost_one(self, make_host):
         host = make_host(H100, H100)
@@ -218,7 +223,8 @@ class TestGpuHosts:
         assert outcome.state == "converged"
         assert any("unified memory" in note for note in outcome.notes)
         (daemon,) = host.machine.mps.values()
-        assert (daemon["percentage"], daemon["limits"]) == ("25.0", {"1": "20389M"})
+        assert daemon["percentage"] == "25.0"
+        assert daemon["limits"] == {"1": "20389M"}
         daemon["limits"].clear()
         converge(SHARING, host, MPS)
         assert daemon["limits"] == {"1": "20389M"}

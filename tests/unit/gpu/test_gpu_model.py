@@ -53,9 +53,12 @@ def test_a_reload_forgets_power_limits_and_keeps_pending_ecc() -> None:
     machine = Machine.from_products(["H100-80GB"])
     machine.smi(words("-i 0 -pl 500"))
     machine.smi(words("-i 0 -e 0"))
-    assert (machine.cards[0].power, machine.cards[0].ecc, machine.cards[0].ecc_pending) == (500, True, False)
+    assert machine.cards[0].power == 500
+    assert machine.cards[0].ecc is True
+    assert machine.cards[0].ecc_pending is False
     machine.reload()
-    assert (machine.cards[0].power, machine.cards[0].ecc) == (700, True)
+    assert machine.cards[0].power == 700
+    assert machine.cards[0].ecc is True
     machine.reboot()
     assert not machine.cards[0].ecc
 
@@ -64,7 +67,8 @@ def test_an_instance_in_use_cannot_be_destroyed() -> None:
     machine = partitioned("H100-80GB", "3g.40gb,1g.10gb")
     machine.occupy(0, gi=2)
     rc, text = machine.smi(words("mig -i 0 -dci"))
-    assert (rc, text.splitlines()[-1]) == (19, "Failed to destroy compute instances: In use by another client")
+    assert rc == 19
+    assert text.splitlines()[-1] == "Failed to destroy compute instances: In use by another client"
     assert machine.instances(0) == ["1g.10gb: none", "3g.40gb"]
 
 
@@ -100,7 +104,8 @@ def test_faults_are_injected_into_matching_calls() -> None:
     assert [card.mig for card in machine.cards] == [True, False]
     assert machine.smi(words("-i 0 -pl 500"))[0] == 0
     assert machine.smi(words("-i 1 -pl 500")) == (4, "no\n")
-    assert (machine.cards[0].power, machine.cards[1].power) == (500, 700)
+    assert machine.cards[0].power == 500
+    assert machine.cards[1].power == 700
     with pytest.raises(Hang):
         machine.smi(words("-L"))
 

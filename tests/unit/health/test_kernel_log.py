@@ -56,7 +56,9 @@ THREE_LINES = (
 )
 def test_an_error_line(line, code, pci, verdict):
     [error] = parse_kmsg(f"4,812,5000123,-,caller=T1;{line}\n SUBSYSTEM=pci\n")
-    assert (error.time, error.code, error.pci) == (5000123, code, pci)
+    assert error.time == 5000123
+    assert error.code == code
+    assert error.pci == pci
     assert verdict_of(error.code, error.fatal, {}, error.message) == verdict
 
 

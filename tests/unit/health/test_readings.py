@@ -66,7 +66,9 @@ def test_the_repair_flags_of_driver_580(flag, code):
         gpu = f'<gpu id="00000000:17:00.0"><ecc_errors><{flag}>{value}</{flag}></ecc_errors></gpu>'
         return list(parse_report(f"<nvidia_smi_log>{gpu}</nvidia_smi_log>")["00000000:17:00.0"])
 
-    assert (codes("Yes"), codes("No"), codes("N/A")) == ([code], [], [])
+    assert codes("Yes") == [code]
+    assert codes("No") == []
+    assert codes("N/A") == []
 
 
 @pytest.mark.parametrize(

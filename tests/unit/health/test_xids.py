@@ -40,7 +40,8 @@ def test_each_code_has_the_catalogues_action(action):
     verdict, advice, numbers = CATALOGUE[action]
     for code in (f"xid-{number}" for number in numbers.split()):
         finding = Finding(code, "00000000:17:00.0", "", "", "kernel-log", "", verdict_of(code, False, {}))
-        assert (finding.verdict, advice in describe(finding)) == (verdict, True), code
+        assert finding.verdict == verdict, code
+        assert advice in describe(finding), code
 
 
 def test_overrides_reach_the_codes_that_leave_a_gpu_in_service():

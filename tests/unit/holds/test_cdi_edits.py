@@ -52,7 +52,8 @@ def host_with_group(path="/dev/dri/renderD128", **versions):
 
 def refusal(host, wanted=WANTED, **more):
     outcome = go(host, wanted, **more)
-    assert (host.text(SPEC), events(host)) == (None, [])
+    assert host.text(SPEC) is None
+    assert events(host) == []
     return outcome.failure.message
 
 
@@ -70,7 +71,8 @@ def refusal(host, wanted=WANTED, **more):
 def test_a_new_hold_suits_the_installed_runtimes(versions, version):
     host = host_with_group(**versions)
     outcome = go(host, WANTED)
-    assert (outcome.state, spec(host, "a")["cdiVersion"]) == ("converged", version)
+    assert outcome.state == "converged"
+    assert spec(host, "a")["cdiVersion"] == version
     assert ["--group-add" in note for note in outcome.notes] == ([] if version == "0.7.0" else [True])
     assert not go(host, WANTED).changed
 
@@ -145,7 +147,9 @@ def test_an_unusable_vendor_spec_binds_nothing_and_spoils_no_hold(old, new, mess
     host.files[RECORD] = File(host.text(RECORD).replace('"bound"', '"binding"'), 0o600)  # as after a killed pass
     (waiting,) = go(host, WANTED).pending
     assert message in waiting.message
-    assert (host.text(SPEC), '"binding"' in host.text(RECORD), '"bound"' in host.text(RECORD)) == (working, True, False)
+    assert host.text(SPEC) == working
+    assert '"binding"' in host.text(RECORD)
+    assert '"bound"' not in host.text(RECORD)
 
 
 def test_a_mig_device_needs_both_capability_nodes():

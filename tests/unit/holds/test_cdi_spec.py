@@ -180,7 +180,8 @@ def test_a_device_is_named_without_slashes_and_annotated_with_its_id(atom: str, 
     (device,) = written(held(atom), vendor({A: node("/dev/nvidia0"), MIG_UUID: node("/dev/nvidia-caps/cap1")}))[
         "devices"
     ]
-    assert (device["name"], device["annotations"]) == (name, {"bcd.dev/device-id": atom})
+    assert device["name"] == name
+    assert device["annotations"] == {"bcd.dev/device-id": atom}
 
 
 def test_each_device_gets_its_vendor_edits() -> None:
@@ -281,7 +282,9 @@ def test_devices_of_two_files_have_the_common_edits_of_both_once() -> None:
     assert edits(spec) == {A: node("/dev/a"), B: node("/dev/b")}
     assert env(spec)[2:] == ["X=2", "Y=1"]  # the outranking file's value
     common = spec["containerEdits"]
-    assert (common["mounts"], common["hooks"], common["additionalGids"]) == ([other], [HOOK], [44])
+    assert common["mounts"] == [other]
+    assert common["hooks"] == [HOOK]
+    assert common["additionalGids"] == [44]
 
 
 def test_a_device_that_no_file_names_is_waited_for() -> None:
@@ -494,7 +497,9 @@ def test_a_hold_is_recovered_from_its_spec(ceiling: str | None, binding: str, li
 )
 def test_unparsable_input_carries_an_error(text: str, said: str) -> None:
     found = hold_from_spec("/etc/cdi/bcd-a.json", text, "a")
-    assert (found.allocation, found.devices, found.spec_text) == ("a", (), text)
+    assert found.allocation == "a"
+    assert found.devices == ()
+    assert found.spec_text == text
     assert found.error.startswith(f"/etc/cdi/bcd-a.json {said}")
     assert parse_visible_devices(text) == ()
 
@@ -513,7 +518,10 @@ def test_unparsable_input_carries_an_error(text: str, said: str) -> None:
 def test_malformed_metadata_in_a_spec_is_ignored(rest: dict[str, Any]) -> None:
     found = hold_from_spec("p", json.dumps({"kind": "bcd.dev/gpu", "devices": [{"name": A}, {"name": A}], **rest}), "a")
     assert [device.id for device in found.devices] == [A]
-    assert (found.error, found.reservation, found.generation, found.limits) == ("", "", 0, None)
+    assert found.error == ""
+    assert found.reservation == ""
+    assert found.generation == 0
+    assert found.limits is None
 
 
 @pytest.mark.parametrize(

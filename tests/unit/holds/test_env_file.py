@@ -33,8 +33,11 @@ def test_an_unsafe_line_fails_only_its_own_new_hold(fields, problem):
     host = hold_host()
     outcome = go(host, assign("job", uuids(host)[0], **fields), assign("other", uuids(host)[1]))
     reason, message = reasons(outcome)["job"]
-    assert (reason, message.startswith(problem), "hunter2" in message) == ("unsupported-env", True, False)
-    assert (outcome.extra_results["held"], host.text(ENV_FILE)) == (["other"], None)
+    assert reason == "unsupported-env"
+    assert message.startswith(problem)
+    assert "hunter2" not in message
+    assert outcome.extra_results["held"] == ["other"]
+    assert host.text(ENV_FILE) is None
 
 
 def test_a_hold_that_was_bound_before_the_check_keeps_its_env_file_across_a_reboot(monkeypatch):
@@ -45,10 +48,12 @@ def test_a_hold_that_was_bound_before_the_check_keeps_its_env_file_across_a_rebo
         go(host, wanted)
     text = host.text(ENV_FILE)
     kept = go(host, wanted)
-    assert (kept.state, kept.changed) == ("converged", False)
+    assert kept.state == "converged"
+    assert kept.changed is False
     assert kept.notes[0].startswith("job: env[0] has a command substitution")
     host.remove(ENV_FILE)
-    assert (go(host, wanted).state, host.text(ENV_FILE)) == ("converged", text)
+    assert go(host, wanted).state == "converged"
+    assert host.text(ENV_FILE) == text
 
 
 def test_other_lines_are_written_verbatim_and_special_characters_are_noted_once(monkeypatch):

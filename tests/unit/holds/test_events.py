@@ -45,7 +45,9 @@ def test_a_bind_event_reports_the_location_of_the_hold() -> None:
         '"env_file":"/run/bcd/allocations/alloc_01jz8k2v.env",'
         '"generation":42,"node_id":"node_7","type":"AllocationBound"}'
     )
-    assert (event.type, event.allocation, event.generation) == ("AllocationBound", "alloc_01jz8k2v", 42)
+    assert event.type == "AllocationBound"
+    assert event.allocation == "alloc_01jz8k2v"
+    assert event.generation == 42
 
 
 def test_only_a_hold_in_a_slice_names_one() -> None:
@@ -154,7 +156,8 @@ def test_a_journaled_event_is_not_rewritten_in_another_boot() -> None:
 
 def test_an_acknowledged_event_is_deleted() -> None:
     (step,) = planned((ONE, TWO), accepted=(TWO.id,)).steps
-    assert (step.kind, step.path) == ("remove", event_path(TWO.id))
+    assert step.kind == "remove"
+    assert step.path == event_path(TWO.id)
 
 
 def test_a_relevant_event_is_retained_until_it_no_longer_applies() -> None:
@@ -166,7 +169,8 @@ def test_a_relevant_event_is_retained_until_it_no_longer_applies() -> None:
     assert planned((known,), again).steps == ()
     assert planned((known,), again, accepted=(ONE.id,)).steps == ()
     (gone,) = planned((known,)).steps
-    assert (gone.kind, gone.path) == ("remove", event_path(ONE.id))
+    assert gone.kind == "remove"
+    assert gone.path == event_path(ONE.id)
 
 
 def test_an_unacknowledged_event_stays() -> None:
@@ -176,12 +180,16 @@ def test_an_unacknowledged_event_stays() -> None:
 def test_a_damaged_event_fails_alone_until_it_is_written_again_or_acknowledged() -> None:
     damaged = Event(ONE.id, error="the file is damaged: look at it")
     (step,) = planned((damaged, TWO)).steps
-    assert (step.kind, step.text, step.retry) == ("fail", damaged.error, False)
+    assert step.kind == "fail"
+    assert step.text == damaged.error
+    assert step.retry is False
     assert step.group not in ("", "events")
     (mended,) = planned((damaged,), ONE._replace(sequence=0)).steps
-    assert (mended.kind, written(mended).body) == ("write", ONE.body)
+    assert mended.kind == "write"
+    assert written(mended).body == ONE.body
     (gone,) = planned((damaged,), accepted=(ONE.id,)).steps
-    assert (gone.kind, gone.path) == ("remove", event_path(ONE.id))
+    assert gone.kind == "remove"
+    assert gone.path == event_path(ONE.id)
 
 
 # -- the look

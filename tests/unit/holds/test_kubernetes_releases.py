@@ -51,7 +51,9 @@ def steps(todo: PlanBuilder) -> list[Step]:
 
 def test_the_releases_file_has_the_expected_format() -> None:
     step = write_releases([TWO, ONE])
-    assert (step.kind, step.path, step.mode) == ("write", RELEASING, 0o600)
+    assert step.kind == "write"
+    assert step.path == RELEASING
+    assert step.mode == 0o600
     assert json.loads(step.text) == {
         "version": 1,
         "releases": {
@@ -82,7 +84,8 @@ def test_every_unit_reads_the_same_file() -> None:
 
 def test_the_file_is_removed_with_the_last_release() -> None:
     step = write_releases([])
-    assert (step.kind, step.path) == ("remove", RELEASING)
+    assert step.kind == "remove"
+    assert step.path == RELEASING
 
 
 def test_a_release_keeps_the_data_for_its_event() -> None:
@@ -144,7 +147,9 @@ def test_an_unreadable_file_has_an_error_and_no_text() -> None:
     host = FakeHost({RELEASING: "{}"})
     host.unreadable.add(RELEASING)
     seen = read_releases(host)
-    assert (seen.releases, seen.text, seen.lost) == ((), None, False)
+    assert seen.releases == ()
+    assert seen.text is None
+    assert seen.lost is False
     assert seen.error == f"Cannot read {RELEASING}: Permission denied."
 
 
@@ -208,7 +213,9 @@ def test_a_release_is_stuck_after_five_minutes_and_names_the_users() -> None:
     assert said(now, ONE, TWO) == []
     assert said(now, ONE._replace(asked=NOW - 300)) == []
     ((kind, status, reason, message),) = said(now, ONE._replace(asked=NOW - 301), TWO)
-    assert (kind, status, reason) == ("KubernetesReleaseStuck", "true", "PodsHoldDevices")
+    assert kind == "KubernetesReleaseStuck"
+    assert status == "true"
+    assert reason == "PodsHoldDevices"
     assert "alloc_1 was released more than 5 minutes ago" in message
     assert f"{A}, {B}/gi1/ci0 (pod n/p has it)" in message
     assert "alloc_2" not in message
@@ -226,11 +233,14 @@ def test_a_stuck_release_has_the_same_message_on_every_pass() -> None:
 
 def test_lost_releases_are_reported_while_the_marker_is_there() -> None:
     ((kind, status, reason, message),) = said(State(lost_releases=True, unknown_users="pod n/p has GPU-x"))
-    assert (kind, status, reason) == ("KubernetesReleasesUnreadable", "true", "ReleasesFileUnreadable")
+    assert kind == "KubernetesReleasesUnreadable"
+    assert status == "true"
+    assert reason == "ReleasesFileUnreadable"
     assert message.startswith(MARKER)
     assert "Every GPU is treated as claimed while pod n/p has GPU-x" in message
     ((kind, _status, reason, message),) = said(State(releases_error=f"{RELEASING} is no JSON"))
-    assert (kind, reason) == ("KubernetesReleasesUnreadable", "ReleasesFileUnreadable")
+    assert kind == "KubernetesReleasesUnreadable"
+    assert reason == "ReleasesFileUnreadable"
     assert message.startswith(f"{RELEASING} is no JSON")
 
 
@@ -252,10 +262,16 @@ def test_quarantine_writes_the_copy_and_the_marker_before_removing_the_file() ->
     text = "{ not json \udcff"
     copy, marker, gone = quarantined(State(time=NOW, releases_error="it is no JSON", releases_text=text))
     kept = f"{STATE}/releasing.json.unreadable-{NOW}"
-    assert (copy.kind, copy.path, copy.text, copy.mode) == ("write", kept, text, 0o600)
-    assert (marker.kind, marker.path, marker.mode) == ("write", MARKER, 0o600)
+    assert copy.kind == "write"
+    assert copy.path == kept
+    assert copy.text == text
+    assert copy.mode == 0o600
+    assert marker.kind == "write"
+    assert marker.path == MARKER
+    assert marker.mode == 0o600
     assert "it is no JSON" in marker.text
-    assert (gone.kind, gone.path) == ("remove", RELEASING)
+    assert gone.kind == "remove"
+    assert gone.path == RELEASING
 
 
 def test_an_existing_marker_is_kept() -> None:
@@ -268,7 +284,8 @@ def test_an_existing_marker_is_kept() -> None:
 
 def test_a_file_with_unreadable_bytes_is_renamed() -> None:
     marker, move = quarantined(State(time=NOW, releases_error="cannot read it: Input/output error"))
-    assert (marker.kind, marker.path) == ("write", MARKER)
+    assert marker.kind == "write"
+    assert marker.path == MARKER
     assert move.argv == ("mv", RELEASING, f"{STATE}/releasing.json.unreadable-{NOW}")
 
 

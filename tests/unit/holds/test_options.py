@@ -66,7 +66,8 @@ def test_a_device_alias_gives_the_same_hold_as_its_atom(monkeypatch, kind):
         assert host.text(path) == clean.text(path)
 
     again = run(assignments=[job(device), job(device, name="rival")])
-    assert (again["kept"], again["notes"]) == (["job"], [])
+    assert again["kept"] == ["job"]
+    assert again["notes"] == []
     assert again["failures"] == [
         {"allocation_id": "rival", "reason": "overlap", "message": f"{atom} is assigned to job"}
     ]
@@ -74,13 +75,17 @@ def test_a_device_alias_gives_the_same_hold_as_its_atom(monkeypatch, kind):
 
     del host.programs["nvidia-smi"]
     blind = run(assignments=[job(device)])
-    assert (blind["kept"], blind["released"], blind["changed"], blind["notes"]) == (["job"], [], False, [])
+    assert blind["kept"] == ["job"]
+    assert blind["released"] == []
+    assert blind["changed"] is False
+    assert blind["notes"] == []
 
 
 @pytest.mark.parametrize("name", [UUID.replace("GPU", "MIG"), "00000000:FE:00.0", "9"])
 def test_an_unknown_name_or_index_is_a_missing_device(host, name):
     (failure,) = run(assignments=[job({"id": name})])["failures"]
-    assert (failure["reason"], failure["message"]) == ("device-missing", f"{name} not present")
+    assert failure["reason"] == "device-missing"
+    assert failure["message"] == f"{name} not present"
 
 
 def test_loose_options_become_the_canonical_ones():
@@ -135,7 +140,8 @@ def test_a_mistyped_option_is_refused_and_releases_nothing(host, assignments, ca
     run(assignments=[job(uuids(host)[0])])
     host.calls.clear()
     result = run(assignments=assignments)
-    assert (result["reason"], host.calls) == ("Refused", [])
+    assert result["reason"] == "Refused"
+    assert host.calls == []
     assert cause in result["msg"]
 
 

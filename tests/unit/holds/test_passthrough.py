@@ -96,7 +96,9 @@ def test_a_gpu_bound_to_vfio_is_claimed() -> None:
 
 def test_an_assigned_gpu_is_recorded_with_its_machines_start_time() -> None:
     (step,) = _steps(GIVEN, State(domains=_runs(987654)))
-    assert (step.path, step.mode, step.group) == ("/var/lib/bcd-hostconfig/passthrough.json", 0o600, "VFIO passthrough")
+    assert step.path == "/var/lib/bcd-hostconfig/passthrough.json"
+    assert step.mode == 0o600
+    assert step.group == "VFIO passthrough"
     assert json.loads(step.text) == {"version": 1, "gpus": {A: {"instance": "vm1", "started": 987654}}}
     assert _after(GIVEN, State()) == (PassedGpu(A, "vm1", 0),)
 
@@ -162,7 +164,8 @@ def test_a_damaged_record_fails_its_group_and_frees_nothing(text: str) -> None:
     assert not raised.value.retryable
     now = State(cards=CARDS, passed=deferred(read_record, FakeHost({RECORD: text})))
     (step,) = _steps(GIVEN, now)
-    assert (step.kind, step.group) == ("fail", "VFIO passthrough")
+    assert step.kind == "fail"
+    assert step.group == "VFIO passthrough"
     with pytest.raises(StepFailed):
         passthrough_owners(GIVEN, now)
 

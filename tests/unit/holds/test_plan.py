@@ -108,5 +108,6 @@ def test_a_kubernetes_hold_is_not_withdrawn_before_its_release_is_recorded() -> 
 def test_a_hold_waits_for_a_device_that_the_same_plan_releases() -> None:
     wanted = (NEW._replace(devices=(Device(A),)), Assignment("after", HOLD, (Device(f"{A}/s1", "gpu.slot"),)))
     done = plan(Section(wanted), State(held=LEAVING, cards=(Card(A),)), History())
-    assert (groups(done), done.extra_results["failures"]) == ({"old": RELEASE}, [])
+    assert groups(done) == {"old": RELEASE}
+    assert done.extra_results["failures"] == []
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "new"), ("NotReady", "after")]

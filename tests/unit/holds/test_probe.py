@@ -109,7 +109,9 @@ def test_a_link_is_not_a_hold_file() -> None:
     host.put("/elsewhere", json.dumps(CDI))
     host.links[SPEC] = "/elsewhere"
     found = read_held(host)["a1"]
-    assert (found.error, found.spec_text, found.damaged_files) == ("", None, (SPEC,))
+    assert found.error == ""
+    assert found.spec_text is None
+    assert found.damaged_files == (SPEC,)
     del host.files[RECORD]
     assert f"{SPEC} is not a regular file." in read_held(host)["a1"].error
 
@@ -124,7 +126,9 @@ def test_another_account_sees_holds_through_their_specs() -> None:
     host.user = 1000
     host.unreadable.update((RECORD, "/var/lib/bcd-hostconfig/releasing.json"))
     now = probe(host, Section(), History())
-    assert (now.root, now.held["a1"].devices, now.held["a1"].record_text) == (False, (Device(A),), None)
+    assert now.root is False
+    assert now.held["a1"].devices == (Device(A),)
+    assert now.held["a1"].record_text is None
 
 
 # -- how much is looked at
@@ -133,7 +137,11 @@ def test_another_account_sees_holds_through_their_specs() -> None:
 def test_a_host_without_assignments_runs_no_program() -> None:
     host = hold_host()
     now = probe(host, Section(), History("boot-1"))
-    assert (now.boot_id, now.time, now.held, now.cards, host.asked) == ("boot-1", host.unix, {}, (), [])
+    assert now.boot_id == "boot-1"
+    assert now.time == host.unix
+    assert now.held == {}
+    assert now.cards == ()
+    assert host.asked == []
 
 
 def test_memory_is_read_only_for_a_new_hold_with_limits() -> None:
@@ -181,7 +189,9 @@ def test_a_lost_gpu_carries_its_error() -> None:
     host = hold_host()
     host.machine.cards[1].dead = "fields"
     first, second = read_cards(host)
-    assert (first.error, "GPU is lost" in second.error, second.uuid) == ("", True, uuids(host)[1])
+    assert first.error == ""
+    assert "GPU is lost" in second.error
+    assert second.uuid == uuids(host)[1]
 
 
 def test_an_unloaded_driver_is_waited_for() -> None:

@@ -63,7 +63,8 @@ def test_a_device_without_edits_does_not_affect_the_others() -> None:
     """To a runtime the whole file is none, which is what the file itself is looked at for."""
     files = {"/etc/cdi/nvidia.json": json.dumps(spec(OF_A, {"name": "GPU-b", "containerEdits": {}}))}
     (found,) = seen(files)
-    assert (found.spec, found.error) == (spec(OF_A), "")
+    assert found.spec == spec(OF_A)
+    assert found.error == ""
     assert [each.error for each in vendor_specs(FakeHost(files))] == ["device GPU-b has empty containerEdits"]
 
 
@@ -95,7 +96,8 @@ def test_a_directory_with_a_spec_file_name_is_skipped(tmp_path: Path) -> None:
     (tmp_path / "etc/cdi").mkdir(parents=True)
     (tmp_path / "etc/cdi/nvidia.json").write_text(json.dumps(spec(OF_A)), encoding="utf-8")
     specs, others = in_jail(tmp_path, folder_beside, Path("/"))
-    assert (specs, others) == (["/etc/cdi/nvidia.json"], (("/etc/cdi/amd.json", "it is a directory"),))
+    assert specs == ["/etc/cdi/nvidia.json"]
+    assert others == (("/etc/cdi/amd.json", "it is a directory"),)
 
 
 def test_a_host_without_vendor_specs_has_none() -> None:

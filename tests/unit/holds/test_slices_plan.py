@@ -329,7 +329,8 @@ def test_a_workload_keeps_its_slice_and_its_limits() -> None:
     before = _shows(host)
     host.calls.clear()
     assert not go(SLICES, host, {}).changed
-    assert (host.calls, _shows(host)) == ([], before)
+    assert host.calls == []
+    assert _shows(host) == before
     run_in(host, "a1", False)
     assert go(SLICES, host, {}).changed
     assert not _shows(host)

@@ -44,7 +44,8 @@ def test_present_devices_are_resolved() -> None:
     seen = read_slices(host)
     assert list(seen) == ["a1", "a2", "a3"]
     assert seen["a1"]._replace(files={}) == Slice(active=True, populated=True, drop_ins=True)
-    assert (seen["a1"].files["memory.max"], seen["a1"].files["cpu.max"]) == ("4096\n", None)
+    assert seen["a1"].files["memory.max"] == "4096\n"
+    assert seen["a1"].files["cpu.max"] is None
     assert seen["a2"]._replace(files={}) == Slice()
     assert seen["a3"] == Slice(drop_ins=True)
     assert len(host.asked) == 1

@@ -73,7 +73,10 @@ def test_the_steps_of_a_bind_are_in_order() -> None:
     done = promises.check_is_truthful(
         UNIT, lambda: host, section(assign("a1", gpu, reservation_id="r1", env=["HF_HOME=/data"]))
     )
-    assert (done.state, done.changed, done.failure, done.pending) == ("converged", True, None, ())
+    assert done.state == "converged"
+    assert done.changed is True
+    assert done.failure is None
+    assert done.pending == ()
     assert changes(host, 0) == [
         "write STATE/holds/a1.json",
         "write /etc/cdi/bcd-a1.json",
@@ -139,7 +142,8 @@ def test_mig_instances_and_slots_are_bound() -> None:
     card = host.machine.cards[0]
     names = [card.device_uuid(gi, ci, host.machine.branch) for gi, ci in card.devices()]
     done = go(host, assign("a1", mig[0]), assign("a2", mig[1]), assign("a3", f"{second}/s0", f"{second}/s1"))
-    assert (done.state, done.extra_results["held"]) == ("converged", ["a1", "a2", "a3"])
+    assert done.state == "converged"
+    assert done.extra_results["held"] == ["a1", "a2", "a3"]
     assert f"NVIDIA_VISIBLE_DEVICES={names[0]}\n" in (env(host, "a1") or "")
     assert f"NVIDIA_VISIBLE_DEVICES={names[1]}\n" in (env(host, "a2") or "")
     assert f"NVIDIA_VISIBLE_DEVICES={second}\n" in (env(host, "a3") or "")
@@ -199,7 +203,9 @@ def test_a_failed_assignment_has_its_reason_and_the_rest_are_bound() -> None:
             "ResourcesExhausted: 1073741824 MiB of memory needed, 64512 MiB left on this host",
         ),
     }
-    assert (done.extra_results["held"], done.failure, done.pending) == (["a2", "b2"], None, ())
+    assert done.extra_results["held"] == ["a2", "b2"]
+    assert done.failure is None
+    assert done.pending == ()
     assert sorted(events(host)) == [
         *("bound-a2-1", "bound-b2-1"),
         *(f"failed-{name}-1" for name in ("a1", "a3", "a4", "a5", "a6", "a7", "a8", "a9", "b1")),
@@ -247,7 +253,9 @@ def test_a_non_root_account_binds_and_writes_nothing() -> None:
         "a3": ("unsupported-binding", "binding BINDING_NODE is not supported"),
         "a4": ("node-unprivileged", UNPRIVILEGED),  # before its device is looked at
     }
-    assert (host.calls[before:], done.steps, done.extra_results["held"]) == ([], (), ["a1"])
+    assert host.calls[before:] == []
+    assert done.steps == ()
+    assert done.extra_results["held"] == ["a1"]
 
 
 def test_a_failure_is_reported_once_per_generation() -> None:
@@ -256,7 +264,8 @@ def test_a_failure_is_reported_once_per_generation() -> None:
     go(host, assign("a1", "GPU-a"))
     assert events(host) == ["failed-a1-1"]
     again = go(host, assign("a1", "GPU-a"), acknowledge=["failed-a1-1"])
-    assert (events(host), reasons(again)["a1"][0]) == (["failed-a1-1"], "device-missing")
+    assert events(host) == ["failed-a1-1"]
+    assert reasons(again)["a1"][0] == "device-missing"
     assert go(host, assign("a1", "GPU-a")).changed is False
     go(host, assign("a1", "GPU-a"), generation=2)
     assert events(host) == ["failed-a1-2"]
@@ -269,7 +278,10 @@ def test_a_vendor_spec_without_the_device_is_not_a_failure() -> None:
     vendor = json.loads(host.text(VENDOR) or "")
     host.put(VENDOR, json.dumps({**vendor, "devices": vendor["devices"][1:]}))
     done = go(host, assign("a1", gpu, limits=LIMITS))
-    assert (done.state, done.changed, done.extra_results["failures"], host.calls) == ("progressing", False, [], [])
+    assert done.state == "progressing"
+    assert done.changed is False
+    assert done.extra_results["failures"] == []
+    assert host.calls == []
     assert done.failure is not None
     assert done.failure.retryable
     assert VENDOR in done.failure.message
@@ -282,12 +294,16 @@ def test_a_missing_host_path_does_not_fail_a_new_hold() -> None:
     wanted = assign("a1", uuids(host)[0], limits=LIMITS)
     del host.files["/dev/nvidia0"]
     done = go(host, wanted)
-    assert (done.state, done.changed, done.extra_results["failures"], host.calls) == ("progressing", False, [], [])
+    assert done.state == "progressing"
+    assert done.changed is False
+    assert done.extra_results["failures"] == []
+    assert host.calls == []
     assert done.failure is not None
     assert done.failure.retryable
     assert f"/dev/nvidia0 (listed in {VENDOR})" in done.failure.message
     describe(host)
-    assert (go(host, wanted).state, events(host)) == ("converged", ["bound-a1-1"])
+    assert go(host, wanted).state == "converged"
+    assert events(host) == ["bound-a1-1"]
 
 
 @pytest.mark.parametrize("binding", ["BINDING_HOLD", KUBERNETES])
@@ -296,7 +312,9 @@ def test_an_invalid_cpulist_is_not_an_allocation_failure(limits: dict[str, Any],
     host = hold_host()
     first, second = uuids(host)
     done = go(host, assign("a1", first, binding=binding, limits=limits), assign("a2", second))
-    assert (done.state, done.extra_results["failures"], done.extra_results["held"]) == ("progressing", [], ["a2"])
+    assert done.state == "progressing"
+    assert done.extra_results["failures"] == []
+    assert done.extra_results["held"] == ["a2"]
     assert events(host) == ["bound-a2-1"]
 
 
@@ -325,7 +343,9 @@ def test_releases_precede_binds_in_any_section_order() -> None:
     go(host, assign("a1", first), assign("a2", second))
     before = len(host.calls)
     done = go(host, assign("b1", second), assign("b2", first), generation=2)
-    assert (done.state, done.extra_results["held"], done.extra_results["failures"]) == ("converged", ["b1", "b2"], [])
+    assert done.state == "converged"
+    assert done.extra_results["held"] == ["b1", "b2"]
+    assert done.extra_results["failures"] == []
     calls = changes(host, before)
     assert max(at for at, call in enumerate(calls) if call.startswith("remove STATE/holds/a")) < min(
         at for at, call in enumerate(calls) if call.startswith("write STATE/holds/b")
@@ -355,11 +375,14 @@ def test_a_failed_release_keeps_its_device_claimed(monkeypatch: pytest.MonkeyPat
 
     monkeypatch.setattr(host, "remove", read_only)
     done = go(host, assign("b1", first), assign("b2", second), generation=2)
-    assert (done.state, done.extra_results["held"], done.extra_results["failures"]) == ("progressing", ["a1", "b2"], [])
+    assert done.state == "progressing"
+    assert done.extra_results["held"] == ["a1", "b2"]
+    assert done.extra_results["failures"] == []
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "b1")]
     monkeypatch.undo()
     done = go(host, assign("b1", first), assign("b2", second), generation=2)
-    assert (done.state, done.extra_results["held"]) == ("converged", ["b1", "b2"])
+    assert done.state == "converged"
+    assert done.extra_results["held"] == ["b1", "b2"]
 
 
 @pytest.mark.parametrize("binding", ["BINDING_HOLD", KUBERNETES])  # the latter has no slice to be looked at again
@@ -373,7 +396,8 @@ def test_released_memory_is_booked_in_section_order(binding: str) -> None:
     )
     # 63 GiB are left: b1 gets 60 of them, though b2 would have fit beside a1.
     left = "ResourcesExhausted: 20480 MiB of memory needed, 3072 MiB left on this host"
-    assert (done.extra_results["held"], reasons(done)) == (["b1"], {"b2": ("resources-exhausted", left)})
+    assert done.extra_results["held"] == ["b1"]
+    assert reasons(done) == {"b2": ("resources-exhausted", left)}
 
 
 def test_a_slice_with_a_workload_outlives_its_hold() -> None:
@@ -381,7 +405,8 @@ def test_a_slice_with_a_workload_outlives_its_hold() -> None:
     go(host, assign("a1", uuids(host)[0], limits=LIMITS))
     run_in(host, "a1")
     done = go(host, generation=2)
-    assert (done.state, done.extra_results["held"]) == ("converged", [])
+    assert done.state == "converged"
+    assert done.extra_results["held"] == []
     assert host.exists(slice_folder("a1"))
     assert go(host, generation=2).changed is False
     run_in(host, "a1", runs=False)
@@ -399,7 +424,9 @@ def test_a_reboot_keeps_the_hold_and_brings_back_slice_and_env_file() -> None:
     reboot_slices(host)
     del host.files[ENV.format("a1")]
     done = go(host, assign("a1", uuids(host)[0], limits=LIMITS, env=["A=1"]), generation=9)
-    assert (done.state, done.changed, env(host, "a1")) == ("converged", True, before)
+    assert done.state == "converged"
+    assert done.changed is True
+    assert env(host, "a1") == before
     assert host.text(f"{slice_folder('a1')}/cpuset.cpus") == "0-3\n"
     assert events(host) == ["bound-a1-1"]
 
@@ -413,7 +440,8 @@ def test_new_vendor_edits_reach_an_existing_hold_without_an_event() -> None:
     host.put(VENDOR, json.dumps(vendor))
     host.put("/dev/nvidia7", "")
     done = go(host, wanted, generation=5)
-    assert (done.state, done.changed) == ("converged", True)
+    assert done.state == "converged"
+    assert done.changed is True
     assert spec(host, "a1")["devices"][0]["containerEdits"]["deviceNodes"] == [{"path": "/dev/nvidia7"}]
     assert spec(host, "a1")["annotations"]["bcd.dev/generation"] == "1"
     assert events(host) == ["bound-a1-1"]
@@ -425,7 +453,10 @@ def test_an_existing_hold_with_a_missing_path_waits() -> None:
     go(host, wanted)
     del host.files["/dev/nvidia0"]
     done = go(host, wanted)
-    assert (done.state, done.changed, done.failure, done.extra_results["held"]) == ("progressing", False, None, ["a1"])
+    assert done.state == "progressing"
+    assert done.changed is False
+    assert done.failure is None
+    assert done.extra_results["held"] == ["a1"]
     assert ["/dev/nvidia0" in wait.message for wait in done.pending] == [True]
 
 
@@ -435,7 +466,9 @@ def test_a_changed_assignment_waits_for_a_release() -> None:
     go(host, assign("a1", first, env=["A=1"]))
     changed = assign("a1", second, env=["A=2"], reservation_id="r2", limits=LIMITS)
     done = go(host, changed, generation=2)
-    assert (done.state, done.changed, done.extra_results["held"]) == ("converged", False, ["a1"])
+    assert done.state == "converged"
+    assert done.changed is False
+    assert done.extra_results["held"] == ["a1"]
     assert ["devices, limits, env, reservation_id" in note for note in done.notes] == [True]
     assert reasons(go(host, changed, assign("a2", first), generation=2)) == {
         "a2": ("overlap", f"{first} is assigned to a1")
@@ -451,7 +484,9 @@ def test_a_lost_file_is_recreated(lost: tuple[str, ...]) -> None:
     for path in lost:
         del host.files[path.format("a1")]
     done = go(host, wanted, generation=3)
-    assert (done.state, done.changed, done.notes) == ("converged", True, ())
+    assert done.state == "converged"
+    assert done.changed is True
+    assert done.notes == ()
     assert {path: text for path, text in files(host).items() if "holds/" not in path} == {
         path: text for path, text in whole.items() if "holds/" not in path
     }
@@ -469,12 +504,10 @@ def test_a_damaged_file_is_recreated(path: str, text: str) -> None:
     whole = spec(host, "a1")
     host.put(path.format("a1"), text)
     done = go(host, wanted)
-    assert (done.state, done.changed, spec(host, "a1"), done.extra_results["held"]) == (
-        "converged",
-        True,
-        whole,
-        ["a1"],
-    )
+    assert done.state == "converged"
+    assert done.changed is True
+    assert spec(host, "a1") == whole
+    assert done.extra_results["held"] == ["a1"]
     assert record(host, "a1")["state"] == "bound"
     assert host.text(RECORD.format("a1") + ".unreadable") == (text if path == RECORD else None)
     assert go(host, wanted).changed is False
@@ -486,7 +519,9 @@ def test_a_hold_with_one_file_is_released_with_its_event(path: str) -> None:
     go(host, assign("a1", uuids(host)[0]))
     del host.files[path.format("a1")]
     done = go(host, generation=2, acknowledge=[f"bound-a1-1-{host.unix}"])
-    assert (done.state, done.extra_results["held"], len(events(host))) == ("converged", [], 1)
+    assert done.state == "converged"
+    assert done.extra_results["held"] == []
+    assert len(events(host)) == 1
     assert events(host)[0].startswith("released-a1-1")
     assert [name for name in files(host) if "a1" in name and "events" not in name] == []
 
@@ -517,7 +552,8 @@ def test_a_file_that_others_can_write_gets_its_owner_and_mode_back() -> None:
     host.files[SPEC.format("a1")] = File(host.text(SPEC.format("a1")) or "", 0o666)
     host.files[ENV.format("a1")] = File(host.text(ENV.format("a1")) or "", 0o644, uid=1000)
     assert go(host, wanted).changed is True
-    assert (host.files[SPEC.format("a1")].mode, host.files[ENV.format("a1")].uid) == (0o644, 0)
+    assert host.files[SPEC.format("a1")].mode == 0o644
+    assert host.files[ENV.format("a1")].uid == 0
     assert go(host, wanted).changed is False
 
 
@@ -528,7 +564,9 @@ def test_an_unreadable_hold_is_bound_again_if_it_is_assigned() -> None:
     host.put(RECORD.format("a1"), "{")
     host.put(SPEC.format("a1"), "{")
     done = go(host, assign("a2", second), assign("a1", first), generation=2)
-    assert (done.state, done.extra_results["held"], done.extra_results["failures"]) == ("converged", ["a1", "a2"], [])
+    assert done.state == "converged"
+    assert done.extra_results["held"] == ["a1", "a2"]
+    assert done.extra_results["failures"] == []
     assert events(host) == ["bound-a1-1", "bound-a1-2", "bound-a2-2"]
 
 
@@ -542,13 +580,16 @@ def test_an_unreadable_hold_claims_every_gpu_until_it_is_repaired() -> None:
     done = go(host, assign("a2", second), generation=2)
     assert reasons(done) == {"a2": ("overlap", f"{second} is assigned to a1")}
     assert done.failure is not None
-    assert (done.failure.retryable, done.state) == (False, "failed")
+    assert done.failure.retryable is False
+    assert done.state == "failed"
     assert all(path.format("a1") in done.failure.message for path in (RECORD, SPEC))
     assert {path: text for path, text in files(host).items() if "events" not in path} == {
         path: text for path, text in before.items() if "events" not in path
     }
     done = go(host, assign("a1", "GPU-gone"), generation=3)
-    assert (done.state, done.extra_results["held"], done.extra_results["failures"]) == ("failed", ["a1"], [])
+    assert done.state == "failed"
+    assert done.extra_results["held"] == ["a1"]
+    assert done.extra_results["failures"] == []
 
 
 def test_a_missing_mig_instance_keeps_its_hold() -> None:
@@ -564,7 +605,9 @@ def test_a_missing_mig_instance_keeps_its_hold() -> None:
     host.sync()
     del host.files[ENV.format("a1")]
     done = go(host, wanted, assign("a2", uuids(host)[0]))
-    assert (done.state, done.failure, (env(host, "a1"), spec(host, "a1"))) == ("progressing", None, before)
+    assert done.state == "progressing"
+    assert done.failure is None
+    assert (env(host, "a1"), spec(host, "a1")) == before
     assert ["has no MIG instance" in wait.message for wait in done.pending] == [True]
     assert reasons(done)["a2"][0] == "overlap"
     card.instances, card.mig = instances, True
@@ -591,12 +634,10 @@ def test_without_nvidia_smi_holds_are_kept_and_released_but_not_bound(why: str) 
         )
     del host.files[ENV.format("a1")]
     done = go(host, kept, assign("a3", third), assign("a4", second), generation=2)
-    assert (done.state, done.failure, done.extra_results["failures"], done.extra_results["held"]) == (
-        "progressing",
-        None,
-        [],
-        ["a1"],
-    )
+    assert done.state == "progressing"
+    assert done.failure is None
+    assert done.extra_results["failures"] == []
+    assert done.extra_results["held"] == ["a1"]
     assert {(wait.reason, wait.group) for wait in done.pending} == {("NotReady", name) for name in ("a1", "a3", "a4")}
     assert f"NVIDIA_VISIBLE_DEVICES={first}\n" in (env(host, "a1") or "")
     assert sorted(events(host)) == ["bound-a1-1", "bound-a2-1", "released-a2-1"]
@@ -617,12 +658,10 @@ def test_an_unresponsive_gpu_is_waited_for_and_blocks_no_other() -> None:
     host.machine.cards[0].dead = "fields"  # [GPU is lost]
     host.sync()
     done = go(host, assign("a1", first), assign("a2", second))
-    assert (done.state, done.failure, done.extra_results["failures"], done.extra_results["held"]) == (
-        "progressing",
-        None,
-        [],
-        ["a2"],
-    )
+    assert done.state == "progressing"
+    assert done.failure is None
+    assert done.extra_results["failures"] == []
+    assert done.extra_results["held"] == ["a2"]
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "a1")]
 
 
@@ -633,7 +672,9 @@ def test_a_gpu_off_the_bus_is_missing_and_its_hold_remains() -> None:
     host.machine.cards[0].dead = "handle"
     host.sync()
     done = go(host, assign("a1", first), assign("a2", second))
-    assert (done.state, done.failure, done.extra_results["held"]) == ("progressing", None, ["a1", "a2"])
+    assert done.state == "progressing"
+    assert done.failure is None
+    assert done.extra_results["held"] == ["a1", "a2"]
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "a1")]
     other = hold_host()
     other.machine.cards[0].dead = "handle"
@@ -669,7 +710,8 @@ def test_devices_used_by_pods_stay_claimed() -> None:
     go(host, assign("k1", first, binding=KUBERNETES))
     add_kubelet(host, pod(first))
     done = go(host, assign("a1", first), assign("a2", second), generation=2)
-    assert (done.extra_results["held"], done.extra_results["releasing"]) == (["a2"], ["k1"])
+    assert done.extra_results["held"] == ["a2"]
+    assert done.extra_results["releasing"] == ["k1"]
     assert reasons(done) == {"a1": ("overlap", f"{first} is assigned to k1")}
     assert done.conditions == ()
     host.unix += 301
@@ -678,7 +720,9 @@ def test_devices_used_by_pods_stay_claimed() -> None:
     ]
     add_kubelet(host)
     done = go(host, assign("a1", first), assign("a2", second), generation=3)
-    assert (done.state, done.extra_results["held"], done.extra_results["releasing"]) == ("converged", ["a1", "a2"], [])
+    assert done.state == "converged"
+    assert done.extra_results["held"] == ["a1", "a2"]
+    assert done.extra_results["releasing"] == []
 
 
 def test_a_pending_release_waits_for_pods_regardless_of_the_hold_files() -> None:
@@ -690,7 +734,9 @@ def test_a_pending_release_waits_for_pods_regardless_of_the_hold_files() -> None
     release = {"devices": [{"id": gpu, "device_class": "gpu"}], "generation": 1, "since": host.unix, "asked": host.unix}
     host.put(RELEASING, json.dumps({"version": 1, "releases": {"a1": release}}))
     done = go(host, generation=2)
-    assert (done.extra_results["held"], done.extra_results["releasing"], events(host)) == ([], ["a1"], ["bound-a1-1"])
+    assert done.extra_results["held"] == []
+    assert done.extra_results["releasing"] == ["a1"]
+    assert events(host) == ["bound-a1-1"]
 
 
 def test_a_cancelled_release_is_not_reported() -> None:
@@ -701,7 +747,9 @@ def test_a_cancelled_release_is_not_reported() -> None:
     add_kubelet(host, pod(first))
     go(host, generation=2)
     done = go(host, wanted, generation=3)
-    assert (done.state, done.extra_results["held"], done.extra_results["releasing"]) == ("converged", ["k1"], [])
+    assert done.state == "converged"
+    assert done.extra_results["held"] == ["k1"]
+    assert done.extra_results["releasing"] == []
     assert events(host) == ["bound-k1-1", "bound-k1-3"]
 
 
@@ -712,12 +760,15 @@ def test_an_allocation_that_comes_back_with_other_devices_waits_for_its_pods() -
     add_kubelet(host, pod(first))
     go(host, generation=2)
     done = go(host, assign("k1", second, binding=KUBERNETES), assign("a1", first), generation=3)
-    assert (done.state, done.extra_results["held"], done.extra_results["releasing"]) == ("progressing", [], ["k1"])
+    assert done.state == "progressing"
+    assert done.extra_results["held"] == []
+    assert done.extra_results["releasing"] == ["k1"]
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "k1")]
     assert reasons(done) == {"a1": ("overlap", f"{first} is assigned to k1")}
     add_kubelet(host)
     done = go(host, assign("k1", second, binding=KUBERNETES), assign("a1", first), generation=4)
-    assert (done.state, done.extra_results["held"]) == ("converged", ["a1", "k1"])
+    assert done.state == "converged"
+    assert done.extra_results["held"] == ["a1", "k1"]
 
 
 def test_unreadable_releases_claim_every_gpu_and_are_kept() -> None:
@@ -736,7 +787,9 @@ def test_unreadable_releases_claim_every_gpu_and_are_kept() -> None:
     assert host.exists("/var/lib/bcd-hostconfig/releasing.unreadable")
     add_kubelet(host)
     done = go(host, assign("a1", first), assign("a2", second), generation=3)
-    assert (done.state, done.extra_results["held"], done.conditions) == ("converged", ["a1", "a2"], ())
+    assert done.state == "converged"
+    assert done.extra_results["held"] == ["a1", "a2"]
+    assert done.conditions == ()
 
 
 def test_kubernetes_releases_survive_a_kill() -> None:
@@ -768,7 +821,8 @@ def test_an_unreadable_passthrough_record_blocks_only_new_holds() -> None:
     go(host, assign("a1", first))
     host.put("/var/lib/bcd-hostconfig/passthrough.json", "{")
     done = go(host, assign("a2", second), generation=2)
-    assert (done.extra_results["held"], done.extra_results["failures"]) == ([], [])
+    assert done.extra_results["held"] == []
+    assert done.extra_results["failures"] == []
     assert done.failure is not None
     assert "passthrough.json" in done.failure.message
 
@@ -792,11 +846,13 @@ def test_cpu_limits_alone_need_no_admission(limits: dict[str, Any]) -> None:
     first, second = uuids(host)
     done = go(host, assign("a1", first, limits=limits), assign("a2", second, limits={"memory_bytes": 1 << 20}))
     left = "ResourcesExhausted: 1 MiB of memory needed, 0 MiB left on this host"
-    assert (done.extra_results["held"], reasons(done)) == (["a1"], {"a2": ("resources-exhausted", left)})
+    assert done.extra_results["held"] == ["a1"]
+    assert reasons(done) == {"a2": ("resources-exhausted", left)}
     silent = hold_host()
     del silent.files["/proc/meminfo"]
     done = go(silent, assign("a1", first, limits=limits))
-    assert (done.extra_results["held"], done.notes) == (["a1"], ())
+    assert done.extra_results["held"] == ["a1"]
+    assert done.notes == ()
 
 
 def test_huge_pages_are_admitted_against_the_free_pages() -> None:
@@ -843,7 +899,9 @@ def test_a_rebound_hold_is_not_refused_for_its_own_memory() -> None:
     for path in (RECORD, SPEC):
         host.put(path.format("a1"), "{")
     done = go(host, wanted)
-    assert (done.state, done.extra_results["held"], record(host, "a1")["state"]) == ("converged", ["a1"], "bound")
+    assert done.state == "converged"
+    assert done.extra_results["held"] == ["a1"]
+    assert record(host, "a1")["state"] == "bound"
 
 
 def test_a_rebound_hold_goes_through_admission() -> None:
@@ -854,7 +912,8 @@ def test_a_rebound_hold_goes_through_admission() -> None:
         host.put(path.format("a1"), "{")
     host.put("/proc/meminfo", "MemTotal: 2097152 kB\nHugetlb: 0 kB\n")
     done = go(host, wanted)
-    assert (done.state, done.changed) == ("failed", False)
+    assert done.state == "failed"
+    assert done.changed is False
     assert done.failure is not None
     assert "61440 MiB of memory needed, 1024 MiB left on this host" in done.failure.message
 

@@ -139,7 +139,8 @@ def test_a_kubernetes_hold_is_released_in_the_pass_that_finds_the_releases_damag
     go(host, assign("k", uuids(host)[0], binding=KUBERNETES))
     host.put(f"{STATE}/releasing.json", "garbage")
     done = promises.check_is_truthful(UNIT, lambda: host, section())
-    assert (done.state, done.failure) == ("converged", None)
+    assert done.state == "converged"
+    assert done.failure is None
     assert host.text(f"{STATE}/releasing.json") is None
     assert host.text(f"{STATE}/releasing.json.unreadable-{host.unix}") == "garbage"
     assert events(host) == ["bound-k-1", "released-k-1"]
@@ -155,7 +156,8 @@ def test_lost_releases_without_users_fail_no_hold(lost: str) -> None:
     host.put(f"{STATE}/{lost}", "garbage")
     wanted = section(assign("a", first), assign("b", second))
     done = promises.check_is_truthful(UNIT, lambda: host, wanted)
-    assert (done.state, reasons(done)) == ("converged", {})
+    assert done.state == "converged"
+    assert reasons(done) == {}
     assert [name for name in events(host) if name.startswith(("failed", "bound-b"))] == ["bound-b-1"]
     assert [record(host, name)["state"] for name in ("a", "b")] == ["bound", "bound"]
     promises.second_pass_is_quiet(UNIT, host, wanted)

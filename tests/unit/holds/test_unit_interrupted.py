@@ -277,7 +277,8 @@ def test_the_next_pass_reaches_the_uninterrupted_result(
         held_apart(host, why)
         between(host, reader)
         done = clean(host)
-        assert (done.state, done.failure) == ("converged", None), why
+        assert done.state == "converged", why
+        assert done.failure is None, why
         reader.read(host)
         assert shown(host) == want, why
         assert reader.seen() == list(EVENTS), why
@@ -320,7 +321,8 @@ def test_an_additional_damaged_file_loses_no_hold(hurt: Callable[[GpuHost, str],
             assert done.failure is not None
             assert path in done.failure.message, why
             continue
-        assert (done.state, done.failure) == ("converged", None), why
+        assert done.state == "converged", why
+        assert done.failure is None, why
         assert sorted(done.extra_results["held"]) == ["kept", "new1", "new2", "newk"], why
         ids = sorted(name.rpartition("-")[0] if name.count("-") == 3 else name for name in reader.bodies)
         assert len(set(ids)) == len(ids), (why, ids)
@@ -337,9 +339,8 @@ def test_additionally_lost_releases_claim_every_gpu_until_their_pods_are_gone(st
         host.put(RELEASING, '{"version": 1, "rel')
         done = clean(host)
         reader.read(host)
-        assert (done.state, [one.type for one in done.conditions]) == ("converged", ["KubernetesReleasesUnreadable"]), (
-            why
-        )
+        assert done.state == "converged", why
+        assert [one.type for one in done.conditions] == ["KubernetesReleasesUnreadable"], why
         kept = [name for name in host.names(STATE) if name.startswith("releasing.json.unreadable-")]
         assert [host.text(f"{STATE}/{name}") for name in kept] == ['{"version": 1, "rel'], why
         # What was there stays, and nothing comes to it.
@@ -355,7 +356,8 @@ def test_additionally_lost_releases_claim_every_gpu_until_their_pods_are_gone(st
             del host.files[path]
         done = clean(host)
         reader.read(host)
-        assert (done.state, done.conditions) == ("converged", ()), why
+        assert done.state == "converged", why
+        assert done.conditions == (), why
         assert done.extra_results["held"] == ["kept", "new1", "new2", "newk"], why
         held_apart(host, why)
         quiet(host, why)

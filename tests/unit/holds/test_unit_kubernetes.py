@@ -96,7 +96,8 @@ def test_a_release_is_recorded_withdrawn_and_reported_once_the_pod_is_gone(kubel
     assert host.files[RELEASING].mode == 0o600
     assert not [path for path in files(host) if path.startswith(("/etc/cdi/bcd-", "/run/bcd/"))]
     assert f"{STATE}/holds/alloc_1.json" not in host.files
-    assert (waiting.extra_results["held"], waiting.extra_results["releasing"]) == ([], ["alloc_1"])
+    assert waiting.extra_results["held"] == []
+    assert waiting.extra_results["releasing"] == ["alloc_1"]
     assert released(host) == []
     assert read_pending_releases(host)[0].devices == (one,)
     assert not go(host, generation=2).changed
@@ -104,7 +105,8 @@ def test_a_release_is_recorded_withdrawn_and_reported_once_the_pod_is_gone(kubel
     join(host, kubelet)
     done = go(host, generation=2)
     assert done.changed
-    assert (done.extra_results["releasing"], pending(host)) == ([], {})
+    assert done.extra_results["releasing"] == []
+    assert pending(host) == {}
     assert released(host) == ["released-alloc_1-1"]
     assert not go(host, generation=2).changed
 
@@ -135,7 +137,8 @@ def test_a_pods_cdi_device_resolves_until_its_release_ends(kubelet: Kubelet, end
 def test_a_release_without_pods_is_reported_in_the_same_pass(kubelet: Kubelet) -> None:
     host, _one, _two = holding(kubelet)
     go(host, generation=2)
-    assert (pending(host), released(host)) == ({}, ["released-alloc_1-1"])
+    assert pending(host) == {}
+    assert released(host) == ["released-alloc_1-1"]
 
 
 def test_a_release_is_recorded_before_anything_is_removed(kubelet: Kubelet) -> None:
@@ -180,7 +183,9 @@ def test_a_reassigned_hold_cancels_its_release_without_a_report(kubelet: Kubelet
     go(host, generation=2)
     assert list(pending(host)) == ["alloc_1"]
     outcome = go(host, assign("alloc_1", one, binding=KUBERNETES), generation=3)
-    assert (outcome.extra_results["held"], outcome.extra_results["releasing"], pending(host)) == (["alloc_1"], [], {})
+    assert outcome.extra_results["held"] == ["alloc_1"]
+    assert outcome.extra_results["releasing"] == []
+    assert pending(host) == {}
     assert released(host) == []
     assert not go(host, assign("alloc_1", one, binding=KUBERNETES), generation=3).changed
 
@@ -189,7 +194,8 @@ def test_a_cancelled_release_gives_no_earlier_assignment_the_gpu_of_its_pods(kub
     host, one, _two = holding(kubelet, pod(ONE))
     go(host, assign("alloc_2", one), generation=2)
     outcome = go(host, assign("alloc_2", one), assign("alloc_1", one, binding=KUBERNETES), generation=3)
-    assert (outcome.extra_results["held"], pending(host)) == (["alloc_1"], {})
+    assert outcome.extra_results["held"] == ["alloc_1"]
+    assert pending(host) == {}
     assert reasons(outcome) == {"alloc_2": ("overlap", f"{one} is assigned to alloc_1")}
 
 
@@ -201,7 +207,8 @@ def test_a_release_stays_for_its_pods_if_the_hold_cannot_be_bound_again(kubelet:
         host.put(f"{STATE}/slurm-gres.json", json.dumps({"version": 1, "devices": [one]}))
     again = assign("alloc_1", one, *(() if is_slurms else (two,)), binding=KUBERNETES)
     outcome = go(host, assign("alloc_2", two), again, generation=3)
-    assert (reasons(outcome)["alloc_1"][0], list(pending(host))) == ("overlap", ["alloc_1"])
+    assert reasons(outcome)["alloc_1"][0] == "overlap"
+    assert list(pending(host)) == ["alloc_1"]
     kubelet.end(UID)
     join(host, kubelet)
     go(host, assign("alloc_2", two), again, generation=3)
@@ -217,7 +224,9 @@ def test_a_killed_cancellation_keeps_the_gpu_claimed(kubelet: Kubelet, after: in
     with pytest.raises(Killed):
         go(host, again, generation=3)
     assert pending(host) or host.exists(f"{STATE}/holds/alloc_1.json")
-    assert (go(host, again, generation=3).extra_results["held"], pending(host), released(host)) == (["alloc_1"], {}, [])
+    assert go(host, again, generation=3).extra_results["held"] == ["alloc_1"]
+    assert pending(host) == {}
+    assert released(host) == []
 
 
 def test_a_hold_reassigned_with_other_devices_is_bound_once_its_pods_are_gone(kubelet: Kubelet) -> None:
@@ -225,7 +234,8 @@ def test_a_hold_reassigned_with_other_devices_is_bound_once_its_pods_are_gone(ku
     go(host, generation=2)
     other = assign("alloc_1", two, binding=KUBERNETES)
     outcome = go(host, other, generation=3)
-    assert (outcome.extra_results["held"], outcome.extra_results["releasing"]) == ([], ["alloc_1"])
+    assert outcome.extra_results["held"] == []
+    assert outcome.extra_results["releasing"] == ["alloc_1"]
     assert reasons(outcome) == {}, "what may pass is no failure"
     assert outcome.pending, "it says what it waits for"
     assert outcome.state == "progressing"
@@ -233,7 +243,8 @@ def test_a_hold_reassigned_with_other_devices_is_bound_once_its_pods_are_gone(ku
     kubelet.end(UID)
     join(host, kubelet)
     outcome = go(host, other, generation=3)
-    assert (outcome.extra_results["held"], outcome.extra_results["releasing"]) == (["alloc_1"], [])
+    assert outcome.extra_results["held"] == ["alloc_1"]
+    assert outcome.extra_results["releasing"] == []
     assert released(host) == ["released-alloc_1-1"]
 
 
@@ -271,7 +282,8 @@ def test_an_unresponsive_kubelet_keeps_the_claim(kubelet: Kubelet, fault: str) -
         name = {"checkpoint": "device-plugins/kubelet_internal_checkpoint", "claims": "dra_manager_state"}[fault]
         host.put(f"{KUBELET}/{name}", "{")
     outcome = go(host, generation=2)
-    assert (outcome.extra_results["releasing"], released(host)) == (["alloc_1"], [])
+    assert outcome.extra_results["releasing"] == ["alloc_1"]
+    assert released(host) == []
     if fault == "stop":
         kubelet.start()
         assert go(host, generation=2).extra_results["releasing"] == []
@@ -282,7 +294,8 @@ def test_a_host_without_a_kubelet_reports_at_once() -> None:
     one = ONE
     go(host, assign("alloc_1", one, binding=KUBERNETES))
     go(host, generation=2)
-    assert (pending(host), released(host)) == ({}, ["released-alloc_1-1"])
+    assert pending(host) == {}
+    assert released(host) == ["released-alloc_1-1"]
 
 
 # -- a releases file that cannot be read
@@ -312,7 +325,8 @@ def test_a_damaged_file_is_kept_and_every_gpu_claimed(kubelet: Kubelet) -> None:
     outcome = go(host, assign("alloc_1", two), generation=2)
     assert MARKER not in host.files
     assert host.files[kept] == File("{ \udcff", 0o600)
-    assert (conditions(outcome), outcome.extra_results["held"]) == ([], ["alloc_1"])
+    assert conditions(outcome) == []
+    assert outcome.extra_results["held"] == ["alloc_1"]
 
 
 def test_pods_of_known_allocations_do_not_keep_the_marker(kubelet: Kubelet) -> None:
@@ -321,7 +335,9 @@ def test_pods_of_known_allocations_do_not_keep_the_marker(kubelet: Kubelet) -> N
     join(host, kubelet)
     host.files[RELEASING] = File("", 0o600)
     outcome = go(host, assign("alloc_1", one, binding=KUBERNETES))
-    assert (MARKER in host.files, conditions(outcome), outcome.extra_results["held"]) == (False, [], ["alloc_1"])
+    assert MARKER not in host.files
+    assert conditions(outcome) == []
+    assert outcome.extra_results["held"] == ["alloc_1"]
 
 
 def test_an_operator_may_remove_the_marker(kubelet: Kubelet) -> None:
@@ -334,7 +350,8 @@ def test_an_operator_may_remove_the_marker(kubelet: Kubelet) -> None:
     assert MARKER in host.files
     del host.files[MARKER]
     outcome = go(host, assign("alloc_1", two))
-    assert (conditions(outcome), outcome.extra_results["held"]) == ([], ["alloc_1"])
+    assert conditions(outcome) == []
+    assert outcome.extra_results["held"] == ["alloc_1"]
 
 
 def test_a_completely_unreadable_file_is_moved(kubelet: Kubelet) -> None:
@@ -384,7 +401,8 @@ def test_an_interrupted_withdrawal_finishes_before_the_report(kubelet: Kubelet) 
     with pytest.raises(Killed):
         go(host, generation=2)
     host.kill_at = 0
-    assert (list(pending(host)), "/etc/cdi/bcd-alloc_1.json" in host.files) == (["alloc_1"], True)
+    assert list(pending(host)) == ["alloc_1"]
+    assert "/etc/cdi/bcd-alloc_1.json" in host.files
     before = len(host.calls)
     go(host, generation=2)
     order = ["/run/bcd/allocations/", "/etc/cdi/bcd-", f"{STATE}/holds/", f"{STATE}/events/released-", RELEASING]
@@ -460,7 +478,8 @@ def test_the_layout_of_a_gpu_waits_for_its_pending_release_and_for_lost_ones(kub
     waiting = promises.go(MIG_LAYOUT, host, layout)
     assert [wait.reason for wait in waiting.pending] == ["Busy"]
     assert f"allocation alloc_1 holds {one}" in waiting.pending[0].message
-    assert (host.machine.cards[0].mig, host.machine.cards[1].mig) == (False, True)
+    assert host.machine.cards[0].mig is False
+    assert host.machine.cards[1].mig is True
     host.put(MARKER, "")
     del host.files[RELEASING]
     lost = promises.go(MIG_LAYOUT, host, layout)

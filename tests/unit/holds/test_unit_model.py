@@ -131,7 +131,8 @@ def releases_come_first(calls: list[str]) -> bool:
 
 
 def check(host: GpuHost, done: Outcome, after: dict[str, list[str]], wanted: list[dict[str, Any]]) -> None:
-    assert (done.failure, done.pending) == (None, ())
+    assert done.failure is None
+    assert done.pending == ()
     assert shown(host) == after
     records = {name.removesuffix(".json") for name in host.names("/var/lib/bcd-hostconfig/holds")}
     envs = {name.removesuffix(".env") for name in host.names("/run/bcd/allocations")}
@@ -174,5 +175,6 @@ def test_any_sequence_of_sections_matches_the_model(
         )
         written = len(host.calls)
         again = go(host, *wanted, generation=generation, slot_count=SLOTS)
-        assert (again.changed, host.calls[written:]) == (False, []), again.steps
+        assert again.changed is False, again.steps
+        assert host.calls[written:] == [], again.steps
         held = after

@@ -61,7 +61,8 @@ for name in in_app:
 
 def test_each_file_imports_with_the_standard_library_alone() -> None:
     done = python(IMPORT_EACH, " ".join(module_names()))
-    assert (done.returncode, done.stdout) == (0, ""), done.stderr
+    assert done.returncode == 0, done.stderr
+    assert done.stdout == "", done.stderr
 
 
 def test_a_failed_import_is_reported() -> None:

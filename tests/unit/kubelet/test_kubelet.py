@@ -76,7 +76,8 @@ def test_the_server_respects_flow_control_windows(tmp_path: Path) -> None:
                 kind, _flags, _stream, payload = client.frame()
                 if kind == DATA:
                     got, most = got + len(payload), max(most, len(payload))
-            assert (got, most <= 16_384) == (65_535, True)
+            assert got == 65_535
+            assert most <= 16_384
             client.socket.settimeout(0.2)
             with pytest.raises(socket.timeout):
                 client.frame()
@@ -148,7 +149,8 @@ def test_after_a_restart_without_the_api_server_nothing_is_listed(kubelet: Kubel
     kubelet.run(Pod(ONE, "train", (Container("main", ("dev",)),)))
     kubelet.restart(api_server=False)
     assert listing(kubelet) == b""
-    assert (folders(kubelet), len(noted(kubelet))) == ([ONE], 1)
+    assert folders(kubelet) == [ONE]
+    assert len(noted(kubelet)) == 1
     kubelet.restart()
     assert b"dev" in listing(kubelet)
 

@@ -23,7 +23,8 @@ from tests.unit.maintenance.support.probes import NO_EFFECT, WAITS, node, probe_
 
 def test_a_stale_cordon_record_is_released() -> None:
     plan = reboot_plan(["a"], {"a": {"bcd_before": probe_result(node={**node(), "remembered": True})}})
-    assert (plan["turns"], plan["pools"][""]["room"]) == ({"a": "release"}, 1)
+    assert plan["turns"] == {"a": "release"}
+    assert plan["pools"][""]["room"] == 1
 
 
 def slurm_node(drained_by, reason, purposes=(), jobs=()):
@@ -59,20 +60,23 @@ def test_a_host_is_checked_again_before_its_reboot() -> None:
     held = probe_result(reboot_reasons=waits, holds=[{"allocation_id": "a"}], node=node("us"))
     found = reboot_stays_up(held)
     assert found["reason"].startswith("Allocations hold the host's devices: a. ")
-    assert (found["state"], found["away"], found["ours"]) == ("left out", False, True)
+    assert found["state"] == "left out"
+    assert found["away"] is False
+    assert found["ours"] is True
     assert reboot_stays_up(held, with_holds=True)["reason"] == ""
     others = reboot_stays_up(probe_result(reboot_reasons=waits, node=node("others")))
-    assert ("outside bcd" in others["reason"], others["away"], others["ours"]) == (True, True, False)
+    assert "outside bcd" in others["reason"]
+    assert others["away"] is True
+    assert others["ours"] is False
     gone = reboot_stays_up({"unreachable": True, "msg": "no route"})
     assert gone == {"reason": "Cannot probe the host: no route", "state": "left out", "away": True, "ours": False}
     assert reboot_stays_up(probe_result(rebooted_for=waits))["reason"].startswith("The host no longer needs a reboot")
     vain = reboot_stays_up(probe_result(reboot_reasons={"cpu": NO_EFFECT}))
-    assert (vain["state"], reboot_stays_up(probe_result(reboot_reasons={"cpu": NO_EFFECT}), again=True)["reason"]) == (
-        "failed",
-        "",
-    )
+    assert vain["state"] == "failed"
+    assert reboot_stays_up(probe_result(reboot_reasons={"cpu": NO_EFFECT}), again=True)["reason"] == ""
     unknown = probe_result(reboot_reasons=waits, node=None, unreadable=["node: no answer"])
-    assert (reboot_stays_up(unknown)["away"], reboot_stays_up(unknown, cordon=False)["reason"]) == (True, "")
+    assert reboot_stays_up(unknown)["away"] is True
+    assert reboot_stays_up(unknown, cordon=False)["reason"] == ""
     assert reboot_stays_up(probe_result(reboot_reasons={"cpu": NO_EFFECT}, going_down="{{ x }}"))["ours"] is False
 
 

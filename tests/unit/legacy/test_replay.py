@@ -64,7 +64,9 @@ def test_a_host_skipped_for_lack_of_budget_does_not_end_the_rollout() -> None:
     assert last["five"] == ("reboot", "")
     assert last["six"].reason == wave_turns(plan, came, 1)["four"].reason
     end = rollout_result(plan, {**came, "five": Outcome(DONE)})
-    assert (end.ended, list(end.failed), list(end.left_out)) == ({}, ["one"], ["four", "six"])
+    assert end.ended == {}
+    assert list(end.failed) == ["one"]
+    assert list(end.left_out) == ["four", "six"]
 
 
 def test_a_skipped_host_that_was_already_unavailable_still_uses_the_budget() -> None:

@@ -61,12 +61,15 @@ def assert_lasts(host):
     result = uninstall(host)
     assert "msg" not in result
     assert host.interrupted == []
-    assert (host.faults(), gpus(host)) == ([], before)
+    assert host.faults() == []
+    assert gpus(host) == before
     host.boot()
-    assert (host.faults(), gpus(host)) == ([], before)
+    assert host.faults() == []
+    assert gpus(host) == before
     system_update(host)
     host.boot()
-    assert (host.faults(), gpus(host)) == ([], before)
+    assert host.faults() == []
+    assert gpus(host) == before
     return result
 
 
@@ -93,7 +96,8 @@ def test_shared_gpus_last(host, admin, more):
     assert_lasts(host)
     before = gpus(host)
     converge(admin, units)
-    assert (host.faults(), gpus(host)) == ([], before)
+    assert host.faults() == []
+    assert gpus(host) == before
 
 
 @on("slurm")

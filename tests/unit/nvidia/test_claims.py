@@ -41,7 +41,8 @@ UUID = "MIG-0f1b7064-c96d-5f72-b79f-b5d83f478054"
     ],
 )
 def test_valid_atom_ids(given: str, known: bool, slot: bool) -> None:
-    assert (is_atom(given), is_slot(given)) == (known, slot)
+    assert is_atom(given) == known
+    assert is_slot(given) == slot
 
 
 @pytest.mark.parametrize("given", [None, 1, [A], {"id": A}])

@@ -41,7 +41,8 @@ def annotated(identifier: str) -> dict[str, Any]:
 
 
 def test_a_host_without_holds_has_no_claims() -> None:
-    assert (read_holds(FakeHost()), read_pending_releases(FakeHost())) == ((), ())
+    assert read_holds(FakeHost()) == ()
+    assert read_pending_releases(FakeHost()) == ()
     assert read_holds(FakeHost({"/etc/cdi/nvidia.json": "{}", "/etc/cdi/nvidia.yaml": "not ours"})) == ()
 
 
@@ -91,7 +92,8 @@ UNCLEAR = [
 @pytest.mark.parametrize("text", UNCLEAR)
 def test_an_unreadable_spec_claims_every_gpu(text: str) -> None:
     (hold,) = read_holds(FakeHost({SPEC: text}))
-    assert (hold.allocation, hold.devices) == ("alloc_1", ())
+    assert hold.allocation == "alloc_1"
+    assert hold.devices == ()
     assert hold.error.startswith(SPEC)
     assert hold.error.endswith("every GPU is treated as held until the file is repaired or removed.")
 
@@ -114,7 +116,9 @@ def test_a_hold_counts_under_any_file_name() -> None:
     odd = "a\nb \udcff.json"
     host = FakeHost({f"/etc/cdi/bcd-{odd}.json": spec(annotated(A)), f"/var/lib/bcd-hostconfig/holds/{odd}.json": "{"})
     (hold,) = read_holds(host)
-    assert (hold.allocation, hold.devices, bool(hold.error)) == (odd, (A,), True)
+    assert hold.allocation == odd
+    assert hold.devices == (A,)
+    assert hold.error
 
 
 def test_an_unreadable_file_claims_every_gpu_for_root_and_is_unknown_to_others() -> None:

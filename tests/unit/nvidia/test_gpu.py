@@ -131,7 +131,9 @@ def test_a_selector_matches_its_gpus(select: Select, taken: list[Gpu]) -> None:
 
 def test_the_first_match_wins() -> None:
     selects = (Select("index", 7), Select("model", "*H100*"), Select("uuid", A))
-    assert (first_match(selects, H100), first_match(selects, GB300), first_match((), H100)) == (1, None, None)
+    assert first_match(selects, H100) == 1
+    assert first_match(selects, GB300) is None
+    assert first_match((), H100) is None
 
 
 @pytest.mark.parametrize(

@@ -121,4 +121,5 @@ def test_check_mode_never_changes_anything(kind: str, stride: int) -> None:
         files = dict(host.files)
         for name, outcome in passed(host, check=True).items():
             assert "This is a bug" not in (outcome.failure.message if outcome.failure else ""), (question, name)
-        assert (host.files, host.calls) == (files, []), question
+        assert host.files == files, question
+        assert host.calls == [], question

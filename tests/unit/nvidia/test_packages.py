@@ -80,7 +80,10 @@ def test_ubuntu_s_archive_has_the_server_branch_with_its_tools() -> None:
         f"nvidia-compute-utils-580-server=580.95.05{B}",
     ]
     assert found is not None
-    assert (found.version, found.set.hold, found.set.stream, found.set.first) == ("580.95.05", False, "", "")
+    assert found.version == "580.95.05"
+    assert found.set.hold is False
+    assert found.set.stream == ""
+    assert found.set.first == ""
 
 
 def test_the_proprietary_flavour_has_no_suffix() -> None:
@@ -279,7 +282,8 @@ def test_red_hat_uses_streams_up_to_9_and_holds_afterwards(
     found = chosen(name, {"nvidia-driver-cuda": rpms, kmod: rpms}, "580", is_open=is_open, kernel=EL_KERNEL)
     assert specs(found) == ["nvidia-driver-cuda=3:580.95.05-1.el9", f"{kmod}=3:580.95.05-1.el9"]
     assert found is not None
-    assert (found.set.stream, found.set.hold) == (stream, hold)
+    assert found.set.stream == stream
+    assert found.set.hold == hold
     assert ({"kmod-nvidia-open-dkms", "kmod-nvidia-latest-dkms"} - {kmod}) <= {*found.set.conflicts}
 
 
@@ -302,7 +306,8 @@ def test_suse_has_generations_and_selects_a_branch_by_version(
     found = chosen("leap", carried, branch, kernel=SUSE_KERNEL)
     assert specs(found) == [f"{kmp}={carried[kmp][0]}", f"{utils}={carried[utils][0]}"]
     assert found is not None
-    assert (found.set.hold, found.version) == (True, version)
+    assert found.set.hold is True
+    assert found.version == version
 
 
 def test_the_proprietary_flavour_replaces_the_open_one_on_suse() -> None:

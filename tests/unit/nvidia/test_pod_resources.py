@@ -64,7 +64,8 @@ def test_devices_and_dynamic_resources_are_read_except_for_plain_init_containers
     ]
     assert {use.pod for use in parse_list_response(written.listed([pod]))} == {"team-a/train"}
     dynamic = parse_list_response(written.listed([pod]))[-1]
-    assert (dynamic.driver, dynamic.device) == ("gpu.example.com", "gpu-0")
+    assert dynamic.driver == "gpu.example.com"
+    assert dynamic.device == "gpu-0"
 
 
 @pytest.mark.slow
@@ -219,7 +220,8 @@ def test_claims_of_several_pods_and_drivers_are_parsed() -> None:
         ("two", ("gpu.example.com/node-1/gpu-0", "bcd.dev/gpu=GPU-x", "gpu-0")),
     ]
     assert found[0].pod == "one"
-    assert (found[0].driver, found[0].device) == ("gpu.example.com", "gpu-0")
+    assert found[0].driver == "gpu.example.com"
+    assert found[0].device == "gpu-0"
 
 
 def test_a_checkpoint_without_claims_is_parsed() -> None:
@@ -268,4 +270,5 @@ def test_the_stand_in_checkpoints_are_parsed() -> None:
     assert [use.names for use in parse_dra_checkpoint(written.claims([pod]))] == [
         ("gpu.example.com/node-1/gpu-0", "gpu-0")
     ]
-    assert (parse_device_checkpoint(written.checkpoint([])), parse_dra_checkpoint(written.claims([]))) == ((), ())
+    assert parse_device_checkpoint(written.checkpoint([])) == ()
+    assert parse_dra_checkpoint(written.claims([])) == ()

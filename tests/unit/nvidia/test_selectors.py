@@ -72,7 +72,8 @@ def test_all_is_every_gpu(host):
     for driver in (True, False):
         taken = VfioHost(driver=driver)
         assert converge(VFIO, taken, {"gpus": "all"}).state == "converged"
-        assert (on_vfio(taken), converge(VFIO, taken, {"gpus": "all"}).changed) == (list(taken.cards), False)
+        assert on_vfio(taken) == list(taken.cards)
+        assert converge(VFIO, taken, {"gpus": "all"}).changed is False
 
 
 @pytest.mark.parametrize(
@@ -92,7 +93,8 @@ def test_all_is_every_gpu(host):
 )
 def test_settings_become_the_released_wire_form_and_only_that_is_strictly_valid(unit, given, wire):
     assert normalize_settings(unit, {"gpus": given}) == {"gpus": wire} == normalize_settings(unit, {"gpus": wire})
-    assert (refusal(unit, {"gpus": wire}), bool(refusal(unit, {"gpus": given}))) == ("", True)
+    assert refusal(unit, {"gpus": wire}) == ""
+    assert refusal(unit, {"gpus": given})
 
 
 @pytest.mark.parametrize("text", ["0000:17:00.0", "0000:00:01.0", "[0000:00:01.0]", "[{select: 0000:00:01.0}]"])
@@ -120,7 +122,8 @@ def test_an_index_keeps_its_gpu_beside_the_vfio_unit(monkeypatch):
     for _pass in range(2):
         assert converge(VFIO, host, {"gpus": [0]}).state == "converged"
         assert converge(SETTINGS, host, {"gpus": {"select": 1, "powerLimitWatts": 400}}).state == "converged"
-    assert (on_vfio(host), [card.power == 400 for card in host.cards.values()]) == ([FIRST], [False, True, False])
+    assert on_vfio(host) == [FIRST]
+    assert [card.power == 400 for card in host.cards.values()] == [False, True, False]
     wanted = normalize_settings("mig-layout", {"gpus": {"select": 1, "layout": "all-1g.10gb"}})
     facts = info_result()["ansible_facts"]["bcd"]["gpus"]
     assert [gpu["uuid"] for gpu in facts if blocks_change({**gpu, "busy": ["a job"]}, wanted)] == [UUID]
@@ -199,7 +202,9 @@ def test_a_guest_and_a_hold_keep_the_gpus_of_their_indexes(three, shift):
     before = StateFiles(three).accepted_input()["devices"]
     shift(three)
     result = ask(request)
-    assert (result["kept"], result["notes"], StateFiles(three).accepted_input()["devices"]) == (["job"], [], before)
+    assert result["kept"] == ["job"]
+    assert result["notes"] == []
+    assert StateFiles(three).accepted_input()["devices"] == before
     late = ask(request, assignments=[assign("job", "2"), assign("late", SECOND)])
     assert [failure["reason"] for failure in late["failures"]] == ["overlap"]
 

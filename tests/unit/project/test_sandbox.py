@@ -136,7 +136,9 @@ def test_the_readme_explains_every_setting_that_is_left_open() -> None:
 def test_the_socket_belongs_to_root_and_the_group() -> None:
     socket = dict(settings((ROLE / "files" / "bcd-helper.socket").read_text(encoding="utf-8"), "Socket"))
     assert socket["ListenStream"] == "/run/bcd/helper.sock"
-    assert (socket["SocketUser"], socket["SocketGroup"], socket["SocketMode"]) == ("root", "bcd", "0660")
+    assert socket["SocketUser"] == "root"
+    assert socket["SocketGroup"] == "bcd"
+    assert socket["SocketMode"] == "0660"
     assert socket["DirectoryMode"] == "0755"
     assert socket["Accept"] == "no"
     helper = rendered("bcd_helper", "bcd-helper.service")
@@ -147,7 +149,8 @@ def test_the_socket_belongs_to_root_and_the_group() -> None:
 def test_the_agent_runs_at_boot_and_every_ten_minutes_with_a_random_delay() -> None:
     timer = (ROLE.parent / "bcd_agent" / "files" / installation.AGENT_TIMER).read_text(encoding="utf-8")
     when = dict(settings(timer, "Timer"))
-    assert (when["OnBootSec"], when["OnUnitInactiveSec"]) == ("1min", "10min")
+    assert when["OnBootSec"] == "1min"
+    assert when["OnUnitInactiveSec"] == "10min"
     assert when["RandomizedDelaySec"] == "1min"
     assert "Unit" not in when  # the service of its own name
     assert dict(settings(timer, "Install")) == {"WantedBy": "timers.target"}
@@ -156,7 +159,9 @@ def test_the_agent_runs_at_boot_and_every_ten_minutes_with_a_random_delay() -> N
 def test_a_progressing_pass_is_restarted_and_is_not_a_failure() -> None:
     """2 is the status of progressing: systemd starts the agent again, and has no failed unit."""
     agent = dict(settings(rendered("bcd_agent", installation.AGENT_SERVICE)))
-    assert (agent["SuccessExitStatus"], agent["RestartForceExitStatus"], agent["RestartSec"]) == ("2", "2", "30")
+    assert agent["SuccessExitStatus"] == "2"
+    assert agent["RestartForceExitStatus"] == "2"
+    assert agent["RestartSec"] == "30"
     assert "Restart" not in agent  # a failure has the next ten minutes
 
 
@@ -173,7 +178,8 @@ def test_the_helper_is_socket_activated_without_a_start_limit() -> None:
 def test_the_program_and_the_roles_use_the_same_names() -> None:
     """The sandbox, the socket's path and the names of units stand in roles and in code."""
     socket = dict(settings((ROLE / "files" / "bcd-helper.socket").read_text(encoding="utf-8"), "Socket"))
-    assert (socket["ListenStream"], socket["SocketGroup"]) == (installation.SOCKET, installation.GROUP)
+    assert socket["ListenStream"] == installation.SOCKET
+    assert socket["SocketGroup"] == installation.GROUP
     for role, unit, word in (
         ("bcd_helper", installation.HELPER_SERVICE, "helper"),
         ("bcd_agent", installation.AGENT_SERVICE, "agent"),

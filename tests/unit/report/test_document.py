@@ -33,7 +33,9 @@ def test_the_document_holds_every_host_and_counts_them() -> None:
     document = report.fleet_document(
         {"c": WAITING, "b": DRIFTED, "a": plan("CONVERGED"), "d": REFUSED, "e": UNREACHABLE, "f": CRASHED, "g": {}}
     )
-    assert (document["kind"], document["version"], document["source"]) == ("FleetReport", 2, "plan")
+    assert document["kind"] == "FleetReport"
+    assert document["version"] == 2
+    assert document["source"] == "plan"
     assert list(document["hosts"]) == list("abcdefg")
     assert document["summary"] == {
         "hosts": 7,
@@ -54,7 +56,8 @@ def test_only_hosts_without_remaining_steps_count_as_waiting_for_a_reboot() -> N
     waiting = unit("cpu", "progressing", steps=[WRITE], pending=waits("RebootRequired", REBOOT), reboot_required=True)
     planned = plan("PROGRESSING", waiting, reboot_required=True)
     summary = report.fleet_document({"planned": planned, "waiting": WAITING})["summary"]
-    assert (summary["reboot_required"], summary["reboot_later"]) == (1, 1)
+    assert summary["reboot_required"] == 1
+    assert summary["reboot_later"] == 1
 
 
 def test_a_host_with_a_failed_unit_is_counted_whatever_its_state() -> None:
@@ -74,14 +77,18 @@ def test_a_killed_module_is_reported_as_one(rc: int) -> None:
 
 def test_drift_means_pending_steps_and_unconverged_covers_more() -> None:
     hosts = report.fleet_document({"drifted": DRIFTED, "waiting": WAITING})["hosts"]
-    assert (hosts["drifted"]["drift"], hosts["drifted"]["unconverged"]) == (["sysctl"], ["sysctl"])
-    assert (hosts["waiting"]["drift"], hosts["waiting"]["unconverged"]) == ([], ["cpu"])
+    assert hosts["drifted"]["drift"] == ["sysctl"]
+    assert hosts["drifted"]["unconverged"] == ["sysctl"]
+    assert hosts["waiting"]["drift"] == []
+    assert hosts["waiting"]["unconverged"] == ["cpu"]
 
 
 def test_hosts_without_a_plan_say_why() -> None:
     hosts = report.fleet_document({"e": UNREACHABLE, "f": CRASHED, "g": {}})["hosts"]
-    assert (hosts["e"]["state"], hosts["e"]["message"]) == ("unreachable", "no route to host")
-    assert (hosts["f"]["state"], hosts["f"]["message"]) == ("unknown", "'bcd_converge_units' is undefined")
+    assert hosts["e"]["state"] == "unreachable"
+    assert hosts["e"]["message"] == "no route to host"
+    assert hosts["f"]["state"] == "unknown"
+    assert hosts["f"]["message"] == "'bcd_converge_units' is undefined"
     assert hosts["g"]["state"] == "unknown"
     assert hosts["g"]["message"]
 
@@ -184,12 +191,10 @@ def test_the_section_of_devices_is_the_last_unit_of_its_host() -> None:
     result = holds("progressing", steps=[WRITE], kept=["alloc_1"], bound=["alloc_2"], holds=[HELD])
     host = with_devices(plan("CONVERGED", unit("sysctl")), result)
     assert [each["unit"] for each in host["units"]] == ["sysctl", "devices"]
-    assert (host["state"], host["drift"], host["failing"], host["unconverged"]) == (
-        "progressing",
-        ["devices"],
-        [],
-        ["devices"],
-    )
+    assert host["state"] == "progressing"
+    assert host["drift"] == ["devices"]
+    assert host["failing"] == []
+    assert host["unconverged"] == ["devices"]
     assert host["devices"] == {
         "bound": ["alloc_2"],
         "kept": ["alloc_1"],
@@ -223,7 +228,8 @@ def test_the_host_state_covers_both_sections(planned: dict[str, Any], devices: d
 
 def test_an_assignment_that_failed_is_a_failing_unit() -> None:
     host = with_devices(plan("CONVERGED"), holds("failed", ("alloc_2", "taken"), message="alloc_2: taken"))
-    assert (host["failing"], host["message"]) == (["devices"], "devices: alloc_2: taken")
+    assert host["failing"] == ["devices"]
+    assert host["message"] == "devices: alloc_2: taken"
     assert {key: host["units"][-1][key] for key in ("reason", "retryable", "msg")} == {
         "reason": "AssignmentFailed",
         "retryable": False,

@@ -82,12 +82,19 @@ def of(result: Any) -> dict[str, Any]:
 
 def test_a_status_becomes_a_host_in_the_document() -> None:
     document = whole(report.fleet_document({"a": status(), "b": CRASHED}, source="status"))
-    assert (document["source"], document["summary"]["converged"], document["summary"]["unknown"]) == ("status", 1, 1)
+    assert document["source"] == "status"
+    assert document["summary"]["converged"] == 1
+    assert document["summary"]["unknown"] == 1
     host = document["hosts"]["a"]
-    assert (host["state"], host["message"], host["observed_generation"]) == ("converged", "", 4)
-    assert (host["kept"], host["kernel"], host["gpus"]) == ("what this host was asked", "6.12", [])
+    assert host["state"] == "converged"
+    assert host["message"] == ""
+    assert host["observed_generation"] == 4
+    assert host["kept"] == "what this host was asked"
+    assert host["kernel"] == "6.12"
+    assert host["gpus"] == []
     assert [each["unit"] for each in host["units"]] == ["sysctl"]
-    assert (document["hosts"]["b"]["message"], document["hosts"]["b"]["gpus"]) == ("no answer", None)
+    assert document["hosts"]["b"]["message"] == "no answer"
+    assert document["hosts"]["b"]["gpus"] is None
 
 
 def test_drift_and_pending_reboots_come_from_the_units() -> None:
@@ -99,7 +106,9 @@ def test_drift_and_pending_reboots_come_from_the_units() -> None:
     reboot = {"required": True, "reasons": {"cpu": REBOOT}}
     section: dict[str, Any] = {"state": "PROGRESSING", "message": REBOOT, "observed_generation": None, "conditions": []}
     host = of(status("progressing", units=units, section=section, reboot=reboot))
-    assert (host["drift"], host["unconverged"], host["reboot_required"]) == (["sysctl"], ["sysctl", "cpu"], True)
+    assert host["drift"] == ["sysctl"]
+    assert host["unconverged"] == ["sysctl", "cpu"]
+    assert host["reboot_required"] is True
     assert [each["reboot_required"] for each in host["units"]] == [False, True]
     document = report.fleet_document({"a": status(reboot=reboot), "b": CRASHED, "c": status()}, source="status")
     assert report.reboot_reasons(document) == {"a": {"cpu": REBOOT}}
@@ -111,11 +120,14 @@ def test_a_status_without_units_gives_the_reason() -> None:
     nothing: dict[str, Any] = {"units": [], "section": None}
     for state in ("unmanaged", "converged"):  # an older version says converged
         host = of(status(state, **nothing, kept="never asked"))
-        assert (host["state"], host["message"]) == ("unmanaged", "never asked")
+        assert host["state"] == "unmanaged"
+        assert host["message"] == "never asked"
     failed = of(status("failed", kept="the signed spec is of another node", **nothing))
-    assert (failed["state"], failed["message"]) == ("failed", "the signed spec is of another node")
+    assert failed["state"] == "failed"
+    assert failed["message"] == "the signed spec is of another node"
     unseen = of(status("unknown", kept="seen as root", units=None, section=None))
-    assert (unseen["state"], unseen["message"]) == ("unknown", "seen as root")
+    assert unseen["state"] == "unknown"
+    assert unseen["message"] == "seen as root"
 
 
 def test_the_devices_of_a_status_are_its_last_unit() -> None:
@@ -137,10 +149,14 @@ def test_the_devices_of_a_status_are_its_last_unit() -> None:
     }
     host = of(status("failed", devices=devices))
     assert [each["unit"] for each in host["units"]] == ["sysctl", "devices"]
-    assert (host["state"], host["failing"], host["message"]) == ("failed", ["devices"], "devices: a1: taken")
-    assert (host["devices"]["failures"], host["devices"]["kept"]) == (failures, ["b1"])
+    assert host["state"] == "failed"
+    assert host["failing"] == ["devices"]
+    assert host["message"] == "devices: a1: taken"
+    assert host["devices"]["failures"] == failures
+    assert host["devices"]["kept"] == ["b1"]
     alone = of(status("failed", devices=devices, section=None, units=[]))
-    assert (alone["state"], [each["unit"] for each in alone["units"]]) == ("failed", ["devices"])
+    assert alone["state"] == "failed"
+    assert [each["unit"] for each in alone["units"]] == ["devices"]
 
 
 def test_only_a_missing_status_fails_the_run() -> None:
@@ -166,16 +182,16 @@ def test_facts_are_included_beside_a_plan() -> None:
     told = {"a": plan("CONVERGED"), "b": plan("CONVERGED"), "c": plan("CONVERGED")}
     given = {"a": {"ansible_facts": {"bcd": facts}}, "b": CRASHED, "c": {"skipped": True, "changed": False}}
     hosts = whole(report.fleet_document(told, facts=given))["hosts"]
-    assert (hosts["a"]["kernel"], hosts["a"]["driver"], hosts["a"]["gpus"], hosts["a"]["holds"]) == (
-        "6.12",
-        "580.95.05",
-        None,
-        [],
-    )
+    assert hosts["a"]["kernel"] == "6.12"
+    assert hosts["a"]["driver"] == "580.95.05"
+    assert hosts["a"]["gpus"] is None
+    assert hosts["a"]["holds"] == []
     assert hosts["a"]["reboot"] == {"required": True, "reasons": {"cpu": REBOOT}}
     assert hosts["a"]["unreadable"] == ["gpus: nvidia-smi does not answer"]
-    assert (hosts["b"]["kernel"], hosts["b"]["unreadable"]) == (None, ["host_info: no answer"])
-    assert (hosts["c"]["kernel"], hosts["c"]["unreadable"]) == (None, [])
+    assert hosts["b"]["kernel"] is None
+    assert hosts["b"]["unreadable"] == ["host_info: no answer"]
+    assert hosts["c"]["kernel"] is None
+    assert hosts["c"]["unreadable"] == []
     assert {host["kept"] for host in hosts.values()} == {None}
 
 
@@ -189,7 +205,8 @@ def test_pools_are_counted_separately() -> None:
     }
     assert counted == {"x": (2, 1, 1), "y": (1, 1, 0)}
     assert [document["hosts"][name]["pool"] for name in "abcd"] == ["x", "x", "y", None]
-    assert (document["hosts"]["a"]["site"], document["hosts"]["a"]["class"]) == ("fra", None)
+    assert document["hosts"]["a"]["site"] == "fra"
+    assert document["hosts"]["a"]["class"] is None
 
 
 def test_a_pending_pool_layout_is_a_note_on_the_unit() -> None:
@@ -230,7 +247,8 @@ def test_pool_site_and_class_come_from_variables_or_are_null() -> None:
 def test_the_output_of_a_real_run_matches_the_schema(source: str) -> None:
     document = json.loads((SAMPLES / f"{source}.json").read_text(encoding="utf-8"))
     schema().validate(document)
-    assert (document["source"], len(document["hosts"])) == (source, 5)
+    assert document["source"] == source
+    assert len(document["hosts"]) == 5
 
 
 # -- data from elsewhere
@@ -292,7 +310,8 @@ def test_removals_and_releases_are_in_the_document_and_on_the_page():
     never_there = plan("CONVERGED", unit("cpu", absent=True, removal=None))
     results = {"a": leaving, "b": never_there, "c": plan("CONVERGED", unit("cpu"))}
     document = whole(report.fleet_document(results, {"c": holds("progressing", released=["<job1>"])}))
-    assert (document["hosts"]["a"]["removed"], document["hosts"]["a"]["removing"]) == (["mig-layout"], ["cpu"])
+    assert document["hosts"]["a"]["removed"] == ["mig-layout"]
+    assert document["hosts"]["a"]["removing"] == ["cpu"]
     assert document["summary"]["removals"] == 2
     assert "remov" not in json.dumps(document["hosts"]["b"])
     page = render_page(document)
@@ -305,7 +324,8 @@ def test_removals_and_releases_are_in_the_document_and_on_the_page():
 def test_an_unmanaged_host_is_counted_apart_and_fails_nothing():
     result = status("unmanaged", units=[], section=None)
     document = whole(report.fleet_document({"a": result}, source="status"))
-    assert (document["summary"]["unmanaged"], document["summary"]["converged"]) == (1, 0)
+    assert document["summary"]["unmanaged"] == 1
+    assert document["summary"]["converged"] == 0
     assert "○ unmanaged" in render_page(document)
     assert report.verdict(result, "failed") == ""
 

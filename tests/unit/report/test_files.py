@@ -117,7 +117,8 @@ def test_a_host_of_any_name_has_a_file_of_its_own_below_the_folder(tmp_path: Pat
 
 def test_names_that_collide_on_a_file_system_get_different_files() -> None:
     found = file_names(["node-1", "Node-1", "NODE-1", "a/b", "a_b", "a b"])
-    assert (found["NODE-1"], found["a_b"]) == ("NODE-1.json", "a_b.json")
+    assert found["NODE-1"] == "NODE-1.json"
+    assert found["a_b"] == "a_b.json"
     assert len({name.casefold() for name in found.values()}) == 6
 
 

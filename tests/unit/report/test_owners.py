@@ -186,7 +186,8 @@ def test_a_sick_gpu_is_not_free_and_its_host_is_not_green(host):
     sick_host.xid(host, 1, 48)
     assert usage() == [["healthy; free"], ["sick (xid-48); no owner"]]
     for document in documents():
-        assert (free_parts(document), document["summary"]["sick"]) == ([1, 0], 1)
+        assert free_parts(document) == [1, 0]
+        assert document["summary"]["sick"] == 1
         assert 'class="badge converged"' not in render_page(document)
 
 
@@ -205,7 +206,9 @@ def test_a_gpu_that_has_left_the_bus_is_still_listed(host):
     gone = host.machine.cards.pop()
     host.sync()
     [gpu] = status.status_result()["unlisted_gpus"]
-    assert (gpu["uuid"], gpu["pci"], gpu["health"]) == (gone.uuid, gone.pci, "sick")
+    assert gpu["uuid"] == gone.uuid
+    assert gpu["pci"] == gone.pci
+    assert gpu["health"] == "sick"
 
 
 def test_a_converged_host_is_not_summarized_without_its_conditions(host):

@@ -181,7 +181,8 @@ def tiles(page: Page) -> dict[str, str]:
 
 def test_a_reboot_due_after_converge_is_distinguished() -> None:
     page = page_of(planned=waiting(WRITE), written=waiting())
-    assert (tiles(page)["need a reboot"], tiles(page)["will need a reboot"]) == ("1", "1")
+    assert tiles(page)["need a reboot"] == "1"
+    assert tiles(page)["will need a reboot"] == "1"
     titles = ["Waiting for a reboot", BARE, "written", "Will need a reboot after converging", BARE, "planned"]
     result = page.text[page.text.index("Failures and waits") : page.text.index("Unit details")]
     assert re.search(".*".join(map(re.escape, titles)), result)

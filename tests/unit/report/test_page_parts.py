@@ -81,7 +81,9 @@ def test_mig_devices_are_drawn_at_their_placements() -> None:
 def test_unused_slices_are_drawn_as_a_gap() -> None:
     _own, ground = drawn(**mig(part("3g.40gb", 0, 4, 2)))
     (left, right), *more = outlines(ground, "gap")
-    assert (round(left, 2), round(right, 2), more) == (0.5, 1.0, [])
+    assert round(left, 2) == 0.5
+    assert round(right, 2) == 1.0
+    assert more == []
 
 
 def test_compute_instances_share_the_place_of_their_gpu_instance() -> None:
@@ -117,7 +119,8 @@ def test_mig_devices_with_invalid_placements_are_not_drawn(slices: int | None) -
     nowhere = (part("1g.10gb", -5, 5, 7), part("1g.10gb", 3, 0, 8), part("1g.10gb", 2**62, 2**63, 9))
     for one in nowhere if slices else nowhere[:2]:
         own, ground = drawn(**mig(one, slices=slices))
-        assert (outlines(ground, "free"), outlines(own, "held")) == ([], [])
+        assert outlines(ground, "free") == []
+        assert outlines(own, "held") == []
 
 
 @pytest.mark.parametrize(

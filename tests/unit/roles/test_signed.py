@@ -110,5 +110,7 @@ def test_holds_come_only_from_assignments_or_a_signed_spec() -> None:
 def test_a_host_whose_spec_manages_no_unit_is_in_the_report_and_fails_nothing() -> None:
     skipped = {"changed": False, "skipped": True, "skip_reason": "Conditional result was False"}
     host = fleet_document({"a": skipped})["hosts"]["a"]
-    assert (host["state"], host["units"], host["message"]) == ("converged", [], "")
+    assert host["state"] == "converged"
+    assert host["units"] == []
+    assert host["message"] == ""
     assert verdict(skipped, "progressing") == ""

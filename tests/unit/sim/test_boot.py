@@ -41,7 +41,8 @@ def test_a_reboot_resets_runtime_state(make: Maker) -> None:
     after = host.reboot()
     assert after not in ("", before)
     assert host.read("/sys/module/tun/refcnt") is None
-    assert (host.read("/run/gone"), host.read("/var/kept")) == (None, "")
+    assert host.read("/run/gone") is None
+    assert host.read("/var/kept") == ""
     assert host.read("/proc/sys/vm/swappiness") == "60\n"
     assert host.read("/proc/sys/vm/nr_hugepages") == "0\n"
 

@@ -77,16 +77,19 @@ def test_apt_reports_held_packages_and_planned_removals(make: Maker) -> None:
     name = "nvidia-utils-580-server"
     older = host.run("apt-get", "-s", "-y", "install", f"{name}=580.95.05-0ubuntu0.24.04.1")
     said = "E: Packages were downgraded and -y was used without --allow-downgrades.\n"
-    assert (older.returncode, older.stderr) == (100, said)
+    assert older.returncode == 100
+    assert older.stderr == said
     assert host.run("apt-mark", "hold", name).returncode == 0
     shown = host.run("dpkg-query", "-W", "-f", FORMAT, "nvidia-utils-*", "nvidia-none")
-    assert (shown.returncode, shown.stdout) == (1, f"hi |{name}|580.105.08-0ubuntu0.24.04.1\n")
+    assert shown.returncode == 1
+    assert shown.stdout == f"hi |{name}|580.105.08-0ubuntu0.24.04.1\n"
     assert shown.stderr == "dpkg-query: no packages found matching nvidia-none\n"
     paper = host.run("apt-get", "-s", "-y", "install", "nvidia-utils-550-server", "--allow-change-held-packages")
     assert f"Remv {name} [580.105.08-0ubuntu0.24.04.1]" in paper.stdout.splitlines()
     assert host.run("apt-get", "-y", "install", "nvidia-utils-550-server").returncode == 100
     missing = host.run("apt-get", "-y", "install", "nvidia-utils-999-server")
-    assert (missing.returncode, missing.stderr) == (100, "E: Unable to locate package nvidia-utils-999-server\n")
+    assert missing.returncode == 100
+    assert missing.stderr == "E: Unable to locate package nvidia-utils-999-server\n"
     madison = host.run("apt-cache", "madison", "nvidia-fabricmanager-580").stdout.splitlines()
     assert [line.split(" | ")[1] for line in madison] == ["580.105.08-0ubuntu0.24.04.1", "580.95.05-0ubuntu0.24.04.1"]
 
@@ -97,7 +100,8 @@ def test_a_reboot_destroys_instances_and_a_service_recreates_them(make: Maker) -
         assert host.run("nvidia-smi", *line.split()).returncode == 0
     with host.gpus() as gpus:
         # Ubuntu's daemon leaves persistence mode off, so the idle GPU 0 has lost its limit.
-        assert (gpus.instances(0), [card.power for card in gpus.cards]) == (["3g.40gb"], [700, 500])
+        assert gpus.instances(0) == ["3g.40gb"]
+        assert [card.power for card in gpus.cards] == [700, 500]
     host.write(
         "/etc/systemd/system/again.service",
         "[Service]\nType=oneshot\nExecStart=/usr/local/sbin/nvidia-smi -i 0 -mig 1\n"
@@ -106,7 +110,8 @@ def test_a_reboot_destroys_instances_and_a_service_recreates_them(make: Maker) -
     assert host.run("systemctl", "enable", "again").returncode == 0
     host.reboot()
     with host.gpus() as gpus:
-        assert (gpus.instances(0), gpus.cards[1].power) == (["7g.80gb"], 700)
+        assert gpus.instances(0) == ["7g.80gb"]
+        assert gpus.cards[1].power == 700
         assert gpus.clients == ["nvidia-persistenced"]
 
 
@@ -140,17 +145,20 @@ def test_containerd_1_replaces_a_whole_table_and_2_merges_keys() -> None:
     first = containers.parse(containers.FIRST)
     drop_in = containers.parse(f'version = 2\n[plugins."{name}"]\nenable_cdi = true\n')
     old = containers._merged([("a", first), ("b", drop_in)], modern=False)["plugins"][name]
-    assert (old["enable_cdi"], old["registry"]["config_path"]) == (True, "")
+    assert old["enable_cdi"] is True
+    assert old["registry"]["config_path"] == ""
     modern = first["plugins"][name], drop_in["plugins"][name]
     tables = [(str(at), {"version": 3, "plugins": {containers.NEW_CRI: one}}) for at, one in enumerate(modern)]
     new = containers._merged(tables, modern=True)["plugins"][containers.NEW_CRI]
-    assert (new["enable_cdi"], new["registry"]["config_path"]) == (True, "/etc/containerd/certs.d")
+    assert new["enable_cdi"] is True
+    assert new["registry"]["config_path"] == "/etc/containerd/certs.d"
 
 
 def test_dockerd_validates_its_file(make: Maker) -> None:
     host = make("rtx", runtimes=(("docker", "28.2.2"),))
     host.write("/root/daemon.json", json.dumps({"features": {"cdi": True}}))
     good = host.run("dockerd", "--validate", "--config-file=/root/daemon.json")
-    assert (good.returncode, good.stderr) == (0, "configuration OK\n")
+    assert good.returncode == 0
+    assert good.stderr == "configuration OK\n"
     host.write("/root/daemon.json", "{")
     assert host.run("dockerd", "--validate", "--config-file=/root/daemon.json").returncode == 1

@@ -79,7 +79,8 @@ def test_grubby_changes_every_entry_and_the_defaults_for_later_kernels(make: Mak
         entries[0].replace(".conf", "-old.conf").replace("5.14", "5.13"), bls.bls_entry("5.13", "root=/dev/x ro")
     )
     done = host.run("grubby", "--update-kernel=ALL", "--args=iommu=pt isolcpus=1-3", "--remove-args", "quiet")
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0
+    assert done.stderr == ""
     info = host.run("grubby", "--info=ALL").stdout
     assert info.count('args="ro iommu=pt isolcpus=1-3"') == 2
     assert re.findall(r"^index=(\d)", info, re.MULTILINE) == ["0", "1"]
@@ -196,10 +197,8 @@ def test_rpm_ostree_tracks_only_existing_files_in_etc(make: Maker) -> None:
     assert host.run(*command).stdout == "No tracked files.\n"
     assert host.run(*command, "--track=/usr/lib/x").stderr == "error: Path outside /etc forbidden: /usr/lib/x\n"
     missing = host.run(*command, "--track=/etc/modprobe.d/a.conf")
-    assert (missing.returncode, missing.stderr) == (
-        1,
-        "error: fstatat(etc/modprobe.d/a.conf): No such file or directory\n",
-    )
+    assert missing.returncode == 1
+    assert missing.stderr == "error: fstatat(etc/modprobe.d/a.conf): No such file or directory\n"
     host.write("/etc/modprobe.d/a.conf", "blacklist nouveau\n")
     assert host.run(*command, "--track", "/etc/modprobe.d/a.conf").returncode == 0
     assert host.run(*command, "--track=/etc/modprobe.d/a.conf", "--unchanged-exit-77").returncode == 77

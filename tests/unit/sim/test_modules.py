@@ -18,7 +18,8 @@ def test_modprobe_loads_dependencies_and_adds_sysctl_keys(make: Maker) -> None:
     host = make()
     assert host.read("/proc/sys/net/bridge/bridge-nf-call-iptables") is None
     done = host.run("modprobe", "--", "br_netfilter")
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0
+    assert done.stderr == ""
     assert host.read("/proc/sys/net/bridge/bridge-nf-call-iptables") == "1\n"
     assert host.read("/sys/module/bridge/refcnt") == "1\n"
     assert host.read("/sys/module/br_netfilter/refcnt") == "0\n"
@@ -39,14 +40,16 @@ def test_options_come_from_modprobe_d_and_the_command_line(make: Maker) -> None:
     host.write("/etc/modprobe.d/a.conf", "options kvm_intel nested=0 no_such_parameter=1\noptions kvm ignore_msrs=1\n")
     host.run("modprobe", "kvm_intel", "ept=n")
     parameters = "/sys/module/kvm_intel/parameters"
-    assert (host.read(f"{parameters}/nested"), host.read(f"{parameters}/ept")) == ("N\n", "N\n")
+    assert host.read(f"{parameters}/nested") == "N\n"
+    assert host.read(f"{parameters}/ept") == "N\n"
     assert host.read("/sys/module/kvm/parameters/ignore_msrs") == "Y\n"
 
 
 def test_a_non_numeric_parameter_fails_the_load(make: Maker) -> None:
     host = make()
     done = host.run("modprobe", "loop", "max_loop=many")
-    assert (done.returncode, done.stderr) == (1, "modprobe: ERROR: could not insert 'loop': Invalid argument\n")
+    assert done.returncode == 1
+    assert done.stderr == "modprobe: ERROR: could not insert 'loop': Invalid argument\n"
     assert host.read("/sys/module/loop/refcnt") is None
 
 
@@ -108,7 +111,8 @@ def test_modinfo_distinguishes_loadable_built_in_and_missing_modules(make: Maker
 )
 def test_modprobe_d_lines_are_parsed(text: str, options: dict[str, list[str]], blacklist: set[str]) -> None:
     said = modules.parse_rules(text)
-    assert (said.options, said.blacklist) == (options, blacklist)
+    assert said.options == options
+    assert said.blacklist == blacklist
 
 
 def test_a_file_in_etc_overrides_the_same_name_in_usr(make: Maker) -> None:

@@ -30,7 +30,8 @@ def test_a_program_sees_and_changes_only_the_tree(make: Maker) -> None:
         "sh", "-c", "cat /etc/only-here; echo gone > /etc/passwd; rm -rf /var/lib /boot; touch /tmp/marker-of-sim"
     )
     assert done.stdout == "mine\n"
-    assert (host.read("/etc/passwd"), host.read("/tmp/marker-of-sim")) == ("gone\n", "")
+    assert host.read("/etc/passwd") == "gone\n"
+    assert host.read("/tmp/marker-of-sim") == ""
     assert not os.path.exists(host.tree + "/boot/grub")
     assert fingerprint("/etc") == before
     assert Path("/boot").is_dir()
@@ -111,7 +112,8 @@ def test_an_interpreter_shim_is_rejected(make: Maker, tmp_path: Path) -> None:
 def test_a_directory_that_is_not_a_tree_cannot_be_entered(tmp_path: Path) -> None:
     entry = [sys.executable, "-IS", enter.__file__, str(tmp_path), "--", "true"]
     done = subprocess.run(entry, check=False, capture_output=True, text=True)
-    assert (done.returncode, "no simulated host" in done.stderr) == (125, True)
+    assert done.returncode == 125
+    assert "no simulated host" in done.stderr
 
 
 @in_namespace
@@ -133,7 +135,8 @@ def test_an_account_of_the_host_has_only_its_own_permissions(make: Maker) -> Non
     for forbidden in ("cat /etc/shadow", "touch /etc/x", "touch /home/admin/x", "echo > /proc/sys/vm/swappiness"):
         assert host.run("sh", "-c", forbidden, account="guest").returncode != 0, forbidden
     nobody = host.run("true", account="no-one")
-    assert (nobody.returncode, "no account no-one in its /etc/passwd" in nobody.stderr) == (125, True)
+    assert nobody.returncode == 125
+    assert "no account no-one in its /etc/passwd" in nobody.stderr
 
 
 @in_namespace

@@ -135,7 +135,8 @@ def first_run(tmp_path_factory):
 @pytest.mark.parametrize("group", ["plain", "oldest"])
 def test_the_collections_modules_run_on_the_simulated_kernel(first_run, group: str) -> None:
     host, task = (by_group[group] for by_group in first_run)
-    assert (task["result"]["changed"], task["result"]["state"]) == (True, "converged")
+    assert task["result"]["changed"] is True
+    assert task["result"]["state"] == "converged"
     assert host.read("/sys/module/vhost_net/parameters/experimental_zcopytx") == "1\n"
     loads = [call for call in host.calls("modprobe") if "--dry-run" not in call]
     assert loads == [["modprobe", "--", "tun"], ["modprobe", "--", "vhost_net"]]

@@ -46,9 +46,11 @@ def test_swapoff_and_swapon_toggle_swap(make: Maker) -> None:
     assert host.run("swapon", "-p", "5", "--", "/swapfile").returncode == 0
     assert (host.read("/proc/swaps") or "").splitlines()[1].split() == ["/swapfile", "file", "2097148", "0", "5"]
     again = host.run("swapon", "/swapfile")
-    assert (again.returncode, again.stderr) == (255, "swapon: /swapfile: swapon failed: Device or resource busy\n")
+    assert again.returncode == 255
+    assert again.stderr == "swapon: /swapfile: swapon failed: Device or resource busy\n"
     missing = host.run("swapon", "/none")
-    assert (missing.returncode, missing.stderr) == (255, "swapon: cannot open /none: No such file or directory\n")
+    assert missing.returncode == 255
+    assert missing.stderr == "swapon: cannot open /none: No such file or directory\n"
     assert host.run("swapoff", "/swapfile").returncode == 0
     assert host.run("swapoff", "/swapfile").returncode == 4
 

@@ -124,7 +124,9 @@ def test_systemctl_reports_states_and_exit_statuses(
     make: Maker, argv: tuple[str, ...], rc: int, out: str, err: str
 ) -> None:
     done = make().run("systemctl", *argv)
-    assert (done.returncode, done.stdout, done.stderr) == (rc, out, err)
+    assert done.returncode == rc
+    assert done.stdout == out
+    assert done.stderr == err
 
 
 def test_a_masked_unit_does_not_start(make: Maker) -> None:

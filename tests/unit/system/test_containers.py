@@ -56,7 +56,11 @@ def test_drop_ins_are_read_in_name_order_including_the_managed_one() -> None:
         "/etc/containerd/last.toml",
     )
     assert [one.path for one in seen.read] == [path for path in seen.imports if path != OURS]
-    assert (seen.path, seen.imported, seen.newly, seen.ours, seen.stale) == (OURS, True, (), None, {})
+    assert seen.path == OURS
+    assert seen.imported is True
+    assert seen.newly == ()
+    assert seen.ours is None
+    assert seen.stale == {}
 
 
 @pytest.mark.parametrize(
@@ -73,7 +77,8 @@ def test_drop_ins_are_read_in_name_order_including_the_managed_one() -> None:
 )
 def test_the_drop_in_path_follows_the_imports(imports: str, path: str, imported: bool) -> None:
     seen = probe_containerd(containerd(imports))
-    assert (seen.path, seen.imported) == (path, imported)
+    assert seen.path == path
+    assert seen.imported == imported
     assert path in seen.imports
 
 

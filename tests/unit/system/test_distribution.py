@@ -43,7 +43,9 @@ def release(name: str, like: str, version: str) -> str:
 @pytest.mark.parametrize(("name", "like", "version", "family"), FAMILIES, ids=lambda value: str(value) or "none")
 def test_a_distribution_belongs_to_a_family(name: str, like: str, version: str, family: str) -> None:
     found = parse_os_release(release(name, like, version))
-    assert (found.id, found.family, found.version) == (name, family, version)
+    assert found.id == name
+    assert found.family == family
+    assert found.version == version
     if family:
         check_family(found, "nvidia-driver")
     else:
@@ -76,13 +78,18 @@ def test_an_older_amazon_linux_is_refused() -> None:
 
 def test_values_come_bare_or_in_either_quotes() -> None:
     found = parse_os_release("ID=ubuntu\nVERSION_ID='24.04'\nVERSION_CODENAME=\"noble\"\n# ID=x\n")
-    assert (found.id, found.version, found.major) == ("ubuntu", "24.04", 24)
+    assert found.id == "ubuntu"
+    assert found.version == "24.04"
+    assert found.major == 24
 
 
 def test_usr_lib_os_release_is_the_fallback() -> None:
     host = FakeHost({"/usr/lib/os-release": "ID=debian\nVERSION_ID=13\n", "/proc/sys/kernel/arch": "aarch64\n"})
     found = distribution(host)
-    assert (found.id, found.major, found.arch, found.image) == ("debian", 13, "aarch64", "")
+    assert found.id == "debian"
+    assert found.major == 13
+    assert found.arch == "aarch64"
+    assert found.image == ""
 
 
 def test_an_image_based_host_is_detected() -> None:

@@ -69,10 +69,14 @@ def test_nothing_reloads_systemd_until_the_container_has_ended(name, state):
 
     start_container(host := actions.with_driver())
     first = actions.converge(host, name, UNITS[name])
-    assert (first.state, reloads(), NAMED in str(first.pending)) == (state, [], state == "progressing")
+    assert first.state == state
+    assert reloads() == []
+    assert (NAMED in str(first.pending)) == (state == "progressing")
     for check in (True, False):
         again = promises.go(registry.unit(name), host, UNITS[name], check=check)
-        assert (again.state, again.changed, reloads()) == (state, False, [])
+        assert again.state == state
+        assert again.changed is False
+        assert reloads() == []
     host.remove(PATH)
     assert actions.converge(host, name, UNITS[name]).state == "converged"
     assert reloads()
@@ -83,7 +87,9 @@ def test_a_waiting_reload_leaves_nothing_stopped_or_drained(request, action, hap
     steps = getattr(actions, action)(request)
     start_container(host := next(steps).host)
     happened, text = next(steps)
-    assert (happened, NAMED in text, RELOAD in host.calls) == (happens, not happens, False)
+    assert happened == happens
+    assert (NAMED in text) == (not happens)
+    assert RELOAD not in host.calls
     assert happens or not [call for call in host.calls if "systemctl stop" in call or "scontrol update" in call]
 
 

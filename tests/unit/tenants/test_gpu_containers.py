@@ -242,4 +242,5 @@ def test_a_capture_has_the_container_but_not_its_volumes(tenants):
     recorder = TapeHost({}, tenants.host)
     assert found(recorder) == [(NAME, (tenants.gpu,))]
     tape, _spec = redact(json.loads(json.dumps(recorder.tape)), {}, ())
-    assert (found(TapeHost(tape)), "acquisition" in str(tape)) == ([(NAME, (tenants.gpu,))], False)
+    assert found(TapeHost(tape)) == [(NAME, (tenants.gpu,))]
+    assert "acquisition" not in str(tape)

@@ -81,7 +81,9 @@ def test_a_hold_waits_for_a_pod_alone_and_is_bound_after_it(tenants, check):
     wanted = hold_host.assign("a", first), hold_host.assign("b", second)
     tenants.pod()
     outcome = hold_host.go(host, *wanted, check=check)
-    assert (reasons(outcome), outcome.extra_results["held"], outcome.extra_results["failures"]) == (["Busy"], ["b"], [])
+    assert reasons(outcome) == ["Busy"]
+    assert outcome.extra_results["held"] == ["b"]
+    assert outcome.extra_results["failures"] == []
     hold_host.add_kubelet(host)
     assert hold_host.go(host, *wanted).extra_results["held"] == ["a", "b"]
 
@@ -102,7 +104,8 @@ def test_an_existing_hold_stays_when_another_plugin_arrives(tenants):
     hold_host.go(tenants.host, hold := hold_host.assign("old", tenants.gpu))
     tenants.plugin()
     outcome = hold_host.go(tenants.host, hold)
-    assert (outcome.state, outcome.changed) == ("converged", False)
+    assert outcome.state == "converged"
+    assert outcome.changed is False
 
 
 def test_a_hold_that_waits_keeps_its_place_before_later_ones(tenants):
@@ -250,7 +253,8 @@ def test_a_stopped_kubelet_blocks_only_through_its_checkpoint(tenants):
     tenants.pod()
     del host.servers[hold_host.SOCKET]
     outcome = actions.converge(host, "mig-layout", {"layout": "3g.40gb:2"})
-    assert (reasons(outcome), [card.mig for card in host.machine.cards]) == (["Busy"], [False, True])
+    assert reasons(outcome) == ["Busy"]
+    assert [card.mig for card in host.machine.cards] == [False, True]
 
 
 def test_a_leftover_kubelet_directory_blocks_nothing(tenants):
@@ -309,7 +313,8 @@ def test_containerd_is_not_restarted_if_that_would_restart_the_kubelet():
     host.services.add("kubelet.service", active=True)
     Tenants(host, host.machine.cards[0], None).init_pod()
     answer_dependents(host, Answer(0, "kubelet.service\n\n\n"))
-    assert (reasons(actions.converge(host, "container-toolkit", {})), host.restarts) == (["Busy"], [])
+    assert reasons(actions.converge(host, "container-toolkit", {})) == ["Busy"]
+    assert host.restarts == []
 
 
 def answer_dependents(host, answer):
@@ -399,7 +404,8 @@ def test_fabric_manager_is_not_stopped_for_an_unload_under_a_guest(tmp_path):
     host.machine.flavour = "open"
     Tenants(host, host.machine.cards[0], tmp_path).guest()
     stopped, text = actions.attempt(host, "nvidia-driver", {"branch": "550"}, "stop nvidia-fabricmanager")
-    assert (stopped, "vm7" in text) == (False, True)
+    assert stopped is False
+    assert "vm7" in text
 
 
 @pytest.mark.parametrize(
@@ -458,7 +464,8 @@ def test_a_guest_does_not_get_the_memory_that_holds_have_booked(tenants):
     [refusal] = refusals(host, domain(30))
     assert refusal.startswith("ResourcesExhausted: 31936 MiB of memory needed, 31744 MiB left on this host.")
     start_guest(host, 70, "running", "", "16G")
-    assert (len(refusals(host, domain(14))), len(refusals(host, domain(13)))) == (1, 0)
+    assert len(refusals(host, domain(14))) == 1
+    assert len(refusals(host, domain(13))) == 0
 
 
 @pytest.mark.parametrize("page", ["", "<page size='2048' unit='KiB'/>"])

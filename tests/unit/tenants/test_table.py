@@ -113,7 +113,8 @@ def test_a_reset_takes_no_mig_devices_that_it_cannot_recreate(kind, request):
     tenants = actions.tenants_of(host, request)
     getattr(tenants, kind)()
     result = sick_host.reset(tenants.gpu)
-    assert (result["pending"], len(tenants.card.instances)) == ([], 2), result
+    assert result["pending"] == [], result
+    assert len(tenants.card.instances) == 2, result
 
 
 PAUSED = [action for action in Action if verdict_of(action, "kubernetes_hold") == "c"]

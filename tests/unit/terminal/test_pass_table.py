@@ -362,7 +362,9 @@ def test_the_document_matches_the_table() -> None:
     report.add_error("gone", "unreachable: no route")
     report.layout_waits("b", "the pool's layout waits")
     document = report.document()
-    assert (document["kind"], document["version"], list(document["hosts"])) == ("PassReport", 1, ["b", "gone"])
+    assert document["kind"] == "PassReport"
+    assert document["version"] == 1
+    assert list(document["hosts"]) == ["b", "gone"]
     assert document["hosts"]["b"] == {
         "state": "failed",
         "planned": False,
@@ -384,7 +386,8 @@ def test_the_document_of_a_plan_has_its_steps() -> None:
     report = PassReport()
     report.add("a", plan("PROGRESSING", unit("sysctl", "progressing", steps=[WRITE], changed=True)), planned=True)
     host = report.document()["hosts"]["a"]
-    assert (host["planned"], host["changed"]) == (True, ["sysctl"])
+    assert host["planned"] is True
+    assert host["changed"] == ["sysctl"]
     assert host["steps"] == ["sysctl: write /etc/sysctl.d/90-bcd.conf"]
 
 
@@ -457,7 +460,9 @@ def test_check_mode_lists_planned_removals_and_releases():
     assert row(report)[2] == "sysctl (would be removed)"
     assert report.lines()[2:4] == ["a: would be removed: sysctl", "a: would be released: job1"]
     entry = report.document()["hosts"]["a"]
-    assert (entry["planned"], entry["removed"], entry["released"]) == (True, ["sysctl"], ["job1"])
+    assert entry["planned"] is True
+    assert entry["removed"] == ["sysctl"]
+    assert entry["released"] == ["job1"]
 
 
 @pytest.mark.parametrize("how", ["planned", "is_plan"])
@@ -465,11 +470,9 @@ def test_a_planned_unit_is_not_changed_in_a_run_that_applies_others(how):
     report = PassReport()
     report.add("a", unit("cpu", changed=True))
     report.add("a", plan("PROGRESSING", unit("sysctl", "progressing", changed=True, steps=[WRITE])), **{how: True})
-    assert (row(report, 0)[2], row(report)[2], report.document()["hosts"]["a"]["changed"]) == (
-        "changed",
-        "cpu",
-        ["cpu"],
-    )
+    assert row(report, 0)[2] == "changed"
+    assert row(report)[2] == "cpu"
+    assert report.document()["hosts"]["a"]["changed"] == ["cpu"]
     assert report.lines()[2:] == ["a would:", "  1. sysctl: write /etc/sysctl.d/90-bcd.conf"]
 
 

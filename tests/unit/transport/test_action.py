@@ -83,9 +83,11 @@ def no_host(tmp_path, monkeypatch):
 
 def test_a_host_that_keeps_the_program_is_sent_only_the_request():
     task = Section(check_mode=True)
-    assert (task.play(), task.result["changed"]) == (["kept"], True)
+    assert task.play() == ["kept"]
+    assert task.result["changed"] is True
     request = json.loads(task.inputs[0])
-    assert (request["check"], request["params"]["fail_on"]) == (True, "failed")
+    assert request["check"] is True
+    assert request["params"]["fail_on"] == "failed"
 
 
 @pytest.mark.parametrize(
@@ -106,7 +108,8 @@ def test_the_next_route_is_tried_if_nothing_has_started(answers, routes):
 def test_a_request_that_may_have_started_is_never_repeated(before, ending):
     task = Section(answers=[*before, ending])
     assert task.play() == ["kept", "sent"][: len(before) + 1]
-    assert (task.result["failed"], task.result["rc"]) == (True, ending[0])
+    assert task.result["failed"] is True
+    assert task.result["rc"] == ending[0]
 
 
 @pytest.mark.parametrize(

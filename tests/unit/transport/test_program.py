@@ -119,7 +119,9 @@ def test_python_runs_the_zip_without_other_files(made: Program, tmp_path: Path) 
     (tmp_path / made.name).write_bytes(made.data)
     argv = [sys.executable, "-ISB", str(tmp_path / made.name)]
     done = subprocess.run([*argv, "--version"], capture_output=True, text=True, check=False, cwd="/")
-    assert (done.returncode, done.stdout, done.stderr) == (0, f"bcd {made.version}\n", "")
+    assert done.returncode == 0
+    assert done.stdout == f"bcd {made.version}\n"
+    assert done.stderr == ""
     wrong = subprocess.run([*argv, "fly"], capture_output=True, text=True, check=False, cwd="/")
     assert wrong.returncode == 64
     assert "'fly'" in wrong.stderr

@@ -34,7 +34,8 @@ def result_of(stdout, options=None, params=None):
 def test_parameters_are_converted_and_completed():
     params = params_of(host_section, {**UNITS, "generation": "4"})
     assert params.keys() == host_section.OPTIONS.keys()
-    assert (params["generation"], params["max_disruption"]) == (4, "gpu")
+    assert params["generation"] == 4
+    assert params["max_disruption"] == "gpu"
     assert params_of(hugepages, {"perNuma": "yes"})["per_numa"] is True
 
 
@@ -80,7 +81,8 @@ def run_installed(path, text, request):
 )
 def test_an_unrelated_program_is_not_run_and_the_input_is_drained(tmp_path, text):
     stdout, status = run_installed(tmp_path / "bcd", text, b"x" * 1_000_000)
-    assert (b"foreign" in stdout, status) == (False, 1)
+    assert b"foreign" not in stdout
+    assert status == 1
 
 
 def test_the_installed_program_gets_the_whole_request(tmp_path):
@@ -98,7 +100,8 @@ def test_the_answer_is_found_among_login_messages():
 @pytest.mark.parametrize("stdout", ["", '{"bcd_answer": {"changed": tr', '{"bcd_answer": []}'])
 def test_a_missing_or_broken_answer_fails_the_task(stdout):
     result = result_of(stdout)
-    assert (result["failed"], result["module_stdout"]) == (True, stdout)
+    assert result["failed"] is True
+    assert result["module_stdout"] == stdout
 
 
 def test_a_host_cannot_set_the_controllers_keys_or_foreign_facts():
@@ -112,5 +115,6 @@ def test_no_log_values_are_masked_at_any_depth():
     options = {"secrets": {"no_log": True}, "items": {"options": {"env": {"no_log": True}}}}
     params = {"secrets": {"a": {"b": ["first"]}}, "items": [{"env": ["second"]}]}
     result = result_of('{"bcd_answer": {"msg": "got first, second"}}', options, params)
-    assert (result["msg"], result["failed"]) == ("got ********, ********", True)
+    assert result["msg"] == "got ********, ********"
+    assert result["failed"] is True
     assert "first" not in json.dumps(result)

@@ -95,13 +95,15 @@ def test_a_busy_gpu_with_unreadable_instances_blocks_changes_to_the_others():
 )
 def test_other_tasks_are_not_gated(options):
     task = Section(DECLINED, **options)
-    assert (task.run(None, VARIABLES), task.calls) == (DECLINED, [("host_section", options)])
+    assert task.run(None, VARIABLES) == DECLINED
+    assert task.calls == [("host_section", options)]
 
 
 def test_the_gate_stays_closed_if_the_probe_fails():
     task = Section(DECLINED, {"failed": True, "msg": "MemoryError"})
     result = task.run(None, VARIABLES)
-    assert (result["failed"], task.calls[-1]) == (True, ("host_info", {}))
+    assert result["failed"] is True
+    assert task.calls[-1] == ("host_info", {})
     assert "host_info could not report which GPUs are in use" in result["msg"]
 
 

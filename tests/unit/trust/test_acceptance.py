@@ -78,14 +78,19 @@ def test_a_spec_under_a_pinned_root_is_accepted() -> None:
     accepted = accept(parse_envelope(made), BY_ROOT, None, AcceptedState(), NOW)
     assert accepted.spec.host == {"sysctl": {"a.b": 3}}
     memory = accepted.memory
-    assert (memory.node_id, memory.generation, memory.envelope) == ("node-1", 3, made)
-    assert (memory.bundle_version, memory.bundle_key, memory.signed) == (-1, "", False)
+    assert memory.node_id == "node-1"
+    assert memory.generation == 3
+    assert memory.envelope == made
+    assert memory.bundle_version == -1
+    assert memory.bundle_key == ""
+    assert memory.signed is False
 
 
 def test_a_bundle_is_ignored_without_a_pinned_join_key() -> None:
     """The bundle cannot be verified, so only the pinned roots are trusted."""
     memory = take(spec(bundle=bundle(9, NEW)))
-    assert (memory.bundle_version, memory.signed) == (-1, False)
+    assert memory.bundle_version == -1
+    assert memory.signed is False
     forged = PLANE.trust_bundle(9, [NEW], signer=pki.root("join"))
     assert "is not a root CA that this host trusts" in refused(spec(signer=NEW_WORKER, bundle=forged))
 
@@ -116,7 +121,8 @@ def test_a_rotation_adds_a_root_switches_to_it_and_drops_the_old_one() -> None:
     joined = record()
     memory = take(spec(1), BY_KEY, record=joined)
     memory = take(spec(2, bundle=bundle(2, OLD, NEW)), BY_KEY, memory, joined)  # added
-    assert (memory.bundle_version, memory.signed) == (2, True)
+    assert memory.bundle_version == 2
+    assert memory.signed is True
     memory = take(spec(3, signer=NEW_WORKER, bundle=bundle(2, OLD, NEW)), BY_KEY, memory, joined)  # switched
     memory = take(spec(4, signer=NEW_WORKER, bundle=bundle(3, NEW)), BY_KEY, memory, joined)  # dropped
     assert "is not a root CA that this host trusts" in refused(spec(5, bundle=bundle(3, NEW)), BY_KEY, memory, joined)
@@ -186,7 +192,8 @@ def test_bundle_versions_are_tracked_per_pinned_key() -> None:
     pins = Pins(join_key=other.join.pin)
     made = other.desired_state(generation=2, host={}, bundle=other.trust_bundle(1, [other.root]))
     moved = take(made, pins, memory)
-    assert (moved.bundle_version, moved.bundle_key) == (1, other.join.pin)
+    assert moved.bundle_version == 1
+    assert moved.bundle_key == other.join.pin
 
 
 def test_bundles_under_a_previous_join_key_do_not_require_signatures() -> None:
@@ -196,7 +203,9 @@ def test_bundles_under_a_previous_join_key_do_not_require_signatures() -> None:
     pins = Pins(join_key=other.join.pin)
     made = other.desired_state(generation=2, host={})
     moved = take(made, pins, memory, other.join_response("node-1", 1, [other.root]))
-    assert (moved.bundle_version, moved.bundle_key, moved.signed) == (-1, other.join.pin, False)
+    assert moved.bundle_version == -1
+    assert moved.bundle_key == other.join.pin
+    assert moved.signed is False
     assert why_signature_required(pins, json.dumps(other.join_response("node-1", 2, [])), moved) == ""
 
 
@@ -222,14 +231,18 @@ def test_a_new_join_record_changes_the_node_and_resets_the_generation() -> None:
     joined = record("node-2")
     assert "is for node node-1, but this host is node-2" in refused(spec(10), BY_KEY, memory, joined)
     moved = take(spec(1, "node-2"), BY_KEY, memory, joined)
-    assert (moved.node_id, moved.generation) == ("node-2", 1)
+    assert moved.node_id == "node-2"
+    assert moved.generation == 1
     assert "is for node node-2, but this host is node-1" in refused(spec(2, "node-2"), BY_KEY, moved, record())
 
 
 def test_a_join_record_overrides_the_node_of_an_earlier_spec() -> None:
     memory = take(spec(9, "node-2", bundle=bundle(3, OLD)), BY_KEY)
     moved = take(spec(1, bundle=bundle(3, OLD)), BY_KEY, memory, record(version=3))
-    assert (moved.node_id, moved.generation, moved.bundle_version, moved.signed) == ("node-1", 1, 3, True)
+    assert moved.node_id == "node-1"
+    assert moved.generation == 1
+    assert moved.bundle_version == 3
+    assert moved.signed is True
 
 
 def test_a_record_that_the_pinned_key_did_not_sign_refuses_everything() -> None:

@@ -201,7 +201,8 @@ def test_a_changed_character_never_alters_the_accepted_spec(
         assert pin_of(load(changed, "it")) == PLANE.join.pin
     else:
         assert changed.replace("\n", "") == text.replace("\n", "")
-    assert (accepted.spec.generation, accepted.memory.node_id) == (7, "node-1")
+    assert accepted.spec.generation == 7
+    assert accepted.memory.node_id == "node-1"
 
 
 @given(st.integers(0, 8 * len(BODY) - 1))

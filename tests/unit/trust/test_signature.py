@@ -103,7 +103,8 @@ def test_an_unusable_key_is_refused_without_quoting_it(text: str) -> None:
 def test_rsa_key_size_is_limited(bits: int, exponent: int, fits: bool) -> None:
     """A public key is only two numbers, so the test needs no private key."""
     public = rsa.RSAPublicNumbers(exponent, 2 ** (bits - 1) + 1).public_key()
-    assert (public.key_size, is_supported_key(public)) == (bits, fits)
+    assert public.key_size == bits
+    assert is_supported_key(public) == fits
 
 
 def test_a_missing_library_is_reported_with_its_package(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -27,7 +27,8 @@ def explains_null(message):
 def test_null_enables_a_unit_whose_defaults_have_an_effect(unit):
     assert normalize_units({unit: None, "cpu": {}}) == {unit: {}, "cpu": {}}
     errors, units = profile_units({unit: None}, "$")
-    assert (errors, units[unit].settings) == ([], {})
+    assert errors == []
+    assert units[unit].settings == {}
 
 
 @pytest.mark.parametrize("section", [{unit: None} for unit in OTHERS] + [{unit: None, "stray": 1} for unit in ORDER])

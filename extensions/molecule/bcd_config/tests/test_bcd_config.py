@@ -17,7 +17,9 @@ def test_owners_and_modes(host):
     modes = {"/etc/bcd": 0o750, "/etc/bcd/config.toml": 0o640, "/var/lib/bcd/.ssh/authorized_keys": 0o640}
     for path, mode in modes.items():
         file = host.file(path)
-        assert (file.mode, file.user, file.group) == (mode, "root", "bcd"), path
+        assert file.mode == mode, path
+        assert file.user == "root", path
+        assert file.group == "bcd", path
 
 
 def test_the_account_has_no_other_group(host):

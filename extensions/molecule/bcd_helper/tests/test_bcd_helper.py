@@ -11,7 +11,10 @@ def test_the_socket_listens(host):
     assert host.service("bcd-helper.socket").is_running
     assert host.check_output("systemd-analyze verify bcd-helper.socket bcd-helper.service 2>&1") == ""
     socket = host.file("/run/bcd/helper.sock")
-    assert (socket.is_socket, socket.mode, socket.user, socket.group) == (True, 0o660, "root", "bcd")
+    assert socket.is_socket is True
+    assert socket.mode == 0o660
+    assert socket.user == "root"
+    assert socket.group == "bcd"
 
 
 def test_the_change_of_a_member_reached_the_kernel(host):

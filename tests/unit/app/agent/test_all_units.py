@@ -87,7 +87,8 @@ def test_drift_in_each_unit_is_repaired(unit: str) -> None:
     DRIFTS[unit](host)
     assert shown(host) != want
     rc, said = kept(host)
-    assert (rc, said[-1]) == (0, "host CONVERGED"), said
+    assert rc == 0, said
+    assert said[-1] == "host CONVERGED", said
     assert shown(host) == want
     assert unit in {repair["unit"] for repair in repairs.read_record(host)["repairs"]}
     host.calls.clear()
@@ -100,7 +101,8 @@ def test_the_agent_leaves_a_required_reboot_to_the_operator() -> None:
     assert go(host, {"cpu": {"isolate": "2-3"}})["unconverged"] == ["cpu"]
     host.calls.clear()
     status, log = kept(host)
-    assert (status, host.calls) == (0, ["write /var/lib/bcd-hostconfig/agent.json"])
+    assert status == 0
+    assert host.calls == ["write /var/lib/bcd-hostconfig/agent.json"]
     assert "reboot the node" in log[-1]
 
 
@@ -140,11 +142,13 @@ def test_a_staged_token_completes_the_join_and_is_then_removed(cluster: Cluster)
     token = cluster.token()
     assert ask(host)["secrets_needed"] == [REFERENCE]
     rc, said = kept(host)
-    assert (rc, host.text(FILE)) == (0, None), "without its secret no pass that follows soon comes further"
+    assert rc == 0, "without its secret no pass that follows soon comes further"
+    assert host.text(FILE) is None, "without its secret no pass that follows soon comes further"
     assert said[-1].startswith("host PROGRESSING: ")
     host.put(FILE, f"{token}\n")
     rc, said = kept(host)
-    assert (rc, said[-1]) == (0, "host CONVERGED"), said
+    assert rc == 0, said
+    assert said[-1] == "host CONVERGED", said
     assert host.text(FILE) is None
     told = [*said, *(file.text for path, file in host.files.items() if path.startswith("/var/lib/bcd-hostconfig/"))]
     assert [text for text in told if token.rpartition(".")[2] in text] == []

@@ -129,8 +129,10 @@ def inside(monkeypatch: pytest.MonkeyPatch, host: FakeHost) -> None:
 def test_a_host_without_an_accepted_configuration_is_left_alone(shelf: Shelf) -> None:
     host = FakeHost({"/etc/sysctl": "mine"})
     kept = Kept(host)
-    assert (kept.rc, kept.said) == (0, ["Nothing to do. This host has no accepted configuration yet."])
-    assert (host.text("/etc/sysctl"), shelf.looks) == ("mine", [])
+    assert kept.rc == 0
+    assert kept.said == ["Nothing to do. This host has no accepted configuration yet."]
+    assert host.text("/etc/sysctl") == "mine"
+    assert shelf.looks == []
 
 
 def test_drift_is_repaired_and_logged_and_an_idle_pass_writes_nothing(shelf: Shelf) -> None:
@@ -138,11 +140,14 @@ def test_drift_is_repaired_and_logged_and_an_idle_pass_writes_nothing(shelf: She
     converge(host, units={"sysctl": X, "kernel-modules": X}, generation=4)
     host.put("/etc/sysctl", "drifted")
     kept = Kept(host)
-    assert (kept.rc, host.text("/etc/sysctl")) == (0, "x")
+    assert kept.rc == 0
+    assert host.text("/etc/sysctl") == "x"
     assert kept.said == ["sysctl: write /etc/sysctl", "host CONVERGED"]
     host.calls.clear()
     again = Kept(host)
-    assert (again.rc, again.said, host.calls) == (0, ["host CONVERGED"], [])
+    assert again.rc == 0
+    assert again.said == ["host CONVERGED"]
+    assert host.calls == []
 
 
 def test_accepted_input_survives_a_pass_killed_before_its_first_step(shelf: Shelf) -> None:
@@ -197,7 +202,8 @@ def test_a_removed_unit_is_not_brought_back(shelf: Shelf, monkeypatch: pytest.Mo
         assert "Read-only" in converge(host, units={"kernel-modules": X})["msg"]
     assert set(record(host, APPLIED)["units"]) == {"sysctl", "kernel-modules"}
     assert Kept(host).rc == 0
-    assert (host.text("/etc/sysctl"), host.text("/etc/kernel-modules")) == (None, "x")
+    assert host.text("/etc/sysctl") is None
+    assert host.text("/etc/kernel-modules") == "x"
 
 
 def test_a_refused_unit_keeps_its_previous_settings(shelf: Shelf) -> None:
@@ -205,7 +211,8 @@ def test_a_refused_unit_keeps_its_previous_settings(shelf: Shelf) -> None:
     converge(host, units={"sysctl": X})
     assert converge(host, units={"sysctl": {"text": "no"}})["msg"]
     host.put("/etc/sysctl", "drifted")
-    assert (Kept(host).rc, host.text("/etc/sysctl")) == (0, "x")
+    assert Kept(host).rc == 0
+    assert host.text("/etc/sysctl") == "x"
 
 
 @pytest.mark.parametrize("where", ["probe", "plan"])
@@ -243,7 +250,8 @@ def test_units_excluded_by_only_are_not_stored(shelf: Shelf) -> None:
     host = FakeHost()
     converge(host, units={"sysctl": X, "kernel-modules": X}, only=["sysctl"])
     assert Kept(host).rc == 0
-    assert (host.text("/etc/sysctl"), host.text("/etc/kernel-modules")) == ("x", None)
+    assert host.text("/etc/sysctl") == "x"
+    assert host.text("/etc/kernel-modules") is None
 
 
 def test_a_unit_applied_by_its_own_module_is_maintained_beside_the_section(
@@ -257,14 +265,17 @@ def test_a_unit_applied_by_its_own_module_is_maintained_beside_the_section(
     host.put("/etc/sysctl", "drifted")
     host.put("/etc/kernel-modules", "drifted")
     assert Kept(host).rc == 0
-    assert (host.text("/etc/sysctl"), host.text("/etc/kernel-modules")) == ("y", "x")
+    assert host.text("/etc/sysctl") == "y"
+    assert host.text("/etc/kernel-modules") == "x"
     unit_result("sysctl", shelf, SingleUnitRequest(None), check_mode=False)
-    assert (Kept(host).rc, host.text("/etc/sysctl")) == (0, None)
+    assert Kept(host).rc == 0
+    assert host.text("/etc/sysctl") is None
 
 
 def test_a_host_of_an_earlier_version_is_maintained_from_its_applied_settings(shelf: Shelf) -> None:
     host = FakeHost({APPLIED: state_format.render({"units": {"sysctl": X}})})
-    assert (Kept(host).rc, host.text("/etc/sysctl")) == (0, "x")
+    assert Kept(host).rc == 0
+    assert host.text("/etc/sysctl") == "x"
 
 
 def test_a_damaged_state_file_is_reported_and_nothing_changes(shelf: Shelf) -> None:
@@ -311,11 +322,13 @@ def test_an_unattended_pass_keeps_the_last_disruption_limit(shelf: Shelf) -> Non
     converge(host, units={"gpu-settings": X})
     assert converge(host, units={"gpu-settings": Y}, max_disruption="service")["units"][0]["pending"]
     kept = Kept(host)
-    assert (kept.rc, host.text("/etc/gpu-settings")) == (0, "x")
+    assert kept.rc == 0
+    assert host.text("/etc/gpu-settings") == "x"
     assert "max_disruption is service" in kept.said[-1]
     converge(host, units={"gpu-settings": Y}, max_disruption="gpu")
     host.put("/etc/gpu-settings", "drifted")
-    assert (Kept(host).rc, host.text("/etc/gpu-settings")) == (0, "y")
+    assert Kept(host).rc == 0
+    assert host.text("/etc/gpu-settings") == "y"
 
 
 def test_an_invalid_disruption_limit_allows_no_disruption(shelf: Shelf) -> None:
@@ -323,7 +336,8 @@ def test_an_invalid_disruption_limit_allows_no_disruption(shelf: Shelf) -> None:
         {ASKED: state_format.render({"units": {"gpu-settings": X}, "host": {"max_disruption": "everything"}})}
     )
     kept = Kept(host)
-    assert (kept.rc, host.text("/etc/gpu-settings")) == (0, None)
+    assert kept.rc == 0
+    assert host.text("/etc/gpu-settings") is None
     assert "max_disruption is none" in kept.said[-1]
 
 
@@ -334,9 +348,11 @@ def test_the_disruption_limit_of_a_unit_module_applies_too(shelf: Shelf, monkeyp
     unit_result("sysctl", shelf, SingleUnitRequest(X, max_disruption="none"), check_mode=False)
     host.put("/etc/gpu-settings", "drifted")
     Kept(host)
-    assert (record(host, ASKED)["limits"], host.text("/etc/gpu-settings")) == ({"sysctl": "none"}, "drifted")
+    assert record(host, ASKED)["limits"] == {"sysctl": "none"}
+    assert host.text("/etc/gpu-settings") == "drifted"
     unit_result("sysctl", shelf, SingleUnitRequest(X), check_mode=False)
-    assert (Kept(host).rc, host.text("/etc/gpu-settings")) == (0, "x")
+    assert Kept(host).rc == 0
+    assert host.text("/etc/gpu-settings") == "x"
     unit_result("sysctl", shelf, SingleUnitRequest(X, max_disruption="none"), check_mode=False)
     converge(host, units={"sysctl": X, "gpu-settings": Y}, only=["gpu-settings"])
     assert record(host, ASKED)["limits"] == {"sysctl": "none"}
@@ -413,14 +429,16 @@ def test_holds_are_maintained_and_their_events_wait_for_the_next_run() -> None:
     for path in ("/etc/cdi/bcd-a1.json", "/run/bcd/allocations/a2.env"):
         host.files.pop(path)
     kept = Kept(host)
-    assert (kept.rc, kept.said[-1]) == (0, "devices CONVERGED")
+    assert kept.rc == 0
+    assert kept.said[-1] == "devices CONVERGED"
     assert host.text("/etc/cdi/bcd-a1.json") == before
     assert host.text("/run/bcd/allocations/a2.env")
     assert [repair["unit"] for repair in record(host, AGENT)["repairs"]] == ["devices"] * 2
     told = hold(host, assignments=[assign("a1", first), assign("a2", second)], generation=3, node_id="node-1")
     assert [event["type"] for event in told["events"]] == ["AllocationBound"] * 2
     host.calls.clear()
-    assert (Kept(host).rc, host.calls) == (0, [])
+    assert Kept(host).rc == 0
+    assert host.calls == []
 
 
 @pytest.mark.parametrize("case", ["released", "wanted by another", "record lost"])
@@ -466,7 +484,8 @@ def test_invalid_hold_options_are_not_stored() -> None:
     host = hold_host()
     (gpu, _other) = uuids(host)
     hold(host, assignments=[assign("a 1", gpu)])
-    assert (agent.accepted_config(host).devices, host.calls) == (None, [])
+    assert agent.accepted_config(host).devices is None
+    assert host.calls == []
 
 
 def test_a_failed_host_section_does_not_block_holds(shelf: Shelf) -> None:
@@ -503,12 +522,15 @@ def test_an_accepted_spec_is_reapplied_after_its_certificate_expires(shelf: Shel
     host.unix += 2 * DAY
     host.put("/etc/sysctl", "drifted")
     kept = Kept(host)
-    assert (kept.rc, host.text("/etc/sysctl")) == (0, "x")
+    assert kept.rc == 0
+    assert host.text("/etc/sysctl") == "x"
     host.calls.clear()
-    assert (Kept(host).rc, host.calls) == (0, [])
+    assert Kept(host).rc == 0
+    assert host.calls == []
     refused = converge(host, signed_spec=signed.spec(2, host={"sysctl": Y}, signer=short))
     assert refused["section"]["state"] == "FAILED"  # a new body needs a certificate that is good
-    assert (Kept(host).rc, host.text("/etc/sysctl")) == (0, "x")
+    assert Kept(host).rc == 0
+    assert host.text("/etc/sysctl") == "x"
 
 
 def test_an_accepted_spec_whose_pass_died_is_applied(shelf: Shelf) -> None:
@@ -518,7 +540,8 @@ def test_an_accepted_spec_whose_pass_died_is_applied(shelf: Shelf) -> None:
     with pytest.raises(Killed):
         converge(host, signed_spec=signed.spec(host={"sysctl": X}))
     host.kill_at = 0
-    assert (Kept(host).rc, host.text("/etc/sysctl")) == (0, "x")
+    assert Kept(host).rc == 0
+    assert host.text("/etc/sysctl") == "x"
 
 
 def test_unsigned_stored_specs_are_ignored_if_signing_is_required(shelf: Shelf) -> None:
@@ -527,7 +550,8 @@ def test_unsigned_stored_specs_are_ignored_if_signing_is_required(shelf: Shelf) 
     Signed(host)
     host.put("/etc/sysctl", "drifted")
     kept = Kept(host)
-    assert (kept.rc, host.text("/etc/sysctl")) == (0, "drifted")
+    assert kept.rc == 0
+    assert host.text("/etc/sysctl") == "drifted"
     assert kept.said == ["Nothing to do. This host requires a signed spec and has not accepted one yet."]
 
 
@@ -537,7 +561,8 @@ def test_a_stored_spec_under_another_pin_is_refused(shelf: Shelf) -> None:
     Signed(host)  # another control plane is pinned
     host.put("/etc/sysctl", "drifted")
     kept = Kept(host)
-    assert (kept.rc, host.text("/etc/sysctl")) == (1, "drifted")
+    assert kept.rc == 1
+    assert host.text("/etc/sysctl") == "drifted"
     assert kept.said[0].startswith("host FAILED: ")
 
 
@@ -551,7 +576,8 @@ def test_a_stored_spec_for_another_node_is_refused(shelf: Shelf) -> None:
     host.put(JOIN_RECORD_FILE, json.dumps(plane.join_response("node-2", roots=[plane.root])))
     host.put("/etc/sysctl", "drifted")
     kept = Kept(host)
-    assert (kept.rc, host.text("/etc/sysctl")) == (1, "drifted")
+    assert kept.rc == 1
+    assert host.text("/etc/sysctl") == "drifted"
     assert "for node node-1, but this host is node-2" in kept.said[0]
 
 
@@ -564,7 +590,8 @@ def test_a_reenrolled_host_is_maintained_under_its_new_node_id(shelf: Shelf) -> 
     host.put(JOIN_RECORD_FILE, json.dumps(plane.join_response("node-2", roots=[plane.root])))
     assert "msg" not in hold(host, signed_spec=plane.desired_state("node-2", 1, host={"sysctl": X}, devices=[]))
     host.put("/etc/sysctl", "drifted")
-    assert (Kept(host).rc, host.text("/etc/sysctl")) == (0, "x")
+    assert Kept(host).rc == 0
+    assert host.text("/etc/sysctl") == "x"
 
 
 def test_a_tampered_stored_spec_is_refused(shelf: Shelf) -> None:
@@ -574,7 +601,8 @@ def test_a_tampered_stored_spec_is_refused(shelf: Shelf) -> None:
     memory = record(host, ACCEPTED_STATE_FILE)
     memory["envelope"]["body"] = signed.spec(host={"sysctl": Y})["body"]
     host.put(ACCEPTED_STATE_FILE, json.dumps(memory))
-    assert (Kept(host).rc, host.text("/etc/sysctl")) == (1, "x")
+    assert Kept(host).rc == 1
+    assert host.text("/etc/sysctl") == "x"
 
 
 def test_a_signed_spec_maintains_only_its_sections(shelf: Shelf) -> None:
@@ -585,10 +613,12 @@ def test_a_signed_spec_maintains_only_its_sections(shelf: Shelf) -> None:
     assert hold(host, signed_spec=envelope, slot_count=8)["bound"] == ["a1"]
     host.files.pop("/etc/cdi/bcd-a1.json")
     kept = Kept(host)
-    assert (kept.rc, [line.partition(" ")[0] for line in kept.said[-1:]]) == (0, ["devices"])
+    assert kept.rc == 0
+    assert [line.partition(" ")[0] for line in kept.said[-1:]] == ["devices"]
     assert host.text("/etc/cdi/bcd-a1.json")
     found = agent.accepted_config(host)
-    assert (found.host, found.devices.slot_count) == (None, 8)
+    assert found.host is None
+    assert found.devices.slot_count == 8
 
 
 # -- reporting to the next run
@@ -610,7 +640,8 @@ def test_the_next_run_reports_repairs_once(shelf: Shelf) -> None:
         "devices": None,
     }
     assert told["ansible_facts"]["bcd_converge_status"]["agent"] == told["agent"]
-    assert (told["changed"], "agent" in converge(host, units={"sysctl": X})) == (False, False)
+    assert told["changed"] is False
+    assert "agent" not in converge(host, units={"sysctl": X})
 
 
 def test_a_killed_or_non_final_run_leaves_repairs_unreported(shelf: Shelf) -> None:
@@ -704,7 +735,8 @@ def test_an_unwritable_record_does_not_stop_the_pass(shelf: Shelf, monkeypatch: 
 
     monkeypatch.setattr(host, "write", full)
     kept = Kept(host)
-    assert (kept.rc, host.text("/etc/sysctl")) == (0, "x")
+    assert kept.rc == 0
+    assert host.text("/etc/sysctl") == "x"
     assert kept.said[0] == f"Cannot write {AGENT}: No space left on device. Later runs will not report this pass."
 
 
@@ -715,7 +747,9 @@ def test_the_agent_skips_an_excluded_host(shelf: Shelf, monkeypatch: pytest.Monk
     host = FakeHost({ASKED: state_format.render({"units": {"sysctl": X}}), CONFIG: "[host]\nunits = false\n"})
     inside(monkeypatch, host)
     said: list[str] = []
-    assert (agent.run(said.append), said, host.calls) == (0, [MANAGED_OUTSIDE], [])
+    assert agent.run(said.append) == 0
+    assert said == [MANAGED_OUTSIDE]
+    assert host.calls == []
 
 
 def test_an_untrusted_configuration_fails_the_agent(shelf: Shelf, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -723,7 +757,8 @@ def test_an_untrusted_configuration_fails_the_agent(shelf: Shelf, monkeypatch: p
     host.files[CONFIG] = host.files[CONFIG]._replace(mode=0o664)
     inside(monkeypatch, host)
     said: list[str] = []
-    assert (agent.run(said.append), host.calls) == (1, [])
+    assert agent.run(said.append) == 1
+    assert host.calls == []
     assert said == [f"{CONFIG} must be a regular file root owns that no one else can write"]
 
 
@@ -747,7 +782,9 @@ def test_the_agent_yields_to_a_running_pass(shelf: Shelf, monkeypatch: pytest.Mo
 
     monkeypatch.setattr(session, "host_lock", held)
     said: list[str] = []
-    assert (agent.run(said.append), asked, host.calls) == (0, ["bcd agent"], [])
+    assert agent.run(said.append) == 0
+    assert asked == ["bcd agent"]
+    assert host.calls == []
     assert said[0].startswith("Skipped because another pass is running. ")
 
 
@@ -763,7 +800,9 @@ def test_a_failure_to_open_the_host_is_retried_if_it_is_retryable(
 
     monkeypatch.setattr(session, "host_lock", fails)
     said: list[str] = []
-    assert (agent.run(said.append), said, host.calls) == (rc, ["the lock is on a disk that is full"], [])
+    assert agent.run(said.append) == rc
+    assert said == ["the lock is on a disk that is full"]
+    assert host.calls == []
 
 
 def test_a_bug_in_the_host_section_is_logged_and_does_not_block_holds(

@@ -57,7 +57,10 @@ def test_a_bare_host_replays_to_the_plan_of_every_unit():
     host = WholeHost()
     text, warnings = capture(host, {"host": UNITS})
     results, recorded, missing = replay(text)
-    assert (warnings, missing, host.calls, results) == ([], [], [], recorded)
+    assert warnings == []
+    assert missing == []
+    assert host.calls == []
+    assert results == recorded
     assert {"sysctl", "nvidia-driver"} <= set(results["host"]["todo"])
 
 
@@ -66,7 +69,9 @@ def test_holds_are_planned_without_their_secrets():
     hold_host.generate(host)
     hold = {**hold_host.assign("a", hold_host.uuids(host)[0]), "env": [f"MODEL={SECRET}"]}
     text, warnings = capture(host, {"devices": [hold]})
-    assert (warnings, SECRET in text, replay(text).results["devices"]["bound"]) == ([], False, ["a"])
+    assert warnings == []
+    assert SECRET not in text
+    assert replay(text).results["devices"]["bound"] == ["a"]
 
 
 def test_a_workers_capture_has_no_token_password_or_key():
@@ -82,7 +87,8 @@ def test_a_workers_capture_has_no_token_password_or_key():
     keys = [file.text.partition("PRIVATE KEY-----\n")[2][:60] for file in host.files.values() if "PRIVATE" in file.text]
     assert len(keys) >= 2
     assert [secret for secret in (token[7:], SECRET, *keys) if secret in text] == []
-    assert (warnings, replay(text).results["host"]["section"]["state"]) == ([], "CONVERGED")
+    assert warnings == []
+    assert replay(text).results["host"]["section"]["state"] == "CONVERGED"
 
 
 def test_the_plan_of_a_join_replays():
@@ -91,7 +97,10 @@ def test_the_plan_of_a_join_replays():
         host.put(JOIN_TOKEN, token := "zq81x7." + "dummy81x" * 2)
         text, warnings = capture(host, {"host": {"k8s-join": host.settings()}})
     results, recorded, missing = replay(text)
-    assert (warnings, missing, token[7:] in text, results) == ([], [], False, recorded)
+    assert warnings == []
+    assert missing == []
+    assert token[7:] not in text
+    assert results == recorded
     assert [(unit["state"], unit.get("msg")) for unit in results["host"]["units"]] == [("progressing", None)]
 
 

@@ -161,7 +161,8 @@ def test_a_kubeconfig_keeps_its_server_and_its_kind_of_login():
         f"    client-key-data: {encoded('§')}\n    exec: {{command: aws, apiVersion: v1, args: [§]}}\n"
     )
     config = kubeconfig.read(reduced(["read", "/srv/access"], text), "/srv/access")
-    assert (config.server, config.plugin.argv) == ("https://api", ("aws",))
+    assert config.server == "https://api"
+    assert config.plugin.argv == ("aws",)
     assert SECRET not in config.key
 
 

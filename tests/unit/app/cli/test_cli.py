@@ -151,7 +151,9 @@ def test_a_spec_may_have_a_byte_order_mark_and_ordinary_spellings(bcd: Any, enco
 )
 def test_unknown_arguments_exit_with_64(bcd: Any, host: FakeHost, words: tuple[str, ...]) -> None:
     ran = bcd(*words)
-    assert (ran.status, ran.out, host.calls) == (64, "", [])
+    assert ran.status == 64
+    assert ran.out == ""
+    assert host.calls == []
     assert ran.err
 
 
@@ -182,22 +184,24 @@ FAULTY = {
 @pytest.mark.parametrize("word", ["plan", "converge"])
 def test_an_invalid_spec_exits_with_64(bcd: Any, host: FakeHost, word: str, text: str) -> None:
     ran = bcd(word, "--json", "--spec", SPEC, spec=text)
-    assert (ran.status, ran.out, host.calls) == (64, "", [])
+    assert ran.status == 64
+    assert ran.out == ""
+    assert host.calls == []
     assert ran.err.startswith("bcd: ")
 
 
 @pytest.mark.parametrize("text", [*FAULTY.values(), '{"body": "e30=", "signature": "", "certificates": []}'])
 def test_a_signed_spec_that_is_not_an_envelope_exits_with_64(bcd: Any, host: FakeHost, text: str) -> None:
     ran = bcd("converge", "--signed-spec", SPEC, spec=text)
-    assert (ran.status, ran.out, host.calls) == (64, "", [])
+    assert ran.status == 64
+    assert ran.out == ""
+    assert host.calls == []
 
 
 def test_a_missing_or_unreadable_file_exits_with_64(bcd: Any, host: FakeHost) -> None:
     missing = bcd("plan", "--spec", "/nowhere")
-    assert (missing.status, missing.err) == (
-        64,
-        "bcd: /nowhere does not exist. Pass the path of a spec, or - for standard input.\n",
-    )
+    assert missing.status == 64
+    assert missing.err == "bcd: /nowhere does not exist. Pass the path of a spec, or - for standard input.\n"
     host.put(SPEC, "{}")
     host.unreadable.add(SPEC)
     assert bcd("plan", "--spec", SPEC).status == 64
@@ -205,26 +209,27 @@ def test_a_missing_or_unreadable_file_exits_with_64(bcd: Any, host: FakeHost) ->
 
 def test_only_needs_a_host_section(bcd: Any) -> None:
     ran = bcd("converge", "--only", "sysctl", "--spec", SPEC, spec={"devices": []})
-    assert (ran.status, "there is no host section" in ran.err) == (64, True)
+    assert ran.status == 64
+    assert "there is no host section" in ran.err
 
 
 @pytest.mark.parametrize("words", [("--only", ""), ("--only=",), ("--only", ",", "--only", "")])
 def test_an_empty_only_is_refused(bcd: Any, host: FakeHost, words: tuple[str, ...]) -> None:
     """As of a script whose variable is empty."""
     ran = bcd("converge", *words, "--spec", SPEC, spec={"host": {"sysctl": X}})
-    assert (ran.status, ran.err, host.calls) == (
-        64,
-        "bcd: --only is empty. Name a unit, or omit --only to select all units.\n",
-        [],
-    )
+    assert ran.status == 64
+    assert ran.err == "bcd: --only is empty. Name a unit, or omit --only to select all units.\n"
+    assert host.calls == []
 
 
 def test_help_and_version_succeed(capsys: pytest.CaptureFixture[str]) -> None:
     version = Ran(capsys, "--version")
-    assert (version.status, version.out) == (0, f"bcd {VERSION}\n")
+    assert version.status == 0
+    assert version.out == f"bcd {VERSION}\n"
     for words in (("--help",), ("converge", "--help"), ("install", "-h")):
         ran = Ran(capsys, *words)
-        assert (ran.status, ran.out.startswith("usage: bcd")) == (0, True)
+        assert ran.status == 0
+        assert ran.out.startswith("usage: bcd")
 
 
 def test_the_version_matches_the_collection() -> None:
@@ -236,17 +241,21 @@ def test_the_version_matches_the_collection() -> None:
 
 def test_plan_lists_the_steps_and_writes_nothing(bcd: Any, host: FakeHost) -> None:
     ran = bcd("plan", "--spec", SPEC, spec={"host": {"sysctl": X}})
-    assert (ran.status, host.calls) == (2, [])
+    assert ran.status == 2
+    assert host.calls == []
     assert "sysctl  progressing\n    planned: write /etc/sysctl\n" in ran.out
 
 
 def test_converge_applies_the_spec_and_is_idempotent(bcd: Any, host: FakeHost) -> None:
     first = bcd("converge", "--spec", SPEC, spec={"host": {"sysctl": X}})
-    assert (first.status, host.text("/etc/sysctl")) == (0, "x")
+    assert first.status == 0
+    assert host.text("/etc/sysctl") == "x"
     assert first.out.splitlines()[0] == "host: CONVERGED, changed"
     host.calls.clear()
     second = bcd("converge", "--spec", SPEC)
-    assert (second.status, second.out, host.calls) == (0, "host: CONVERGED\n  sysctl  converged\n", [])
+    assert second.status == 0
+    assert second.out == "host: CONVERGED\n  sysctl  converged\n"
+    assert host.calls == []
     assert bcd("plan", "--spec", SPEC).status == 0
 
 
@@ -260,13 +269,16 @@ def test_a_pending_unit_is_reported_and_exits_with_2(bcd: Any) -> None:
 def test_a_refused_unit_exits_with_1_and_the_others_are_applied(bcd: Any, host: FakeHost) -> None:
     spec = {"host": {"kernel-modules": {"text": "no"}, "sysctl": X}}
     ran = bcd("converge", "--spec", SPEC, spec=spec)
-    assert (ran.status, host.text("/etc/sysctl"), host.text("/etc/kernel-modules")) == (1, "x", None)
+    assert ran.status == 1
+    assert host.text("/etc/sysctl") == "x"
+    assert host.text("/etc/kernel-modules") is None
     assert "    Refused: no is refused" in ran.out
 
 
 def test_an_unknown_unit_exits_with_1(bcd: Any, host: FakeHost) -> None:
     ran = bcd("converge", "--spec", SPEC, spec={"host": {"../etc": {}}})
-    assert (ran.status, "/etc/../etc" in host.files) == (1, False)
+    assert ran.status == 1
+    assert "/etc/../etc" not in host.files
 
 
 def test_devices_are_applied_even_if_the_host_section_fails(bcd: Any) -> None:
@@ -294,7 +306,9 @@ def test_the_worse_section_sets_the_exit_status(host_state: str, devices_state: 
 def test_an_omitted_section_is_left_alone(bcd: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(converge, "run_section", None)
     ran = bcd("converge", "--json", "--spec", SPEC, spec={"devices": []})
-    assert (ran.status, ran.json["host"], state(ran.json["devices"])) == (0, None, "CONVERGED")
+    assert ran.status == 0
+    assert ran.json["host"] is None
+    assert state(ran.json["devices"]) == "CONVERGED"
 
 
 def test_json_has_the_modules_keys_and_is_ascii(bcd: Any) -> None:
@@ -308,16 +322,20 @@ def test_only_applies_the_selected_units_and_no_devices(bcd: Any, host: FakeHost
     units = {"sysctl": X, "kernel-modules": X, "cpu": X}
     words = ("--only", "sysctl,kernel-modules", "--only", "k8s-join")
     ran = bcd("converge", *words, "--json", "--spec", SPEC, spec={"host": units, "devices": []})
-    assert (host.text("/etc/sysctl"), host.text("/etc/kernel-modules"), host.text("/etc/cpu")) == ("x", "x", None)
+    assert host.text("/etc/sysctl") == "x"
+    assert host.text("/etc/kernel-modules") == "x"
+    assert host.text("/etc/cpu") is None
     assert ran.json["devices"] is None
     wrong = bcd("converge", "--only", "sysctls", "--spec", SPEC)
-    assert (wrong.status, "'sysctls'" in wrong.out) == (1, True)
+    assert wrong.status == 1
+    assert "'sysctls'" in wrong.out
 
 
 def test_steps_above_max_disruption_are_held_back(bcd: Any, host: FakeHost) -> None:
     spec = {"host": {"fabric-manager": X}}
     held = bcd("converge", "--max-disruption", "none", "--spec", SPEC, spec=spec)
-    assert (held.status, host.text("/etc/fabric-manager")) == (2, None)
+    assert held.status == 2
+    assert host.text("/etc/fabric-manager") is None
     assert "waiting (HeldBack): " in held.out
     assert bcd("converge", "--spec", SPEC).status == 0
 
@@ -340,7 +358,9 @@ def test_a_spec_can_be_read_from_standard_input(bcd: Any, host: FakeHost, monkey
 def test_root_can_exclude_the_host_from_management(bcd: Any, host: FakeHost) -> None:
     host.put(CONFIG, "[host]\nunits = false\n")
     ran = bcd("converge", "--spec", SPEC, spec={"host": {"sysctl": X}})
-    assert (ran.status, MANAGED_OUTSIDE in ran.out, host.text("/etc/sysctl")) == (1, True, None)
+    assert ran.status == 1
+    assert MANAGED_OUTSIDE in ran.out
+    assert host.text("/etc/sysctl") is None
 
 
 VALUES = some.recursive(
@@ -373,10 +393,12 @@ def test_arbitrary_specs_do_not_crash_a_pass(
 def test_without_a_spec_the_last_accepted_configuration_is_used(bcd: Any, host: FakeHost) -> None:
     bcd("converge", "--spec", SPEC, spec={"host": {"sysctl": X}})
     quiet = bcd("plan")
-    assert (quiet.status, quiet.out.splitlines()[0]) == (0, "source: last accepted configuration")
+    assert quiet.status == 0
+    assert quiet.out.splitlines()[0] == "source: last accepted configuration"
     host.put("/etc/sysctl", "drifted")
     assert bcd("plan").status == 2
-    assert (bcd("converge").status, host.text("/etc/sysctl")) == (0, "x")
+    assert bcd("converge").status == 0
+    assert host.text("/etc/sysctl") == "x"
 
 
 def test_repairs_are_marked_reported_only_by_a_pass_with_a_spec(bcd: Any, host: FakeHost) -> None:
@@ -393,25 +415,32 @@ def test_repairs_are_marked_reported_only_by_a_pass_with_a_spec(bcd: Any, host: 
 
 def test_a_host_without_an_accepted_configuration_is_left_alone(bcd: Any, host: FakeHost) -> None:
     ran = bcd("converge")
-    assert (ran.status, ran.out, host.calls) == (0, "Nothing to do. This host has no accepted configuration yet.\n", [])
+    assert ran.status == 0
+    assert ran.out == "Nothing to do. This host has no accepted configuration yet.\n"
+    assert host.calls == []
     assert bcd("plan", "--json").json == {"host": None, "devices": None}
 
 
 def test_a_damaged_stored_configuration_exits_with_1(bcd: Any, host: FakeHost) -> None:
     host.put("/var/lib/bcd-hostconfig/asked.json", "{")
     ran = bcd("converge", "--json")
-    assert (ran.status, ran.json["host"], host.calls) == (1, None, [])
+    assert ran.status == 1
+    assert ran.json["host"] is None
+    assert host.calls == []
     assert "/var/lib/bcd-hostconfig/asked.json is not a valid state file" in ran.json["msg"]
 
 
 def test_a_non_root_account_reports_missing_privileges(bcd: Any, host: FakeHost) -> None:
     host.user = 1000
     unasked = bcd("plan")
-    assert (unasked.status, "Run bcd with sudo" in unasked.err) == (1, True)
+    assert unasked.status == 1
+    assert "Run bcd with sudo" in unasked.err
     spec = {"host": {"sysctl": X}}
     assert bcd("plan", "--spec", SPEC, spec=spec).status == 2
     ran = bcd("converge", "--spec", SPEC)
-    assert (ran.status, "node-unprivileged" in ran.out, host.calls) == (1, True, [])
+    assert ran.status == 1
+    assert "node-unprivileged" in ran.out
+    assert host.calls == []
 
 
 # -- signed
@@ -421,19 +450,25 @@ def test_a_signed_spec_is_applied_by_its_sections(bcd: Any, host: FakeHost) -> N
     plane = ControlPlane()
     host.put(CONFIG, plane.config())
     ran = bcd("converge", "--json", "--signed-spec", SPEC, spec=plane.desired_state(host={"sysctl": X}))
-    assert (ran.status, ran.json["devices"], host.text("/etc/sysctl")) == (0, None, "x")
+    assert ran.status == 0
+    assert ran.json["devices"] is None
+    assert host.text("/etc/sysctl") == "x"
     host.put("/etc/sysctl", "drifted")
-    assert (bcd("converge").status, host.text("/etc/sysctl")) == (0, "x")  # of root's copy
+    # of root's copy
+    assert bcd("converge").status == 0
+    assert host.text("/etc/sysctl") == "x"
 
 
 def test_an_unsigned_spec_exits_with_1(bcd: Any, host: FakeHost) -> None:
     plane = ControlPlane()
     host.put(CONFIG, plane.config())
     unsigned = bcd("converge", "--spec", SPEC, spec={"host": {"sysctl": X}})
-    assert (unsigned.status, "a signed spec, but none was given" in unsigned.out) == (1, True)
+    assert unsigned.status == 1
+    assert "a signed spec, but none was given" in unsigned.out
     other = ControlPlane().desired_state(host={"sysctl": X}, devices=[])
     foreign = bcd("converge", "--signed-spec", SPEC, spec=other)
-    assert (foreign.status, host.calls) == (1, [])
+    assert foreign.status == 1
+    assert host.calls == []
 
 
 # -- the token of a join that was laid for a pass
@@ -470,7 +505,9 @@ def test_a_non_root_account_does_not_read_the_staged_token(bcd: Any, host: FakeH
     host.unreadable.add(TOKEN_FILE)
     host.user = 1000
     ran = bcd("converge", "--spec", SPEC, spec={"host": {"k8s-join": X}})
-    assert (ran.status, "node-unprivileged" in ran.out, host.calls) == (1, True, [])
+    assert ran.status == 1
+    assert "node-unprivileged" in ran.out
+    assert host.calls == []
 
 
 # -- status and doctor, agent and helper
@@ -489,7 +526,8 @@ def test_status_and_doctor_exit_according_to_their_findings(
     monkeypatch.setattr(f"{place}.{word}_result", lambda: told)
     monkeypatch.setattr(f"{place}.{word}_text", lambda result: f"it is {result['state']}\n")
     ran = Ran(capsys, word)
-    assert (ran.status, ran.out) == (status, f"it is {found}\n")
+    assert ran.status == status
+    assert ran.out == f"it is {found}\n"
     assert Ran(capsys, word, "--json").json == told
 
 
@@ -498,7 +536,9 @@ def test_status_and_doctor_probe_the_host(bcd: Any, host: FakeHost) -> None:
     host.put("/etc/sysctl", "drifted")
     host.calls.clear()
     status, doctor = bcd("status", "--json"), bcd("doctor", "--json")
-    assert (status.status, status.json["state"], host.calls) == (2, "progressing", [])
+    assert status.status == 2
+    assert status.json["state"] == "progressing"
+    assert host.calls == []
     assert doctor.json["state"] in ("ok", "warning", "failure")
 
 
@@ -542,7 +582,9 @@ def test_an_unattended_subcommand_does_not_import_the_others(tmp_path: Path, sub
         text=True,
         check=False,
     )
-    assert (done.returncode, done.stdout, done.stderr) == (2, "said", "complained")
+    assert done.returncode == 2
+    assert done.stdout == "said"
+    assert done.stderr == "complained"
 
 
 # -- where it prints
@@ -620,7 +662,9 @@ def test_an_interrupted_call_has_no_traceback(
 
     monkeypatch.setattr("ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.service.run", interrupted)
     ran = Ran(capsys, "agent")
-    assert (ran.status, ran.out, ran.err) == (130, "", "")
+    assert ran.status == 130
+    assert ran.out == ""
+    assert ran.err == ""
 
 
 def test_an_error_of_the_whole_section_is_printed_once() -> None:

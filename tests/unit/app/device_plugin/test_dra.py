@@ -127,9 +127,11 @@ def prepared(atom, *names):
 
 
 def test_a_sick_device_is_withdrawn_and_none_is_left_to_the_device_plugin(worker):
-    assert (worker.settle(), worker.published()) == ("", [worker.mig, *worker.slots, worker.whole])
+    assert worker.settle() == ""
+    assert worker.published() == [worker.mig, *worker.slots, worker.whole]
     worker.sicken()
-    assert ("xid-79" in worker.settle(), worker.published()) == (True, [worker.mig, *worker.slots])
+    assert "xid-79" in worker.settle()
+    assert worker.published() == [worker.mig, *worker.slots]
     assert worker.plugin.registrar.listing[:2] == ((), ())
 
 
@@ -149,14 +151,16 @@ def test_a_claim_gets_only_its_devices_of_this_driver(worker):
 def test_a_pod_that_was_allocated_a_withdrawn_device_is_refused_and_evicted(worker, trouble):
     getattr(worker, trouble)()
     worker.allocate(worker.whole)
-    assert (b"bcd.dev/gpu=" in worker.prepare(), worker.evicted) == (False, ["pod-uid"])
+    assert b"bcd.dev/gpu=" not in worker.prepare()
+    assert worker.evicted == ["pod-uid"]
 
 
 def test_a_pod_that_has_run_is_not_evicted_although_the_kubelet_has_forgotten_it(worker):
     worker.release()
     worker.allocate(worker.whole)
     worker.phase = "Running"
-    assert (b"is not offered" in worker.prepare(), worker.evicted) == (True, [])
+    assert b"is not offered" in worker.prepare()
+    assert worker.evicted == []
 
 
 @pytest.mark.parametrize(("container", "evicted"), [("terminated", ["pod-uid"]), ("running", [])])
@@ -164,7 +168,8 @@ def test_a_pod_whose_gpu_is_sick_after_a_boot_is_evicted_unless_it_runs(worker, 
     worker.allocate(worker.whole, prepared=("a=b",))
     worker.sicken()
     worker.container = container
-    assert (b"xid-79" in worker.prepare(), worker.evicted) == (True, evicted)
+    assert b"xid-79" in worker.prepare()
+    assert worker.evicted == evicted
 
 
 def test_a_cluster_that_was_joined_later_and_lacks_dra_is_named(worker):
@@ -180,7 +185,8 @@ def test_the_gpu_of_a_plain_hold_is_never_prepared(worker):
 def test_a_pod_keeps_its_device_over_a_boot_during_its_release(worker):
     worker.allocate(worker.whole, prepared=("a=b",))
     worker.release()
-    assert (worker.prepare(), worker.evicted) == (prepared(worker.whole, "a=b"), [])
+    assert worker.prepare() == prepared(worker.whole, "a=b")
+    assert worker.evicted == []
 
 
 @pytest.mark.parametrize(
@@ -197,7 +203,8 @@ def test_a_pod_waits_while_its_device_cannot_be_prepared(worker, trouble):
         "no claim": lambda: vars(worker).update(claim=None),
         "no answer": lambda: vars(worker).update(status=500),
     }[trouble]()
-    assert (b"/gpu=" in worker.prepare(), worker.evicted) == (False, [])
+    assert b"/gpu=" not in worker.prepare()
+    assert worker.evicted == []
 
 
 @pytest.mark.parametrize("status", [200, 500])
@@ -218,9 +225,12 @@ def test_nothing_is_published_for_a_kubelet_that_refuses_the_driver(worker):
 def test_nothing_is_published_beside_nvidias_driver(worker):
     socket = f"{KUBELET}/plugins_registry/gpu.nvidia.com-reg.sock"
     worker.host.put(socket, "")
-    assert (worker.settle(), len(worker.published())) == ("", 4)  # a socket that was left behind
+    # a socket that was left behind
+    assert worker.settle() == ""
+    assert len(worker.published()) == 4
     worker.host.servers[socket] = lambda _method, _message: b""
-    assert ("gpu.nvidia.com" in worker.settle(), worker.published()) == (True, [])
+    assert "gpu.nvidia.com" in worker.settle()
+    assert worker.published() == []
 
 
 def test_maintenance_counts_a_device_only_while_it_is_published_by_a_running_driver(worker):
@@ -237,11 +247,13 @@ def test_the_device_plugin_waits_until_the_slices_are_gone(monkeypatch):
     worker.allocate(worker.whole, prepared=("a=b",))
     worker.host.put(f"{FOLDER}/dra.sock", "")
     worker.slices["old"], worker.status = {"metadata": {"name": "old"}, "spec": {"pool": {}}}, 500
-    assert ("until its slices are deleted" in worker.settle(), worker.plugin.registrar.listing.offers) == (True, ())
+    assert "until its slices are deleted" in worker.settle()
+    assert worker.plugin.registrar.listing.offers == ()
     worker.status = 200
     worker.settle()
     offered = [it.id for it in worker.plugin.registrar.listing.offers if not it.problem]
-    assert (worker.slices, offered) == ({}, [worker.mig, *worker.slots])
+    assert worker.slices == {}
+    assert offered == [worker.mig, *worker.slots]
 
 
 @pytest.mark.parametrize(

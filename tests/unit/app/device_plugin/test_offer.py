@@ -115,7 +115,8 @@ def test_exactly_the_kubernetes_holds_are_offered(node):
 @pytest.mark.parametrize(("text", "numa"), [("0\n", 0), ("3\n", 3), ("-1\n", None)])
 def test_parts_have_the_numa_node_of_their_gpu(node, text, numa):
     node.host.put(f"/sys/bus/pci/devices/{nodes.address(node.host.machine.cards[1])}/numa_node", text)
-    assert (node.offers()[node.mig].numa, node.offers()[node.whole].numa) == (numa, None)
+    assert node.offers()[node.mig].numa == numa
+    assert node.offers()[node.whole].numa is None
 
 
 def test_nvidia_smi_runs_only_after_a_change_or_a_while(node):
@@ -168,9 +169,11 @@ def test_a_damaged_spec_is_skipped_and_reported(node, damage):
         node.host.put(SPEC, text)
     listing, [condition] = node.inventory.read()
     assert [offer.id for offer in listing.offers] == [node.mig, *node.slots]
-    assert (condition.reason, SPEC in condition.message) == ("HoldUnreadable", True)
+    assert condition.reason == "HoldUnreadable"
+    assert SPEC in condition.message
     node.converge()
-    assert (node.whole in node.offers(), node.reasons()) == (True, [])
+    assert node.whole in node.offers()
+    assert node.reasons() == []
 
 
 @pytest.mark.parametrize(("code", "is_fatal"), [("xid-79", True), ("xid-13", False)])
@@ -214,7 +217,8 @@ def test_a_permissive_toolkit_withdraws_every_device(node, config, is_exposed):
 def test_an_unreadable_toolkit_configuration_withdraws_every_device(node):
     node.host.put(TOOLKIT, "")
     node.host.unreadable.add(TOOLKIT)
-    assert (node.offers(), node.reasons()) == ({}, ["CheckFailed"])
+    assert node.offers() == {}
+    assert node.reasons() == ["CheckFailed"]
 
 
 @pytest.mark.parametrize(
@@ -239,7 +243,8 @@ def test_the_socket_of_nvidias_plugin_counts_only_while_it_responds(node):
     node.host.put(path, "")
     assert node.reasons() == []
     node.host.servers[path] = lambda _method, _message: b""
-    assert (node.offers(), node.reasons()) == ({}, ["ForeignDevicePlugin"])
+    assert node.offers() == {}
+    assert node.reasons() == ["ForeignDevicePlugin"]
 
 
 def test_the_checkpoint_shows_another_plugin_while_the_kubelet_does_not_answer(node):
@@ -248,7 +253,8 @@ def test_the_checkpoint_shows_another_plugin_while_the_kubelet_does_not_answer(n
     node.host.put(
         CHECKPOINT, json.dumps({"Data": {"PodDeviceEntries": None, "RegisteredDevices": {"a/b": [node.whole]}}})
     )
-    assert (node.offers(), node.reasons()) == ({}, ["ForeignDevicePlugin"])
+    assert node.offers() == {}
+    assert node.reasons() == ["ForeignDevicePlugin"]
 
 
 @pytest.mark.parametrize(
@@ -314,7 +320,8 @@ def test_an_allocation_is_checked_against_the_present_pods(node):
 def test_no_device_is_offered_while_the_pods_cannot_be_read(node, source):
     node.run_pods(("bcd.dev/gpu", node.whole))
     node.host.unreadable.add(source)
-    assert (node.healthy(), node.reasons()) == ([], ["DeviceInUse"])
+    assert node.healthy() == []
+    assert node.reasons() == ["DeviceInUse"]
 
 
 @pytest.mark.parametrize(
@@ -334,7 +341,8 @@ def test_a_runtime_without_cdi_makes_every_device_unhealthy_and_starts_no_contai
     node.run_pods(runtime=answer)
     assert (len(node.healthy()), node.reasons()) == ((0, ["RuntimeWithoutCdi"]) if problem else (4, []))
     error = node.inventory.start_error()
-    assert (problem in error, bool(error)) == (True, bool(problem))
+    assert problem in error
+    assert bool(error) == bool(problem)
 
 
 def test_the_runtime_of_the_distribution_is_asked(node):
@@ -350,7 +358,8 @@ def test_a_restarting_runtime_does_not_withdraw_the_devices_at_once(node):
     node.run_pods()
     node.offers()
     del node.host.servers[RUNTIME]
-    assert (node.reasons(), "Cannot ask" in node.inventory.start_error()) == ([], True)
+    assert node.reasons() == []
+    assert "Cannot ask" in node.inventory.start_error()
     node.host.now += inventory.RUNTIME_GRACE
     assert node.reasons() == ["RuntimeWithoutCdi"]
 
@@ -413,7 +422,8 @@ def test_each_container_of_a_request_is_parsed():
 )
 def test_the_role_and_the_program_accept_the_same_names(name, is_valid):
     pattern = yaml.safe_load((ROLE / "vars/main.yml").read_text())["bcd_device_plugin_name_pattern"]
-    assert (not name_error(name), bool(re.match(pattern, name))) == (is_valid, is_valid)
+    assert (not name_error(name)) == is_valid
+    assert bool(re.match(pattern, name)) == is_valid
 
 
 def test_the_role_and_the_program_have_the_same_defaults():

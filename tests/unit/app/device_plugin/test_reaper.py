@@ -92,18 +92,23 @@ def worker(monkeypatch):
 @pytest.mark.parametrize("signed", [False, True])
 def test_release_eviction_and_event_follow_in_order(monkeypatch, signed):
     worker = Worker(monkeypatch, signed)
-    assert (worker.reaper.reap(), worker.evictions) == ([], [])
+    assert worker.reaper.reap() == []
+    assert worker.evictions == []
     assert worker.hold("kept")["releasing"] == ["old"]
     worker.reaper.reap()
     [(path, body)] = worker.evictions
     assert path == "/api/v1/namespaces/team-a/pods/old/eviction"
-    assert (body["kind"], body["deleteOptions"]) == ("Eviction", {"preconditions": {"uid": "uid-old"}})
+    assert body["kind"] == "Eviction"
+    assert body["deleteOptions"] == {"preconditions": {"uid": "uid-old"}}
     worker.run("old", "kept", deletionTimestamp="2026-01-01T00:00:00Z")
     worker.reaper.reap()
-    assert (len(worker.evictions), worker.is_released()) == (1, False)
+    assert len(worker.evictions) == 1
+    assert worker.is_released() is False
     worker.run("kept")
     worker.reaper.reap()
-    assert (len(worker.evictions), worker.is_released(), worker.log[-1]) == (1, True, "devices CONVERGED")
+    assert len(worker.evictions) == 1
+    assert worker.is_released() is True
+    assert worker.log[-1] == "devices CONVERGED"
     assert worker.host.exists("/etc/cdi/bcd-kept.json")
     assert not worker.host.exists(f"{STATE}/agent.json")
 
@@ -115,28 +120,34 @@ def test_a_refused_eviction_is_retried_until_the_release_is_cancelled(worker):
         [message] = worker.reaper.reap()
         assert worker.refusal in message
     worker.hold("old", "kept")
-    assert (worker.reaper.reap(), len(worker.evictions), worker.is_released()) == ([], 2, False)
+    assert worker.reaper.reap() == []
+    assert len(worker.evictions) == 2
+    assert worker.is_released() is False
 
 
 @pytest.mark.parametrize(("wait", "evictions"), [(0, 0), (EVICTION_DELAY - 1, 0), (-3600, 1)])
 def test_the_first_eviction_waits_for_the_scheduler_to_notice(worker, wait, evictions):
     worker.hold("kept", wait=wait)
     worker.reaper.reap()
-    assert (len(worker.evictions), worker.is_released()) == (evictions, False)
+    assert len(worker.evictions) == evictions
+    assert worker.is_released() is False
 
 
 def test_a_new_pod_with_the_old_name_is_not_evicted(worker):
     worker.hold("kept")
     worker.run("old", "kept", uid="uid-new")
     [message] = worker.reaper.reap()
-    assert ("waits" in message, worker.evictions, worker.is_released()) == (True, [], False)
+    assert "waits" in message
+    assert worker.evictions == []
+    assert worker.is_released() is False
 
 
 def test_a_finished_pod_is_not_evicted(worker):
     worker.hold("kept")
     worker.run("old", "kept", phase="Succeeded")
     worker.reaper.reap()
-    assert (worker.evictions, worker.is_released()) == ([], True)
+    assert worker.evictions == []
+    assert worker.is_released() is True
 
 
 @pytest.mark.parametrize("text", ["{", None])
@@ -146,7 +157,9 @@ def test_damaged_or_missing_files_of_a_hold_are_not_a_release(worker, text):
             worker.host.remove(path)
         else:
             worker.host.put(path, text)
-    assert (worker.reaper.reap(), worker.evictions, worker.log) == ([], [], [])
+    assert worker.reaper.reap() == []
+    assert worker.evictions == []
+    assert worker.log == []
 
 
 def test_a_damaged_checkpoint_evicts_and_releases_nothing(worker):
@@ -154,7 +167,8 @@ def test_a_damaged_checkpoint_evicts_and_releases_nothing(worker):
     worker.host.put(f"{KUBELET}/device-plugins/kubelet_internal_checkpoint", "{")
     with pytest.raises(StepFailed, match="Cannot parse"):
         worker.reaper.reap()
-    assert (worker.evictions, worker.log) == ([], [])
+    assert worker.evictions == []
+    assert worker.log == []
 
 
 def test_unsigned_assignments_are_not_reapplied_once_a_signer_is_pinned(worker):

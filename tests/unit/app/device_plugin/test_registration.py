@@ -61,13 +61,19 @@ def node(monkeypatch):
 
 def test_a_new_kubelet_gets_the_devices_of_its_pods_at_once_and_first(node):
     gpu = node.servers["bcd-gpu.sock"]
-    assert (len(node.update()), gpu.offers, node.update()) == (3, (), [])
+    assert len(node.update()) == 3
+    assert gpu.offers == ()
+    assert node.update() == []
     node.kubelet = None
-    assert (node.update(), node.registrar.interval) == ([], registration.FAST_POLL)
+    assert node.update() == []
+    assert node.registrar.interval == registration.FAST_POLL
     node.kubelet = 2
-    assert (node.update(), gpu.offers, node.registrar.interval) == (["bcd-gpu.sock"], KEPT, registration.POLL)
+    assert node.update() == ["bcd-gpu.sock"]
+    assert gpu.offers == KEPT
+    assert node.registrar.interval == registration.POLL
     assert sorted(node.update()) == ["bcd-mig.sock", "bcd-slot.sock"]
-    assert (node.update(registration.READMISSION), gpu.offers) == ([], ())
+    assert node.update(registration.READMISSION) == []
+    assert gpu.offers == ()
 
 
 def test_an_old_name_is_served_only_while_it_is_listed(node):
@@ -75,9 +81,11 @@ def test_an_old_name_is_served_only_while_it_is_listed(node):
     old = (Offer(GPU, problem="Renamed.", resource="old.io/gpu"),)
     node.registrar.listing = registration.Listing(old, old)
     (socket,) = node.update()
-    assert (node.servers[socket].offers, node.servers["bcd-gpu.sock"].offers) == (old, ())
+    assert node.servers[socket].offers == old
+    assert node.servers["bcd-gpu.sock"].offers == ()
     node.registrar.listing = registration.Listing()
-    assert (node.update(1.0), node.servers[socket].is_watched) == ([], False)
+    assert node.update(1.0) == []
+    assert node.servers[socket].is_watched is False
 
 
 def test_a_retry_that_reaches_a_new_kubelet_is_not_repeated(node, monkeypatch):

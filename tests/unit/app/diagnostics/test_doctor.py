@@ -100,7 +100,8 @@ def findings(host: FakeHost) -> list[dict[str, str]]:
     """All that is found, after which the host is as it was."""
     files = dict(host.files)
     found: list[dict[str, str]] = doctor.doctor_result()["findings"]
-    assert (host.files, host.calls) == (files, [])
+    assert host.files == files
+    assert host.calls == []
     return found
 
 
@@ -111,7 +112,8 @@ def bad(host: FakeHost) -> list[tuple[str, str]]:
 
 def test_a_healthy_enrolled_host_has_no_problems(host: FakeHost) -> None:
     result = doctor.doctor_result()
-    assert (result["changed"], result["state"]) == (False, "ok"), result["findings"]
+    assert result["changed"] is False, result["findings"]
+    assert result["state"] == "ok", result["findings"]
     assert {one["check"]: one["message"] for one in result["findings"]} == {
         "agent": "bcd agent is maintaining the last accepted configuration.",
         "clock": "The clock is synchronised.",
@@ -262,17 +264,17 @@ def test_the_report_signing_key_is_checked_as_a_secret(host: FakeHost) -> None:
     put(CONFIG, 'signing_key = "/etc/bcd/node.key"\n' + PLANE.config(join=True))(host)
     put("/etc/bcd/node.key", "(a key)", 0o640)(host)
     ((check, message),) = bad(host)
-    assert (check, "/etc/bcd/node.key has mode 0640" in message, "(a key)" in message) == ("secrets", True, False)
+    assert check == "secrets"
+    assert "/etc/bcd/node.key has mode 0640" in message
+    assert "(a key)" not in message
 
 
 def test_a_node_binding_from_the_first_spec_is_weaker_than_a_join_record(host: FakeHost) -> None:
     del host.files[JOIN_RECORD_FILE]
     put(ACCEPTED_STATE_FILE, FILE.render(AcceptedState("node-1", 4, bundle_key=PLANE.join.pin)), 0o600)(host)
     ((check, message),) = bad(host)
-    assert (check, "This host is bound to node node-1 only by the first signed spec" in message) == (
-        "node-binding",
-        True,
-    )
+    assert check == "node-binding"
+    assert "This host is bound to node node-1 only by the first signed spec" in message
 
 
 def test_a_join_record_without_root_cas_is_reported(host: FakeHost) -> None:
@@ -359,11 +361,13 @@ def test_fail_on_selects_the_failing_levels(host: FakeHost) -> None:
     assert [doctor.failure_message(result, fail_on) for fail_on in ("failure", "warning", "never")] == ["", "", ""]
     del host.files[JOIN_RECORD_FILE]
     result = doctor.doctor_result()
-    assert (result["state"], doctor.failure_message(result, "failure")) == ("warning", "")
+    assert result["state"] == "warning"
+    assert doctor.failure_message(result, "failure") == ""
     assert doctor.failure_message(result, "warning").startswith("node-binding: No join record binds this host")
     host.put(CONFIG, "")
     result = doctor.doctor_result()
-    assert (result["state"], doctor.failure_message(result, "never")) == ("failure", "")
+    assert result["state"] == "failure"
+    assert doctor.failure_message(result, "never") == ""
     assert "signed-intent: bcd helper applies host units unsigned" in doctor.failure_message(result, "failure")
     assert "no findings" in doctor.failure_message({"changed": False}, "failure")
 
@@ -440,10 +444,12 @@ def test_a_missing_or_stale_vendor_spec_is_reported(gpus: GpuHost) -> None:
     gpus.sync()
     gpus.files.pop("/dev/nvidia1", None)
     ((check, message),) = bad(gpus)
-    assert (check, "/etc/cdi/nvidia.json refers to missing paths (/dev/nvidia1)" in message) == ("vendor-cdi", True)
+    assert check == "vendor-cdi"
+    assert "/etc/cdi/nvidia.json refers to missing paths (/dev/nvidia1)" in message
     del gpus.files[hold_host.VENDOR]
     ((check, message),) = bad(gpus)
-    assert (check, message.startswith("There is no CDI specification for nvidia.com/gpu")) == ("vendor-cdi", True)
+    assert check == "vendor-cdi"
+    assert message.startswith("There is no CDI specification for nvidia.com/gpu")
     gpus.put(f"{STATE}/applied.json", json.dumps({"version": 1, "units": {"container-toolkit": {"cdi": False}}}))
     assert not bad(gpus)
 
@@ -452,7 +458,8 @@ def test_a_stuck_release_is_reported(gpus: GpuHost) -> None:
     entry = {"devices": [{"id": hold_host.uuids(gpus)[1]}], "generation": 1, "since": 1, "asked": gpus.time() - 900}
     gpus.put(f"{STATE}/releasing.json", json.dumps({"version": 1, "releases": {"a9": entry}}))
     ((check, message),) = bad(gpus)
-    assert (check, message.startswith("a9 was released 15 minutes ago")) == ("releases", True)
+    assert check == "releases"
+    assert message.startswith("a9 was released 15 minutes ago")
     gpus.put(f"{STATE}/releasing.json", "{")
     found = dict(bad(gpus))
     assert set(found) == {"releases", "records"}

@@ -161,7 +161,8 @@ def test_unsigned_specs_are_no_problem_without_a_helper() -> None:
 )
 def test_the_node_binding_is_reported(trust: Trust, level: str, words: str) -> None:
     ((found, said),) = of("node-binding", trust=trust, helper=HELPER)
-    assert (found, words in said) == (level, True), said
+    assert found == level, said
+    assert words in said, said
 
 
 def test_the_binding_is_reported_only_if_it_matters() -> None:
@@ -171,14 +172,16 @@ def test_the_binding_is_reported_only_if_it_matters() -> None:
 
 def test_pins_require_cryptography() -> None:
     ((level, message),) = of("cryptography", trust=PINNED._replace(library=False))
-    assert (level, "Install python3-cryptography" in message) == (FAILURE, True)
+    assert level == FAILURE
+    assert "Install python3-cryptography" in message
     assert of("cryptography", trust=PINNED) == of("cryptography", trust=Trust(library=False)) == []
 
 
 def test_a_configuration_with_the_wrong_owner_gets_a_fix() -> None:
     fault = "/etc/bcd/config.toml must be a regular file root owns that no one else can write"
     ((level, message),) = of("config", config=Config(True, error=fault, is_unsafe=True))
-    assert (level, message.partition(fault)[1]) == (FAILURE, fault)
+    assert level == FAILURE
+    assert message.partition(fault)[1] == fault
     assert message.endswith("Run: chown root:bcd /etc/bcd/config.toml; chmod 0640 /etc/bcd/config.toml")
     ((_level, other),) = of("config", config=Config(True, error="/etc/bcd/config.toml: line 3 is no TOML"))
     assert "chown" not in other
@@ -216,7 +219,8 @@ def test_a_rejected_configuration_is_one_failure() -> None:
 )
 def test_a_misspelled_key_is_reported(table: str, key: str, meant: str) -> None:
     ((level, message), _ok) = of("config", config=Config(True, {"": {}, table: {key: "x"}}))
-    assert (level, message.endswith(f". Did you mean {meant}?")) == (WARNING, True), message
+    assert level == WARNING, message
+    assert message.endswith(f". Did you mean {meant}?"), message
 
 
 def test_known_and_unrelated_keys_are_accepted() -> None:
@@ -302,16 +306,20 @@ def test_a_running_or_scheduled_agent_is_accepted(agent: Agent) -> None:
 
 def test_program_and_collection_versions_must_match() -> None:
     ((level, message),) = of("program", program=Program("0.1.0", "0.2.0"))
-    assert (level, "is version 0.1.0, but this check ran with version 0.2.0" in message) == (WARNING, True)
+    assert level == WARNING
+    assert "is version 0.1.0, but this check ran with version 0.2.0" in message
     ((level, message),) = of("program", helper=HELPER, program=Program("", "0.2.0"))
-    assert (level, message.startswith("/usr/local/sbin/bcd is missing")) == (FAILURE, True)
+    assert level == FAILURE
+    assert message.startswith("/usr/local/sbin/bcd is missing")
     assert of("program", program=Program("0.2.0+0123456789ab", "0.2.0")) == of("program") == []
 
 
 def test_gpus_that_cannot_be_held_without_root_are_reported() -> None:
     gpus = Gpus(2, "580.95.05")
     ((level, message),) = of("gpu-binding", root=False, gpus=gpus)
-    assert (level, "node-unprivileged" in message, "GPUs (2)" in message) == (WARNING, True, True)
+    assert level == WARNING
+    assert "node-unprivileged" in message
+    assert "GPUs (2)" in message
     beside = of("gpu-binding", root=False, gpus=gpus, helper=Helper(listens=True))
     assert [level for level, _message in (*beside, *of("gpu-binding", gpus=gpus))] == [OK, OK]
     assert of("gpu-binding", root=False) == []
@@ -359,7 +367,8 @@ def test_allowed_clusters_are_ignored_on_a_non_member() -> None:
 def test_the_kubelet_certificate_is_checked(left: int, level: str, words: str) -> None:
     cluster = Cluster(MEMBER._replace(expires=NOW + left))
     ((found, message),) = of("kubelet-certificate", cluster=cluster)
-    assert (found, words in message) == (level, True), message
+    assert found == level, message
+    assert words in message, message
 
 
 def test_a_kubelet_that_cannot_be_drained_is_a_failure() -> None:
@@ -370,7 +379,8 @@ def test_a_kubelet_that_cannot_be_drained_is_a_failure() -> None:
 def test_swap_is_reported_unless_the_kubelet_allows_it() -> None:
     swapping = WORKER._replace(swap=("/swapfile",))
     ((level, message),) = of("swap", cluster=swapping)
-    assert (level, message.startswith("Swap is on (/swapfile)")) == (WARNING, True)
+    assert level == WARNING
+    assert message.startswith("Swap is on (/swapfile)")
     assert of("swap", cluster=swapping._replace(swap_allowed=True)) == of("swap", cluster=WORKER) == []
     assert of("swap", cluster=swapping._replace(joined=None)) == []
 
@@ -381,7 +391,8 @@ def test_swap_is_reported_unless_the_kubelet_allows_it() -> None:
 def test_state_files_follow_ups_and_reboots_are_checked() -> None:
     assert of("records", records=Records(errors=("/x is damaged",))) == [(FAILURE, "/x is damaged")]
     ((level, message),) = of("debts", records=Records(follow_ups={"cpu": ("update-grub",)}))
-    assert (level, message.startswith("cpu: An earlier pass left follow-ups pending (update-grub)")) == (WARNING, True)
+    assert level == WARNING
+    assert message.startswith("cpu: An earlier pass left follow-ups pending (update-grub)")
     waiting = {"cpu": "cpu: reboot the node"}
     for age, level, words in (
         (None, OK, "A reboot is pending. cpu: reboot the node"),
@@ -389,16 +400,19 @@ def test_state_files_follow_ups_and_reboots_are_checked() -> None:
         (9 * DAY, WARNING, "pending for 9 days. Run the reboot playbook. cpu: reboot the node"),
     ):
         ((found, message),) = of("reboot", records=Records(reboot=waiting, reboot_age=age))
-        assert (found, words in message) == (level, True), message
+        assert found == level, message
+        assert words in message, message
     assert of("records") == of("debts") == of("reboot") == []
 
 
 def test_directories_and_secrets_are_checked() -> None:
     ((level, message),) = of("root-directories", files=Files(("/etc/sysctl.d",)))
     specified = "/etc/sysctl.d is not a directory only root can write: bcd will not write as root under it"
-    assert (level, message.startswith(specified)) == (FAILURE, True)
+    assert level == FAILURE
+    assert message.startswith(specified)
     ((level, message),) = of("secrets", files=Files(readable=(("/etc/bcd/node.key", 0o644),)))
-    assert (level, "/etc/bcd/node.key has mode 0644" in message) == (FAILURE, True)
+    assert level == FAILURE
+    assert "/etc/bcd/node.key has mode 0644" in message
     assert of("root-directories") == of("secrets") == []
 
 
@@ -418,12 +432,14 @@ def test_free_disk_space_is_checked(disk: Disk, levels: list[str]) -> None:
 
 def test_the_lock_clock_and_boot_services_are_checked() -> None:
     ((level, message),) = of("lock", lock=Lock("host_section, process 812", 5 * 3600))
-    assert (level, message.startswith("The holder of the host lock (host_section, process 812)")) == (WARNING, True)
+    assert level == WARNING
+    assert message.startswith("The holder of the host lock (host_section, process 812)")
     assert of("lock", lock=Lock("host_section, process 812", 60)) == of("lock") == []
     assert [level for level, _message in of("clock", clock="no") + of("clock", clock="yes")] == [WARNING, OK]
     assert of("clock") == []
     ((level, message),) = of("boot-services", failed=("bcd-mig.service",))
-    assert (level, "bcd-mig.service has failed" in message) == (WARNING, True)
+    assert level == WARNING
+    assert "bcd-mig.service has failed" in message
 
 
 @pytest.mark.parametrize(("state", "level"), [("failed", FAILURE), ("progressing", WARNING)])
@@ -438,9 +454,11 @@ def test_only_a_failed_rollout_is_a_failure(state: str, level: str) -> None:
 def test_an_active_iommu_without_vfio_is_a_warning() -> None:
     """As the specification has it: bcd doctor warns when a host with an active IOMMU has no vfio-pci driver loaded."""
     ((level, message),) = of("iommu", iommu=Iommu(True))
-    assert (level, "the vfio-pci driver is not loaded" in message) == (WARNING, True)
+    assert level == WARNING
+    assert "the vfio-pci driver is not loaded" in message
     ((level, message),) = of("iommu", iommu=Iommu(False, asked=True, vfio=True))
-    assert (level, "VT-d or AMD-Vi" in message) == (WARNING, True)
+    assert level == WARNING
+    assert "VT-d or AMD-Vi" in message
     assert of("iommu", iommu=Iommu(True, vfio=True)) == [(OK, "An IOMMU is active, and the vfio-pci driver is loaded.")]
     assert of("iommu") == []
 
@@ -450,7 +468,8 @@ def test_gpu_drivers_and_cdi_specs_are_checked() -> None:
     assert of("secure-boot", gpus=Gpus(2, signature_warning="It is unsigned.")) == [(WARNING, "It is unsigned.")]
     assert of("secure-boot", gpus=Gpus(2)) == []
     ((level, message),) = of("dcgm", dcgm=Dcgm("580.95.05", 13, (11, 12)))
-    assert (level, "but has only those for CUDA 11 and 12" in message) == (WARNING, True)
+    assert level == WARNING
+    assert "but has only those for CUDA 11 and 12" in message
 
 
 @pytest.mark.parametrize(
@@ -473,7 +492,8 @@ def test_gpu_drivers_and_cdi_specs_are_checked() -> None:
 )
 def test_cdi_specs_that_provide_no_gpu_are_reported(specs: Specs, words: str) -> None:
     ((level, message),) = of("vendor-cdi", specs=specs, gpus=Gpus(2, "580.95.05"))
-    assert (level, message.startswith(words)) == (WARNING, True), message
+    assert level == WARNING, message
+    assert message.startswith(words), message
     assert of("vendor-cdi", specs=Specs(True)) == []  # without a driver nothing is to be described
 
 

@@ -62,7 +62,10 @@ def test_facts_of_an_unpartitioned_gpu_and_a_gpu_without_mig() -> None:
         "holders": [persistenced],
         "processes": [],
     }
-    assert (l40s["name"], l40s["mig_mode"], l40s["layout"], l40s["mig_devices"]) == ("NVIDIA L40S", None, None, [])
+    assert l40s["name"] == "NVIDIA L40S"
+    assert l40s["mig_mode"] is None
+    assert l40s["layout"] is None
+    assert l40s["mig_devices"] == []
     assert l40s["atoms"] == [{"id": host.machine.cards[1].uuid, "device_class": "gpu"}]
     assert of_gpus(host) == []
 
@@ -74,7 +77,8 @@ def test_mig_atoms_are_named_by_their_instances(driver: str) -> None:
     smi(host, "mig -i 0 -cgi 9,14,19 -C")
     (gpu,) = facts(host)["gpus"]
     uuid = host.machine.cards[0].uuid
-    assert (gpu["mig_mode"], gpu["layout"]) == ("enabled", "3g.20gb,2g.10gb,1g.5gb")
+    assert gpu["mig_mode"] == "enabled"
+    assert gpu["layout"] == "3g.20gb,2g.10gb,1g.5gb"
     listed = [
         line.rpartition("UUID: ")[2].rstrip(")") for line in host.machine.smi(["nvidia-smi", "-L"])[1].splitlines()
     ]
@@ -91,7 +95,8 @@ def test_facts_of_a_shared_gpu_instance_on_one_of_several_gpus() -> None:
     smi(host, "mig -i 1 -cgi 7g.80gb")
     smi(host, "mig -i 1 -cci 0,0,1 -gi 0")
     whole, shared = facts(host)["gpus"]
-    assert (whole["layout"], shared["layout"]) == ("off", "2c.7g.80gb,1c.7g.80gb:2")
+    assert whole["layout"] == "off"
+    assert shared["layout"] == "2c.7g.80gb,1c.7g.80gb:2"
     assert [(one["profile"], one["ci"]) for one in shared["mig_devices"]] == [
         ("1c.7g.80gb", 0),
         ("1c.7g.80gb", 1),
@@ -108,7 +113,8 @@ def test_memory_slices_come_from_the_largest_instance(product: str, slices: int)
     assert [gpu["slices"] for gpu in facts(host)["gpus"]] == [slices, None]
     host.machine.faults.append(Fault("mig -lgipp", do="say", rc=4, text="Insufficient Permissions\n"))
     seen = facts(host)
-    assert (seen["gpus"][0]["slices"], seen["gpus"][0]["layout"]) == (None, "empty")
+    assert seen["gpus"][0]["slices"] is None
+    assert seen["gpus"][0]["layout"] == "empty"
     assert [line.partition(":")[0] for line in of_gpus(host)] == ["gpus[0].slices"]
 
 
@@ -130,14 +136,18 @@ def test_mig_mode_without_instances_has_no_atom() -> None:
     host = machine("H100-80GB")
     smi(host, "-i 0 -mig 1")
     (gpu,) = facts(host)["gpus"]
-    assert (gpu["mig_mode"], gpu["layout"], gpu["mig_devices"], gpu["atoms"]) == ("enabled", "empty", [], [])
+    assert gpu["mig_mode"] == "enabled"
+    assert gpu["layout"] == "empty"
+    assert gpu["mig_devices"] == []
+    assert gpu["atoms"] == []
 
 
 def test_processes_are_listed_by_gpu() -> None:
     host = machine("H100-80GB", "L40S")
     host.machine.occupy(1, 4242, "python3")
     first, second = facts(host)["gpus"]
-    assert (first["processes"], second["processes"]) == ([], [{"pid": 4242, "name": "python3"}])
+    assert first["processes"] == []
+    assert second["processes"] == [{"pid": 4242, "name": "python3"}]
     assert [holder["pid"] for holder in second["holders"]] == [4242]
     host.machine.free(1)
     assert [(gpu["holders"], gpu["processes"]) for gpu in facts(host)["gpus"]] == [([], []), ([], [])]
@@ -147,9 +157,13 @@ def test_a_dead_gpu_affects_only_its_own_facts() -> None:
     host = machine("H100-80GB", "H100-80GB")
     host.machine.cards[1].dead = "fields"
     first, second = facts(host)["gpus"]
-    assert (first["mig_mode"], first["layout"]) == ("disabled", "off")
-    assert (second["uuid"], second["mig_mode"], second["layout"]) == (host.machine.cards[1].uuid, None, None)
-    assert (second["atoms"], second["mig_devices"]) == (None, None)
+    assert first["mig_mode"] == "disabled"
+    assert first["layout"] == "off"
+    assert second["uuid"] == host.machine.cards[1].uuid
+    assert second["mig_mode"] is None
+    assert second["layout"] is None
+    assert second["atoms"] is None
+    assert second["mig_devices"] is None
     (said,) = [line for line in of_gpus(host) if line.startswith("gpus[1].mig_mode")]
     assert "[GPU is lost]" in said
 
@@ -159,9 +173,15 @@ def test_a_gpu_that_fell_off_the_bus_is_listed_with_its_known_facts() -> None:
     lost = host.machine.cards[1]
     lost.dead = "handle"
     first, second = facts(host)["gpus"]
-    assert (first["layout"], first["holders"], first["processes"]) == ("off", [], [])
-    assert (second["pci"], second["mig_mode"], second["layout"], second["atoms"]) == (lost.pci, None, None, None)
-    assert (second["holders"], second["processes"]) == (None, None)
+    assert first["layout"] == "off"
+    assert first["holders"] == []
+    assert first["processes"] == []
+    assert second["pci"] == lost.pci
+    assert second["mig_mode"] is None
+    assert second["layout"] is None
+    assert second["atoms"] is None
+    assert second["holders"] is None
+    assert second["processes"] is None
     named = {line.partition(": ")[0].rpartition(".")[2] for line in of_gpus(host)}
     assert named == {"mig_mode", "holders", "processes"}
 
@@ -172,11 +192,14 @@ def test_a_failed_listing_affects_only_the_layout() -> None:
     smi(host, "mig -i 0 -cgi 3g.40gb -C")
     host.machine.faults.append(Fault("mig -lci", do="say", rc=4, text="Failed to display: Insufficient Permissions\n"))
     (gpu,) = facts(host)["gpus"]
-    assert (gpu["mig_mode"], gpu["layout"], gpu["atoms"]) == ("enabled", None, None)
+    assert gpu["mig_mode"] == "enabled"
+    assert gpu["layout"] is None
+    assert gpu["atoms"] is None
     host.machine.faults[:] = [Fault("-L", do="say", rc=255, text="Failed to initialize NVML: Unknown Error\n")]
     seen = facts(host)
     (gpu,) = seen["gpus"]
-    assert (gpu["layout"], [one["uuid"] for one in gpu["mig_devices"]]) == ("3g.40gb", [None])
+    assert gpu["layout"] == "3g.40gb"
+    assert [one["uuid"] for one in gpu["mig_devices"]] == [None]
     assert [line.partition(":")[0] for line in seen["unreadable"]] == ["gpus[].mig_devices[].uuid"]
 
 
@@ -200,7 +223,9 @@ def test_facts_that_need_root_are_reported_as_unreadable() -> None:
     host.unreadable |= {"/proc/900/fd", "/var/lib/bcd-hostconfig/releasing.json"}
     host.put("/var/lib/bcd-hostconfig/releasing.json", '{"version": 1, "releases": {}}')
     seen = facts(host)
-    assert (seen["gpus"][0]["layout"], seen["gpus"][0]["holders"], seen["holds"]) == ("off", None, None)
+    assert seen["gpus"][0]["layout"] == "off"
+    assert seen["gpus"][0]["holders"] is None
+    assert seen["holds"] is None
     assert seen["capabilities"] == ["nvml"]
     assert [line.partition(":")[0] for line in seen["unreadable"]] == [
         "gpus[].holders",
@@ -228,16 +253,21 @@ def test_a_host_without_gpus_starts_no_program() -> None:
     host = FakeHost(programs=dict.fromkeys(("containerd", "dockerd", "podman", "crio"), refuse))
     seen = facts(host)
     assert seen["driver"] == {"loaded": None, "library": None, "flavour": None}
-    assert (seen["fabric"], seen["gpus"], seen["holds"], seen["capabilities"]) == ({}, [], [], [])
+    assert seen["fabric"] == {}
+    assert seen["gpus"] == []
+    assert seen["holds"] == []
+    assert seen["capabilities"] == []
     assert seen["runtimes"] == dict.fromkeys(("containerd", "docker", "podman", "crio"))
-    assert (host.asked, seen["unreadable"]) == ([], [])
+    assert host.asked == []
+    assert seen["unreadable"] == []
 
 
 def test_gpus_without_a_driver_are_not_reported_as_absent() -> None:
     slot = "/sys/bus/pci/devices/0000:17:00.0"
     files = {f"{slot}/vendor": "0x10de\n", f"{slot}/class": "0x030200\n", f"{slot}/device": "0x2330\n"}
     seen = facts(FakeHost(files))
-    assert (seen["gpus"], seen["capabilities"]) == (None, [])
+    assert seen["gpus"] is None
+    assert seen["capabilities"] == []
     assert any("Found 1 NVIDIA GPU(s) on the PCI bus, but no driver yet" in line for line in seen["unreadable"])
     passed = FakeHost(files, links={f"{slot}/driver": "../../../bus/pci/drivers/vfio-pci"})
     assert facts(passed)["gpus"] == []
@@ -247,7 +277,8 @@ def test_a_dead_driver_is_queried_and_reported_once() -> None:
     host = machine("H100-80GB")
     host.machine.unload()
     seen = facts(host)
-    assert (seen["gpus"], seen["capabilities"]) == (None, [])
+    assert seen["gpus"] is None
+    assert seen["capabilities"] == []
     assert seen["driver"]["loaded"] is None
     assert any("gpus: The NVIDIA kernel module is not loaded" in line for line in seen["unreadable"])
     assert sum(argv[0] == "nvidia-smi" for argv in host.asked) == 1
@@ -329,7 +360,9 @@ def test_holds_and_releases_are_reported() -> None:
         "releasing": False,
         "fault": None,
     }
-    assert (second["allocation_id"], second["binding"], second["devices"]) == ("alloc_2", None, [])
+    assert second["allocation_id"] == "alloc_2"
+    assert second["binding"] is None
+    assert second["devices"] == []
     assert "every GPU is treated as held" in second["fault"]
 
 

@@ -93,7 +93,8 @@ def test_facts_of_an_unmanaged_host() -> None:
         "denied": [],
         "unreadable": [],
     }
-    assert (host.calls, host.asked) == ([], [])
+    assert host.calls == []
+    assert host.asked == []
 
 
 def test_applied_units_and_reboot_reasons_of_this_boot() -> None:
@@ -104,11 +105,14 @@ def test_applied_units_and_reboot_reasons_of_this_boot() -> None:
     records.need_reboot("cpu", "cpu: reboot the node")
     seen = facts(host)
     assert seen["applied"] == ["cpu", "sysctl"]
-    assert (seen["reboot_required"], seen["reboot_reasons"]) == (True, {"cpu": "cpu: reboot the node"})
+    assert seen["reboot_required"] is True
+    assert seen["reboot_reasons"] == {"cpu": "cpu: reboot the node"}
     assert seen["rebooted_for"] == {}
     host.reboot()
     seen = facts(host)
-    assert (seen["boot_id"], seen["reboot_required"], seen["reboot_reasons"]) == ("next-boot", False, {})
+    assert seen["boot_id"] == "next-boot"
+    assert seen["reboot_required"] is False
+    assert seen["reboot_reasons"] == {}
     assert seen["rebooted_for"] == {"cpu": "cpu: reboot the node"}
 
 
@@ -117,19 +121,23 @@ def test_an_unreadable_fact_is_null_and_explained() -> None:
     host.put(f"{STATE}/applied.json", '{"version": 1, "units": {"sysctl": {}}}')
     host.unreadable |= {f"{STATE}/applied.json", "/boot/grub/grub.cfg"}
     seen = facts(host)
-    assert (seen["applied"], seen["boot_loader"]) == (None, None)
+    assert seen["applied"] is None
+    assert seen["boot_loader"] is None
     assert seen["unreadable"] == [
         "boot_loader: Cannot read /boot/grub/grub.cfg: Permission denied.",
         f"applied: Cannot read {STATE}/applied.json: Permission denied.",
     ]
-    assert (seen["cpu"]["count"], seen["reboot_reasons"]) == (4, {})
+    assert seen["cpu"]["count"] == 4
+    assert seen["reboot_reasons"] == {}
 
 
 def test_a_damaged_state_file_is_reported() -> None:
     host = machine()
     host.put(f"{STATE}/reboot.json", "not ours")
     seen = facts(host)
-    assert (seen["reboot_required"], seen["reboot_reasons"], seen["applied"]) == (None, None, [])
+    assert seen["reboot_required"] is None
+    assert seen["reboot_reasons"] is None
+    assert seen["applied"] == []
     names = ["reboot_required", "reboot_reasons", "ineffective_reboots", "rebooted_for"]
     assert [line.split(":")[0] for line in seen["unreadable"]] == names
     assert seen["denied"] == []

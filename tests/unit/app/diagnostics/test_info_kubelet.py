@@ -59,7 +59,8 @@ def test_a_host_without_kubernetes_has_no_facts_and_runs_nothing(cluster: Cluste
 def test_packages_are_reported_before_a_join(cluster: Cluster) -> None:
     facts = {"installed": True, "version": "1.31.14", "active": False, "enabled": False, "joined": False}
     found, errors = kubelet_facts(worker(cluster))
-    assert (found.items() >= {**facts, **NOTHING, "swap_allowed": None}.items(), errors) == (True, ())
+    assert found.items() >= {**facts, **NOTHING, "swap_allowed": None}.items()
+    assert errors == ()
 
 
 def test_facts_of_a_cluster_member(cluster: Cluster) -> None:
@@ -73,7 +74,9 @@ def test_facts_of_a_cluster_member(cluster: Cluster) -> None:
         "ca_pins": [cluster.pin],
         "certificate_expires": "2028-01-01T00:00:00Z",
     }
-    assert (facts["joined"], facts["active"], facts["swap_allowed"]) == (True, True, False)
+    assert facts["joined"] is True
+    assert facts["active"] is True
+    assert facts["swap_allowed"] is False
 
 
 def test_facts_of_a_cluster_that_allows_swap(cluster: Cluster) -> None:
@@ -88,7 +91,10 @@ def test_facts_that_need_root_are_null_and_explained(cluster: Cluster) -> None:
     host = member(cluster)
     host.unreadable |= {KUBELET_CONF, KUBELET_CONFIG}
     facts, unread = kubelet_facts(host)
-    assert (facts["installed"], facts["joined"], facts["version"], facts["active"]) == (True, True, "1.31.14", True)
+    assert facts["installed"] is True
+    assert facts["joined"] is True
+    assert facts["version"] == "1.31.14"
+    assert facts["active"] is True
     assert {key: facts[key] for key in (*NOTHING, "swap_allowed")} == {**NOTHING, "swap_allowed": None}
     assert list(unread) == [
         f"kubelet.server: Cannot read {KUBELET_CONF}: Permission denied.",
@@ -100,7 +106,9 @@ def test_a_damaged_kubelet_conf_affects_only_its_own_facts(cluster: Cluster) -> 
     host = member(cluster)
     host.put(KUBELET_CONF, "not a kubeconfig\n")
     facts, unread = kubelet_facts(host)
-    assert (facts["joined"], facts["server"], facts["active"]) == (True, None, True)
+    assert facts["joined"] is True
+    assert facts["server"] is None
+    assert facts["active"] is True
     assert [line.partition(":")[0] for line in unread] == ["kubelet.server"]
 
 
@@ -108,4 +116,6 @@ def test_a_member_without_a_certificate_has_no_expiry(cluster: Cluster) -> None:
     host = member(cluster)
     del host.files[CLIENT]
     facts, _unread = kubelet_facts(host)
-    assert (facts["node"], facts["certificate_expires"], facts["ca_pins"]) == (None, None, [cluster.pin])
+    assert facts["node"] is None
+    assert facts["certificate_expires"] is None
+    assert facts["ca_pins"] == [cluster.pin]

@@ -54,7 +54,8 @@ def test_the_doctor_hits_no_internal_error(account: str) -> None:
 
 def test_the_status_describes_this_machine(account: str) -> None:
     result = status_result()
-    assert (result["hostname"], result["root"]) == (os.uname().nodename, os.geteuid() == 0), account
+    assert result["hostname"] == os.uname().nodename, account
+    assert result["root"] == (os.geteuid() == 0), account
     assert result["report"][0].startswith(f"{result['hostname']}: {result['state']}")
 
 
@@ -77,9 +78,11 @@ def ran(module: str, **options: Any) -> dict[str, Any]:
 @pytest.mark.needs_ansible
 def test_the_modules_accept_action_group_options_and_change_nothing() -> None:
     doctor = ran("host_doctor", fail_on="never")
-    assert (doctor["changed"], {"state", "findings", "report"} <= set(doctor)) == (False, True)
+    assert doctor["changed"] is False
+    assert {"state", "findings", "report"} <= set(doctor)
     status = ran("host_status")
-    assert (status["changed"], {"state", "units", "gpus", "trust", "report"} <= set(status)) == (False, True)
+    assert status["changed"] is False
+    assert {"state", "units", "gpus", "trust", "report"} <= set(status)
 
 
 @pytest.mark.needs_ansible  # what runs on the controller

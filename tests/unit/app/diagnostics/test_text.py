@@ -62,12 +62,14 @@ def test_an_unreadable_hold_is_assigned_no_device() -> None:
         facts(gpus=[gpu(A, (1, 0))], holds=[hold("one", f"{A}/gi1/ci0", f"{A}/s1", fault="no JSON")])
     )
     (only,) = told["gpus"]
-    assert ([part["allocation_id"] for part in only["mig_devices"]], only["slots"]) == ([None], [])
+    assert [part["allocation_id"] for part in only["mig_devices"]] == [None]
+    assert only["slots"] == []
 
 
 def test_slots_are_unknown_if_the_holds_are() -> None:
     (only,) = summarize_facts(facts(gpus=[gpu(A, (1, 0))]))["gpus"]
-    assert (only["slots"], [part["allocation_id"] for part in only["mig_devices"]]) == (None, [None])
+    assert only["slots"] is None
+    assert [part["allocation_id"] for part in only["mig_devices"]] == [None]
 
 
 def test_unreadable_facts_are_null() -> None:

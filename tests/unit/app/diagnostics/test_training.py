@@ -75,11 +75,13 @@ def test_problems_only_warn_until_the_user_expects_more_and_can_be_skipped(host)
     add_daemon(host, 70, "containerd", 65536, "/system.slice/containerd.service")
     add_port(host, "mlx5_1", OTHER_NIC, "INIT")
     state, checks = verify(host, fail_on="partial")
-    assert (state, [checks[name][0] for name in NAMES[:3]]) == ("passed", ["warning"] * 3)
+    assert state == "passed"
+    assert [checks[name][0] for name in NAMES[:3]] == ["warning"] * 3
     assert "subnet manager" in checks["rdma"][1]
     strict = {"expected_rdma_ports": 2, "require": NAMES[1:]}
     state, checks = verify(host, **strict)
-    assert (state, [checks[name][0] for name in NAMES]) == ("failed", ["failed"] * 4)
+    assert state == "failed"
+    assert [checks[name][0] for name in NAMES] == ["failed"] * 4
     assert verify(host, **strict, skip=NAMES)[0] == "passed"
     assert host.calls == []
 
@@ -100,7 +102,8 @@ def test_problems_only_warn_until_the_user_expects_more_and_can_be_skipped(host)
 def test_ports_against_a_count_and_a_rate(host, second, ports, rate, status, text):
     add_port(host, "mlx5_1", OTHER_NIC, second, "2.5 Gb/sec (1X SDR)")
     found = check(host, "rdma", expected_rdma_ports=ports, expected_rdma_rate=rate)
-    assert (found[0], text in found[1]) == (status, True), found
+    assert found[0] == status, found
+    assert text in found[1], found
 
 
 def test_management_ports_and_virtual_functions_do_not_stand_in_for_a_port(plain):
@@ -131,7 +134,8 @@ def test_ports_get_time_to_come_up_only_after_a_boot(host, monkeypatch, uptime, 
     monkeypatch.setattr(run, "host_lock", lambda *_: nullcontext())
     host.sleep = sleep
     host.put("/proc/uptime", f"{uptime}.12 1.00\n")
-    assert (run.verify_result({"expected_rdma_ports": 2}, False)["state"], host.now) == (state, waited)
+    assert run.verify_result({"expected_rdma_ports": 2}, False)["state"] == state
+    assert host.now == waited
     assert "Invalid expected_rdma_rate -1" in run.verify_result({"expected_rdma_rate": -1}, False)["msg"]
 
 
@@ -148,7 +152,9 @@ def test_ports_get_time_to_come_up_only_after_a_boot(host, monkeypatch, uptime, 
 def test_the_memlock_advice_names_the_service_of_the_process(host, program, cgroup, advice):
     add_daemon(host, 70, program, 8388608, cgroup)
     status, message = check(host, "memlock")
-    assert (status, "only 8192 KiB" in message, advice in message) == ("warning", True, True)
+    assert status == "warning"
+    assert "only 8192 KiB" in message
+    assert advice in message
     add_daemon(host, 70, program, "unlimited", cgroup)
     assert check(host, "memlock")[0] == "passed"
 
@@ -164,7 +170,9 @@ def test_the_acs_advice_has_every_port_on_the_path_and_no_other(host):
     argument = f'Add "pci=disable_acs_redir={TO_GPU};{TO_NIC}" to the arguments'
     set_acs(host, TO_GPU, 0x11)
     status, message = check(host, "acs")
-    assert (status, argument in message, f" at {TO_NIC}, so" in message) == ("warning", True, True)
+    assert status == "warning"
+    assert argument in message
+    assert f" at {TO_NIC}, so" in message
     set_acs(host, TO_NIC, 0x11)
     assert check(host, "acs")[0] == "passed"
 
@@ -176,7 +184,8 @@ def test_the_acs_advice_keeps_the_ports_of_an_earlier_argument(host):
 
 def test_a_required_check_never_passes_without_a_test(host):
     host.put(f"{DEVICES}/mlx5_0/ports/1/state", "1: DOWN\n")
-    assert (check(host, "acs")[0], check(host, "acs", require=("acs",))[0]) == ("not_tested", "failed")
+    assert check(host, "acs")[0] == "not_tested"
+    assert check(host, "acs", require=("acs",))[0] == "failed"
     with pytest.raises(Refused, match="both name memlock"):
         check_verify_options({"require": ["acs", "memlock"], "skip": ["memlock"]})
 
@@ -186,7 +195,8 @@ def test_an_unreadable_port_is_not_one_without_acs(host, config):
     set_acs(host, TO_GPU, 0)
     host.put(f"{BUS}/{TO_NIC}/config", config)
     status, message = check(host, "acs")
-    assert (status, "is unknown" in message) == ("warning", True)
+    assert status == "warning"
+    assert "is unknown" in message
 
 
 def test_acs_is_left_alone_where_it_is_needed_or_has_no_effect(host):
@@ -234,7 +244,9 @@ def test_the_doctor_has_the_same_findings_and_so_has_its_capture(host):
     add_daemon(host, 70, "containerd", 65536, "/system.slice/containerd.service")
     text, warnings = capture(host)
     results, recorded, missing = replay(text)
-    assert (warnings, missing, results) == ([], [], recorded)
+    assert warnings == []
+    assert missing == []
+    assert results == recorded
     assert levels(results["doctor"]) == {"rdma": "ok", "memlock": "warning", "acs": "warning"}
     assert f"disable_acs_redir={TO_GPU};{TO_NIC}" in str(results["doctor"]["findings"])
 
@@ -250,4 +262,6 @@ def test_without_root_the_doctor_names_what_it_cannot_see(host):
     host.user = 1000
     result = diagnose(PredictedHost(host))
     [skipped] = (it["message"] for it in result["findings"] if it["check"] == "account")
-    assert (levels(result), "acs" in skipped, "memlock" in skipped) == ({"rdma": "ok"}, True, True)
+    assert levels(result) == {"rdma": "ok"}
+    assert "acs" in skipped
+    assert "memlock" in skipped

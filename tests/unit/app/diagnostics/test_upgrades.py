@@ -127,7 +127,8 @@ def test_a_next_kernel_without_the_module_is_reported_where_the_module_is_needed
 
     host.machine.loaded = None
     host.asked.clear()
-    assert (next_kernel_facts(host), host.asked) == ({}, [])
+    assert next_kernel_facts(host) == {}
+    assert host.asked == []
     StateFiles(host).apply("nvidia-driver", {})
     assert next_kernel_facts(host) == lacking
     host.machine.cards.clear()
@@ -167,7 +168,8 @@ def apt_findings(host, settings, status="ii "):
 )
 def test_unattended_upgrades(host, settings, status, level, text):
     [finding] = apt_findings(host, settings, status)
-    assert (finding.level, text in finding.message) == (level, True), finding
+    assert finding.level == level, finding
+    assert text in finding.message, finding
 
 
 @pytest.mark.parametrize("settings", ["", ENABLED.replace("1", "0"), f"{ENABLED}APT::Periodic::Enable=0\n"])

@@ -65,7 +65,9 @@ def add_pci_device(host, address, driver, device_class="0x030200"):
 
 def test_healthy_gpus_pass_and_nothing_changes(host):
     result = verify(host, expected_gpus=2)
-    assert (result["state"], result["summary"], host.calls) == ("passed", "2 of 2 device(s) passed.", [])
+    assert result["state"] == "passed"
+    assert result["summary"] == "2 of 2 device(s) passed."
+    assert host.calls == []
     assert result["counts"] == {"expected": 2, "pci": 2, "withheld": 0, "nvidia_smi": 2, "cuda": 2, "not_tested": 0}
     assert exercised(host) == [card.uuid for card in host.machine.cards]
 
@@ -86,7 +88,8 @@ def test_healthy_gpus_pass_and_nothing_changes(host):
 def test_one_failed_gpu_fails_the_host_and_the_other_is_still_tested(host, fault, cause):
     host.machine.cards[0].cuda = fault
     result = verify(host)
-    assert (result["state"], statuses(result)) == ("failed", ["failed", "passed"])
+    assert result["state"] == "failed"
+    assert statuses(result) == ["failed", "passed"]
     assert cause in result["summary"]
     assert result["devices"][0]["cuda_error"] == (int(fault) if fault.isdecimal() else None)
 
@@ -109,19 +112,23 @@ def test_a_gpu_in_use_is_not_tested_and_not_stressed(host, use):
     first, second = (card.uuid for card in host.machine.cards)
     USES[use](host, first)
     result = verify(host, dcgm_level=1)
-    assert (result["state"], statuses(result), exercised(host)) == ("partial", ["not_tested", "passed"], [second])
+    assert result["state"] == "partial"
+    assert statuses(result) == ["not_tested", "passed"]
+    assert exercised(host) == [second]
     assert check(result, "dcgm")[0] == "passed"
 
     host.asked.clear()
     status, message = check(verify(host, dcgm_level=2), "dcgm")
-    assert (status, message.startswith("Refusing")) == ("failed", True)
+    assert status == "failed"
+    assert message.startswith("Refusing")
     assert "dcgmi" not in [argv[0] for argv in host.asked]
 
 
 def test_an_unreadable_hold_leaves_nothing_to_test(host):
     host.files[f"{STATE}/holds/job.json"] = File("{")
     result = verify(host)
-    assert (result["state"], exercised(host)) == ("untested", [])
+    assert result["state"] == "untested"
+    assert exercised(host) == []
     assert result["summary"].startswith("No GPU could be tested.")
 
 
@@ -129,7 +136,8 @@ def test_an_unreadable_hold_leaves_nothing_to_test(host):
 def test_a_gpu_that_admits_no_other_process_is_not_tested(host, mode):
     host.machine.cards[0].compute_mode, host.machine.cards[0].cuda = mode, "46"
     result = verify(host)
-    assert (result["state"], statuses(result)) == ("partial", ["not_tested", "passed"])
+    assert result["state"] == "partial"
+    assert statuses(result) == ["not_tested", "passed"]
 
 
 def test_mps_gpus_are_tested_through_the_daemon_unless_it_has_clients(host):
@@ -175,7 +183,8 @@ def test_mig_mode_without_devices_is_not_a_pass(host):
 def test_a_lost_gpu_fails(host, how):
     host.machine.cards[0].dead = how
     result = verify(host, dcgm_level=2)
-    assert (result["state"], sorted(statuses(result))) == ("failed", ["failed", "passed"])
+    assert result["state"] == "failed"
+    assert sorted(statuses(result)) == ["failed", "passed"]
     assert check(result, "dcgm")[0] == "not_tested"
 
 
@@ -183,7 +192,9 @@ def test_a_lost_gpu_fails(host, how):
 def test_a_driver_that_does_not_work_fails(host, change):
     vars(host.machine).update(change)
     result = verify(host)
-    assert (result["state"], check(result, "driver")[0], exercised(host)) == ("failed", "failed", [])
+    assert result["state"] == "failed"
+    assert check(result, "driver")[0] == "failed"
+    assert exercised(host) == []
 
 
 def test_counts_are_compared(host):
@@ -192,7 +203,8 @@ def test_counts_are_compared(host):
     add_pci_device(host, "0000:f0:00.4", "nvidia")
     host.links[f"{BUS}/0000:f0:00.4/physfn"] = "../0000:f0:00.0"
     result = verify(host, expected_gpus=3)
-    assert (result["state"], statuses(result)) == ("partial", ["passed", "passed", "not_tested"])
+    assert result["state"] == "partial"
+    assert statuses(result) == ["passed", "passed", "not_tested"]
     add_pci_device(host, "0000:f1:00.0", "nouveau")
     assert "nvidia-smi lists 2. Missing: 0000:f1:00.0 (driver: nouveau)" in verify(host)["summary"]
     host.machine.cards[1].cuda = "100"
@@ -203,7 +215,8 @@ def test_hosts_without_gpus_for_the_driver():
     host = FakeHost()
     assert [verify(host)["state"], verify(host, expected_gpus=1)["state"]] == ["no_gpus", "failed"]
     add_pci_device(host, "0000:f0:00.0", "vfio-pci")
-    assert (verify(host)["state"], host.asked) == ("untested", [])
+    assert verify(host)["state"] == "untested"
+    assert host.asked == []
     assert verify(gpu_host(Machine.from_products([])))["state"] == "failed"
 
 
@@ -228,7 +241,8 @@ def test_fabric(host, state, status):
 def test_inactive_links_fail_only_behind_switches(host, links, direct, switched):
     host.machine.cards[0].nvlinks, host.machine.cards[1].nvlinks = links
     result = verify(host)
-    assert (result["state"], check(result, "nvlink")[0]) == ("passed", direct)
+    assert result["state"] == "passed"
+    assert check(result, "nvlink")[0] == direct
     add_pci_device(host, "0000:05:00.0", "nvidia-nvswitch", "0x068000")
     assert check(verify(host), "nvlink")[0] == switched
     converge(MIG, host, HALVES)
@@ -272,7 +286,8 @@ def test_a_cdi_spec_that_does_not_resolve_fails(host, files, problem):
     for path, document in files.items():
         put(host, path, document)
     status, message = check(verify(host), "cdi")
-    assert (status, problem in message) == ("failed", True), message
+    assert status == "failed", message
+    assert problem in message, message
 
 
 def test_a_cdi_spec_is_required_only_if_the_toolkit_unit_writes_one(host):
@@ -327,7 +342,8 @@ SPLIT = "GPU 0's MIG configuration is incompatible with the diagnostic because i
 def test_dcgm_reports(host, answer, status, text):
     host.programs["dcgmi"] = lambda _host, _argv: answer
     actual, message = check(verify(host, dcgm_level=3), "dcgm")
-    assert (actual, text in message) == (status, True), message
+    assert actual == status, message
+    assert text in message, message
     assert host.asked[-1] == ("dcgmi", "diag", "--run", "3", "--json")
 
 
@@ -353,7 +369,8 @@ def test_a_pass_waits_for_a_verification_and_fails_after_ten_minutes(host, monke
     monkeypatch.setattr(run.machine, "open_machine", lambda: host)
     monkeypatch.setattr(run, "verify", verify_beside_a_pass)
     monkeypatch.setattr(lock.rootfs, "open_lock", lambda _path: os.open(tmp_path / "lock", os.O_RDWR | os.O_CREAT))
-    assert (run.verify_result({}, False)["state"], other.now) == ("passed", pytest.approx(600, abs=1))
+    assert run.verify_result({}, False)["state"] == "passed"
+    assert other.now == pytest.approx(600, abs=1)
 
 
 def test_fail_on_sets_the_threshold(host, module):

@@ -74,18 +74,26 @@ def metric(host):
 def test_a_capped_host_says_so_and_takes_the_next_free_place(worker, cluster):
     peer(cluster, "a", cordoned=True)
     result = check()
-    assert (result["cordon_state"], result["changed"], marks(cluster)) == ("capped", False, (False, False))
+    assert result["cordon_state"] == "capped"
+    assert result["changed"] is False
+    assert marks(cluster) == (False, False)
     assert result["report"][0] == "sick (reboot), left in service"
     assert "1 of 3 in the cluster's GPU Nodes (a), and max_cordons is 50%" in result["capped"]
     assert result["capped"] in health_warnings(checks.current_health(PredictedHost(worker)))
-    assert (metric(worker), bool(findings_against_holds(worker))) == (1, True)
+    assert metric(worker) == 1
+    assert findings_against_holds(worker)
 
     peer(cluster, "a")
     assert check(check_mode=True)["cordon_state"] == "due"
-    assert (check()["cordon_state"], marks(cluster), metric(worker)) == ("cordoned", (True, True), 0)
+    assert check()["cordon_state"] == "cordoned"
+    assert marks(cluster) == (True, True)
+    assert metric(worker) == 0
     peer(cluster, "a", cordoned=True)
-    assert (check()["changed"], marks(cluster)) == (False, (True, True))
-    assert (check("all")["cordon_state"], marks(cluster), has_marks(worker)) == ("none", (False, False), False)
+    assert check()["changed"] is False
+    assert marks(cluster) == (True, True)
+    assert check("all")["cordon_state"] == "none"
+    assert marks(cluster) == (False, False)
+    assert has_marks(worker) is False
 
 
 def test_other_cordons_do_not_keep_the_only_sick_host_in_service(worker, cluster):
@@ -113,9 +121,11 @@ def test_an_invalid_cap_is_refused(worker, cap):
 def test_a_kubelet_that_cannot_list_nodes_cordons_without_a_cap(worker, cluster):
     cluster.faults.lists_nodes = False
     peer(cluster, "a", cordoned=True)
-    assert ("cannot check max_cordons" in check()["notes"][0], marks(cluster)) == (True, (True, False))
+    assert "cannot check max_cordons" in check()["notes"][0]
+    assert marks(cluster) == (True, False)
     cluster.faults.lists_nodes = True
-    assert (check()["cordon_state"], marks(cluster)) == ("cordoned", (True, True))
+    assert check()["cordon_state"] == "cordoned"
+    assert marks(cluster) == (True, True)
 
 
 @pytest.mark.parametrize(
@@ -131,20 +141,24 @@ def test_of_two_hosts_that_cordon_at_once_one_withdraws(worker, cluster, monkeyp
 
     monkeypatch.setattr(worker, "send", send_beside_the_rival)
     monkeypatch.setattr(worker, "sleep", lambda seconds: (peer(cluster, rival, not withdraws), sleep(seconds)))
-    assert (check()["cordon_state"], marks(cluster)) == (state, (state == "cordoned",) * 2)
+    assert check()["cordon_state"] == state
+    assert marks(cluster) == (state == "cordoned",) * 2
 
 
 def test_the_agent_keeps_the_controllers_decision_until_the_next_one(worker, cluster):
     assert checks.health_result(False, may_cordon=False)["cordon_state"] == "capped"
     reapply(worker, StateFiles(worker), lambda _line: None)
-    assert (marks(cluster)[0], metric(worker)) == (False, 1)
+    assert marks(cluster)[0] is False
+    assert metric(worker) == 1
     assert checks.health_result(False, may_cordon=True)["cordon_state"] == "cordoned"
     assert checks.health_result(False, may_cordon=False)["cordon_state"] == "cordoned"
 
 
 def test_the_controllers_decision_ends_with_the_fault(worker, cluster):
     checks.health_result(False, may_cordon=False)
-    assert (check("all")["cordon_state"], has_marks(worker), metric(worker)) == ("none", False, 0)
+    assert check("all")["cordon_state"] == "none"
+    assert has_marks(worker) is False
+    assert metric(worker) == 0
 
 
 def test_through_the_helper_the_decision_changes_nothing(worker, cluster, monkeypatch):
@@ -155,8 +169,10 @@ def test_through_the_helper_the_decision_changes_nothing(worker, cluster, monkey
     monkeypatch.setattr(checks, "needs_helper", lambda: True)
     monkeypatch.setattr(checks, "call_helper", helper)
     result = checks.health_result(False, may_cordon=False)
-    assert (result["report"][0], result["changed"]) == ("sick (reboot), left in service", False)
-    assert (marks(cluster)[0], has_marks(worker)) == (False, False)
+    assert result["report"][0] == "sick (reboot), left in service"
+    assert result["changed"] is False
+    assert marks(cluster)[0] is False
+    assert has_marks(worker) is False
 
 
 @pytest.mark.parametrize(
@@ -174,7 +190,8 @@ def test_through_the_helper_the_decision_changes_nothing(worker, cluster, monkey
 def test_a_slurm_node_counts_the_gpu_nodes_of_each_partition(tmp_path, monkeypatch, peers, drained):
     peers = [{"name": f"peer-{number}", "partitions": "main", **it} for number, it in enumerate(peers)]
     host = sicken(monkeypatch, SlurmHost(tmp_path, gres="gpu:8", partitions="main,small", peers=peers))
-    assert (check()["cordon_state"], host.node["drain"]) == ("cordoned" if drained else "capped", drained)
+    assert check()["cordon_state"] == ("cordoned" if drained else "capped")
+    assert host.node["drain"] == drained
 
 
 def test_the_playbook_gives_each_pools_places_to_the_worst_verdicts():
@@ -198,4 +215,5 @@ def test_the_playbook_gives_each_pools_places_to_the_worst_verdicts():
 def test_a_drain_ends_no_job(tmp_path, monkeypatch):
     host = sicken(monkeypatch, SlurmHost(tmp_path, jobs={"7": None}))
     check()
-    assert (host.node["drain"], list(host.node["jobs"])) == (True, ["7"])
+    assert host.node["drain"] is True
+    assert list(host.node["jobs"]) == ["7"]

@@ -58,10 +58,15 @@ def test_a_line_is_reported_once_and_its_finding_stays(host):
     first = check()
     calls = len(host.calls)
     second = check()
-    assert (len(first["events"]), second["events"], host.calls[calls:]) == (2, [], [])
+    assert len(first["events"]) == 2
+    assert second["events"] == []
+    assert host.calls[calls:] == []
     assert [(it["uuid"], it["verdict"], it["count"]) for it in second["findings"]] == [(uuids(host)[1], "reset", 2)]
-    assert (first["changed"], first["healthy"], first["conditions"][0]["reason"]) == (False, False, "ResetRequired")
-    assert (bool(failure_message(first, "reset")), failure_message(first, "reboot")) == (True, "")
+    assert first["changed"] is False
+    assert first["healthy"] is False
+    assert first["conditions"][0]["reason"] == "ResetRequired"
+    assert failure_message(first, "reset")
+    assert failure_message(first, "reboot") == ""
     host.put(KMSG, "")  # the ring buffer has wrapped
     assert verdicts(check()) == {"xid-48": "reset"}
 
@@ -87,7 +92,8 @@ def test_the_end_of_the_last_boot_is_read_from_the_journal_once(host):
     host.programs["journalctl"] = lambda _host, _argv: Answer(0, "\n".join(map(json.dumps, entries)))
     reboot(host)
     after = check()
-    assert ([event["code"] for event in after["events"]], after["findings"]) == (["xid-79"], [])
+    assert [event["code"] for event in after["events"]] == ["xid-79"]
+    assert after["findings"] == []
     assert check()["events"] == []
 
 
@@ -98,8 +104,11 @@ def test_a_cleared_finding_returns_only_with_new_evidence(host):
     xid(host, 1, 79)
     assert check(card.uuid, check_mode=True)["cleared"] == 2
     cleared = check(card.uuid)
-    assert (cleared["changed"], verdicts(cleared)) == (True, {"xid-79": "reboot"})
-    assert (check(card.pci)["changed"], check("all")["healthy"], check()["healthy"]) == (False, True, True)
+    assert cleared["changed"] is True
+    assert verdicts(cleared) == {"xid-79": "reboot"}
+    assert check(card.pci)["changed"] is False
+    assert check("all")["healthy"] is True
+    assert check()["healthy"] is True
     card.health["volatile"] = 2
     xid(host, 0, 48)
     assert verdicts(check()) == {"ecc-uncorrectable": "reset", "xid-48": "reset"}
@@ -109,7 +118,9 @@ def test_a_cleared_finding_returns_only_with_new_evidence(host):
 def test_an_invalid_clear_clears_nothing(host, entry):
     xid(host, 0, 48)
     refused = check("all", entry)
-    assert (refused["reason"], entry in refused["msg"], check()["healthy"]) == ("Refused", True, False)
+    assert refused["reason"] == "Refused"
+    assert entry in refused["msg"]
+    assert check()["healthy"] is False
 
 
 @pytest.mark.parametrize("death", ["fields", "handle"])
@@ -127,7 +138,8 @@ def test_a_gpu_that_left_the_bus_is_lost_until_it_is_cleared(host):
     gone = host.machine.cards.pop()
     reboot(host)
     assert [(it["code"], it["uuid"]) for it in check()["findings"]] == [("gpu-lost", gone.uuid)]
-    assert (check(gone.uuid)["healthy"], check()["healthy"]) == (True, True)
+    assert check(gone.uuid)["healthy"] is True
+    assert check()["healthy"] is True
 
 
 def put_on_bus(host, address, driver="", model=None):
@@ -170,7 +182,8 @@ def test_the_expected_number_of_gpus_lasts_until_root_lowers_it(host):
     reboot(host)
     assert verdicts(section()["health"]) == verdicts(status_result()["health"]) == {"gpu-count": "reboot"}
     assert len(hold(*uuids(host))["failures"]) == 0
-    assert (check(expected_gpus=0)["healthy"], check()["healthy"]) == (True, True)
+    assert check(expected_gpus=0)["healthy"] is True
+    assert check()["healthy"] is True
 
 
 def test_the_latest_recovery_action_counts(host):
@@ -190,7 +203,8 @@ def test_a_gpu_that_cannot_be_read_keeps_its_findings_and_gets_no_new_ones(host)
     check()
     host.machine.library = "580.95.05"
     result = check()
-    assert (verdicts(result), "does not match" in result["unreadable"][0]) == ({"row-remap-pending": "reset"}, True)
+    assert verdicts(result) == {"row-remap-pending": "reset"}
+    assert "does not match" in result["unreadable"][0]
 
 
 def test_a_host_that_never_used_health_is_not_checked(host):
@@ -216,8 +230,10 @@ def test_a_finding_appears_everywhere_before_any_check_has_saved_it(host):
     saved = host.text(RECORD)
     status = status_result()
     [doctor] = (finding for finding in doctor_result()["findings"] if finding["check"] == "gpu-health")
-    assert (doctor["level"], "reboot the node" in doctor["message"]) == ("failure", True)
-    assert ("sick GPUs" in status["report"][0], "  sick (reboot)" in status["report"]) == (True, True)
+    assert doctor["level"] == "failure"
+    assert "reboot the node" in doctor["message"]
+    assert "sick GPUs" in status["report"][0]
+    assert "  sick (reboot)" in status["report"]
     assert host.text(RECORD) == saved
     assert [warning.partition(":")[0] for warning in section()["warnings"]] == ["GpuUnhealthy"]
     for source, result in (("status", status), ("plan", section())):
@@ -227,7 +243,8 @@ def test_a_finding_appears_everywhere_before_any_check_has_saved_it(host):
         assert [condition["type"] for condition in entry["conditions"]] == ["GpuUnhealthy"]
         assert [finding["code"] for finding in entry["health"]] == ["xid-79"]
     page = render_page(document)
-    assert ("Sick GPUs" in page, "&lt;b&gt;GPU has fallen" in page) == (True, True)
+    assert "Sick GPUs" in page
+    assert "&lt;b&gt;GPU has fallen" in page
 
 
 def test_the_agent_checks_a_host_that_has_only_the_configuration(host):
@@ -235,7 +252,8 @@ def test_the_agent_checks_a_host_that_has_only_the_configuration(host):
     xid(host, 0, 48)
     lines = []
     assert reapply(host, StateFiles(host), lines.append) == 0
-    assert ("gpu-health: sick (reset)" in lines, "xid-48" in host.text(RECORD)) == (True, True)
+    assert "gpu-health: sick (reset)" in lines
+    assert "xid-48" in host.text(RECORD)
 
 
 def test_the_helper_checks(host):
@@ -252,7 +270,8 @@ def test_a_sick_gpu_keeps_its_hold_and_gets_no_new_one(host):
     xid(host, 0, 48)
     xid(host, 1, 48)
     result = hold(first, second)
-    assert (result["kept"], [it["reason"] for it in result["failures"]]) == (["job_0"], ["device-unhealthy"])
+    assert result["kept"] == ["job_0"]
+    assert [it["reason"] for it in result["failures"]] == ["device-unhealthy"]
     assert hold()["released"] == ["job_0"]
 
 
@@ -279,10 +298,14 @@ def test_a_damaged_file_stops_new_holds_but_no_release_or_pass(host, path):
     hold(first)
     host.put(path, '[health]\ncordon = "maybe"\n')
     result = hold(second)
-    assert (result["released"], result["bound"], path in result["section"]["message"]) == (["job_0"], [], True)
+    assert result["released"] == ["job_0"]
+    assert result["bound"] == []
+    assert path in result["section"]["message"]
     passed = section()
-    assert (passed["section"]["state"], passed["health"]["healthy"]) == ("CONVERGED", None)
-    assert (path in check()["msg"], host.text(path)) == (True, '[health]\ncordon = "maybe"\n')
+    assert passed["section"]["state"] == "CONVERGED"
+    assert passed["health"]["healthy"] is None
+    assert path in check()["msg"]
+    assert host.text(path) == '[health]\ncordon = "maybe"\n'
 
 
 def updated_config(text, health):
@@ -294,7 +317,8 @@ def updated_config(text, health):
 def test_host_config_replaces_and_removes_the_settings():
     text = updated_config("[health]\nallow_holds = true", {"cordon": True, "verdicts": {"xid-31": "reset"}})
     assert parse_config(text) == {"": {}, "health": {"cordon": True}, "health.verdicts": {"xid-31": "reset"}}
-    assert (text_warnings(text), updated_config(text, {})) == ([], render_config({}))
+    assert text_warnings(text) == []
+    assert updated_config(text, {}) == render_config({})
 
 
 @pytest.mark.parametrize(
@@ -323,4 +347,5 @@ def test_a_shortened_condition_asks_for_no_reboot():
         Finding("xid-95", f"0000:{bus}:00.0", "", "x" * 300, LOG, "boot", "reset") for bus in range(10, 18)
     )
     [condition] = Health(Record("boot", findings=findings)).conditions
-    assert (len(condition.message) <= 1024, "reboot the node" in condition.message) == (True, False)
+    assert len(condition.message) <= 1024
+    assert "reboot the node" not in condition.message

@@ -35,7 +35,9 @@ def test_a_rise_is_a_finding_that_cordons_nothing_and_fails_no_rollout(host):
     configure(host, "[health]\ncordon = true\n")
     add_port(host, "mlx5_0", NIC, downs=3)
     result = check()
-    assert (verdicts(result), result["healthy"], result["cordon_reasons"]) == ({"rdma-flap": "ignore"}, True, [])
+    assert verdicts(result) == {"rdma-flap": "ignore"}
+    assert result["healthy"] is True
+    assert result["cordon_reasons"] == []
     assert f"RDMA device {ADAPTER} (rdma-flap, 2 times)" in result["report"][1]
     assert "check its cable" in result["report"][1]
     assert assess(host).fatal == ()  # what a rollout, a hold and the device plugin heed

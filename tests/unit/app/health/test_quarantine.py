@@ -50,17 +50,23 @@ def kube_node(state):
 
 def test_it_is_off_by_default(host, cluster):
     configure(host, "")
-    assert (check()["healthy"], is_cordoned(cluster), has_marks(host)) == (False, False, False)
+    assert check()["healthy"] is False
+    assert is_cordoned(cluster) is False
+    assert has_marks(host) is False
 
 
 def test_the_agent_cordons_and_uncordons_without_a_controller(host, cluster):
-    assert (check(check_mode=True)["changed"], is_cordoned(cluster), has_marks(host)) == (True, False, False)
+    assert check(check_mode=True)["changed"] is True
+    assert is_cordoned(cluster) is False
+    assert has_marks(host) is False
     reapply(host, StateFiles(host), lambda _line: None)
-    assert (is_cordoned(cluster), check()["changed"]) == (True, False)
+    assert is_cordoned(cluster) is True
+    assert check()["changed"] is False
     host.reboot()
     host.put(KMSG, "")
     reapply(host, StateFiles(host), lambda _line: None)
-    assert (is_cordoned(cluster), has_marks(host)) == (False, False)
+    assert is_cordoned(cluster) is False
+    assert has_marks(host) is False
 
 
 @pytest.mark.parametrize("config", ["", "[health]\nmonitor = false"])
@@ -68,13 +74,16 @@ def test_turning_it_off_lifts_the_cordon(host, cluster, config):
     check()
     configure(host, config)
     reapply(host, StateFiles(host), lambda _line: None)
-    assert (is_cordoned(cluster), has_marks(host)) == (False, False)
+    assert is_cordoned(cluster) is False
+    assert has_marks(host) is False
 
 
 def test_an_administrators_cordon_stays(host, cluster):
     cluster.put({**cluster.nodes[NODE], "spec": {"unschedulable": True}})
     assert "someone else" in check()["notes"][0]
-    assert (check("all")["healthy"], is_cordoned(cluster), has_marks(host)) == (True, True, False)
+    assert check("all")["healthy"] is True
+    assert is_cordoned(cluster) is True
+    assert has_marks(host) is False
 
 
 @pytest.mark.parametrize("first_to_cordon", ["health", "reboot"])
@@ -86,14 +95,16 @@ def test_a_cordon_shared_with_a_reboot_stays_until_both_lift_it(host, cluster, f
         states = []
         for name in sorted(actions, key=first.__ne__):
             result = actions[name]()
-            assert ("msg" in result, result.get("pending", [])) == (False, [])
+            assert "msg" not in result
+            assert result.get("pending", []) == []
             states.append(is_cordoned(cluster))
         assert states == expected
 
 
 def test_a_reboot_does_not_lift_a_cordon_that_it_never_shared(host, cluster):
     check()
-    assert (kube_node("schedulable")["cordoned_by"], is_cordoned(cluster)) == ("health", True)
+    assert kube_node("schedulable")["cordoned_by"] == "health"
+    assert is_cordoned(cluster) is True
 
 
 @pytest.mark.parametrize("change", range(1, 5))
@@ -102,13 +113,16 @@ def test_a_killed_check_leaves_no_cordon_behind(host, cluster, change):
     with pytest.raises(Killed):
         check()
     check("all")
-    assert (is_cordoned(cluster), has_marks(host)) == (False, False)
+    assert is_cordoned(cluster) is False
+    assert has_marks(host) is False
 
 
 def test_an_unreachable_cluster_fails_the_task_and_keeps_the_findings(host, cluster):
     cluster.stop()
     result = check()
-    assert (result["verdict"], result["retryable"], bool(result["msg"])) == ("reboot", True, True)
+    assert result["verdict"] == "reboot"
+    assert result["retryable"] is True
+    assert result["msg"]
 
 
 def test_the_cordon_stays_while_the_health_is_unknown(host, cluster):
@@ -116,7 +130,8 @@ def test_the_cordon_stays_while_the_health_is_unknown(host, cluster):
     host.reboot()
     host.unreadable.add(KMSG)
     host.programs.pop("journalctl", None)
-    assert (check()["report"][0], is_cordoned(cluster)) == ("unknown", True)
+    assert check()["report"][0] == "unknown"
+    assert is_cordoned(cluster) is True
 
 
 def test_stopped_services_call_for_a_cordon(monkeypatch):
@@ -136,4 +151,5 @@ def test_a_cordon_evicts_no_pod(host, cluster):
     cluster.pod("web", NODE)
     pods = list(cluster.pods)
     check()
-    assert (is_cordoned(cluster), list(cluster.pods)) == (True, pods)
+    assert is_cordoned(cluster) is True
+    assert list(cluster.pods) == pods

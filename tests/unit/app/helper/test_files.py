@@ -176,7 +176,9 @@ def test_edits_outside_the_vendor_spec_are_refused(host: GpuHost, name: str) -> 
     change, why = CHANGES[name]
     change(spec)
     told = write("cdi", json.dumps(spec))
-    assert (told["reason"], told["retryable"], told["changed"]) == ("Refused", False, False)
+    assert told["reason"] == "Refused"
+    assert told["retryable"] is False
+    assert told["changed"] is False
     assert told["msg"].startswith(f"file.write: Invalid content for {SPEC}: ")
     assert why in told["msg"]
     assert untouched(host)
@@ -267,7 +269,8 @@ def test_the_number_of_files_and_slices_is_limited(host: GpuHost) -> None:
         (write("allocation-env", env), "/run/bcd/allocations"),
         (apply(LIMITS), "/sys/fs/cgroup/bcd.slice/bcd-alloc.slice"),
     ):
-        assert (told["reason"], told["changed"]) == ("Refused", False)
+        assert told["reason"] == "Refused"
+        assert told["changed"] is False
         assert told["msg"].startswith(f"{folder} has 409")
         assert told["msg"].endswith(
             " entries, so bcd helper cannot add more. Remove the entries of finished allocations."
@@ -310,12 +313,14 @@ def remove(allocation: str = "alloc_1") -> Any:
 
 def test_a_slice_gets_its_limits_and_can_be_removed(host: GpuHost) -> None:
     told = apply(LIMITS)
-    assert (told["state"], told["changed"]) == ("converged", True)
+    assert told["state"] == "converged"
+    assert told["changed"] is True
     assert host.text(f"{slice_folder('alloc_1')}/cpuset.cpus") == "0-3\n"
     assert host.text(f"{slice_folder('alloc_1')}/memory.max") == f"{1 << 30}\n"
     assert apply(LIMITS)["changed"] is False
     told = remove()
-    assert (told["state"], told["changed"]) == ("converged", True)
+    assert told["state"] == "converged"
+    assert told["changed"] is True
     assert host.text(f"{slice_folder('alloc_1')}/cpuset.cpus") is None
     assert remove()["changed"] is False
 
@@ -343,7 +348,8 @@ def test_a_slice_that_a_workload_runs_in_stays(host: GpuHost) -> None:
 )
 def test_invalid_limits_are_refused(host: GpuHost, limits: Made) -> None:
     told = apply(limits)
-    assert (told["reason"], told["changed"]) == ("Refused", False)
+    assert told["reason"] == "Refused"
+    assert told["changed"] is False
     assert untouched(host)
 
 

@@ -76,7 +76,8 @@ def test_a_section_has_the_module_s_options_and_no_secrets() -> None:
     found = read({**SECTION, "plans": True})
     assert found.options.units == {"sysctl": {}}
     assert found.options.secrets is None
-    assert (found.plans, found.check) == (True, False)
+    assert found.plans is True
+    assert found.check is False
 
 
 def test_omitted_device_options_stay_omitted() -> None:

@@ -67,7 +67,8 @@ def server(
 def test_each_request_has_a_process_of_its_own() -> None:
     with server() as found:
         one, other = found.ask(b"one"), found.ask(b"other")
-    assert (one["data"], other["data"]) == ("one", "other")
+    assert one["data"] == "one"
+    assert other["data"] == "other"
     assert one["uid"] == os.getuid()
     assert len({one["process"], other["process"], found.process}) == 3
     assert found.status == 0

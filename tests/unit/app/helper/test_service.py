@@ -52,7 +52,9 @@ def gpus(monkeypatch: pytest.MonkeyPatch) -> GpuHost:
 
 def test_a_sysctl_is_planned_again_and_applied_as_root(host: FakeHost) -> None:
     result = ask(UNIT, settings={"vm.swappiness": 10})
-    assert (result["unit"], result["changed"], result["state"]) == ("sysctl", True, "converged")
+    assert result["unit"] == "sysctl"
+    assert result["changed"] is True
+    assert result["state"] == "converged"
     assert host.text(SWAPPINESS) == "10\n"
     assert "vm.swappiness = 10\n" in (host.text(DROP_IN) or "")
     assert ask(UNIT, settings={"vm.swappiness": 10})["changed"] is False
@@ -79,7 +81,8 @@ def test_a_file_that_is_not_world_readable_is_not_shown(host: FakeHost, check: b
 def test_a_removal_deletes_the_drop_in(host: FakeHost) -> None:
     ask(UNIT, settings={"vm.swappiness": 10})
     result = ask(UNIT, settings=None)
-    assert (result["changed"], result["state"]) == (True, "converged")
+    assert result["changed"] is True
+    assert result["state"] == "converged"
     assert host.text(DROP_IN) is None
 
 
@@ -126,7 +129,9 @@ def test_holds_are_planned_from_the_vendor_spec_on_the_host(gpus: GpuHost) -> No
 @pytest.mark.parametrize("settings", [{}, None], ids=["apply", "clean"])
 def test_an_invalid_unit_name_is_refused(host: FakeHost, name: str, settings: Any) -> None:
     result = ask(UNIT, unit=name, settings=settings)
-    assert (result["reason"], result["retryable"], result["changed"]) == ("Refused", False, False)
+    assert result["reason"] == "Refused"
+    assert result["retryable"] is False
+    assert result["changed"] is False
     assert result["msg"].startswith(f"Invalid unit name {name!r}")
     assert untouched(host)
 
@@ -134,14 +139,18 @@ def test_an_invalid_unit_name_is_refused(host: FakeHost, name: str, settings: An
 @pytest.mark.parametrize("settings", [{}, None], ids=["apply", "clean"])
 def test_an_unknown_unit_is_refused(host: FakeHost, settings: Any) -> None:
     result = ask(UNIT, unit="sudoers", settings=settings)
-    assert (result["reason"], result["state"], result["changed"]) == ("Refused", "failed", False)
+    assert result["reason"] == "Refused"
+    assert result["state"] == "failed"
+    assert result["changed"] is False
     assert result["msg"].startswith("Unknown unit 'sudoers': use one of kernel-modules, sysctl")
     assert untouched(host)
 
 
 def test_a_key_that_runs_a_program_as_root_is_refused_and_nothing_written(host: FakeHost) -> None:
     result = ask(UNIT, settings={"kernel.core_pattern": "|/tmp/x", "vm.swappiness": 10})
-    assert (result["reason"], result["retryable"], result["changed"]) == ("Refused", False, False)
+    assert result["reason"] == "Refused"
+    assert result["retryable"] is False
+    assert result["changed"] is False
     assert "kernel.core_pattern" in result["msg"]
     assert untouched(host)
 
@@ -259,7 +268,8 @@ def test_a_signed_unit_is_applied_from_the_spec_and_a_tampered_one_is_not(host: 
 def test_host_intent_returns_the_content_of_a_signed_spec(host: FakeHost, plane: ControlPlane) -> None:
     spec = plane.desired_state(node_id="node-1", generation=2, host={"sysctl": {"vm.swappiness": 10}})
     result = ask({"op": "host.intent", "signed_spec": spec, "check": False})
-    assert (result["node_id"], result["generation"]) == ("node-1", 2)
+    assert result["node_id"] == "node-1"
+    assert result["generation"] == 2
     assert result["units"] == {"sysctl": {"vm.swappiness": 10}}
     assert untouched(host)
 
@@ -273,7 +283,9 @@ def test_a_bug_becomes_an_error_response(host: FakeHost, monkeypatch: pytest.Mon
 
     monkeypatch.setattr(helper, "unit_result", broken)
     told = ask(UNIT)
-    assert (told["reason"], told["retryable"], told["changed"]) == ("StepFailed", False, False)
+    assert told["reason"] == "StepFailed"
+    assert told["retryable"] is False
+    assert told["changed"] is False
     assert told["msg"].startswith("bcd helper: Unexpected KeyError")
 
 

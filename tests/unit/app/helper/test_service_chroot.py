@@ -114,7 +114,8 @@ def shown(folder: Path) -> dict[str, str]:
 
 def test_a_unit_is_applied_and_removed_over_a_real_socket(service: Served, tree: Path, log: Path) -> None:
     result = service.ask({**UNIT, "settings": {"vm.swappiness": 10}})
-    assert (result["state"], result["changed"]) == ("converged", True), result
+    assert result["state"] == "converged", result
+    assert result["changed"] is True, result
     assert (tree / "proc/sys/vm/swappiness").read_text() == "10\n"
     assert "vm.swappiness = 10\n" in (tree / "etc/sysctl.d/90-bcd.conf").read_text()
     assert service.ask({**UNIT, "settings": {"vm.swappiness": 10}})["changed"] is False
@@ -145,7 +146,8 @@ def test_a_refused_request_writes_nothing(service: Served, tree: Path, sent: Any
             client.sendall(sent if isinstance(sent, bytes) else json.dumps(sent).encode())
             client.shutdown(socket.SHUT_WR)
         told = answer(client)
-    assert (told["reason"], told["changed"]) == ("Refused", False)
+    assert told["reason"] == "Refused"
+    assert told["changed"] is False
     after = shown(tree)
     after.pop("var/lib/bcd-hostconfig/lock", None)  # of a pass that came to its refusal
     assert after == before
@@ -192,7 +194,8 @@ def test_concurrent_passes_are_serialized(service: Served, tree: Path) -> None:
 def test_only_root_can_read_the_token(service: Served, tree: Path, log: Path) -> None:
     assert service.ask(LAY) == {"changed": True}
     laid = tree / "var/lib/bcd-hostconfig/k8s/bootstrap-token"
-    assert (laid.read_text(), laid.stat().st_mode & 0o7777) == (f"{TOKEN}\n", 0o600)
+    assert laid.read_text() == f"{TOKEN}\n"
+    assert laid.stat().st_mode & 0o7777 == 0o600
     assert TOKEN.rpartition(".")[2] not in log.read_text()
 
 

@@ -59,13 +59,16 @@ def test_an_allowed_source_is_added_and_the_agent_restores_it(host, name):
 def test_the_vendor_needs_an_entry_too(host, unit):
     required = {DRIVER: {"branch": "580"}, "k8s-join": {"apiServer": "https://k8s.example", "caCertSha256": "a" * 64}}
     result = ask(UNIT, unit=unit, settings={**required.get(unit, {}), "repository": "vendor"})
-    assert (result["reason"], "allowed_sources" in result["msg"], host.calls) == ("Refused", True, [])
+    assert result["reason"] == "Refused"
+    assert "allowed_sources" in result["msg"]
+    assert host.calls == []
 
 
 def test_a_signed_spec_needs_no_entry_but_must_be_trusted(host):
     plane = ControlPlane()
     spec = plane.desired_state(host={DRIVER: SETTINGS})
-    assert (ask(REQUESTS["unit"], signed_spec=spec)["reason"], host.calls) == ("Refused", [])
+    assert ask(REQUESTS["unit"], signed_spec=spec)["reason"] == "Refused"
+    assert host.calls == []
     host.put(CONFIG, plane.config())
     assert ask(REQUESTS["unit"], signed_spec=spec)["state"] == "converged"
     assert URL in host.text(SOURCE)

@@ -306,11 +306,14 @@ def test_a_refused_request_returns_every_module_key(helper: Server) -> None:
     assert failing(sysctl()) == (REFUSAL["msg"], "Refused", False, "failed", False)
     section = section_result(options(units={"sysctl": {}}), False)
     assert {*SECTION, "msg"} - {"ansible_facts"} <= set(section)
-    assert (section["msg"], section["section"]["state"]) == (REFUSAL["msg"], "FAILED")
+    assert section["msg"] == REFUSAL["msg"]
+    assert section["section"]["state"] == "FAILED"
     assert [one["reason"] for one in section["units"]] == ["Refused"]
     devices = holds_result(hold_options(), False)
     assert set(HOLDS) < set(devices)
-    assert (devices["msg"], devices["reason"], devices["retryable"]) == (REFUSAL["msg"], "Refused", False)
+    assert devices["msg"] == REFUSAL["msg"]
+    assert devices["reason"] == "Refused"
+    assert devices["retryable"] is False
     seen = info_result()["ansible_facts"]["bcd"]
     assert seen["unreadable"][0] == f"helper: {REFUSAL['msg']}"
     assert seen["kernel"]
@@ -468,7 +471,8 @@ def test_no_token_is_sent_to_a_server_of_another_account(helper: Server, monkeyp
     other = os.getuid() + 1
     monkeypatch.setattr(transport, "exchange", functools.partial(transport.exchange, owner=other))
     message, reason, *_rest = failing(joined())
-    assert (f"{helper.path} is served by uid {os.getuid()}" in message, reason) == (True, "StepFailed")
+    assert f"{helper.path} is served by uid {os.getuid()}" in message
+    assert reason == "StepFailed"
     assert helper.asked == []
 
 
@@ -488,7 +492,9 @@ TAKEN = {**LAID, "content": None}
 def test_the_token_is_staged_before_the_pass_and_deleted_after(helper: Server) -> None:
     helper.answers["host.unit"] = {**UNIT, "unit": "k8s-join"}
     joined()
-    assert (helper.asked[0], helper.ops(), helper.asked[2]) == (LAID, ["file.write", "host.unit", "file.write"], TAKEN)
+    assert helper.asked[0] == LAID
+    assert helper.ops() == ["file.write", "host.unit", "file.write"]
+    assert helper.asked[2] == TAKEN
     assert TOKEN not in json.dumps(helper.asked[1])
 
 

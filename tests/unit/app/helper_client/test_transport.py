@@ -175,5 +175,7 @@ def test_peer_credentials_come_from_the_kernel() -> None:
     ours, theirs = socket.socketpair(socket.AF_UNIX)
     with ours, theirs:
         seen = peer_of(ours)
-    assert (seen.pid, seen.uid, seen.gid) == (os.getpid(), os.getuid(), os.getgid())
+    assert seen.pid == os.getpid()
+    assert seen.uid == os.getuid()
+    assert seen.gid == os.getgid()
     assert seen.groups is None or seen.groups == frozenset(os.getgroups())

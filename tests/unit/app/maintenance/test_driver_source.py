@@ -63,7 +63,8 @@ def test_a_missing_companion_fails_also_if_the_driver_is_installed(service, driv
 def test_a_stale_index_decides_only_once_it_is_refreshed():
     host = running(OLD, "")
     del host.files[STAMP]
-    assert (target(host, MISSING, check=True), target(host, TO_580, check=True)) == ("", NEWER)
+    assert target(host, MISSING, check=True) == ""
+    assert target(host, TO_580, check=True) == NEWER
     with pytest.raises(StepFailed, match="No repository"):
         target(host, MISSING)
     assert STAMP in host.files
@@ -80,7 +81,8 @@ def test_a_new_repository_is_tried_and_removed_again(is_fresh):
     host = StockHost()
     if is_fresh:
         host.put(STAMP, "")
-    assert (target(host, SETTINGS, check=True), target(host, SETTINGS)) == ("", VERSION)
+    assert target(host, SETTINGS, check=True) == ""
+    assert target(host, SETTINGS) == VERSION
     with pytest.raises(StepFailed, match="No repository"):
         target(host, {**SETTINGS, "branch": "590"})
 

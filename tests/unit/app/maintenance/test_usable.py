@@ -104,10 +104,12 @@ def test_the_plugin_follows_a_driver_change_at_once_and_stays_off_the_old_driver
     host.machine.library = "595.58.03"
     host.sync()
     host.asked.clear()
-    assert ("595.58.03" in problem(), [argv for argv in host.asked if "nvidia-smi" in argv]) == (True, [])
+    assert "595.58.03" in problem()
+    assert [argv for argv in host.asked if "nvidia-smi" in argv] == []
     reload(host, "595.58.03")
     hold_host.generate(host)
-    assert (problem(), unusable(host)) == ("", {})
+    assert problem() == ""
+    assert unusable(host) == {}
 
 
 def test_a_reload_puts_held_mig_devices_back_in_their_places(tenants, host):
@@ -131,21 +133,26 @@ def test_a_lost_layout_does_not_return_under_a_hold_of_the_whole_gpu(tenants, ho
     unit_pass(host, "mig-layout", LAYOUT)
     reload(host)
     hold_for_pods(tenants, tenants.gpu)
-    assert ([wait.reason for wait in unit_pass(host, "mig-layout", LAYOUT).pending], places(host)) == (["Busy"], [])
+    assert [wait.reason for wait in unit_pass(host, "mig-layout", LAYOUT).pending] == ["Busy"]
+    assert places(host) == []
 
 
 def test_a_reset_puts_held_mig_devices_back_in_their_places(tenants, host):
     hold_for_pods(tenants, *hold_host.part(host, 0, *PLACES))  # no unit manages this layout
     before = places(host)
     result = sick_host.reset(tenants.gpu)
-    assert (result["state"], result["reset"], places(host), unusable(host)) == ("converged", [tenants.gpu], before, {})
+    assert result["state"] == "converged"
+    assert result["reset"] == [tenants.gpu]
+    assert places(host) == before
+    assert unusable(host) == {}
 
 
 def test_a_slot_needs_the_mps_service(tenants, host):
     hold_a_slot(tenants)
     host.play(("systemctl", "stop", "bcd-mps.service"))  # its pipe directory stays
     assert "Start bcd-mps.service" in unusable(host)[f"{tenants.gpu}/s0"]
-    assert (unit_pass(host, "gpu-sharing", MPS).state, unusable(host)) == ("converged", {})
+    assert unit_pass(host, "gpu-sharing", MPS).state == "converged"
+    assert unusable(host) == {}
 
 
 def test_mps_follows_the_memory_that_a_new_driver_reports(tenants, host, monkeypatch):
@@ -153,7 +160,9 @@ def test_mps_follows_the_memory_that_a_new_driver_reports(tenants, host, monkeyp
     kind = tenants.card.kind
     monkeypatch.setattr(type(tenants.card), "kind", kind._replace(memory_mib=kind.memory_mib + 361))
     outcome = unit_pass(host, "gpu-sharing", MPS)
-    assert (outcome.state, outcome.changed, unusable(host)) == ("converged", True, {})
+    assert outcome.state == "converged"
+    assert outcome.changed is True
+    assert unusable(host) == {}
 
 
 @pytest.mark.parametrize("is_used", [False, True])
@@ -165,7 +174,8 @@ def test_a_reset_stops_and_starts_mps_unless_any_of_its_gpus_is_in_use(tenants, 
     host.calls.clear()
     result = sick_host.reset(tenants.gpu)
     calls = [call.split()[1] for call in host.calls if "bcd-mps" in call or "--gpu-reset" in call]
-    assert (calls, unusable(host)) == ([] if is_used else ["stop", "--gpu-reset", "start"], {}), result
+    assert calls == ([] if is_used else ["stop", "--gpu-reset", "start"]), result
+    assert unusable(host) == {}, result
 
 
 @pytest.fixture
@@ -185,9 +195,12 @@ def test_slurm_keeps_its_devices_through_a_reload_and_a_reset(host, node):
     reload(host)
     assert len([atom for atom in unusable(host) if "/gi" in atom]) == len(PLACES)
     assert unit_pass(host, "mig-layout", LAYOUT).state == "converged"
-    assert (host.text(CONF), unusable(host)) == (before, {})
+    assert host.text(CONF) == before
+    assert unusable(host) == {}
     assert sick_host.reset("0")["state"] == "converged"
-    assert (host.text(CONF), unusable(host), node["reason"]) == (before, {}, "bcd: maintenance")
+    assert host.text(CONF) == before
+    assert unusable(host) == {}
+    assert node["reason"] == "bcd: maintenance"
 
 
 @pytest.mark.parametrize(
@@ -211,7 +224,9 @@ def test_slurm_follows_a_boot_that_renumbers_the_gpus(host, node):
     host.sync()
     assert len(unusable(host)) == 4
     assert [result["changed"] for result in reapply(["cpu"], "gpu", host, StateFiles(host))] == [True]
-    assert (unusable(host), node.loaded, node["reason"]) == ({}, host.text(CONF), "bcd: maintenance")
+    assert unusable(host) == {}
+    assert node.loaded == host.text(CONF)
+    assert node["reason"] == "bcd: maintenance"
 
 
 def test_the_gpus_of_a_site_need_slurmd(tenants, host):

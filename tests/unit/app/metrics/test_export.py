@@ -72,13 +72,15 @@ def test_nothing_is_written_in_check_mode_or_without_the_setting(host, tmp_path)
     unit_result("sysctl", registry.unit, SingleUnitRequest({}, None, "gpu", RunContext()), True)
     host.put(CONFIG, "")
     assert "warnings" not in converge(SYSCTL)
-    assert (list(tmp_path.iterdir()), host.text(RECORD)) == ([], None)
+    assert list(tmp_path.iterdir()) == []
+    assert host.text(RECORD) is None
 
 
 def test_a_whole_host_with_a_hold(host, series):
     result = converge({**UNITS, "cpu": {"isolate": "1"}})
     now = series()
-    assert (now["reboot_required"], last(series)) == (1, ["progressing"])
+    assert now["reboot_required"] == 1
+    assert last(series) == ["progressing"]
     for unit in result["units"]:
         assert now[f'unit_state{{unit="{unit["unit"]}",state="{unit["state"]}"}}'] == 1
     assert now["gpus_expected"] == now["gpus_seen"] == len(uuids(host)) > 0
@@ -118,10 +120,12 @@ def gpus(host, monkeypatch):
 def test_holds_and_a_failed_assignment(gpus, series):
     first, second = (assign(name, uuids(gpus)[0]) for name in ("first", "second"))
     holds_result({**HOLDS_OPTIONS, "assignments": [first]}, False)
-    assert (series()["holds"], last(series, "devices")) == (1, ["converged"])
+    assert series()["holds"] == 1
+    assert last(series, "devices") == ["converged"]
     holds_result({**HOLDS_OPTIONS, "assignments": [first, second]}, False)
     holds_result({**HOLDS_OPTIONS, "acknowledge": []}, False)
-    assert (series()["holds"], last(series, "devices")) == (1, ["failed"])
+    assert series()["holds"] == 1
+    assert last(series, "devices") == ["failed"]
 
 
 def test_counting_holds_runs_no_program_and_an_unreadable_folder_counts_none(gpus):
@@ -132,7 +136,8 @@ def test_counting_holds_runs_no_program_and_an_unreadable_folder_counts_none(gpu
     assert not gpus.asked
     gpus.unreadable.add("/etc/cdi")
     text = families.exposition(History(), gpus)
-    assert ('bcd_unreadable{source="holds"} 1' in text, "bcd_holds" in text) == (True, False)
+    assert 'bcd_unreadable{source="holds"} 1' in text
+    assert "bcd_holds" not in text
 
 
 def test_findings_come_and_go(gpus, series):
@@ -140,10 +145,12 @@ def test_findings_come_and_go(gpus, series):
         return [name.partition("code=")[2] for name in series() if name.startswith("gpu_finding")]
 
     converge({})
-    assert (series()["gpu_health_monitored"], findings()) == (0, [])
+    assert series()["gpu_health_monitored"] == 0
+    assert findings() == []
     sick_host.xid(gpus, 0, 48)
     sick_host.check()
-    assert (series()["gpu_health_monitored"], findings()) == (1, ['"xid-48",verdict="reset"}'])
+    assert series()["gpu_health_monitored"] == 1
+    assert findings() == ['"xid-48",verdict="reset"}']
     sick_host.reset("0")
     assert findings() == []
     sick_host.xid(gpus, 0, 79)
@@ -198,7 +205,8 @@ def test_a_refused_or_failed_pass_shows_and_keeps_the_last_success(host, series,
 def test_one_unit_does_not_hide_a_refused_section(host, series):
     converge(None)
     unit_result("sysctl", registry.unit, SingleUnitRequest({"vm.swappiness": 5}, None, "gpu", RunContext()), False)
-    assert (last(series), last(series, "unit")) == (["refused"], ["converged"])
+    assert last(series) == ["refused"]
+    assert last(series, "unit") == ["converged"]
     assert series()['unit_state{unit="sysctl",state="converged"}'] == 1
 
 
@@ -219,7 +227,8 @@ def test_the_agent_counts_repairs_and_shows_its_errors(host, series):
 def test_a_damaged_history_is_kept_and_the_metrics_go_on(host, series):
     host.put(RECORD, "{")
     assert RECORD in converge(SYSCTL)["warnings"][0]
-    assert (host.text(RECORD), last(series)) == ("{", ["converged"])
+    assert host.text(RECORD) == "{"
+    assert last(series) == ["converged"]
 
 
 @pytest.mark.parametrize("directory", ['"{}/absent"', '"{}/link"', '"relative"', "3"])
@@ -227,7 +236,9 @@ def test_a_directory_that_cannot_be_used_is_only_a_warning(host, tmp_path, direc
     (tmp_path / "link").symlink_to(tmp_path)
     host.put(CONFIG, f"[metrics]\ntextfile_directory = {directory.format(tmp_path)}\n")
     result = converge(SYSCTL)
-    assert ("msg" in result, result["section"]["state"], os.listdir(tmp_path)) == (False, "CONVERGED", ["link"])
+    assert "msg" not in result
+    assert result["section"]["state"] == "CONVERGED"
+    assert os.listdir(tmp_path) == ["link"]
     assert result["warnings"][0].startswith("Metrics were not written.")
 
 
@@ -236,7 +247,8 @@ def test_links_in_the_directory_are_replaced_and_not_followed(host, series, tmp_
     for name in ("bcd.prom", ".bcd.prom.bcd-new"):
         (tmp_path / name).symlink_to(tmp_path / "other")
     converge(SYSCTL)
-    assert ((tmp_path / "other").read_text(), last(series)) == ("kept", ["converged"])
+    assert (tmp_path / "other").read_text() == "kept"
+    assert last(series) == ["converged"]
     assert (tmp_path / "bcd.prom").stat().st_mode & 0o777 == 0o644
 
 

@@ -57,14 +57,16 @@ def test_other_settings_are_held_back_and_other_units_converge(host, route, want
     planned = host.section(route, True, units={"sysctl": NEW, **wanted}, generation=2)
     result = host.section(route, units={"sysctl": NEW, **wanted}, generation=2)
     assert held_units(planned) == held_units(result) == [MIG]
-    assert (result["section"]["state"], result["removed"]) == ("PROGRESSING", [])
+    assert result["section"]["state"] == "PROGRESSING"
+    assert result["removed"] == []
     assert "old to new" in result["section"]["message"]
     assert remedy_of("HeldBack", result["units"][1]).arguments == ("-e", "bcd_converge_ignore_rollout=true")
     host.agent()
     assert texts(host) == ["new", "old"]
     set_state("unplanned")
     host.agent()
-    assert (texts(host), StateFiles(host.machine).generation()) == (["new", "old"], 1)
+    assert texts(host) == ["new", "old"]
+    assert StateFiles(host.machine).generation() == 1
 
 
 @pytest.mark.parametrize("route", ROUTES)
@@ -72,7 +74,9 @@ def test_other_settings_are_held_back_and_other_units_converge(host, route, want
 def test_a_units_own_module_is_held_back(host, route, settings):
     before = host.remembered()
     result = host.unit(route, MIG, settings, limit="none")
-    assert (held_units(result), result["changed"], texts(host)) == ([MIG], False, ["old", "old"])
+    assert held_units(result) == [MIG]
+    assert result["changed"] is False
+    assert texts(host) == ["old", "old"]
     assert {path for path, text in host.remembered().items() if before.get(path) != text} <= {
         "/var/lib/bcd-hostconfig/lock"
     }
@@ -90,7 +94,8 @@ def test_the_earlier_settings_are_maintained_and_invalid_ones_are_refused(host):
     host.machine.put(f"/etc/{MIG}", "drifted")
     assert host.section(units={"sysctl": OLD, MIG: OLD})["section"]["state"] == "CONVERGED"
     assert host.unit("module", MIG, {"text": "no"})["reason"] == "Refused"
-    assert (texts(host), marked_units(host)) == (["old", "old"], [MIG])
+    assert texts(host) == ["old", "old"]
+    assert marked_units(host) == [MIG]
 
 
 def test_settings_that_need_no_step_pass_and_keep_the_mark(host):
@@ -105,7 +110,8 @@ def test_an_operators_override_applies_and_unmarks(host, route, settings):
     host.section(route, units={"sysctl": OLD, MIG: {"text": "no"}}, ignore_rollout=True)
     assert marked_units(host) == [MIG]
     host.section(route, units={"sysctl": OLD, MIG: settings}, ignore_rollout=True)
-    assert (texts(host), marked_units(host)) == (["old", settings["text"]], [])
+    assert texts(host) == ["old", settings["text"]]
+    assert marked_units(host) == []
 
 
 def test_a_live_runs_pass_keeps_the_mark(host):
@@ -132,7 +138,8 @@ def test_a_host_that_was_rolled_back_stays_protected(host):
     assert held_units(host.unit("module", MIG, EDITED)) == [MIG]
     set_state("rolling_back")
     set_state("rolled_back")
-    assert (held_units(host.unit("module", MIG, NEW)), texts(host)) == ([MIG], ["old", "old"])
+    assert held_units(host.unit("module", MIG, NEW)) == [MIG]
+    assert texts(host) == ["old", "old"]
 
 
 def test_a_second_mark_remembers_the_settings_from_before_the_first(host):
@@ -186,7 +193,8 @@ def test_a_damaged_mark_stops_the_pass(host):
     host.machine.put(ROLLOUT_PLAN, json.dumps({"version": 1, "units": []}))
     result = host.section(units={"sysctl": OLD, MIG: NEW}, generation=2)
     assert ROLLOUT_PLAN in result["msg"]
-    assert (result["section"]["observed_generation"], texts(host)) == (1, ["old", "old"])
+    assert result["section"]["observed_generation"] == 1
+    assert texts(host) == ["old", "old"]
 
 
 @pytest.mark.parametrize("route", ROUTES)
@@ -194,7 +202,9 @@ def test_keep_units_decides_from_the_host(host, route):
     set_state("unplanned")
     result = host.section(route, units={MIG: NEW}, keep_units=True, generation=2, fail_on="progressing")
     host.agent()
-    assert (texts(host), result["removing"], result.get("msg")) == (["old", "new"], [], None)
+    assert texts(host) == ["old", "new"]
+    assert result["removing"] == []
+    assert result.get("msg") is None
     host.section(route, units={"sysctl": OLD, MIG: NEW}, keep_units=True, generation=3)
     assert StateFiles(host.machine).accepted_input()["host"]["generation"] == 3
 

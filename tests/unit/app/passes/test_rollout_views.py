@@ -94,14 +94,17 @@ def test_every_view_has_the_phase_the_reason_and_the_next_step(host, states, is_
     for source, result in (("plan", plan), ("status", status)):
         document = fleet_document({"a": result}, source=source)
         jsonschema.validate(document, SCHEMA)
-        assert (document["hosts"]["a"]["state"], document["summary"]["converged"]) == (state, 0)
+        assert document["hosts"]["a"]["state"] == state
+        assert document["summary"]["converged"] == 0
         assert host_lines(document["hosts"]) == [f"a: {label}"]
         page = render_page(document)
         assert f'data-state="{state}"' in page
-        assert (page.count(message), page.count(f" {label}<")) == (2, 2)
+        assert page.count(message) == 2
+        assert page.count(f" {label}<") == 2
     table = PassReport()
     table.add("a", plan, planned=True)
-    assert (label in table.lines()[1], table.details()) == (True, [f"a: {message}"])
+    assert label in table.lines()[1]
+    assert table.details() == [f"a: {message}"]
     assert table.document()["hosts"]["a"]["state"] == state
 
 
@@ -110,7 +113,9 @@ def test_a_finished_rollout_shows_nowhere(host):
     converge(NEW, ignore_rollout=True)
     set_state("done")
     status = status_result()
-    assert (status["state"], status["rollout"], "rollout" in converge(NEW, plans=True)) == ("converged", None, False)
+    assert status["state"] == "converged"
+    assert status["rollout"] is None
+    assert "rollout" not in converge(NEW, plans=True)
     assert "rollout" not in [finding["check"] for finding in doctor_result()["findings"]]
 
 
@@ -118,7 +123,8 @@ def test_a_damaged_record_is_not_taken_for_none(host):
     set_state("unplanned")
     host.put(rollout_record.PATH, "{")
     status = status_result()
-    assert (status["state"], status["rollout"]["phase"]) == ("failed", "unknown")
+    assert status["state"] == "failed"
+    assert status["rollout"]["phase"] == "unknown"
     assert 'bcd_unreadable{source="rollout"} 1' in exposition(History(), host)
 
 
@@ -150,7 +156,8 @@ def test_the_driver_is_not_installed_even_where_that_disturbs_nothing(host, is_a
     agent.run(lambda _line: None)
     assert host.machine.disk is None
     assert converge(units, ignore_rollout=True)["section"]["state"] == "CONVERGED"
-    assert (host.machine.disk, status_result()["rollout"]) == (VERSION, None)
+    assert host.machine.disk == VERSION
+    assert status_result()["rollout"] is None
 
 
 def test_the_target_of_a_shared_unit_includes_the_settings_of_other_tasks(host):
@@ -161,7 +168,8 @@ def test_the_target_of_a_shared_unit_includes_the_settings_of_other_tasks(host):
     host.put("/proc/sys/vm/swappiness", "20\n")
     assert held_units(converge(NEW)) == ["sysctl"]  # its file still differs
     host.put("/etc/sysctl.d/90-bcd.conf", host.text("/etc/sysctl.d/90-bcd.conf").replace("= 10", "= 20"))
-    assert (converge(NEW)["unconverged"], status_result()["rollout"]) == ([], None)
+    assert converge(NEW)["unconverged"] == []
+    assert status_result()["rollout"] is None
 
 
 def test_a_rollback_pins_the_driver_if_the_failed_one_was_accepted_before_the_rollout(host):

@@ -79,7 +79,9 @@ def told(host: FakeHost) -> dict[str, Any]:
     """The status, after which the host is as it was; its report fits a screen and can be printed."""
     files, calls = dict(host.files), len(host.calls)
     result = status.status_result()
-    assert (host.files, len(host.calls), set(result)) == (files, calls, KEYS)
+    assert host.files == files
+    assert len(host.calls) == calls
+    assert set(result) == KEYS
     assert max(map(len, result["report"])) <= COLUMNS, result["report"]
     assert status.status_text(result) == "\n".join(result["report"]) + "\n"
     json.dumps(result)
@@ -88,9 +90,15 @@ def told(host: FakeHost) -> dict[str, Any]:
 
 def test_status_of_a_host_without_applied_configuration(host: FakeHost) -> None:
     result = told(host)
-    assert (result["changed"], result["state"], result["hostname"]) == (False, "unmanaged", "gpu-1")
-    assert (result["version"], result["root"]) == (VERSION, True)
-    assert (result["units"], result["section"], result["devices"], result["gpus"]) == ([], None, None, [])
+    assert result["changed"] is False
+    assert result["state"] == "unmanaged"
+    assert result["hostname"] == "gpu-1"
+    assert result["version"] == VERSION
+    assert result["root"] is True
+    assert result["units"] == []
+    assert result["section"] is None
+    assert result["devices"] is None
+    assert result["gpus"] == []
     assert result["reboot"] == {"required": False, "reasons": {}}
     assert result["trust"] == {
         "signed": False,
@@ -102,7 +110,8 @@ def test_status_of_a_host_without_applied_configuration(host: FakeHost) -> None:
         "trust_bundle": None,
         "fault": None,
     }
-    assert (result["agent"], result["unreadable"]) == ({"last": None, "repairs": [], "fault": None}, [])
+    assert result["agent"] == {"last": None, "repairs": [], "fault": None}
+    assert result["unreadable"] == []
 
 
 def test_units_report_their_current_state(host: FakeHost) -> None:
@@ -114,7 +123,8 @@ def test_units_report_their_current_state(host: FakeHost) -> None:
     ]
     assert all(set(unit) == UNIT_KEYS for unit in result["units"])
     assert result["units"][1]["pending"] == [{"reason": "RebootRequired", "message": REBOOT}]
-    assert (result["state"], result["section"]["state"]) == ("progressing", "PROGRESSING")
+    assert result["state"] == "progressing"
+    assert result["section"]["state"] == "PROGRESSING"
     assert result["reboot"] == {"required": True, "reasons": {"cpu": REBOOT}}
     assert "  cpu     progressing" in result["report"]
     assert "      waiting (RebootRequired): CPUs 1 are isolated from the next boot: reboot the node" in result["report"]
@@ -122,7 +132,8 @@ def test_units_report_their_current_state(host: FakeHost) -> None:
     kept = next(path for path, file in host.files.items() if file.text == "x")
     host.put(kept, "by hand")
     drifted = told(host)["units"][0]
-    assert (drifted["unit"], drifted["state"]) == ("sysctl", "progressing")
+    assert drifted["unit"] == "sysctl"
+    assert drifted["state"] == "progressing"
     assert [step["done"] for step in drifted["steps"]] == [False]
 
 
@@ -130,7 +141,9 @@ def test_status_of_an_externally_managed_host(host: FakeHost) -> None:
     converge(host, units={"sysctl": {"text": "x"}})
     host.put(CONFIG, "[host]\nunits = false\n")
     result = told(host)
-    assert (result["state"], result["kept"], result["units"]) == ("unmanaged", MANAGED_OUTSIDE, [])
+    assert result["state"] == "unmanaged"
+    assert result["kept"] == MANAGED_OUTSIDE
+    assert result["units"] == []
 
 
 @pytest.mark.parametrize("path", [CONFIG, f"{STATE}/applied.json"])
@@ -149,7 +162,8 @@ def test_status_of_a_host_with_a_signed_spec(host: FakeHost) -> None:
     host.put(CONFIG, plane.config(join=True))
     host.put(JOIN_RECORD_FILE, json.dumps(plane.join_response("node-1", 2, [plane.root])))
     empty = told(host)
-    assert (empty["units"], "requires a signed spec" in empty["kept"]) == ([], True)
+    assert empty["units"] == []
+    assert "requires a signed spec" in empty["kept"]
     spec = plane.desired_state("node-1", 4, {"sysctl": {"text": "x"}})
     converge(host, signed_spec=spec)
     assert host.text(ACCEPTED_STATE_FILE) is not None
@@ -169,8 +183,10 @@ def test_status_of_a_host_with_a_signed_spec(host: FakeHost) -> None:
     # Joined again as another node: the binding has moved, and generations begin anew.
     host.put(JOIN_RECORD_FILE, json.dumps(plane.join_response("node-2", 2, [plane.root])))
     moved = told(host)
-    assert (moved["trust"]["node_id"], moved["trust"]["generation"]) == ("node-2", None)
-    assert (moved["state"], moved["units"]) == ("failed", [])
+    assert moved["trust"]["node_id"] == "node-2"
+    assert moved["trust"]["generation"] is None
+    assert moved["state"] == "failed"
+    assert moved["units"] == []
     assert "The signed spec is for node node-1, but this host is node-2" in moved["section"]["message"]
     assert "node-2" in "\n".join(moved["report"])
 
@@ -181,15 +197,15 @@ def test_without_a_record_the_first_accepted_spec_names_the_node(host: FakeHost)
     bundle = plane.trust_bundle(5, [plane.root])
     converge(host, signed_spec=plane.desired_state("node-1", 1, {"sysctl": {"text": "x"}}, bundle=bundle))
     trust = told(host)["trust"]
-    assert (trust["binding"], trust["node_id"], trust["trust_bundle"]) == ("first accepted spec", "node-1", 5)
+    assert trust["binding"] == "first accepted spec"
+    assert trust["node_id"] == "node-1"
+    assert trust["trust_bundle"] == 5
     assert trust["demand"] == "Trust bundle 5, which this host accepted, lists root CAs and requires a signed spec."
     # Bundle versions do not carry over to another pinned key.
     host.put(CONFIG, ControlPlane().config(roots=(), join=True))
     moved = told(host)["trust"]
-    assert (moved["trust_bundle"], moved["demand"]) == (
-        None,
-        "join_signing_key_pin in root's config.toml requires a signed spec.",
-    )
+    assert moved["trust_bundle"] is None
+    assert moved["demand"] == "join_signing_key_pin in root's config.toml requires a signed spec."
 
 
 @pytest.mark.parametrize(
@@ -224,7 +240,10 @@ def test_a_non_root_account_sees_the_readable_parts(host: FakeHost) -> None:
     host.user = 1000
     host.unreadable |= {path for path in host.files if path.startswith((STATE, CONFIG))}
     result = told(host)
-    assert (result["state"], result["root"], result["units"], result["trust"]) == ("unknown", False, None, None)
+    assert result["state"] == "unknown"
+    assert result["root"] is False
+    assert result["units"] is None
+    assert result["trust"] is None
     assert {"units: Only root can read this.", "trust: Only root can read this."} <= set(result["unreadable"])
     assert result["hostname"] == "gpu-1"
 
@@ -239,7 +258,8 @@ def test_the_helper_returns_the_status_of_root(host: FakeHost, monkeypatch: pyte
         return {"changed": False}
 
     monkeypatch.setattr(status, "call_helper", ask)
-    assert (status.status_result(), asked) == ({"changed": False}, ["host.status"])
+    assert status.status_result() == {"changed": False}
+    assert asked == ["host.status"]
 
 
 def test_an_unresponsive_helper_is_reported(host: FakeHost) -> None:
@@ -312,9 +332,13 @@ def test_gpus_are_listed_with_their_devices_and_holders(gpus: GpuHost) -> None:
         (gi.id, profile, allocation)
         for gi, profile, allocation in zip(gpus.machine.cards[0].instances, ("3g.40gb", "1g.10gb"), ("a1", None))
     ]
-    assert (divided["mig_mode"], divided["layout"], divided["slots"]) == ("enabled", "3g.40gb,1g.10gb", [])
+    assert divided["mig_mode"] == "enabled"
+    assert divided["layout"] == "3g.40gb,1g.10gb"
+    assert divided["slots"] == []
     assert shared["slots"] == [{"slot": 3, "allocation_id": "b1"}, {"slot": 11, "allocation_id": "b2"}]
-    assert (shared["allocations"], free["allocations"], free["slots"]) == (["b1", "b2"], [], [])
+    assert shared["allocations"] == ["b1", "b2"]
+    assert free["allocations"] == []
+    assert free["slots"] == []
     assert [(one["allocation_id"], one["releasing"]) for one in result["holds"]] == [
         ("a1", False),
         ("b1", False),

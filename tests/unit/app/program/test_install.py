@@ -259,7 +259,8 @@ def refused(tree: Path, archive: bytes = OLD, python: str = PYTHON) -> dict[str,
 def test_an_interpreter_that_others_can_change_is_refused(tree: Path, path: str, mode: int) -> None:
     (tree / path).chmod(mode)
     result = refused(tree)
-    assert (result["reason"], result["retryable"]) == ("Refused", False)
+    assert result["reason"] == "Refused"
+    assert result["retryable"] is False
     assert f"other accounts can modify /{path}. " in result["msg"]
 
 

@@ -68,7 +68,8 @@ def ask(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> 
 
 def answered(output: tuple[int, str, str]) -> dict[str, Any]:
     status, out, err = output
-    assert (status, err) == (0, "")
+    assert status == 0
+    assert err == ""
     started, line = [line for line in out.splitlines() if line]
     assert started == request.STARTED
     assert line.startswith('{"bcd_answer": {')
@@ -80,33 +81,46 @@ def answered(output: tuple[int, str, str]) -> dict[str, Any]:
 def test_each_module_name_runs_its_pass(ask: Any, host: FakeHost) -> None:
     planned = answered(ask(module="host_plan"))
     checked = answered(ask(check=True))
-    assert (planned["changed"], checked["changed"], host.calls) == (False, True, [])
+    assert planned["changed"] is False
+    assert checked["changed"] is True
+    assert host.calls == []
     assert planned["units"] == checked["units"]
     done = answered(ask())
-    assert (done["changed"], done["section"]["state"], host.read("/etc/sysctl")) == (True, "CONVERGED", "x")
+    assert done["changed"] is True
+    assert done["section"]["state"] == "CONVERGED"
+    assert host.read("/etc/sysctl") == "x"
     assert answered(ask()) == json.loads(json.dumps(section.section_result(UNITS, False)))
     held = answered(ask(module="cdi_holds", params=HELD))
     assert held == json.loads(json.dumps(holds.holds_result(HELD, False)))
-    assert (held["unit"], held["state"]) == ("devices", "converged")
+    assert held["unit"] == "devices"
+    assert held["state"] == "converged"
 
 
 @pytest.mark.parametrize(("module", "path"), [("sysctl", "/etc/sysctl"), ("mig_layout", "/etc/mig-layout")])
 def test_a_unit_module_reconciles_only_its_unit(ask: Any, host: FakeHost, module: str, path: str) -> None:
     checked = answered(ask(module=module, params=OF_A_UNIT, check=True))
-    assert (checked["unit"], checked["changed"], host.calls) == (module.replace("_", "-"), True, [])
+    assert checked["unit"] == module.replace("_", "-")
+    assert checked["changed"] is True
+    assert host.calls == []
     done = answered(ask(module=module, params=OF_A_UNIT))
-    assert (done["changed"], done["state"], host.read(path)) == (True, "converged", "x")
+    assert done["changed"] is True
+    assert done["state"] == "converged"
+    assert host.read(path) == "x"
     assert [step["action"] for step in done["steps"]] == [f"write {path}"]
     refused = answered(ask(module=module, params={**OF_A_UNIT, "text_of_it": "no"}))
-    assert (refused["reason"], "no is refused" in refused["msg"]) == ("Refused", True)
+    assert refused["reason"] == "Refused"
+    assert "no is refused" in refused["msg"]
     gone = answered(ask(module=module, params={**OF_A_UNIT, "state": "absent"}))
-    assert (gone["changed"], host.exists(path)) == (True, False)
+    assert gone["changed"] is True
+    assert not host.exists(path)
 
 
 def test_gathered_state_is_returned(ask: Any, host: FakeHost) -> None:
     host.put("/etc/mig-layout", "now")
     found = answered(ask(module="mig_layout", params={**OF_A_UNIT, "state": "gathered"}))
-    assert (found["text_of_it"], found["changed"], host.calls) == ("now", False, [])
+    assert found["text_of_it"] == "now"
+    assert found["changed"] is False
+    assert host.calls == []
 
 
 def test_a_failed_pass_is_returned_as_a_result(ask: Any, host: FakeHost) -> None:
@@ -124,7 +138,8 @@ def test_undecodable_bytes_are_replaced(ask: Any, host: FakeHost) -> None:
 )
 def test_another_version_code_or_module_is_left_alone(ask: Any, host: FakeHost, other: dict[str, Any]) -> None:
     assert ask(**other) == (69, "", "")
-    assert (host.calls, host.exists("/etc/sysctl")) == ([], False)
+    assert host.calls == []
+    assert not host.exists("/etc/sysctl")
 
 
 @pytest.mark.parametrize(
@@ -133,7 +148,9 @@ def test_another_version_code_or_module_is_left_alone(ask: Any, host: FakeHost, 
 )
 def test_an_invalid_request_is_a_usage_error(ask: Any, host: FakeHost, text: str) -> None:
     status, out, err = ask(text)
-    assert (status, out, host.calls) == (64, "", [])
+    assert status == 64
+    assert out == ""
+    assert host.calls == []
     assert err.startswith("bcd: The request subcommand is for Ansible")
 
 

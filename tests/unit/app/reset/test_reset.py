@@ -58,8 +58,12 @@ def resets(host):
 def test_everything_is_restored(host):
     before = shown(host)
     result = reset("0", host.machine.cards[1].pci, uuids(host)[0])
-    assert (result["state"], result["changed"], result["reset"]) == ("converged", True, uuids(host))
-    assert (resets(host), shown(host), StateFiles(host).applied()) == (uuids(host), before, {})
+    assert result["state"] == "converged"
+    assert result["changed"] is True
+    assert result["reset"] == uuids(host)
+    assert resets(host) == uuids(host)
+    assert shown(host) == before
+    assert StateFiles(host).applied() == {}
     assert not host.exists("/etc/systemd/system/bcd-mig.service")
 
 
@@ -95,18 +99,24 @@ def bind_to_vfio(host, _gpu):
 def test_one_gpu_in_use_refuses_all(host, use, reason, check_mode):
     use(host, uuids(host)[1])
     result = reset("0", "1", check_mode=check_mode)
-    assert (result["reason"], reason in result["msg"], result["reset"], host.calls) == ("Refused", True, [], [])
+    assert result["reason"] == "Refused"
+    assert reason in result["msg"]
+    assert result["reset"] == []
+    assert host.calls == []
 
 
 @pytest.mark.parametrize("entry", ["7", "every", "-1", "0000:99:00.0"])
 def test_an_unknown_gpu_refuses_all(host, entry):
     result = reset("0", entry)
-    assert (result["reason"], entry in result["msg"], host.calls) == ("Refused", True, [])
+    assert result["reason"] == "Refused"
+    assert entry in result["msg"]
+    assert host.calls == []
 
 
 def test_a_busy_neighbour_is_left_alone(host):
     host.machine.occupy(1)
-    assert (reset("0")["state"], resets(host)) == ("converged", uuids(host)[:1])
+    assert reset("0")["state"] == "converged"
+    assert resets(host) == uuids(host)[:1]
 
 
 def test_a_failed_reset_restarts_the_services_and_keeps_the_findings(host):
@@ -114,7 +124,9 @@ def test_a_failed_reset_restarts_the_services_and_keeps_the_findings(host):
     xid(host, 0, 48)
     host.machine.faults.append(Fault("--gpu-reset", rc=255, text="In use by another client"))
     result = reset("0")
-    assert ("In use by another client" in result["msg"], result["reset"], shown(host)) == (True, [], before)
+    assert "In use by another client" in result["msg"]
+    assert result["reset"] == []
+    assert shown(host) == before
     assert verdicts(check()) == {"xid-48": "reset"}
 
 
@@ -138,7 +150,8 @@ def test_a_gpu_that_cannot_report_gets_the_applied_settings(host):
     go(SETTINGS, host, {"powerLimitWatts": 350})
     host.machine.cards[0].dead = "fields"
     result = reset("0")
-    assert (result["state"], shown(host)[0][0]) == ("converged", (["2g.20gb"], 350, "DEFAULT")), result
+    assert result["state"] == "converged", result
+    assert shown(host)[0][0] == (["2g.20gb"], 350, "DEFAULT"), result
 
 
 @pytest.mark.parametrize(
@@ -165,7 +178,9 @@ def test_settings_applied_after_a_kill_are_not_undone(host):
     host.machine.faults.append(Fault("-pl", rc=255, text="Unknown Error", times=1))
     assert "msg" in reset("1")
     go(SETTINGS, host, {"powerLimitWatts": 350})
-    assert (reset()["state"], host.machine.cards[1].power, host.text(RECORD)) == ("converged", 350, None)
+    assert reset()["state"] == "converged"
+    assert host.machine.cards[1].power == 350
+    assert host.text(RECORD) is None
 
 
 def lose_settings_without_persistence(host):
@@ -185,7 +200,8 @@ def lose_settings_without_persistence(host):
 def test_the_other_gpus_get_back_what_they_lose_with_persistence_mode(host, gpu):
     before = shown(host)
     lose_settings_without_persistence(host)
-    assert (reset(gpu)["state"], shown(host)) == ("converged", before)
+    assert reset(gpu)["state"] == "converged"
+    assert shown(host) == before
 
 
 def test_a_neighbour_of_an_unfinished_reset_keeps_everything_in_its_own(host):
@@ -194,4 +210,5 @@ def test_a_neighbour_of_an_unfinished_reset_keeps_everything_in_its_own(host):
     host.machine.faults.append(Fault("-pl", rc=255, text="Unknown Error"))
     assert "msg" in reset("1")
     host.machine.faults[-1] = Fault("-pl", rc=255, text="Unknown Error", times=2)  # the attempt before the reset
-    assert (reset("0")["state"], shown(host)) == ("converged", before)
+    assert reset("0")["state"] == "converged"
+    assert shown(host) == before

@@ -99,7 +99,9 @@ EXPOSED = ("ForeignGpuExposure", "PermissiveToolkit", "Exposed.")
 def test_nothing_is_journaled_unless_root_asks(host, config):
     host.put(CONFIG, config)
     result = converge(CPU)
-    assert (result["reboot_required"], waiting(), host.text(RECORD)) == (True, [], None)
+    assert result["reboot_required"] is True
+    assert waiting() == []
+    assert host.text(RECORD) is None
     assert ("without quotes" in str(result.get("warnings"))) == ('"' in config)
 
 
@@ -108,7 +110,8 @@ def test_a_condition_is_reported_once_when_it_appears_changes_and_ends(host):
     host.calls.clear()
     converge(CPU, node_id="node_7")
     (event,) = waiting()
-    assert (host.calls, waiting()) == ([], [event])
+    assert host.calls == []
+    assert waiting() == [event]
     assert json.loads(event["body"]) == {
         "type": "node.condition.changed",
         "node_id": "node_7",
@@ -118,7 +121,8 @@ def test_a_condition_is_reported_once_when_it_appears_changes_and_ends(host):
         "sequence": 1,
         "condition": condition,
     }
-    assert (delivered(), host.names(EVENTS)) == ([REBOOT], ())
+    assert delivered() == [REBOOT]
+    assert host.names(EVENTS) == ()
     groups = {path: host.files.pop(path) for path in list(host.files) if path.startswith("/sys/") and "iommu" in path}
     converge({**CPU, "iommu": {}})
     assert delivered() == [("RebootRequired", "true", "cpu,iommu")]
@@ -223,7 +227,8 @@ def test_a_condition_of_the_devices_outlasts_a_restart_of_the_plugin(gpus):
     gpus.put(OWN_PLUGIN, "")
     publish(gpus, (*EXPOSED[:2], "é" * 2000))
     bound, changed = hold(pods)["events"]
-    assert (bound["type"], json.loads(changed["body"])["condition"]["message"]) == ("AllocationBound", "é" * 512)
+    assert bound["type"] == "AllocationBound"
+    assert json.loads(changed["body"])["condition"]["message"] == "é" * 512
     delivered()
     del gpus.files[STATUS]
     hold(pods)
@@ -275,7 +280,8 @@ def test_a_flapping_condition_pushes_out_only_its_own_kind(gpus, monkeypatch):
         result = hold(*pods)
     assert [it["type"] for it in result["events"][:2]] == ["AllocationBound"] * 2
     assert [it[1] for it in changes(result["events"])] == ["true", "true", "false"]
-    assert (changes(result["events"])[0][0], result["journal"]["dropped"]) == ("GpuUnhealthy", 6)
+    assert changes(result["events"])[0][0] == "GpuUnhealthy"
+    assert result["journal"]["dropped"] == 6
     assert "Dropped the oldest" in result["warnings"][0]
 
 
@@ -294,7 +300,8 @@ def test_a_full_disk_postpones_the_event_and_fails_no_pass(host, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(host, "write", write_no_event)
         result = converge(CPU)
-        assert ("msg" in result, "No space left" in result["warnings"][0]) == (False, True)
+        assert "msg" not in result
+        assert "No space left" in result["warnings"][0]
         reboot(host)
         converge(CPU)
     assert delivered() == [REBOOT, REBOOTED]
@@ -303,4 +310,6 @@ def test_a_full_disk_postpones_the_event_and_fails_no_pass(host, monkeypatch):
 def test_a_damaged_record_is_named_and_kept(host):
     host.put(RECORD, "{")
     result = converge(CPU)
-    assert ("msg" in result, RECORD in result["warnings"][0], host.text(RECORD)) == (False, True, "{")
+    assert "msg" not in result
+    assert RECORD in result["warnings"][0]
+    assert host.text(RECORD) == "{"

@@ -116,7 +116,8 @@ def test_an_accepted_spec_is_recorded_once() -> None:
     host = pinned()
     assert verify_spec(host, SPEC) == INTENT
     assert host.calls == [f"write {ACCEPTED_STATE_FILE}"]
-    assert (host.files[ACCEPTED_STATE_FILE].mode, parse(host.text(ACCEPTED_STATE_FILE)).envelope) == (0o600, SPEC)
+    assert host.files[ACCEPTED_STATE_FILE].mode == 0o600
+    assert parse(host.text(ACCEPTED_STATE_FILE)).envelope == SPEC
     assert verify_spec(host, SPEC) == INTENT
     assert host.calls == [f"write {ACCEPTED_STATE_FILE}"]
 
@@ -141,7 +142,8 @@ def test_a_spec_is_not_recorded_if_the_options_disagree() -> None:
 
     with pytest.raises(Refused, match=r"^another$"):
         apply_gate(host, SPEC, disagree)
-    assert (seen, host.calls) == ([INTENT], [])
+    assert seen == [INTENT]
+    assert host.calls == []
     assert apply_gate(host, SPEC, lambda intent: intent.generation) == 3
     assert host.calls == [f"write {ACCEPTED_STATE_FILE}"]
 

@@ -70,7 +70,8 @@ def adopt(host: FakeHost) -> tuple[dict[str, Any], str]:
     """Gather and converge the host, check the promise, and return the section and the notes."""
     files, calls, live = dict(host.files), list(host.calls), live_values(host)
     units, notes = gather_section(host)
-    assert (host.files, host.calls) == (files, calls), "gathering changed the host"
+    assert host.files == files, "gathering changed the host"
+    assert host.calls == calls, "gathering changed the host"
     result = converge(host, units)
     assert [unit for unit in result["units"] if unit["state"] != "converged" or unit["reboot_required"]] == []
     assert live_values(host) == live
@@ -190,7 +191,8 @@ def test_a_compute_mode_that_was_set_by_hand_gets_a_note() -> None:
 @pytest.mark.parametrize("name", ["tailscale.authkey", "agent.apikey"])
 def test_a_key_on_the_kernel_command_line_is_left_out(name: str) -> None:
     units, notes = gather_section(kernel_host({"/proc/cmdline": f"ro {name}=hunter2\n"}))
-    assert (units, notes) == ({}, [f"kernel-arguments: Left out {name}. It may be a secret."])
+    assert units == {}
+    assert notes == [f"kernel-arguments: Left out {name}. It may be a secret."]
 
 
 def test_pending_gpu_modes_are_left_out() -> None:
@@ -261,7 +263,8 @@ def test_boot_arguments_must_be_running_and_configured(loader: str) -> None:
     typed_at_boot = kernel_host(iommu, loader)
     boot_machines.reboot(typed_at_boot, line=boot_machines.next_line(host))
     units, notes = adopt(typed_at_boot)
-    assert (units, notes.count("but the boot loader's entries do not")) == ({}, 2)
+    assert units == {}
+    assert notes.count("but the boot loader's entries do not") == 2
 
 
 def test_isolation_that_would_need_a_reboot_is_left_out() -> None:
@@ -335,9 +338,11 @@ def test_a_worker_that_someone_else_joined_is_never_reset(cluster: Cluster, is_p
     membership = host.text(KUBELET_CONF)
     assert membership
     units, notes = adopt(host)
-    assert ("k8s-join" in units, "k8s-join: Left out the unit." in notes) == (is_prepared, not is_prepared), notes
+    assert ("k8s-join" in units) == is_prepared, notes
+    assert ("k8s-join: Left out the unit." in notes) == (not is_prepared), notes
     converge(host, {})
-    assert (host.text(KUBELET_CONF), host.text(RECORD)) == (membership, None)
+    assert host.text(KUBELET_CONF) == membership
+    assert host.text(RECORD) is None
     assert not [call for call in host.calls if "kubeadm reset" in call]
 
 
@@ -350,10 +355,12 @@ def test_each_modules_result_can_be_passed_back(monkeypatch: pytest.MonkeyPatch)
     calls, options = list(host.calls), {}
     for name in ORDER:
         result = module_result(name, registry.unit, {"state": "gathered"}, False)
-        assert (result["changed"], result["state"]) == (False, "converged")
+        assert result["changed"] is False
+        assert result["state"] == "converged"
         options[name] = result["gathered"]
     options = {name: gathered for name, gathered in options.items() if gathered is not None}
-    assert (host.calls, set(options)) == (calls, set(UNITS))
+    assert host.calls == calls
+    assert set(options) == set(UNITS)
     units = {}
     for name, gathered in options.items():
         spec = import_module(f"{PLUGINS}.modules.{name.replace('-', '_')}").OPTIONS

@@ -100,11 +100,10 @@ def test_a_driver_change_needs_a_drained_node_and_a_reboot(host, monkeypatch, is
     deploy(host, *[Pod("uid", "train", (container,))] * has_pod)
     driver = unit(go(host, {**UNITS, "nvidia-driver": {"branch": "550", "open": True}}), "nvidia-driver")
     [wait] = driver["pending"]
-    assert (wait["reason"], cause in wait["message"]) == (reason, True)
-    assert (host.machine.flavour, host.machine.disk_flavour) == (
-        "proprietary",
-        "proprietary" if reason == "Busy" else "open",
-    )
+    assert wait["reason"] == reason
+    assert cause in wait["message"]
+    assert host.machine.flavour == "proprietary"
+    assert host.machine.disk_flavour == ("proprietary" if reason == "Busy" else "open")
 
 
 @pytest.mark.parametrize(
@@ -121,17 +120,20 @@ def test_a_unit_that_would_undo_the_operators_work_is_refused(name, settings, ke
     go(host, {"nvidia-driver": UNITS["nvidia-driver"]})
     deploy(host, **{key: True})
     refused = unit(go(host, {"nvidia-driver": UNITS["nvidia-driver"], name: settings}), name)
-    assert (refused["reason"], refused["changed"]) == ("Refused", False)
+    assert refused["reason"] == "Refused"
+    assert refused["changed"] is False
     assert f"{key}.enabled=false" in refused["msg"]
 
 
 def test_the_toolkit_leaves_containerd_to_the_operator(host):
     before = {path: file for path, file in host.files.items() if path.startswith("/etc/containerd/")}
     toolkit = unit(go(host, {**UNITS, "container-toolkit": {}}), "container-toolkit")
-    assert (toolkit["state"], "toolkit.enabled=false" in " ".join(toolkit["notes"])) == ("converged", True)
+    assert toolkit["state"] == "converged"
+    assert "toolkit.enabled=false" in " ".join(toolkit["notes"])
     assert {path: file for path, file in host.files.items() if path.startswith("/etc/containerd/")} == before
     [(level, message)] = doctor(host)
-    assert (level, "toolkit.enabled=false" in message) == ("warning", True)
+    assert level == "warning"
+    assert "toolkit.enabled=false" in message
 
 
 def test_an_earlier_drop_in_stops_hiding_the_operators_runtime(host):
@@ -154,4 +156,6 @@ def test_the_doctor_fails_a_hold_that_nvidias_plugin_offers_to_pods():
     hold_host.go(host, hold_host.assign("team_a", hold_host.uuids(host)[0]))
     deploy(host)
     [(level, message)] = doctor(host)
-    assert (level, "team_a" in message, "devicePlugin.enabled=false" in message) == ("failure", True, True)
+    assert level == "failure"
+    assert "team_a" in message
+    assert "devicePlugin.enabled=false" in message

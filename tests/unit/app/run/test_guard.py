@@ -69,16 +69,19 @@ def test_refused_section_removes_nothing_and_is_not_remembered(host, slip, route
     before = host.machine.text(ASKED)
     assert host.section(route, check=True, **SLIPS[slip])["removed"] == []
     result = host.section(route, generation=99, node_id="other", max_disruption="service", **SLIPS[slip])
-    assert (result["section"]["state"], result["removed"]) == ("FAILED", [])
+    assert result["section"]["state"] == "FAILED"
+    assert result["removed"] == []
     assert host.machine.text(ASKED) == before
-    assert (host.agent(), host.units()) == (0, INTACT)
+    assert host.agent() == 0
+    assert host.units() == INTACT
     assert host.section(route, units=WITHOUT_JOIN, generation=11)["removed"] == ["k8s-join"]
 
 
 def test_valid_units_of_a_refused_section_are_applied_and_kept(host):
     result = host.section(units={"sysctl": Y, MIG: X, "k8s-jion": X})
     assert result["units"][-1]["notes"][0].startswith("Not removing k8s-join while k8s-jion is refused: ")
-    assert (host.agent(), host.units()) == (0, {**INTACT, "sysctl": "y"})
+    assert host.agent() == 0
+    assert host.units() == {**INTACT, "sysctl": "y"}
 
 
 @pytest.mark.parametrize(
@@ -120,7 +123,8 @@ def test_only_does_not_remember_a_unit_that_it_left_out(host):
     host.shelf.units[MIG] = real._replace(plan=lambda *_state: Plan(pending=(Pending("Busy", "GPU 0 is in use"),)))
     host.section(units={"sysctl": X, MIG: Y}, only=["sysctl"])
     host.shelf.units[MIG] = real
-    assert (host.agent(), host.units()) == (0, INTACT)
+    assert host.agent() == 0
+    assert host.units() == INTACT
 
 
 def test_node_labels_are_remembered_with_k8s_join_only(host):
@@ -146,7 +150,8 @@ def test_older_section_that_would_remove_or_repartition_is_refused(host, route, 
             f"Generation 9 is older than generation 10, which this host has accepted, and would {loss}: "
             "use the newest input, or set allow_older_generation for one run."
         )
-    assert (host.remembered(), host.units()) == (before, INTACT)
+    assert host.remembered() == before
+    assert host.units() == INTACT
 
 
 @pytest.mark.parametrize("unit", ORDER)
@@ -162,7 +167,8 @@ def test_older_section_adds_no_shipped_unit_that_can_take_a_gpu(unit):
 def test_harmless_run_is_applied_and_keeps_the_newest_generation(host, generation):
     assert "msg" not in host.section(units={**ALL, "sysctl": Y}, generation=generation)
     assert "msg" not in host.devices("module", host.assignments(["a0", "a1"]), generation=generation)
-    assert (host.agent(), host.units()["sysctl"]) == (0, "y")
+    assert host.agent() == 0
+    assert host.units()["sysctl"] == "y"
     assert "older than generation 10" in host.section(units={}, generation=9)["msg"]
     assert "older than generation 10" in host.devices("module", [], generation=9)["msg"]
 
@@ -178,10 +184,13 @@ def test_older_assignments_that_would_release_are_refused(host, route):
     moved = [{**host.assignments(["a0"])[0], "allocation_id": "other"}, *host.assignments(["a1"])]
     for check in (True, False):
         result = host.devices(route, moved, check, generation=9)
-        assert (result["reason"], result["released"], result["section"]["observed_generation"]) == ("Refused", [], 10)
+        assert result["reason"] == "Refused"
+        assert result["released"] == []
+        assert result["section"]["observed_generation"] == 10
         assert "would release a0: " in result["msg"]
     assert host.remembered() == before
-    assert (host.agent(), host.holds()) == (0, {"a0", "a1"})
+    assert host.agent() == 0
+    assert host.holds() == {"a0", "a1"}
 
 
 def test_older_assignments_do_not_free_a_passed_through_gpu(host):
@@ -224,19 +233,22 @@ def test_signed_spec_of_a_refused_run_is_not_remembered(host, sign, slip):
     }[slip]()
     assert result["msg"]
     assert host.machine.text(path) == before
-    assert (host.agent(), host.units()) == (0, INTACT)
+    assert host.agent() == 0
+    assert host.units() == INTACT
 
 
 def test_agent_removes_nothing_for_a_signed_spec_with_a_refused_unit(host, sign):
     host.section(signed_spec=sign(11, host={"sysctl": Y, MIG: {"text": "unfit"}}))
-    assert (host.agent(), host.units()) == (1, {**INTACT, "sysctl": "y"})
+    assert host.agent() == 1
+    assert host.units() == {**INTACT, "sysctl": "y"}
 
 
 def test_neither_a_run_nor_the_agent_applies_a_signed_change_that_a_rollout_has_planned(host, sign):
     save_mark(host.machine, Mark({MIG: Change(Y, StateFiles(host.machine).accepted_units()[MIG], False)}, ""))
     spec = sign(11, host={**dict.fromkeys(UNITS, Y), "k8s-join": {"text": INTACT["k8s-join"]}})
     assert host.section(signed_spec=spec)["unconverged"] == [MIG]
-    assert (host.agent(), host.units()) == (0, {**INTACT, "sysctl": "y"})
+    assert host.agent() == 0
+    assert host.units() == {**INTACT, "sysctl": "y"}
     assert StateFiles(host.machine).generation() == 10
 
 
@@ -263,4 +275,5 @@ def test_unreadable_record_is_refused_and_left_alone(host, name, text):
     problem = "is not a valid state file of version 1" if text == "{" else "was written by a newer release"
     assert [result["msg"].startswith(f"{path} {problem}") for result in results] == [True] * len(results)
     assert host.machine.calls == []
-    assert (host.agent(), host.machine.text(path)) == (1, text)
+    assert host.agent() == 1
+    assert host.machine.text(path) == text

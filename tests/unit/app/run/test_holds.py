@@ -84,7 +84,8 @@ def test_a_hold_is_bound_and_released(host: GpuHost) -> None:
     wanted = [hold("alloc_1", gpu(host))]
     first = run(host, assignments=wanted, generation=7, node_id="node_1")
     assert set(first) == OF_A_UNIT | OF_A_SECTION | {"events", "advice"}
-    assert (first["changed"], moved(first)) == (True, {"bound": ["alloc_1"]})
+    assert first["changed"] is True
+    assert moved(first) == {"bound": ["alloc_1"]}
     assert first["section"] == {"state": "CONVERGED", "message": "", "observed_generation": 7, "conditions": []}
     assert first["holds"] == [
         {"allocation_id": "alloc_1", "binding": "BINDING_HOLD", "devices": [gpu(host)], "generation": 7}
@@ -92,15 +93,20 @@ def test_a_hold_is_bound_and_released(host: GpuHost) -> None:
     (event,) = first["events"]
     assert set(event) == {"id", "type", "body"}
     body = json.loads(event["body"])
-    assert (body["type"], body["node_id"], body["boot_id"]) == ("AllocationBound", "node_1", "first-boot")
+    assert body["type"] == "AllocationBound"
+    assert body["node_id"] == "node_1"
+    assert body["boot_id"] == "first-boot"
 
     host.calls.clear()
     second = run(host, assignments=wanted, generation=7, node_id="node_1")
-    assert (second["changed"], moved(second), second["events"]) == (False, {"kept": ["alloc_1"]}, [event])
+    assert second["changed"] is False
+    assert moved(second) == {"kept": ["alloc_1"]}
+    assert second["events"] == [event]
     assert host.calls == []
 
     third = run(host, assignments=[], generation=8, acknowledge=[event["id"]])
-    assert (third["changed"], moved(third)) == (True, {"released": ["alloc_1"]})
+    assert third["changed"] is True
+    assert moved(third) == {"released": ["alloc_1"]}
     assert kinds(third) == [("AllocationReleased", "alloc_1")]
     assert third["section"]["observed_generation"] == 8
     assert host.text("/etc/cdi/bcd-alloc_1.json") is None
@@ -111,10 +117,11 @@ def test_a_bind_without_admission_is_noted_once(host: GpuHost) -> None:
     limits = {"memory_bytes": 1 << 30}
     wanted = [hold(name, gpu(host, at), binding="BINDING_KUBERNETES", limits=limits) for at, name in enumerate("ab")]
     result = run(host, assignments=wanted, generation=1)
-    assert (result["bound"], result["notes"]) == (
-        ["a", "b"],
-        ["host memory unreadable; binding without host-side admission", "/proc/meminfo has no MemTotal. Mount /proc."],
-    )
+    assert result["bound"] == ["a", "b"]
+    assert result["notes"] == [
+        "host memory unreadable; binding without host-side admission",
+        "/proc/meminfo has no MemTotal. Mount /proc.",
+    ]
     assert run(host, assignments=wanted, generation=1)["notes"] == []
 
 
@@ -136,13 +143,17 @@ def test_acknowledging_alone_touches_no_hold_and_probes_no_gpu(host: GpuHost) ->
     host.calls.clear()
     result = run(host, acknowledge=[event["id"] for event in first["events"]])
     assert set(result) == OF_A_UNIT | {"events"}
-    assert (result["changed"], result["state"], result["events"]) == (True, "converged", [])
+    assert result["changed"] is True
+    assert result["state"] == "converged"
+    assert result["events"] == []
     assert host.asked == []
     assert all(f" {STATE}/events/" in call for call in host.calls)
 
     host.calls.clear()
     again = run(host, assignments=[hold("alloc_1", gpu(host)), hold("alloc_2", gpu(host))], generation=7)
-    assert (again["changed"], again["events"], host.calls) == (False, [], [])
+    assert again["changed"] is False
+    assert again["events"] == []
+    assert host.calls == []
     assert [failure["allocation_id"] for failure in again["failures"]] == ["alloc_2"]
 
     later = run(host, assignments=[hold("alloc_1", gpu(host)), hold("alloc_2", gpu(host))], generation=8)
@@ -161,7 +172,8 @@ def test_check_mode_predicts_the_run(host: GpuHost) -> None:
     assert moved(checked) == moved(done) == {"bound": ["alloc_2"], "released": ["alloc_1"]}
     assert checked["failures"] == done["failures"]
     assert [step["action"] for step in checked["steps"]] == [step["action"] for step in done["steps"]]
-    assert (checked["changed"], checked["diff"]) == (True, done["diff"])
+    assert checked["changed"] is True
+    assert checked["diff"] == done["diff"]
     assert [held["allocation_id"] for held in (*checked["holds"], *done["holds"])] == ["alloc_1", "alloc_2"]
     assert sorted(kinds(done)[1:]) == [
         ("AllocationBound", "alloc_2"),
@@ -217,9 +229,11 @@ def test_the_observed_generation_waits_while_progressing(host: GpuHost) -> None:
     host.sync()
     del host.programs["nvidia-smi"]
     result = run(host, assignments=[hold("alloc_1", gpu(host))], generation=2)
-    assert (result["section"]["state"], result["section"]["observed_generation"]) == ("PROGRESSING", 1)
+    assert result["section"]["state"] == "PROGRESSING"
+    assert result["section"]["observed_generation"] == 1
     assert result["section"]["message"]
-    assert (result["failures"], result["events"]) == ([], [])
+    assert result["failures"] == []
+    assert result["events"] == []
     assert "msg" not in result
 
 
@@ -235,27 +249,33 @@ def test_a_failed_step_does_not_fail_the_task_and_reports_whether_to_retry(
 
     monkeypatch.setattr(host, "write", full)
     result = run(host, assignments=[hold("alloc_1", gpu(host))], generation=2)
-    assert (result["reason"], result["retryable"], result["state"]) == ("StepFailed", True, "progressing")
+    assert result["reason"] == "StepFailed"
+    assert result["retryable"] is True
+    assert result["state"] == "progressing"
     assert "No space left on device" in result["section"]["message"]
     assert "msg" not in result
     assert result["events"] == []
     monkeypatch.setattr(host, "write", write)
     again = run(host, assignments=[hold("alloc_1", gpu(host))], generation=2)
-    assert (again["section"]["state"], kinds(again)) == ("CONVERGED", [("AllocationBound", "alloc_1")])
+    assert again["section"]["state"] == "CONVERGED"
+    assert kinds(again) == [("AllocationBound", "alloc_1")]
 
 
 def test_bad_options_fail_the_task_and_nothing_is_written(host: GpuHost) -> None:
     result = run(host, assignments=[hold("alloc 1", gpu(host)), hold("alloc_2", gpu(host))], generation=3)
-    assert (result["reason"], result["retryable"]) == ("Refused", False)
+    assert result["reason"] == "Refused"
+    assert result["retryable"] is False
     assert "'alloc 1'" in result["msg"]
-    assert (host.calls, result["section"]["observed_generation"]) == ([], None)
+    assert host.calls == []
+    assert result["section"]["observed_generation"] is None
 
 
 def test_an_unusable_host_fails_the_task() -> None:
     result = holds.report(
         holds.HoldsRun(failed_outcome("devices", StepFailed("another pass holds the lock")), broken=True)
     )
-    assert (result["msg"], result["section"]["state"]) == ("another pass holds the lock", "PROGRESSING")
+    assert result["msg"] == "another pass holds the lock"
+    assert result["section"]["state"] == "PROGRESSING"
 
 
 @pytest.mark.parametrize("point", range(1, 7))  # what is asked is remembered, and a bind without a slice is five steps
@@ -293,7 +313,8 @@ def test_an_event_that_is_acknowledged_before_its_bind_ends_is_not_sent_again(ho
     assert name.startswith("bound-alloc_1-1-")
     assert run(host, acknowledge=[name[: -len(".json")]])["events"] == []
     result = run(host, assignments=wanted, generation=1)
-    assert (moved(result), result["events"]) == ({"bound": ["alloc_1"]}, [])
+    assert moved(result) == {"bound": ["alloc_1"]}
+    assert result["events"] == []
 
 
 def test_an_event_that_is_acknowledged_before_its_release_ends_is_not_sent_again(host: GpuHost) -> None:
@@ -306,7 +327,8 @@ def test_an_event_that_is_acknowledged_before_its_release_ends_is_not_sent_again
     assert [name.partition("-")[0] for name in names] == ["bound", "released"]
     assert run(host, acknowledge=names)["events"] == []
     result = run(host, assignments=[], generation=2)
-    assert (moved(result), result["events"]) == ({"released": ["alloc_1"]}, [])
+    assert moved(result) == {"released": ["alloc_1"]}
+    assert result["events"] == []
 
 
 def test_a_kubernetes_hold_is_released_where_no_kubelet_was_ever_installed(host: GpuHost) -> None:
@@ -327,7 +349,8 @@ def test_a_release_that_waits_for_pods_is_not_reported_complete(host: GpuHost) -
     result = run(host, assignments=[], generation=2)
     assert moved(result) == {"releasing": ["alloc_1"]}
     assert kinds(result) == [("AllocationBound", "alloc_1")]
-    assert (result["section"]["state"], result["holds"]) == ("CONVERGED", [])
+    assert result["section"]["state"] == "CONVERGED"
+    assert result["holds"] == []
 
 
 def test_without_root_every_new_hold_fails_and_nothing_is_written(host: GpuHost) -> None:
@@ -338,7 +361,9 @@ def test_without_root_every_new_hold_fails_and_nothing_is_written(host: GpuHost)
     wanted = [hold("alloc_1", gpu(host)), hold("alloc_2", gpu(host, 1)), hold("alloc_3", "GPU-x", binding="NONE")]
     for _turn in range(2):
         result = run(PredictedHost(host), root=False, assignments=wanted, generation=2)
-        assert (host.calls, result["changed"], result["diff"]) == ([], False, [])
+        assert host.calls == []
+        assert result["changed"] is False
+        assert result["diff"] == []
         assert [(failure["allocation_id"], failure["reason"]) for failure in result["failures"]] == [
             ("alloc_2", "node-unprivileged"),
             ("alloc_3", "unsupported-binding"),
@@ -397,7 +422,9 @@ def test_binds_and_releases_are_signed_once(host: GpuHost) -> None:
     assert set(failure) == {"id", "type", "body"}
     host.calls.clear()
     second = run(host, assignments=wanted, generation=1, **SIGNED)
-    assert (second["events"], second["changed"], host.calls) == (first["events"], False, [])
+    assert second["events"] == first["events"]
+    assert second["changed"] is False
+    assert host.calls == []
     released = run(host, assignments=[], generation=2, **SIGNED)["events"][-1]
     made = base64.b64decode(released["signature"], validate=True)
     SECRET.public_key().verify(made, b"attested-report\n" + released["body"].encode())
@@ -472,9 +499,11 @@ def test_a_report_that_could_not_be_signed_waits(host: GpuHost, monkeypatch: pyt
     wanted = [hold("alloc_1", gpu(host)), hold("alloc_2", gpu(host))]
     result = run(host, assignments=wanted, generation=1, **SIGNED)
     assert kinds(result) == [("AllocationFailed", "alloc_2")]
-    assert (result["section"]["state"], result["section"]["observed_generation"]) == ("PROGRESSING", None)
+    assert result["section"]["state"] == "PROGRESSING"
+    assert result["section"]["observed_generation"] is None
     assert "Cannot save an event's signature: No space left on device" in result["section"]["message"]
-    assert (result["reason"], result["retryable"]) == ("StepFailed", True)
+    assert result["reason"] == "StepFailed"
+    assert result["retryable"] is True
     monkeypatch.setattr(host, "write", write)
     again = run(host, assignments=wanted, generation=1, **SIGNED)
     assert kinds(again) == [("AllocationBound", "alloc_1"), ("AllocationFailed", "alloc_2")]

@@ -61,7 +61,8 @@ def test_a_release_does_not_need_nvidia_smi(binding, keeps_another, monkeypatch)
     holds_result({**HOLDS_OPTIONS, "assignments": [assign("job", first, binding=binding), *kept]}, False)
     calls = hang(host, "nvidia-smi")
     result = holds_result({**HOLDS_OPTIONS, "assignments": kept}, False)
-    assert (result["released"], "msg" in result) == (["job"], False)
+    assert result["released"] == ["job"]
+    assert "msg" not in result
     assert [hold["allocation_id"] for hold in result["holds"]] == ["kept"] * keeps_another
     assert len(calls) <= 1
 
@@ -71,7 +72,8 @@ def test_a_hung_step_is_not_repeated_on_the_other_gpus():
     fault = Fault("-mig 1", do="hang")
     host.machine.faults.append(fault)
     outcome = promises.go(mig_layout.UNIT, CachedHost(host), {"layout": "all-1g.10gb"})
-    assert (outcome.state, fault.seen) == ("progressing", 1)
+    assert outcome.state == "progressing"
+    assert fault.seen == 1
 
 
 def test_a_reset_that_was_skipped_is_not_remembered_as_tried():

@@ -49,21 +49,27 @@ def host() -> WholeHost:
 @pytest.mark.parametrize("check", [False, True])
 def test_the_check_runs_no_extra_command(host: WholeHost, check: bool) -> None:
     without, asked = go(host, DIVIDED, check), of_gpus(host)
-    assert (go(host, DIVIDED, check, **PREMISE), of_gpus(host)) == (without, asked)
+    assert go(host, DIVIDED, check, **PREMISE) == without
+    assert of_gpus(host) == asked
     assert 0 < len(asked) <= 4
 
 
 def test_other_units_are_converged(host: WholeHost) -> None:
     result = go(host, MORE, **PREMISE)
-    assert ("declined" in result, result["unconverged"], host.text(SWAPPINESS)) == (False, [], "10\n")
+    assert "declined" not in result
+    assert result["unconverged"] == []
+    assert host.text(SWAPPINESS) == "10\n"
 
 
 def declined(host: WholeHost, units: dict[str, Any], check: bool) -> None:
     before = dict(host.files)
     result = go(host, units, check, generation=5, **PREMISE)
-    assert (result["declined"], result["changed"], result["section"]["observed_generation"]) == (True, False, 4)
+    assert result["declined"] is True
+    assert result["changed"] is False
+    assert result["section"]["observed_generation"] == 4
     assert "Omit if_converged" in result["msg"]
-    assert (host.calls, host.files) == ([], before)
+    assert host.calls == []
+    assert host.files == before
 
 
 @pytest.mark.parametrize("check", [False, True])

@@ -69,14 +69,17 @@ def test_section_limits_are_enforced(host, unit, key, build, limit):
 def test_unit_module_limits_are_enforced(host, build, limit):
     params = {"state": "present", "values": {"vm.swappiness": build()}, "signed_spec": None, "max_disruption": "gpu"}
     result = single_unit.module_result("sysctl", registry.unit, params, check_mode=False)
-    assert (result["reason"], limit in result["msg"], host.calls) == ("Refused", True, [])
+    assert result["reason"] == "Refused"
+    assert limit in result["msg"]
+    assert host.calls == []
 
 
 @EXCESSIVE
 def test_assignment_limits_are_enforced(host, build, limit):
     assignment = {"allocation_id": "job", "devices": build()}
     result = holds.holds_result({**HOLDS_OPTIONS, "assignments": [assignment]}, check_mode=False)
-    assert (limit in result["msg"], host.calls) == (True, [])
+    assert limit in result["msg"]
+    assert host.calls == []
 
 
 @pytest.mark.parametrize("source", ["/spec.json", "-"])

@@ -66,7 +66,9 @@ def test_a_join_uses_and_deletes_the_staged_token(host: KubeHost, form: str, cap
     result = ask(forms(host)[form])
     assert state(result) == "CONVERGED", result
     assert host.text(FILE) is None
-    assert (SECRET in json.dumps(result), SECRET in capfd.readouterr().err, host.holds(SECRET)) == (False, False, [])
+    assert SECRET not in json.dumps(result)
+    assert SECRET not in capfd.readouterr().err
+    assert host.holds(SECRET) == []
 
 
 @pytest.mark.parametrize("form", ["unit", "section", "wire"])

@@ -79,7 +79,9 @@ def test_root_drops_no_event_on_a_host_of_the_first_release(host):
 def test_the_helper_releases_a_hold_behind_more_than_10000_events(host):
     old = fill(host, 10_002)
     result = helped.ask(helped.DEVICES, assignments=[], generation=2)
-    assert (result["released"], result["state"], host.text(SPEC)) == (["job"], "converged", None)
+    assert result["released"] == ["job"]
+    assert result["state"] == "converged"
+    assert host.text(SPEC) is None
     assert ids(result) == old[3:1003]
     assert result["journal"] == {"waiting": 10_000, "dropped": 3}
     assert "undelivered events (3, from failed-old-1 to failed-old-3)" in result["notes"][0]
@@ -89,7 +91,8 @@ def test_the_helper_releases_a_hold_behind_more_than_10000_events(host):
 def test_a_backlog_from_before_the_limit_is_delivered_whole_and_in_order(host, small):
     old = fill(host, 8)
     result = run(assignments=[assign("job", uuids(host)[0])], generation=1)
-    assert (result["changed"], result["journal"]) == (False, {"waiting": 8, "dropped": 0})
+    assert result["changed"] is False
+    assert result["journal"] == {"waiting": 8, "dropped": 0}
     assert drain() == old
 
 
@@ -123,7 +126,9 @@ def test_a_damaged_count_is_kept_and_nothing_is_dropped_uncounted(host, small):
     fill(host, 6)
     host.put(journal.DROPPED, "{")
     result = run(assignments=[], generation=2)
-    assert (result["released"], len(host.names(EVENTS)), host.text(journal.DROPPED)) == (["job"], 7, "{")
+    assert result["released"] == ["job"]
+    assert len(host.names(EVENTS)) == 7
+    assert host.text(journal.DROPPED) == "{"
     assert f"{journal.DROPPED} is not a valid state file" in result["notes"][0]
 
 
@@ -138,7 +143,8 @@ def test_damaged_events_block_neither_a_release_nor_delivery(host):
     event = failed_event("old", 1, "overlap", "")._replace(body="\ud800")
     host.put(event_path(event.id), EVENT_FILES.render(event))
     result = helped.ask(helped.DEVICES, assignments=[], generation=2)
-    assert (result["released"], ids(result)) == (["job"], [f"released-job-1-{host.unix}"])
+    assert result["released"] == ["job"]
+    assert ids(result) == [f"released-job-1-{host.unix}"]
     assert result["section"]["message"].count(EVENTS) == 10
 
 
@@ -152,7 +158,9 @@ def test_a_failing_journal_write_withdraws_the_devices_and_the_next_run_reports_
 
     monkeypatch.setattr(host, "write", write_elsewhere)
     result = run(assignments=[], generation=2)
-    assert (host.text(SPEC), host.text("/run/bcd/allocations/job.env"), result["retryable"]) == (None, None, True)
+    assert host.text(SPEC) is None
+    assert host.text("/run/bcd/allocations/job.env") is None
+    assert result["retryable"] is True
     assert "No space left on device" in result["section"]["message"]
     monkeypatch.setattr(host, "write", write)
     assert ids(run(assignments=[], generation=2)) == [f"released-job-1-{host.unix}"]
@@ -180,4 +188,5 @@ def test_more_acknowledgements_than_fit_in_a_request_do_not_block_a_release(host
     old = fill(host, 2)
     accepted = [old[0], *(f"bound-{n:0110}" for n in range(20_000)), old[1]]
     result = through(assignments=[], generation=2, acknowledge=accepted)
-    assert (result["released"], ids(result)) == (["job"], [f"released-job-1-{host.unix}"])
+    assert result["released"] == ["job"]
+    assert ids(result) == [f"released-job-1-{host.unix}"]

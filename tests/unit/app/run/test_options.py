@@ -64,4 +64,5 @@ def test_no_request_passes_for_a_replay(monkeypatch, claim):
     assert "older than generation 10" in result_of("cdi_holds", {"assignments": [], **older}, False)["msg"]
     assert "unknown field" in host.section("helper", units={}, **older)["msg"]
     assert "unknown field" in host.devices("helper", [], **older)["msg"]
-    assert (host.units(), host.holds()) == (dict.fromkeys(UNITS, "x"), {"a0"})
+    assert host.units() == dict.fromkeys(UNITS, "x")
+    assert host.holds() == {"a0"}

@@ -98,7 +98,8 @@ def test_a_value_that_a_later_unit_may_provide_is_reported_as_unknown(shelf: She
     outcomes = take(ask("a", "b"), shelf, PredictedHost(FakeHost()))
     assert outcomes["a"].steps == (StepResult("a: known after bring has run", "none", False, "bring has run"),)
     assert render(outcomes["a"])["steps"][0]["known_after"] == "bring has run"
-    assert (outcomes["a"].state, outcomes["a"].changed) == ("progressing", True)
+    assert outcomes["a"].state == "progressing"
+    assert outcomes["a"].changed is True
 
 
 def setter(shelf: Shelf, name: str, asks: str, *poisons: str) -> None:
@@ -130,7 +131,9 @@ def test_a_unit_does_not_list_values_made_unknown_by_its_own_steps(shelf: Shelf)
     outcomes = take(ask("a", "b"), shelf, asked(**{"ask-a": "not set"}))
     assert outcomes["a"].steps == (StepResult("set a", "none", False),)
     assert [wait.message for wait in outcomes["a"].pending] == ["a: reboot the node"]
-    assert (outcomes["a"].state, outcomes["a"].changed, outcomes["b"].changed) == ("progressing", True, True)
+    assert outcomes["a"].state == "progressing"
+    assert outcomes["a"].changed is True
+    assert outcomes["b"].changed is True
 
 
 def test_a_unit_lists_values_made_unknown_by_a_later_unit(shelf: Shelf) -> None:
@@ -164,7 +167,8 @@ def test_refused_settings_fail_their_unit(shelf: Shelf) -> None:
     shelf.keeper("b")
     outcomes = take([UnitRequest("a", Refused("a: not JSON")), *ask("b")], shelf, FakeHost())
     assert outcomes["a"].failure is not None
-    assert (outcomes["a"].failure.message, outcomes["a"].state) == ("a: not JSON", "failed")
+    assert outcomes["a"].failure.message == "a: not JSON"
+    assert outcomes["a"].state == "failed"
     assert outcomes["b"].state == "converged"
 
 
@@ -202,7 +206,9 @@ def test_two_reconciles_of_a_unit_give_one_result(shelf: Shelf) -> None:
     outcome = take(ask("a", "b"), shelf, host)["a"]
     assert outcome.steps == (StepResult("write /etc/a", "none", True),) * 2
     assert [(entry["before"], entry["after"]) for entry in outcome.diff] == [("", "x"), ("spoiled", "x")]
-    assert (outcome.state, outcome.changed, outcome.differs) == ("converged", True, False)
+    assert outcome.state == "converged"
+    assert outcome.changed is True
+    assert outcome.differs is False
 
 
 def test_a_held_back_step_is_reported_once(shelf: Shelf) -> None:
@@ -285,7 +291,8 @@ def test_a_pending_reboot_without_steps_is_recorded_for_this_boot(some: Shelf) -
     assert StateFiles(host).reboot_reasons() == {"a": said}
     host.put("/proc/sys/kernel/random/boot_id", "another\n")
     only(some, host)
-    assert (StateFiles(host).reboot_reasons(), StateFiles(host).rebooted_for()) == ({"a": said}, {})
+    assert StateFiles(host).reboot_reasons() == {"a": said}
+    assert StateFiles(host).rebooted_for() == {}
     host.calls.clear()
     only(some, host)
     assert host.calls == []

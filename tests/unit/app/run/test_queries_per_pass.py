@@ -86,7 +86,8 @@ def test_a_pass_over_eight_gpus_runs_nvidia_smi_at_most_four_times() -> None:
     for seen in (host, PredictedHost(host)):
         host.asked.clear()
         result = go(seen, HALF)
-        assert (result["changed"], result["unconverged"]) == (False, [])
+        assert result["changed"] is False
+        assert result["unconverged"] == []
         assert len(started(host)) <= MOST, started(host)
     assert sum("--query-gpu" in argv[1] for argv in started(host)) == 1
 

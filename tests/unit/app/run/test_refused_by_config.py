@@ -30,11 +30,13 @@ def test_a_refusal_by_the_configuration_is_marked(monkeypatch, route, text, mode
     host.machine.files[CONFIG] = File(text, mode)
     section = host.section(route, units={"sysctl": {"text": "a"}})
     for result in (host.unit(route, "sysctl", {"text": "a"}), *section.get("units", [section])):
-        assert (result["reason"], result["refused_by_config"]) == ("Refused", True)
+        assert result["reason"] == "Refused"
+        assert result["refused_by_config"] is True
 
 
 @pytest.mark.parametrize("route", ["module", "helper"])
 @pytest.mark.parametrize("text", ["no", "unfit"])
 def test_a_refusal_of_the_settings_is_not(monkeypatch, route, text):
     result = GuardedHost(monkeypatch).unit(route, "sysctl", {"text": text})
-    assert (result["reason"], "refused_by_config" in result) == ("Refused", False)
+    assert result["reason"] == "Refused"
+    assert "refused_by_config" not in result

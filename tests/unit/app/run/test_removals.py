@@ -96,7 +96,9 @@ def test_a_unit_that_left_the_section_is_listed(host, check, removal, takes_step
     if not takes_steps:
         del host.files["/etc/sysctl"]
     result = converge(host, KEPT, check)
-    assert (removals(result), result["removed"], result["removing"]) == ({"sysctl": removal}, ["sysctl"], [])
+    assert removals(result) == {"sysctl": removal}
+    assert result["removed"] == ["sysctl"]
+    assert result["removing"] == []
     assert result["ansible_facts"]["bcd_converge_status"]["removed"] == ["sysctl"]
 
 
@@ -110,21 +112,26 @@ def test_a_removal_survives_the_second_reconcile_of_the_unit(host):
 def test_an_unfinished_removal_is_not_listed_as_removed(host, shelf, error, removal, check):
     block_removal(shelf, error)
     result = converge(host, KEPT, check)
-    assert (removals(result), result["removed"], result["removing"]) == ({"sysctl": removal}, [], ["sysctl"])
+    assert removals(result) == {"sysctl": removal}
+    assert result["removed"] == []
+    assert result["removing"] == ["sysctl"]
     assert f"(removal {removal})" in output.format_report(result, None, check, False)
 
 
 @pytest.mark.parametrize("check", [False, True])
 def test_a_removal_excluded_by_only_waits(host, check):
     result = converge(host, KEPT, check, only=["cpu"])
-    assert (result["removed"], result["removing"], host.text("/etc/sysctl")) == ([], ["sysctl"], "x")
+    assert result["removed"] == []
+    assert result["removing"] == ["sysctl"]
+    assert host.text("/etc/sysctl") == "x"
 
 
 def test_a_removal_that_needs_only_a_reboot_is_done(host, shelf):
     reboot = Plan(pending=(Pending("RebootRequired", "reboot the node"),))
     shelf.units["sysctl"] = shelf.units["sysctl"]._replace(absent=lambda _now, _past: reboot)
     result = converge(host, KEPT)
-    assert (result["removed"], result["reboot_required"]) == (["sysctl"], True)
+    assert result["removed"] == ["sysctl"]
+    assert result["reboot_required"] is True
     assert removals(converge(host, KEPT)) == {}
 
 
@@ -211,4 +218,5 @@ def test_an_older_helper_does_not_make_an_unmanaged_host_converged(monkeypatch):
     monkeypatch.setattr(session, "needs_helper", lambda: True)
     monkeypatch.setattr(through_helper, "call_helper", lambda _op: answer)
     result = status.status_result()
-    assert (result["state"], result["report"][0]) == ("unmanaged", "localhost: unmanaged")
+    assert result["state"] == "unmanaged"
+    assert result["report"][0] == "localhost: unmanaged"

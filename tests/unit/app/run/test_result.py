@@ -34,5 +34,7 @@ def test_invalid_utf8_does_not_lose_the_result() -> None:
 )
 def test_an_error_result_says_whether_to_retry(fault: BcdError, reason: str, retryable: bool) -> None:
     result = render(failed_outcome("mig-layout", fault))
-    assert (result["reason"], result["retryable"], result["msg"]) == (reason, retryable, fault.message)
+    assert result["reason"] == reason
+    assert result["retryable"] == retryable
+    assert result["msg"] == fault.message
     assert result["state"] == ("progressing" if retryable else "failed")

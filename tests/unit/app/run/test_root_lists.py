@@ -85,7 +85,8 @@ def test_no_replay_uses_a_revoked_source_or_removes_anything(host, replay, confi
     before = apt_files(host), StateFiles(host).applied()
     host.calls.clear()
     assert REVOKED in json.dumps(replay(host))
-    assert (changes(host), (apt_files(host), StateFiles(host).applied())) == ([], before)
+    assert changes(host) == []
+    assert (apt_files(host), StateFiles(host).applied()) == before
     lose_source(host)
     replay(host)
     assert changes(host) == []
@@ -127,7 +128,8 @@ def test_a_source_that_left_the_list_before_the_upgrade_needs_root_if_the_helper
     allow(host)
     assert ("did not record who" in json.dumps(status_result())) == has_helper
     lose_source(host)
-    assert ("did not record who" in json.dumps(run_agent(host)), host.exists(SOURCE)) == (has_helper, not has_helper)
+    assert ("did not record who" in json.dumps(run_agent(host))) == has_helper
+    assert host.exists(SOURCE) == (not has_helper)
     as_root(host)
     lose_source(host)
     run_agent(host)
@@ -145,7 +147,8 @@ def test_the_toolkit_keeps_its_cdi_spec_current_without_its_source(monkeypatch):
         del host.files[SPEC]
         host.calls.clear()
         assert expected in json.dumps(repair(host))
-        assert (host.exists(SPEC), [call for call in host.calls if "apt-get" in call]) == (True, [])
+        assert host.exists(SPEC)
+        assert [call for call in host.calls if "apt-get" in call] == []
 
 
 @pytest.mark.parametrize("key", [None, "/etc/bcd/new.key"])

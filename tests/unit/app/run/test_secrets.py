@@ -102,23 +102,29 @@ def of(result: dict[str, Any], unit: str) -> dict[str, Any]:
 def test_a_section_lists_its_missing_secrets_and_applies_the_rest() -> None:
     host = Gates()
     waits = converge(host)
-    assert (waits["secrets_needed"], waits["unconverged"]) == ([REFERENCE], ["k8s-join"])
+    assert waits["secrets_needed"] == [REFERENCE]
+    assert waits["unconverged"] == ["k8s-join"]
     (wait,) = of(waits, "k8s-join")["pending"]
     assert wait["message"] == (
         f"k8s-join: Step 'open the gate' needs the secret {REFERENCE!r}, which was not given. Set secrets "
         "(bcd_converge_join_token in the role) and run again."
     )
-    assert ("msg" in waits, host.text("/etc/sysctl"), host.heard) == (False, "x", [])
+    assert "msg" not in waits
+    assert host.text("/etc/sysctl") == "x"
+    assert host.heard == []
 
 
 def test_a_section_converges_with_its_secret_and_never_shows_it() -> None:
     host = Gates()
     done = converge(host, secrets={REFERENCE: TOKEN, "other": "something else"}, node_id="node_01", site="fra")
-    assert (done["section"]["state"], done["secrets_needed"]) == ("CONVERGED", [])
+    assert done["section"]["state"] == "CONVERGED"
+    assert done["secrets_needed"] == []
     assert host.heard == [f"node_01 fra {TOKEN}"]
     assert TOKEN not in repr((done, host.files, host.calls))
     again = converge(host)  # and needs none any more
-    assert (again["changed"], again["secrets_needed"], len(host.heard)) == (False, [], 1)
+    assert again["changed"] is False
+    assert again["secrets_needed"] == []
+    assert len(host.heard) == 1
 
 
 def test_whitespace_around_a_secret_is_stripped() -> None:
@@ -131,16 +137,19 @@ def test_a_plan_reports_a_needed_secret_without_waiting() -> None:
     host = Gates()
     for units in (SECTION, {**SECTION, "kernel-modules": {"text": "y"}}):  # there it has a second turn
         plan = converge(PredictedHost(host), units=units, fail_on="progressing")
-        assert (plan["secrets_needed"], "msg" in plan) == ([REFERENCE], False)
+        assert plan["secrets_needed"] == [REFERENCE]
+        assert "msg" not in plan
         join = of(plan, "k8s-join")
-        assert ([step["action"] for step in join["steps"]], join["pending"]) == (["open the gate"], [])
+        assert [step["action"] for step in join["steps"]] == ["open the gate"]
+        assert join["pending"] == []
         assert [REFERENCE in note for note in join["notes"]] == [True]
     assert host.calls == []
 
 
 def test_an_unselected_unit_needs_no_secret() -> None:
     some = converge(Gates(), only=["sysctl"])
-    assert (some["secrets_needed"], some["todo"]) == ([], ["k8s-join"])
+    assert some["secrets_needed"] == []
+    assert some["todo"] == ["k8s-join"]
     assert converge(Gates(), only=["k8s-join"])["secrets_needed"] == [REFERENCE]
 
 

@@ -84,16 +84,15 @@ def test_the_first_pass_converges_and_the_next_changes_nothing() -> None:
     ]
     assert [entry["after_header"] for entry in first["diff"]] == ["/etc/kernel-modules", "/etc/sysctl"]
     assert first["section"] == {"state": "CONVERGED", "message": "", "observed_generation": 4, "conditions": []}
-    assert (first["unconverged"], first["todo"], first["secrets_needed"], first["reboot_required"]) == (
-        [],
-        [],
-        [],
-        False,
-    )
+    assert first["unconverged"] == []
+    assert first["todo"] == []
+    assert first["secrets_needed"] == []
+    assert first["reboot_required"] is False
     host.calls.clear()
     second = converge(host, units={"sysctl": X, "kernel-modules": X}, generation=4)
     assert set(second) == RESULT
-    assert (second["changed"], second["diff"]) == (False, [])
+    assert second["changed"] is False
+    assert second["diff"] == []
     assert host.calls == []
 
 
@@ -156,7 +155,8 @@ def test_a_refused_and_a_waiting_unit_do_not_block_the_others() -> None:
         assert said in result["msg"]
     assert result["reboot_required"] is True
     assert [(one["type"], one["reason"]) for one in result["section"]["conditions"]] == [("RebootRequired", "cpu")]
-    assert (host.text("/etc/kernel-modules"), host.text("/etc/sysctl")) == ("x", None)
+    assert host.text("/etc/kernel-modules") == "x"
+    assert host.text("/etc/sysctl") is None
     assert {key for key in of(result, "sysctl") if key in ("reason", "retryable", "msg")} == {
         "reason",
         "retryable",
@@ -274,7 +274,8 @@ def test_an_unknown_unit_in_only_fails_the_whole_section() -> None:
     host = FakeHost()
     result = converge(host, units={"sysctl": X}, only=["sysctll"])
     assert result["msg"].startswith("Unknown unit in only: 'sysctll'. Valid units:")
-    assert (result["section"]["state"], host.text("/etc/sysctl")) == ("FAILED", None)
+    assert result["section"]["state"] == "FAILED"
+    assert host.text("/etc/sysctl") is None
 
 
 # -- faults of the whole section
@@ -311,7 +312,8 @@ def test_undecodable_settings_fail_only_their_unit() -> None:
         "kernel-modules": "converged",
         "sysctl": "failed",
     }
-    assert (host.text("/etc/kernel-modules"), host.text("/etc/sysctl")) == ("x", None)
+    assert host.text("/etc/kernel-modules") == "x"
+    assert host.text("/etc/sysctl") is None
 
 
 def test_a_signed_spec_is_refused_without_a_pin() -> None:

@@ -69,7 +69,9 @@ def assert_quiet(host, *runs):
     before = state(host)
     for run in runs:
         result = run()
-        assert (result["changed"], result.get("msg"), result.get("warnings")) == (False, None, None)
+        assert result["changed"] is False
+        assert result.get("msg") is None
+        assert result.get("warnings") is None
         assert state(host) == before
 
 
@@ -117,7 +119,9 @@ def test_the_role_and_a_task_do_not_undo_each_other(host, units, order):
     assert_quiet(host, *[lambda: role(units), lambda: sysctl({SWAP: 5})][::order])
     assert lines(host) == [f"{name} = {value}" for name, value in {**units.get("sysctl", {}), SWAP: 5}.items()]
     result = role({})
-    assert (lines(host), result["removed"], result.get("warnings")) == ([f"{SWAP} = 5"], [], None)
+    assert lines(host) == [f"{SWAP} = 5"]
+    assert result["removed"] == []
+    assert result.get("warnings") is None
 
 
 def test_the_section_wins_a_conflict_until_it_drops_the_key(host):
@@ -163,7 +167,8 @@ def test_a_refused_task_or_section_changes_nothing(host):
     before = state(host)
     for values in ({"kernel.modprobe": "/x"}, {PERF: 1}, {"swappiness": 1}):
         for result in (sysctl(values), sysctl(values, exclusive=True), role({"sysctl": values})["units"][0]):
-            assert (result["reason"], result.get("warnings")) == ("Refused", None)
+            assert result["reason"] == "Refused"
+            assert result.get("warnings") is None
         assert state(host) == before
     assert f"limit is {MAX_SHARED}" in sysctl({f"vm.key{number}": 1 for number in range(MAX_SHARED)})["msg"]
     assert state(host) == before
@@ -215,7 +220,8 @@ def test_the_boot_files_are_kept_if_the_state_files_are_lost(host):
     sysctl({SWAP: 5})
     task("kernel_modules", load=["vhost_net"])
     assert lines(host) == [f"{FORWARD} = 1", f"{SWAP} = 5"]
-    assert (lines(host, LOAD), lines(host, PROBE)) == (["tun", "vhost_net"], probe)
+    assert lines(host, LOAD) == ["tun", "vhost_net"]
+    assert lines(host, PROBE) == probe
 
 
 @pytest.mark.parametrize("text", ["{", '{"version": 2, "units": {}}', '{"version": 1, "units": {"sysctl": {}}}'])

@@ -90,7 +90,9 @@ def test_one_pass_converges_a_fresh_host() -> None:
     # test_whole_worker adds k8s-join, and vfio would take the GPUs from the other units.
     assert [*UNITS, K8S_JOIN] == [name for name in registry.SHIPPED if name not in ("vfio", "kernel-arguments")]
     assert states(result) == dict.fromkeys(UNITS, "converged"), [unit.get("msg") for unit in result["units"]]
-    assert (result["section"]["state"], result["unconverged"], result["reboot_required"]) == ("CONVERGED", [], False)
+    assert result["section"]["state"] == "CONVERGED"
+    assert result["unconverged"] == []
+    assert result["reboot_required"] is False
     assert {unit["unit"] for unit in result["units"] if unit["changed"]} == set(UNITS)
     _first, second = host.machine.cards
     build = f"{VERSION}-0ubuntu0.24.04.1"

@@ -105,7 +105,8 @@ def enrolled(host: FakeHost, how: str) -> None:
         host.files[JOIN_RECORD_FILE] = File(json.dumps(PLANE.join_response("node-1", 1, [PLANE.root])), 0o600)
     first = spec(5, WANTED, bundle=bundle(2, PLANE.root) if how == BY_KEY else None)
     done = by_section(signed_spec=first)
-    assert (done["section"]["state"], host.text(SWAP)) == ("CONVERGED", "10\n"), done
+    assert done["section"]["state"] == "CONVERGED", done
+    assert host.text(SWAP) == "10\n", done
     host.calls.clear()
 
 
@@ -265,8 +266,10 @@ def refused(host: FakeHost, told: str, asks: Callable[[bool], Outcome]) -> None:
     for check in (True, False):
         result = asks(check)
         assert told in result["msg"], result["msg"]
-        assert (result["changed"], result.get("reason", "Refused")) == (False, "Refused")
-        assert (host.calls, (host.files, host.links)) == ([], before)
+        assert result["changed"] is False
+        assert result.get("reason", "Refused") == "Refused"
+        assert host.calls == []
+        assert (host.files, host.links) == before
 
 
 # -- unsigned requests, and options beside a spec
@@ -346,7 +349,9 @@ def test_an_invalid_assignment_holds_nothing_even_if_signed(host: FakeHost, chan
     enrolled(host, BY_ROOT)
     result = by_holds(signed_spec=spec(6, devices=[{**HOLD, **change}]))
     assert told in result["msg"]
-    assert (result["reason"], result["changed"], host.calls) == ("Refused", False, [])
+    assert result["reason"] == "Refused"
+    assert result["changed"] is False
+    assert host.calls == []
 
 
 # -- trust files that another account can write
@@ -414,13 +419,19 @@ def test_a_valid_spec_is_applied_and_recorded(host: FakeHost, how: str) -> None:
     enrolled(host, how)
     new = spec(6, {"sysctl": {"vm.swappiness": 20}}, bundle=bundle(2, PLANE.root) if how == BY_KEY else None)
     checked = by_section(True, signed_spec=new)
-    assert (checked["changed"], host.calls) == (True, [])
+    assert checked["changed"] is True
+    assert host.calls == []
     done = by_unit(signed_spec=new, settings={"vm.swappiness": 20})
-    assert (done["state"], done["changed"], host.text(SWAP)) == ("converged", True, "20\n")
+    assert done["state"] == "converged"
+    assert done["changed"] is True
+    assert host.text(SWAP) == "20\n"
     kept = json.loads(host.text(ACCEPTED_STATE_FILE) or "")
-    assert (kept["envelope"], kept["generation"], host.files[ACCEPTED_STATE_FILE].mode) == (new, 6, 0o600)
+    assert kept["envelope"] == new
+    assert kept["generation"] == 6
+    assert host.files[ACCEPTED_STATE_FILE].mode == 0o600
     result = by_section(signed_spec=new)
-    assert (result["changed"], result["section"]["observed_generation"]) == (False, 6)
+    assert result["changed"] is False
+    assert result["section"]["observed_generation"] == 6
     host.calls.clear()
     assert not by_section(signed_spec=new)["changed"]
     assert host.calls == []

@@ -107,7 +107,9 @@ def given(monkeypatch: pytest.MonkeyPatch) -> Any:
 
 def is_refused(result: dict[str, Any], host: FakeHost, *words: str) -> None:
     """Assert a terminal failure with these texts, and that nothing was written or run."""
-    assert (result.get("reason"), result["retryable"], result["changed"]) == ("Refused", False, False), result
+    assert result.get("reason") == "Refused", result
+    assert result["retryable"] is False, result
+    assert result["changed"] is False, result
     assert host.calls == []
     assert [word for word in words if word not in result["msg"]] == []
 
@@ -125,7 +127,8 @@ def test_a_bare_host_gets_the_whole_configuration(given: Any) -> None:
         join_pin=ControlPlane().join.pin,
         signing_key="/etc/bcd/node.key",
     )
-    assert (made["state"], made["changed"]) == ("converged", True), made
+    assert made["state"] == "converged", made
+    assert made["changed"] is True, made
     assert "bcd" in host.groups
     text = host.text(CONFIG)
     assert text is not None
@@ -248,7 +251,8 @@ def test_a_valid_join_record_is_readable_only_by_root(given: Any) -> None:
     host = ConfigHost(group=False)
     record = plane.join_response("node-7", 1, [plane.root])
     made = given(host, join_pin=plane.join.pin, join_record=record)
-    assert (made["state"], made["node_id"]) == ("converged", "node-7")
+    assert made["state"] == "converged"
+    assert made["node_id"] == "node-7"
     assert json.loads(host.text(JOIN_RECORD_FILE) or "") == record
     assert host.files[JOIN_RECORD_FILE].mode == 0o600
     # It is there before the pin that makes it count.
@@ -256,7 +260,8 @@ def test_a_valid_join_record_is_readable_only_by_root(given: Any) -> None:
     assert given(host, join_pin=plane.join.pin, join_record=record)["changed"] is False
     # By the pin that is kept, another node's.
     moved = given(host, join_record=plane.join_response("node-8", 1, [plane.root]))
-    assert (moved["changed"], moved["node_id"]) == (True, "node-8")
+    assert moved["changed"] is True
+    assert moved["node_id"] == "node-8"
 
 
 def forged(plane: ControlPlane) -> dict[str, Any]:
@@ -293,8 +298,11 @@ def test_a_join_record_that_cannot_be_written_leaves_no_identity(given: Any, mon
 
     monkeypatch.setattr(host, "write", full)
     result = given(host, join_pin=plane.join.pin, join_record=plane.join_response("node-7"))
-    assert (result["reason"], "No space left on device" in result["msg"]) == ("StepFailed", True), result
-    assert (host.file(JOIN_RECORD_FILE), host.file(CONFIG), host.groups) == (None, None, {"root"})
+    assert result["reason"] == "StepFailed", result
+    assert "No space left on device" in result["msg"], result
+    assert host.file(JOIN_RECORD_FILE) is None
+    assert host.file(CONFIG) is None
+    assert host.groups == {"root"}
 
 
 def test_a_host_enrolled_as_another_node_restarts_its_generations(given: Any) -> None:
@@ -315,7 +323,8 @@ def test_a_host_enrolled_as_another_node_restarts_its_generations(given: Any) ->
     given(host, join_record=plane.join_response("node-8", 1, [plane.root]))
     for generation in (5, 6):
         told, value = applied("node-7", generation, 20)
-        assert ("is for node node-7, but this host is node-8" in told, value) == (True, "10\n")
+        assert "is for node node-7, but this host is node-8" in told
+        assert value == "10\n"
     assert applied("node-8", 1, 30) == ("converged", "30\n")
 
 
@@ -346,7 +355,8 @@ def test_check_mode_works_without_cryptography(given: Any, monkeypatch: pytest.M
     monkeypatch.setattr(host_config, "_has_cryptography", lambda: False)
     host = ConfigHost(group=False)
     planned = given(host, check=True, join_pin=plane.join.pin, join_record=plane.join_response("node-7"))
-    assert (planned["state"], planned["changed"]) == ("progressing", True)
+    assert planned["state"] == "progressing"
+    assert planned["changed"] is True
     assert host.calls == []
 
 
@@ -407,7 +417,9 @@ def test_a_non_root_account_is_refused_with_a_fix(given: Any) -> None:
     host = ConfigHost()
     host.user = 1000
     result = given(host, host_units=True)
-    assert (result["reason"], result["changed"], host.calls) == ("StepFailed", False, [])
+    assert result["reason"] == "StepFailed"
+    assert result["changed"] is False
+    assert host.calls == []
     assert "the helper cannot. Set become: true" in result["msg"]
 
 
@@ -459,7 +471,9 @@ def test_the_proxy_is_kept_from_the_group_and_from_the_result(given):
     is_refused(refused, host, "Invalid proxy")
     assert "hunter2" not in str([refused, given(host, proxy=url), given(host, no_proxy=["a", ".b"])])
     assert host.text(path).endswith(f"\nhttp_proxy={url}\nhttps_proxy={url}\nno_proxy=a,.b\n")
-    assert (host.files[path].mode, host.text(CONFIG), given(host)["changed"]) == (0o600, HEADER, False)
+    assert host.files[path].mode == 0o600
+    assert host.text(CONFIG) == HEADER
+    assert given(host)["changed"] is False
     assert "hunter2" not in str(given(host, proxy="", no_proxy=[]))
     assert path not in host.files
 
@@ -474,7 +488,8 @@ def test_a_metrics_file_that_cannot_be_removed_does_not_block_the_settings(given
     host.put("/srv/exporter/text/bcd.prom", "")
     host.programs["rm"] = lambda _host, argv: Answer(1, "", f"rm: cannot remove '{argv[-1]}': Is a directory")
     result = given(host, metrics_directory="", command_roots=[DIGEST])
-    assert ("Is a directory" in result["msg"], DIGEST in host.files[CONFIG].text) == (True, True)
+    assert "Is a directory" in result["msg"]
+    assert DIGEST in host.files[CONFIG].text
 
 
 def test_no_metrics_file_is_removed_through_a_link(given: Any) -> None:
@@ -483,7 +498,8 @@ def test_no_metrics_file_is_removed_through_a_link(given: Any) -> None:
     for directory in ("/srv/other", "/srv/exporter/text"):  # the fake host does not resolve parents
         host.put(f"{directory}/bcd.prom", "")
     result = given(host, metrics_directory="")
-    assert (result["state"], [call for call in host.calls if "bcd.prom" in call]) == ("converged", [])
+    assert result["state"] == "converged"
+    assert [call for call in host.calls if "bcd.prom" in call] == []
 
 
 def test_condition_events_stay_on_until_they_are_turned_off(given: Any) -> None:
@@ -500,7 +516,8 @@ def test_a_proxy_needs_no_scheme_and_false_removes_it(given: Any) -> None:
     assert given(host, proxy="proxy.example:3128")["changed"]
     assert "https_proxy=http://proxy.example:3128\n" in host.text("/etc/bcd/proxy.env")
     assert [given(host, proxy=text)["reason"] for text in ("True", "3128")] == ["Refused"] * 2
-    assert (given(host, proxy="False")["changed"], host.text("/etc/bcd/proxy.env")) == (True, None)
+    assert given(host, proxy="False")["changed"] is True
+    assert host.text("/etc/bcd/proxy.env") is None
 
 
 def test_verdicts_are_read_in_any_spelling_and_written_in_one(given: Any) -> None:

@@ -48,7 +48,9 @@ def test_the_spec_is_reported_without_env_values(host: FakeHost) -> None:
 def test_a_malformed_env_is_hidden_too(host: FakeHost, env: Any) -> None:
     """No host would apply this spec, but a third-party signer may have signed it."""
     told = intent_result(PLANE.desired_state(devices=[{**HELD, "env": env}]))
-    assert (told["devices"][0]["allocation_id"], "secret" in str(told), host.calls) == ("alloc_1", False, [])
+    assert told["devices"][0]["allocation_id"] == "alloc_1"
+    assert "secret" not in str(told)
+    assert host.calls == []
 
 
 def test_unmanaged_parts_are_null(host: FakeHost) -> None:
@@ -68,7 +70,8 @@ def test_unmanaged_parts_are_null(host: FakeHost) -> None:
 def test_an_untrusted_spec_is_refused(host: FakeHost, spec: Any, said: str) -> None:
     told = intent_result(spec)
     assert said in told.pop("msg")
-    assert (told, host.calls) == ({"changed": False, "reason": "Refused", "retryable": False}, [])
+    assert told == {"changed": False, "reason": "Refused", "retryable": False}
+    assert host.calls == []
 
 
 def test_an_account_that_cannot_read_the_pins_gets_no_content(host: FakeHost) -> None:

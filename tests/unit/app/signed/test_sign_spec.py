@@ -50,7 +50,9 @@ def asked(signer: pki.Certified = PLANE.worker, **changes: Any) -> dict[str, Any
 
 def refusal(**changes: Any) -> str:
     result = sign_result(asked(**changes))
-    assert (result["reason"], result["retryable"], result["changed"]) == ("Refused", False, False)
+    assert result["reason"] == "Refused"
+    assert result["retryable"] is False
+    assert result["changed"] is False
     assert "envelope" not in result
     message: str = result["msg"]
     return message
@@ -105,7 +107,9 @@ def test_a_host_that_pins_the_root_ca_accepts_the_spec(kind: str) -> None:
         AcceptedState(),
         int(time.time()),
     )
-    assert (taken.spec.node_id, taken.spec.generation, taken.spec.host) == ("node-1", 7, SECTION)
+    assert taken.spec.node_id == "node-1"
+    assert taken.spec.generation == 7
+    assert taken.spec.host == SECTION
     assert taken.spec.devices is None
 
 
@@ -240,7 +244,8 @@ def test_a_bundle_that_has_the_root_ca_is_included() -> None:
     taken = accept(
         parse_envelope(result["envelope"]), Pins(join_key=PLANE.join.pin), None, AcceptedState(), int(time.time())
     )
-    assert (taken.spec.generation, taken.memory.bundle_version) == (7, 3)
+    assert taken.spec.generation == 7
+    assert taken.memory.bundle_version == 3
 
 
 @pytest.mark.parametrize(
@@ -288,7 +293,8 @@ def test_the_key_never_appears_in_the_invocation(form: str) -> None:
     secret = pem.splitlines()[1]
     given = asked(private_key=secret if form == "bare" else form.format(pem))
     done = ran(given)
-    assert (secret in done, '"invocation"' in done) == (False, True)
+    assert secret not in done
+    assert '"invocation"' in done
 
 
 @pytest.mark.needs_ansible
@@ -297,7 +303,9 @@ def test_a_key_among_the_certificates_is_masked_and_the_name_of_a_file_is_not(tm
     (tmp_path / "key.pem").write_text(pem, encoding="utf-8")
     path = str(tmp_path / "key.pem")
     done = ran(asked(private_key=path, certificates=[pem + PLANE.worker.chain[0], *PLANE.worker.chain[1:]]))
-    assert (pem.splitlines()[1] in done, path in done, '"envelope"' in done) == (False, True, True)
+    assert pem.splitlines()[1] not in done
+    assert path in done
+    assert '"envelope"' in done
 
 
 def ran(options: dict[str, Any]) -> str:

@@ -54,11 +54,15 @@ def waits(outcome):
 
 def test_the_node_stays_drained_until_slurmctld_has_the_same_gpus(node):
     first = gres(node.host)
-    assert (waits(first), first.extra_results["gres"], node["reason"]) == (["NotReady"], BOTH, "bcd: gres")
-    assert (f"Set Gres={BOTH}" in first.pending[0].message, node.host.services.state[SLURMD]) == (True, "inactive")
+    assert waits(first) == ["NotReady"]
+    assert first.extra_results["gres"] == BOTH
+    assert node["reason"] == "bcd: gres"
+    assert f"Set Gres={BOTH}" in first.pending[0].message
+    assert node.host.services.state[SLURMD] == "inactive"
     promises.second_pass_is_quiet(UNIT, node.host, DEFAULTS)
     node.change(gres=f"{BOTH}(S:0-1),bandwidth:4G")
-    assert (waits(gres(node.host)), node["drain"]) == ([], False)
+    assert waits(gres(node.host)) == []
+    assert node["drain"] is False
     assert offered(node.loaded) == [["/dev/nvidia0"], ["/dev/nvidia1"]]
     promises.second_pass_is_quiet(UNIT, node.host, DEFAULTS)
 
@@ -71,7 +75,8 @@ def test_a_restarted_slurmctld_counts_although_it_shows_its_saved_gpus(node):
     node.host.put("/etc/slurm/nodes.conf", f"{others}NodeName=DEFAULT \\\n gres={ONE}\nNodeName=a,gpu-[7,01-03]\n")
     assert waits(gres(node.host, **NOT_FIRST)) == ["NotReady"]
     node.change(same_conf=True)
-    assert (waits(gres(node.host, **NOT_FIRST)), node["drain"]) == ([], False)
+    assert waits(gres(node.host, **NOT_FIRST)) == []
+    assert node["drain"] is False
 
 
 @pytest.mark.parametrize("configured", ["", BOTH])
@@ -152,14 +157,18 @@ def test_a_pass_drains_a_node_whose_gpu_was_replaced_under_slurmd(node):
     host = node.host
     node.give()
     host.machine.cards[1].uuid = new = "GPU-99999999-0000-4000-8000-000000000009"
-    assert (waits(unit_pass(host, "mig-layout", {"layout": "off"})), node["reason"]) == (["NotReady"], "bcd: gres")
-    assert (waits(gres(host)), node["drain"], new in host.text(PROLOG)) == ([], False, True)
+    assert waits(unit_pass(host, "mig-layout", {"layout": "off"})) == ["NotReady"]
+    assert node["reason"] == "bcd: gres"
+    assert waits(gres(host)) == []
+    assert node["drain"] is False
+    assert new in host.text(PROLOG)
 
 
 def test_a_slurmd_that_failed_its_start_check_is_started_once_the_devices_are_right(node):
     node.give()
     node.host.services.state[SLURMD] = "failed"
-    assert (waits(gres(node.host)), node.host.services.state[SLURMD]) == ([], "active")
+    assert waits(gres(node.host)) == []
+    assert node.host.services.state[SLURMD] == "active"
 
 
 def test_outdated_scripts_are_replaced_beside_a_job(node):
@@ -170,7 +179,9 @@ def test_outdated_scripts_are_replaced_beside_a_job(node):
     host.put(PROLOG, "#!/bin/sh\n")
     host.put(files.DROP_IN, "[Service]\n")
     done = unit_pass(host, "mig-layout", {"layout": "off"}, max_disruption="none")
-    assert (waits(done), node["drain"], (host.text(PROLOG), host.text(files.DROP_IN))) == ([], False, current)
+    assert waits(done) == []
+    assert node["drain"] is False
+    assert (host.text(PROLOG), host.text(files.DROP_IN)) == current
 
 
 def test_a_new_gpu_waits_for_a_pod_and_a_process_is_noted(node):
@@ -179,7 +190,9 @@ def test_a_new_gpu_waits_for_a_pod_and_a_process_is_noted(node):
     add_kubelet(host, Pod("train", "train", (Container("main", (uuids(host)[0],)),)))
     host.calls.clear()
     [wait] = gres(host).pending
-    assert (wait.reason, "train" in wait.message, host.calls) == ("Busy", True, [])
+    assert wait.reason == "Busy"
+    assert "train" in wait.message
+    assert host.calls == []
     assert waits(gres(host, **NOT_FIRST)) == []
     del host.files[f"{KUBELET}/pods/train/etc-hosts"]
     add_kubelet(host)
@@ -187,7 +200,8 @@ def test_a_new_gpu_waits_for_a_pod_and_a_process_is_noted(node):
     host.machine.occupy(1, 4343)  # on Slurm's own GPU
     node.change(gres=BOTH)
     done = gres(host)
-    assert (waits(done), [("4242" in note, "4343" in note) for note in done.notes]) == ([], [(True, False)])
+    assert waits(done) == []
+    assert [("4242" in note, "4343" in note) for note in done.notes] == [(True, False)]
 
 
 def test_a_converged_node_keeps_its_gpus_without_looking_at_what_runs(node, monkeypatch):
@@ -199,7 +213,10 @@ def test_a_converged_node_keeps_its_gpus_without_looking_at_what_runs(node, monk
     names, listed = host.names, []
     monkeypatch.setattr(host, "names", lambda path: listed.append(path) or names(path))
     done = gres(host)
-    assert (waits(done), done.changed, done.extra_results["gres"], "/proc" in listed) == ([], False, ONE, False)
+    assert waits(done) == []
+    assert done.changed is False
+    assert done.extra_results["gres"] == ONE
+    assert "/proc" not in listed
 
 
 def test_gpu_lines_of_an_included_file_are_refused_if_they_are_for_this_node(node):
@@ -253,12 +270,17 @@ def test_a_file_that_is_unread_or_not_the_nodes_own_is_refused_but_can_be_left(n
     UNUSABLE[message](node)
     host.calls.clear()
     failure = gres(host, take_over=True).failure
-    assert (failure.reason, message in failure.message, host.calls) == ("Refused", True, [])
+    assert failure.reason == "Refused"
+    assert message in failure.message
+    assert host.calls == []
     assert bool(unit_pass(host, "mig-layout", {"layout": "off"}).failure) == is_given
     prolog = host.text(PROLOG)
-    assert (waits(node.give(state="absent")), host.text(SLURM_GRES), node["drain"]) == ([], None, False)
+    assert waits(node.give(state="absent")) == []
+    assert host.text(SLURM_GRES) is None
+    assert node["drain"] is False
     if message == "another node's":
-        assert (host.text(CONF), host.text(PROLOG)) == (OTHER_BLOCK, prolog)
+        assert host.text(CONF) == OTHER_BLOCK
+        assert host.text(PROLOG) == prolog
 
 
 def test_a_shared_directory_can_link_to_the_nodes_own_file(node):
@@ -276,10 +298,12 @@ def test_holds_refuse_slurms_devices_until_they_are_taken_back(node):
     node.change(drain=True, reason="bad fan")
     for atom in (whole, f"{whole}/s0", split, f"{split}/s0", device):
         [(reason, message)] = reasons(go(host, assign("job", atom))).values()
-        assert (reason, "Slurm" in message) == ("overlap", True)
+        assert reason == "overlap"
+        assert "Slurm" in message
     node.give(exclude_devices=[device], **NOT_FIRST)
     assert list(reasons(go(host, assign("a", whole), assign("b", device), assign("c", other)))) == ["c"]
-    assert (node["drain"], node["reason"]) == (True, "bad fan")
+    assert node["drain"] is True
+    assert node["reason"] == "bad fan"
 
 
 @pytest.mark.parametrize("starts_meanwhile", [False, True])
@@ -298,11 +322,14 @@ def test_nothing_changes_under_a_job(node, starts_meanwhile):
     else:
         node.change(jobs={"7": None})
     assert waits(gres(host, **NOT_FIRST)) == ["Busy"]
-    assert (host.text(CONF), node.loaded, node["drain"]) == (before, before, True)
+    assert host.text(CONF) == before
+    assert node.loaded == before
+    assert node["drain"] is True
     assert reasons(go(host, assign("job", uuids(host)[0])))
     node.change(jobs={}, gres=ONE)
     assert waits(unit_pass(host, "mig-layout", {"layout": "off"})) == []  # as the agent would
-    assert (offered(node.loaded), node["drain"]) == ([["/dev/nvidia1"]], False)
+    assert offered(node.loaded) == [["/dev/nvidia1"]]
+    assert node["drain"] is False
 
 
 def test_a_layout_change_drains_the_node_and_updates_the_file(node):
@@ -311,17 +338,22 @@ def test_a_layout_change_drains_the_node_and_updates_the_file(node):
     node.give()
     assert "HeldBack" in waits(unit_pass(host, "mig-layout", SPLIT, max_disruption="service"))
     checked = unit_pass(host, "mig-layout", SPLIT, check=True)
-    assert (checked.failure, checked.changed, node["drain"]) == (None, True, False)
+    assert checked.failure is None
+    assert checked.changed is True
+    assert node["drain"] is False
     node.change(jobs={"7": None})
     assert set(waits(unit_pass(host, "mig-layout", SPLIT))) == {"Busy"}
-    assert (node["reason"], host.machine.cards[1].mig) == ("bcd: layout", False)
+    assert node["reason"] == "bcd: layout"
+    assert host.machine.cards[1].mig is False
     assert not unit_pass(host, "mig-layout", SPLIT).changed
     node.change(jobs={})
     [wait] = unit_pass(host, "mig-layout", SPLIT).pending
-    assert (f"Set Gres={AFTER_SPLIT} " in wait.message, node["reason"]) == (True, "bcd: gres")
+    assert f"Set Gres={AFTER_SPLIT} " in wait.message
+    assert node["reason"] == "bcd: gres"
     node.change(gres=AFTER_SPLIT)
     assert waits(unit_pass(host, "mig-layout", SPLIT)) == []
-    assert ([len(nodes) for nodes in offered(node.loaded)], node["drain"]) == ([3, 3, 1], False)
+    assert [len(nodes) for nodes in offered(node.loaded)] == [3, 3, 1]
+    assert node["drain"] is False
 
 
 @pytest.mark.slow
@@ -338,7 +370,8 @@ def test_a_killed_layout_change_never_leaves_a_stale_node_in_service(new_node):
             assert node["drain"] or len(offered(node.loaded)) == (3 if node.host.machine.cards[1].mig else 2)
         else:
             break
-        assert (waits(unit_pass(node.host, "mig-layout", SPLIT)), node["drain"]) == ([], False)
+        assert waits(unit_pass(node.host, "mig-layout", SPLIT)) == []
+        assert node["drain"] is False
         assert len(offered(node.loaded)) == 3
 
 
@@ -346,7 +379,8 @@ def test_an_abandoned_layout_change_ends_its_drain(node):
     node.give()
     node.change(jobs={"7": None})
     unit_pass(node.host, "mig-layout", SPLIT)
-    assert (waits(unit_pass(node.host, "mig-layout", None)), node["drain"]) == ([], False)
+    assert waits(unit_pass(node.host, "mig-layout", None)) == []
+    assert node["drain"] is False
 
 
 def test_a_pass_gives_slurm_nothing_that_a_hold_has_released(node):
@@ -354,10 +388,12 @@ def test_a_pass_gives_slurm_nothing_that_a_hold_has_released(node):
     go(node.host, assign("a", uuids(node.host)[0]), assign("b", held))
     node.give()
     other = {"gpus": [{"select": {"index": 1}, "layout": "all-1g.10gb"}]}
-    assert (waits(unit_pass(node.host, "mig-layout", other)), node["drain"]) == (["Busy"], False)
+    assert waits(unit_pass(node.host, "mig-layout", other)) == ["Busy"]
+    assert node["drain"] is False
     go(node.host)
     unit_pass(node.host, "mig-layout", SPLIT)
-    assert (len(offered(node.loaded)), node["drain"]) == (1, False)
+    assert len(offered(node.loaded)) == 1
+    assert node["drain"] is False
 
 
 def test_an_idle_gpu_is_reset_and_tested_only_on_a_drained_node(node):
@@ -385,7 +421,8 @@ def test_other_lines_are_kept_and_other_gpu_lines_need_take_over(node):
     kept, theirs = "# Name=gpu\nAutoDetect=off\nName=gpufs Count=4G", "NodeName=a \\\n name=GPU File=/dev/nvidia0\n"
     for text in (theirs, "AutoDetect=nvml\n"):
         host.put(CONF, text + kept)
-        assert (gres(host).failure.reason, host.calls) == ("Refused", [])
+        assert gres(host).failure.reason == "Refused"
+        assert host.calls == []
     host.put(CONF, theirs + kept)
     node.give(take_over=True)
     host.put(CONF, host.text(CONF) + "Name=nic\n")
@@ -393,7 +430,9 @@ def test_other_lines_are_kept_and_other_gpu_lines_need_take_over(node):
     assert waits(node.give(state="absent")) == []
     disabled = "".join(files.DISABLED + line for line in theirs.splitlines(keepends=True))
     assert host.text(CONF) == f"{disabled}{kept}\nName=nic\n"
-    assert (host.text(SLURM_GRES), host.text(files.DROP_IN), node["drain"]) == (None, None, False)
+    assert host.text(SLURM_GRES) is None
+    assert host.text(files.DROP_IN) is None
+    assert node["drain"] is False
     assert not gres(host, state="absent").changed
 
 
@@ -429,13 +468,15 @@ def test_a_damaged_state_file_keeps_holds_off_every_gpu(node):
 def test_slurmctld_is_needed_only_for_a_change_of_a_node_that_may_have_jobs(node):
     node.change(up=False)
     node.host.services.stop(SLURMD)
-    assert (waits(gres(node.host)), len(offered(node.host.text(CONF)))) == ([], 2)
+    assert waits(gres(node.host)) == []
+    assert len(offered(node.host.text(CONF))) == 2
     assert waits(unit_pass(node.host, "mig-layout", {"layout": "off"})) == []
 
 
 def test_a_host_without_slurmd_is_left_alone():
     host = hold_host()
-    assert (gres(host).extra_results, host.calls) == ({"gres": ""}, [])
+    assert gres(host).extra_results == {"gres": ""}
+    assert host.calls == []
 
 
 @pytest.mark.parametrize(

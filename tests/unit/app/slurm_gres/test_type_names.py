@@ -75,7 +75,10 @@ def types(outcome):
 def test_a_site_keeps_its_names_and_its_slurm_conf(tmp_path, configured, lines, second, names):
     node = site(tmp_path, configured, lines, second)
     done = gres(node.host, take_over=True)
-    assert (types(done), done.extra_results["gres"], done.pending, node["drain"]) == (names, configured, (), False)
+    assert types(done) == names
+    assert done.extra_results["gres"] == configured
+    assert done.pending == ()
+    assert node["drain"] is False
     assert ("Type=" in node.loaded.partition("# BEGIN")[2]) == bool(names)
     promises.second_pass_is_quiet(UNIT, node.host, {**DEFAULTS, "take_over": True})
     assert not unit_pass(node.host, "mig-layout", None).changed
@@ -112,7 +115,8 @@ def test_names_survive_exclusions_layouts_and_a_replaced_gpu(tmp_path):
     node.change(gres="gpu:hopper:2")
     assert unit_pass(host, "mig-layout", {"layout": "off"}).pending == ()
     host.machine.cards[1].uuid = "GPU-99999999-0000-4000-8000-000000000009"
-    assert (types(gres(host)), node["drain"]) == ("hopper hopper", False)
+    assert types(gres(host)) == "hopper hopper"
+    assert node["drain"] is False
 
 
 def test_names_are_read_while_slurmctld_is_down(tmp_path):
@@ -132,9 +136,12 @@ def test_ambiguous_names_of_mig_devices_are_refused(tmp_path):
 def test_ambiguous_names_are_refused_until_the_option_assigns_them(tmp_path):
     node = site(tmp_path, "gpu:slow:1,gpu:fast:1", second=A100)
     failure = gres(node.host).failure
-    assert (failure.reason, "slow, fast" in failure.message, node.host.calls) == ("Refused", True, [])
+    assert failure.reason == "Refused"
+    assert "slow, fast" in failure.message
+    assert node.host.calls == []
     done = gres(node.host, types={A100: "slow", H100: "fast"})
-    assert (types(done), done.pending) == ("fast slow", ())
+    assert types(done) == "fast slow"
+    assert done.pending == ()
 
 
 def test_the_option_renames_only_an_idle_node_and_lasts(tmp_path):
@@ -143,7 +150,9 @@ def test_the_option_renames_only_an_idle_node_and_lasts(tmp_path):
     node.change(jobs={"7": None})
     before, chosen = node.loaded, {"all": 3090, f"{H100}/3g.40gb": "half", "h10": "typo"}
     waiting = gres(node.host, types=chosen)
-    assert (waiting.pending[0].reason, node.host.text(CONF), "h10." in waiting.notes[-1]) == ("Busy", before, True)
+    assert waiting.pending[0].reason == "Busy"
+    assert node.host.text(CONF) == before
+    assert "h10." in waiting.notes[-1]
     node.change(jobs={})
     assert types(node.give()) == "3090 half"
     assert node.give(types={"all": ""}).extra_results["gres"] == "gpu:2"
@@ -157,7 +166,8 @@ def test_one_name_for_two_products_still_needs_the_prolog(tmp_path):
 @pytest.mark.parametrize("name", ["a b", "a:b", "a,b", "a#", "a\nName=nic", "no_consume", None, True, ["a"]])
 def test_an_invalid_name_changes_nothing(tmp_path, name):
     host = site(tmp_path, "").host
-    assert (gres(host, types={H100: name}).failure.reason, host.calls) == ("Refused", [])
+    assert gres(host, types={H100: name}).failure.reason == "Refused"
+    assert host.calls == []
 
 
 @pytest.mark.parametrize("configured", ["gpu:2", f"gpu:{H100}:2", "gpu:h100:2"])
@@ -167,7 +177,9 @@ def test_a_node_of_release_1_0_0_keeps_its_names(tmp_path, configured):
     assert "types" not in json.loads(node.host.text(SLURM_GRES))  # as that release wrote it
     node.change(gres=configured)
     done = gres(node.host)
-    assert (types(done), done.changed, node["drain"]) == (f"{H100} {H100}", False, False)
+    assert types(done) == f"{H100} {H100}"
+    assert done.changed is False
+    assert node["drain"] is False
 
 
 @pytest.mark.parametrize(("first", "later"), [("gpu:hopper:2", "gpu:hopper:2"), ("", "gpu:2"), ("gpu:2", "gpu:2")])
@@ -176,7 +188,8 @@ def test_the_block_has_the_names_if_the_state_file_is_lost(tmp_path, first, late
     node.give()
     node.change(gres=later, jobs={"7": None})
     del node.host.files[SLURM_GRES]
-    assert (gres(node.host).pending, node["drain"]) == ((), False)
+    assert gres(node.host).pending == ()
+    assert node["drain"] is False
 
 
 def test_check_mode_predicts_an_adoption(tmp_path):
@@ -188,6 +201,7 @@ def test_no_name_is_adopted_that_the_installed_program_would_undo(tmp_path, conf
     node = site(tmp_path, configured)
     node.host.put(SCRIPT, install.render("/usr/bin/python3", "1.0.0", ""))
     outcome = gres(node.host)
-    assert (["enroll" in it.message for it in outcome.pending], outcome.changed) == ([True] * waits, not waits)
+    assert ["enroll" in it.message for it in outcome.pending] == [True] * waits
+    assert outcome.changed == (not waits)
     node.host.put(SCRIPT, install.render("/usr/bin/python3", "1.1.0", "1.0.0"))
     assert set(types(gres(node.host)).split()) == {configured.split(":")[1]}

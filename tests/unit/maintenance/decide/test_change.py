@@ -65,7 +65,8 @@ def test_the_canary_is_a_host_that_must_be_drained():
 
 def test_an_unreachable_host_stops_its_pool_because_a_rollout_may_have_broken_it():
     plan = plan_of(down=({"msg": "no route"}, {}), up=(probe_result(), planned(unit(DRIVER, INSTALL))))
-    assert (plan.waves, list(plan.messages(Effect.STOP_POOL))) == ([], ["down"])
+    assert plan.waves == []
+    assert list(plan.messages(Effect.STOP_POOL)) == ["down"]
 
 
 @pytest.mark.parametrize(
@@ -125,7 +126,8 @@ def test_a_unit_that_left_the_section_is_removed_only_on_request(remove_units, o
     chosen = read_options(Variables(given, None))
     chosen.section = read_rollout_section(Variables(given, None), chosen.change)
     found = kept_units(planned(unit("sysctl", WRITE), unit("cpu", WRITE, removal="waiting")), chosen)
-    assert (chosen.section.only, found) == (only, kept)
+    assert chosen.section.only == only
+    assert found == kept
 
 
 def test_a_signed_spec_must_not_make_the_agent_remove_a_unit():

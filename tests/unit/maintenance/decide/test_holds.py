@@ -27,6 +27,7 @@ def test_a_guest_or_a_damaged_hold_still_keeps_the_host(other):
     change = decide_change(probe, planned(unit(DRIVER, INSTALL)), options(keep_holds=True))
     reboot = decide_reboot(probe, Options("reboot", {"keep_holds": True}))
     for blocker in (change.blocker, reboot.blocker):
-        assert (blocker.code, blocker.effect) == ("DevicesHeld", Effect.SKIP)
+        assert blocker.code == "DevicesHeld"
+        assert blocker.effect == Effect.SKIP
         assert "web" in blocker.message
         assert "team" not in blocker.message

@@ -38,7 +38,9 @@ def test_a_run_boots_such_a_kernel_only_on_request(tmp_path, operation, without_
 
 def test_the_host_fails_and_its_pool_continues():
     planned = plan(due(LACKING))
-    assert (planned["queue"], list(planned["failed"]), planned["left_out"]) == (["b"], ["a"], {})
+    assert planned["queue"] == ["b"]
+    assert list(planned["failed"]) == ["a"]
+    assert planned["left_out"] == {}
     assert "6.8.0-90, has no NVIDIA module" in planned["failed"]["a"]
 
 
@@ -46,7 +48,8 @@ def test_the_check_is_repeated_just_before_the_reboot():
     recheck = reboot_stays_up(due(LACKING))
     outcomes = {"a": Outcome(recheck["state"], recheck["reason"], recheck["away"]), "b": Outcome("done")}
     result = rollout_result(plan(due({})), outcomes)
-    assert (list(result.failed), result.rebooted) == (["a"], ["b"])
+    assert list(result.failed) == ["a"]
+    assert result.rebooted == ["b"]
 
 
 def test_the_variable_overrides_it():

@@ -26,7 +26,8 @@ def one(probe: Any, host_vars: Any = None, **given: Any) -> Member:
 
 def message(member: Member, code: str, effect: Effect) -> str:
     """Return the message of the host's blocker, which must have this code and effect."""
-    assert (member.blocker.code, member.effect) == (code, effect)
+    assert member.blocker.code == code
+    assert member.effect == effect
     return member.blocker.message
 
 
@@ -46,7 +47,8 @@ def test_a_host_with_a_pending_reboot_is_due_in_its_pool_and_site() -> None:
 def test_a_host_that_cannot_be_probed_stays_unavailable(result: Any, why: str) -> None:
     found = one(result)
     assert message(found, "Unreachable", Effect.FAIL) == why
-    assert (found.unavailable, found.stays_unavailable) == ("cannot be probed", True)
+    assert found.unavailable == "cannot be probed"
+    assert found.stays_unavailable is True
 
 
 def test_an_unreadable_state_file_is_reported_once() -> None:
@@ -95,18 +97,24 @@ def test_holds_prevent_a_reboot_unless_overridden() -> None:
 
 def test_bcd_and_foreign_cordons_are_distinguished() -> None:
     ours = one(probe_result(node=node("us")))
-    assert (ours.leftovers.needs_release, ours.stays_unavailable, bool(ours.unavailable)) == (True, False, True)
+    assert ours.leftovers.needs_release is True
+    assert ours.stays_unavailable is False
+    assert ours.unavailable
     others = one(probe_result(node=node("others")))
-    assert (others.leftovers.needs_release, others.stays_unavailable) == (False, True)
+    assert others.leftovers.needs_release is False
+    assert others.stays_unavailable is True
     assert "kubectl uncordon n" in message(others, "TakenOutByOthers", Effect.SKIP)
     unready = one(probe_result(node=node(ready=False)))
-    assert (unready.unavailable, unready.stays_unavailable, unready.blocker) == ("its Node n is not ready", False, None)
+    assert unready.unavailable == "its Node n is not ready"
+    assert unready.stays_unavailable is False
+    assert unready.blocker is None
     assert one(probe_result(node=node())).unavailable == ""
 
 
 def test_a_stale_cordon_record_is_cleared_and_uses_no_budget() -> None:
     found = one(probe_result(node={**node(), "remembered": True}))
-    assert (found.leftovers.needs_release, found.unavailable) == (True, "")
+    assert found.leftovers.needs_release is True
+    assert found.unavailable == ""
     assert one(probe_result(node={**node(), "remembered": False})).leftovers.needs_release is False
 
 
@@ -115,7 +123,8 @@ def test_a_node_that_cannot_be_queried_is_unavailable_unless_cordoning_is_off() 
     proof = probe_result(node=None, unreadable=["node: no answer"], rebooted_for={"cpu": WAITS})
     assert one(proof).is_due  # left out, and named
     found = one(away)
-    assert (found.stays_unavailable, found.unavailable) == (True, "its Node cannot be queried")
+    assert found.stays_unavailable is True
+    assert found.unavailable == "its Node cannot be queried"
     assert found.effect is Effect.FAIL
     assert "https://10.0.0.1:6443 does not answer. To reboot without a cordon" in found.blocker.message
     assert one(away, kubernetes="ignore") == Member("one", "")
@@ -125,11 +134,9 @@ def test_a_node_that_cannot_be_queried_is_unavailable_unless_cordoning_is_off() 
 
 def test_a_host_that_is_already_shutting_down_is_skipped() -> None:
     found = one(probe_result(going_down="systemd is stopping it", rebooted_for={"cpu": WAITS}))
-    assert (found.blocker.message, found.stays_unavailable, found.is_due) == (
-        "The host is already shutting down: systemd is stopping it.",
-        True,
-        True,
-    )
+    assert found.blocker.message == "The host is already shutting down: systemd is stopping it."
+    assert found.stays_unavailable is True
+    assert found.is_due is True
 
 
 @pytest.mark.parametrize(
@@ -162,7 +169,8 @@ def slurm_node(drained_by: str, purposes: tuple[str, ...] = (), **more: Any) -> 
 )
 def test_a_drained_slurm_node_uses_the_budget(slurm: dict[str, Any], unavailable: str, cordoned: bool) -> None:
     found = one(probe_result(slurm_node=slurm))
-    assert (unavailable in found.unavailable, found.leftovers.needs_release) == (True, cordoned)
+    assert unavailable in found.unavailable
+    assert found.leftovers.needs_release == cordoned
 
 
 def test_a_host_with_an_ineffective_reboot_has_yet_to_be_verified() -> None:

@@ -20,5 +20,6 @@ def test_a_host_with_an_overridden_setting_is_skipped_before_the_drain():
     pending = render_unit(go(UNIT, host, {"vm.swappiness": 10}, check=True))["pending"]
     change = planned({**unit("sysctl"), "pending": pending}, unit(DRIVER, INSTALL))
     blocker = decide_change(probe_result(), change, options()).blocker
-    assert (blocker.code, blocker.effect) == ("HeldBack", Effect.SKIP)
+    assert blocker.code == "HeldBack"
+    assert blocker.effect == Effect.SKIP
     assert "Remove the setting from /etc/sysctl.d/99-site.conf" in blocker.message

@@ -81,7 +81,8 @@ def test_hosts_that_stay_out_shrink_the_waves_until_the_budget_is_used_up(seed):
             play(pool, lambda host: Outcome(is_unavailable=host[2] == "3"), seed)
         assert len(pool.unavailable) == 5
         last, outcome, _now = end.call_args.args
-        assert (last, outcome.blocker.code) == (f"{pool.name}49", "BudgetUsedUp")
+        assert last == f"{pool.name}49"
+        assert outcome.blocker.code == "BudgetUsedUp"
         assert "is now used up by" in outcome.blocker.message
 
 

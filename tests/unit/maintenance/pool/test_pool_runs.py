@@ -19,7 +19,8 @@ WIDE = {"max_unavailable": "2", "forks": 5}
 def test_a_bad_driver_stops_at_the_canary_and_the_others_stay_marked(tmp_path):
     fleet = Fleet(tmp_path, 4, bad_driver=NEW)
     run = fleet.run(**WIDE)
-    assert (fleet.having(loaded=NEW), fleet.having(is_marked=True)) == (["a0"], ["a0", "a1", "a2", "a3"])
+    assert fleet.having(loaded=NEW) == ["a0"]
+    assert fleet.having(is_marked=True) == ["a0", "a1", "a2", "a3"]
     assert run.by_host["a1"][-1] == "rollout_state planned"
     assert "No host was changed." not in run.text
     assert f"stays out of service. Its driver is {NEW}, and was {OLD}." in run.text
@@ -60,7 +61,8 @@ def test_a_dry_run_changes_nothing_not_even_a_mark(tmp_path):
 def test_no_host_is_changed_if_one_cannot_be_marked(tmp_path):
     fleet = Fleet(tmp_path)
     run = fleet.run(hook=at("rollout_state planned", lambda _machine: FAILURE, "a1"))
-    assert ("Cannot mark the host" in run.stats["failed"]["a1"], fleet.having(is_changed=True)) == (True, [])
+    assert "Cannot mark the host" in run.stats["failed"]["a1"]
+    assert fleet.having(is_changed=True) == []
 
 
 def test_no_host_is_changed_without_the_lease(tmp_path):
@@ -77,7 +79,8 @@ def test_a_second_run_leaves_the_pool_of_a_live_run_alone(tmp_path, playbook, de
     first = Run(fleet, limit=["a1"], slurm_timeout=300)
     second = Run(fleet, playbook, limit=["a2", "b0"], delay=delay, slurm_timeout=300, forks=2)
     fleet.run_together(first, second)
-    assert (first.stats["changed"], fleet.having(is_changed=True)) == (["a1"], ["a1", "b0"])
+    assert first.stats["changed"] == ["a1"]
+    assert fleet.having(is_changed=True) == ["a1", "b0"]
     assert "Another run is working on pool a: rollout by AWX job run-0" in second.stats["failed"]["a2"]
     assert second.end["errors"]["a2"].endswith("Run again when it has ended.")
 
@@ -86,7 +89,8 @@ def test_of_two_runs_that_have_both_planned_only_one_goes_on(tmp_path):
     fleet = Fleet(tmp_path, 3, tenants=[JOB], jobs_end_at=30)
     slow = Run(fleet, limit=["a2"], hook=at("lease", lambda _machine: fleet.clock.sleep(5)))
     fast, _slow = fleet.run_together(Run(fleet, limit=["a1"], delay=1), slow)
-    assert (fast.stats["changed"], "Another run is working" in slow.stats["failed"]["a2"]) == (["a1"], True)
+    assert fast.stats["changed"] == ["a1"]
+    assert "Another run is working" in slow.stats["failed"]["a2"]
     assert "a2" in fleet.having(is_changed=False, is_marked=False)
 
 
@@ -94,14 +98,16 @@ def test_a_plan_that_another_run_has_outdated_is_not_carried_out(tmp_path):
     fleet = Fleet(tmp_path, bad_driver=NEW)
     slow = Run(fleet, hook=at("lease", lambda _machine: fleet.clock.sleep(30)))
     fleet.run_together(slow, Run(fleet, delay=1))
-    assert ("Another run has changed the host" in slow.stats["failed"]["a0"], fleet["a1"].loaded) == (True, OLD)
+    assert "Another run has changed the host" in slow.stats["failed"]["a0"]
+    assert fleet["a1"].loaded == OLD
 
 
 def test_a_dead_run_is_resumed_once_its_lease_has_expired(tmp_path):
     fleet = Fleet(tmp_path)
     fleet.run(hook=at("pass", kill))
     run = fleet.run()
-    assert (run.stats["changed"], run.time_of("a0", "pass") >= lease.SECONDS) == (["a0", "a1"], True)
+    assert run.stats["changed"] == ["a0", "a1"]
+    assert run.time_of("a0", "pass") >= lease.SECONDS
 
 
 @pytest.mark.parametrize(
@@ -116,7 +122,8 @@ def test_a_dead_run_is_resumed_once_its_lease_has_expired(tmp_path):
 def test_a_canary_that_fails_after_its_wave_stops_the_pool(tmp_path, fields, reason):
     fleet = Fleet(tmp_path, 3)
     run = fleet.run(**WIDE, hook=at("rollout_state done", change(**fields), after=True))
-    assert (reason in run.stats["failed"]["a0"], fleet.having(is_changed=True)) == (True, ["a0"])
+    assert reason in run.stats["failed"]["a0"]
+    assert fleet.having(is_changed=True) == ["a0"]
     if not fleet["a0"].is_down:
         assert fleet.having(phase="failed", is_marked=True, takes_work=False) == ["a0"]
 
@@ -148,14 +155,16 @@ def test_a_broken_host_uses_up_only_its_own_pools_budget(tmp_path):
         return result
 
     run = Fleet(tmp_path, {"a": 2, "b": 2}).run(section=SYSCTL, hook=lose_gpu)
-    assert (run.stats["changed"], list(run.stats["failed"])) == (["a0", "a1"], ["b0"])
+    assert run.stats["changed"] == ["a0", "a1"]
+    assert list(run.stats["failed"]) == ["b0"]
     assert "is used up by b0 (it is broken)" in run.stats["left_out"]["b1"]
 
 
 def test_while_one_host_drains_the_others_finish_and_fill_the_free_place_at_once(tmp_path):
     fleet = Fleet(tmp_path, 5)
     run = fleet.run(**WIDE, hook=at("slurm_node drained", change(tenants=[JOB], jobs_end_at=35), "a1"))
-    assert (run.stats["changed"], fleet.most_unavailable) == (["a0", "a1", "a2", "a3", "a4"], 2)
+    assert run.stats["changed"] == ["a0", "a1", "a2", "a3", "a4"]
+    assert fleet.most_unavailable == 2
     assert run.time_of("a4", "rollout_state done") < 35 <= run.time_of("a1", "pass")
     assert run.time_of("a3", "rollout_state draining") - run.time_of("a2", "rollout_state done") < 1
 
@@ -175,7 +184,9 @@ def test_a_host_that_is_draining_when_its_pool_stops_returns_unchanged(tmp_path,
     hook = both(at("reboot", change(findings=[XID])), at("kube_node drained", lambda _it: fleet.clock.sleep(5), "a1"))
     run = fleet.run(playbook, **WIDE, **given, bcd_rollout_canary=2, hook=hook)
     assert "stopped at a0" in run.stats["left_out"]["a1"]
-    assert (fleet["a1"].is_changed, fleet["a1"].is_unavailable, fleet.clock.now < 60) == (False, False, True)
+    assert fleet["a1"].is_changed is False
+    assert fleet["a1"].is_unavailable is False
+    assert fleet.clock.now < 60
     assert fleet["a1"].tenants == slow.get("tenants", [])
 
 
@@ -185,7 +196,8 @@ def test_the_pool_stops_before_a_rollback_begins(tmp_path):
     run = fleet.run(
         **WIDE, canary=2, rollback=True, hook=at("kube_node drained", lambda _it: fleet.clock.sleep(6), "a1")
     )
-    assert (run.stats["rolled_back"], fleet["a1"].is_changed) == (["a0"], False)
+    assert run.stats["rolled_back"] == ["a0"]
+    assert fleet["a1"].is_changed is False
 
 
 def test_a_stopped_pool_returns_the_hosts_that_a_killed_run_had_only_drained(tmp_path):
@@ -194,15 +206,18 @@ def test_a_stopped_pool_returns_the_hosts_that_a_killed_run_had_only_drained(tmp
     assert fleet.having(is_unavailable=True) == ["a0", "a1"]
     fleet.let_leases_expire()
     run = fleet.run(max_unavailable="2")
-    assert ("stopped at a0" in run.stats["left_out"]["a1"], fleet.having(is_unavailable=True)) == (True, ["a0"])
+    assert "stopped at a0" in run.stats["left_out"]["a1"]
+    assert fleet.having(is_unavailable=True) == ["a0"]
 
 
 @pytest.mark.parametrize("forks", [1, 3])
 def test_a_host_that_ansible_drops_fails_and_stops_its_pool(tmp_path, forks):
     fleet = Fleet(tmp_path, 3)
     run = fleet.run(**TASKS, max_unavailable="2", forks=forks, hook=at("verify.yml", lambda _machine: UNREACHABLE))
-    assert (run.stats["failed"], fleet.having(is_changed=True)) == ({"a0": DROPPED.message}, ["a0"])
-    assert ("a0" in run.last_hosts, "No host was changed." in run.text) == (False, False)
+    assert run.stats["failed"] == {"a0": DROPPED.message}
+    assert fleet.having(is_changed=True) == ["a0"]
+    assert "a0" not in run.last_hosts
+    assert "No host was changed." not in run.text
 
 
 def test_a_used_up_budget_ends_with_a_summary(tmp_path):
@@ -233,7 +248,8 @@ def test_a_run_that_loses_the_pool_leaves_even_its_unfinished_hosts_alone(tmp_pa
     fleet.run(limit=["a1"])
     other = at("lease", lambda it: it.maintenance(False, lease="hold", run="other", holder="someone") and None)
     run = fleet.run(rollback=True, forks=forks, hook=other)
-    assert ("Another run is working" in run.text, fleet["a1"].phase) == (True, "failed")
+    assert "Another run is working" in run.text
+    assert fleet["a1"].phase == "failed"
     assert set(run.by_host["a1"] + run.by_host["a2"]) == {"probe", "plan", "check_driver", "rollout_state draining"}
 
 
@@ -265,7 +281,8 @@ def test_a_run_that_loses_the_pool_does_not_return_the_hosts_that_the_other_has_
     fleet = Fleet(tmp_path)
     fleet.run(limit=["a1"], hook=at("kube_node drained", kill, "a1"))
     other = at("lease", lambda it: it.maintenance(False, lease="hold", run="other", holder="someone") and None)
-    assert (fleet.run(hook=other).by_host["a1"][-1], fleet["a1"].takes_work) == ("check_driver", False)
+    assert fleet.run(hook=other).by_host["a1"][-1] == "check_driver"
+    assert fleet["a1"].takes_work is False
 
 
 @pytest.mark.parametrize(
@@ -280,7 +297,8 @@ def test_a_host_that_a_killed_run_had_drained_is_only_returned_if_the_budget_is_
     fleet = Fleet(tmp_path)
     fleet.run(hook=at("kube_node drained", kill))
     fleet["a1"].cordoned_by = "others"
-    assert (fleet.run().stats["changed"], fleet.having(is_unavailable=False, is_changed=False)) == ([], ["a0"])
+    assert fleet.run().stats["changed"] == []
+    assert fleet.having(is_unavailable=False, is_changed=False) == ["a0"]
 
 
 def test_a_node_that_became_ready_only_at_its_return_must_stay_ready(tmp_path):
@@ -318,14 +336,16 @@ def test_the_lease_of_a_host_ends_with_its_turn_unless_it_is_an_anchor(tmp_path)
 
 def test_a_failed_reboot_marks_no_host_outside_the_run(tmp_path):
     run = Fleet(tmp_path, **DUE).run("reboot", limit=["a0"], hook=at("reboot", change(findings=[XID])))
-    assert (list(run.stats["failed"]), run.by_host["a1"]) == (["a0"], ["probe"])
+    assert list(run.stats["failed"]) == ["a0"]
+    assert run.by_host["a1"] == ["probe"]
 
 
 def test_a_host_that_ansible_drops_before_its_turn_stops_the_pool(tmp_path):
     fleet = Fleet(tmp_path, 3)
     run = Run(fleet, hook=at("rollout_state done", lambda _machine: run.in_play.remove("a1")))
     fleet.run_together(run)
-    assert (run.stats["failed"], fleet.having(is_changed=True)) == ({"a1": DROPPED.message}, ["a0"])
+    assert run.stats["failed"] == {"a1": DROPPED.message}
+    assert fleet.having(is_changed=True) == ["a0"]
 
 
 def test_a_host_that_waits_for_a_running_one_stays_in_its_task(tmp_path):
@@ -343,14 +363,16 @@ def test_a_dropped_host_fails_even_if_another_has_stopped_the_pool(tmp_path):
     fleet = Fleet(tmp_path, 3)
     hook = both(at("verify.yml", lambda _machine: UNREACHABLE, "a1"), at("verify.yml", lambda _machine: FAILURE))
     run = fleet.run(**TASKS, **WIDE, canary=2, hook=hook)
-    assert (list(run.stats["failed"]), list(run.stats["left_out"])) == (["a0", "a1"], ["a2"])
+    assert list(run.stats["failed"]) == ["a0", "a1"]
+    assert list(run.stats["left_out"]) == ["a2"]
 
 
 def test_a_host_that_is_dropped_in_its_rollback_does_not_keep_the_others_from_theirs(tmp_path):
     fleet = Fleet(tmp_path, bad_driver=NEW)
     fleet.run(**WIDE, canary=2, hook=lambda it, perform: fleet.clock.sleep(1) or perform())
     run = fleet.run(**TASKS, max_unavailable="2", rollback=True, hook=at("drain.yml", lambda _machine: UNREACHABLE))
-    assert (run.stats["failed"]["a0"], run.stats["rolled_back"]) == (DROPPED.message, ["a1"])
+    assert run.stats["failed"]["a0"] == DROPPED.message
+    assert run.stats["rolled_back"] == ["a1"]
 
 
 @pytest.mark.parametrize("rollback", [False, True])
@@ -358,7 +380,8 @@ def test_a_retry_with_the_earlier_section_gives_a_failed_rollout_up(tmp_path, ro
     fleet = Fleet(tmp_path, 3, bad_driver=NEW)
     fleet.run(rollback=rollback)
     run = fleet.run(section={"nvidia-driver": {"version": OLD}}, retry=True, rollback=True)
-    assert (run.stats["failed"], run.stats["changed"]) == ({}, ["a0"])
+    assert run.stats["failed"] == {}
+    assert run.stats["changed"] == ["a0"]
     assert fleet.having(loaded=OLD, is_unavailable=False, is_marked=False) == ["a0", "a1", "a2"]
     assert fleet.run(section=SYSCTL).stats["changed"] == ["a0", "a1", "a2"]
 
@@ -375,4 +398,5 @@ def test_a_finding_that_outlasts_the_rollback_fails_it_until_it_is_cleared(tmp_p
     fleet.run(hook=at("reboot", change(findings=[XID])))
     assert "The rollback failed too" in fleet.run(rollback=True).stats["failed"]["a0"]
     fleet["a0"].findings = []
-    assert (fleet.run(rollback=True).stats["rolled_back"], fleet["a0"].takes_work) == (["a0"], True)
+    assert fleet.run(rollback=True).stats["rolled_back"] == ["a0"]
+    assert fleet["a0"].takes_work is True

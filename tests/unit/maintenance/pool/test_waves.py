@@ -97,7 +97,8 @@ def test_verification_does_not_make_a_node_cordoned_by_others_available() -> Non
         stays_unavailable=True,
     )
     plan = planned([proof, due("two"), due("three")], Limit(1))
-    assert (plan.turns, list(plan.messages(Effect.SKIP))) == ({"one": VERIFY}, ["two", "three"])
+    assert plan.turns == {"one": VERIFY}
+    assert list(plan.messages(Effect.SKIP)) == ["two", "three"]
     assert planned([proof, due("two"), due("three")], Limit(2)).waves == [["one"], ["two"], ["three"]]
 
 
@@ -112,7 +113,8 @@ def test_a_skipped_host_is_not_verified() -> None:
         ],
         Limit(1),
     )
-    assert (plan.turns, list(plan.messages(Effect.SKIP))) == ({}, ["one"])
+    assert plan.turns == {}
+    assert list(plan.messages(Effect.SKIP)) == ["one"]
 
 
 def test_a_lost_host_uses_the_budget_and_does_not_end_the_rollout() -> None:
@@ -126,7 +128,8 @@ def test_a_lost_host_uses_the_budget_and_does_not_end_the_rollout() -> None:
     )
     plan = planned([gone, due("two"), due("three")], Limit(2))
     assert plan.waves == [["two"], ["three"]]
-    assert (plan.pools["p"].culprit, list(plan.messages(Effect.FAIL))) == ("", ["gone"])
+    assert plan.pools["p"].culprit == ""
+    assert list(plan.messages(Effect.FAIL)) == ["gone"]
 
 
 def test_a_pool_uses_the_lowest_limit_of_its_hosts() -> None:

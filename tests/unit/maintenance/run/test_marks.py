@@ -53,19 +53,22 @@ def test_a_canary_that_has_failed_since_a_killed_run_stops_the_resumed_one(tmp_p
         fleet.run(hook=kill_when(lambda host=host: fleet[host].phase == "done"))
     vars(fleet["a0"]).update(fields)
     run = fleet.run(max_unavailable="2")
-    assert (list(run.stats["failed"]), run.stats["changed"]) == (["a0"], [])
+    assert list(run.stats["failed"]) == ["a0"]
+    assert run.stats["changed"] == []
     assert "has failed since its change" in run.text
     assert "bcd_rollout_rollback=true" in run.text
     assert fleet.having(phase="failed", is_marked=True, takes_work=False) == ["a0"]
     vars(fleet["a0"]).update(findings=[], is_ready=True, facts={})
-    assert (fleet.run(rollback=True).stats["rolled_back"], fleet["a0"].loaded) == (["a0"], OLD)
+    assert fleet.run(rollback=True).stats["rolled_back"] == ["a0"]
+    assert fleet["a0"].loaded == OLD
 
 
 def test_a_resumed_run_accepts_a_symptom_from_before_the_rollout(tmp_path):
     fleet = Fleet(tmp_path, findings=[XID])
     fleet.run(hook=kill_when(lambda: fleet["a0"].phase == "done"), section=SYSCTL)
     run = fleet.run(section=SYSCTL)
-    assert (run.stats["changed"], run.by_host["a0"][-1]) == (["a1"], "probe")
+    assert run.stats["changed"] == ["a1"]
+    assert run.by_host["a0"][-1] == "probe"
 
 
 def test_a_resumed_run_does_not_judge_the_hosts_of_a_finished_rollout(tmp_path):
@@ -73,7 +76,8 @@ def test_a_resumed_run_does_not_judge_the_hosts_of_a_finished_rollout(tmp_path):
     fleet.run(section=SYSCTL, limit=["a0"])
     fleet.run(section=SYSCTL, hook=at("pass", kill, "a1"))
     fleet["a0"].findings = [XID]
-    assert (fleet.run(section=SYSCTL).stats["failed"], fleet.having(phase="done")) == ({}, ["a0", "a1"])
+    assert fleet.run(section=SYSCTL).stats["failed"] == {}
+    assert fleet.having(phase="done") == ["a0", "a1"]
 
 
 def test_a_failed_canary_outside_the_limit_stops_the_resumed_run_and_is_left_alone(tmp_path):
@@ -81,7 +85,8 @@ def test_a_failed_canary_outside_the_limit_stops_the_resumed_run_and_is_left_alo
     fleet.run(hook=kill_when(lambda: fleet["a0"].phase == "done"))
     fleet["a0"].findings = [XID]
     assert "stopped at a0: The host has failed since" in fleet.run(limit=["a1"]).stats["failed"]["a1"]
-    assert (fleet["a1"].is_changed, fleet.having(phase="done", takes_work=True)) == (False, ["a0"])
+    assert fleet["a1"].is_changed is False
+    assert fleet.having(phase="done", takes_work=True) == ["a0"]
 
 
 @pytest.mark.parametrize("forks", [1, 3])

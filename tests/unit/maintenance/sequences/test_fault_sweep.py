@@ -78,7 +78,8 @@ def finish(fleet, name):
             machine.bad_driver = ""
     has_failed = bool(fleet.having(phase="failed") or fleet.having(phase="rolled_back"))
     run = fleet.run(**scenario.given, bcd_rollout_retry=has_failed)
-    assert (run.stats["failed"], run.stats["left_out"]) == ({}, {})
+    assert run.stats["failed"] == {}
+    assert run.stats["left_out"] == {}
     assert fleet.having(**scenario.goal, is_unavailable=False, unchecked=set(), is_marked=False) == ["a0", "a1"]
     assert {machine.phase for machine in fleet.machines.values()} <= {"", "done"}
     assert not any(read_unverified(machine.disk) for machine in fleet.machines.values())

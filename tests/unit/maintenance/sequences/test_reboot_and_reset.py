@@ -37,28 +37,34 @@ CPU = {"applied": {"cpu": {"isolated": "2-3"}}}
 def test_a_kubernetes_hold_is_no_obstacle_once_its_pods_have_left(tmp_path, playbook, traits):
     fleet = Fleet(tmp_path, 1, tenants=[KUBERNETES_HOLD, POD], **traits)
     assert fleet.run(playbook, bcd_reset_kubernetes="cordon", bcd_reboot_drain=False).stats["left_out"]
-    assert (fleet["a0"].is_changed, fleet["a0"].is_unavailable) == (False, False)
+    assert fleet["a0"].is_changed is False
+    assert fleet["a0"].is_unavailable is False
     fleet.run(playbook)
-    assert (fleet["a0"].is_changed, fleet["a0"].tenants) == (True, [KUBERNETES_HOLD])
+    assert fleet["a0"].is_changed is True
+    assert fleet["a0"].tenants == [KUBERNETES_HOLD]
 
 
 def test_a_pod_that_outlasts_the_drain_on_a_kubernetes_hold_prevents_the_reboot(tmp_path):
     fleet = Fleet(tmp_path, 1, tenants=[KUBERNETES_HOLD], **DUE)
     run = fleet.run("reboot", hook=at("save_unverified", change(tenants=[KUBERNETES_HOLD, POD])))
-    assert (list(run.stats["left_out"]), fleet["a0"].boots) == (["a0"], 0)
+    assert list(run.stats["left_out"]) == ["a0"]
+    assert fleet["a0"].boots == 0
 
 
 @pytest.mark.parametrize("operation", ["lease", "save_unverified"])
 def test_a_host_that_no_longer_needs_its_reboot_stays_up(tmp_path, operation):
     fleet = Fleet(tmp_path, 1, **DUE)
     run = fleet.run("reboot", hook=at(operation, change(reboot_reasons={})))
-    assert ("no longer needs a reboot" in run.stats["left_out"]["a0"], fleet["a0"].boots) == (True, 0)
-    assert (fleet.most_unavailable, fleet["a0"].is_unavailable) == (operation == "save_unverified", False)
+    assert "no longer needs a reboot" in run.stats["left_out"]["a0"]
+    assert fleet["a0"].boots == 0
+    assert fleet.most_unavailable == (operation == "save_unverified")
+    assert fleet["a0"].is_unavailable is False
 
 
 def test_a_slurm_node_that_was_emptied_by_hand_is_rebooted_and_stays_drained(tmp_path):
     fleet = Fleet(tmp_path, 1, drained_by="others", **DUE)
-    assert (fleet.run("reboot").stats["rebooted"], fleet["a0"].drained_by) == (["a0"], "others")
+    assert fleet.run("reboot").stats["rebooted"] == ["a0"]
+    assert fleet["a0"].drained_by == "others"
     fleet = Fleet(tmp_path, 1, drained_by="others", **DUE)
     run = fleet.run("reboot", hook=at("kube_node cordoned", change(drained_by="us")))
     assert "no longer drained and empty" in run.stats["left_out"]["a0"]
@@ -72,7 +78,8 @@ def test_a_host_that_failed_its_verification_is_not_returned_by_a_run_that_skips
     fleet = Fleet(tmp_path, 1, ignores_reboots=True, **DUE, **CPU)
     assert "still needs a reboot" in fleet.run("reboot").stats["failed"]["a0"]
     vars(fleet["a0"]).update(obstacle, findings=[XID], **DUE)
-    assert (list(fleet.run(playbook).stats["left_out"]), fleet["a0"].takes_work) == (["a0"], False)
+    assert list(fleet.run(playbook).stats["left_out"]) == ["a0"]
+    assert fleet["a0"].takes_work is False
 
 
 def test_a_reboot_is_verified_for_a_tasks_unit_that_the_section_lacks(tmp_path):
@@ -85,24 +92,31 @@ def test_a_reboot_is_verified_for_a_tasks_unit_that_the_section_lacks(tmp_path):
 def test_again_reboots_a_host_whose_reboot_had_no_effect(tmp_path):
     fleet = Fleet(tmp_path, 1, ignores_reboots=True, **DUE, **CPU)
     fleet.run("reboot")
-    assert (list(fleet.run("reboot").stats["failed"]), fleet["a0"].boots) == (["a0"], 1)
+    assert list(fleet.run("reboot").stats["failed"]) == ["a0"]
+    assert fleet["a0"].boots == 1
     run = fleet.run("reboot", again=True, hook=at("reboot", change(ignores_reboots=False)))
-    assert (run.stats["rebooted"], fleet["a0"].boots, fleet["a0"].is_unavailable) == (["a0"], 2, False)
-    assert (fleet.run("reboot", again=True).stats["proved"], fleet["a0"].boots) == (["a0"], 2)
+    assert run.stats["rebooted"] == ["a0"]
+    assert fleet["a0"].boots == 2
+    assert fleet["a0"].is_unavailable is False
+    assert fleet.run("reboot", again=True).stats["proved"] == ["a0"]
+    assert fleet["a0"].boots == 2
 
 
 def test_a_rebooted_host_that_someone_else_has_cordoned_is_really_verified(tmp_path):
     fleet = Fleet(tmp_path, 1, **DUE)
     fleet.run("reboot", hook=at("restore", kill))
     fleet["a0"].cordoned_by = "others"
-    assert (fleet.run("reboot").stats["proved"], fleet["a0"].cordoned_by) == (["a0"], "others")
+    assert fleet.run("reboot").stats["proved"] == ["a0"]
+    assert fleet["a0"].cordoned_by == "others"
 
 
 def test_a_host_that_needs_another_reboot_by_its_turn_is_not_reported_as_verified(tmp_path):
     fleet = Fleet(tmp_path, 1, **DUE)
     fleet.run("reboot", hook=at("restore", kill))
     run = fleet.run("reboot", hook=at("lease", change(**DUE)))
-    assert (run.stats["proved"], list(run.stats["left_out"]), fleet["a0"].takes_work) == ([], ["a0"], False)
+    assert run.stats["proved"] == []
+    assert list(run.stats["left_out"]) == ["a0"]
+    assert fleet["a0"].takes_work is False
 
 
 @pytest.mark.parametrize(
@@ -118,7 +132,9 @@ def test_a_failed_verification_stops_the_pool_and_undoes_an_uncordon(tmp_path, o
     fleet.reopened.add("a0")
     hook = both(at("reboot", change(cordoned_by=None), after=True), at(operation, lambda _machine: result))
     run = fleet.run("reboot", max_unavailable="2", hook=hook)
-    assert (reason in run.stats["failed"]["a0"], fleet["a0"].takes_work, fleet["a1"].boots) == (True, False, 0)
+    assert reason in run.stats["failed"]["a0"]
+    assert fleet["a0"].takes_work is False
+    assert fleet["a1"].boots == 0
 
 
 def test_a_failed_reboot_without_a_cordon_sets_none(tmp_path):
@@ -129,7 +145,8 @@ def test_a_failed_reboot_without_a_cordon_sets_none(tmp_path):
 
 def test_a_node_that_does_not_come_back_uses_the_budget_without_stopping_the_pool(tmp_path):
     run = Fleet(tmp_path, **DUE).run("reboot", max_unavailable="2", hook=at("reboot", change(is_ready=False)))
-    assert (run.stats["rebooted"], list(run.stats["failed"])) == (["a0", "a1"], ["a0"])
+    assert run.stats["rebooted"] == ["a0", "a1"]
+    assert list(run.stats["failed"]) == ["a0"]
 
 
 def test_pods_that_the_kubelet_rejects_after_the_boot_fail_the_host(tmp_path):
@@ -143,7 +160,9 @@ def test_pods_that_the_kubelet_rejects_after_the_boot_fail_the_host(tmp_path):
 def test_a_gpu_in_use_is_not_reset(tmp_path, user, is_drained):
     fleet = Fleet(tmp_path, 1, findings=[XID], tenants=[user])
     assert user.name in fleet.run("reset").stats["left_out"]["a0"]
-    assert (fleet["a0"].resets, fleet["a0"].is_unavailable, fleet.most_unavailable) == (0, False, is_drained)
+    assert fleet["a0"].resets == 0
+    assert fleet["a0"].is_unavailable is False
+    assert fleet.most_unavailable == is_drained
 
 
 @pytest.mark.parametrize(("mode", "skipped"), [("mps", ["a0"]), ("timeslice", [])])
@@ -160,7 +179,8 @@ def test_a_gpu_is_not_reset_if_a_slot_of_another_would_prevent_its_test(tmp_path
 def test_a_reset_is_decided_again_at_the_hosts_turn(tmp_path, fields):
     fleet = Fleet(tmp_path, 1, findings=[XID])
     run = fleet.run("reset", hook=at("lease", change(**fields)))
-    assert (list(run.stats["left_out"]), fleet.most_unavailable) == (["a0"], 0)
+    assert list(run.stats["left_out"]) == ["a0"]
+    assert fleet.most_unavailable == 0
 
 
 def test_a_reset_that_is_held_back_returns_the_host(tmp_path):
@@ -173,12 +193,14 @@ def test_a_gpu_that_stays_sick_keeps_its_host_out_whatever_runs_next(tmp_path):
     fleet = Fleet(tmp_path, findings=[XID])
     fleet["a0"].stays_sick = True
     run = fleet.run("reset", max_unavailable="2")
-    assert ("Xid 119" in run.stats["failed"]["a0"], run.stats["reset"]) == (True, ["a1"])
+    assert "Xid 119" in run.stats["failed"]["a0"]
+    assert run.stats["reset"] == ["a1"]
     vars(fleet["a0"]).update(DUE, tenants=[PROCESS])
     for playbook in ("reset", "reboot", "rollout"):
         reason = fleet.run(playbook, limit=["a0"]).stats["left_out"]["a0"]
         assert ("still in use" if playbook == "reset" else "Run the reset playbook") in reason
-        assert (fleet["a0"].takes_work, fleet["a0"].boots) == (False, 0)
+        assert fleet["a0"].takes_work is False
+        assert fleet["a0"].boots == 0
 
 
 def test_unreadable_health_is_not_taken_for_a_healthy_gpu(tmp_path):
@@ -219,7 +241,8 @@ def test_again_does_not_repeat_a_reboot_that_someone_made_during_the_drain(tmp_p
     fleet = Fleet(tmp_path, 1, has_slurm=False, **DUE)
     by_hand = change(boots=1, reboot_reasons={}, rebooted_for=DUE["reboot_reasons"])
     run = fleet.run("reboot", again=True, hook=at("kube_node cordoned", by_hand))
-    assert ("no longer needs a reboot" in run.stats["left_out"]["a0"], fleet["a0"].boots) == (True, 1)
+    assert "no longer needs a reboot" in run.stats["left_out"]["a0"]
+    assert fleet["a0"].boots == 1
 
 
 def test_a_host_that_a_rollout_has_taken_by_its_turn_is_not_returned(tmp_path):
@@ -234,7 +257,8 @@ def test_a_host_that_is_shutting_down_by_its_turn_stays_cordoned(tmp_path):
     fleet = Fleet(tmp_path, 1, **DUE)
     fleet.run("reboot", hook=at("kube_node drained", kill))
     fleet.run("reboot", hook=at("lease", change(facts={"going_down": "a reboot is scheduled"})))
-    assert (fleet["a0"].boots, fleet["a0"].takes_work) == (0, False)
+    assert fleet["a0"].boots == 0
+    assert fleet["a0"].takes_work is False
 
 
 @pytest.mark.parametrize("playbook", ["reboot", "reset"])
@@ -265,7 +289,8 @@ def test_a_drain_that_times_out_does_not_return_an_unverified_host(tmp_path, pla
     fleet = Fleet(tmp_path, 1, ignores_reboots=True, stays_sick=True, **CPU, **traits)
     fleet.run(playbook)
     vars(fleet["a0"]).update(traits, tenants=[POD], has_disruption_budget=True)
-    assert (list(fleet.run(playbook).stats["left_out"]), fleet["a0"].takes_work) == (["a0"], False)
+    assert list(fleet.run(playbook).stats["left_out"]) == ["a0"]
+    assert fleet["a0"].takes_work is False
 
 
 def test_a_host_that_is_skipped_before_its_drain_is_only_probed(tmp_path):
@@ -277,7 +302,8 @@ def test_a_cordoned_host_whose_reason_to_reboot_has_gone_is_verified_before_it_r
     fleet = Fleet(tmp_path, 1, **DUE)
     fleet.run("reboot", hook=at("kube_node drained", kill))
     fleet["a0"].reboot_reasons = {}
-    assert ("plan" in fleet.run("reboot").by_host["a0"], fleet["a0"].is_unavailable) == (True, False)
+    assert "plan" in fleet.run("reboot").by_host["a0"]
+    assert fleet["a0"].is_unavailable is False
 
 
 def test_again_keeps_a_newer_reason_to_reboot(tmp_path):
@@ -300,7 +326,8 @@ def test_a_reset_that_ignores_kubernetes_ignores_a_cordon_but_not_a_lost_host(tm
     fleet = Fleet(tmp_path, cordoned_by="others", findings=[XID])
     fleet["a1"].is_down = True
     run = fleet.run("reset", kubernetes="ignore", max_unavailable="2")
-    assert (run.stats["reset"], run.stats["failed"]) == (["a0"], {"a1": "Cannot probe the host: No route to host."})
+    assert run.stats["reset"] == ["a0"]
+    assert run.stats["failed"] == {"a1": "Cannot probe the host: No route to host."}
     assert [it.options["gpus"] for it in run.log if it.name == "gpu_reset"] == [["00000000:17:00.0"]]
 
 
@@ -311,7 +338,8 @@ def test_again_does_not_reboot_a_host_that_has_never_been_rebooted(tmp_path):
 def test_rejected_pods_do_not_fail_a_host_that_was_not_rebooted(tmp_path):
     fleet = Fleet(tmp_path, 1, cordoned_by="us")
     run = fleet.run("reboot", hook=lambda _operation, perform: {**perform(), "rejected_pods": ["old"]})
-    assert (run.stats["failed"], fleet["a0"].is_unavailable) == ({}, False)
+    assert run.stats["failed"] == {}
+    assert fleet["a0"].is_unavailable is False
 
 
 def test_a_reboot_is_verified_after_a_kill_even_if_the_agent_has_converged_since(tmp_path):
@@ -325,7 +353,8 @@ def test_a_rollout_finishes_a_host_that_a_reboot_left_unverified(tmp_path):
     fleet = Fleet(tmp_path, 1, **DUE)
     fleet.run("reboot", hook=at("restore", kill))
     run = fleet.run(section={"nvidia-driver": {"version": fleet["a0"].loaded}})
-    assert (run.stats["changed"], "a0: Finish an earlier run." in run.said) == (["a0"], True)
+    assert run.stats["changed"] == ["a0"]
+    assert "a0: Finish an earlier run." in run.said
 
 
 def test_a_failed_reboot_is_followed_by_the_same_command(tmp_path):
@@ -336,7 +365,8 @@ def test_a_failed_reboot_is_followed_by_the_same_command(tmp_path):
 def test_a_host_that_has_only_the_record_of_a_cordon_is_not_verified(tmp_path):
     node = {"name": "a0", "ready": True, "cordoned_by": None, "remembered": True}
     run = Fleet(tmp_path, 1, facts={"node": node}).run("reboot")
-    assert ("kube_node schedulable" in run.by_host["a0"], "plan" in run.by_host["a0"]) == (True, False)
+    assert "kube_node schedulable" in run.by_host["a0"]
+    assert "plan" not in run.by_host["a0"]
 
 
 def test_a_host_that_no_longer_looks_rebooted_by_its_turn_is_verified_all_the_same(tmp_path):

@@ -51,7 +51,9 @@ def test_a_driver_change_drains_reboots_verifies_and_returns_the_host(tmp_path):
 def test_a_harmless_change_is_made_in_service(tmp_path):
     fleet = Fleet(tmp_path, 1, tenants=[POD, JOB, HOLD])
     run = fleet.run(section=SYSCTL, resume_tasks="resume.yml")
-    assert (run.stats["changed"], fleet.most_unavailable, fleet["a0"].tenants) == (["a0"], 0, [POD, JOB, HOLD])
+    assert run.stats["changed"] == ["a0"]
+    assert fleet.most_unavailable == 0
+    assert fleet["a0"].tenants == [POD, JOB, HOLD]
     assert [it.options for it in run.log if it.name == "gpu_verify"] == [{"dcgm_level": 0, "fail_on": "failed"}]
     assert "resume.yml" not in run.by_host["a0"]
     assert "a0: Changing sysctl: Change sysctl." in run.said
@@ -61,12 +63,13 @@ def test_a_kubernetes_hold_is_kept_and_must_be_allocatable_before_the_uncordon(t
     fleet = Fleet(tmp_path, 1, tenants=[KUBERNETES_HOLD, POD])
     unusable = at("reboot", change(facts={"unusable": {UUID: "Pods cannot use it."}}))
     run = fleet.run(hook=unusable)
-    assert (run.stats["failed"], fleet["a0"].takes_work) == (
-        {"a0": "The GPUs are not usable: Pods cannot use it. If that is intended, set bcd_rollout_ignore_lost=holds."},
-        False,
-    )
+    assert run.stats["failed"] == {
+        "a0": "The GPUs are not usable: Pods cannot use it. If that is intended, set bcd_rollout_ignore_lost=holds."
+    }
+    assert fleet["a0"].takes_work is False
     run = fleet.run(retry=True, hook=at("gpu_verify", change(facts={})))
-    assert (run.stats["changed"], fleet["a0"].tenants) == (["a0"], [KUBERNETES_HOLD])
+    assert run.stats["changed"] == ["a0"]
+    assert fleet["a0"].tenants == [KUBERNETES_HOLD]
 
 
 @pytest.mark.parametrize(
@@ -85,8 +88,10 @@ def test_a_kubernetes_hold_is_kept_and_must_be_allocatable_before_the_uncordon(t
 def test_a_host_in_use_is_skipped_and_left_as_it_was(tmp_path, traits, reason, is_drained):
     fleet = Fleet(tmp_path, 1, **traits)
     run = fleet.run()
-    assert (reason in run.stats["left_out"]["a0"], run.stats["failed"]) == (True, {})
-    assert (is_untouched(fleet["a0"]), bool(fleet.most_unavailable)) == (True, is_drained)
+    assert reason in run.stats["left_out"]["a0"]
+    assert run.stats["failed"] == {}
+    assert is_untouched(fleet["a0"]) is True
+    assert bool(fleet.most_unavailable) == is_drained
 
 
 @pytest.mark.parametrize("playbook", ["rollout", "reboot", "reset"])
@@ -95,7 +100,9 @@ def test_no_pod_is_evicted_once_an_owner_has_arrived(tmp_path, playbook, owner):
     traits = {"rollout": {}, "reboot": {"reboot_reasons": {"cpu": "Reboot."}}, "reset": {"findings": [XID]}}[playbook]
     fleet = Fleet(tmp_path, 1, tenants=[POD], **traits)
     run = fleet.run(playbook, hook=at("kube_node cordoned", change(tenants=[POD, owner])))
-    assert (list(run.stats["left_out"]), fleet["a0"].tenants, is_untouched(fleet["a0"])) == (["a0"], [POD, owner], True)
+    assert list(run.stats["left_out"]) == ["a0"]
+    assert fleet["a0"].tenants == [POD, owner]
+    assert is_untouched(fleet["a0"]) is True
 
 
 def test_the_drain_tasks_may_move_a_guest(tmp_path):
@@ -147,7 +154,8 @@ def test_a_short_outage_of_the_api_server_after_the_reboot_is_waited_for(tmp_pat
 
 def test_a_kernel_without_the_module_is_not_booted(tmp_path):
     fleet = Fleet(tmp_path, 1, facts={"next_kernel": {"release": "6.9", "nvidia_module": False}})
-    assert ("has no NVIDIA module" in fleet.run().stats["failed"]["a0"], fleet["a0"].boots) == (True, 0)
+    assert "has no NVIDIA module" in fleet.run().stats["failed"]["a0"]
+    assert fleet["a0"].boots == 0
 
 
 @pytest.mark.parametrize(("jobs_end_at", "outcome"), [(25, "changed"), (10**6, "left_out")])
@@ -180,14 +188,17 @@ def test_pods_that_cannot_be_listed_count_as_jobs(tmp_path):
 def test_an_error_before_the_change_does_not_stop_the_pool(tmp_path, operation, event, outcome, reason):
     fleet = Fleet(tmp_path)
     run = fleet.run(**TASKS, max_unavailable="2", hook=at(operation, event, nth=1 + (operation == "check_driver")))
-    assert (reason in run.stats[outcome]["a0"], run.stats["changed"], fleet["a0"].is_changed) == (True, ["a1"], False)
+    assert reason in run.stats[outcome]["a0"]
+    assert run.stats["changed"] == ["a1"]
+    assert fleet["a0"].is_changed is False
 
 
 def test_the_resume_tasks_run_after_a_failed_drain_task(tmp_path):
     fleet = Fleet(tmp_path, 1)
     run = fleet.run(**TASKS, hook=at("drain.yml", lambda _machine: FAILURE))
     assert [name for name in run.by_host["a0"] if name in TASKS.values()] == ["drain.yml", "resume.yml"]
-    assert (list(run.stats["left_out"]), is_untouched(fleet["a0"])) == (["a0"], True)
+    assert list(run.stats["left_out"]) == ["a0"]
+    assert is_untouched(fleet["a0"]) is True
 
 
 @pytest.mark.parametrize(
@@ -207,7 +218,9 @@ def test_an_error_after_the_change_keeps_the_host_out_and_stops_the_pool(tmp_pat
     fleet = Fleet(tmp_path)
     run = fleet.run(**TASKS, max_unavailable="2", hook=at(operation, event))
     assert reason in run.stats["failed"]["a0"]
-    assert (fleet["a0"].phase, fleet["a0"].takes_work, fleet["a1"].is_changed) == ("failed", False, False)
+    assert fleet["a0"].phase == "failed"
+    assert fleet["a0"].takes_work is False
+    assert fleet["a1"].is_changed is False
     assert fleet.run(max_unavailable="2").stats["waves"] == []
 
 
@@ -226,7 +239,8 @@ def test_a_finding_from_before_the_change_is_not_its_failure_but_one_from_before
 
 def test_a_host_that_a_health_check_keeps_out_uses_the_budget(tmp_path):
     run = Fleet(tmp_path, is_health_cordoned=True).run()
-    assert (run.stats["changed"], "is now used up by a0" in run.stats["left_out"]["a1"]) == (["a0"], True)
+    assert run.stats["changed"] == ["a0"]
+    assert "is now used up by a0" in run.stats["left_out"]["a1"]
     assert "Out of service (1): a0" in run.text
     assert "for a0, resolve the cause of the drain or cordon" in run.end["lines"][-1]
 
@@ -236,14 +250,16 @@ def test_a_later_run_that_skips_a_half_changed_host_keeps_it_out(tmp_path, trait
     fleet = Fleet(tmp_path, 1)
     fleet.run(hook=at("gpu_verify", kill))
     vars(fleet["a0"]).update(traits)
-    assert (list(fleet.run().stats["left_out"]), fleet["a0"].takes_work) == (["a0"], False)
+    assert list(fleet.run().stats["left_out"]) == ["a0"]
+    assert fleet["a0"].takes_work is False
 
 
 def test_a_later_run_that_skips_an_unchanged_host_returns_it(tmp_path):
     fleet = Fleet(tmp_path, 1)
     fleet.run(hook=at("kube_node drained", kill))
     fleet["a0"].tenants = [HOLD]
-    assert (list(fleet.run().stats["left_out"]), is_untouched(fleet["a0"])) == (["a0"], True)
+    assert list(fleet.run().stats["left_out"]) == ["a0"]
+    assert is_untouched(fleet["a0"]) is True
 
 
 @pytest.mark.parametrize(("remove_units", "kept"), [(False, {**NEW_DRIVER, **CPU}), (True, NEW_DRIVER)])
@@ -257,14 +273,16 @@ def test_a_unit_that_is_applied_during_the_drain_is_kept(tmp_path, remove_units,
 def test_only_the_selected_units_are_applied(tmp_path):
     fleet = Fleet(tmp_path, 1)
     fleet.run(section={**NEW_DRIVER, **SYSCTL}, bcd_converge_only=["sysctl"])
-    assert (fleet["a0"].installed, "sysctl" in fleet["a0"].applied) == (OLD, True)
+    assert fleet["a0"].installed == OLD
+    assert "sysctl" in fleet["a0"].applied
 
 
 @pytest.mark.parametrize("remove_units", [False, True])
 def test_a_rollback_names_what_stays_in_force(tmp_path, remove_units):
     fleet = Fleet(tmp_path, bad_driver=NEW)
     run = fleet.run(section={**NEW_DRIVER, **CPU}, rollback=True, remove_units=remove_units)
-    assert (run.stats["rolled_back"], fleet.having(loaded=OLD, is_unavailable=False)) == (["a0"], ["a0", "a1"])
+    assert run.stats["rolled_back"] == ["a0"]
+    assert fleet.having(loaded=OLD, is_unavailable=False) == ["a0", "a1"]
     assert ("What the rollout set with cpu stays in force" in run.text) is not remove_units
 
 
@@ -275,7 +293,8 @@ def test_a_change_that_failed_in_service_is_undone_beside_an_idle_container(tmp_
     run = fleet.run(section=SYSCTL, rollback=cure == "rollback at once", hook=fails)
     if cure != "rollback at once":
         run = fleet.run(section=SYSCTL, **{cure: True})
-    assert (run.stats["changed" if cure == "retry" else "rolled_back"], fleet["a0"].takes_work) == (["a0"], True)
+    assert run.stats["changed" if cure == "retry" else "rolled_back"] == ["a0"]
+    assert fleet["a0"].takes_work is True
 
 
 @pytest.mark.parametrize("cure", ["rollback", "retry"])
@@ -284,13 +303,15 @@ def test_a_failed_driver_is_not_replaced_under_an_idle_container(tmp_path, cure)
     fleet.run()
     fleet["a0"].tenants = [CONTAINER]
     run = fleet.run(section={"nvidia-driver": {"version": OLD}}, **{cure: True})
-    assert (CONTAINER.name in run.text, fleet["a0"].installed) == (True, NEW)
+    assert CONTAINER.name in run.text
+    assert fleet["a0"].installed == NEW
 
 
 def test_a_later_run_can_roll_back_and_only_a_retry_clears_the_failure(tmp_path):
     fleet = Fleet(tmp_path, bad_driver=NEW)
     fleet.run()
-    assert (fleet.run(rollback=True).stats["rolled_back"], fleet["a0"].loaded) == (["a0"], OLD)
+    assert fleet.run(rollback=True).stats["rolled_back"] == ["a0"]
+    assert fleet["a0"].loaded == OLD
     assert "failed and was rolled back" in fleet.run().stats["failed"]["a0"]
     assert not fleet["a1"].is_changed
 
@@ -305,8 +326,10 @@ def test_a_driver_that_no_source_offers_fails_before_any_drain(tmp_path, missing
 def test_a_rollback_that_fails_is_recorded_and_keeps_the_host_out(tmp_path):
     fleet = Fleet(tmp_path, 1, bad_driver=NEW)
     run = fleet.run(rollback=True, hook=at("reboot", change(bad_driver=OLD), nth=2))
-    assert ("The rollback failed too" in run.stats["failed"]["a0"], run.stats["rolled_back"]) == (True, [])
-    assert (fleet["a0"].phase, fleet["a0"].takes_work) == ("failed", False)
+    assert "The rollback failed too" in run.stats["failed"]["a0"]
+    assert run.stats["rolled_back"] == []
+    assert fleet["a0"].phase == "failed"
+    assert fleet["a0"].takes_work is False
 
 
 def test_a_host_that_is_lost_in_its_reboot_is_not_rolled_back_and_may_have_the_change(tmp_path):
@@ -334,7 +357,8 @@ def test_a_host_without_schedulers_that_cannot_be_probed_after_its_drain_is_not_
 )
 def test_a_change_is_decided_again_at_the_hosts_turn(tmp_path, fields, outcome, reason):
     run = Fleet(tmp_path, 1).run(hook=at("rollout_state planned", change(**fields), after=True))
-    assert (reason in run.stats[outcome]["a0"], "rollout_state draining" in run.by_host["a0"]) == (True, False)
+    assert reason in run.stats[outcome]["a0"]
+    assert "rollout_state draining" not in run.by_host["a0"]
     assert "--limit" not in run.stats[outcome]["a0"]
 
 
@@ -351,7 +375,8 @@ def test_a_scheduler_that_cannot_be_queried_keeps_the_host_up_unless_it_is_ignor
     fleet = Fleet(tmp_path, 1, facts=facts, findings=[XID] * (playbook == "reset"), **has)
     stats = fleet.run(playbook).stats
     assert "Refused." in {**stats["left_out"], **stats["failed"]}["a0"]
-    assert (fleet["a0"].is_changed, "a0" in stats["failed"] or playbook == "reset") == (False, True)
+    assert fleet["a0"].is_changed is False
+    assert ("a0" in stats["failed"] or playbook == "reset") is True
     fleet.run(playbook, **given)
     assert fleet["a0"].is_changed
 
@@ -359,7 +384,8 @@ def test_a_scheduler_that_cannot_be_queried_keeps_the_host_up_unless_it_is_ignor
 def test_a_host_without_a_section_is_not_planned(tmp_path):
     only_devices = base64.b64encode(b'{"devices":[],"generation":1,"node_id":"a0"}').decode()
     run = Fleet(tmp_path, 1).run(section=None, bcd_converge_signed_spec={"body": only_devices})
-    assert (run.by_host["a0"], run.stats["failed"]) == (["probe"], {})
+    assert run.by_host["a0"] == ["probe"]
+    assert run.stats["failed"] == {}
 
 
 def test_a_slurm_drain_that_someone_else_takes_over_is_not_reported_as_a_timeout(tmp_path):
@@ -391,7 +417,8 @@ def test_an_ignored_slurm_node_is_neither_drained_nor_awaited(tmp_path):
     fleet = Fleet(tmp_path, 1)
     fleet.reopened.add("a0")
     run = fleet.run(slurm=False)
-    assert (run.stats["changed"], [name for name in run.by_host["a0"] if "slurm" in name]) == (["a0"], [])
+    assert run.stats["changed"] == ["a0"]
+    assert [name for name in run.by_host["a0"] if "slurm" in name] == []
 
 
 def test_a_driver_that_is_reinstalled_at_its_version_is_not_called_an_upgrade(tmp_path):

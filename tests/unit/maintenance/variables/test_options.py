@@ -74,7 +74,8 @@ def test_the_verification_gets_the_expectations_of_a_training_host():
 def test_a_timeout_takes_a_duration_and_the_canary_a_percentage_of_its_pool():
     given = {"bcd_rollout_drain_timeout": "10m", "bcd_reboot_timeout": "1h", "bcd_rollout_canary": "5%"}
     read = read_options(Variables(given, None))
-    assert (read.drain.drain_timeout, read.pool.canary) == (600, "5%")
+    assert read.drain.drain_timeout == 600
+    assert read.pool.canary == "5%"
 
 
 @pytest.mark.parametrize("playbook", ["rollout", "reboot", "reset"])

@@ -241,10 +241,12 @@ def test_rows_of_many_kinds_of_hardware_are_parsed(name: str) -> None:
 def test_a_host_without_gpus_has_no_rows() -> None:
     for name in [*A100, "smi550_query_gpu"]:
         recorded = next(one for one in session(name) if one.fail == "nogpu" and "--query-gpu=index" in one.line)
-        assert (recorded.rc, smi_lists.query_gpus(host_answering(recorded.answer), ("index",))) == (6, ())
+        assert recorded.rc == 6
+        assert smi_lists.query_gpus(host_answering(recorded.answer), ("index",)) == ()
         assert gpus(host_answering(recorded.answer)) == ()
         listed = next(one for one in session(name) if one.fail == "nogpu" and one.line.endswith("-L"))
-        assert (listed.rc, smi_lists.listing(host_answering(listed.answer))) == (0, "")
+        assert listed.rc == 0
+        assert smi_lists.listing(host_answering(listed.answer)) == ""
 
 
 @pytest.mark.parametrize(
@@ -460,7 +462,8 @@ def test_a_single_unnamed_gpu_fails_alone() -> None:
         text = f"Model: \t\t NVIDIA A30\nGPU UUID: \t GPU-{at}\nDevice Minor: \t {at}\n"
         host.put(f"/proc/driver/nvidia/gpus/{address}/information", text)
     first, second = each_gpu(host, NAMED)
-    assert (first[1]["uuid"], second[0].uuid) == ("GPU-1", "GPU-2")
+    assert first[1]["uuid"] == "GPU-1"
+    assert second[0].uuid == "GPU-2"
     with pytest.raises(StepFailed, match="GPU is lost"):
         second[1]["uuid"]
 
@@ -490,7 +493,8 @@ def test_compute_processes_are_parsed() -> None:
 def test_an_idle_machine_and_one_without_a_gpu_have_no_compute_process() -> None:
     for idle in (session("smi470_compute_apps_mig")[2], session("smi550_query_gpu")[17]):
         assert "--query-compute-apps" in idle.line
-        assert (idle.text, smi_lists.compute_apps(host_answering(idle.answer))) == ("", ())
+        assert idle.text == ""
+        assert smi_lists.compute_apps(host_answering(idle.answer)) == ()
     assert smi_lists.compute_apps(host_answering(Answer(6, "No devices were found\n"))) == ()
 
 
@@ -605,7 +609,8 @@ def test_a_permission_error_is_reported() -> None:
     recorded = failing("smi550_query_gpu", "init=4")
     fault = error_of(recorded)
     assert isinstance(fault, Unreadable)
-    assert (fault.denied, "Run it as root" in fault.message) == (False, True)
+    assert fault.denied is False
+    assert "Run it as root" in fault.message
     host = host_answering(recorded.answer)
     host.user = 1000
     with pytest.raises(Unreadable) as denied:

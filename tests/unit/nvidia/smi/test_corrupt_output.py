@@ -61,7 +61,9 @@ def joined(lines: list[str]) -> str:
 
 
 def test_recordings_to_corrupt_exist() -> None:
-    assert (len(ALL_TABLES), len(ALL_PLACEMENTS), len(ALL_LISTS)) == (27, 9, 14)
+    assert len(ALL_TABLES) == 27
+    assert len(ALL_PLACEMENTS) == 9
+    assert len(ALL_LISTS) == 14
 
 
 @each(ALL_TABLES)

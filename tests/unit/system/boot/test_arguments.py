@@ -71,11 +71,16 @@ def test_a_fresh_host_gets_isolated_cpus(loader: str) -> None:
     assert all(word in next_line(host).split() for word in before.split())
 
     waiting = go(host, ISOLATE)
-    assert (waiting.changed, waiting.steps, waiting.pending) == (False, (), first.pending)
+    assert waiting.changed is False
+    assert waiting.steps == ()
+    assert waiting.pending == first.pending
 
     reboot(host)
     after = go(host, ISOLATE)
-    assert (after.changed, after.steps, after.pending, after.state) == (False, (), (), "converged")
+    assert after.changed is False
+    assert after.steps == ()
+    assert after.pending == ()
+    assert after.state == "converged"
 
 
 @pytest.mark.parametrize("loader", LOADERS)
@@ -122,7 +127,8 @@ def test_removal_leaves_every_file_as_it_was(loader: str) -> None:
     assert gone.state == "converged"
     assert host.text(RECORD) is None
     again = go(host, None)
-    assert (again.changed, again.steps) == (False, ())
+    assert again.changed is False
+    assert again.steps == ()
 
 
 @pytest.mark.parametrize("loader", LOADERS)
@@ -189,7 +195,8 @@ def test_a_boot_without_the_argument_is_reported(loader: str) -> None:
     assert wait.message.startswith("cpu: CPUs 4-5 are isolated from the next boot (now: none): reboot the node")
     assert "booted without the argument" in wait.message
     assert NAMES[loader] in wait.message
-    assert (outcome.changed, outcome.steps) == (False, ())
+    assert outcome.changed is False
+    assert outcome.steps == ()
 
 
 @pytest.mark.parametrize("loader", LOADERS)
@@ -491,7 +498,9 @@ def test_a_missing_loader_is_a_retryable_failure() -> None:
     del host.programs["update-grub"]
     outcome = go(host, ISOLATE)
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.retryable, outcome.state) == ("StepFailed", True, "progressing")
+    assert outcome.failure.reason == "StepFailed"
+    assert outcome.failure.retryable is True
+    assert outcome.state == "progressing"
     assert "none of update-grub, grubby, grub2-mkconfig and grub-mkconfig is installed" in outcome.failure.message
     assert not outcome.changed
     assert outcome.pending == ()  # no boot would bring the isolation

@@ -41,7 +41,8 @@ def test_grubby_hosts_keep_their_defaults_and_give_the_arguments_to_the_next_ker
     linux, default = sourced(text)
     assert go(host, ISOLATE).failure is None
     after = sourced(host.text(DEFAULT))
-    assert (after[0].split(), after[1]) == ([*linux.split(), *WANTED.split()], default)
+    assert after[0].split() == [*linux.split(), *WANTED.split()]
+    assert after[1] == default
     assert all(has(line, WANTED) for line in entries(host))
     assert go(host, ISOLATE).steps == ()
     assert go(host, None).failure is None
@@ -53,7 +54,8 @@ def test_a_linked_defaults_file_is_reported_and_left_alone():
     host.links[DEFAULT] = "/etc/sysconfig/grub"
     del host.files[DEFAULT]
     outcome = go(host, ISOLATE)
-    assert (outcome.failure, host.links[DEFAULT]) == (None, "/etc/sysconfig/grub")
+    assert outcome.failure is None
+    assert host.links[DEFAULT] == "/etc/sysconfig/grub"
     assert any(f"{DEFAULT} is not a regular file" in note for note in outcome.notes)
 
 

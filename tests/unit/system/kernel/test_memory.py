@@ -67,7 +67,8 @@ def test_pools_are_read() -> None:
     assert probe_pool(host, SIZE_1G, {0: 7, 1: 7}) == Pool()
     seen = read_pages(host, SIZE_2M, None)
     assert seen is not None
-    assert (seen.persistent, seen.used) == (8, 7)
+    assert seen.persistent == 8
+    assert seen.used == 7
 
 
 def test_the_thp_policy_is_read() -> None:

@@ -82,13 +82,22 @@ def test_a_worker_without_a_certificate_file_is_drained(cluster, kind):
     host = worker(cluster, {"token": TOKEN} if kind == "token" else None, answer)
     cluster.pod("web", NODE)
     planned = drain(PredictedHost(host))
-    assert (len(cluster.pods), host.calls) == (1, [])
+    assert len(cluster.pods) == 1
+    assert host.calls == []
     done = drain(host)
-    assert (done.state, cluster.pods, promises.lines(done)) == ("converged", {}, promises.lines(planned))
+    assert done.state == "converged"
+    assert cluster.pods == {}
+    assert promises.lines(done) == promises.lines(planned)
     facts, errors = kubelet_facts(host)
-    assert (facts["distribution"], facts["node"], facts["certificate_expires"], errors) == ("eks", NODE, None, ())
-    assert (facts["joined"], facts["active"], facts["installed"]) == (True, True, True)
-    assert (doctor(host, "kubelet"), doctor(host, "kubelet-certificate")) == (["ok"], [])
+    assert facts["distribution"] == "eks"
+    assert facts["node"] == NODE
+    assert facts["certificate_expires"] is None
+    assert errors == ()
+    assert facts["joined"] is True
+    assert facts["active"] is True
+    assert facts["installed"] is True
+    assert doctor(host, "kubelet") == ["ok"]
+    assert doctor(host, "kubelet-certificate") == []
     assert host.holds("s3cret") == [EKS]
     assert "s3cret" not in repr((done, facts, cordon.probe(host, None)))
 
@@ -97,7 +106,8 @@ def test_the_plugin_gets_its_variables_and_the_request(cluster):
     host = worker(cluster)
     assert promises.go(health_cordon.UNIT, host, {"sick": True}).changed
     request = {"kind": "ExecCredential", "apiVersion": VERSION, "spec": {"interactive": False}}
-    assert (host.variables["KEY"], json.loads(host.variables["KUBERNETES_EXEC_INFO"])) == ("s3cret", request)
+    assert host.variables["KEY"] == "s3cret"
+    assert json.loads(host.variables["KUBERNETES_EXEC_INFO"]) == request
     assert cluster.nodes[NODE]["spec"]["unschedulable"]
 
 
@@ -123,7 +133,8 @@ def test_a_broken_plugin_is_named_and_never_quoted(cluster, answer):
     host.programs["login"] = login
     outcome = drain(host)
     assert f"credential plugin login in {EKS}" in outcome.pending[0].message
-    assert ("s3cret" in repr(outcome), host.calls) == (False, [])
+    assert "s3cret" not in repr(outcome)
+    assert host.calls == []
 
 
 def test_a_plugin_in_a_file_that_others_can_write_is_not_run(cluster):
@@ -141,10 +152,12 @@ def test_a_worker_that_cannot_be_drained_fails_before_any_change(cluster, seen, 
     host = worker(cluster) if seen == "no Node" else KubeHost(cluster, installed=False, files=files)
     cluster.nodes.clear()
     for outcome in (drain(host), promises.go(health_cordon.UNIT, host, {"sick": True})):
-        assert (outcome.state, host.calls) == ("failed", [])
+        assert outcome.state == "failed"
+        assert host.calls == []
         assert f"bcd_config_kubelet_{setting}" in outcome.failure.message
     facts = inventory(host, StateFiles(host), {"node": AVAILABILITY["node"]})
-    assert (facts["node"], f"bcd_config_kubelet_{setting}" in facts["unreadable"][0]) == (None, True)
+    assert facts["node"] is None
+    assert f"bcd_config_kubelet_{setting}" in facts["unreadable"][0]
     assert seen == "no Node" or doctor(host, "kubelet") == ["failure"]
 
 
@@ -153,7 +166,8 @@ def test_a_cordon_is_not_forgotten_while_only_the_dead_kubelet_knew_its_kubeconf
     assert drain(host).state == "converged"
     host.worker.remove("/proc/700")
     outcome = promises.go(cordon.UNIT, host, {"state": "schedulable", "timeout": 5})
-    assert (outcome.state, host.exists(cordon.RECORD)) == ("progressing", True)
+    assert outcome.state == "progressing"
+    assert host.exists(cordon.RECORD)
 
 
 @pytest.mark.parametrize("trace", ["/etc/kubernetes/kubelet.env", "/var/lib/rancher/k3s/agent/old"])
@@ -161,7 +175,8 @@ def test_k8s_join_keeps_a_worker_that_kubeadm_joined_for_someone_else(cluster, t
     host = member(cluster, ours=False)
     host.put(trace, "")
     assert promises.go(k8s_join.UNIT, host, host.settings()).state == "converged"
-    assert (promises.go(k8s_join.UNIT, host, None).state, host.exists(KUBEADM)) == ("converged", True)
+    assert promises.go(k8s_join.UNIT, host, None).state == "converged"
+    assert host.exists(KUBEADM)
 
 
 @pytest.mark.parametrize("kind", ["eks", "rke2 after bcd's join"])
@@ -170,6 +185,9 @@ def test_k8s_join_never_changes_a_worker_of_another_distribution(cluster, kind):
     for path, text in process(f"kubelet --kubeconfig={RKE2}").items() if kind != "eks" else ():
         host.put(path, text)
     refused = promises.go(k8s_join.UNIT, host, host.settings())
-    assert (refused.failure.reason, "another Kubernetes distribution" in refused.failure.message) == ("Refused", True)
+    assert refused.failure.reason == "Refused"
+    assert "another Kubernetes distribution" in refused.failure.message
     removed = promises.go(k8s_join.UNIT, host, None)
-    assert (removed.state, removed.steps, host.exists(KUBEADM)) == ("converged", (), kind != "eks")
+    assert removed.state == "converged"
+    assert removed.steps == ()
+    assert host.exists(KUBEADM) == (kind != "eks")

@@ -71,7 +71,9 @@ def facts(host: KubeHost) -> dict[str, Any]:
 
 def test_a_node_is_cordoned_and_uncordoned(host: KubeHost, cluster: Cluster) -> None:
     done = go(host, "cordoned")
-    assert (done.state, done.changed, done.pending) == ("converged", True, ())
+    assert done.state == "converged"
+    assert done.changed is True
+    assert done.pending == ()
     assert dict(done.extra_results) == {"node": NODE, "cordoned_by": "us"}
     assert is_cordoned(cluster)
     assert json.loads(host.text(RECORD) or "") == {
@@ -83,13 +85,13 @@ def test_a_node_is_cordoned_and_uncordoned(host: KubeHost, cluster: Cluster) -> 
     assert host.files[RECORD].mode == 0o600
     assert facts(host)["node"] == {"name": NODE, "ready": True, "cordoned_by": "us", "remembered": True}
     again = go(host, "cordoned")
-    assert (again.state, again.changed, again.steps) == ("converged", False, ())
+    assert again.state == "converged"
+    assert again.changed is False
+    assert again.steps == ()
     freed = go(host, "schedulable")
-    assert (freed.state, freed.changed, dict(freed.extra_results)) == (
-        "converged",
-        True,
-        {"node": NODE, "cordoned_by": None},
-    )
+    assert freed.state == "converged"
+    assert freed.changed is True
+    assert dict(freed.extra_results) == {"node": NODE, "cordoned_by": None}
     assert facts(host)["node"] == {"name": NODE, "ready": True, "cordoned_by": None, "remembered": False}
     assert not is_cordoned(cluster)
     assert host.text(RECORD) is None
@@ -117,7 +119,8 @@ def test_the_next_run_undoes_a_killed_run(host: KubeHost, cluster: Cluster, stat
     if is_cordoned(cluster):
         assert facts(host)["node"]["cordoned_by"] == "us"
     assert go(host, "schedulable").state == "converged"
-    assert (is_cordoned(cluster), host.text(RECORD)) == (False, None)
+    assert is_cordoned(cluster) is False
+    assert host.text(RECORD) is None
 
 
 def test_check_mode_predicts_the_real_steps(cluster: Cluster) -> None:
@@ -141,7 +144,8 @@ def test_check_mode_predicts_the_real_steps(cluster: Cluster) -> None:
 def test_a_foreign_cordon_stays_and_is_reported(host: KubeHost, cluster: Cluster) -> None:
     cordon(cluster)
     found = go(host, "drained")
-    assert (found.state, found.changed) == ("progressing", False)
+    assert found.state == "progressing"
+    assert found.changed is False
     [wait] = found.pending
     assert wait.reason == "Busy"
     assert wait.message == (
@@ -150,7 +154,9 @@ def test_a_foreign_cordon_stays_and_is_reported(host: KubeHost, cluster: Cluster
     )
     assert dict(found.extra_results) == {"node": NODE, "cordoned_by": "others"}
     freed = go(host, "schedulable")
-    assert (freed.state, freed.changed, host.typed) == ("converged", False, [])
+    assert freed.state == "converged"
+    assert freed.changed is False
+    assert host.typed == []
     assert freed.notes == (f"Node {NODE} was cordoned by someone else, so bcd leaves it unchanged.",)
     assert is_cordoned(cluster)
     assert facts(host)["node"]["cordoned_by"] == "others"
@@ -207,7 +213,8 @@ def test_all_pods_but_daemonset_pods_are_evicted(host: KubeHost, cluster: Cluste
     cluster.pod("bare", NODE, owner="")
     cluster.pod("agent", NODE, namespace="kube-system", owner="DaemonSet")
     done = go(host, "drained")
-    assert (done.state, done.pending) == ("converged", ())
+    assert done.state == "converged"
+    assert done.pending == ()
     assert sorted(cluster.pods) == [("kube-system", "agent")]
     assert is_cordoned(cluster)
     assert [step.disruption for step in done.steps] == ["none", "none", "service"]
@@ -217,7 +224,9 @@ def test_a_pod_that_comes_back_is_reported_and_not_waited_for(host, cluster):
     cluster.pod("web", NODE, tolerant=True)
     before = host.clock()
     done = go(host, "drained")
-    assert (done.state, done.extra_results["cordoned_by"], host.clock()) == ("converged", "us", before)
+    assert done.state == "converged"
+    assert done.extra_results["cordoned_by"] == "us"
+    assert host.clock() == before
     assert "default/web-next" in done.notes[0]
     assert go(host, "drained").steps == ()
     go(host, "schedulable")
@@ -247,8 +256,10 @@ def test_a_failed_drain_uncordons_the_node(host: KubeHost, cluster: Cluster) -> 
         f"default/web did not leave node {NODE} within 40 seconds (Cannot evict pod as it would violate the pod's "
         "disruption budget), so it is uncordoned. "
     )
-    assert (found.state, found.extra_results["cordoned_by"]) == ("progressing", None)
-    assert (is_cordoned(cluster), host.text(RECORD)) == (False, None)
+    assert found.state == "progressing"
+    assert found.extra_results["cordoned_by"] is None
+    assert is_cordoned(cluster) is False
+    assert host.text(RECORD) is None
     assert ("default", "web") in cluster.pods
     cluster.faults.eviction = 0
     assert go(host, "drained").state == "converged"  # the same boot
@@ -259,7 +270,9 @@ def test_a_denied_eviction_fails_and_uncordons_the_node(host, cluster):
     cluster.faults.eviction = 403
     found = go(host, "drained", timeout=2)
     assert "bcd_config_kubelet_kubeconfig" in found.failure.message
-    assert (is_cordoned(cluster), host.text(RECORD), len(cluster.pods)) == (False, None, 1)
+    assert is_cordoned(cluster) is False
+    assert host.text(RECORD) is None
+    assert len(cluster.pods) == 1
 
 
 def test_a_refused_eviction_is_repeated_until_the_budget_allows_it(host, cluster):
@@ -272,7 +285,9 @@ def test_a_refused_eviction_is_repeated_until_the_budget_allows_it(host, cluster
         cluster.faults.eviction = 429 if host.clock() < start + 10 else 0
 
     host.sleep = relent
-    assert (go(host, "drained").state, cluster.pods, is_cordoned(cluster)) == ("converged", {}, True)
+    assert go(host, "drained").state == "converged"
+    assert cluster.pods == {}
+    assert is_cordoned(cluster) is True
 
 
 def test_unlistable_pods_fail_before_any_change(host: KubeHost, cluster: Cluster) -> None:
@@ -283,7 +298,8 @@ def test_unlistable_pods_fail_before_any_change(host: KubeHost, cluster: Cluster
     found = go(host, "drained")
     assert found.failure is not None
     assert "returned 500" in found.failure.message
-    assert (found.steps, is_cordoned(cluster)) == ((), False)
+    assert found.steps == ()
+    assert is_cordoned(cluster) is False
 
 
 # -- protected pods
@@ -373,7 +389,9 @@ def test_a_refused_cordon_leaves_no_record_and_evicts_nothing(host, cluster):
     cluster.faults.webhook = True
     for outcome in (go(host, "drained"), promises.go(health_cordon.UNIT, host, {"sick": True})):
         assert "admission webhook" in outcome.failure.message
-    assert (host.text(RECORD), host.text(HEALTH_RECORD), len(cluster.pods)) == (None, None, 1)
+    assert host.text(RECORD) is None
+    assert host.text(HEALTH_RECORD) is None
+    assert len(cluster.pods) == 1
 
 
 def test_a_refused_uncordon_fails_and_is_retried(host: KubeHost, cluster: Cluster) -> None:
@@ -392,7 +410,8 @@ def test_an_unreachable_server_waits_without_changes(host: KubeHost, cluster: Cl
     cluster.stop()
     for state in ("cordoned", "schedulable"):
         found = go(host, state)
-        assert (found.state, [wait.reason for wait in found.pending]) == ("progressing", ["NotReady"])
+        assert found.state == "progressing"
+        assert [wait.reason for wait in found.pending] == ["NotReady"]
         assert cluster.url in found.pending[0].message
     assert host.typed == []
     assert facts(host)["node"] is None
@@ -429,11 +448,9 @@ def test_a_node_is_not_ready_until_its_kubelet_runs_and_reports_in_this_boot(hos
 def test_a_machine_in_no_cluster_has_nothing_to_cordon(cluster: Cluster) -> None:
     bare = KubeHost(cluster)
     found = go(bare, "drained")
-    assert (found.state, found.changed, dict(found.extra_results)) == (
-        "converged",
-        False,
-        {"node": None, "cordoned_by": None},
-    )
+    assert found.state == "converged"
+    assert found.changed is False
+    assert dict(found.extra_results) == {"node": None, "cordoned_by": None}
     assert found.notes == ("This machine is not in a cluster, so there is nothing to cordon.",)
     assert facts(bare)["node"] == {}
 
@@ -498,7 +515,8 @@ def test_an_uncordon_waits_until_the_kubelet_has_decided_on_each_gpu_pod(
     cluster.pods["default", "train"]["spec"]["containers"][0]["resources"] = {"limits": {"nvidia.com/gpu": "1"}}
     cluster.pods["default", "train"]["status"].update(status)
     result = kube_node.node_result({"state": "schedulable", "timeout": 5}, False)
-    assert ([it["reason"] for it in result["pending"]], result["rejected_pods"]) == (["NotReady"] * waits, rejected)
+    assert [it["reason"] for it in result["pending"]] == ["NotReady"] * waits
+    assert result["rejected_pods"] == rejected
 
 
 # -- jobs
@@ -538,16 +556,20 @@ def finish_jobs(cluster: Cluster) -> None:
 @pytest.mark.parametrize(("state", "check"), [("cordoned", False), ("drained", True), ("schedulable", False)])
 def test_every_result_lists_the_jobs_and_the_pods_to_drain(task: Any, state: str, check: bool) -> None:
     result = task(state, check)
-    assert (result["jobs"], result["pods"]) == (JOBS, [*JOBS, "default/web"])
+    assert result["jobs"] == JOBS
+    assert result["pods"] == [*JOBS, "default/web"]
 
 
 def test_by_default_a_drain_evicts_jobs(task: Any, cluster: Cluster) -> None:
-    assert (task("drained")["pods"], sorted(name for _namespace, name in cluster.pods)) == ([], ["agent", "done"])
+    assert task("drained")["pods"] == []
+    assert sorted(name for _namespace, name in cluster.pods) == ["agent", "done"]
 
 
 def test_a_job_that_outlasts_the_timeout_is_not_evicted(task: Any, cluster: Cluster) -> None:
     result = task("drained", wait_for_jobs=True)
-    assert (result["jobs"], result["pods"], is_cordoned(cluster)) == (JOBS, JOBS, False)
+    assert result["jobs"] == JOBS
+    assert result["pods"] == JOBS
+    assert is_cordoned(cluster) is False
     assert [(it["reason"], "did not finish" in it["message"]) for it in result["pending"]] == [("Busy", True)]
 
 
@@ -555,7 +577,9 @@ def test_a_job_that_outlasts_the_timeout_is_not_evicted(task: Any, cluster: Clus
 def test_keep_cordon_outlasts_a_drain_that_times_out_or_is_denied(task, cluster, status):
     cluster.faults.eviction = status
     result = task("drained", keep_cordon=True)
-    assert (result["state"] != "converged", result["cordoned_by"], is_cordoned(cluster)) == (True, "us", True)
+    assert result["state"] != "converged"
+    assert result["cordoned_by"] == "us"
+    assert is_cordoned(cluster) is True
     assert "uncordoned" not in str(result)
 
 
@@ -564,7 +588,9 @@ def test_a_drain_ends_when_the_jobs_do(
 ) -> None:
     during_the_wait(host, monkeypatch, lambda: finish_jobs(cluster))
     result = task("drained", wait_for_jobs=True)
-    assert (result["state"], result["pods"], is_cordoned(cluster)) == ("converged", [], True)
+    assert result["state"] == "converged"
+    assert result["pods"] == []
+    assert is_cordoned(cluster) is True
     assert result["steps"][-1]["action"] == f"Drain node {NODE} (evicts 1 pod, waits for 3 jobs)"
 
 
@@ -573,15 +599,18 @@ def test_a_job_that_starts_despite_the_cordon_is_waited_for(
 ) -> None:
     during_the_wait(host, monkeypatch, lambda: (finish_jobs(cluster), cluster.pod("late", NODE, owner="Job")))
     result = task("drained", wait_for_jobs=True)
-    assert (result["state"], result["jobs"]) == ("progressing", ["default/late"])
+    assert result["state"] == "progressing"
+    assert result["jobs"] == ["default/late"]
 
 
 def test_a_replacement_that_an_earlier_drain_accepted_is_not_listed(task: Any, cluster: Cluster) -> None:
     cluster.pod("tolerant", NODE, tolerant=True)
-    assert (task("drained")["pods"], ("default", "tolerant-next") in cluster.pods) == ([], True)
+    assert task("drained")["pods"] == []
+    assert ("default", "tolerant-next") in cluster.pods
 
 
 def test_pods_that_cannot_be_listed_are_null(task: Any, cluster: Cluster) -> None:
     cluster.stop()
     result = task("cordoned")
-    assert (result["jobs"], result["pods"]) == (None, None)
+    assert result["jobs"] is None
+    assert result["pods"] is None

@@ -49,12 +49,10 @@ def test_file_paths_and_inline_data_are_distinguished() -> None:
     line = next(line for line in WRITTEN.splitlines() if "certificate-authority-data" in line)
     text = text.replace(line, "    certificate-authority: /etc/kubernetes/pki/ca.crt")
     found = read(text, KUBELET_CONF)
-    assert (found.ca, found.ca_file, found.certificate, found.certificate_file) == (
-        "",
-        "/etc/kubernetes/pki/ca.crt",
-        "PEM",
-        "",
-    )
+    assert found.ca == ""
+    assert found.ca_file == "/etc/kubernetes/pki/ca.crt"
+    assert found.certificate == "PEM"
+    assert found.certificate_file == ""
 
 
 def test_the_current_context_is_used() -> None:

@@ -55,7 +55,10 @@ def member(cluster: Cluster) -> KubeHost:
 def test_membership_is_read_from_files(cluster: Cluster, member: KubeHost) -> None:
     found = kube_join.read_joined(member)
     assert found is not None
-    assert (found.server, found.pins, found.node, found.certificate) == (cluster.url, (cluster.pin,), "gpu-01", CURRENT)
+    assert found.server == cluster.url
+    assert found.pins == (cluster.pin,)
+    assert found.node == "gpu-01"
+    assert found.certificate == CURRENT
     assert found.expires > member.time()
 
 
@@ -91,11 +94,13 @@ def test_a_missing_certificate_gives_no_name_or_expiry(member: KubeHost) -> None
     member.links.pop(CURRENT)
     found = kube_join.read_joined(member)
     assert found is not None
-    assert (found.node, found.expires) == ("", 0)
+    assert found.node == ""
+    assert found.expires == 0
     member.put(CURRENT, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")
     again = kube_join.read_joined(member)
     assert again is not None
-    assert (again.node, again.expires) == ("", 0)
+    assert again.node == ""
+    assert again.expires == 0
 
 
 def test_an_invalid_ca_is_refused(member: KubeHost) -> None:
@@ -136,12 +141,10 @@ def test_the_node_is_queried_with_the_kubelets_credentials(cluster: Cluster, mem
     assert found is not None
     seen = kube_join.query_node(member, found)
     assert seen is not None
-    assert (seen.name, dict(seen.labels), seen.taints, seen.ready) == (
-        "gpu-01",
-        {"tier": "gpu"},
-        (Taint("a", "b", "NoSchedule"),),
-        True,
-    )
+    assert seen.name == "gpu-01"
+    assert dict(seen.labels) == {"tier": "gpu"}
+    assert seen.taints == (Taint("a", "b", "NoSchedule"),)
+    assert seen.ready is True
     cluster.delete_node("gpu-01")
     assert kube_join.query_node(member, found) is None
 

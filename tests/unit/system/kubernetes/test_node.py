@@ -129,7 +129,8 @@ MEMBERSHIP = Membership("https://10.0.0.1:6443", "0" * 64, "gpu-01", {"pool": "a
 
 def test_the_record_round_trips_and_is_private() -> None:
     step = record.membership_step(MEMBERSHIP)
-    assert (step.path, step.mode) == ("/var/lib/bcd-hostconfig/k8s-join.json", 0o600)
+    assert step.path == "/var/lib/bcd-hostconfig/k8s-join.json"
+    assert step.mode == 0o600
     assert MEMBERSHIP_FILE.parse(step.text) == MEMBERSHIP
     assert json.loads(step.text)["version"] == 1
 

@@ -113,7 +113,8 @@ def test_a_simulation_lists_changes_and_removals() -> None:
     found = apt.parse_simulation(Answer(0, SIMULATED))
     assert found.upgraded == (Package("libnvidia-ml1", "580.95.05-1"),)
     assert found.installed == (Package("nvidia-headless-580-server-open", "580.95.05-0ubuntu0.24.04.1"),)
-    assert (found.removed, found.problem) == (("nvidia-headless-550-server-open",), "")
+    assert found.removed == ("nvidia-headless-550-server-open",)
+    assert found.problem == ""
 
 
 def test_a_failed_simulation_gives_the_reason() -> None:

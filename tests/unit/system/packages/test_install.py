@@ -106,7 +106,9 @@ def test_an_exact_version_is_installed_and_held_and_the_second_pass_changes_noth
     unit = installer(Wanted("tool", old), hold=True)
     host = make(shelf_of(kind))
     first = go(host, unit)
-    assert (first.state, first.failure, host.shelf.installed["tool"]) == ("converged", None, old)
+    assert first.state == "converged"
+    assert first.failure is None
+    assert host.shelf.installed["tool"] == old
     assert probe_packages(host, NAMES, "t").installed["tool"].held
     promises.second_pass_is_quiet(unit, host, {})
 
@@ -119,7 +121,8 @@ def test_a_held_package_changes_and_is_held_again(kind: str) -> None:
     unit = installer(Wanted("tool", new))  # by itself it would hold nothing
     assert go(host, unit).state == "converged"
     seen = probe_packages(host, NAMES, "t").installed["tool"]
-    assert (seen.version, seen.held) == (new, True)
+    assert seen.version == new
+    assert seen.held is True
     promises.second_pass_is_quiet(unit, host, {})
 
 
@@ -146,7 +149,8 @@ def test_a_failed_transaction_is_followed_by_the_locks(kind: str, halfway: bool)
     outcome = go(host, installer(Wanted("tool", new), hold=True))
     assert message(outcome) == "The disk is full."
     seen = probe_packages(host, NAMES, "t").installed["tool"]
-    assert (seen.version, seen.held) == (new if halfway else old, True)
+    assert seen.version == (new if halfway else old)
+    assert seen.held is True
 
 
 @pytest.mark.parametrize("kind", HOSTS)
@@ -156,7 +160,8 @@ def test_a_failed_transaction_is_a_change_if_the_packages_differ(kind: str, half
     host = make(shelf_of(kind))
     fail_transactions(host, halfway=halfway)
     outcome = go(host, installer(Wanted("tool", old)))
-    assert (message(outcome), outcome.changed) == ("The disk is full.", halfway)
+    assert message(outcome) == "The disk is full."
+    assert outcome.changed == halfway
 
 
 def test_a_lock_that_cannot_be_set_again_is_reported_with_the_transaction() -> None:
@@ -245,7 +250,9 @@ def test_check_mode_refreshes_no_index(kind: str, is_fresh: bool) -> None:
     make, old, _new = HOSTS[kind]
     host = make(shelf_of(kind, fresh=is_fresh))
     planned = go(host, installer(Wanted("tool", old)), check=True)
-    assert (planned.changed, planned.failure, host.calls) == (True, None, [])
+    assert planned.changed is True
+    assert planned.failure is None
+    assert host.calls == []
     queries = [argv for argv in host.asked if argv[0] in ("dnf", "zypper")]
     assert bool(queries) == (kind != "apt")
     assert [argv for argv in queries if not {"-C", "--no-refresh"} & set(argv)] == []
@@ -266,7 +273,8 @@ def test_an_unavailable_package_is_retryable(kind: str) -> None:
     host = HOSTS[kind][0](shelf_of(kind))
     outcome = go(host, installer(Wanted("tool", "9.9-1")))
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.retryable) == ("StepFailed", True)
+    assert outcome.failure.reason == "StepFailed"
+    assert outcome.failure.retryable is True
     assert outcome.failure.message == "tool is not offered"
 
 
@@ -278,7 +286,8 @@ def test_an_unsuccessful_search_is_not_a_change(kind: str) -> None:
     age(host)
     again = go(host, unit)
     assert said(again)[0].startswith("Refresh the package index")
-    assert (again.changed, again.state) == (False, "progressing")
+    assert again.changed is False
+    assert again.state == "progressing"
     assert not go(host, unit, check=True).changed
 
 
@@ -331,7 +340,8 @@ def test_a_dependency_that_restarts_a_service_waits_for_its_users(host_of, packa
     shelf.installed[package] = "1.0-1"
     host, unit = host_of(shelf), installer(Wanted("tool", "2.0-1"))
     outcome = go(host, unit._replace(guard=lambda _host, step: "a job" * (service in step.interrupts)))
-    assert ([wait.reason for wait in outcome.pending], shelf.installed) == (["Busy"], {package: "1.0-1"})
+    assert [wait.reason for wait in outcome.pending] == ["Busy"]
+    assert shelf.installed == {package: "1.0-1"}
     assert go(host, unit._replace(guard=lambda _host, _step: "")).state == "converged"
 
 
@@ -422,7 +432,8 @@ def test_packages_are_probed_again_after_a_repair() -> None:
 
     host.programs["dpkg"] = dpkg
     outcome = go(host, installer(Wanted("tool", "1.0-1")))
-    assert (outcome.state, said(outcome)) == ("converged", ["Finish the interrupted dpkg run"])
+    assert outcome.state == "converged"
+    assert said(outcome) == ["Finish the interrupted dpkg run"]
     assert ran(host, "apt-get") == []
 
 
@@ -439,7 +450,8 @@ def test_a_half_configured_package_is_not_downloaded_again() -> None:
     unit = installer()._replace(plan=plan)
     outcome = promises.go(unit, host, {})
     assert said(outcome) == ["Finish the interrupted dpkg run: configure nvidia-smi"]
-    assert (outcome.state, ran(host, "apt-get")) == ("converged", [])
+    assert outcome.state == "converged"
+    assert ran(host, "apt-get") == []
 
 
 def test_a_locked_database_is_reported_and_retried() -> None:
@@ -473,7 +485,9 @@ def test_an_image_based_host_is_refused_before_any_write(path: str) -> None:
         host.put(path, "")
     outcome = go(host, installer(Wanted("tool", "1.0-1")))
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.retryable, host.calls) == ("Refused", False, [])
+    assert outcome.failure.reason == "Refused"
+    assert outcome.failure.retryable is False
+    assert host.calls == []
     assert "Add tool to its image" in outcome.failure.message
 
 

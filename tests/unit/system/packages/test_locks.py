@@ -74,7 +74,8 @@ def test_locks_stay_managed_after_the_unit_is_removed(distribution, recorded):
     before = locks(host)
     if not recorded:
         del host.files[RECORD]
-    assert (go(host, None).changed, locks(host)) == (False, before)
+    assert go(host, None).changed is False
+    assert locks(host) == before
     assert go(host, {"version": NEWER}).state == "converged"
 
 
@@ -136,7 +137,8 @@ def test_packages_are_not_installed_over_a_foreign_driver(files, packages, advic
     for path in files:
         host.put(path, "")
     failure = go(host, {"version": NEWER}, check=check).failure
-    assert (failure.reason, host.calls) == ("Refused", [])
+    assert failure.reason == "Refused"
+    assert host.calls == []
     assert advice in failure.message
     assert f"set version to the installed one ({NEW}) and open to true" in failure.message
     assert go(host, {"version": NEW}).state == "converged"

@@ -68,9 +68,12 @@ def test_check_mode_predicts_each_change_and_a_second_run_changes_nothing(host):
         predicted = run(state, True, purpose=purpose, comment="why")
         assert host.node == before
         real = run(state, purpose=purpose, comment="why")
-        assert (host.node["reason"], host.node["drain"]) == (reason, bool(reason))
+        assert host.node["reason"] == reason
+        assert host.node["drain"] == bool(reason)
         assert [step["action"] for step in predicted["steps"]] == [step["action"] for step in real["steps"]]
-        assert (predicted["changed"], real["changed"], predicted["purposes"]) == (True, True, real["purposes"])
+        assert predicted["changed"] is True
+        assert real["changed"] is True
+        assert predicted["purposes"] == real["purposes"]
         assert not run(state, purpose=purpose, comment="why")["changed"]
 
 
@@ -86,14 +89,20 @@ def test_jobs_are_awaited_without_the_lock(host):
     locked = []
     host.sleep = lambda _seconds: locked.append(host.locked)
     result = run("drained")
-    assert (result["changed"], result["state"], result["jobs"], set(locked)) == (True, "converged", [], {False})
+    assert result["changed"] is True
+    assert result["state"] == "converged"
+    assert result["jobs"] == []
+    assert set(locked) == {False}
 
 
 def test_the_node_stays_drained_after_the_timeout(host):
     host.change(jobs={"10": None, "7": None})
     assert reasons(run("drained", True)) == reasons(run("draining")) == []
     result = run("drained")
-    assert (reasons(result), result["jobs"], host.node["drain"], host.now) == (["Busy"], ["7", "10"], True, 600)
+    assert reasons(result) == ["Busy"]
+    assert result["jobs"] == ["7", "10"]
+    assert host.node["drain"] is True
+    assert host.now == 600
 
 
 @pytest.mark.parametrize(("outage", "fails"), [(30, False), (10_000, True)])
@@ -106,7 +115,9 @@ def test_a_wait_outlasts_only_a_short_outage(host, outage, fails):
 
     host.sleep = sleep
     result = run("drained")
-    assert ("msg" in result, result["changed"], host.now < 100) == (fails, True, True)
+    assert ("msg" in result) == fails
+    assert result["changed"] is True
+    assert host.now < 100
 
 
 def test_a_node_that_is_down_after_a_reboot_is_resumed_once_slurmd_has_registered(host):
@@ -114,9 +125,12 @@ def test_a_node_that_is_down_after_a_reboot_is_resumed_once_slurmd_has_registere
     host.reboot()
     host.put("/proc/1/stat", "1 (a) b) S" + " 0" * 18 + " 150 0")
     host.put("/proc/stat", "cpu 1\nbtime 1790000000\n")
-    assert (reasons(run("resumed")), host.node["down"]) == (["NotReady"], True)
+    assert reasons(run("resumed")) == ["NotReady"]
+    assert host.node["down"] is True
     host.put("/proc/stat", "cpu 1\nbtime 1789999999\n")
-    assert (reasons(run("resumed")), host.node["down"], host.node["drain"]) == ([], False, False)
+    assert reasons(run("resumed")) == []
+    assert host.node["down"] is False
+    assert host.node["drain"] is False
 
 
 @pytest.mark.parametrize(
@@ -132,7 +146,9 @@ def test_a_node_that_is_down_after_a_reboot_is_resumed_once_slurmd_has_registere
 def test_another_drain_stays(host, fields):
     host.change(**fields)
     before = host.node
-    assert (reasons(run("drained")), reasons(run("resumed")), host.node) == (["Busy"], [], before)
+    assert reasons(run("drained")) == ["Busy"]
+    assert reasons(run("resumed")) == []
+    assert host.node == before
 
 
 def test_an_administrators_reboot_request_stays(host):
@@ -172,7 +188,10 @@ def test_errors(host):
 def test_a_host_without_slurmd_runs_nothing(host):
     del host.programs["slurmd"]
     result = run("drained")
-    assert (result["node"], result["changed"], result["state"], host.asked) == (None, False, "converged", [])
+    assert result["node"] is None
+    assert result["changed"] is False
+    assert result["state"] == "converged"
+    assert host.asked == []
 
 
 @pytest.mark.parametrize("problem", ["no configuration", "no node", "no clients"])
@@ -258,4 +277,5 @@ def test_a_step_that_has_outlived_slurmd_is_a_job_although_slurmctld_has_forgott
     host.change(slurmd=False, drain=True, reason="bcd: maintenance")
     start(host, "slurmstepd", "slurmstepd: [41.0]")
     result = run("drained", timeout=0)
-    assert (reasons(result), result["jobs"]) == (["Busy"], ["41"])
+    assert reasons(result) == ["Busy"]
+    assert result["jobs"] == ["41"]

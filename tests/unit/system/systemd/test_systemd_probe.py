@@ -44,7 +44,9 @@ def host_that_says(answer: Answer) -> FakeHost:
 )
 def test_the_state_comes_from_systemctl(said: str, runs: bool) -> None:
     host = host_that_says(Answer(0, f"NeedDaemonReload=no\nActiveState={said}\n"))
-    assert (unit_state(host, NAME), is_active(host, NAME), probe_service(host, NAME).runs) == (said, runs, runs)
+    assert unit_state(host, NAME) == said
+    assert is_active(host, NAME) == runs
+    assert probe_service(host, NAME).runs == runs
 
 
 @pytest.mark.parametrize(

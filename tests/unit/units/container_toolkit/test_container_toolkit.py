@@ -60,7 +60,9 @@ def configuration(host: ContainerHost) -> dict[str, str]:
 def test_a_bare_host_gets_everything_in_one_pass() -> None:
     host = everything()
     done = go(UNIT, host, {})
-    assert (done.state, done.failure, done.pending) == ("converged", None, ())
+    assert done.state == "converged"
+    assert done.failure is None
+    assert done.pending == ()
     assert [line for line in lines(done) if line.startswith("Install")] == ["Install nvidia-container-toolkit"]
     assert sorted(host.restarts) == ["containerd", "crio", "docker"]
     assert lines(done).index(f"Write {SPEC} with 1 device") < min(
@@ -104,7 +106,8 @@ def test_a_held_back_restart_stays_pending() -> None:
     assert host.restarts == []
     assert "service" in held.pending[0].message
     again = go(UNIT, host, {}, max_disruption="none")
-    assert (again.changed, host.restarts) == (False, [])
+    assert again.changed is False
+    assert host.restarts == []
     assert go(UNIT, host, {}, max_disruption="service").state == "converged"
     assert sorted(host.restarts) == ["containerd", "crio", "docker"]
 
@@ -130,7 +133,8 @@ def test_the_containerd_of_rke2_and_k3s_is_left_alone(distribution: str, runtime
     generated = {f"{folder}/config.toml": "version = 2\n", f"{folder}/config.toml.tmpl": '{{ template "base" . }}\n'}
     host = host_with(generated, True, **runtimes)
     done = go(UNIT, host, {})
-    assert (done.state, host.restarts) == ("converged", list(runtimes))
+    assert done.state == "converged"
+    assert host.restarts == list(runtimes)
     assert {path: file.text for path, file in host.files.items() if "/rancher/" in path} == generated
     assert "No container runtime is installed" not in " ".join(done.notes)
 
@@ -200,7 +204,8 @@ def test_an_installation_that_was_killed_half_way_is_finished(left: dict[str, st
     check_is_truthful(UNIT, lambda: killed_while_apt_ran(left)[0], {})
     host, dpkg = killed_while_apt_ran(left)
     done = go(UNIT, host, {})
-    assert (done.state, dpkg.states) == ("converged", {f"{TOOLKIT}-base": "i", TOOLKIT: "i"})
+    assert done.state == "converged"
+    assert dpkg.states == {f"{TOOLKIT}-base": "i", TOOLKIT: "i"}
     assert lines(done)[0] == finish
     assert ("Install nvidia-container-toolkit" in lines(done)) is (left != HALF)
     host.asked.clear()
@@ -213,7 +218,8 @@ def test_an_installation_killed_before_it_began_is_repeated() -> None:
     dpkg = Dpkg(host, {})
     with pytest.raises(Killed):
         go(UNIT, host, {})
-    assert (go(UNIT, host, {}).state, dpkg.states) == ("converged", {TOOLKIT: "i"})
+    assert go(UNIT, host, {}).state == "converged"
+    assert dpkg.states == {TOOLKIT: "i"}
 
 
 def test_removal_finishes_what_a_killed_pass_left_half_installed() -> None:
@@ -236,7 +242,9 @@ def test_removal_keeps_everything_and_reports_it() -> None:
     go(UNIT, host, {})
     before = configuration(host)
     gone = go(UNIT, host, None)
-    assert (gone.state, gone.changed, configuration(host)) == ("converged", False, before)
+    assert gone.state == "converged"
+    assert gone.changed is False
+    assert configuration(host) == before
     assert "nvidia-container-toolkit stays installed" in " ".join(gone.notes)
 
 
@@ -317,7 +325,8 @@ def test_a_configured_docker_is_left_unchanged() -> None:
     text = '{"features":{"cdi":true},\n"runtimes":{"nvidia":{"path":"/usr/local/bin/nvidia-container-runtime"}}}'
     host = host_with({DAEMON: text}, docker="28.5.2")
     go(UNIT, host, {})
-    assert (host.text(DAEMON), host.restarts) == (text, [])
+    assert host.text(DAEMON) == text
+    assert host.restarts == []
 
 
 def test_docker_reads_the_cdi_spec_directory() -> None:
@@ -343,7 +352,9 @@ def test_a_daemon_json_that_cannot_be_read_is_refused(text: str, said: str) -> N
     assert refused.failure is not None
     assert refused.failure.reason == "Refused"
     assert said in refused.failure.message
-    assert (host.text(DAEMON), host.restarts, host.text(SPEC)) == (text, [], None)
+    assert host.text(DAEMON) == text
+    assert host.restarts == []
+    assert host.text(SPEC) is None
 
 
 def test_docker_is_never_restarted_with_an_invalid_configuration() -> None:
@@ -352,7 +363,8 @@ def test_docker_is_never_restarted_with_an_invalid_configuration() -> None:
     failed = go(UNIT, host, {})
     assert failed.failure is not None
     assert "don't match any configuration option: bogus" in failed.failure.message
-    assert (host.text(DAEMON), host.restarts) == (text, [])
+    assert host.text(DAEMON) == text
+    assert host.restarts == []
     assert host.text(SPEC) is not None  # the others went on
 
 
@@ -375,13 +387,15 @@ def test_a_dockerd_command_line_error_is_not_blamed_on_the_file() -> None:
 def test_an_old_docker_has_no_cdi() -> None:
     host = host_with(docker="24.0.7")
     left = go(UNIT, host, {"cdiOnly": False})
-    assert (left.state, host.text(DAEMON)) == ("converged", None)
+    assert left.state == "converged"
+    assert host.text(DAEMON) is None
     assert left.notes == (
         "The installed docker does not support CDI, which needs 25 or later. Its configuration is left unchanged.",
     )
     named = go(UNIT, host, {"runtimes": ["docker"]})
     assert named.failure is not None
-    assert (named.failure.reason, "remove docker from runtimes" in named.failure.message) == ("Refused", True)
+    assert named.failure.reason == "Refused"
+    assert "remove docker from runtimes" in named.failure.message
     assert go(UNIT, host, {"cdi": False}).state == "converged"
     assert "nvidia" in json.loads(host.text(DAEMON) or "")["runtimes"]
 
@@ -414,7 +428,8 @@ def test_crio_configured_by_nvidia_ctk_is_left_alone() -> None:
     )
     host = host_with({"/etc/crio/crio.conf.d/99-nvidia.toml": theirs}, crio="1.30.0")
     go(UNIT, host, {})
-    assert (host.text(CRIO), host.restarts) == (None, [])
+    assert host.text(CRIO) is None
+    assert host.restarts == []
 
 
 def test_crio_reads_the_cdi_spec_directory() -> None:

@@ -183,7 +183,8 @@ def test_the_spec_follows_host_changes(change: Callable[[ContainerHost], None]) 
     host = converged_host()
     change(host)
     done = go(UNIT, host, {})
-    assert (done.state, done.changed) == ("converged", True)
+    assert done.state == "converged"
+    assert done.changed is True
     assert host.files[SPEC].mode == 0o644
     assert is_taken(host.spec())
     assert "old.so" not in (host.text(SPEC) or "")
@@ -315,7 +316,8 @@ def test_each_recorded_failure_has_a_message(name: str) -> None:
     waits = go(UNIT, host, {})
     reason, words = FAILURES[name]
     assert [(wait.reason, words in wait.message) for wait in waits.pending] == [(reason, True)]
-    assert (waits.failure, host.text(SPEC)) == (None, before)
+    assert waits.failure is None
+    assert host.text(SPEC) == before
 
 
 def test_only_empty_mig_gpus_are_a_state_of_their_own() -> None:
@@ -420,7 +422,9 @@ def test_a_lost_gpu_is_named_and_the_old_specification_stays() -> None:
     lost = go(UNIT, host, {})
     pci = host.machine.cards[7].pci[4:]
     assert failure_message(lost).startswith(f"GPU {pci} does not respond, so {SPEC} cannot be regenerated for any GPU.")
-    assert (lost.state, host.text(SPEC), host.restarts) == ("progressing", before, ["docker"])
+    assert lost.state == "progressing"
+    assert host.text(SPEC) == before
+    assert host.restarts == ["docker"]
     host.machine.cards[7].dead = ""
     assert go(UNIT, host, {}).state == "converged"
 
@@ -481,7 +485,8 @@ def test_the_name_of_a_whole_gpu_in_mig_mode_is_no_loss():
     host.put(RUN, yaml('"0"', '"1"', "all", *NAMES).replace("0.3.0", "0.5.0"))
     with_mig(host, "3g.40gb")
     outcome = go(UNIT, host, {})
-    assert (outcome.state, host.text(RUN)) == ("converged", None)
+    assert outcome.state == "converged"
+    assert host.text(RUN) is None
     assert "no longer exist" not in str(outcome.warnings)
 
 
@@ -543,7 +548,8 @@ def test_a_stamp_without_inputs_stays_until_a_setting_changes_the_spec():
     assert not go(UNIT, host, {}).changed
     host.put(SPEC, right.replace("NVIDIA_CTK_DEBUG=false", "NVIDIA_CTK_DEBUG=true"))  # as if made without the flag
     go(UNIT, host, {})
-    assert (host.text(SPEC), regenerates(host)) == (right, False)
+    assert host.text(SPEC) == right
+    assert regenerates(host) is False
 
 
 def test_another_spec_with_higher_precedence_is_reported() -> None:
@@ -553,7 +559,8 @@ def test_another_spec_with_higher_precedence_is_reported() -> None:
     assert done.notes[0].startswith(
         "/run/cdi/operator.yaml also defines nvidia.com/gpu and overrides /etc/cdi/nvidia.json"
     )
-    assert (done.state, done.changed) == ("converged", False)
+    assert done.state == "converged"
+    assert done.changed is False
 
 
 def test_a_device_is_never_left_in_two_files_of_one_directory() -> None:
@@ -603,7 +610,8 @@ def test_another_invalid_file_is_noted_with_its_error(folder: str, name: str, te
     host.put(f"{folder}/{name}", text)
     done = second_pass_is_quiet(UNIT, host, {})
     (note,) = set(done.notes) - set(before)
-    assert (done.state, note.startswith(f"{folder}/{name} is not a CDI spec ({fault}")) == ("converged", True)
+    assert done.state == "converged"
+    assert note.startswith(f"{folder}/{name} is not a CDI spec ({fault}")
 
 
 @pytest.mark.parametrize(
@@ -674,7 +682,8 @@ def test_a_new_layout_is_described_in_the_same_pass_and_in_check_mode() -> None:
     assert [step.action.partition(":")[0] for step in planned.steps if step.later] == [SPEC]
     assert go(MIG_LAYOUT, host, layout).state == "converged"
     done = go(UNIT, host, {})
-    assert (done.state, done.changed) == ("converged", True)
+    assert done.state == "converged"
+    assert done.changed is True
     assert [name[:4] for name in names(host)] == ["MIG-"] * 14 + ["all"]
 
 

@@ -107,7 +107,8 @@ def lost(before: dict[str, Any], after: dict[str, Any]) -> list[tuple[str, ...]]
 
 def refusal(outcome: Outcome) -> str:
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.retryable) == ("Refused", False)
+    assert outcome.failure.reason == "Refused"
+    assert outcome.failure.retryable is False
     return outcome.failure.message
 
 
@@ -117,7 +118,8 @@ def test_no_existing_key_is_lost(version: str, layout: str) -> None:
     host = host_with(version, LAYOUTS[layout])
     before = host.dump()
     done = go(UNIT, host, ONLY)
-    assert (done.state, done.failure) == ("converged", None)
+    assert done.state == "converged"
+    assert done.failure is None
     gone = lost(before, host.dump())
     cgroup = [path for path in gone if path[-1] == "SystemdCgroup"]
     assert gone == cgroup
@@ -260,7 +262,9 @@ def test_a_configuration_by_nvidia_ctk_is_left_alone(version: str) -> None:
     runc = SYSTEMD[SYSTEMD.index(f'  [plugins."{OLD}".containerd') :].replace("true", "false")
     host = host_with(version, {CONFIG: "version = 2\n" + IMPORTS, CTK: BY_CTK + runc})
     done = go(UNIT, host, ONLY)
-    assert (done.state, host.text(DROP_IN), host.restarts) == ("converged", None, [])
+    assert done.state == "converged"
+    assert host.text(DROP_IN) is None
+    assert host.restarts == []
     assert done.notes[1:] == ()
 
 
@@ -376,7 +380,9 @@ def test_any_set_of_files_is_preserved_or_left_unwritten(
 def test_a_configuration_that_cannot_be_extended_is_refused(text: str, said: str) -> None:
     host = host_with("1.7.24", {CONFIG: text})
     assert said in refusal(go(UNIT, host, ONLY))
-    assert (host.text(CONFIG), host.text(DROP_IN), host.restarts) == (text, None, [])
+    assert host.text(CONFIG) == text
+    assert host.text(DROP_IN) is None
+    assert host.restarts == []
 
 
 def test_a_drop_in_that_cannot_be_read_is_refused_by_file_and_line() -> None:
@@ -408,14 +414,17 @@ def test_an_import_that_would_activate_other_changes_is_refused() -> None:
     host = host_with("1.7.24", {CONFIG: MIRRORS.replace(IMPORTS, ""), KUBERNETES: SYSTEMD})
     said = refusal(go(UNIT, host, ONLY))
     assert f"with the newly imported {KUBERNETES} would change plugins.{OLD}.sandbox_image" in said
-    assert (host.text(DROP_IN), host.restarts) == (None, [])
+    assert host.text(DROP_IN) is None
+    assert host.restarts == []
 
 
 @pytest.mark.parametrize("text", ['disabled_plugins = ["cri"]\n', f'version = 2\ndisabled_plugins = ["{OLD}"]\n'])
 def test_without_the_cri_plugin_there_is_nothing_to_configure(text: str) -> None:
     host = host_with("1.7.27", {CONFIG: text})
     done = go(UNIT, host, ONLY)
-    assert (done.state, host.text(DROP_IN), host.restarts) == ("converged", None, [])
+    assert done.state == "converged"
+    assert host.text(DROP_IN) is None
+    assert host.restarts == []
     assert "disables its CRI plugin" in done.notes[-1]
 
 
@@ -423,7 +432,8 @@ def test_a_drop_in_may_turn_the_cri_plugin_off_too() -> None:
     off = f'version = 2\ndisabled_plugins = ["{OLD}"]\n'
     host = host_with("1.7.27", {CONFIG: "version = 2\n" + IMPORTS, "/etc/containerd/conf.d/a.toml": off})
     done = go(UNIT, host, ONLY)
-    assert (done.state, host.text(DROP_IN)) == ("converged", None)
+    assert done.state == "converged"
+    assert host.text(DROP_IN) is None
     assert "CRI plugin is missing or disabled" in done.notes[-1]
 
 

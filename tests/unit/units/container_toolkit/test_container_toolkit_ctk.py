@@ -87,7 +87,8 @@ def test_recorded_containerd_files_of_version_2_are_parsed() -> None:
     assert runtimes(files[CONFIG]) == {"runc": runc}
     assert runtimes(files[CTK]) == {"nvidia": nvidia, "runc": runc}
     table = toml.parse(files[CTK], CTK)["plugins"][OLD]
-    assert (table["enable_cdi"], table["sandbox_image"]) == (True, "registry.k8s.io/pause:3.9")
+    assert table["enable_cdi"] is True
+    assert table["sandbox_image"] == "registry.k8s.io/pause:3.9"
 
 
 def test_recorded_containerd_files_of_version_3_are_parsed() -> None:
@@ -128,7 +129,8 @@ def test_containerd_config_version_1_is_refused() -> None:
     host = host_with(recorded("containerd D"), containerd="1.7.24")
     refused = go(UNIT, host, {"runtimes": ["containerd"]})
     assert refused.failure is not None
-    assert (refused.failure.reason, "has config version 1" in refused.failure.message) == ("Refused", True)
+    assert refused.failure.reason == "Refused"
+    assert "has config version 1" in refused.failure.message
 
 
 def test_the_docker_configuration_matches_nvidia_ctk() -> None:
@@ -141,13 +143,15 @@ def test_the_docker_configuration_matches_nvidia_ctk() -> None:
 def test_docker_configured_by_nvidia_ctk_is_left_unchanged(case: str) -> None:
     host = host_with(recorded(case), docker="28.5.2")
     assert go(UNIT, host, {}).state == "converged"
-    assert (host.text(DAEMON), host.restarts) == (recorded(case)[DAEMON], [])
+    assert host.text(DAEMON) == recorded(case)[DAEMON]
+    assert host.restarts == []
 
 
 def test_docker_configured_by_nvidia_ctk_without_cdi_gets_cdi() -> None:
     host = host_with(recorded("docker A"), docker="27.5.1")
     go(UNIT, host, {"cdi": False})
-    assert (host.text(DAEMON), host.restarts) == (recorded("docker A")[DAEMON], [])
+    assert host.text(DAEMON) == recorded("docker A")[DAEMON]
+    assert host.restarts == []
     go(UNIT, host, {})
     assert json.loads(host.text(DAEMON) or "") == {
         **json.loads(recorded("docker A")[DAEMON]),
@@ -172,4 +176,5 @@ def test_the_crio_configuration_matches_nvidia_ctk_and_an_existing_one_is_kept()
     assert toml.parse(host.text(CRIO) or "", CRIO) == toml.parse(text, path)
     host = host_with({path: text}, crio="1.30.0")
     assert go(UNIT, host, {}).state == "converged"
-    assert (host.text(CRIO), host.restarts) == (None, [])
+    assert host.text(CRIO) is None
+    assert host.restarts == []

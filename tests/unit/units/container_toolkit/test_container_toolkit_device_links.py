@@ -153,7 +153,9 @@ def test_ln_is_used_if_nvidia_ctk_links_nothing(fault: Callable[[ContainerHost],
     fault(host)
     done = go(UNIT, host, {})
     expected = {number: path for number, path in NODES.items() if "uvm" not in path or host.machine.uvm}
-    assert (done.state, done.failure, links(host)) == ("converged", None, expected)
+    assert done.state == "converged"
+    assert done.failure is None
+    assert links(host) == expected
     assert len(by_hand(host)) == len(expected)
     second_pass_is_quiet(UNIT, host, {})
 

@@ -109,14 +109,16 @@ def test_every_governor_that_differs_is_set() -> None:
         f"set {SYS}/cpu2/cpufreq/scaling_governor performance",
     ]
     again = go(host, {"governor": "performance"})
-    assert (again.changed, again.steps) == (False, ())
+    assert again.changed is False
+    assert again.steps == ()
 
 
 def test_a_governor_that_a_driver_lacks_is_refused_before_anything_is_written() -> None:
     host = scaling(2)
     outcome = go(host, {"governor": "schedutil"})
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.retryable) == ("Refused", False)
+    assert outcome.failure.reason == "Refused"
+    assert outcome.failure.retryable is False
     assert (
         "CPU 0-1 does not support the governor schedutil. Available governors: performance powersave"
         in outcome.failure.message
@@ -246,7 +248,8 @@ def test_a_cpu_that_this_host_lacks_is_refused(isolate: str, said: str) -> None:
     before = dict(host.files)
     outcome = go(host, {"isolate": isolate})
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.retryable) == ("Refused", False)
+    assert outcome.failure.reason == "Refused"
+    assert outcome.failure.retryable is False
     assert said in outcome.failure.message
     written = set(host.files) - set(before)
     assert not {path for path in written if "grub" in path or "bootargs" in path}

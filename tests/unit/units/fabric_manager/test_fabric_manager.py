@@ -69,7 +69,10 @@ def test_a_host_without_nvswitches_runs_no_program() -> None:
     """A bridge between two cards is not a switch."""
     host = nvswitch(product="NVIDIA A40", switches=False)
     outcome = go(host)
-    assert (outcome.state, outcome.changed, outcome.steps, outcome.notes) == ("converged", False, (), ())
+    assert outcome.state == "converged"
+    assert outcome.changed is False
+    assert outcome.steps == ()
+    assert outcome.notes == ()
     assert not down(outcome)
     assert host.asked == []
 
@@ -85,7 +88,9 @@ def test_switches_known_only_to_the_driver_count() -> None:
 def test_a_rack_is_managed_externally_and_its_imex_is_left_alone(name: str) -> None:
     host = nvswitch(product=name)
     outcome = go(host)
-    assert (outcome.state, outcome.steps, commands(host)) == ("converged", (), [])
+    assert outcome.state == "converged"
+    assert outcome.steps == ()
+    assert commands(host) == []
     (note,) = outcome.notes
     assert name.split()[1] in note
     assert "nvidia-imex is left unchanged" in note
@@ -98,7 +103,8 @@ def test_names_are_compared_by_whole_words() -> None:
     assert fabric.Board(products=("NVIDIA B200", "NVIDIA H200")).racks == ()
     assert fabric.Board(products=("NVIDIA GB200-NVL",)).racks == ("GB200",)
     alone = nvswitch(product="NVIDIA GH200 480GB", switches=False)
-    assert (go(alone).state, go(alone).steps) == ("converged", ())
+    assert go(alone).state == "converged"
+    assert go(alone).steps == ()
 
 
 def test_the_unit_takes_no_settings() -> None:
@@ -116,9 +122,11 @@ def test_the_exact_driver_version_is_installed_held_and_started(kind: str) -> No
     board = Board()
     host = nvswitch(kind, board=board)
     first = go(host)
-    assert (board.enabled, board.active) == (True, True)
+    assert board.enabled is True
+    assert board.active is True
     name, version = KINDS[kind]
-    assert (first.state, first.failure) == ("converged", None)
+    assert first.state == "converged"
+    assert first.failure is None
     assert host.shelf.installed[name] == version
     assert not down(first)
     assert "Start nvidia-fabricmanager.service" in step_actions(first)
@@ -371,7 +379,9 @@ def test_a_running_service_is_not_changed_while_gpus_are_in_use(busy: Callable[[
     who = busy(host, board)
     outcome = go(host)
     (wait,) = outcome.pending
-    assert (wait.reason, outcome.state, outcome.changed) == ("Busy", "progressing", False)
+    assert wait.reason == "Busy"
+    assert outcome.state == "progressing"
+    assert outcome.changed is False
     assert who in wait.message
     assert commands(host) == []
     board.apps.clear()
@@ -423,7 +433,8 @@ def test_a_stopped_service_is_started_even_if_gpus_are_held() -> None:
     board.active = False
     hold(host, "alloc7")
     outcome = go(host)
-    assert (outcome.state, step_actions(outcome)) == ("converged", ["Start nvidia-fabricmanager.service"])
+    assert outcome.state == "converged"
+    assert step_actions(outcome) == ["Start nvidia-fabricmanager.service"]
     assert [line.disruption for line in outcome.steps] == ["none"]
 
 
@@ -453,7 +464,8 @@ def test_gpus_are_waited_for_until_they_have_joined() -> None:
     board.joins_after = 5
     host = nvswitch(board=board)
     outcome = go(host)
-    assert (outcome.state, down(outcome)) == ("converged", False)
+    assert outcome.state == "converged"
+    assert down(outcome) is False
     assert host.now > 0
 
 
@@ -462,13 +474,16 @@ def test_a_fabric_that_is_not_up_is_a_condition_although_the_service_runs() -> N
     host = nvswitch(board=board)
     outcome = go(host)
     (wait,) = outcome.pending
-    assert (wait.reason, outcome.state) == ("NotReady", "progressing")
+    assert wait.reason == "NotReady"
+    assert outcome.state == "progressing"
     assert GPUS[0] in wait.message
     assert "In Progress" in wait.message
     assert down(outcome)
     board.state = "Completed, Success"
     later = go(host)
-    assert (later.state, down(later), later.changed) == ("converged", False, False)
+    assert later.state == "converged"
+    assert down(later) is False
+    assert later.changed is False
 
 
 def test_a_failed_fabric_is_reported_with_its_status() -> None:
@@ -479,13 +494,15 @@ def test_a_failed_fabric_is_reported_with_its_status() -> None:
 
 def test_before_hopper_only_the_service_counts() -> None:
     outcome = go(nvswitch(product="NVIDIA A100-SXM4-80GB", board=Board("[N/A], [N/A]")))
-    assert (outcome.state, down(outcome)) == ("converged", False)
+    assert outcome.state == "converged"
+    assert down(outcome) is False
 
 
 @pytest.mark.parametrize("text", ["[Unknown Error], [Unknown Error]", "[GPU is lost], [GPU is lost]", "[N/A], Success"])
 def test_a_gpu_with_a_fabric_error_has_not_joined(text: str) -> None:
     outcome = go(nvswitch(board=Board(text)))
-    assert (outcome.state, down(outcome)) == ("progressing", True)
+    assert outcome.state == "progressing"
+    assert down(outcome) is True
     assert text.partition(",")[0].strip("[]") in outcome.pending[0].message.replace("None", "N/A")
 
 
@@ -572,5 +589,6 @@ def test_removal_keeps_the_service_running_and_reports_it() -> None:
     go(host)
     host.calls.clear()
     outcome = promises.go(UNIT, host, None)
-    assert (outcome.state, commands(host)) == ("converged", [])
+    assert outcome.state == "converged"
+    assert commands(host) == []
     assert "keeps running" in outcome.notes[0]

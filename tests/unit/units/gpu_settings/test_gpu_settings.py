@@ -58,7 +58,9 @@ def test_no_setting_runs_no_program() -> None:
     nothing: tuple[dict[str, Any] | None, ...] = ({}, None, {"gpus": []})
     for settings in nothing:
         outcome = go(UNIT, host, settings)
-        assert (outcome.state, outcome.steps, host.asked) == ("converged", (), [])
+        assert outcome.state == "converged"
+        assert outcome.steps == ()
+        assert host.asked == []
 
 
 @pytest.mark.parametrize(
@@ -93,7 +95,8 @@ def test_settings_are_strict(settings: dict[str, Any], said: str) -> None:
 def test_every_gpu_gets_the_limit_and_a_second_pass_changes_nothing() -> None:
     host, gpus = host_of(card(0), card(1))
     outcome = go(UNIT, host, {"powerLimitWatts": 500})
-    assert (outcome.state, outcome.changed) == ("converged", True)
+    assert outcome.state == "converged"
+    assert outcome.changed is True
     assert values(gpus, "power.limit") == ["500.00", "500.00"]
     assert host.calls[1:] == [f"nvidia-smi -i {uuid(0)} -pl 500", f"nvidia-smi -i {uuid(1)} -pl 500"]
     assert {line.disruption for line in outcome.steps} == {"none"}
@@ -111,16 +114,21 @@ def test_the_driver_forgets_the_limit_and_the_next_pass_sets_it_again() -> None:
     go(UNIT, host, {"powerLimitWatts": 500})
     gpus.cards[0]["power.limit"] = "700.00"
     again = go(UNIT, host, {"powerLimitWatts": 500})
-    assert (again.state, again.changed, values(gpus, "power.limit")) == ("converged", True, ["500.00"])
+    assert again.state == "converged"
+    assert again.changed is True
+    assert values(gpus, "power.limit") == ["500.00"]
 
 
 def test_a_limit_out_of_range_is_refused_and_nothing_is_written_on_any_gpu() -> None:
     host, gpus = host_of(card(0), card(1, **T4))
     outcome = go(UNIT, host, {"powerLimitWatts": 400, "ecc": False})
     assert outcome.failure is not None
-    assert (outcome.state, outcome.failure.reason, outcome.failure.retryable) == ("failed", "Refused", False)
+    assert outcome.state == "failed"
+    assert outcome.failure.reason == "Refused"
+    assert outcome.failure.retryable is False
     assert outcome.failure.message.startswith("gpu-settings: GPU 1 takes 60 to 70 W, not 400")
-    assert (host.calls, values(gpus, "power.limit")) == ([], ["700.00", "70.00"])
+    assert host.calls == []
+    assert values(gpus, "power.limit") == ["700.00", "70.00"]
 
 
 @pytest.mark.parametrize(("watts", "fits"), [(199, False), (200, True), (700, True), (701, False)])
@@ -134,7 +142,8 @@ def test_a_gpu_without_power_management_is_skipped_with_a_note() -> None:
     for limit in ("[N/A]", "[Not Supported]", "[Unknown Error]"):
         host, gpus = host_of(card(0), card(1, **{**bare, "power_limit": limit}))
         outcome = go(UNIT, host, {"powerLimitWatts": 500})
-        assert (outcome.state, values(gpus, "power.limit")) == ("converged", ["500.00", limit])
+        assert outcome.state == "converged"
+        assert values(gpus, "power.limit") == ["500.00", limit]
         assert outcome.notes[0] == "Skipped the power limit of GPU 1: it has no power management."
 
 
@@ -200,7 +209,8 @@ def test_ecc_is_set_for_the_next_reset_and_waits_for_it() -> None:
     host, gpus = host_of(card(0), card(1), card(2, ecc_mode_current="Disabled", ecc_mode_pending="Disabled"))
     outcome = go(UNIT, host, {"ecc": False})
     assert host.calls[1:3] == [f"nvidia-smi -i {uuid(0)} -e 0", f"nvidia-smi -i {uuid(1)} -e 0"]
-    assert (outcome.state, outcome.changed) == ("progressing", True)
+    assert outcome.state == "progressing"
+    assert outcome.changed is True
     assert [(wait.reason, wait.message) for wait in outcome.pending] == [
         (
             "RebootRequired",
@@ -218,14 +228,17 @@ def test_ecc_is_set_for_the_next_reset_and_waits_for_it() -> None:
 def test_a_pending_mode_set_by_others_is_reverted_without_a_reboot() -> None:
     host, gpus = host_of(card(0, ecc_mode_pending="Disabled"))
     outcome = go(UNIT, host, {"ecc": True})
-    assert (outcome.state, outcome.pending, values(gpus, "ecc.mode.pending")) == ("converged", (), ["Enabled"])
+    assert outcome.state == "converged"
+    assert outcome.pending == ()
+    assert values(gpus, "ecc.mode.pending") == ["Enabled"]
 
 
 def test_a_gpu_without_ecc_is_skipped_unless_it_is_selected() -> None:
     bare = {"ecc_mode_current": "[N/A]", "ecc_mode_pending": "[N/A]"}
     host, _gpus = host_of(card(0), card(1, **bare))
     outcome = go(UNIT, host, {"ecc": True})
-    assert (outcome.state, outcome.notes) == ("converged", ("Skipped the ECC mode of GPU 1: it does not support ECC.",))
+    assert outcome.state == "converged"
+    assert outcome.notes == ("Skipped the ECC mode of GPU 1: it does not support ECC.",)
     refused = go(UNIT, host, {"gpus": [{"select": {"index": 1}, "ecc": True}]})
     assert refused.failure
     assert refused.failure.reason == "Refused"
@@ -258,7 +271,8 @@ def test_a_gpu_with_an_error_value_fails_alone(text: str) -> None:
     assert outcome.failure.retryable
     assert text in outcome.failure.message
     assert uuid(0) in outcome.failure.message
-    assert (outcome.state, values(gpus, "power.limit")) == ("progressing", [text, "500.00"])
+    assert outcome.state == "progressing"
+    assert values(gpus, "power.limit") == [text, "500.00"]
     host, gpus = host_of(card(0, ecc_mode_current=text, ecc_mode_pending=text), card(1))
     outcome = go(UNIT, host, {"ecc": False})
     assert outcome.failure is not None
@@ -356,14 +370,16 @@ def test_a_failed_or_ineffective_write_fails_its_gpu_until_the_next_pass(words: 
     assert outcome.failure.retryable
     assert outcome.state == "progressing"
     other = gpus.cards[1]
-    assert (other["power.limit"], other["ecc.mode.pending"]) == ("500.00", "Disabled")
+    assert other["power.limit"] == "500.00"
+    assert other["ecc.mode.pending"] == "Disabled"
     armed = ", ".join(one["index"] for one in gpus.cards if one["ecc.mode.pending"] == "Disabled")
     assert [f"the ECC mode of GPU(s) {armed} changes" in wait.message for wait in outcome.pending] == [True]
     gpus.faults.clear()
     again = go(UNIT, host, settings)
     assert again.failure is None
     assert [wait.reason for wait in again.pending] == ["RebootRequired"]
-    assert (values(gpus, "power.limit"), values(gpus, "ecc.mode.pending")) == (["500.00"] * 2, ["Disabled"] * 2)
+    assert values(gpus, "power.limit") == ["500.00"] * 2
+    assert values(gpus, "ecc.mode.pending") == ["Disabled"] * 2
 
 
 # -- what every unit promises
@@ -390,7 +406,9 @@ def test_removal_undoes_nothing_and_reports_it() -> None:
     go(UNIT, host, {"powerLimitWatts": 500})
     asked = len(host.asked)
     outcome = go(UNIT, host, None)
-    assert (outcome.state, values(gpus, "power.limit"), len(host.asked)) == ("converged", ["500.00"], asked)
+    assert outcome.state == "converged"
+    assert values(gpus, "power.limit") == ["500.00"]
+    assert len(host.asked) == asked
     assert outcome.notes == ("Power limits stay in place until the driver is reloaded. ECC modes are unchanged.",)
 
 

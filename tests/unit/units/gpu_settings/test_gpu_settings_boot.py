@@ -40,7 +40,8 @@ def files(host):
 def test_the_limits_last_without_the_driver_unit(daemon):
     assert check_is_truthful(UNIT, lambda: booted(daemon), LIMITS).state == "converged"
     host = booted(daemon)
-    assert (go(UNIT, host, LIMITS, max_disruption="none").state, watts(host)) == ("converged", [500, 500, 300])
+    assert go(UNIT, host, LIMITS, max_disruption="none").state == "converged"
+    assert watts(host) == [500, 500, 300]
     host.boot()
     assert watts(host) == [500, 500, 300]
     second_pass_is_quiet(UNIT, host, LIMITS)
@@ -90,7 +91,8 @@ def test_one_changed_gpu_does_not_cost_the_others_their_limit(change, first):
     go(UNIT, host, LIMITS)
     change(host.machine.cards)
     host.boot()
-    assert (watts(host), host.services.state["bcd-power-limits.service"]) == ([*first, 500, 300], "active")
+    assert watts(host) == [*first, 500, 300]
+    assert host.services.state["bcd-power-limits.service"] == "active"
 
 
 def test_a_gpu_that_is_lost_during_the_pass_gets_its_limit_at_boot():
@@ -121,7 +123,9 @@ def test_the_service_goes_with_the_last_limit(settings):
 
     host = limited()
     assert len(files(host)) == 2
-    assert (go(UNIT, host, settings).state, files(host), watts(host)) == ("converged", [], [500, 500, 300])
+    assert go(UNIT, host, settings).state == "converged"
+    assert files(host) == []
+    assert watts(host) == [500, 500, 300]
     a_kill_loses_nothing(UNIT, limited, settings, files)
 
 

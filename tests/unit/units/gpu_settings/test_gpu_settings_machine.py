@@ -41,7 +41,8 @@ def watts(host: GpuHost) -> list[float]:
 def test_each_board_is_validated_against_its_own_range(product: str, low: int, high: int) -> None:
     for limit in (low, high):
         host = host_of(product)
-        assert (go(UNIT, host, {"powerLimitWatts": limit}).state, watts(host)) == ("converged", [limit])
+        assert go(UNIT, host, {"powerLimitWatts": limit}).state == "converged"
+        assert watts(host) == [limit]
     for limit in (low - 1, high + 1):
         host = host_of(product)
         outcome = go(UNIT, host, {"powerLimitWatts": limit})
@@ -65,7 +66,8 @@ def test_mixed_boards_take_a_limit_by_model() -> None:
 def test_a_board_without_power_management_and_ecc_is_skipped() -> None:
     host = host_of("GT-1030", "L40S")
     outcome = go(UNIT, host, {"powerLimitWatts": 300, "ecc": True})
-    assert (outcome.state, watts(host)[1]) == ("converged", 300)
+    assert outcome.state == "converged"
+    assert watts(host)[1] == 300
     assert outcome.notes == (
         "Skipped the power limit of GPU 0: it has no power management.",
         "Skipped the ECC mode of GPU 0: it does not support ECC.",
@@ -78,7 +80,9 @@ def test_one_dead_gpu_does_not_stop_the_others(dead: str) -> None:
     host.machine.cards[1].dead = dead
     outcome = go(UNIT, host, SETTINGS)
     assert outcome.failure is not None
-    assert (outcome.state, outcome.failure.retryable, watts(host)) == ("progressing", True, [300, 700, 300])
+    assert outcome.state == "progressing"
+    assert outcome.failure.retryable is True
+    assert watts(host) == [300, 700, 300]
     assert "GPU is lost" in outcome.failure.message
     assert len(outcome.failure.message) < 250
     assert "--query-gpu" not in outcome.failure.message
@@ -94,16 +98,20 @@ def test_a_reboot_applies_the_ecc_mode_and_keeps_the_limit() -> None:
     host = host_of("A100-40GB", "A100-40GB")
     assert go(UNIT, host, SETTINGS).state == "progressing"
     host.boot()
-    assert (watts(host), [card.ecc for card in host.machine.cards]) == ([300, 300], [False, False])
+    assert watts(host) == [300, 300]
+    assert [card.ecc for card in host.machine.cards] == [False, False]
     outcome = go(UNIT, host, SETTINGS)
-    assert (outcome.state, outcome.changed, watts(host)) == ("converged", False, [300, 300])
+    assert outcome.state == "converged"
+    assert outcome.changed is False
+    assert watts(host) == [300, 300]
     second_pass_is_quiet(UNIT, host, SETTINGS)
 
 
 def test_a_gpu_with_mig_takes_a_limit_too() -> None:
     host = host_of("H100-80GB")
     host.machine.cards[0].mig = host.machine.cards[0].mig_pending = True
-    assert (go(UNIT, host, {"powerLimitWatts": 300}).state, watts(host)) == ("converged", [300])
+    assert go(UNIT, host, {"powerLimitWatts": 300}).state == "converged"
+    assert watts(host) == [300]
 
 
 def test_check_mode_still_plans_a_later_layout() -> None:
@@ -122,7 +130,8 @@ def test_a_driver_that_is_gone_between_two_calls_is_waited_for() -> None:
     host.machine.faults.append(Fault("-pl", rc=9, text="NVIDIA-SMI has failed because it couldn't communicate ...\n\n"))
     outcome = go(UNIT, host, {"powerLimitWatts": 300})
     assert outcome.failure is not None
-    assert (outcome.state, outcome.failure.retryable) == ("progressing", True)
+    assert outcome.state == "progressing"
+    assert outcome.failure.retryable is True
 
 
 def test_check_mode_predicts_the_steps() -> None:

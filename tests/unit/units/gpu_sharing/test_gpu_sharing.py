@@ -118,7 +118,10 @@ def test_replicas_have_the_control_planes_defaults() -> None:
 def test_mps_is_a_service_that_answers_with_its_limits() -> None:
     host = two()
     outcome = go(UNIT, host, MPS)
-    assert (outcome.state, outcome.changed, outcome.failure, outcome.conditions) == ("converged", True, None, ())
+    assert outcome.state == "converged"
+    assert outcome.changed is True
+    assert outcome.failure is None
+    assert outcome.conditions == ()
     # 100 // 8 percent of the SMs, and an eighth of 46068 MiB, of each GPU by the number that the daemon gives it
     assert daemon(host)["percentage"] == "12.0"
     assert daemon(host)["limits"] == {"0": "5758M", "1": "5758M"}
@@ -166,7 +169,8 @@ def test_the_unit_file_matches_the_specification() -> None:
 def test_limits_follow_the_replicas(replicas: int, percent: str, memory: int) -> None:
     host = host_of("T4")
     assert go(UNIT, host, {"mode": "mps", "replicas": replicas}).state == "converged"
-    assert (daemon(host)["percentage"], daemon(host)["limits"]) == (percent, {"0": f"{memory}M"})
+    assert daemon(host)["percentage"] == percent
+    assert daemon(host)["limits"] == {"0": f"{memory}M"}
 
 
 def test_each_gpu_has_the_limit_of_its_own_memory() -> None:
@@ -178,7 +182,9 @@ def test_each_gpu_has_the_limit_of_its_own_memory() -> None:
 def test_the_service_comes_back_with_its_limits_after_a_boot_and_after_a_crash() -> None:
     host = shared()
     host.boot()
-    assert (state(host), daemon(host)["percentage"], modes(host)) == ("active", "12.0", ["EXCLUSIVE_PROCESS"] * 2)
+    assert state(host) == "active"
+    assert daemon(host)["percentage"] == "12.0"
+    assert modes(host) == ["EXCLUSIVE_PROCESS"] * 2
     assert go(UNIT, host, MPS).changed is False
     host.services.crash("bcd-mps.service")
     assert modes(host) == ["DEFAULT", "DEFAULT"]
@@ -186,7 +192,9 @@ def test_the_service_comes_back_with_its_limits_after_a_boot_and_after_a_crash()
     expected = "bcd-mps.service is failed. Clients of the shared GPUs fail until it is running."
     assert down.conditions == (Condition("MPSDown", "true", "NotRunning", expected),)
     outcome = go(UNIT, host, MPS)
-    assert (outcome.state, outcome.conditions, lines(outcome)) == ("converged", (), ["Start bcd-mps.service"])
+    assert outcome.state == "converged"
+    assert outcome.conditions == ()
+    assert lines(outcome) == ["Start bcd-mps.service"]
 
 
 # -- what it needs
@@ -196,7 +204,9 @@ def test_without_its_program_it_waits_and_names_the_package() -> None:
     host = two()
     program = host.programs.pop("nvidia-cuda-mps-control")
     outcome = go(UNIT, host, MPS)
-    assert (outcome.state, reasons(outcome), outcome.steps) == ("progressing", ["NotReady"], ())
+    assert outcome.state == "progressing"
+    assert reasons(outcome) == ["NotReady"]
+    assert outcome.steps == ()
     assert "nvidia-cuda-mps-control is not installed yet" in outcome.pending[0].message
     assert "nvidia-compute-utils on Ubuntu" in outcome.pending[0].message
     assert outcome.conditions == ()
@@ -216,7 +226,8 @@ def test_without_a_driver_it_waits(rc: int, text: str) -> None:
     host = two()
     host.machine.faults.append(Fault("--query-gpu", rc=rc, text=text))
     outcome = go(UNIT, host, MPS)
-    assert (reasons(outcome), outcome.steps) == (["NotReady"], ())
+    assert reasons(outcome) == ["NotReady"]
+    assert outcome.steps == ()
     assert outcome.conditions == ()
 
 
@@ -235,7 +246,9 @@ def test_mps_is_refused_where_every_gpu_has_mig() -> None:
         card.mig = card.mig_pending = True
     outcome = go(UNIT, host, MPS)
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.retryable, host.calls) == ("Refused", False, [])
+    assert outcome.failure.reason == "Refused"
+    assert outcome.failure.retryable is False
+    assert host.calls == []
     assert "MIG is enabled or requested on every GPU" in outcome.failure.message
 
 
@@ -265,7 +278,8 @@ def test_gpus_without_mig_are_covered_and_the_rest_is_noted() -> None:
     apply_layout(host, {"gpus": [{"select": {"index": 2}, "layout": "all-1g.10gb"}]})
     outcome = go(UNIT, host, MPS)
     first, _mig, _to_be, last = uuids(host)
-    assert (outcome.state, daemon(host)["visible"]) == ("converged", [first, last])
+    assert outcome.state == "converged"
+    assert daemon(host)["visible"] == [first, last]
     assert daemon(host)["limits"] == {"0": "5758M", "1": "1920M"}  # by the numbers that the daemon gives them
     assert modes(host) == ["EXCLUSIVE_PROCESS", "DEFAULT", "DEFAULT", "EXCLUSIVE_PROCESS"]
     assert outcome.notes == (
@@ -282,11 +296,9 @@ def test_a_gpu_that_gets_mig_later_leaves_the_service_and_its_mode_is_reset() ->
     record["units"]["mig-layout"] = settings
     host.put(APPLIED, json.dumps(record))
     outcome = go(UNIT, host, MPS)
-    assert (outcome.state, daemon(host)["visible"], modes(host)) == (
-        "converged",
-        uuids(host)[:1],
-        ["EXCLUSIVE_PROCESS", "DEFAULT"],
-    )
+    assert outcome.state == "converged"
+    assert daemon(host)["visible"] == uuids(host)[:1]
+    assert modes(host) == ["EXCLUSIVE_PROCESS", "DEFAULT"]
     assert lines(outcome)[-1] == "Restart bcd-mps.service"
     second_pass_is_quiet(UNIT, host, MPS)
 
@@ -295,7 +307,8 @@ def test_an_added_gpu_changes_the_service() -> None:
     host = shared()
     host.machine.cards += Machine.from_products(["L40S"] * 3).cards[2:]
     outcome = go(UNIT, host, MPS)
-    assert (outcome.state, daemon(host)["visible"]) == ("converged", uuids(host))
+    assert outcome.state == "converged"
+    assert daemon(host)["visible"] == uuids(host)
     assert sorted(daemon(host)["limits"]) == ["0", "1", "2"]
 
 
@@ -308,9 +321,13 @@ def test_a_running_service_is_left_alone_while_a_slot_is_held(settings: dict[str
     hold(host, "alloc_1", f"{uuids(host)[1]}/s3")
     before = host.text(FILE)
     outcome = go(UNIT, host, settings)
-    assert (outcome.state, reasons(outcome), outcome.steps) == ("progressing", ["Busy"], ())
+    assert outcome.state == "progressing"
+    assert reasons(outcome) == ["Busy"]
+    assert outcome.steps == ()
     assert f"allocation alloc_1 holds {uuids(host)[1]}/s3" in outcome.pending[0].message
-    assert (host.text(FILE), state(host), daemon(host)["percentage"]) == (before, "active", "12.0")
+    assert host.text(FILE) == before
+    assert state(host) == "active"
+    assert daemon(host)["percentage"] == "12.0"
     del host.files["/var/lib/bcd-hostconfig/holds/alloc_1.json"]
     assert go(UNIT, host, settings).state == "converged"
 
@@ -320,7 +337,8 @@ def test_a_pending_release_blocks_a_change_like_a_hold() -> None:
     entry = {"devices": [{"id": f"{uuids(host)[1]}/s3", "device_class": "gpu.slot"}], "generation": 1, "asked": 1}
     host.put("/var/lib/bcd-hostconfig/releasing.json", json.dumps({"version": 1, "releases": {"alloc_1": entry}}))
     outcome = go(UNIT, host, {"mode": "mps", "replicas": 4})
-    assert (reasons(outcome), outcome.steps) == (["Busy"], ())
+    assert reasons(outcome) == ["Busy"]
+    assert outcome.steps == ()
     assert f"allocation alloc_1 holds {uuids(host)[1]}/s3" in outcome.pending[0].message
     del host.files["/var/lib/bcd-hostconfig/releasing.json"]
     host.put("/var/lib/bcd-hostconfig/releasing.unreadable", "lost\n")
@@ -339,7 +357,8 @@ def test_held_slots_do_not_keep_a_stopped_service_from_starting() -> None:
     host = shared()
     hold(host, "alloc_1", f"{uuids(host)[1]}/s3")
     host.services.crash("bcd-mps.service")
-    assert (go(UNIT, host, MPS).state, state(host)) == ("converged", "active")
+    assert go(UNIT, host, MPS).state == "converged"
+    assert state(host) == "active"
 
 
 @pytest.mark.parametrize("earlier", [{"mode": "mps", "replicas": 4}, {"mode": "timeslice", "replicas": 4}])
@@ -348,7 +367,8 @@ def test_a_held_slot_is_not_resized_or_put_under_mps_while_no_service_runs(earli
     hold(host, "alloc_1", f"{uuids(host)[1]}/s3")
     host.ask(("systemctl", "stop", "bcd-mps.service"))
     outcome = go(UNIT, host, {"mode": "mps", "replicas": 8})
-    assert (reasons(outcome), outcome.steps) == (["Busy"], ())
+    assert reasons(outcome) == ["Busy"]
+    assert outcome.steps == ()
 
 
 def test_a_stopped_service_starts_for_held_slots_although_another_gpu_has_gone() -> None:
@@ -356,14 +376,17 @@ def test_a_stopped_service_starts_for_held_slots_although_another_gpu_has_gone()
     hold(host, "alloc_1", f"{uuids(host)[0]}/s3")
     host.services.crash("bcd-mps.service")
     host.machine.cards.pop()
-    assert (go(UNIT, host, MPS).state, state(host)) == ("converged", "active")
+    assert go(UNIT, host, MPS).state == "converged"
+    assert state(host) == "active"
 
 
 def test_an_allocation_of_a_whole_gpu_keeps_the_service_from_starting() -> None:
     host = two()
     hold(host, "alloc_1", uuids(host)[0])
     outcome = go(UNIT, host, MPS)
-    assert (reasons(outcome), host.text(FILE), modes(host)) == (["Busy"], None, ["DEFAULT", "DEFAULT"])
+    assert reasons(outcome) == ["Busy"]
+    assert host.text(FILE) is None
+    assert modes(host) == ["DEFAULT", "DEFAULT"]
 
 
 @pytest.mark.parametrize("running", [True, False])
@@ -371,7 +394,8 @@ def test_a_compute_process_is_not_interrupted(running: bool) -> None:
     host = shared() if running else two()
     host.machine.occupy(1, 4242, "python3")
     outcome = go(UNIT, host, {"mode": "mps", "replicas": 4})
-    assert (reasons(outcome), outcome.steps) == (["Busy"], ())
+    assert reasons(outcome) == ["Busy"]
+    assert outcome.steps == ()
     assert "process 4242 (python3) is running on" in outcome.pending[0].message
     host.machine.free(1)
     assert go(UNIT, host, {"mode": "mps", "replicas": 4}).state == "converged"
@@ -388,11 +412,9 @@ def test_a_process_on_a_formerly_served_gpu_does_not_block_a_start() -> None:
     host.put(APPLIED, json.dumps(record))
     host.machine.occupy(1, 4242, "python3")
     outcome = go(UNIT, host, MPS)
-    assert (outcome.state, daemon(host)["visible"], modes(host)) == (
-        "converged",
-        uuids(host)[:1],
-        ["EXCLUSIVE_PROCESS", "DEFAULT"],
-    )
+    assert outcome.state == "converged"
+    assert daemon(host)["visible"] == uuids(host)[:1]
+    assert modes(host) == ["EXCLUSIVE_PROCESS", "DEFAULT"]
     second_pass_is_quiet(UNIT, host, MPS)
 
 
@@ -406,7 +428,9 @@ def test_a_client_that_nvidia_smi_does_not_list_is_not_interrupted(node: str | N
         host.links[f"/proc/4244/fd/{number}"] = path
     before = host.text(FILE)
     outcome = go(UNIT, host, {"mode": "mps", "replicas": 4})
-    assert (reasons(outcome), outcome.steps, host.text(FILE)) == (["Busy"], (), before)
+    assert reasons(outcome) == ["Busy"]
+    assert outcome.steps == ()
+    assert host.text(FILE) == before
     assert f"process 4244 (python3) has {node or '/dev/nvidia-uvm'} open" in outcome.pending[0].message
     assert go(UNIT, host, MPS).state == "converged"  # where nothing is to be done, nobody is waited for
     for path in [path for path in host.links if path.startswith("/proc/4244/")]:
@@ -423,7 +447,9 @@ def test_the_mps_server_is_not_a_client() -> None:
 def test_changes_are_held_back_if_gpu_disruption_is_not_allowed() -> None:
     host = two()
     outcome = go(UNIT, host, MPS, max_disruption="service")
-    assert (outcome.state, reasons(outcome), state(host)) == ("progressing", ["HeldBack"], "inactive")
+    assert outcome.state == "progressing"
+    assert reasons(outcome) == ["HeldBack"]
+    assert state(host) == "inactive"
     assert outcome.conditions == ()
 
 
@@ -433,7 +459,9 @@ def test_changes_are_held_back_if_gpu_disruption_is_not_allowed() -> None:
 def test_other_replicas_restart_the_service() -> None:
     host = shared()
     outcome = go(UNIT, host, {"mode": "mps", "replicas": 4})
-    assert (outcome.state, daemon(host)["percentage"], daemon(host)["limits"]["1"]) == ("converged", "25.0", "11517M")
+    assert outcome.state == "converged"
+    assert daemon(host)["percentage"] == "25.0"
+    assert daemon(host)["limits"]["1"] == "11517M"
     assert [line.action for line in outcome.steps if line.disruption == "gpu"] == ["Restart bcd-mps.service"]
 
 
@@ -441,7 +469,9 @@ def test_changed_limits_are_restored_without_a_restart() -> None:
     host = shared()
     daemon(host).update(percentage="50.0", limits={"0": "5758M", "1": "40000M"})
     outcome = go(UNIT, host, MPS)
-    assert (outcome.state, daemon(host)["percentage"], daemon(host)["limits"]["1"]) == ("converged", "12.0", "5758M")
+    assert outcome.state == "converged"
+    assert daemon(host)["percentage"] == "12.0"
+    assert daemon(host)["limits"]["1"] == "5758M"
     assert lines(outcome) == [
         "Send set_default_active_thread_percentage 12 to the MPS daemon",
         "Send set_default_device_pinned_mem_limit 1 5758M to the MPS daemon",
@@ -460,7 +490,8 @@ def test_a_changed_compute_mode_is_restored() -> None:
     host = shared()
     host.machine.cards[1].compute_mode = "DEFAULT"
     outcome = go(UNIT, host, MPS)
-    assert (outcome.state, modes(host)) == ("converged", ["EXCLUSIVE_PROCESS"] * 2)
+    assert outcome.state == "converged"
+    assert modes(host) == ["EXCLUSIVE_PROCESS"] * 2
     assert lines(outcome) == ["Set the compute mode of GPU 1 to EXCLUSIVE_PROCESS"]
     assert host.calls == [f"nvidia-smi -i {uuids(host)[1]} -c EXCLUSIVE_PROCESS"]
 
@@ -470,7 +501,8 @@ def test_an_edited_file_is_restored() -> None:
     text = host.text(FILE) or ""
     host.put(FILE, text + "# mine\n")
     assert go(UNIT, host, MPS).state == "converged"
-    assert (host.text(FILE), state(host)) == (text, "active")
+    assert host.text(FILE) == text
+    assert state(host) == "active"
 
 
 def test_disabled_persistence_mode_is_reported() -> None:
@@ -497,7 +529,9 @@ def test_a_slow_daemon_is_waited_for() -> None:
     host.machine.faults.append(copy.copy(NO_DAEMON))
     host.machine.faults[0].times = 5
     outcome = go(UNIT, host, MPS)
-    assert (outcome.state, outcome.conditions, lines(outcome)[-1]) == ("converged", (), "Start bcd-mps.service")
+    assert outcome.state == "converged"
+    assert outcome.conditions == ()
+    assert lines(outcome)[-1] == "Start bcd-mps.service"
     assert 0 < host.now <= 30
 
 
@@ -505,7 +539,9 @@ def test_an_unresponsive_daemon_is_down_even_if_its_service_runs() -> None:
     host = two()
     host.machine.faults.append(copy.copy(NO_DAEMON))
     outcome = go(UNIT, host, MPS)
-    assert (outcome.state, reasons(outcome), state(host)) == ("progressing", ["NotReady"], "active")
+    assert outcome.state == "progressing"
+    assert reasons(outcome) == ["NotReady"]
+    assert state(host) == "active"
     assert [(one.type, one.status, one.reason) for one in outcome.conditions] == [("MPSDown", "true", "NotRunning")]
     assert "does not respond (Cannot find MPS control daemon process)" in outcome.pending[0].message
     assert host.now <= 40  # bounded
@@ -520,7 +556,8 @@ def test_a_service_that_systemd_is_starting_is_waited_for() -> None:
         shown_units(argv, lambda _name: "activating") if argv[1] == "show" else real(seen, argv)
     )
     outcome = go(UNIT, host, MPS)
-    assert (reasons(outcome), outcome.steps) == (["NotReady"], ())
+    assert reasons(outcome) == ["NotReady"]
+    assert outcome.steps == ()
     assert [one.message.partition(". ")[0] for one in outcome.conditions] == ["bcd-mps.service is activating"]
 
 
@@ -540,7 +577,9 @@ def test_gpus_without_mig_are_shared_in_the_same_pass_and_in_check_mode() -> Non
     planned = both(host_of("H100-80GB", "L40S"), layout, check=True)[1]
     host = host_of("H100-80GB", "L40S")
     mig, real = both(host, layout, check=False)
-    assert (mig.state, real.state, daemon(host)["visible"]) == ("converged", "converged", uuids(host)[1:])
+    assert mig.state == "converged"
+    assert real.state == "converged"
+    assert daemon(host)["visible"] == uuids(host)[1:]
     assert lines(planned) == lines(real)
     assert planned.notes == real.notes
 
@@ -551,7 +590,8 @@ def test_a_layout_on_every_gpu_refuses_mps_in_the_same_pass_and_in_check_mode() 
         host = host_of("H100-80GB", "H100-80GB")
         outcome = both(host, layout, check)[1]
         assert outcome.failure is not None
-        assert (outcome.failure.reason, state(host)) == ("Refused", "inactive")
+        assert outcome.failure.reason == "Refused"
+        assert state(host) == "inactive"
 
 
 def test_a_layout_on_every_gpu_waits_until_the_daemon_is_removed() -> None:
@@ -565,7 +605,9 @@ def test_a_layout_on_every_gpu_waits_until_the_daemon_is_removed() -> None:
         assert reasons(mig) == ["Busy"]
         assert "process 4242 (nvidia-cuda-mps-server)" in mig.pending[0].message
         assert refused.failure is not None
-        assert (refused.failure.reason, state(host), len(host.machine.mps)) == ("Refused", "active", 1)
+        assert refused.failure.reason == "Refused"
+        assert state(host) == "active"
+        assert len(host.machine.mps) == 1
     assert go(UNIT, host, {"mode": "timeslice"}).state == "converged"
     assert host.machine.mps == {}
     for card in host.machine.cards:
@@ -586,7 +628,8 @@ def test_check_mode_reports_unknown_after_mig_is_disabled() -> None:
     assert [line.action.partition(" after ")[0] for line in planned.steps] == ["bcd-mps.service: known"]
     host = with_mig()
     real = both(host, {"layout": "off"}, check=False)[1]
-    assert (real.state, daemon(host)["visible"]) == ("converged", uuids(host))
+    assert real.state == "converged"
+    assert daemon(host)["visible"] == uuids(host)
 
 
 def test_a_gpu_moves_from_mps_to_mig_in_one_pass_as_check_mode_predicts() -> None:
@@ -600,11 +643,9 @@ def test_a_gpu_moves_from_mps_to_mig_in_one_pass_as_check_mode_predicts() -> Non
     assert [line.action.partition(" after ")[0] for line in planned.steps] == ["bcd-mps.service: known"]
     host = both_shared()
     real = both(host, layout, check=False)[1]
-    assert (real.state, daemon(host)["visible"], modes(host)) == (
-        "converged",
-        uuids(host)[1:],
-        ["DEFAULT", "EXCLUSIVE_PROCESS"],
-    )
+    assert real.state == "converged"
+    assert daemon(host)["visible"] == uuids(host)[1:]
+    assert modes(host) == ["DEFAULT", "EXCLUSIVE_PROCESS"]
     assert not [line for line in lines(real) if "compute mode" in line]  # MIG took it back
 
 
@@ -616,7 +657,8 @@ def test_a_dead_gpu_fails_alone_and_the_others_are_shared() -> None:
     host.machine.cards[0].dead = "fields"
     outcome = go(UNIT, host, MPS)
     assert outcome.failure is not None
-    assert (outcome.state, outcome.failure.retryable) == ("progressing", True)
+    assert outcome.state == "progressing"
+    assert outcome.failure.retryable is True
     assert "GPU is lost" in outcome.failure.message
     assert daemon(host)["visible"] == uuids(host)[1:]
 
@@ -631,17 +673,23 @@ def test_a_gpu_that_dies_under_the_daemon_does_not_disturb_the_others(dead: str,
     host.machine.cards[0].dead = dead
     outcome = go(UNIT, host, MPS)
     assert outcome.failure is not None
-    assert (outcome.state, outcome.changed, outcome.failure.retryable) == ("progressing", False, True)
+    assert outcome.state == "progressing"
+    assert outcome.changed is False
+    assert outcome.failure.retryable is True
     assert "GPU is lost" in outcome.failure.message
-    assert (reasons(outcome), host.calls, host.text(FILE)) == (["NotReady"], [], text)
+    assert reasons(outcome) == ["NotReady"]
+    assert host.calls == []
+    assert host.text(FILE) == text
     assert outcome.pending[0].message == (
         f"gpu-sharing: No response from {lost}. bcd-mps.service was not restarted and keeps serving the other GPUs. "
         "Reset or replace each failed GPU, or reboot the node."
     )
     planned = go(UNIT, host, MPS, check=True)
-    assert (planned.changed, planned.pending) == (False, outcome.pending)
+    assert planned.changed is False
+    assert planned.pending == outcome.pending
     host.machine.cards[0].dead = ""
-    assert (go(UNIT, host, MPS).state, host.calls) == ("converged", [])
+    assert go(UNIT, host, MPS).state == "converged"
+    assert host.calls == []
 
 
 @pytest.mark.parametrize("dead", ["fields", "handle"])
@@ -649,11 +697,14 @@ def test_other_drift_beside_a_dead_gpu_is_corrected_on_the_live_gpus(dead: str) 
     host = shared()
     host.machine.cards[0].dead = dead
     outcome = go(UNIT, host, {"mode": "mps", "replicas": 4})
-    assert (reasons(outcome), daemon(host)["visible"], daemon(host)["percentage"]) == ([], uuids(host)[1:], "25.0")
+    assert reasons(outcome) == []
+    assert daemon(host)["visible"] == uuids(host)[1:]
+    assert daemon(host)["percentage"] == "25.0"
     host = shared()
     host.machine.cards[0].dead = dead
     host.services.crash("bcd-mps.service")
-    assert (reasons(go(UNIT, host, MPS)), daemon(host)["visible"]) == ([], uuids(host)[1:])
+    assert reasons(go(UNIT, host, MPS)) == []
+    assert daemon(host)["visible"] == uuids(host)[1:]
 
 
 def test_limits_and_modes_are_maintained_beside_a_dead_gpu() -> None:
@@ -667,17 +718,17 @@ def test_limits_and_modes_are_maintained_beside_a_dead_gpu() -> None:
         "Set the compute mode of GPU 1 to EXCLUSIVE_PROCESS",
         "Send set_default_device_pinned_mem_limit 1 5758M to the MPS daemon",
     ]
-    assert (daemon(host)["limits"], host.machine.cards[1].compute_mode) == (
-        {"0": "5758M", "1": "5758M"},
-        "EXCLUSIVE_PROCESS",
-    )
+    assert daemon(host)["limits"] == {"0": "5758M", "1": "5758M"}
+    assert host.machine.cards[1].compute_mode == "EXCLUSIVE_PROCESS"
 
 
 def test_a_removed_gpu_is_no_longer_served() -> None:
     host = shared()
     gone = host.machine.cards.pop(0).uuid
     outcome = go(UNIT, host, MPS)
-    assert (outcome.state, gone in daemon(host)["visible"], reasons(outcome)) == ("converged", False, [])
+    assert outcome.state == "converged"
+    assert gone not in daemon(host)["visible"]
+    assert reasons(outcome) == []
 
 
 def test_replacing_an_unmanaged_service_is_reported() -> None:
@@ -715,8 +766,12 @@ def test_another_mps_daemon_is_reported() -> None:
 def test_the_service_is_stopped_and_the_compute_modes_are_reset(settings: dict[str, Any] | None) -> None:
     host = shared()
     outcome = go(UNIT, host, settings)
-    assert (outcome.state, outcome.conditions, state(host)) == ("converged", (), "inactive")
-    assert (host.text(FILE), LINK in host.links, modes(host)) == (None, False, ["DEFAULT", "DEFAULT"])
+    assert outcome.state == "converged"
+    assert outcome.conditions == ()
+    assert state(host) == "inactive"
+    assert host.text(FILE) is None
+    assert LINK not in host.links
+    assert modes(host) == ["DEFAULT", "DEFAULT"]
     assert lines(outcome) == [
         "Stop bcd-mps.service",
         "Disable bcd-mps.service",
@@ -731,7 +786,10 @@ def test_without_a_managed_service_nothing_is_run(settings: dict[str, Any] | Non
     host = two()
     host.machine.cards[0].compute_mode = "EXCLUSIVE_PROCESS"  # an operator's own
     outcome = go(UNIT, host, settings)
-    assert (outcome.state, outcome.steps, host.asked, modes(host)[0]) == ("converged", (), [], "EXCLUSIVE_PROCESS")
+    assert outcome.state == "converged"
+    assert outcome.steps == ()
+    assert host.asked == []
+    assert modes(host)[0] == "EXCLUSIVE_PROCESS"
 
 
 @pytest.mark.parametrize("settings", [TIMESLICE, None])
@@ -739,7 +797,8 @@ def test_an_unmanaged_service_stays(settings: dict[str, Any] | None) -> None:
     host = two()
     host.put(FILE, "[Service]\nExecStart=/usr/bin/nvidia-cuda-mps-control -f\n")
     outcome = go(UNIT, host, settings)
-    assert (outcome.state, outcome.steps) == ("converged", ())
+    assert outcome.state == "converged"
+    assert outcome.steps == ()
     assert "is not managed by bcd and was left in place" in outcome.notes[0]
 
 
@@ -747,7 +806,9 @@ def test_modes_left_by_an_incomplete_stop_are_reset() -> None:
     host = shared()
     host.machine.faults.append(Fault("-c DEFAULT", rc=127, text="", times=2))
     outcome = go(UNIT, host, TIMESLICE)
-    assert (outcome.state, modes(host), host.text(FILE)) == ("converged", ["DEFAULT", "DEFAULT"], None)
+    assert outcome.state == "converged"
+    assert modes(host) == ["DEFAULT", "DEFAULT"]
+    assert host.text(FILE) is None
     assert lines(outcome)[:3] == [
         "Stop bcd-mps.service",
         "Set the compute mode of GPU 0 to DEFAULT",
@@ -760,7 +821,10 @@ def test_the_service_can_be_removed_when_its_programs_are_gone() -> None:
     for name in ("nvidia-cuda-mps-control", "nvidia-smi"):
         del host.programs[name]
     outcome = go(UNIT, host, None)
-    assert (outcome.state, outcome.failure, state(host), host.text(FILE)) == ("converged", None, "inactive", None)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
+    assert state(host) == "inactive"
+    assert host.text(FILE) is None
 
 
 # -- what every unit promises

@@ -54,7 +54,8 @@ def test_the_active_thread_percentage_is_read(name: str, percentages: tuple[floa
     for answer in answers:
         limits, said = mps.query_daemon(host_of(answer), 0)
         assert limits is not None
-        assert (limits.memory, said) == ((), "")
+        assert limits.memory == ()
+        assert said == ""
         read.append(float(limits.percentage))
     assert tuple(read) == percentages
 
@@ -130,4 +131,5 @@ def test_the_simulated_daemon_matches_the_recording(name: str) -> None:
             break  # there a server had failed, for want of a GPU
         words = () if sent_command(command) else command.argv[1:]
         rc, out, err = tools.mps(machine, words, sent_command(command), {"CUDA_MPS_PIPE_DIRECTORY": "/run/nvidia-mps"})
-        assert (rc, out + err) == (command.rc, command.text + command.err), command.line
+        assert rc == command.rc, command.line
+        assert out + err == command.text + command.err, command.line

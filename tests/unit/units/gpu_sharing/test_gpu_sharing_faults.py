@@ -131,7 +131,9 @@ def test_a_program_failure_never_counts_as_success(case: Case, call: str, fault:
     assert outcome.failure is None or outcome.failure.retryable, outcome.failure
     host.machine.faults.clear()
     again = go(UNIT, host, case.settings)
-    assert (again.state, again.failure, matches_settings(host, case.settings)) == ("converged", None, True), again
+    assert again.state == "converged", again
+    assert again.failure is None, again
+    assert matches_settings(host, case.settings) is True, again
     assert go(UNIT, host, case.settings).changed is False
 
 
@@ -173,6 +175,8 @@ def test_a_systemctl_failure_never_counts_as_success(case: Case, verb: str, kind
     assert shows or outcome.state != "converged", outcome
     host.programs["systemctl"] = real
     again = go(UNIT, host, case.settings)
-    assert (again.state, again.failure, matches_settings(host, case.settings)) == ("converged", None, True), again
+    assert again.state == "converged", again
+    assert again.failure is None, again
+    assert matches_settings(host, case.settings) is True, again
     assert is_loaded(host)
     assert go(UNIT, host, case.settings).changed is False

@@ -36,7 +36,8 @@ def go(host: HugeHost, settings: dict[str, Any] | None, *, check: bool = False, 
 def passes(host: HugeHost, settings: dict[str, Any]) -> Outcome:
     """A pass that works, and one after it that has nothing to do."""
     first = go(host, settings)
-    assert (first.failure, first.state) == (None, "converged"), (first.failure, first.pending)
+    assert first.failure is None, (first.failure, first.pending)
+    assert first.state == "converged", (first.failure, first.pending)
     quiet(host, settings)
     return first
 
@@ -77,7 +78,8 @@ def test_host_pools_are_allocated_now_and_restored_at_boot() -> None:
     host = HugeHost()
     done = passes(host, {"pages2m": 1024, "pages1g": 6, "transparent": "never"})
     assert done.changed
-    assert (host.count(SMALL), host.count(LARGE)) == (1024, 6)
+    assert host.count(SMALL) == 1024
+    assert host.count(LARGE) == 6
     assert host.text(THP) == "always madvise [never]\n"
     assert mounted(host)
     assert DROP_IN not in host.files
@@ -88,7 +90,8 @@ def test_host_pools_are_allocated_now_and_restored_at_boot() -> None:
         "ExecStart=-/bin/sh -c 'echo never >/sys/kernel/mm/transparent_hugepage/enabled'",
     ]
     host.boot()
-    assert (host.count(SMALL), host.count(LARGE)) == (1024, 6)
+    assert host.count(SMALL) == 1024
+    assert host.count(LARGE) == 6
     assert host.text(THP) == "always madvise [never]\n"
     assert mounted(host)
     assert quiet(host, {"pages2m": 1024, "pages1g": 6, "transparent": "never"}).state == "converged"
@@ -143,7 +146,8 @@ def test_a_removed_setting_stays_and_is_still_restored() -> None:
     passes(host, {"pages2m": 100, "pages1g": 2, "transparent": "always"})
     passes(host, {"pages2m": 200})
     host.boot()
-    assert (host.count(SMALL), host.count(LARGE)) == (200, 2)
+    assert host.count(SMALL) == 200
+    assert host.count(LARGE) == 2
     assert host.text(THP) == "[always] madvise never\n"
     assert mounted(host)
 
@@ -449,7 +453,8 @@ def test_pages_in_use_are_never_released() -> None:
     assert waits(quiet(host, {"pages2m": 100, "pages1g": 0})) == waits(shrunk)
     host.use(0, LARGE, 0)
     host.use(1, SMALL, 0)
-    assert (host.count(SMALL), host.count(LARGE)) == (100, 0)
+    assert host.count(SMALL) == 100
+    assert host.count(LARGE) == 0
     passes(host, {"pages2m": 100, "pages1g": 0})
     assert not mounted(host)
     assert f"{SYSTEM}/{MOUNT}" not in host.files
@@ -556,7 +561,9 @@ def test_check_mode_predicts_the_steps_and_changes_nothing(settings: dict[str, A
     done = go(host, settings)
     assert [line.action for line in checked.steps] == [line.action for line in done.steps]
     after = go(host, settings, check=True)
-    assert (after.changed, after.steps, after.state) == (False, (), "converged")
+    assert after.changed is False
+    assert after.steps == ()
+    assert after.state == "converged"
 
 
 def test_a_predicted_module_load_leaves_nothing_unknown() -> None:

@@ -39,7 +39,9 @@ def test_all_three_sizes_are_allocated_mounted_reported_and_restored_at_boot():
     assert not reasons(go(UNIT, host, ALL))
     assert host.text(DROP_IN) is None
     for _boot in range(2):
-        assert (host.count(SMALL), host.by_node(HALF), host.count(GIANT)) == (64, [6, 2], 2)
+        assert host.count(SMALL) == 64
+        assert host.by_node(HALF) == [6, 2]
+        assert host.count(GIANT) == 2
         assert "/dev/hugepages512M hugetlbfs rw,relatime,pagesize=512M " in host.text("/proc/mounts")
         assert "/dev/hugepages16G hugetlbfs rw,relatime,pagesize=16384M " in host.text("/proc/mounts")
         second_pass_is_quiet(UNIT, host, ALL)
@@ -68,7 +70,8 @@ def test_a_shortfall_is_reserved_at_boot_and_each_size_is_released_by_itself():
     second_pass_is_quiet(UNIT, host, ALL)
     go(UNIT, host, {"pages16g": 0})
     assert 'LINUX hugepagesz=512M hugepages=0:6,1:2"' in host.text(DROP_IN)
-    assert (host.count(GIANT), host.count(HALF)) == (0, 8)
+    assert host.count(GIANT) == 0
+    assert host.count(HALF) == 8
     assert "hugepages16G" not in host.text("/proc/mounts")
     go(UNIT, host, {"pages512m": 0, "pages2m": 0})
     assert [path for path in host.files if "hugepages" in path and path.startswith(("/etc", STATE))] == []
@@ -82,7 +85,9 @@ def test_a_count_without_a_size_keeps_its_512_mib_pages():
     host = arm(at_runtime=0, default="hugepages=10")
     go(UNIT, host, {"pages16g": 2})
     host.boot()
-    assert (host.count(SMALL), host.count(HALF), host.count(GIANT)) == (0, 10, 2)
+    assert host.count(SMALL) == 0
+    assert host.count(HALF) == 10
+    assert host.count(GIANT) == 2
     assert go(UNIT, host, {"pages16g": 2}).changed is False
     go(UNIT, host, {"pages16g": 0})
     assert host.text(DROP_IN) is None

@@ -62,9 +62,12 @@ def test_a_later_count_without_a_size_keeps_its_pages():
         configure(host, default=f"quiet hugepages={count}" if count else "quiet")
         assert go(host, {"pages1g": 4}).failure is None
         host.boot()
-        assert (host.count(LARGE), host.count(SMALL)) == (4, count)
+        assert host.count(LARGE) == 4
+        assert host.count(SMALL) == count
         outcome = go(host, {"pages1g": 4})
-        assert (outcome.state, outcome.steps, outcome.notes) == ("converged", (), ())
+        assert outcome.state == "converged"
+        assert outcome.steps == ()
+        assert outcome.notes == ()
     assert host.text(DROP_IN).endswith(OURS)
 
 
@@ -82,7 +85,8 @@ def test_other_pages_that_are_safe_need_no_extra_argument(arguments):
     assert go(host, {"pages1g": 4}).notes == ()
     assert host.text(DROP_IN).endswith(OURS)
     host.boot()
-    assert (host.count(LARGE), host.count(SMALL)) == (4, 256)
+    assert host.count(LARGE) == 4
+    assert host.count(SMALL) == 256
 
 
 def test_a_count_that_the_reservation_hides_is_reported():
@@ -106,7 +110,8 @@ def test_two_sizes_converge_whatever_the_default_size(default, variable):
     host, settings = fragmented(**{variable: default}), {"pages1g": 4, "pages2m": 64}
     go(host, settings)
     host.boot()
-    assert (host.count(LARGE), host.count(SMALL)) == (4, 64)
+    assert host.count(LARGE) == 4
+    assert host.count(SMALL) == 64
     assert go(host, settings).steps == ()
     assert host.text(DROP_IN).endswith(OURS)
 
@@ -120,8 +125,10 @@ def test_a_kernel_that_hides_2_mib_pages_beside_a_larger_default_gets_their_argu
     assert {wait.reason for wait in go(host, settings).pending} == {"RebootRequired"}
     host.boot()
     outcome = go(host, settings)
-    assert (outcome.state, outcome.steps) == ("converged", ())
-    assert (host.count(LARGE), host.count(SMALL)) == (large.get("pages1g", 0), 64)
+    assert outcome.state == "converged"
+    assert outcome.steps == ()
+    assert host.count(LARGE) == large.get("pages1g", 0)
+    assert host.count(SMALL) == 64
 
     written = host.text(DROP_IN)
     assert "hugepagesz=2M hugepages=64" in written

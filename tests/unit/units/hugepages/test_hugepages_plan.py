@@ -174,4 +174,5 @@ def test_the_service_runs_once_and_early_and_is_wanted_at_boot() -> None:
 )
 def test_the_mount_is_parsed_from_proc_mounts(text: str, shown: bool, right: bool) -> None:
     line = find_mount(FakeHost({MOUNTS: text}), MOUNTS, mount_point(SIZE_1G))
-    assert (bool(line), mounts_pages(line, SIZE_1G)) == (shown, right)
+    assert bool(line) == shown
+    assert mounts_pages(line, SIZE_1G) == right

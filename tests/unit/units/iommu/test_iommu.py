@@ -58,7 +58,8 @@ def test_an_unknown_vendor_is_refused() -> None:
     host.put("/proc/cpuinfo", "processor\t: 0\nvendor_id\t: CentaurHauls\n")
     outcome = go(host, {})
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.retryable) == ("Refused", False)
+    assert outcome.failure.reason == "Refused"
+    assert outcome.failure.retryable is False
     assert "CentaurHauls" in outcome.failure.message
     assert host.text(DROP_IN) is None
 
@@ -86,11 +87,15 @@ def test_a_disabled_iommu_waits_for_a_reboot() -> None:
     assert first.changed
     assert [wait.message for wait in first.pending] == [WAIT]
     again = go(host, {})
-    assert (again.changed, again.steps, again.pending) == (False, (), first.pending)
+    assert again.changed is False
+    assert again.steps == ()
+    assert again.pending == first.pending
     reboot(host)
     turn_on(host)
     after = go(host, {})
-    assert (after.state, after.notes, after.steps) == ("converged", (), ())
+    assert after.state == "converged"
+    assert after.notes == ()
+    assert after.steps == ()
 
 
 def test_an_iommu_disabled_in_firmware_keeps_being_reported() -> None:
@@ -123,11 +128,15 @@ def test_an_enabled_iommu_gets_the_arguments_without_a_reboot() -> None:
     host = machine("grub")
     turn_on(host)
     first = go(host, {})
-    assert (first.state, first.pending, first.changed) == ("converged", (), True)
+    assert first.state == "converged"
+    assert first.pending == ()
+    assert first.changed is True
     assert "iommu: The IOMMU is enabled. amd_iommu=on iommu=pt takes effect at the next boot." in first.notes
     assert "amd_iommu=on iommu=pt" in (host.text(DROP_IN) or "")
     again = go(host, {})
-    assert (again.state, again.changed, again.notes) == ("converged", False, first.notes)
+    assert again.state == "converged"
+    assert again.changed is False
+    assert again.notes == first.notes
     line = (host.text("/proc/cmdline") or "").strip()
     reboot(host, line=line)
     assert any("booted without the argument" in note for note in go(host, {}).notes)
@@ -144,7 +153,9 @@ def test_an_arm_host_without_passthrough_needs_no_argument() -> None:
     host.put("/proc/cpuinfo", "processor\t: 0\nCPU implementer\t: 0x41\n")
     turn_on(host)
     outcome = go(host, {"passthrough": False})
-    assert (outcome.state, outcome.changed, outcome.notes) == ("converged", False, ())
+    assert outcome.state == "converged"
+    assert outcome.changed is False
+    assert outcome.notes == ()
 
 
 @pytest.mark.parametrize("loader", LOADERS)
@@ -157,7 +168,8 @@ def test_arm_replaces_the_x86_argument_of_the_first_release_without_asking_for_a
         go(host, {})
     reboot(host)
     outcome = go(host, {})
-    assert (outcome.state, outcome.pending) == ("converged", ())
+    assert outcome.state == "converged"
+    assert outcome.pending == ()
     assert outcome.notes == ("iommu: The IOMMU is enabled. iommu.passthrough=1 takes effect at the next boot.",)
     assert [word for word in next_line(host).split() if "iommu" in word] == ["iommu.passthrough=1"]
     reboot(host, "third-boot")

@@ -167,7 +167,8 @@ def is_for_toolkit(host: ContainerHost) -> bool:
 
 def failure(outcome: Outcome, reason: str = "Refused", retryable: bool = False) -> str:
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.retryable) == (reason, retryable)
+    assert outcome.failure.reason == reason
+    assert outcome.failure.retryable == retryable
     return outcome.failure.message
 
 
@@ -202,7 +203,8 @@ def test_the_kubelet_is_configured_and_other_settings_are_kept(version: str, lay
     host = host_with(version, LAYOUTS[layout])
     before = host.dump()
     done = go(KUBE, host, {})
-    assert (done.state, done.failure) == ("converged", None)
+    assert done.state == "converged"
+    assert done.failure is None
     assert lost(before, host.dump(), of_kube) == []
     assert is_for_kube(host)
     assert host.restarts == ["containerd"]
@@ -232,7 +234,9 @@ def test_a_restart_is_a_disruption_of_services() -> None:
     assert [wait.reason for wait in held.pending] == ["HeldBack"]
     assert host.restarts == []
     done = go(KUBE, host, {})
-    assert (done.state, host.restarts, host.text(BEFORE)) == ("converged", ["containerd"], None)
+    assert done.state == "converged"
+    assert host.restarts == ["containerd"]
+    assert host.text(BEFORE) is None
 
 
 def test_the_2_x_drop_in_has_only_the_differences() -> None:
@@ -270,7 +274,8 @@ version = 2
 def test_containerd_2_3_gets_a_version_3_drop_in_beside_a_version_4_main_file() -> None:
     host = host_with("2.3.0", {CONFIG: f"version = 4\n{IMPORTS}"})
     done = go(KUBE, host, {})
-    assert (done.state, is_for_kube(host)) == ("converged", True)
+    assert done.state == "converged"
+    assert is_for_kube(host) is True
     assert "version = 3\n" in (host.text(DROP_IN) or "")
     assert (host.text(CONFIG) or "").startswith("version = 4\n")
 
@@ -283,13 +288,17 @@ def test_an_already_suitable_configuration_is_left_alone(version: str) -> None:
     cdi = f'[plugins."{OLD}"]\nenable_cdi = true\ncdi_spec_dirs = ["/etc/cdi", "/run/cdi"]\n'
     host = host_with(version, {CONFIG: f"version = 2\n{cdi}{RUNC}{options}"})
     done = go(KUBE, host, {})
-    assert (done.state, done.changed, host.restarts, host.text(DROP_IN)) == ("converged", False, [], None)
+    assert done.state == "converged"
+    assert done.changed is False
+    assert host.restarts == []
+    assert host.text(DROP_IN) is None
 
 
 def test_missing_cdi_is_noted_and_the_rest_is_done() -> None:
     host = host_with(OLDER, {CONFIG: FOREIGN})
     done = go(KUBE, host, {})
-    assert (done.state, is_for_kube(host)) == ("converged", True)
+    assert done.state == "converged"
+    assert is_for_kube(host) is True
     assert "does not support CDI (added in 1.7)" in " ".join(done.notes)
     assert "cdi" not in (host.text(DROP_IN) or "")
 
@@ -298,7 +307,8 @@ def test_a_table_from_a_private_file_stays_private() -> None:
     host = host_with("1.7.24", {CONFIG: FOREIGN})
     host.files[CONFIG] = host.files[CONFIG]._replace(mode=0o600)
     go(KUBE, host, {})
-    assert (host.files[DROP_IN].mode, host.files[CONFIG].mode) == (0o600, 0o600)
+    assert host.files[DROP_IN].mode == 0o600
+    assert host.files[CONFIG].mode == 0o600
     second_pass_is_quiet(KUBE, host, {})
 
 
@@ -346,7 +356,8 @@ def test_both_units_take_effect_in_either_order(version: str, config: str, ctk: 
         host.put(CTK, by_ctk(config, written(host)))
     for name in order:  # one more round settles what came in between
         assert go(BOTH[name][0], host, BOTH[name][1]).failure is None
-    assert (is_for_kube(host), is_for_toolkit(host)) == (True, True)
+    assert is_for_kube(host) is True
+    assert is_for_toolkit(host) is True
     ours = host.files.pop(DROP_IN)
     without = host.dump()
     host.files[DROP_IN] = ours
@@ -388,7 +399,9 @@ def test_removing_the_last_unit_deletes_the_drop_in(version: str) -> None:
     before = leaves(host.dump())
     go(KUBE, host, {})
     done = go(KUBE, host, None)
-    assert (done.failure, host.text(DROP_IN), host.text(CONFIG)) == (None, None, FOREIGN)
+    assert done.failure is None
+    assert host.text(DROP_IN) is None
+    assert host.text(CONFIG) == FOREIGN
     assert leaves(host.dump()) == before
     assert host.restarts == ["containerd"] * 2
     assert f"{CONFIG} is unchanged" in " ".join(done.notes)
@@ -480,14 +493,16 @@ def test_a_file_that_imports_the_drop_in_twice_is_refused(version: str, text: st
         for unit, settings in BOTH.values():
             said = failure(go(unit, host, settings))
             assert f"{A_TOML} itself imports {CONFIG} or /etc/containerd/conf.d. Remove that import" in said
-        assert (etc(host), host.restarts) == (before, [])
+        assert etc(host) == before
+        assert host.restarts == []
 
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_an_import_that_matches_config_toml_itself_is_accepted(version: str) -> None:
     host = host_with(version, {CONFIG: 'version = 2\nimports = ["/etc/containerd/*.toml"]\n'})
     done = go(KUBE, host, {})
-    assert (done.state, done.failure) == ("converged", None)
+    assert done.state == "converged"
+    assert done.failure is None
     assert "SystemdCgroup = true" in (host.text("/etc/containerd/99-zz-bcd.toml") or "")
     assert is_for_kube(host)
     second_pass_is_quiet(KUBE, host, {})
@@ -572,7 +587,9 @@ def test_changing_an_unmanaged_key_is_refused_before_any_write() -> None:
         host = host_with("1.7.24", files)
         failure(go(KUBE, host, {}))
         assert {path: host.text(path) for path in files} == files
-        assert (host.text(DROP_IN), host.text(BEFORE), host.restarts) == (None, None, [])
+        assert host.text(DROP_IN) is None
+        assert host.text(BEFORE) is None
+        assert host.restarts == []
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -593,7 +610,8 @@ def test_an_import_that_would_activate_an_unused_file_is_refused(
         seen = etc(host)
         said = failure(go(unit, host, settings))
         assert f"with the newly imported {site} would change {names} in containerd's configuration" in said
-        assert (etc(host), host.restarts) == (seen, [])
+        assert etc(host) == seen
+        assert host.restarts == []
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -602,7 +620,8 @@ def test_a_runtime_with_a_lost_import_is_restored_and_reported(version: str) -> 
     table = bare[bare.index("[plugins.") :]
     host = host_with(version, {CONFIG: bare.replace(NVIDIA, ""), CTK: f"version = 2\n{table}"})
     done = go(KUBE, host, {})
-    assert (done.state, is_for_kube(host)) == ("converged", True)
+    assert done.state == "converged"
+    assert is_for_kube(host) is True
     assert "nvidia" in host.cri()["containerd"]["runtimes"]
     assert f"Import /etc/containerd/conf.d/*.toml in {CONFIG} (also imports {CTK})" in lines(done)
     second_pass_is_quiet(KUBE, host, {})
@@ -622,7 +641,9 @@ def test_a_stopped_containerd_is_started_and_enabled() -> None:
     assert done.state == "converged"
     host = stopped()
     go(KUBE, host, {})
-    assert (host.running, host.enabled["containerd"], host.restarts) == ({"containerd"}, "enabled", ["containerd"])
+    assert host.running == {"containerd"}
+    assert host.enabled["containerd"] == "enabled"
+    assert host.restarts == ["containerd"]
     host.running.discard("containerd")
     assert lines(go(KUBE, host, {})) == ["Start containerd"]
     check_is_truthful(KUBE, _stopped_later, {})
@@ -704,9 +725,12 @@ def test_a_failed_restart_restores_the_previous_files(name: str, how: str, layou
     assert "containerd did not respond with the configuration" in said
     assert ("no such device" if how == "dies" else "unknown service runtime.v1.RuntimeService") in said
     assert etc(host) == before
-    assert (host.running, host.silent, host.restarts) == ({"containerd"}, "", ["containerd"] * 2)
+    assert host.running == {"containerd"}
+    assert host.silent == ""
+    assert host.restarts == ["containerd"] * 2
     again = go(unit, host, settings)  # this boot does not try it again
-    assert (again.changed, host.restarts) == (False, ["containerd"] * 2)
+    assert again.changed is False
+    assert host.restarts == ["containerd"] * 2
     assert failure(again, "StepFailed") == said
     host.put(CONFIG, FOREIGN.replace("-500", "-600"))
     go(unit, host, settings)  # what somebody corrects is tried
@@ -742,7 +766,9 @@ def test_a_crash_after_the_restart_restores_the_previous_files(name: str, again:
     said = failure(go(unit, host, settings), "StepFailed")
     assert "containerd did not respond with the configuration" in said
     assert f"its service is {host.state['containerd']}" in said
-    assert (etc(host), host.running, host.restarts) == (before, {"containerd"}, ["containerd"] * 2)
+    assert etc(host) == before
+    assert host.running == {"containerd"}
+    assert host.restarts == ["containerd"] * 2
     assert host.now < 60
     assert go(unit, host, settings).changed is False
 
@@ -776,12 +802,16 @@ def test_one_unit_finishes_the_killed_change_of_the_other(name: str) -> None:
             assert at > 6
             break
         go(BOTH[other][0], host, BOTH[other][1])
-        assert (etc(host), host.running, host.silent) == (before, {"containerd"}, ""), at
+        assert etc(host) == before, at
+        assert host.running == {"containerd"}, at
+        assert host.silent == "", at
         host.breaks = lambda _machine: ""
         host.reboot()
         for one in (name, other):
             assert go(BOTH[one][0], host, BOTH[one][1]).state == "converged", at
-        assert (is_for_kube(host), is_for_toolkit(host), host.text(BEFORE)) == (True, True, None)
+        assert is_for_kube(host) is True
+        assert is_for_toolkit(host) is True
+        assert host.text(BEFORE) is None
 
 
 def test_a_refusal_of_another_unit_does_not_block() -> None:
@@ -805,7 +835,9 @@ def test_a_removed_unit_finishes_its_pending_change(change: str) -> None:
     before = etc(broken("dies"))
     host = killed_before(change, TOOLKIT, lambda: broken("dies"), ONLY)
     go(TOOLKIT, host, None)
-    assert (etc(host), host.running, host.silent) == (before, {"containerd"}, "")
+    assert etc(host) == before
+    assert host.running == {"containerd"}
+    assert host.silent == ""
 
 
 def test_a_containerd_stopped_meanwhile_does_not_cause_a_rollback() -> None:
@@ -814,7 +846,8 @@ def test_a_containerd_stopped_meanwhile_does_not_cause_a_rollback() -> None:
     assert go(TOOLKIT, host, ONLY).failure is None
     assert host.text(DROP_IN) is not None
     assert host.text(BEFORE) is not None
-    assert (go(KUBE, host, {}).state, host.text(BEFORE)) == ("converged", None)
+    assert go(KUBE, host, {}).state == "converged"
+    assert host.text(BEFORE) is None
 
 
 def test_the_saved_files_are_exact_and_private() -> None:

@@ -125,7 +125,9 @@ def until(is_so: Callable[[], bool]) -> None:
 def test_kubeadm_reads_the_configuration_and_the_token_stays_hidden(tmp_path: Path) -> None:
     machine = Machine(tmp_path)
     done = machine.run()
-    assert (done.returncode, done.stdout, done.stderr.strip()) == (0, "", "")
+    assert done.returncode == 0
+    assert done.stdout == ""
+    assert done.stderr.strip() == ""
     assert (tmp_path / "given").read_text(encoding="utf-8") == machine.text
     assert TOKEN in machine.text
     assert (tmp_path / "mode").read_text(encoding="utf-8").strip() == "600"
@@ -139,7 +141,9 @@ def test_kubeadm_reads_the_configuration_and_the_token_stays_hidden(tmp_path: Pa
 def test_the_script_returns_the_kubeadm_status_and_removes_the_file(tmp_path: Path, rc: int) -> None:
     machine = Machine(tmp_path, err="error: no\n", rc=rc)
     done = machine.run()
-    assert (done.returncode, done.stderr, machine.file.exists()) == (rc, "error: no\n", False)
+    assert done.returncode == rc
+    assert done.stderr == "error: no\n"
+    assert not machine.file.exists()
     assert not machine.bootstrap.exists()
 
 
@@ -147,7 +151,8 @@ def test_existing_bootstrap_credentials_are_kept(tmp_path: Path) -> None:
     machine = Machine(tmp_path, rc=1)
     (tmp_path / "keeps").touch()
     machine.bootstrap.write_text("theirs", encoding="utf-8")
-    assert (machine.run().returncode, machine.bootstrap.read_text(encoding="utf-8")) == (1, "theirs")
+    assert machine.run().returncode == 1
+    assert machine.bootstrap.read_text(encoding="utf-8") == "theirs"
 
 
 @pytest.mark.parametrize("sign", SIGNALS)
@@ -156,7 +161,9 @@ def test_a_signal_to_the_process_group_leaves_no_file(tmp_path: Path, sign: sign
     child = machine.begin()
     os.killpg(child.pid, sign)
     child.wait(timeout=PATIENCE)
-    assert (child.returncode != 0, machine.file.exists(), machine.bootstrap.exists()) == (True, False, False)
+    assert child.returncode != 0
+    assert not machine.file.exists()
+    assert not machine.bootstrap.exists()
 
 
 def test_the_script_outlives_a_killed_pass_and_removes_the_file(tmp_path: Path) -> None:
@@ -255,13 +262,17 @@ def planned(
 
 def test_the_plan_names_the_secret_and_does_not_hold_it() -> None:
     join = next(step for step in planned() if step.kind == "run")
-    assert (join.secret, join.argv[-2:], SLOT in join.text) == ("vault:join", (JOIN_FILE, BOOTSTRAP_CONF), True)
+    assert join.secret == "vault:join"
+    assert join.argv[-2:] == (JOIN_FILE, BOOTSTRAP_CONF)
+    assert SLOT in join.text
     assert TOKEN.partition(".")[2] not in repr(join)
 
 
 def test_the_join_has_a_timeout_and_a_cleanup() -> None:
     join = next(step for step in planned() if step.kind == "run")
-    assert (join.barrier, join.settle > 0, join.timeout <= 600) == (True, True, True)
+    assert join.barrier is True
+    assert join.settle > 0
+    assert join.timeout <= 600
 
 
 def test_the_kubelet_is_enabled_first() -> None:
@@ -287,5 +298,7 @@ def test_the_failure_is_reported_after_the_cleanup() -> None:
     assert [step.group for step in steps] == ["clean", "clean", "member"]
     assert steps[0].argv[:2] == ("systemctl", "stop")
     assert steps[1].argv == ("rm", "-f", "--", "/etc/kubernetes/pki/ca.crt", JOIN_FILE)
-    assert (steps[2].kind, "swap is on" in steps[2].text, steps[2].retry) == ("fail", True, True)
+    assert steps[2].kind == "fail"
+    assert "swap is on" in steps[2].text
+    assert steps[2].retry is True
     assert explain_failure(kubelet_error, WANT, "gpu-01", "swap is on").message in steps[2].text

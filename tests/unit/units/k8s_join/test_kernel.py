@@ -94,7 +94,9 @@ def with_files(files: dict[str, str]) -> FakeHost:
 def test_a_bare_machine_gets_both_files_its_modules_then_its_values() -> None:
     host = machine()
     first = go(UNIT, host, {})
-    assert (first.state, first.changed, first.failure) == ("converged", True, None)
+    assert first.state == "converged"
+    assert first.changed is True
+    assert first.failure is None
     assert host.text(LOAD) == HEADER + "overlay\nbr_netfilter\n"
     assert host.text(SYSCTL) == HEADER + f"{IP6TABLES} = 1\n{IPTABLES} = 1\nnet.ipv4.ip_forward = 1\n"
     assert [host.text(path) for path in (*IN_BRIDGE, FORWARD)] == ["1\n"] * 3
@@ -165,7 +167,8 @@ def test_built_in_modules_are_not_loaded() -> None:
     host = with_files({"/proc/filesystems": FILESYSTEMS + "nodev\toverlay\n", **dict.fromkeys(IN_BRIDGE, "1\n")})
     host.put(DEP, "")
     outcome = go(UNIT, host, {})
-    assert (outcome.state, outcome.failure) == ("converged", None)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
     assert not [call for call in host.calls if call.startswith("modprobe")]
 
 
@@ -211,7 +214,8 @@ def test_without_ipv6_a_missing_ip6tables_key_is_a_note() -> None:
     host = joined()
     del host.files[IN_BRIDGE[0]], host.files["/proc/sys/net/ipv6/conf/all/forwarding"]
     outcome = second_pass_is_quiet(UNIT, host, {})
-    assert (outcome.state, outcome.failure) == ("converged", None)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
     assert outcome.notes == (f"Skipped {IP6TABLES}: this kernel has neither IPv6 nor that parameter.",)
 
 

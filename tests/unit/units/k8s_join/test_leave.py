@@ -75,7 +75,8 @@ def test_leftovers_are_noted() -> None:
 def test_a_machine_that_bcd_never_joined_is_left_alone() -> None:
     assert planned(LeavingState(name="gpu-01")) == (Plan(), True)
     found, follows = planned(NOW._replace(record=None))
-    assert (found.steps, follows) == ((), True)
+    assert found.steps == ()
+    assert follows is True
     assert "was not joined by bcd, so it is not reset" in found.notes[0]
 
 
@@ -124,7 +125,9 @@ def test_a_failed_join_is_undone_without_a_reset() -> None:
         f"rm -f -- {' '.join(left)} /var/lib/bcd-hostconfig/k8s-join.yaml",
     ]
     found, follows = planned(now._replace(is_joining=True), JOINING)
-    assert (found.steps, found.pending[0].reason, follows) == ((), "NotReady", False)
+    assert found.steps == ()
+    assert found.pending[0].reason == "NotReady"
+    assert follows is False
 
 
 def test_a_kubelet_that_never_joined_is_disabled() -> None:
@@ -152,7 +155,8 @@ HOLDS = tuple(Tenant(Kind.HOLD, f"a{at}", ("G",), f"allocation a{at} holds G") f
 
 def test_devices_that_are_held_keep_the_machine_in_its_cluster() -> None:
     found, follows = planned(NOW._replace(tenants=HOLDS))
-    assert (found.steps, follows) == ((), False)
+    assert found.steps == ()
+    assert follows is False
     assert found.pending[0].reason == "Busy"
     assert "a2 holds G and 2 more. " in found.pending[0].message
 
@@ -175,7 +179,9 @@ def test_mounts_that_hold_data_are_refused_once_the_pods_are_gone() -> None:
 
 def test_a_machine_without_kubeadm_is_not_reset() -> None:
     found, follows = planned(DRAINED._replace(has_kubeadm=False))
-    assert (found.steps[0].kind, len(found.steps), follows) == ("fail", 1, False)
+    assert found.steps[0].kind == "fail"
+    assert len(found.steps) == 1
+    assert follows is False
     assert "kubeadm is not installed" in found.steps[0].text
 
 

@@ -110,7 +110,8 @@ def test_labels_of_a_machine_that_others_joined_are_kept_without_a_record() -> N
 def test_a_record_of_another_cluster_is_ignored_and_kept() -> None:
     old = RECORD._replace(pin="f" * 64, labels={"rack": "7"}, taints=(Taint("old", "", "NoExecute"),))
     found = planned(KEPT._replace(record=old, node=NODE._replace(labels={"pool": "a", "rack": "7"})))
-    assert (found.steps, found.conditions) == ((), ())
+    assert found.steps == ()
+    assert found.conditions == ()
 
 
 def test_another_pin_of_the_same_ca_bundle_is_recorded() -> None:
@@ -162,11 +163,14 @@ def test_taint_drift_is_a_condition_with_a_command_and_the_unit_converges() -> N
         WANT._replace(taints=(GPU,)),
     )
     (condition,) = found.conditions
-    assert (condition.type, condition.status, condition.reason) == ("KubernetesTaintsDrift", "true", "NodeRestriction")
+    assert condition.type == "KubernetesTaintsDrift"
+    assert condition.status == "true"
+    assert condition.reason == "NodeRestriction"
     assert condition.message.endswith(
         "kubectl taint node gpu-01 nvidia.com/gpu=present:NoSchedule old:NoExecute- --overwrite"
     )
-    assert (found.steps, found.pending) == ((), ())
+    assert found.steps == ()
+    assert found.pending == ()
 
 
 def test_the_record_follows_taints_that_an_admin_has_changed() -> None:
@@ -185,17 +189,22 @@ def test_taints_of_controllers_are_ignored() -> None:
 
 def test_a_node_that_is_not_ready_is_a_note() -> None:
     found = planned(shows(ready=False))
-    assert (found.steps, found.pending) == ((), ())
+    assert found.steps == ()
+    assert found.pending == ()
     assert "Node gpu-01 is not Ready yet" in found.notes[0]
 
 
 def test_a_missing_node_is_registered_again_by_one_restart() -> None:
     gone = KEPT._replace(node=None)
     (step,) = planned(gone).steps
-    assert (step.argv, step.tries, step.barrier) == (("systemctl", "restart", "kubelet.service"), REGISTER, True)
+    assert step.argv == ("systemctl", "restart", "kubelet.service")
+    assert step.tries == REGISTER
+    assert step.barrier is True
     assert step.disruption == "service"
     found = planned(gone, history=History(tried={REGISTER: ""}))
-    assert (found.steps, found.pending[0].reason, found.pending[0].group) == ((), "NotReady", LABELS_GROUP)
+    assert found.steps == ()
+    assert found.pending[0].reason == "NotReady"
+    assert found.pending[0].group == LABELS_GROUP
     assert "has no Node gpu-01" in found.pending[0].message
 
 
@@ -220,7 +229,8 @@ def test_an_unfinished_removal_is_reverted() -> None:
     released = History(follow_ups=frozenset(("uncordon the node",)))  # as 1.0.0 stored it
     assert planned(by_kubectl, history=released).steps[0].action == found.steps[0].action
     admins = planned(shows(unschedulable=True))
-    assert (admins.steps, admins.pending) == ((), ())
+    assert admins.steps == ()
+    assert admins.pending == ()
     assert "is cordoned" in admins.notes[0]
 
 
@@ -230,7 +240,9 @@ def test_an_unfinished_removal_is_reverted() -> None:
 @pytest.mark.parametrize("active", ["inactive", "failed"])
 def test_a_kubelet_that_does_not_run_is_started(active: str) -> None:
     (step,) = planned(KEPT._replace(kubelet=RUNNING._replace(active=active))).steps
-    assert (step.argv, step.disruption, step.group) == (("systemctl", "start", "kubelet.service"), "none", "kubelet")
+    assert step.argv == ("systemctl", "start", "kubelet.service")
+    assert step.disruption == "none"
+    assert step.group == "kubelet"
     again = planned(KEPT._replace(kubelet=RUNNING._replace(active=active)), history=History(tried={START: ""}))
     assert again.steps[0].retry
 
@@ -264,7 +276,8 @@ def test_an_expired_certificate_is_reported_without_rejoining(expires: int, days
     joined, kubelet = JOINED._replace(expires=expires), RUNNING._replace(active="failed")
     now = KEPT._replace(joined=joined, days_left=days_left, node=None, kubelet=kubelet)
     (step,) = planned(now).steps
-    assert (step.kind, step.retry) == ("fail", False)
+    assert step.kind == "fail"
+    assert step.retry is False
     assert what in step.text
     assert "state: absent" in step.text
     assert "delete the Node gpu-01" in step.text

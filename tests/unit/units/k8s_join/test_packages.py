@@ -109,7 +109,9 @@ def refused(host: PackageHost, asked: dict[str, Any] | None = None) -> str:
     host.calls.clear()
     outcome = go(host, asked)
     assert outcome.failure is not None, outcome.steps
-    assert (outcome.failure.reason, outcome.failure.retryable, host.calls) == ("Refused", False, [])
+    assert outcome.failure.reason == "Refused"
+    assert outcome.failure.retryable is False
+    assert host.calls == []
     return outcome.failure.message
 
 
@@ -145,7 +147,8 @@ HOSTS = {"ubuntu": DEB_VERSIONS, "debian": DEB_VERSIONS, "rocky9": RPM_VERSIONS,
 def test_a_bare_host_gets_the_newest_patch_and_the_second_pass_changes_nothing(distribution: str) -> None:
     host = machine(distribution)
     outcome = go(host)
-    assert (outcome.state, outcome.failure) == ("converged", None)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
     assert versions(host) == dict.fromkeys(KUBE, HOSTS[distribution][-1])
     assert {"containerd", "containerd.io"} & host.shelf.installed.keys()
     promises.second_pass_is_quiet(unit(), host, ASKED)
@@ -296,7 +299,8 @@ def test_a_bad_signature_is_terminal_and_has_a_fix(wrong: str, why: str, fresh: 
     host.shelf.net[DEB] = good._replace(wrong=wrong)
     outcome = promises.go(unit(trunk), host, ASKED)
     assert outcome.failure is not None
-    assert (outcome.state, outcome.failure.retryable) == ("failed", False)
+    assert outcome.state == "failed"
+    assert outcome.failure.retryable is False
     assert f"does not trust {DEB}/: {why}" in message(outcome)
     assert "Set kubernetesVersion to a newer minor" in message(outcome)
     assert not versions(host)
@@ -313,7 +317,9 @@ def test_an_unreachable_repository_is_waited_for(distribution: str, trunk: bool)
     for address, there in host.shelf.net.items():
         host.shelf.net[address] = there._replace(wrong=package_sources.UNREACHABLE)
     outcome = promises.go(unit(trunk), host, ASKED)
-    assert (outcome.state, outcome.failure, outcome.extra_results["work"]) == ("progressing", None, (False, True))
+    assert outcome.state == "progressing"
+    assert outcome.failure is None
+    assert outcome.extra_results["work"] == (False, True)
     assert [wait.reason for wait in outcome.pending] == ["NotReady"]
     assert "/v1.31/" in outcome.pending[0].message
     assert "connect (111: Connection refused)" in outcome.pending[0].message
@@ -395,7 +401,8 @@ def with_old_key(distribution: str) -> PackageHost:
 def test_rpm_forgets_the_key_so_that_dnf_fetches_it_again(distribution: str) -> None:
     host = with_old_key(distribution)
     outcome = go(host)
-    assert (outcome.state, outcome.failure) == ("converged", None)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
     assert versions(host) == dict.fromkeys(KUBE, RPM_VERSIONS[-1])
     host.shelf.installed["gpg-pubkey"] = "9a296436-6307a177"  # dnf has imported it
     host.asked.clear()
@@ -491,8 +498,10 @@ def test_a_repository_that_another_file_names_is_used_as_it_is(path: str, text: 
         host.shelf.read.add(DEB)
         host.shelf.refresh(whole=False)
     outcome = go(host)
-    assert (outcome.state, outcome.failure) == ("converged", None)
-    assert (host.text(SOURCE), host.text(KEY_FILE)) == (None, None)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
+    assert host.text(SOURCE) is None
+    assert host.text(KEY_FILE) is None
     assert versions(host) == dict.fromkeys(KUBE, "1.31.14-1.2")
     assert ("GET", KEY_URL) not in host.asked
 
@@ -507,7 +516,8 @@ def test_the_managed_source_is_removed_if_another_file_defines_the_repository() 
     host.put("/etc/apt/keyrings/kubernetes.gpg", KEY)
     assert "Conflicting values" in host.ask(("apt-cache", "madison", "kubectl")).err
     outcome = go(host)
-    assert (outcome.state, outcome.failure) == ("converged", None)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
     assert host.text(SOURCE) is None
     assert versions(host) == dict.fromkeys(KUBE, "1.31.14-1.2")
 
@@ -527,7 +537,8 @@ def test_another_repository_file_is_used_and_its_excludes_are_lifted(distributio
     host = machine(distribution, fresh=False)
     host.put("/etc/yum.repos.d/k.repo", f"[kubernetes]\nname=K\nbaseurl={RPM}/\nenabled=1\nexclude={' '.join(KUBE)}\n")
     outcome = go(host)
-    assert (outcome.state, host.text(REPO)) == ("converged", None)
+    assert outcome.state == "converged"
+    assert host.text(REPO) is None
     assert versions(host) == dict.fromkeys(KUBE, RPM_VERSIONS[-1])
     assert any("Refresh the index of /etc/yum.repos.d/k.repo" in line.action for line in outcome.steps)
     del host.shelf.net[RPM]
@@ -541,7 +552,8 @@ def test_a_mirror_among_the_hosts_own_sources_is_enough(distribution: str) -> No
     host.shelf.carried.update(of_kube(HOSTS[distribution]))
     host.shelf.refresh(whole=True)
     outcome = go(host)
-    assert (outcome.state, outcome.failure) == ("converged", None)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
     assert [path for path in (SOURCE, KEY_FILE, REPO) if host.text(path)] == []
     assert not [argv for argv in host.asked if argv[0] == "GET"]
 
@@ -571,7 +583,9 @@ def test_a_different_installed_patch_stays_and_is_noted() -> None:
         host.come(name, "1.31.13-1.1")
     host.come("containerd", "1.6.20~ds1-1+b1")
     outcome = go(host, {"minor": "1.31", "version": "1.31.14"})
-    assert (outcome.state, outcome.changed, touched(host)) == ("converged", False, [])
+    assert outcome.state == "converged"
+    assert outcome.changed is False
+    assert touched(host) == []
     assert any("1.31.14" in note and "kubelet 1.31.13" in note for note in outcome.notes)
 
 
@@ -605,7 +619,9 @@ def test_programs_without_packages_count() -> None:
     by_hand(host, "1.31.14")
     host.programs["containerd"] = silent
     outcome = go(host, {})
-    assert (outcome.state, outcome.changed, touched(host)) == ("converged", False, [])
+    assert outcome.state == "converged"
+    assert outcome.changed is False
+    assert touched(host) == []
     assert probe_software(host, Settings("", "", ""), History()).kubeadm == "1.31.14"
     by_hand(host, "1.30.1")
     assert "kubectl 1.30.1" in refused(host)
@@ -685,7 +701,8 @@ def test_a_containerd_of_another_package_stays_the_only_one(package: str) -> Non
     host.come("docker-ce", "5:28.3.0-1")
     assert go(host).state == "converged"
     there = {name for name in host.shelf.installed if "containerd" in name}
-    assert (there, host.shelf.installed[package]) == ({package}, "1.7.27-1")
+    assert there == {package}
+    assert host.shelf.installed[package] == "1.7.27-1"
 
 
 def test_a_manually_installed_containerd_is_enough() -> None:
@@ -859,4 +876,6 @@ def test_a_killed_removal_is_finished_by_the_next(distribution: str) -> None:
 def test_removal_on_an_unmanaged_host_changes_nothing() -> None:
     host = machine("debian")
     outcome = leave(host)
-    assert (outcome.changed, outcome.notes, host.calls) == (False, (), [])
+    assert outcome.changed is False
+    assert outcome.notes == ()
+    assert host.calls == []

@@ -68,7 +68,8 @@ def test_the_installed_version_decides_the_missing_ones() -> None:
     choice = choose(WANT, software(kubelet="1.31.3-1.1"), offered("1.31.3-1.1", "1.31.4-1.1"))
     assert choice.wanted == (Wanted("kubeadm", "1.31.3-1.1"), Wanted("kubectl", "1.31.3-1.1"))
     lost = choose(WANT, software(kubelet="1.31.2-1.1"), offered("1.31.3-1.1", "1.31.4-1.1"))
-    assert (lost.wanted, lost.final) == ((), False)
+    assert lost.wanted == ()
+    assert lost.final is False
     assert "kubeadm, kubectl 1.31.2 to match kubelet 1.31.2. Available versions: 1.31.3, 1.31.4" in lost.problem
 
 

@@ -49,7 +49,9 @@ def test_upstream_versions_come_from_packages_and_programs() -> None:
     host.programs["kubectl"] = says("Unable to connect", 1)
     now = probe_software(host, WANT, History())
     assert now.versions == {"kubelet": "1.31.14", "kubeadm": "1.31.13", "kubectl": ""}
-    assert (now.kubeadm, now.missing, now.has_containerd) == ("1.31.13", (), True)
+    assert now.kubeadm == "1.31.13"
+    assert now.missing == ()
+    assert now.has_containerd is True
 
 
 def test_epoch_and_build_are_not_part_of_the_upstream_version() -> None:
@@ -61,7 +63,9 @@ def test_epoch_and_build_are_not_part_of_the_upstream_version() -> None:
 def test_packaged_programs_are_not_run() -> None:
     host = debian(*KUBE, "containerd")
     now = probe_software(host, WANT, History())
-    assert (now.missing, now.tools, now.fetched) == ((), (), "")
+    assert now.missing == ()
+    assert now.tools == ()
+    assert now.fetched == ""
     assert asked(host) == ["dpkg-query"]
 
 
@@ -125,7 +129,8 @@ def test_runtimes_are_known_by_their_programs_too(program: str, there: tuple[str
     host = debian(*KUBE)
     host.programs[program] = says("")
     now = probe_software(host, WANT, History())
-    assert (now.runtimes, now.has_containerd) == (there, program == "containerd")
+    assert now.runtimes == there
+    assert now.has_containerd == (program == "containerd")
 
 
 @pytest.mark.parametrize(("minor", "tools"), [("1.31", ("conntrack", "iptables")), ("1.32", ("iptables",))])

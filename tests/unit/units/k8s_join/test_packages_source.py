@@ -51,7 +51,8 @@ def test_vendor_pins_the_key_and_the_default_does_not():
     host.sites[KEY_URL] = Answer(200, KEY + "\n", "OK")
     go(host)
     header = "# Managed by bettercompute.bcd: local edits are replaced.\n"
-    assert (host.text(KEY_FILE), host.text(SOURCE)) == (KEY + "\n", f"{header}deb [signed-by={KEY_FILE}] {DEB}/ ./\n")
+    assert host.text(KEY_FILE) == KEY + "\n"
+    assert host.text(SOURCE) == f"{header}deb [signed-by={KEY_FILE}] {DEB}/ ./\n"
 
 
 def test_an_installed_worker_gives_way_to_the_sites_list_and_leaves_it_the_key():

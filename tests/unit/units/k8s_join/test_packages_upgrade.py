@@ -91,7 +91,8 @@ def test_moving_the_source_is_predicted_and_survives_a_kill(distribution):
 
 def test_a_finished_upgrade_gives_no_warning():
     outcome = go(worker(upgraded=KUBE), NEXT)
-    assert (outcome.state, outcome.warnings) == ("converged", ())
+    assert outcome.state == "converged"
+    assert outcome.warnings == ()
 
 
 def test_the_next_release_brings_its_key():

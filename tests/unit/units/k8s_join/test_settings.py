@@ -24,14 +24,14 @@ def with_server(address: str) -> dict[str, Any]:
 
 def test_only_the_cluster_is_required() -> None:
     found = check(CLUSTER)
-    assert (found.api_server, found.endpoint, found.pin) == ("https://10.0.0.1:6443", "10.0.0.1:6443", PIN)
-    assert (found.reference, found.labels, found.taints, found.minor, found.version) == (
-        DEFAULT_SECRET_REFERENCE,
-        {},
-        (),
-        "",
-        "",
-    )
+    assert found.api_server == "https://10.0.0.1:6443"
+    assert found.endpoint == "10.0.0.1:6443"
+    assert found.pin == PIN
+    assert found.reference == DEFAULT_SECRET_REFERENCE
+    assert found.labels == {}
+    assert found.taints == ()
+    assert found.minor == ""
+    assert found.version == ""
 
 
 def test_all_settings_are_parsed() -> None:
@@ -44,12 +44,10 @@ def test_all_settings_are_parsed() -> None:
             "kubernetesVersion": "v1.31.4",
         }
     )
-    assert (found.reference, found.labels, found.minor, found.version) == (
-        "vault:k8s/join",
-        {"tier": "gpu"},
-        "1.31",
-        "1.31.4",
-    )
+    assert found.reference == "vault:k8s/join"
+    assert found.labels == {"tier": "gpu"}
+    assert found.minor == "1.31"
+    assert found.version == "1.31.4"
     assert found.taints == (Taint("nvidia.com/gpu", "present", "NoSchedule"), Taint("drain", "", "NoExecute"))
 
 
@@ -66,7 +64,8 @@ def test_all_settings_are_parsed() -> None:
 )
 def test_server_addresses_are_normalized(given: str, endpoint: str) -> None:
     found = check(with_server(given))
-    assert (found.endpoint, found.api_server) == (endpoint, f"https://{endpoint}")
+    assert found.endpoint == endpoint
+    assert found.api_server == f"https://{endpoint}"
 
 
 @pytest.mark.parametrize(
@@ -122,7 +121,8 @@ def test_an_invalid_pin_is_refused(given: str) -> None:
 )
 def test_a_version_is_a_minor_with_an_optional_patch(given: str, minor: str, version: str) -> None:
     found = check({**CLUSTER, "kubernetesVersion": given})
-    assert (found.minor, found.version) == (minor, version)
+    assert found.minor == minor
+    assert found.version == version
 
 
 @pytest.mark.parametrize("given", ["", "1", "2.31", "1.031", "1.31.", "1.31.x", "latest", "1.31.4-1.1", "1.31\n"])

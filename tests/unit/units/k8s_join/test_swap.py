@@ -157,7 +157,9 @@ def test_swap_stays_off_after_a_boot_and_a_second_pass_changes_nothing(machine: 
     host = machine()
     assert host.on()
     outcome = go(UNIT, host, {})
-    assert (outcome.state, outcome.changed, outcome.failure) == ("converged", True, None)
+    assert outcome.state == "converged"
+    assert outcome.changed is True
+    assert outcome.failure is None
     assert host.on() == []
     assert JOINED in host.files
     second_pass_is_quiet(UNIT, host, {})
@@ -340,7 +342,8 @@ def test_a_kernel_out_of_memory_error_is_quoted() -> None:
     host.programs["swapoff"] = lambda _host, _argv: Answer(1, "", said)
     outcome = go(UNIT, host, {})
     [wait] = outcome.pending
-    assert (wait.reason, outcome.state) == ("NotReady", "progressing")
+    assert wait.reason == "NotReady"
+    assert outcome.state == "progressing"
     assert said in wait.message
     assert wait.message.startswith("k8s-join: Swap is still enabled. ")
     assert wait.message.endswith(". 0 MiB of swap is in use. Free or add memory, and run again.")
@@ -386,7 +389,8 @@ def test_an_fstab_that_cannot_be_restored_exactly_is_not_edited(spoil: Callable[
     failure = go(UNIT, host, {}).failure
     assert failure is not None
     assert failure.message == f"k8s-join: {FSTAB} {why}, and run again."
-    assert (host.text(FSTAB), host.on()) == (before[FSTAB].text, ["/swapfile"])
+    assert host.text(FSTAB) == before[FSTAB].text
+    assert host.on() == ["/swapfile"]
     assert RECORD not in host.files
 
 
@@ -415,20 +419,23 @@ def test_a_machine_whose_swap_is_off_starts_no_program(machine: Callable[[], Swa
 def test_usage_matters_only_when_turning_swap_off() -> None:
     host = with_fstab()
     known, going = probe_swap(host, True), probe_swap(host, False)
-    assert (going.areas[0].used, known.areas[0].used) == (0, 0)
+    assert going.areas[0].used == 0
+    assert known.areas[0].used == 0
     host.turn_off("/swapfile")
     host.used["/swapfile"] = 4096
     host.turn_on("/swapfile")
     host.put("/proc/meminfo", "MemAvailable: 17 kB\n")
     assert probe_swap(host, True) == known
-    assert (probe_swap(host, False).areas[0].used, probe_swap(host, False).available) == (4096, 17)
+    assert probe_swap(host, False).areas[0].used == 4096
+    assert probe_swap(host, False).available == 17
 
 
 def test_swap_is_left_alone_if_the_cluster_allows_it() -> None:
     host = with_fstab()
     host.put(CONFIG, "failSwapOn: false\nmemorySwap:\n  swapBehavior: LimitedSwap\n")
     assert lines(go(UNIT, host, {})) == ["join"]
-    assert (host.text(FSTAB), host.on()) == (TABLE, ["/swapfile"])
+    assert host.text(FSTAB) == TABLE
+    assert host.on() == ["/swapfile"]
     second_pass_is_quiet(UNIT, host, {})
 
 
@@ -437,7 +444,8 @@ def test_swap_is_restored_once_the_kubelet_allows_it(machine: Callable[[], SwapH
     host, before = worker(machine), of_boot(machine())
     host.put(CONFIG, "failSwapOn: false\n")
     outcome = go(UNIT, host, {})
-    assert (outcome.state, outcome.failure) == ("converged", None)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
     assert of_boot(host) == before
     second_pass_is_quiet(UNIT, host, {})
 
@@ -454,8 +462,11 @@ def test_the_swap_policy_of_the_cluster_is_read_during_the_joining_pass() -> Non
         return todo.plan()
 
     outcome = go(UNIT._replace(plan=planned_with_join), host, {})
-    assert (outcome.state, outcome.failure) == ("converged", None)
-    assert (host.text(FSTAB), host.on(), RECORD in host.files) == (TABLE, ["/swapfile"], False)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
+    assert host.text(FSTAB) == TABLE
+    assert host.on() == ["/swapfile"]
+    assert RECORD not in host.files
 
 
 # -- given back
@@ -465,7 +476,8 @@ def test_the_swap_policy_of_the_cluster_is_read_during_the_joining_pass() -> Non
 def test_removal_restores_everything_exactly(machine: Callable[[], SwapHost]) -> None:
     host, before = worker(machine), machine()
     outcome = go(UNIT, host, None)
-    assert (outcome.failure, outcome.pending) == (None, ())
+    assert outcome.failure is None
+    assert outcome.pending == ()
     assert of_boot(host) == of_boot(before)
     assert RECORD not in host.files
     assert go(UNIT, host, None).changed is False
@@ -520,7 +532,8 @@ def test_an_uneditable_fstab_keeps_the_record_until_it_is_fixed(
     assert RECORD in host.files
     mend(host)
     assert go(UNIT, host, None).state == "converged"
-    assert (host.text(FSTAB), RECORD in host.files) == (TABLE, False)
+    assert host.text(FSTAB) == TABLE
+    assert RECORD not in host.files
 
 
 @pytest.mark.parametrize("changed", [OFF.replace("sw 0 0", "sw,pri=9 0 0"), OFF.replace(MARK, MARK.rstrip())])
@@ -530,7 +543,8 @@ def test_a_remaining_comment_marker_is_noted(changed: str) -> None:
     left = f"In {FSTAB}, 1 line has bcd's comment marker but no match in the state file."
     for _pass in range(2):
         outcome = go(UNIT, host, None)
-        assert (outcome.state, outcome.notes) == ("converged", (f"{left} To enable that swap, remove the marker.",))
+        assert outcome.state == "converged"
+        assert outcome.notes == (f"{left} To enable that swap, remove the marker.",)
     host.put(FSTAB, TABLE)
     assert go(UNIT, host, None).notes == ()
 
@@ -548,7 +562,8 @@ def test_a_path_with_a_space_matches_its_fstab_entry() -> None:
     host = SwapHost({}, {FSTAB: "/swap\\040file none swap sw 0 0\n"})
     host.put("/proc/swaps", "Filename Type Size Used Priority\n/swap\\040file\tfile\t1048576\t0\t-2\n")
     outcome = go(UNIT, host, {})
-    assert (outcome.state, outcome.notes) == ("converged", ())
+    assert outcome.state == "converged"
+    assert outcome.notes == ()
     assert [area["path"] for area in json.loads(host.text(RECORD) or "")["areas"]] == ["/swap file"]
 
 
@@ -579,7 +594,8 @@ def test_a_device_renumbered_by_a_boot_is_found(source: str, link: str, target: 
     host.programs["swapon"] = swapon
     planned = go(UNIT, host, None, check=True)
     outcome = go(UNIT, host, None)
-    assert (outcome.state, lines(outcome)) == ("converged", lines(planned))
+    assert outcome.state == "converged"
+    assert lines(outcome) == lines(planned)
     assert lines(outcome)[-1] == f"Remove {RECORD}"
     assert host.on() == ["/dev/dm-1"]
 

@@ -65,9 +65,15 @@ def recorded(host: KubeHost) -> list[str]:
 def test_a_bare_machine_becomes_a_worker(cluster: Cluster) -> None:
     host = bare(cluster)
     done = passed(host, **ALL)
-    assert (done.failure, done.pending, done.conditions, done.state) == (None, (), (), "converged")
-    assert (cluster.labels(NODE), cluster.taints(NODE)) == (OURS, [TAINT])
-    assert (host.kubelet, host.services.enabled("kubelet.service"), follow_ups(host)) == ("active", True, frozenset())
+    assert done.failure is None
+    assert done.pending == ()
+    assert done.conditions == ()
+    assert done.state == "converged"
+    assert cluster.labels(NODE) == OURS
+    assert cluster.taints(NODE) == [TAINT]
+    assert host.kubelet == "active"
+    assert host.services.enabled("kubelet.service") is True
+    assert follow_ups(host) == frozenset()
     assert host.text(KUBELET_CONF) is not None
     assert host.holds(SECRET) == []
     assert SECRET not in repr(done)
@@ -79,7 +85,10 @@ def test_check_mode_plans_the_join_of_a_bare_machine_without_a_token(cluster: Cl
     files = dict(host.files)
     planned = passed(host, "", check=True, **ALL)
     assert f"Join {cluster.url} as {NODE}" in actions(planned)
-    assert (planned.needs, planned.failure, host.files, host.calls) == ((REFERENCE,), None, files, [])
+    assert planned.needs == (REFERENCE,)
+    assert planned.failure is None
+    assert host.files == files
+    assert host.calls == []
 
 
 def test_check_mode_predicts_the_steps(cluster: Cluster) -> None:
@@ -119,12 +128,10 @@ def test_each_kubeadm_version_gets_its_configuration_format(version: str) -> Non
         cluster.token()
         host = KubeHost(cluster, version=version)
         done = passed(host, **ALL)
-        assert (done.state, done.failure, cluster.labels(NODE), cluster.taints(NODE)) == (
-            "converged",
-            None,
-            OURS,
-            [TAINT],
-        )
+        assert done.state == "converged"
+        assert done.failure is None
+        assert cluster.labels(NODE) == OURS
+        assert cluster.taints(NODE) == [TAINT]
     validated = any(argv[:3] == ("kubeadm", "config", "validate") for argv in host.typed)
     assert validated is (minor >= 28)
 
@@ -132,7 +139,10 @@ def test_each_kubeadm_version_gets_its_configuration_format(version: str) -> Non
 def test_without_a_token_the_prerequisites_are_still_applied(cluster: Cluster) -> None:
     host = bare(cluster)
     done = passed(host, "", **ALL)
-    assert (done.state, done.needs, done.failure, joins(host)) == ("progressing", (REFERENCE,), None, 0)
+    assert done.state == "progressing"
+    assert done.needs == (REFERENCE,)
+    assert done.failure is None
+    assert joins(host) == 0
     assert [REFERENCE in wait for wait in waits(done)] == [True]
     assert host.text("/etc/sysctl.d/90-bcd-k8s.conf") is not None
     assert passed(host, **ALL).state == "converged"
@@ -143,7 +153,9 @@ def test_a_malformed_token_is_refused_and_not_shown(cluster: Cluster, token: str
     host = KubeHost(cluster)
     done = passed(host, token)
     assert done.failure is not None
-    assert (done.failure.reason, host.calls, joins(host)) == ("Refused", [], 0)
+    assert done.failure.reason == "Refused"
+    assert host.calls == []
+    assert joins(host) == 0
     assert "Invalid bootstrap token" in message(done)
     assert token not in repr(done)
 
@@ -152,7 +164,9 @@ def test_a_deferred_prerequisite_blocks_the_join(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     host.swap_on()
     done = passed(host, max_disruption="none")
-    assert ([wait.reason for wait in done.pending], joins(host), done.failure) == (["HeldBack"], 0, None)
+    assert [wait.reason for wait in done.pending] == ["HeldBack"]
+    assert joins(host) == 0
+    assert done.failure is None
     assert passed(host).state == "converged"
 
 
@@ -162,7 +176,8 @@ def test_a_failed_prerequisite_blocks_the_join(cluster: Cluster) -> None:
     host.swap_on()
     host.programs["swapoff"] = lambda _host, _argv: Answer(4, "", "swapoff: /swap.img: Cannot allocate memory\n")
     done = passed(host)
-    assert (done.state, joins(host)) == ("progressing", 0)
+    assert done.state == "progressing"
+    assert joins(host) == 0
     host.programs["swapoff"] = swapoff
     assert passed(host).state == "converged"
 
@@ -174,15 +189,19 @@ def test_an_existing_node_keeps_its_labels_and_taints_and_this_is_reported(clust
     cluster.node(NODE, {"old": "label"}, ready=False)
     host = KubeHost(cluster)
     done = passed(host, **ALL)
-    assert (done.state, done.failure) == ("converged", None)
+    assert done.state == "converged"
+    assert done.failure is None
     assert cluster.labels(NODE) == {**OURS, "old": "label"}
     assert recorded(host) == []  # what the Node shows, not what was asked for
     drift = done.conditions[0]
-    assert (drift.type, drift.reason) == ("KubernetesTaintsDrift", "NodeRestriction")
+    assert drift.type == "KubernetesTaintsDrift"
+    assert drift.reason == "NodeRestriction"
     cluster.admin(drift.message[drift.message.index("kubectl taint node") :])
     assert cluster.taints(NODE) == [TAINT]
     after = passed(host, "", **ALL)
-    assert (after.conditions, after.state, recorded(host)) == ((), "converged", [TAINT])
+    assert after.conditions == ()
+    assert after.state == "converged"
+    assert recorded(host) == [TAINT]
 
 
 def test_a_late_registration_is_awaited_without_rejoining(cluster: Cluster) -> None:
@@ -190,27 +209,37 @@ def test_a_late_registration_is_awaited_without_rejoining(cluster: Cluster) -> N
     host = Hurried(cluster)
     begin = host.clock()
     done = passed(host, **ALL)
-    assert (done.state, done.failure, joins(host)) == ("progressing", None, 1)
+    assert done.state == "progressing"
+    assert done.failure is None
+    assert joins(host) == 1
     assert host.clock() - begin < 300
     assert any("Node gpu-01 is not registered yet" in wait for wait in waits(done))
     assert host.text(RECORD) is None
     assert host.holds(SECRET) == []
     again = passed(host, "", **ALL)  # no token is asked for any more
-    assert (again.state, again.needs, joins(host)) == ("progressing", (), 1)
+    assert again.state == "progressing"
+    assert again.needs == ()
+    assert joins(host) == 1
     cluster.faults.no_registration = False
     after = passed(host, "", **ALL)
-    assert (after.state, joins(host), cluster.taints(NODE)) == ("converged", 1, [TAINT])
-    assert (host.text(RECORD) is not None, follow_ups(host)) == (True, frozenset())
+    assert after.state == "converged"
+    assert joins(host) == 1
+    assert cluster.taints(NODE) == [TAINT]
+    assert host.text(RECORD) is not None
+    assert follow_ups(host) == frozenset()
 
 
 def test_an_api_server_lost_after_the_join_is_awaited(cluster: Cluster) -> None:
     host = Hurried(cluster)
     host.worker.stage = lambda name: cluster.stop() if name == "done" else None  # type: ignore[method-assign]
     done = passed(host)
-    assert (done.state, done.failure, joins(host)) == ("progressing", None, 1)
+    assert done.state == "progressing"
+    assert done.failure is None
+    assert joins(host) == 1
     assert any("Connection refused" in wait for wait in waits(done))
     cluster.start()
-    assert (passed(host, "").state, joins(host)) == ("converged", 1)
+    assert passed(host, "").state == "converged"
+    assert joins(host) == 1
 
 
 # -- power loss
@@ -232,9 +261,12 @@ def test_a_join_that_lost_power_is_cleaned_up_and_repeated(stage: str, version: 
         cluster.faults.no_approval = False
         host.typed.clear()
         done = passed(host, **ALL)
-        assert (done.state, done.failure, joins(host)) == ("converged", None, 1)
+        assert done.state == "converged"
+        assert done.failure is None
+        assert joins(host) == 1
         assert host.holds(SECRET) == []
-        assert (cluster.labels(NODE), follow_ups(host)) == (OURS, frozenset())
+        assert cluster.labels(NODE) == OURS
+        assert follow_ups(host) == frozenset()
 
 
 @pytest.mark.slow
@@ -247,7 +279,10 @@ def test_a_join_that_completed_before_a_power_loss_is_only_recorded(cluster: Clu
     host.typed.clear()
     host.boot()
     done = passed(host, "", **ALL)
-    assert (done.state, done.failure, joins(host), follow_ups(host)) == ("converged", None, 0, frozenset())
+    assert done.state == "converged"
+    assert done.failure is None
+    assert joins(host) == 0
+    assert follow_ups(host) == frozenset()
     assert host.holds(SECRET) == []
     assert host.text(RECORD) is not None
 
@@ -261,7 +296,8 @@ def test_a_power_loss_during_a_join_leaves_no_token(cluster: Cluster) -> None:
         passed(host, **ALL)
     assert host.holds(SECRET)
     done = passed(host, "", **ALL)
-    assert (done.needs, host.holds(SECRET)) == ((REFERENCE,), [])
+    assert done.needs == (REFERENCE,)
+    assert host.holds(SECRET) == []
     assert [path for path in (*LEFTOVERS, KUBELET_CONF) if path in host.files] == []
 
 
@@ -284,7 +320,8 @@ def test_check_mode_lists_the_cleanup_after_a_reboot_during_a_join(cluster: Clus
         cluster.faults.no_approval = not name
 
     real = check_is_truthful(UNIT, machine, machine().settings(**ALL), given())
-    assert (real.state, real.failure) == ("converged", None)
+    assert real.state == "converged"
+    assert real.failure is None
     done = actions(real)
     assert [
         line.partition(" (")[0] for line in done if line.startswith(("Stop kubelet", "Remove the files", "Join"))
@@ -305,7 +342,10 @@ def test_a_kubelet_that_becomes_a_member_after_a_reboot_is_only_recorded(cluster
     host.typed.clear()
     host.boot()
     done = passed(host, "", **ALL)
-    assert (done.failure, done.needs, joins(host), follow_ups(host)) == (None, (), 0, frozenset())
+    assert done.failure is None
+    assert done.needs == ()
+    assert joins(host) == 0
+    assert follow_ups(host) == frozenset()
     assert host.text(RECORD) is not None
     assert host.holds(SECRET) == []
 
@@ -318,7 +358,9 @@ def test_a_kubeadm_that_outlived_its_pass_is_waited_for(cluster: Cluster) -> Non
     host.typed.clear()
     host.put("/proc/4242/cmdline", f"/usr/bin/kubeadm\0join\0--config\0{JOIN_FILE}\0")
     done = passed(host)
-    assert (done.state, done.failure, joins(host)) == ("progressing", None, 0)
+    assert done.state == "progressing"
+    assert done.failure is None
+    assert joins(host) == 0
     assert any("still running" in wait for wait in waits(done))
     del host.files["/proc/4242/cmdline"]
     assert passed(host).state == "converged"
@@ -331,7 +373,10 @@ def test_a_member_joined_by_hand_is_maintained_but_never_reset(cluster: Cluster)
     host = KubeHost(cluster)
     assert host.join_by_hand().rc == 0
     done = passed(host, "", labels={"tier": "gpu"})
-    assert (done.state, done.failure, cluster.labels(NODE), host.text(RECORD)) == ("converged", None, OURS, None)
+    assert done.state == "converged"
+    assert done.failure is None
+    assert cluster.labels(NODE) == OURS
+    assert host.text(RECORD) is None
     assert passed(host, "", labels={"tier": "gpu"}).changed is False
     gone = go(UNIT, host, None)
     assert gone.failure is None
@@ -345,7 +390,10 @@ def test_a_member_that_was_reset_by_hand_joins_again(cluster: Cluster) -> None:
     host.programs["kubeadm"](host, ("kubeadm", "reset", "--force"))
     cluster.delete_node(NODE)
     done = passed(host, **ALL)
-    assert (done.state, done.failure, joins(host), cluster.labels(NODE)) == ("converged", None, 2, OURS)
+    assert done.state == "converged"
+    assert done.failure is None
+    assert joins(host) == 2
+    assert cluster.labels(NODE) == OURS
 
 
 def test_labels_of_a_reregistered_node_stay_managed(cluster: Cluster) -> None:
@@ -358,16 +406,21 @@ def test_labels_of_a_reregistered_node_stay_managed(cluster: Cluster) -> None:
     cluster.admin(f"kubectl taint node {NODE} {new} old:NoSchedule- --overwrite")
     cluster.admin(f"kubectl label node {NODE} pool=a")  # theirs, since it left the settings
     done = passed(host, "", **now)
-    assert (done.changed, done.conditions, cluster.labels(NODE)["pool"]) == (True, (), "a")
+    assert done.changed is True
+    assert done.conditions == ()
+    assert cluster.labels(NODE)["pool"] == "a"
     assert passed(host, "", **now).changed is False
     cluster.delete_node(NODE)
     after = passed(host, "", **now)
-    assert (after.state, "pool" in cluster.labels(NODE), cluster.taints(NODE)) == ("converged", False, [old])
+    assert after.state == "converged"
+    assert "pool" not in cluster.labels(NODE)
+    assert cluster.taints(NODE) == [old]
     [condition] = after.conditions
     command = f"kubectl taint node {NODE} {new} old:NoSchedule- --overwrite"
     assert condition.message.endswith(command)
     again = passed(host, "", **now)
-    assert (again.changed, again.conditions) == (False, after.conditions)
+    assert again.changed is False
+    assert again.conditions == after.conditions
     cluster.admin(command)
     assert passed(host, "", **now).conditions == ()
     assert cluster.taints(NODE) == [new]
@@ -379,10 +432,12 @@ def test_the_server_in_kubelet_conf_may_differ_from_the_joined_one(cluster: Clus
     allowed = f'[kubernetes]\nallowed_clusters = "{address}#sha256:{cluster.pin}"\n'
     host.put("/etc/bcd/config.toml", allowed)
     done = passed(host, apiServer=address)
-    assert (done.state, done.failure) == ("converged", None)
+    assert done.state == "converged"
+    assert done.failure is None
     assert cluster.url in (host.text(KUBELET_CONF) or "")
     again = passed(host, "", apiServer=address)
-    assert (again.state, again.changed) == ("converged", False)
+    assert again.state == "converged"
+    assert again.changed is False
 
 
 def test_an_unreadable_containerd_does_not_block_the_removal(cluster: Cluster) -> None:
@@ -398,7 +453,9 @@ def test_an_unreadable_containerd_does_not_block_the_removal(cluster: Cluster) -
     assert "/swap.img" in (host.text("/proc/swaps") or "")
     host.put("/etc/containerd/config.toml", config)
     after = go(UNIT, host, None)
-    assert (after.failure, after.state, after.changed) == (None, "converged", True)
+    assert after.failure is None
+    assert after.state == "converged"
+    assert after.changed is True
     assert go(UNIT, host, None).changed is False
 
 
@@ -408,5 +465,6 @@ def test_an_account_that_cannot_read_the_membership_defers_to_root(cluster: Clus
     host.user = 1000
     host.unreadable = {KUBELET_CONF}
     seen = passed(host, "", check=True)
-    assert (seen.failure, [line.later for line in seen.steps]) == (None, [True])
+    assert seen.failure is None
+    assert [line.later for line in seen.steps] == [True]
     assert "read as root" in actions(seen)[0]

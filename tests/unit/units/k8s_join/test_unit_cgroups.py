@@ -46,7 +46,9 @@ def test_containerd_is_not_changed_under_its_pods_and_the_rest_is_kept(older: Cl
     assert "Drain the node, set cgroupDriver to systemd in that file" in said
     assert done.failure is not None
     assert not done.failure.retryable
-    assert (containerds(host), host.restarts, systemd_of_runc(host)) == (files, [], False)
+    assert containerds(host) == files
+    assert host.restarts == []
+    assert systemd_of_runc(host) is False
     assert older.labels(NODE)["tier"] == "gpu"
     assert passed(host, labels={"tier": "gpu"}).changed is False
     text = host.text(KUBELET_CONFIG) or ""

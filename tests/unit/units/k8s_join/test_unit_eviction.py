@@ -96,12 +96,16 @@ def test_a_failed_eviction_blocks_the_reset_until_it_is_forced(host, obstacle, n
     obstacle(host)
     for outcome in (leave(host), leave(host)):
         [wait] = waits(outcome)
-        assert (outcome.state, outcome.failure, is_intact(host)) == ("progressing", None, True)
+        assert outcome.state == "progressing"
+        assert outcome.failure is None
+        assert is_intact(host) is True
         assert wait.startswith("Busy: ")
         assert named in wait
         assert "force_leave" in wait
     forced = leave(host, force=True)
-    assert (forced.failure, host.exists(KUBELET_CONF), host.runs_pods()) == (None, False, False)
+    assert forced.failure is None
+    assert not host.exists(KUBELET_CONF)
+    assert host.runs_pods() is False
     assert any("kubeadm reset" in line and named in line for line in promises.lines(forced))
 
 
@@ -109,13 +113,15 @@ def test_running_pods_block_the_reset_of_a_worker_that_lost_its_kubeconfig(host)
     host.worker.remove(KUBELET_CONF)
     assert KUBELET_CONF in waits(leave(host))[0]
     assert host.runs_pods()
-    assert (leave(host, force=True).state, host.runs_pods()) == ("converged", False)
+    assert leave(host, force=True).state == "converged"
+    assert host.runs_pods() is False
 
 
 def test_a_dead_kubelet_cannot_confirm_an_accepted_eviction(host):
     terminate_slowly(host)
     host.stop_kubelet()
-    assert (leave(host).state, host.runs_pods()) == ("converged", False)
+    assert leave(host).state == "converged"
+    assert host.runs_pods() is False
 
 
 def test_the_worker_leaves_once_the_eviction_is_allowed(host):
@@ -123,7 +129,9 @@ def test_the_worker_leaves_once_the_eviction_is_allowed(host):
     assert leave(host).state == "progressing"
     host.cluster.faults.eviction = 0
     outcome = leave(host)
-    assert (outcome.state, outcome.changed, host.exists(KUBELET_CONF)) == ("converged", True, False)
+    assert outcome.state == "converged"
+    assert outcome.changed is True
+    assert not host.exists(KUBELET_CONF)
 
 
 def test_later_drains_are_shorter_than_the_wait_for_the_lock_and_change_nothing(host):
@@ -153,7 +161,8 @@ def test_settings_for_another_cluster_never_reset_the_worker(host):
     settings = host.settings(apiServer="https://other.example.com:6443", caCertSha256="f" * 64)
     host.put(helped.CONFIG, f'[kubernetes]\nallowed_clusters = "https://other.example.com:6443#sha256:{"f" * 64}"\n')
     outcome = promises.go(k8s_join.UNIT, host, settings, given=RunContext(force_leave=True))
-    assert (outcome.failure.reason, is_intact(host)) == ("Refused", True)
+    assert outcome.failure.reason == "Refused"
+    assert is_intact(host) is True
 
 
 def by_module(force):

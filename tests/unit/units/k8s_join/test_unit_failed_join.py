@@ -222,7 +222,8 @@ def test_the_failure_is_explained_and_the_next_pass_joins(case: Case) -> None:
         begin = host.clock()
         done = passed(host, case.token)
         assert done.failure is not None
-        assert (done.failure.reason, done.failure.retryable) == ("StepFailed", case.retryable)
+        assert done.failure.reason == "StepFailed"
+        assert done.failure.retryable == case.retryable
         assert [word for word in case.words if word not in message(done)] == []
         assert host.clock() - begin < BOUND * 5
         is_clean(host, done, case.token)
@@ -233,7 +234,8 @@ def test_the_failure_is_explained_and_the_next_pass_joins(case: Case) -> None:
         case.mended(host, cluster)
         cluster.token()
         after = passed(host)
-        assert (after.state, after.failure) == ("converged", None)
+        assert after.state == "converged"
+        assert after.failure is None
         assert host.text(RECORD) is not None
         assert host.holds(SECRET) == []
 
@@ -250,12 +252,15 @@ def test_an_expired_token_fails_after_half_a_minute(version: str) -> None:
 def test_a_wrong_secret_is_not_tried_again_before_it_changes(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     first = passed(host, WRONG)
-    assert (first.failure is not None, joins(host)) == (True, 1)
+    assert first.failure is not None
+    assert joins(host) == 1
     assert "its secret does not match" in message(first)
     is_clean(host, first, WRONG)
     second = passed(host, WRONG)
     assert second.failure is not None
-    assert (joins(host), second.failure.retryable, second.changed) == (1, False, False)
+    assert joins(host) == 1
+    assert second.failure.retryable is False
+    assert second.changed is False
     assert "its secret does not match" in message(second)
     host.reboot()
     assert passed(host, WRONG).failure is not None
@@ -274,10 +279,13 @@ def test_an_unpinned_ca_is_reported_with_both_pins(cluster: Cluster) -> None:
     assert f"sha256:{cluster.pin}" in message(done)
     is_clean(host, done, TOKEN)
     again = passed(host, caCertSha256=wrong)
-    assert (message(again), again.changed) == (message(done), False)
+    assert message(again) == message(done)
+    assert again.changed is False
     host.put("/etc/bcd/config.toml", allowed(cluster)["/etc/bcd/config.toml"])
     after = passed(host)
-    assert (after.state, after.failure, host.text(RECORD) is not None) == ("converged", None, True)
+    assert after.state == "converged"
+    assert after.failure is None
+    assert host.text(RECORD) is not None
 
 
 def test_an_unreachable_advertised_address_is_reported(cluster: Cluster) -> None:
@@ -310,7 +318,9 @@ def test_while_the_packages_wait_for_their_repository_nothing_is_joined(cluster:
     net = host.apt.shelf.net
     gone = {address: net.pop(address) for address in list(net)}
     done = passed(host)
-    assert (done.state, done.failure, [wait.reason for wait in done.pending]) == ("progressing", None, ["NotReady"])
+    assert done.state == "progressing"
+    assert done.failure is None
+    assert [wait.reason for wait in done.pending] == ["NotReady"]
     assert not any(action.startswith("Join ") for action in actions(done))
     net.update(gone)
     assert passed(host).state == "converged"
@@ -321,8 +331,12 @@ def test_a_kubelet_that_has_its_certificate_when_kubeadm_gives_up_is_a_member(cl
     said = "error: error execution phase kubelet-wait-bootstrap: nonsense\n"
     with a_join_fails(1, said):
         done = passed(host)
-    assert (done.failure, done.pending, joins(host), RECORD in host.files) == (None, (), 1, True)
-    assert (passed(host, "").state, joins(host)) == ("converged", 1)
+    assert done.failure is None
+    assert done.pending == ()
+    assert joins(host) == 1
+    assert RECORD in host.files
+    assert passed(host, "").state == "converged"
+    assert joins(host) == 1
 
 
 def test_the_token_is_masked_in_kubeadm_output(cluster: Cluster) -> None:
@@ -346,7 +360,9 @@ def test_an_invalid_configuration_is_refused_before_the_join(cluster: Cluster) -
     host.programs["kubeadm"] = strict
     done = passed(host)
     assert done.failure is not None
-    assert (done.failure.reason, joins(host), host.calls) == ("Refused", 0, [])
+    assert done.failure.reason == "Refused"
+    assert joins(host) == 0
+    assert host.calls == []
     assert "unknown field" in message(done)
 
 
@@ -363,7 +379,9 @@ def test_a_failed_cleanup_is_retried_and_leaves_no_token(cluster: Cluster) -> No
     host.programs["rm"] = rm
     cluster.delete_node(NODE)
     after = passed(host)
-    assert (after.state, after.failure, host.holds(SECRET)) == ("converged", None, [])
+    assert after.state == "converged"
+    assert after.failure is None
+    assert host.holds(SECRET) == []
 
 
 def test_an_old_membership_record_does_not_hide_a_failed_join(cluster: Cluster) -> None:
@@ -385,7 +403,8 @@ def test_a_pending_prerequisite_blocks_the_join(cluster: Cluster, monkeypatch: p
     with monkeypatch.context() as patch:
         patch.setattr(kernel, "plan", lambda todo, _now, _past: todo.wait("NotReady", "the kernel is late"))
         done = passed(host)
-    assert ([wait.message for wait in done.pending], joins(host)) == (["the kernel is late"], 0)
+    assert [wait.message for wait in done.pending] == ["the kernel is late"]
+    assert joins(host) == 0
     assert passed(host).state == "converged"
 
 

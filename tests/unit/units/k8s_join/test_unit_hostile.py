@@ -81,7 +81,9 @@ def test_a_token_in_the_place_of_its_reference_is_refused_and_shown_nowhere(clus
     host = KubeHost(cluster)
     done = passed(host, "", joinTokenRef=TOKEN)
     assert done.failure is not None
-    assert (done.failure.reason, host.calls, joins(host)) == ("Refused", [], 0)
+    assert done.failure.reason == "Refused"
+    assert host.calls == []
+    assert joins(host) == 0
     assert "joinTokenRef" in message(done)
     assert SECRET not in repr(done)
     assert host.holds(SECRET) == []
@@ -116,7 +118,9 @@ def test_a_malformed_node_response_is_waited_out(cluster: Cluster, text: str) ->
     assert OWN_FAULT not in repr(done)
     assert "other-01" not in repr(host.calls[calls:])
     if text in HOSTILE:
-        assert (done.state, done.failure, changes(host, calls)) == ("progressing", None, [])
+        assert done.state == "progressing"
+        assert done.failure is None
+        assert changes(host, calls) == []
         assert any("did not return this machine's Node" in wait for wait in waits(done))
     assert OWN_FAULT not in repr(go(UNIT, host, None))
 
@@ -139,7 +143,9 @@ def test_only_the_api_server_can_confirm_that_a_node_is_gone(cluster: Cluster, a
     host.sites[f"{cluster.url}/api/v1/nodes/{NODE}"] = answer
     calls = len(host.calls)
     done = passed(host, "")
-    assert (done.state, done.failure, host.calls[calls:]) == ("progressing", None, [])
+    assert done.state == "progressing"
+    assert done.failure is None
+    assert host.calls[calls:] == []
     assert any(f"returned {answer.rc}" in wait for wait in waits(done))
     leaves = go(UNIT, host, None)  # no pod has a process, so the reset goes ahead and says why it did not evict
     assert any("could not be evicted" in line.action for line in leaves.steps)
@@ -182,7 +188,9 @@ def test_a_manual_membership_is_not_mistaken_for_a_killed_join(cluster: Cluster)
         before = host.text(KUBELET_CONF)
         done = go(UNIT, host, None)
         assert done.failure is not None
-        assert (done.failure.retryable, host.text(KUBELET_CONF), host.kubelet) == (False, before, "active")
+        assert done.failure.retryable is False
+        assert host.text(KUBELET_CONF) == before
+        assert host.kubelet == "active"
         assert [
             word for word in (other.url, other.pin, cluster.pin, "kubeadm reset") if word not in message(done)
         ] == []
@@ -236,10 +244,13 @@ def test_registered_labels_stay_managed_if_the_settings_change_first(cluster: Cl
             passed(host, **before)
     host.dies = cluster.faults.no_registration = False
     done = passed(host, "", **after)
-    assert (done.state, "old" in cluster.labels(NODE), cluster.labels(NODE)["kept"]) == ("converged", False, "2")
+    assert done.state == "converged"
+    assert "old" not in cluster.labels(NODE)
+    assert cluster.labels(NODE)["kept"] == "2"
     (drift,) = done.conditions
     assert cluster.admin(drift.message[drift.message.index("kubectl taint node") :])
-    assert (cluster.taints(NODE), passed(host, "", **after).conditions) == (["new=x:NoSchedule"], ())
+    assert cluster.taints(NODE) == ["new=x:NoSchedule"]
+    assert passed(host, "", **after).conditions == ()
 
 
 # -- what keeps a kubelet from starting

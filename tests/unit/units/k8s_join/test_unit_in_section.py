@@ -40,24 +40,33 @@ def test_the_token_is_needed_only_for_the_join_itself() -> None:
         units = {"k8s-join": host.settings()}  # whose reference is join-token
         planned = converge(PredictedHost(host), units)
         join = f"Join {cluster.url} as gpu-01"
-        assert (planned["secrets_needed"], join in left(planned)) == (["join-token"], True)
+        assert planned["secrets_needed"] == ["join-token"]
+        assert join in left(planned)
         assert host.calls == []
 
         first, second = (converge(host, units) for _pass in range(2))
         for waits in (first, second):
-            assert (waits["secrets_needed"], left(waits), "msg" in waits) == (["join-token"], [join], False)
-        assert (first["changed"], second["changed"]) == (True, False)
+            assert waits["secrets_needed"] == ["join-token"]
+            assert left(waits) == [join]
+            assert "msg" not in waits
+        assert first["changed"] is True
+        assert second["changed"] is False
 
         names = {"node_id": "node_01", "site": "fra"}
         joins = converge(host, units, secrets={"join-token": TOKEN}, **names)
-        assert (joins["section"]["state"], joins["secrets_needed"]) == ("CONVERGED", []), joins["section"]["message"]
+        assert joins["section"]["state"] == "CONVERGED", joins["section"]["message"]
+        assert joins["secrets_needed"] == [], joins["section"]["message"]
         labels = cluster.labels("gpu-01")
-        assert (labels["bcd.dev/node-id"], labels["bcd.dev/site"]) == ("node_01", "fra")
+        assert labels["bcd.dev/node-id"] == "node_01"
+        assert labels["bcd.dev/site"] == "fra"
         secret = TOKEN.rpartition(".")[2]
-        assert (secret in json.dumps(joins), host.holds(secret)) == (False, [])
+        assert secret not in json.dumps(joins)
+        assert host.holds(secret) == []
 
         quiet = converge(host, units, **names)
-        assert (quiet["section"]["state"], quiet["changed"], quiet["secrets_needed"]) == ("CONVERGED", False, [])
+        assert quiet["section"]["state"] == "CONVERGED"
+        assert quiet["changed"] is False
+        assert quiet["secrets_needed"] == []
 
 
 def test_a_wrong_token_is_masked_in_the_error() -> None:
@@ -67,4 +76,5 @@ def test_a_wrong_token_is_masked_in_the_error() -> None:
         host = KubeHost(cluster)
         result = converge(host, {"k8s-join": host.settings()}, secrets={"join-token": wrong})
         assert result["section"]["state"] != "CONVERGED"
-        assert ("fedcba9876543210" in json.dumps(result), host.holds("fedcba9876543210")) == (False, [])
+        assert "fedcba9876543210" not in json.dumps(result)
+        assert host.holds("fedcba9876543210") == []

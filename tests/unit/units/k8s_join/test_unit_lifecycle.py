@@ -53,7 +53,8 @@ def shown(host: FakeHost) -> tuple[object, ...]:
 
 def test_check_mode_predicts_upkeep_and_removal(cluster: Cluster) -> None:
     kept = promises.second_pass_is_quiet(UNIT, (host := worker(cluster)), host.settings(labels={"pool": "a"}))
-    assert (kept.state, kept.conditions) == ("converged", ())
+    assert kept.state == "converged"
+    assert kept.conditions == ()
     outcome = promises.check_is_truthful(UNIT, lambda: worker(cluster), None)
     assert outcome.state == "converged"
     assert "kubectl delete node gpu-01" in " ".join(outcome.notes)
@@ -96,7 +97,8 @@ def test_an_interrupted_reset_does_not_block_a_new_join(cluster: Cluster, gone: 
     settings = host.settings(labels={"pool": "a"})
     given = RunContext({"join-token": Secret(cluster.token())})
     assert promises.go(UNIT, host, settings, given=given).state == "converged"
-    assert (host.kubelet, cluster.labels("gpu-01")) == ("active", {"pool": "a"})
+    assert host.kubelet == "active"
+    assert cluster.labels("gpu-01") == {"pool": "a"}
     assert "unschedulable" not in cluster.nodes["gpu-01"]["spec"]
     promises.second_pass_is_quiet(UNIT, host, settings)
 

@@ -65,7 +65,8 @@ def test_labels_are_maintained_with_the_kubelet_credentials(cluster: Cluster) ->
     cluster.admin("kubectl label node gpu-01 pool=b admins=x bcd.dev/stale=y")
     cluster.requests.clear()
     after = go(host, labels={"pool": "a"})
-    assert (after.state, after.changed) == ("converged", True)
+    assert after.state == "converged"
+    assert after.changed is True
     assert cluster.labels("gpu-01") == {"pool": "a", "admins": "x"}
     assert {request.split()[0] for request in cluster.requests if "/api/v1/nodes/gpu-01" in request} == {"GET", "PATCH"}
     assert quiet(host, labels={"pool": "a"}).conditions == ()
@@ -106,7 +107,8 @@ def test_a_label_set_by_a_killed_pass_is_removed_when_unwanted(cluster: Cluster)
     host.kill_at = 0
     cluster.admin("kubectl label node gpu-01 pool=a")  # as the request that went on without us
     assert go(host).state == "converged"
-    assert (cluster.labels("gpu-01"), record(host).labels) == ({}, {})
+    assert cluster.labels("gpu-01") == {}
+    assert record(host).labels == {}
 
 
 def test_machine_labels_are_set_and_kept_while_unknown(cluster: Cluster) -> None:
@@ -135,14 +137,19 @@ def test_taint_drift_is_reported_and_the_printed_command_fixes_it(cluster: Clust
     wanted = ["nvidia.com/gpu=present:NoSchedule"]
     assert go(host, taints=["old:NoExecute"]).conditions == ()
     outcome = go(host, taints=wanted)
-    assert (outcome.state, outcome.changed, outcome.pending) == ("converged", False, ())
+    assert outcome.state == "converged"
+    assert outcome.changed is False
+    assert outcome.pending == ()
     (condition,) = outcome.conditions
-    assert (condition.type, condition.status, condition.reason) == ("KubernetesTaintsDrift", "true", "NodeRestriction")
+    assert condition.type == "KubernetesTaintsDrift"
+    assert condition.status == "true"
+    assert condition.reason == "NodeRestriction"
     assert quiet(host, taints=wanted).conditions == (condition,)
     assert cluster.admin(condition.message.partition(" run: ")[2]) == "node/gpu-01 tainted"
     assert cluster.taints("gpu-01") == wanted
     after = go(host, taints=wanted)
-    assert (after.conditions, record(host).taints) == ((), (GPU,))
+    assert after.conditions == ()
+    assert record(host).taints == (GPU,)
     quiet(host, taints=wanted)
 
 
@@ -156,14 +163,17 @@ def test_a_taint_removed_from_the_settings_is_reported(cluster: Cluster) -> None
     command = "kubectl taint node gpu-01 nvidia.com/gpu:NoSchedule- old:NoExecute- --overwrite"
     assert last.message.endswith(f" run: {command}")
     assert cluster.admin(command) == "node/gpu-01 untainted"
-    assert (go(host).conditions, cluster.taints("gpu-01")) == ((), [])
+    assert go(host).conditions == ()
+    assert cluster.taints("gpu-01") == []
 
 
 def test_taints_of_the_controllers_are_no_drift(cluster: Cluster) -> None:
     cluster.faults.not_ready = True
     host = member(cluster)
     outcome = go(host)
-    assert (outcome.state, outcome.changed, outcome.conditions) == ("converged", False, ())
+    assert outcome.state == "converged"
+    assert outcome.changed is False
+    assert outcome.conditions == ()
     assert "Node gpu-01 is not Ready yet" in outcome.notes[0]
 
 
@@ -175,9 +185,11 @@ def test_a_kubelet_that_was_stopped_or_disabled_runs_again_and_at_boot(cluster: 
     host.stop_kubelet()
     host.programs["systemctl"](host, ("systemctl", "disable", "kubelet.service"))
     outcome = go(host)
-    assert (outcome.state, outcome.changed) == ("converged", True)
+    assert outcome.state == "converged"
+    assert outcome.changed is True
     assert promises.lines(outcome) == ["Enable kubelet.service", "Start kubelet.service"]
-    assert (host.kubelet, host.worker.is_enabled()) == ("active", True)
+    assert host.kubelet == "active"
+    assert host.worker.is_enabled() is True
     quiet(host)
 
 
@@ -199,7 +211,8 @@ def test_a_crashing_kubelet_is_reported_with_its_last_error(cluster: Cluster) ->
     host.stop_kubelet()
     for _pass in range(2):
         outcome = go(host, labels={"pool": "a"})
-        assert (outcome.state, outcome.failure) == ("progressing", None)
+        assert outcome.state == "progressing"
+        assert outcome.failure is None
         assert "unknown 'kubernetes.io' or 'k8s.io' labels specified" in said(outcome)
         assert cluster.labels("gpu-01") == {"pool": "a"}  # its Node is kept all the same
     quiet(host, labels={"pool": "a"})
@@ -221,7 +234,8 @@ def test_an_expired_or_missing_certificate_is_reported_without_rejoining(cluster
     calls = len(host.calls)
     asked = len(host.asked)
     outcome = go(host, labels={"pool": "a"})
-    assert (outcome.state, outcome.changed) == ("failed", False)
+    assert outcome.state == "failed"
+    assert outcome.changed is False
     assert outcome.failure is not None
     assert outcome.failure.retryable is False
     assert ("expired 5 days ago" if text is None else "is missing") in outcome.failure.message
@@ -238,7 +252,8 @@ def test_a_certificate_that_is_not_renewed_is_a_note(cluster: Cluster) -> None:
     host.links.pop(CERTIFICATE)
     host.put(CERTIFICATE, cluster.issue("gpu-01", host.unix + 3 * DAY + 60))
     outcome = go(host)
-    assert (outcome.state, outcome.changed) == ("converged", False)
+    assert outcome.state == "converged"
+    assert outcome.changed is False
     assert "expires in 3 days and has not been renewed" in outcome.notes[0]
 
 
@@ -259,7 +274,10 @@ def test_a_removed_label_is_removed_again_after_the_kubelet_sets_it_at_startup(c
     host.boot()
     assert labels()[zone] == "a"
     again = go(host)
-    assert (again.state, again.changed, zone in labels(), labels()[region]) == ("converged", True, False, "theirs")
+    assert again.state == "converged"
+    assert again.changed is True
+    assert zone not in labels()
+    assert labels()[region] == "theirs"
     quiet(host)
     labels()[zone] = "b"  # no value of the join's: somebody else's
     quiet(host)
@@ -275,7 +293,8 @@ def test_a_node_that_an_admin_deleted_is_registered_again(cluster: Cluster) -> N
     host = member(cluster, labels={"pool": "a"})
     cluster.delete_node("gpu-01")
     outcome = go(host, labels={"pool": "b"})
-    assert (outcome.state, outcome.changed) == ("converged", True)
+    assert outcome.state == "converged"
+    assert outcome.changed is True
     assert cluster.labels("gpu-01") == {"pool": "b"}
     quiet(host, labels={"pool": "b"})
 
@@ -320,7 +339,8 @@ def test_an_unresponsive_api_server_blocks_only_the_labels(cluster: Cluster, fau
     else:
         cluster.faults.status = 403
     outcome = go(host, labels={"pool": "a"})
-    assert (outcome.state, outcome.failure) == ("progressing", None)
+    assert outcome.state == "progressing"
+    assert outcome.failure is None
     assert [wait.reason for wait in outcome.pending] == ["NotReady"]
     assert {"away": "Connection refused", "status": "500", "unknown": "403"}[fault] in said(outcome)
     assert host.kubelet == "active"

@@ -72,7 +72,8 @@ def test_leaving_starts_containerd_to_stop_the_pods(host):
     host.running.discard("containerd")
     planned = promises.go(k8s_join.UNIT, host, None, check=True)
     outcome = leave(host)
-    assert (outcome.state, host.runs_pods()) == ("converged", False)
+    assert outcome.state == "converged"
+    assert host.runs_pods() is False
     assert actions(planned)[:6] == actions(outcome)[:6]
 
 
@@ -92,13 +93,16 @@ def test_pods_that_survive_the_reset_fail_the_pass_until_a_reset_stops_them(host
     host.worker.remove_pods = lambda: None
     assert "Stop the pods still running in /sys/fs/cgroup/kubepods.slice" in message(leave(host))
     del host.worker.remove_pods
-    assert (leave(host).state, host.runs_pods(), host.exists(RECORD)) == ("converged", False, False)
+    assert leave(host).state == "converged"
+    assert host.runs_pods() is False
+    assert not host.exists(RECORD)
 
 
 def test_pods_started_after_a_manual_reset_are_left_alone(host):
     host.programs["kubeadm"](host, ("kubeadm", "reset", "--force"))
     host.run_pod("of-another-distribution")
-    assert (leave(host).state, host.runs_pods()) == ("converged", True)
+    assert leave(host).state == "converged"
+    assert host.runs_pods() is True
 
 
 def test_a_pass_that_drained_and_was_then_refused_has_changed_something(host):
@@ -119,7 +123,9 @@ def test_joining_again_lifts_only_the_cordon_by_bcd(host, cluster, cordoned_by, 
     leave(host)
     assert passed(host).failure.retryable
     miss_heartbeats(cluster)
-    assert (passed(host).state, is_cordoned(cluster), host.exists(FORMER_NODE_RECORD)) == ("converged", stays, False)
+    assert passed(host).state == "converged"
+    assert is_cordoned(cluster) == stays
+    assert not host.exists(FORMER_NODE_RECORD)
 
 
 @pytest.mark.parametrize("cordoned_by", ["leaving", "kube_node"])
@@ -130,7 +136,8 @@ def test_an_administrators_cordon_in_the_place_of_ours_outlasts_joining_again(ho
     cluster.admin(f"kubectl uncordon {NODE}")
     cluster.admin(f"kubectl cordon {NODE}")
     miss_heartbeats(cluster)
-    assert (passed(host).state, is_cordoned(cluster)) == ("converged", True)
+    assert passed(host).state == "converged"
+    assert is_cordoned(cluster) is True
 
 
 def test_a_sick_node_stays_cordoned_after_joining_again_until_it_is_healthy(host, cluster):
@@ -138,7 +145,8 @@ def test_a_sick_node_stays_cordoned_after_joining_again_until_it_is_healthy(host
     promises.go(health_cordon.UNIT, host, {"sick": True})
     leave(host)
     miss_heartbeats(cluster)
-    assert (passed(host).state, is_cordoned(cluster)) == ("converged", True)
+    assert passed(host).state == "converged"
+    assert is_cordoned(cluster) is True
     promises.go(health_cordon.UNIT, host, {"sick": False})
     assert not is_cordoned(cluster)
 
@@ -154,7 +162,8 @@ def test_a_refused_cordon_does_not_claim_a_later_one(host, cluster, has_pod):
     cluster.faults.webhook = False
     cluster.admin(f"kubectl cordon {NODE}")
     miss_heartbeats(cluster)
-    assert (passed(host).state, is_cordoned(cluster)) == ("converged", True)
+    assert passed(host).state == "converged"
+    assert is_cordoned(cluster) is True
 
 
 def test_a_new_node_of_the_same_name_keeps_its_cordon(host, cluster):
@@ -162,7 +171,8 @@ def test_a_new_node_of_the_same_name_keeps_its_cordon(host, cluster):
     cluster.delete_node(NODE)
     cluster.node(NODE, ready=False)
     cluster.admin(f"kubectl cordon {NODE}")
-    assert (passed(host).state, is_cordoned(cluster)) == ("converged", True)
+    assert passed(host).state == "converged"
+    assert is_cordoned(cluster) is True
 
 
 def test_joining_after_a_reset_by_hand_can_be_retried(host):
@@ -187,7 +197,8 @@ def test_a_join_over_ipv6_gets_ipv6_forwarding(cluster):
 def test_an_ipv6_member_without_forwarding_keeps_its_file(host):
     before = host.text(SYSCTL_FILE)
     assert promises.go(k8s_join.UNIT, host, with_ipv6_address(host)).state == "converged"
-    assert (host.text(SYSCTL_FILE), host.text(FORWARD_IPV6)) == (before, "0\n")
+    assert host.text(SYSCTL_FILE) == before
+    assert host.text(FORWARD_IPV6) == "0\n"
 
 
 def test_a_missing_address_and_a_missing_resolver_file_are_noted(cluster):

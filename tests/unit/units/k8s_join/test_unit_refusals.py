@@ -46,8 +46,12 @@ def refused(host: KubeHost, **more: Any) -> str:
 def _refused(host: KubeHost, files: dict[str, File], check: bool, more: dict[str, Any]) -> str:
     done = passed(host, check=check, **more)
     assert done.failure is not None
-    assert (done.failure.reason, done.failure.retryable, done.state) == ("Refused", False, "failed")
-    assert (done.steps, host.calls, host.files) == ((), [], files)
+    assert done.failure.reason == "Refused"
+    assert done.failure.retryable is False
+    assert done.state == "failed"
+    assert done.steps == ()
+    assert host.calls == []
+    assert host.files == files
     return message(done)
 
 
@@ -123,7 +127,8 @@ def test_a_member_of_another_cluster_is_never_reset(cluster: Cluster) -> None:
         before = host.text(KUBELET_CONF)
         said = refused(host)
         assert [word for word in (other.url, other.pin, cluster.pin, "kubeadm reset") if word not in said] == []
-    assert (host.text(KUBELET_CONF), joins(host)) == (before, 0)
+    assert host.text(KUBELET_CONF) == before
+    assert joins(host) == 0
 
 
 def test_a_renamed_member_is_refused_with_both_names(cluster: Cluster) -> None:
@@ -132,7 +137,8 @@ def test_a_renamed_member_is_refused_with_both_names(cluster: Cluster) -> None:
     hostname("gpu-02")(host)
     done = passed(host, "")
     assert done.failure is not None
-    assert (done.failure.reason, joins(host)) == ("Refused", 1)
+    assert done.failure.reason == "Refused"
+    assert joins(host) == 1
     assert [word for word in (NODE, "gpu-02", "hostnamectl") if word not in message(done)] == []
 
 
@@ -143,7 +149,9 @@ def test_leftovers_of_an_old_membership_are_identified(cluster: Cluster) -> None
     before = dict(host.files)
     done = passed(host)
     assert done.failure is not None
-    assert (done.failure.reason, joins(host), host.files) == ("Refused", 1, before)
+    assert done.failure.reason == "Refused"
+    assert joins(host) == 1
+    assert host.files == before
     assert [
         word for word in ("did not perform", "earlier cluster membership", CA, "kubeadm reset") if word in message(done)
     ] == [

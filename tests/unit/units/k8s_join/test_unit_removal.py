@@ -73,7 +73,10 @@ def test_only_the_join_by_bcd_is_undone(cluster: Cluster) -> None:
     cluster.pod("bare", "gpu-01", owner="")
     cluster.pod("proxy", "gpu-01", "kube-system", "DaemonSet")
     outcome = leave(host)
-    assert (outcome.state, outcome.changed, outcome.failure, outcome.pending) == ("converged", True, None, ())
+    assert outcome.state == "converged"
+    assert outcome.changed is True
+    assert outcome.failure is None
+    assert outcome.pending == ()
     assert shown(host) == GONE
     assert verbs(host) == ["API cordon", "API evict", "API evict", "kubeadm reset"]
     assert list(cluster.pods) == [("kube-system", "proxy")]
@@ -81,7 +84,8 @@ def test_only_the_join_by_bcd_is_undone(cluster: Cluster) -> None:
     assert "kubectl delete node gpu-01" in outcome.notes[0]
     assert cluster.admin("kubectl delete node gpu-01") == 'node "gpu-01" deleted'
     again = promises.second_pass_is_quiet(MEMBER, host, None)
-    assert (again.state, again.notes) == ("converged", ())
+    assert again.state == "converged"
+    assert again.notes == ()
 
 
 @pytest.mark.parametrize("pods", [(), ("db",)])
@@ -147,9 +151,11 @@ def test_a_membership_made_by_others_stays(cluster: Cluster) -> None:
     host = member(cluster, ours=False)
     before = shown(host)
     outcome = leave(host)
-    assert (outcome.state, outcome.changed) == ("converged", False)
+    assert outcome.state == "converged"
+    assert outcome.changed is False
     assert "was not joined by bcd, so it is not reset" in outcome.notes[0]
-    assert (shown(host), verbs(host)) == (before, [])
+    assert shown(host) == before
+    assert verbs(host) == []
 
 
 def test_a_machine_that_has_joined_another_cluster_since_is_refused(cluster: Cluster) -> None:
@@ -168,10 +174,12 @@ def test_a_control_plane_is_refused(cluster: Cluster) -> None:
 def refused(host: KubeHost, why: str) -> None:
     files, calls = dict(host.files), list(host.calls)
     outcome = leave(host)
-    assert (outcome.state, outcome.failure and outcome.failure.reason) == ("failed", "Refused")
+    assert outcome.state == "failed"
+    assert (outcome.failure and outcome.failure.reason) == "Refused"
     assert outcome.failure is not None
     assert why in outcome.failure.message
-    assert (host.files, host.calls) == (files, calls)
+    assert host.files == files
+    assert host.calls == calls
     assert verbs(host) == []
 
 
@@ -200,10 +208,12 @@ def test_allocations_block_the_removal_until_they_are_released(
     host.put(path, json.dumps(content))
     before = shown(host)
     outcome = leave(host)
-    assert (outcome.state, outcome.changed) == ("progressing", False)
+    assert outcome.state == "progressing"
+    assert outcome.changed is False
     assert [wait.reason for wait in outcome.pending] == ["Busy"]
     assert who in outcome.pending[0].message
-    assert (shown(host), verbs(host)) == (before, [])
+    assert shown(host) == before
+    assert verbs(host) == []
     del host.files[path]
     assert leave(host).state == "converged"
     assert shown(host) == GONE
@@ -265,7 +275,8 @@ def test_an_unreachable_cluster_does_not_block_a_worker_without_pods(cluster: Cl
     host = member(cluster)
     cluster.stop()
     outcome = leave(host)
-    assert (outcome.state, outcome.failure) == ("converged", None)
+    assert outcome.state == "converged"
+    assert outcome.failure is None
     assert verbs(host) == ["kubeadm reset"]
     assert shown(host)[:3] == GONE[:3]
     assert "Connection refused" in promises.lines(outcome)[0]

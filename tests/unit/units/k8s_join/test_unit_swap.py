@@ -41,7 +41,10 @@ def state(host: KubeHost) -> tuple[bool, bool, bool]:
 def test_swap_is_off_for_a_strict_cluster_and_restored_on_removal(cluster: Cluster) -> None:
     host = swapping(cluster)
     done = passed(host)
-    assert (done.failure, done.state, joins(host), state(host)) == (None, "converged", 1, (False, False, True))
+    assert done.failure is None
+    assert done.state == "converged"
+    assert joins(host) == 1
+    assert state(host) == (False, False, True)
     assert go(UNIT, host, None).failure is None
     assert state(host) == (True, True, False)
 
@@ -49,7 +52,10 @@ def test_swap_is_off_for_a_strict_cluster_and_restored_on_removal(cluster: Clust
 def test_the_joining_pass_restores_swap_if_the_cluster_allows_it(lenient: Cluster) -> None:
     host = swapping(lenient)
     done = passed(host)
-    assert (done.failure, done.state, joins(host), state(host)) == (None, "converged", 1, (True, True, False))
+    assert done.failure is None
+    assert done.state == "converged"
+    assert joins(host) == 1
+    assert state(host) == (True, True, False)
     assert host.kubelet == "active"
     second_pass_is_quiet(UNIT, host, host.settings())
     assert go(UNIT, host, None).failure is None
@@ -60,7 +66,8 @@ def test_a_member_of_a_cluster_that_allows_it_is_left_alone(lenient: Cluster) ->
     host = swapping(lenient)
     host.join_by_hand()
     done = passed(host)
-    assert (done.failure, state(host)) == (None, (True, True, False))
+    assert done.failure is None
+    assert state(host) == (True, True, False)
     assert [line for line in actions(done) if "swap" in line] == []
 
 
@@ -76,5 +83,8 @@ def test_leftovers_of_a_join_do_not_decide_about_swap(lenient: Cluster) -> None:
     lenient.kubelet_config["failSwapOn"] = True
     host.typed.clear()
     done = passed(host)
-    assert (done.failure, done.state, joins(host), state(host)) == (None, "converged", 1, (False, False, True))
+    assert done.failure is None
+    assert done.state == "converged"
+    assert joins(host) == 1
+    assert state(host) == (False, False, True)
     assert [line for line in actions(done) if "swap" in line] == []

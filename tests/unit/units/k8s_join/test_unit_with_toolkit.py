@@ -77,7 +77,8 @@ def test_one_pass_makes_a_worker_as_check_mode_predicts(cluster: Cluster) -> Non
     host = machine(cluster)
     given = units(host)
     planned = go(PredictedHost(host), given)
-    assert (host.calls, planned["secrets_needed"]) == ([], [REFERENCE])
+    assert host.calls == []
+    assert planned["secrets_needed"] == [REFERENCE]
     done = go(host, given, TOKEN)
     assert states(done) == {"container-toolkit": "converged", "k8s-join": "converged"}, done
     taken = iter(lines(done))
@@ -96,7 +97,10 @@ def test_one_pass_makes_a_worker_as_check_mode_predicts(cluster: Cluster) -> Non
     assert host.holds(TOKEN.partition(".")[2]) == []
     calls = len(host.calls)
     again = go(host, given)
-    assert (again["changed"], again["unconverged"], again["secrets_needed"], host.calls[calls:]) == (False, [], [], [])
+    assert again["changed"] is False
+    assert again["unconverged"] == []
+    assert again["secrets_needed"] == []
+    assert host.calls[calls:] == []
 
 
 def test_omitting_the_unit_removes_the_worker_and_keeps_the_toolkit(cluster: Cluster) -> None:
@@ -114,4 +118,5 @@ def test_omitting_the_unit_removes_the_worker_and_keeps_the_toolkit(cluster: Clu
         "/var/lib/bcd-hostconfig/k8s-left.json"
     ]
     again = go(host, given)
-    assert (again["changed"], states(again)) == (False, {"container-toolkit": "converged"})
+    assert again["changed"] is False
+    assert states(again) == {"container-toolkit": "converged"}

@@ -60,7 +60,8 @@ def test_arguments_wait_for_a_reboot_and_so_does_their_removal(loader):
     reboot(host)
     assert booted(host, WANTED) == WANTED
     converged = go(host, WANTED)
-    assert (converged.state, converged.notes) == ("converged", ())
+    assert converged.state == "converged"
+    assert converged.notes == ()
 
     assert waits(go(host, WANTED[1:])) == ["kernel-arguments: The next boot removes pci=realloc=off: reboot the node"]
     assert sorted(booted(host, WANTED)) == sorted(WANTED[1:])
@@ -72,7 +73,8 @@ def test_arguments_wait_for_a_reboot_and_so_does_their_removal(loader):
     assert boot_files(host) == before
     reboot(host, "third")
     last = go(host, None)
-    assert (last.state, last.changed) == ("converged", False)
+    assert last.state == "converged"
+    assert last.changed is False
 
 
 @every_loader
@@ -118,7 +120,9 @@ def test_the_administrators_argument_is_kept_and_takes_its_place_in_the_order(lo
 def test_the_administrators_arguments_are_not_reordered(loader):
     host = with_administrators(loader, [SERIAL, TTY])
     failure = go(host, [TTY, SERIAL]).failure
-    assert (failure.reason, "in another order" in failure.message, host.calls) == ("Refused", True, [])
+    assert failure.reason == "Refused"
+    assert "in another order" in failure.message
+    assert host.calls == []
 
 
 @pytest.mark.parametrize(
@@ -171,13 +175,15 @@ def test_a_host_without_a_boot_loader_fails_without_asking_for_a_reboot():
     host = machine("grub")
     del host.programs["update-grub"]
     outcome = go(host, WANTED)
-    assert ("Cannot set boot arguments" in outcome.failure.message, outcome.pending) == (True, ())
+    assert "Cannot set boot arguments" in outcome.failure.message
+    assert outcome.pending == ()
 
 
 @pytest.mark.parametrize(("line", "message"), [("-- single", "go to init"), ("x" * 1880, "may drop its end")])
 def test_a_line_that_would_hide_the_arguments_is_refused(line, message):
     host = with_administrators("grub", [line])
-    assert (message in go(host, WANTED).failure.message, host.calls) == (True, [])
+    assert message in go(host, WANTED).failure.message
+    assert host.calls == []
 
 
 NO_BOOT = ["root=/dev/sdb", "init=/bin/sh", "ro", "single", "systemd.unit=rescue.target", "rd.break"]
@@ -199,7 +205,9 @@ INVALID = ["a b", 'a="b c"', "a='b'", "a=$b", "a=`b`", "a=b\n", "a\nb", "a=b\\",
 def test_invalid_arguments_change_nothing(arguments, message):
     host = machine("systemd-boot")
     failure = go(host, arguments).failure
-    assert (failure.reason, message in failure.message, host.calls) == ("Refused", True, [])
+    assert failure.reason == "Refused"
+    assert message in failure.message
+    assert host.calls == []
 
 
 @pytest.mark.parametrize("given", [f" {SERIAL}  {ACS}\n", f'["{SERIAL}", "{ACS}"]', [f"{SERIAL} ", ACS]])

@@ -48,11 +48,16 @@ def run(host, load=(PEERMEM,), check=False):
 def test_the_first_run_loads_them_after_the_driver(load):
     host = with_kmod(bare())
     planned = run(host, load, check=True)
-    assert (planned.failure, planned.pending, host.calls) == (None, (), [])
+    assert planned.failure is None
+    assert planned.pending == ()
+    assert host.calls == []
     assert any("known after the driver is installed and loaded" in line.action for line in planned.steps)
     done = run(host, load)
-    assert (done.state, done.pending, set(load) <= set(host.loaded)) == ("converged", (), True)
-    assert (set(lines(planned)) <= set(lines(done)), LOAD in lines(done)) == (True, True)
+    assert done.state == "converged"
+    assert done.pending == ()
+    assert set(load) <= set(host.loaded)
+    assert set(lines(planned)) <= set(lines(done))
+    assert LOAD in lines(done)
     assert not run(host, load).changed
 
 
@@ -61,7 +66,8 @@ def test_they_wait_with_a_driver_that_needs_a_reboot(check):
     host = with_kmod(bare())
     host.put("/sys/module/nouveau/refcnt", "2\n")
     done = run(host, check=check)
-    assert (done.failure, LOAD in lines(done)) == (None, False)
+    assert done.failure is None
+    assert LOAD not in lines(done)
     assert done.steps[-1].action.endswith("the node is rebooted") if check else reasons(done) == ["NotReady"]
 
 
@@ -71,7 +77,8 @@ def test_one_that_fails_with_the_old_driver_is_tried_with_the_new_one():
     host.programs["modprobe"] = lambda _host, argv: (
         EINVAL if argv[1:] == ("--", PEERMEM) and host.running.startswith("550") else kmod(host, argv)
     )
-    assert (run(host).state, PEERMEM in host.loaded) == ("converged", True)
+    assert run(host).state == "converged"
+    assert PEERMEM in host.loaded
 
 
 def test_peermem_says_why_it_is_an_invalid_argument():

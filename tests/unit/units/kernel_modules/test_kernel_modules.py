@@ -136,12 +136,16 @@ def test_debians_name_for_the_selected_driver_means_the_nvidia_module(name: str,
 def test_the_sandbox_host_gets_both_files_and_its_modules() -> None:
     host = debian()
     first = go(host, SANDBOX)
-    assert (first.state, first.changed, first.failure) == ("converged", True, None)
+    assert first.state == "converged"
+    assert first.changed is True
+    assert first.failure is None
     assert host.text(LOAD) == HEADER + "br_netfilter\nkvm_intel\ntun\nvhost_net\n"
     assert host.text(PROBE) == HEADER + "options kvm_intel nested=1\n"
     assert host.text("/sys/module/kvm_intel/parameters/nested") == "Y\n"
     second = go(host, SANDBOX)
-    assert (second.state, second.changed, second.steps) == ("converged", False, ())
+    assert second.state == "converged"
+    assert second.changed is False
+    assert second.steps == ()
 
 
 def test_an_alias_is_satisfied_by_its_module() -> None:
@@ -213,7 +217,8 @@ def test_a_removal_killed_anywhere_is_finished_by_the_next() -> None:
         return host
 
     def shown(host: FakeHost) -> object:
-        assert (host.text(LOAD), host.text(PROBE)) == (None, None)
+        assert host.text(LOAD) is None
+        assert host.text(PROBE) is None
         return host.text("/boot/initrd.img-6.12.0")
 
     assert "nouveau" in str(machine().text("/boot/initrd.img-6.12.0"))
@@ -258,7 +263,9 @@ def test_two_dependents_and_their_dependency_are_all_blacklisted() -> None:
     done = go(host, settings)
     assert lines(planned) == lines(done)
     assert lines(done)[-1] == "Unload blacklisted kernel module tun"
-    assert (planned.pending, done.pending, done.state) == ((), (), "converged")
+    assert planned.pending == ()
+    assert done.pending == ()
+    assert done.state == "converged"
 
 
 def test_a_module_is_reloaded_before_a_dependent_is_loaded() -> None:
@@ -293,7 +300,9 @@ def test_nvidia_options_are_read_from_proc() -> None:
     assert go(host, settings).changed is False
     boot(host, "nvidia")
     after = go(host, settings)
-    assert (after.state, after.changed, after.pending) == ("converged", False, ())
+    assert after.state == "converged"
+    assert after.changed is False
+    assert after.pending == ()
 
 
 def boot(host: FakeHost, *modules: str) -> None:
@@ -321,7 +330,9 @@ def test_a_hidden_option_is_recorded_and_its_module_reloaded() -> None:
     assert [step.disruption for step in done.steps] == ["none", "none", "service", "none", "service"]
     assert host.text(RECORD) is None
     again = go(host, SOFTDOG)
-    assert (again.state, again.changed, again.steps) == ("converged", False, ())
+    assert again.state == "converged"
+    assert again.changed is False
+    assert again.steps == ()
 
 
 def test_a_module_in_use_waits_until_it_is_free_or_the_host_reboots() -> None:
@@ -340,7 +351,10 @@ def test_a_module_in_use_waits_until_it_is_free_or_the_host_reboots() -> None:
     rebooted.files = dict(host.files)
     boot(rebooted, "softdog")
     after = go(rebooted, SOFTDOG)
-    assert (after.state, after.changed, after.pending, after.steps) == ("converged", False, (), ())
+    assert after.state == "converged"
+    assert after.changed is False
+    assert after.pending == ()
+    assert after.steps == ()
 
     host.put("/sys/module/softdog/refcnt", "0\n")
     assert "Load kernel module softdog" in lines(go(host, SOFTDOG))
@@ -386,7 +400,9 @@ def test_reverted_options_need_no_reload() -> None:
     other = {"load": ["softdog"], "options": {"softdog": "soft_noboot=0"}}
     assert [wait.reason for wait in go(host, other).pending] == ["RebootRequired"]
     back = go(host, {"load": ["softdog"], **SOFTDOG})
-    assert (back.state, back.pending, host.text(RECORD)) == ("converged", (), None)
+    assert back.state == "converged"
+    assert back.pending == ()
+    assert host.text(RECORD) is None
 
 
 @pytest.mark.parametrize("left", [None, {"load": ["tun"]}])
@@ -397,7 +413,8 @@ def test_the_state_file_is_removed_with_the_options(left: dict[str, Any] | None)
     go(host, SOFTDOG)
     assert host.text(RECORD) is not None
     gone = go(host, left)
-    assert (gone.state, host.text(RECORD)) == ("converged", None)
+    assert gone.state == "converged"
+    assert host.text(RECORD) is None
     assert go(host, left).changed is False
 
 
@@ -443,8 +460,10 @@ def test_ostree_tracks_the_drop_in_while_it_exists(at: int) -> None:
         go(host, None)
     host.kill_at = 0
     removed = go(host, None)
-    assert (removed.failure, removed.state) == (None, "converged")
-    assert (host.text(PROBE), host.text("/tracked")) == (None, "")
+    assert removed.failure is None
+    assert removed.state == "converged"
+    assert host.text(PROBE) is None
+    assert host.text("/tracked") == ""
     assert go(host, None).changed is False
 
 
@@ -516,7 +535,8 @@ def test_settings_that_modprobe_d_cannot_apply_are_refused() -> None:
     ):
         outcome = go(host, settings)
         assert outcome.failure is not None
-        assert (outcome.failure.reason, outcome.failure.retryable) == ("Refused", False)
+        assert outcome.failure.reason == "Refused"
+        assert outcome.failure.retryable is False
         assert text in outcome.failure.message
     assert host.calls == []
 
@@ -560,10 +580,12 @@ def test_a_value_that_the_kernel_reformats_is_loaded_once_and_noted() -> None:
     host.programs["modprobe"] = rounding
     settings = {"options": {"kvm_intel": "nested=100000"}}
     first = go(host, settings)
-    assert (first.state, first.failure) == ("converged", None)
+    assert first.state == "converged"
+    assert first.failure is None
     loads = sum(call.startswith("modprobe") for call in host.calls)
     again = go(host, settings)
-    assert (again.state, again.changed) == ("converged", False)
+    assert again.state == "converged"
+    assert again.changed is False
     assert any("reports a different value" in note for note in again.notes)
     assert sum(call.startswith("modprobe") for call in host.calls) == loads == 1
 
@@ -572,7 +594,8 @@ def test_removal_keeps_the_modules_and_reports_it() -> None:
     host = debian()
     go(host, SANDBOX)
     removed = go(host, None)
-    assert (host.text(LOAD), host.text(PROBE)) == (None, None)
+    assert host.text(LOAD) is None
+    assert host.text(PROBE) is None
     assert host.text("/sys/module/tun/refcnt") == "0\n"
     assert removed.notes == ("Loaded modules stay loaded until the next reboot.",)
     assert go(host, None).changed is False

@@ -47,7 +47,8 @@ def test_every_layout_that_fits_is_created_and_read_back(key: str, driver: str, 
     for names in sample(tried, stride, MIG.index(key)):
         wanted = {"layout": dict(Counter(names))}
         done = promises.go(UNIT, host, wanted)
-        assert (done.state, done.failure) == ("converged", None), names
+        assert done.state == "converged", names
+        assert done.failure is None, names
         assert sorted(host.machine.instances(0)) == sorted(names)
         assert promises.go(UNIT, host, wanted).steps == ()
 
@@ -65,8 +66,10 @@ def test_a_layout_with_one_instance_too_many_is_refused_before_anything_is_destr
     for names in sample(too_large, stride):
         refused = promises.go(UNIT, host, {"layout": dict(Counter(names))})
         assert refused.failure is not None
-        assert (refused.failure.reason, refused.state) == ("Refused", "failed"), names
-    assert (host.machine.instances(0), host.calls) == (before, calls)
+        assert refused.failure.reason == "Refused", names
+        assert refused.state == "failed", names
+    assert host.machine.instances(0) == before
+    assert host.calls == calls
 
 
 # -- compute slices: random layouts one after the other, each from what the one before left
@@ -123,7 +126,8 @@ def test_random_layouts_converge_in_sequence(layouts: list[tuple[str, ...]]) -> 
         given_settings = {"layout": dict(Counter(devices))}
         done = promises.go(UNIT, host, given_settings)
         if fewest_instances(devices) in feasible("H100-80GB"):
-            assert (done.state, done.failure) == ("converged", None), (before, devices)
+            assert done.state == "converged", (before, devices)
+            assert done.failure is None, (before, devices)
             assert devices_shown(host) == Counter(devices)
             assert all(gi.cis for gi in host.machine.cards[0].instances)
             assert promises.go(UNIT, host, given_settings).steps == ()

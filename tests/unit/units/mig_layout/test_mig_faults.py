@@ -159,9 +159,8 @@ def inject_and_recover(case: Case, fault: Fault) -> None:
     if any(wait.reason == "RebootRequired" for wait in after.pending) and "--gpu-reset" in fault.match:
         host.boot()
         after = go(host, case.settings)
-    assert (after.state, has_expected_layout(case, host)) == ("converged", True), (
-        f"{where}: {after.failure} {after.pending}"
-    )
+    assert after.state == "converged", f"{where}: {after.failure} {after.pending}"
+    assert has_expected_layout(case, host) is True, f"{where}: {after.failure} {after.pending}"
     assert go(host, case.settings).changed is False, where
     assert {"nvidia-persistenced"} & set(case.host().machine.clients) <= set(host.machine.clients) or _booted(host)
 
@@ -259,7 +258,8 @@ def test_one_dead_gpu_does_not_stop_the_others() -> None:
         host.machine.cards[1].dead = dead
         done = go(host, {"layout": "7g.80gb"})
         assert done.failure is not None
-        assert (done.state, done.failure.reason) == ("progressing", "StepFailed")
+        assert done.state == "progressing"
+        assert done.failure.reason == "StepFailed"
         assert "GPU is lost" in done.failure.message
         assert [host.machine.instances(at) for at in (0, 2)] == [["7g.80gb"]] * 2, dead
 
@@ -293,7 +293,9 @@ def test_a_truncated_listing_refuses_and_destroys_nothing(listing: str, layout: 
         host.machine.faults.append(Fault(f"mig {listing}", text=text, times=1))
         done = go(host, {"layout": layout})
         assert done.failure is not None, text
-        assert (done.failure.reason, done.failure.retryable, done.state) == ("StepFailed", True, "progressing"), text
+        assert done.failure.reason == "StepFailed", text
+        assert done.failure.retryable is True, text
+        assert done.state == "progressing", text
         assert host.machine.instances(0) == ["1g.10gb"] * 3
         assert go(host, {"layout": layout}).state == "converged"
 

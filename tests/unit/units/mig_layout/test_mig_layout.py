@@ -27,7 +27,10 @@ from tests.unit.fakes.mig_hosts import A30, ALL, H100, L40S, RTX, SERVICE, comma
 def test_two_gpus_get_seven_instances_each() -> None:
     host = host_of(H100, H100)
     done = promises.check_is_truthful(UNIT, lambda: host, ALL)
-    assert (done.state, done.changed, done.failure, done.pending) == ("converged", True, None, ())
+    assert done.state == "converged"
+    assert done.changed is True
+    assert done.failure is None
+    assert done.pending == ()
     assert [host.machine.instances(gpu) for gpu in (0, 1)] == [["1g.10gb"] * 7] * 2
     assert {step.disruption for step in done.steps if "GPU " in step.action} == {"gpu"}
     promises.second_pass_is_quiet(UNIT, host, ALL)
@@ -89,7 +92,8 @@ def test_a_layout_that_does_not_fit_one_gpu_is_refused_before_any_change(layout:
     host = host_of(A30, H100)
     made(host, 1, "7g.80gb")
     done = go(host, {"gpus": [{"select": {"index": 0}, "layout": "all-1g.6gb"}], "layout": layout})
-    assert (done.state, host.calls) == ("failed", [])
+    assert done.state == "failed"
+    assert host.calls == []
     assert done.failure is not None
     assert done.failure.reason == "Refused"
     assert why in done.failure.message
@@ -130,12 +134,14 @@ def test_a_selector_without_a_gpu_is_refused_once_nvidia_smi_answers() -> None:
     ):
         done = go(host, {"gpus": [{"select": select, "layout": "all-1g.10gb"}]})
         assert done.failure is not None
-        assert (done.failure.reason, done.failure.retryable) == ("Refused", False)
+        assert done.failure.reason == "Refused"
+        assert done.failure.retryable is False
         assert why in done.failure.message
     assert host.calls == []
     host.machine.unload()
     waits = go(host, {"gpus": [{"select": {"index": 7}, "layout": "all-1g.10gb"}]})
-    assert (waits.state, [wait.reason for wait in waits.pending]) == ("progressing", ["NotReady"])
+    assert waits.state == "progressing"
+    assert [wait.reason for wait in waits.pending] == ["NotReady"]
 
 
 def test_gpus_without_mig_are_skipped_with_a_note() -> None:
@@ -167,14 +173,17 @@ def test_compute_slices_share_an_instance() -> None:
     assert host.machine.instances(0) == ["1g.10gb", "1g.10gb", "3g.40gb: 1c"]
     assert not [call for call in commands(host)[-1:] if "-dgi" in call]
     whole = go(host, {"layout": "3g.40gb,1g.10gb:2"})
-    assert (whole.state, host.machine.instances(0)) == ("converged", ["1g.10gb", "1g.10gb", "3g.40gb"])
+    assert whole.state == "converged"
+    assert host.machine.instances(0) == ["1g.10gb", "1g.10gb", "3g.40gb"]
 
 
 def test_off_clears_the_gpu_and_turns_the_mode_off() -> None:
     host = host_of(H100)
     made(host, 0, "4g.40gb", "3g.40gb")
     done = promises.check_is_truthful(UNIT, lambda: host, {"layout": "off"})
-    assert (done.state, host.machine.instances(0), host.machine.cards[0].mig) == ("converged", [], False)
+    assert done.state == "converged"
+    assert host.machine.instances(0) == []
+    assert host.machine.cards[0].mig is False
     assert host.text(SERVICE) is None
     promises.second_pass_is_quiet(UNIT, host, {"layout": "off"})
 
@@ -212,7 +221,8 @@ def test_a_busy_gpu_is_left_alone_and_the_others_are_partitioned() -> None:
     assert [host.machine.instances(gpu) for gpu in range(3)] == [["7g.80gb"], ["1g.10gb"], []]
     (wait,) = done.pending
     used, held = (host.machine.cards[gpu].uuid for gpu in (1, 2))
-    assert (done.state, wait.reason) == ("progressing", "Busy")
+    assert done.state == "progressing"
+    assert wait.reason == "Busy"
     assert wait.message.startswith(
         f"mig-layout: {held} holds allocations and workloads use {used}; they are repartitioned once those end. "
     )
@@ -223,7 +233,8 @@ def test_a_busy_gpu_is_left_alone_and_the_others_are_partitioned() -> None:
     host.machine.free(1)
     host.files.pop("/etc/cdi/bcd-alloc7.json")
     after = go(host, {"layout": "7g.80gb"})
-    assert (after.state, [host.machine.instances(gpu) for gpu in range(3)]) == ("converged", [["7g.80gb"]] * 3)
+    assert after.state == "converged"
+    assert [host.machine.instances(gpu) for gpu in range(3)] == [["7g.80gb"]] * 3
 
 
 def test_a_gpu_used_only_by_a_process_reports_no_allocation() -> None:
@@ -288,7 +299,8 @@ def test_a_gathered_layout_can_be_applied(product: str, layout: str) -> None:
     assert UNIT.gather is not None
     seen = UNIT.gather(host, None)
     found = seen.extra_results["gpus"]
-    assert (seen.pending, [gpu["pending"] for gpu in found]) == ((), [None])
+    assert seen.pending == ()
+    assert [gpu["pending"] for gpu in found] == [None]
     card = host.machine.cards[0]
     assert [(gpu["uuid"], gpu["index"], gpu["name"]) for gpu in found] == [(card.uuid, 0, card.kind.name)]
     given = {"gpus": [{"select": {"uuid": gpu["uuid"]}, "layout": gpu["layout"]} for gpu in found]}
@@ -415,14 +427,16 @@ def test_gpus_that_no_layout_names_are_not_touched() -> None:
     host = host_of(H100, H100)
     made(host, 1, "1g.10gb")
     done = go(host, {"gpus": [{"select": {"index": 0}, "layout": "7g.80gb"}]})
-    assert (done.state, host.machine.instances(1)) == ("converged", ["1g.10gb"])
+    assert done.state == "converged"
+    assert host.machine.instances(1) == ["1g.10gb"]
     assert host.machine.cards[1].uuid not in (host.text(SERVICE) or "")
 
 
 def test_a_host_without_a_gpu_waits() -> None:
     host = host_of()
     waits = go(host, ALL)
-    assert (waits.state, [wait.reason for wait in waits.pending]) == ("progressing", ["NotReady"])
+    assert waits.state == "progressing"
+    assert [wait.reason for wait in waits.pending] == ["NotReady"]
     assert "nvidia-smi lists no GPU" in waits.pending[0].message
 
 

@@ -26,14 +26,17 @@ from tests.unit.fakes.mig_hosts import A100, ALL, H100, RTX, SERVICE, go, host_o
 def test_an_unused_ampere_gpu_is_reset_by_the_driver() -> None:
     host = host_of(A100, A100)
     done = promises.check_is_truthful(UNIT, lambda: host, {"layout": "3g.20gb:2"})
-    assert (done.state, [host.machine.instances(gpu) for gpu in (0, 1)]) == ("converged", [["3g.20gb"] * 2] * 2)
+    assert done.state == "converged"
+    assert [host.machine.instances(gpu) for gpu in (0, 1)] == [["3g.20gb"] * 2] * 2
     assert not [call for call in host.calls if "reset" in call]
 
 
 def test_services_that_hold_an_ampere_gpu_are_stopped_for_its_reset_and_restarted() -> None:
     host = host_of(A100, A100, clients=["nvidia-persistenced", "nv-hostengine"])
     done = go(host, {"gpus": [{"select": {"index": 1}, "layout": "7g.40gb"}]})
-    assert (done.state, done.pending, host.machine.instances(1)) == ("converged", (), ["7g.40gb"])
+    assert done.state == "converged"
+    assert done.pending == ()
+    assert host.machine.instances(1) == ["7g.40gb"]
     assert host.machine.cards[0].mig is False
     resets = [call for call in host.calls if "reset" in call]
     assert resets == [f"nvidia-smi --gpu-reset -i {host.machine.cards[1].uuid}"]
@@ -62,7 +65,8 @@ def test_check_mode_predicts_the_power_limit_after_a_reset(product: str, pending
     assert planned == ([f"gpu-settings: known after {after}"] if after else [])
     real = run_pass(host, check=False)
     assert {name: outcome.state for name, outcome in real.items()} == dict.fromkeys(real, "converged")
-    assert ([card.power for card in host.machine.cards], host.machine.cards[1].mig) == ([300.0, 300.0], True)
+    assert [card.power for card in host.machine.cards] == [300.0, 300.0]
+    assert host.machine.cards[1].mig is True
     done = [line.action for line in real["gpu-settings"].steps]
     assert done == (["Set the power limit of GPU 1 to 300 W (now: 400 W)"] if after else [])
 
@@ -85,7 +89,9 @@ def test_a_pending_mode_is_gathered_with_the_current_layout(current: bool, layou
 def test_an_unused_nvidia_drm_is_unloaded_for_the_reset() -> None:
     host = host_of(A100, drm=True)
     done = go(host, {"layout": "7g.40gb"})
-    assert (done.state, host.machine.instances(0), host.machine.drm) == ("converged", ["7g.40gb"], True)
+    assert done.state == "converged"
+    assert host.machine.instances(0) == ["7g.40gb"]
+    assert host.machine.drm is True
 
 
 def test_a_used_nvidia_drm_waits_for_a_reboot_and_stops_nothing() -> None:
@@ -94,7 +100,8 @@ def test_a_used_nvidia_drm_waits_for_a_reboot_and_stops_nothing() -> None:
     host.read = lambda path: "2\n" if path == "/sys/module/nvidia_drm/refcnt" else read(path)  # type: ignore[method-assign]
     done = go(host, {"layout": "7g.40gb"})
     (wait,) = done.pending
-    assert (done.state, wait.reason) == ("progressing", "RebootRequired")
+    assert done.state == "progressing"
+    assert wait.reason == "RebootRequired"
     assert "nvidia_drm is in use (refcnt 2)" in wait.message
     assert "reboot the node" in wait.message
     assert not [call for call in host.calls if "stop" in call or "rmmod" in call or "reset" in call]
@@ -110,13 +117,16 @@ def test_an_impossible_reset_waits_for_a_reboot_and_is_not_repeated(passthrough:
     host.machine.nvml.update({} if passthrough else {"migact": code, "reset": code})
     done = go(host, settings)
     (wait,) = done.pending
-    assert (done.state, wait.reason) == ("progressing", "RebootRequired")
+    assert done.state == "progressing"
+    assert wait.reason == "RebootRequired"
     assert "waits for a GPU reset, which" in wait.message
     assert why in wait.message
     assert "reboot the node" in wait.message
     calls = len(host.calls)
     again = go(host, settings)
-    assert (again.changed, again.pending, host.calls[calls:]) == (False, done.pending, [])
+    assert again.changed is False
+    assert again.pending == done.pending
+    assert host.calls[calls:] == []
 
 
 def test_the_boot_service_creates_the_layout_after_the_reboot() -> None:
@@ -126,7 +136,8 @@ def test_the_boot_service_creates_the_layout_after_the_reboot() -> None:
     host.boot()
     assert host.machine.instances(0) == ["3g.20gb", "4g.20gb"]
     done = go(host, {"layout": "4g.20gb,3g.20gb"})
-    assert (done.state, done.pending) == ("converged", ())
+    assert done.state == "converged"
+    assert done.pending == ()
 
 
 def test_fabric_manager_is_named_and_not_stopped() -> None:
@@ -198,7 +209,8 @@ def test_a_gpu_that_disappears_during_a_pass_does_not_pass_on_its_index() -> Non
 
     host.apply = vanish  # type: ignore[method-assign]
     go(host, {"gpus": [{"select": {"uuid": gone.uuid}, "layout": "7g.80gb"}]})
-    assert (host.machine.cards, other.instances) == ([other], [])
+    assert host.machine.cards == [other]
+    assert other.instances == []
 
 
 # -- after a boot
@@ -239,7 +251,8 @@ def test_the_boot_service_creates_nothing_twice(product: str, layout: str, more:
     for _again in range(2):
         assert host.play(("systemctl", "restart", "bcd-mig.service")).rc == 0
         assert host.play(("systemctl", "start", "bcd-mig.service")).rc == 0
-    assert (card.instances, host.machine.instances(0)) == (instances, shown)
+    assert card.instances == instances
+    assert host.machine.instances(0) == shown
     promises.second_pass_is_quiet(UNIT, host, settings)
     host.boot()
     assert host.play(("systemctl", "start", "bcd-mig.service")).rc == 0
@@ -326,7 +339,9 @@ def test_the_layout_stays_when_the_unit_is_removed() -> None:
     go(host, ALL)
     text = host.text(SERVICE)
     done = go(host, None)
-    assert (done.state, done.changed, host.text(SERVICE)) == ("converged", False, text)
+    assert done.state == "converged"
+    assert done.changed is False
+    assert host.text(SERVICE) == text
     assert host.machine.instances(0) == ["1g.10gb"] * 7
     assert any("bcd-mig.service" in note for note in done.notes)
 
@@ -347,7 +362,8 @@ def test_nothing_is_stopped_for_a_reset_that_is_held_back() -> None:
     held = go(host, {"layout": "7g.40gb"}, max_disruption="service")
     assert {wait.reason for wait in held.pending} == {"HeldBack"}
     assert not [call for call in host.calls if call.startswith(("nvidia-smi", "systemctl st", "rmmod", "modprobe"))]
-    assert (host.machine.clients, host.machine.drm) == (["nvidia-persistenced"], True)
+    assert host.machine.clients == ["nvidia-persistenced"]
+    assert host.machine.drm is True
 
 
 def test_a_pending_mode_set_by_others_is_reverted() -> None:
@@ -357,7 +373,8 @@ def test_a_pending_mode_set_by_others_is_reverted() -> None:
     go(host, settings)
     host.machine.cards[0].mig_pending = False
     done = go(host, settings)
-    assert (done.state, done.changed) == ("converged", True)
+    assert done.state == "converged"
+    assert done.changed is True
     assert host.machine.cards[0].mig_pending is True
     assert host.machine.instances(0) == ["7g.40gb"]
     promises.second_pass_is_quiet(UNIT, host, settings)
@@ -377,6 +394,7 @@ def test_stopped_services_stay_stopped_across_two_resets_and_are_restarted(refus
     assert (done.state == "converged") is not refused
     assert host.machine.instances(0) == ["7g.40gb"]
     assert host.machine.instances(1) == ([] if refused else ["7g.40gb"])
-    assert (sorted(host.machine.clients), host.machine.drm) == (["nv-hostengine", "nvidia-persistenced"], True)
+    assert sorted(host.machine.clients) == ["nv-hostengine", "nvidia-persistenced"]
+    assert host.machine.drm is True
     assert len([call for call in host.calls if "systemctl stop nvidia-persistenced" in call]) == 1
     assert len([call for call in host.calls if "systemctl start nvidia-persistenced" in call]) == 1

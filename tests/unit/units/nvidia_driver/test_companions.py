@@ -53,9 +53,11 @@ def test_a_companion_follows_an_idle_driver_there_and_back(service):
     host = site(service)
     for settings, version in ((TO_580, NEWER), ({"version": OLD}, OLD)):
         done = promises.check_is_truthful(UNIT, lambda: host, settings)
-        assert (done.state, host.running.split()[0]) == ("converged", version)
+        assert done.state == "converged"
+        assert host.running.split()[0] == version
         assert companions(host) == {f"{service}-{version[:3]}": version}
-        assert (service in host.active, host.enabled[service]) == (True, "enabled")
+        assert service in host.active
+        assert host.enabled[service] == "enabled"
         promises.second_pass_is_quiet(UNIT, host, settings)
 
 
@@ -65,7 +67,9 @@ def test_nothing_changes_under_a_job(service):
     host.open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
     before = shown(host)
     (wait,) = go(host, TO_580).pending
-    assert (wait.reason, "process 4242" in wait.message, shown(host)) == ("Busy", True, before)
+    assert wait.reason == "Busy"
+    assert "process 4242" in wait.message
+    assert shown(host) == before
 
 
 def test_under_a_job_fabric_manager_is_left_to_its_unit_and_the_reboot():
@@ -74,7 +78,8 @@ def test_under_a_job_fabric_manager_is_left_to_its_unit_and_the_reboot():
     host.open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
     assert reasons(promises.check_is_truthful(UNIT, lambda: host, TO_580)) == ["RebootRequired"]
     assert reasons(promises.second_pass_is_quiet(UNIT, host, TO_580)) == ["RebootRequired"]
-    assert (companions(host), FABRIC in host.active) == ({f"{FABRIC}-550": OLD}, True)
+    assert companions(host) == {f"{FABRIC}-550": OLD}
+    assert FABRIC in host.active
 
 
 @pytest.mark.parametrize("service", COMPANIONS)
@@ -82,11 +87,13 @@ def test_a_companion_starts_at_the_boot_that_a_busy_driver_needs(service):
     host = site(service).load("nvidia_drm")
     host.open_nodes(1, "kernel console", "/dev/dri/card0")
     done = go(host, TO_580)
-    assert (reasons(done), done.failure) == (["RebootRequired"], None)
+    assert reasons(done) == ["RebootRequired"]
+    assert done.failure is None
     assert f"Start {service}" not in lines(done)
     promises.second_pass_is_quiet(UNIT, host, TO_580)
     host.boot()
-    assert (host.running, service in host.active) == (f"{NEWER} open", True)
+    assert host.running == f"{NEWER} open"
+    assert service in host.active
     assert go(host, TO_580).state == "converged"
 
 
@@ -97,7 +104,9 @@ def test_imex_that_something_else_starts_gets_the_version_and_stays_off(state, r
     if not runs:
         host.stop(IMEX)
     assert go(host, TO_580).state == "converged"
-    assert (companions(host), host.enabled[IMEX], IMEX in host.active) == ({f"{IMEX}-580": NEWER}, state, False)
+    assert companions(host) == {f"{IMEX}-580": NEWER}
+    assert host.enabled[IMEX] == state
+    assert IMEX not in host.active
 
 
 def test_the_driver_stays_if_a_running_companion_cannot_follow():
@@ -105,7 +114,8 @@ def test_the_driver_stays_if_a_running_companion_cannot_follow():
     host.repo[f"{IMEX}-580"] = (NEW + BUILD,)
     packages = dict(host.packages)
     assert f"Available versions: {NEW}. Set version" in go(host, TO_580).failure.message
-    assert (host.packages, host.running) == (packages, f"{OLD} proprietary")
+    assert host.packages == packages
+    assert host.running == f"{OLD} proprietary"
     assert go(host, {"version": NEW}).state == "converged"
 
 
@@ -113,18 +123,22 @@ def test_an_unused_companion_without_a_match_is_only_reported():
     host = site(FABRIC)
     host.stop(FABRIC)
     del host.repo[f"{FABRIC}-580"]
-    assert (go(host, TO_580).state, host.running) == ("converged", f"{NEWER} open")
+    assert go(host, TO_580).state == "converged"
+    assert host.running == f"{NEWER} open"
     assert "must match driver" in " ".join(promises.second_pass_is_quiet(UNIT, host, TO_580).notes)
 
 
 def test_a_companion_that_was_left_behind_catches_up_once_the_job_ends():
     host = site(IMEX, driver=NEW, at=NEWER)
     host.open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
-    assert (reasons(go(host, TO_580)), companions(host)) == (["Busy"], {f"{IMEX}-580": NEWER})
+    assert reasons(go(host, TO_580)) == ["Busy"]
+    assert companions(host) == {f"{IMEX}-580": NEWER}
     host.end(4242)
     assert reasons(go(host, TO_580, max_disruption="service")) == ["HeldBack"]
     assert promises.check_is_truthful(UNIT, lambda: host, TO_580).state == "converged"
-    assert (companions(host), IMEX in host.active, host.enabled[IMEX]) == ({f"{IMEX}-580": NEW}, True, "enabled")
+    assert companions(host) == {f"{IMEX}-580": NEW}
+    assert IMEX in host.active
+    assert host.enabled[IMEX] == "enabled"
 
 
 @pytest.mark.parametrize(("held", "expected"), [(set(), "2025.10.12-1"), ({"nvlsm"}, "2025.03.1-1")])
@@ -134,7 +148,8 @@ def test_nvlsm_is_upgraded_with_fabric_manager_and_never_goes_back(held, expecte
     go(host, {"branch": "550"})
     assert host.packages["nvlsm"] == "2025.03.1-1"
     for settings in (TO_580, {"branch": "550"}):
-        assert (go(host, settings).state, host.packages["nvlsm"]) == ("converged", expected)
+        assert go(host, settings).state == "converged"
+        assert host.packages["nvlsm"] == expected
 
 
 def test_companions_cost_a_converged_pass_no_program():

@@ -44,7 +44,10 @@ def test_a_bare_host_gets_the_driver_of_the_branch(
 ) -> None:
     host = bare(distribution)
     done = go(host, {"branch": branch})
-    assert (done.state, done.changed, done.failure, done.pending) == ("converged", True, None, ())
+    assert done.state == "converged"
+    assert done.changed is True
+    assert done.failure is None
+    assert done.pending == ()
     assert host.running == expected
     assert packages <= set(host.packages)
     assert {"nvidia", "nvidia_uvm"} <= set(host.loaded)
@@ -80,7 +83,8 @@ def test_a_stale_index_is_refreshed_first() -> None:
 def test_an_exact_version_is_installed_and_held() -> None:
     host = bare()
     done = go(host, {"version": NEW})
-    assert (done.state, host.running) == ("converged", f"{NEW} open")
+    assert done.state == "converged"
+    assert host.running == f"{NEW} open"
     assert {"nvidia-headless-580-server-open", "nvidia-utils-580-server"} <= host.held
     promises.second_pass_is_quiet(UNIT, host, {"version": NEW})
     host.held.clear()
@@ -99,14 +103,17 @@ def test_a_newer_driver_of_the_branch_causes_no_upgrade() -> None:
 def test_hosts_without_a_gpu_have_nothing_to_do() -> None:
     host = bare(gpus=())
     done = go(host, {"branch": "580"})
-    assert (done.state, done.changed, done.steps) == ("converged", False, ())
+    assert done.state == "converged"
+    assert done.changed is False
+    assert done.steps == ()
     assert done.notes == (
         "Skipped the driver: this host has no NVIDIA GPU on its PCI bus. For an image, set target: image.",
     )
     host = bare()
     host.links["/sys/bus/pci/devices/0000:01:00.0/driver"] = "../../../bus/pci/drivers/vfio-pci"
     done = go(host, {"branch": "580"})
-    assert (done.state, done.changed) == ("converged", False)
+    assert done.state == "converged"
+    assert done.changed is False
     assert "vfio-pci" in done.notes[0]
 
 
@@ -136,7 +143,9 @@ def test_impossible_settings_are_refused_before_any_change(
     host = bare(gpus=gpus)
     done = go(host, settings)
     assert done.failure is not None
-    assert (done.failure.reason, done.failure.retryable, done.state) == ("Refused", False, "failed")
+    assert done.failure.reason == "Refused"
+    assert done.failure.retryable is False
+    assert done.state == "failed"
     assert said in done.failure.message
     assert host.calls == []
 
@@ -154,7 +163,9 @@ def test_an_unavailable_driver_is_reported_and_retried() -> None:
     host = bare()
     done = go(host, {"branch": "555"})
     assert done.failure is not None
-    assert (done.failure.reason, done.failure.retryable, done.state) == ("StepFailed", True, "progressing")
+    assert done.failure.reason == "StepFailed"
+    assert done.failure.retryable is True
+    assert done.state == "progressing"
     assert "555" in done.failure.message
     assert host.packages == {}
     assert host.loaded == {}

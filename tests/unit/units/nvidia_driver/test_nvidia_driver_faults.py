@@ -38,7 +38,9 @@ def test_with_nouveau_bound_the_driver_is_installed_and_a_reboot_is_required() -
 
     done = promises.check_is_truthful(UNIT, machine, TO_580)
     assert reasons(go(machine(), TO_580, check=True)) == ["RebootRequired"]
-    assert (done.state, reasons(done), done.failure) == ("progressing", ["RebootRequired"], None)
+    assert done.state == "progressing"
+    assert reasons(done) == ["RebootRequired"]
+    assert done.failure is None
     assert "The GPUs are bound to nouveau; reboot the node to load branch 580" in done.pending[0].message
     host = machine()
     go(host, TO_580)
@@ -50,7 +52,8 @@ def test_with_nouveau_bound_the_driver_is_installed_and_a_reboot_is_required() -
     assert host.loaded == {}
     assert reasons(promises.second_pass_is_quiet(UNIT, host, TO_580)) == ["RebootRequired"]
     host.boot()
-    assert (go(host, TO_580).state, host.running) == ("converged", f"{NEWER} open")
+    assert go(host, TO_580).state == "converged"
+    assert host.running == f"{NEWER} open"
 
 
 def test_an_edited_blacklist_is_written_again_and_reaches_the_initramfs() -> None:
@@ -87,7 +90,9 @@ def secure(value: str = ON, lockdown: str = "none [integrity] confidentiality\n"
 def test_an_unsigned_module_under_secure_boot_is_reported() -> None:
     host = secure()
     done = go(host, TO_580)
-    assert (done.state, reasons(done), done.failure) == ("progressing", ["NotReady"], None)
+    assert done.state == "progressing"
+    assert reasons(done) == ["NotReady"]
+    assert done.failure is None
     assert "Secure Boot is on" in done.pending[0].message
     assert "the kernel rejects the unsigned module" in done.pending[0].message
     assert not [call for call in host.calls if call.startswith("modprobe")]
@@ -99,7 +104,8 @@ def test_a_loaded_driver_is_not_unloaded_for_one_that_the_kernel_rejects() -> No
     host.put(SECURE_BOOT, ON)
     before = dict(host.packages)
     assert "would reject the one that DKMS builds" in go(host, TO_580).failure.message
-    assert (host.running, host.packages) == (f"{OLD} proprietary", before)
+    assert host.running == f"{OLD} proprietary"
+    assert host.packages == before
 
 
 def test_a_loaded_driver_is_not_unloaded_for_an_unsigned_one_that_is_already_installed() -> None:
@@ -107,7 +113,8 @@ def test_a_loaded_driver_is_not_unloaded_for_an_unsigned_one_that_is_already_ins
     for name in ("nvidia-headless-580-server-open", "nvidia-utils-580-server", "nvidia-compute-utils-580-server"):
         host.unpack(name, host.repo[name][-1])
     host.put(SECURE_BOOT, ON)
-    assert (reasons(go(host, TO_580)), host.running) == (["NotReady"], f"{OLD} proprietary")
+    assert reasons(go(host, TO_580)) == ["NotReady"]
+    assert host.running == f"{OLD} proprietary"
 
 
 @pytest.mark.parametrize(
@@ -116,7 +123,8 @@ def test_a_loaded_driver_is_not_unloaded_for_an_unsigned_one_that_is_already_ins
 )
 def test_the_module_is_loaded_if_the_kernel_accepts_unsigned_modules(value: str, lockdown: str) -> None:
     host = secure(value, lockdown)
-    assert (go(host, TO_580).state, host.running) == ("converged", f"{NEWER} open")
+    assert go(host, TO_580).state == "converged"
+    assert host.running == f"{NEWER} open"
 
 
 def test_a_signed_module_is_loaded_and_a_rejected_one_says_why() -> None:
@@ -177,7 +185,8 @@ def test_without_available_headers_nothing_changes() -> None:
     done = go(host, TO_580)
     assert f"linux-headers-{host.release}" in failure_message(done)
     assert done.state == "progressing"
-    assert (host.packages, host.running) == (before, f"{OLD} proprietary")
+    assert host.packages == before
+    assert host.running == f"{OLD} proprietary"
 
 
 def test_a_module_missing_for_the_running_kernel_is_reported_and_nothing_is_unloaded() -> None:
@@ -188,10 +197,12 @@ def test_a_module_missing_for_the_running_kernel_is_reported_and_nothing_is_unlo
     done = go(host, TO_580)
     assert f"the running kernel {host.release} has no nvidia module" in failure_message(done)
     assert f"linux-headers-{host.release}" in failure_message(done)
-    assert (host.running, "nvidia-persistenced" in host.active) == (f"{OLD} proprietary", True)
+    assert host.running == f"{OLD} proprietary"
+    assert "nvidia-persistenced" in host.active
     host.breaks_dkms = False
     host.module_files[host.release] = f"{NEWER} open"  # the operator ran dkms
-    assert (go(host, TO_580).state, host.running) == ("converged", f"{NEWER} open")
+    assert go(host, TO_580).state == "converged"
+    assert host.running == f"{NEWER} open"
 
 
 def test_a_deleted_module_file_is_detected() -> None:
@@ -254,7 +265,8 @@ def test_a_package_that_pins_the_branch_comes_first() -> None:
     assert installs[0] == "Install nvidia-driver-pinning-580"
     assert f"nvidia-kernel-open-dkms {NEW}-1" in installs[1]
     host = machine()
-    assert (go(host, TO_580).state, host.running) == ("converged", f"{NEW} open")
+    assert go(host, TO_580).state == "converged"
+    assert host.running == f"{NEW} open"
     assert "nvidia-persistenced" in host.active
     promises.second_pass_is_quiet(UNIT, host, TO_580)
     assert promises.a_kill_loses_nothing(UNIT, machine, TO_580, shown) > 4
@@ -300,9 +312,12 @@ def test_a_lock_keeps_the_branch_if_there_is_no_stream() -> None:
 def test_the_driver_is_downgraded_to_an_exact_version() -> None:
     host = running(NEWER, "-open")
     done = go(host, {"version": NEW})
-    assert (done.state, host.running) == ("converged", f"{NEW} open")
+    assert done.state == "converged"
+    assert host.running == f"{NEW} open"
     done = go(host, {"version": NEWER})
-    assert (done.state, host.running) == ("converged", f"{NEWER} open")  # our own hold was no obstacle
+    # our own hold was no obstacle
+    assert done.state == "converged"
+    assert host.running == f"{NEWER} open"
     assert {"nvidia-headless-580-server-open", "nvidia-utils-580-server"} <= host.held
 
 
@@ -311,7 +326,8 @@ def test_a_missing_version_is_reported_with_the_available_ones() -> None:
     done = go(host, {"version": "580.1.2"})
     assert "580.1.2" in failure_message(done)
     assert NEWER in failure_message(done)
-    assert (done.state, host.packages) == ("progressing", {})
+    assert done.state == "progressing"
+    assert host.packages == {}
 
 
 def test_rhel_8_and_9_take_a_stream_and_rhel_10_none() -> None:
@@ -399,7 +415,8 @@ def test_nodes_that_the_driver_leaves_to_others_are_not_created() -> None:
     del host.files["/dev/nvidia0"]
     host.put("/proc/driver/nvidia/params", "ModifyDeviceFiles: 0\n")
     done = go(host, TO_580)
-    assert (done.state, reasons(done)) == ("progressing", ["NotReady"])
+    assert done.state == "progressing"
+    assert reasons(done) == ["NotReady"]
     assert "/dev/nvidia0. With NVreg_ModifyDeviceFiles=0" in done.pending[0].message
     assert not [call for call in host.calls if call.startswith(("mknod", "nvidia-modprobe"))]
 
@@ -420,7 +437,8 @@ def test_unified_memory_is_loaded_beside_a_correct_driver() -> None:
     host.load("nvidia")
     done = go(host, TO_580)
     assert "Load kernel module nvidia_uvm" in lines(done)
-    assert (done.state, "/dev/nvidia-uvm" in host.files) == ("converged", True)
+    assert done.state == "converged"
+    assert "/dev/nvidia-uvm" in host.files
 
 
 def test_persistenced_is_enabled_and_started() -> None:
@@ -436,7 +454,8 @@ def test_persistenced_is_enabled_and_started() -> None:
     host.stop("nvidia-persistenced")
     host.enabled["nvidia-persistenced"] = "masked"
     done = go(host, TO_580)
-    assert (done.state, done.steps) == ("converged", ())
+    assert done.state == "converged"
+    assert done.steps == ()
     assert any("is masked, so it was not started" in note for note in done.notes)
 
 
@@ -456,7 +475,8 @@ def test_a_gpu_that_fell_off_the_bus_swaps_no_flavour() -> None:
     assert go(host, TO_580).state == "converged"
     for path in [path for path in host.files if path.startswith("/sys/bus/pci")]:
         del host.files[path]
-    assert (go(host, TO_580).state, host.running) == ("converged", f"{NEW} proprietary")
+    assert go(host, TO_580).state == "converged"
+    assert host.running == f"{NEW} proprietary"
 
 
 def test_debians_module_name_is_recognized() -> None:
@@ -470,10 +490,8 @@ def test_debians_module_name_is_recognized() -> None:
         else Answer(1, "", "modinfo: ERROR: Module nvidia not found.\n")
     )
     done = go(host, {"branch": "550"})
-    assert (done.state, lines(done)) == (
-        "converged",
-        [f"Write {BLACKLIST}", "Rebuild the initramfs with update-initramfs"],
-    )
+    assert done.state == "converged"
+    assert lines(done) == [f"Write {BLACKLIST}", "Rebuild the initramfs with update-initramfs"]
 
 
 def test_removal_keeps_the_driver_and_reports_it() -> None:
@@ -481,7 +499,9 @@ def test_removal_keeps_the_driver_and_reports_it() -> None:
     go(host, TO_580)
     calls = len(host.calls)
     done = go(host, None)
-    assert (done.state, done.steps, done.changed) == ("converged", (), False)
+    assert done.state == "converged"
+    assert done.steps == ()
+    assert done.changed is False
     assert not [call for call in host.calls[calls:] if not call.startswith("write /var/lib/bcd-hostconfig")]
     assert any("The NVIDIA driver stays installed and loaded" in note for note in done.notes)
     assert any(BLACKLIST in note for note in done.notes)

@@ -101,7 +101,9 @@ def test_a_rerun_upgrades_nothing_although_the_stream_has_moved_on() -> None:
     host = rocky9({"latest-dkms": "[e]", "580-open": "", "580-dkms": ""})
     host.shelf.installed.update(dict.fromkeys(("nvidia-driver-cuda", CLOSED), "3:580.82.07-1.el9"))
     outcome = go(host, driver("580", is_open=False))
-    assert (outcome.state, outcome.changed, outcome.steps) == ("converged", False, ())
+    assert outcome.state == "converged"
+    assert outcome.changed is False
+    assert outcome.steps == ()
 
 
 def test_switching_the_flavour_resets_the_stream_and_swaps_the_module() -> None:
@@ -236,7 +238,8 @@ def test_a_leftover_pin_is_purged_before_the_driver_is_installed(machine: Any) -
     assert step_actions(real)[-1].startswith("Install nvidia-driver-cuda 590.44.01-1")
     host = machine()
     go(host, driver("590"))
-    assert (host.names(PREFERENCES), host.shelf.left) == (("nvidia-driver-pinning-590",), {})
+    assert host.names(PREFERENCES) == ("nvidia-driver-pinning-590",)
+    assert host.shelf.left == {}
     promises.second_pass_is_quiet(driver("590"), host, {})
 
 

@@ -33,17 +33,21 @@ def versions(host: DriverMachine) -> set[str]:
 def test_packages_of_mixed_versions_are_upgraded_to_the_newest() -> None:
     """An interrupted upgrade leaves mixed versions, and the newest was its target."""
     done = promises.check_is_truthful(UNIT, host_with_mixed_packages, {"branch": "580"})
-    assert (done.state, done.changed) == ("converged", True)
+    assert done.state == "converged"
+    assert done.changed is True
     host = host_with_mixed_packages()
     go(host, {"branch": "580"})
-    assert (host.running, versions(host)) == (f"{NEWER} open", {NEWER})
+    assert host.running == f"{NEWER} open"
+    assert versions(host) == {NEWER}
     promises.second_pass_is_quiet(UNIT, host, {"branch": "580"})
 
 
 def test_an_older_package_is_upgraded_without_an_unload() -> None:
     host = host_with_mixed_packages(NEW, NEWER)
     done = go(host, {"branch": "580"})
-    assert (done.state, host.running, versions(host)) == ("converged", f"{NEWER} open", {NEWER})
+    assert done.state == "converged"
+    assert host.running == f"{NEWER} open"
+    assert versions(host) == {NEWER}
     assert {step.disruption for step in done.steps} == {"none"}
 
 
@@ -61,14 +65,18 @@ def test_mismatched_rpm_packages_are_upgraded_too(distribution: str, name: str, 
     whole = host.packages[name]
     host.packages[name] = older
     done = go(host, {"branch": "580"})
-    assert (done.state, done.changed, host.packages[name]) == ("converged", True, whole)
+    assert done.state == "converged"
+    assert done.changed is True
+    assert host.packages[name] == whole
     promises.second_pass_is_quiet(UNIT, host, {"branch": "580"})
 
 
 def test_all_packages_get_the_exact_version() -> None:
     host = host_with_mixed_packages()
     done = go(host, {"version": NEW})
-    assert (done.state, host.running, versions(host)) == ("converged", f"{NEW} open", {NEW})
+    assert done.state == "converged"
+    assert host.running == f"{NEW} open"
+    assert versions(host) == {NEW}
     assert UTILS in host.held
     assert not [call for call in host.calls if call.startswith("rmmod")]
 
@@ -77,7 +85,9 @@ def test_a_held_package_decides_the_version() -> None:
     host = host_with_mixed_packages()
     host.held.add("nvidia-headless-580-server-open")
     done = go(host, {"branch": "580"})
-    assert (done.state, host.running, versions(host)) == ("converged", f"{NEW} open", {NEW})
+    assert done.state == "converged"
+    assert host.running == f"{NEW} open"
+    assert versions(host) == {NEW}
     assert host.held == {"nvidia-headless-580-server-open"}
 
 
@@ -85,11 +95,14 @@ def test_mismatched_packages_wait_for_holds_and_processes() -> None:
     host = host_with_mixed_packages()
     host.put("/etc/cdi/bcd-a.json", "{")
     done = go(host, {"branch": "580"})
-    assert ([wait.reason for wait in done.pending], done.changed, host.calls) == (["Busy"], False, [])
+    assert [wait.reason for wait in done.pending] == ["Busy"]
+    assert done.changed is False
+    assert host.calls == []
     del host.files["/etc/cdi/bcd-a.json"]
     host.open_nodes(4242, "python3", "/dev/nvidia0")
     done = go(host, {"branch": "580"})
-    assert ([wait.reason for wait in done.pending], versions(host)) == (["RebootRequired"], {NEWER})
+    assert [wait.reason for wait in done.pending] == ["RebootRequired"]
+    assert versions(host) == {NEWER}
 
 
 def test_a_half_configured_package_of_the_driver_is_finished() -> None:
@@ -97,7 +110,8 @@ def test_a_half_configured_package_of_the_driver_is_finished() -> None:
     go(host, {"branch": "580"})
     host.broken.add(UTILS)
     done = go(host, {"branch": "580"})
-    assert (done.state, host.broken) == ("converged", set())
+    assert done.state == "converged"
+    assert host.broken == set()
 
 
 def test_a_leftover_metapackage_of_another_repository_is_removed() -> None:
@@ -164,7 +178,8 @@ def test_modules_for_future_kernels_follow_the_kernel_metapackage() -> None:
         return signed("linux-image-generic=6.8.0-88.89").install("linux-image-6.8.0-88-generic=6.8.0-88.89")
 
     done = promises.check_is_truthful(UNIT, machine, {"branch": "580"})
-    assert (done.state, done.failure) == ("converged", None)
+    assert done.state == "converged"
+    assert done.failure is None
     host = machine()
     go(host, {"branch": "580"})
     assert [name for name in sorted(host.packages) if name.startswith(MODULES)] == [

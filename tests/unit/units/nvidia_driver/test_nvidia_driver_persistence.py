@@ -75,7 +75,8 @@ def test_the_mode_is_set_and_survives_a_boot(unit, on):
     settings = DRIVER if on is None else {**DRIVER, "persistenceMode": on}
     check_is_truthful(UNIT, lambda: packaged(unit), settings)
     host = packaged(unit)
-    assert (go(UNIT, host, settings).state, modes(host)) == ("converged", [on is not False] * 2)
+    assert go(UNIT, host, settings).state == "converged"
+    assert modes(host) == [on is not False] * 2
     second_pass_is_quiet(UNIT, host, settings)
     host.boot()
     assert modes(host) == [on is not False] * 2
@@ -86,7 +87,8 @@ def test_the_drop_in_follows_the_package():
     go(UNIT, host, DRIVER)
     assert "\nExecStart=/usr/bin/nvidia-persistenced --user nvidia-persistenced --verbose\n" in host.text(DROP_IN)
     host.put(PACKAGED, DEBIAN)
-    assert (go(UNIT, host, DRIVER).state, written(host)) == ("converged", [LINK])
+    assert go(UNIT, host, DRIVER).state == "converged"
+    assert written(host) == [LINK]
 
 
 def hold(host):
@@ -109,7 +111,8 @@ def test_a_busy_host_is_neither_reloaded_nor_restarted(work):
     for name, outcome in outcomes.items():
         # A rollout drains for any disruption, and for a driver step that is not known yet.
         assert [step._replace(done=True) for step in planned[name].steps] == list(outcome.steps)
-        assert (outcome.state, {step.disruption for step in outcome.steps}) == ("converged", {"none"})
+        assert outcome.state == "converged"
+        assert {step.disruption for step in outcome.steps} == {"none"}
     assert {call.split()[1] for call in host.calls if call.startswith("systemctl")} == {"enable"}
     assert [(card.persistence, card.power) for card in host.machine.cards] == [(True, 500)] * 2
     assert not any(outcome.changed for outcome in run_section(host).values())
@@ -140,7 +143,8 @@ def test_a_reset_keeps_mode_and_limit_while_the_daemon_has_its_old_options(units
 def test_a_reset_does_not_turn_the_mode_on(monkeypatch):
     host = helped.stand_in(monkeypatch, packaged())
     host.put(KMSG, "")
-    assert (reset("0")["state"], modes(host)) == ("converged", [False, False])
+    assert reset("0")["state"] == "converged"
+    assert modes(host) == [False, False]
 
 
 def test_a_mig_change_that_stops_the_daemon_keeps_the_mode():
@@ -150,7 +154,8 @@ def test_a_mig_change_that_stops_the_daemon_keeps_the_mode():
     container(host)
     go(UNIT, host, DRIVER)
     assert go(registry.unit("mig-layout"), host, {"layout": "all-1g.10gb"}).state == "converged"
-    assert (f"systemctl stop {DAEMON}" in host.calls, modes(host)) == (True, [True, True])
+    assert f"systemctl stop {DAEMON}" in host.calls
+    assert modes(host) == [True, True]
 
 
 @pytest.mark.parametrize("is_loaded", [True, False])
@@ -161,7 +166,8 @@ def test_a_driver_reload_keeps_mode_and_limit(is_loaded):
     run_section(host)
     host.machine.loaded = "550.144.03"
     outcomes = run_section(host, max_disruption="gpu")
-    assert ({outcome.state for outcome in outcomes.values()}, "rmmod nvidia" in host.calls) == ({"converged"}, True)
+    assert {outcome.state for outcome in outcomes.values()} == {"converged"}
+    assert "rmmod nvidia" in host.calls
     assert [(card.persistence, card.power) for card in host.machine.cards] == [(True, 500)] * 2
     assert host.services.state[DAEMON] == "active"
 
@@ -185,10 +191,14 @@ def test_the_decision_of_a_site_stands_unless_a_setting_overrides_it(decision):
     decision(host)
     before = written(host)
     outcome = go(UNIT, host, DRIVER)
-    assert (outcome.state, outcome.steps, len(outcome.notes), modes(host)) == ("converged", (), 1, [False, False])
+    assert outcome.state == "converged"
+    assert outcome.steps == ()
+    assert len(outcome.notes) == 1
+    assert modes(host) == [False, False]
     assert go(UNIT, host, {**DRIVER, "persistenceMode": True}).state == "converged"
     host.boot()
-    assert (modes(host), host.text(DROP_IN)) == ([True, True], None)
+    assert modes(host) == [True, True]
+    assert host.text(DROP_IN) is None
     go(UNIT, host, DRIVER)
     assert written(host) == before
 
@@ -196,7 +206,8 @@ def test_the_decision_of_a_site_stands_unless_a_setting_overrides_it(decision):
 def test_a_site_that_has_corrected_the_command_keeps_it():
     host = packaged()
     host.put(f"{ETC}/{DAEMON}.d/05-site.conf", OWN_COMMAND.replace("--no-persistence-mode", "--user site"))
-    assert (go(UNIT, host, DRIVER).state, modes(host)) == ("converged", [True, True])
+    assert go(UNIT, host, DRIVER).state == "converged"
+    assert modes(host) == [True, True]
     assert "ExecStart" not in host.text(DROP_IN)
 
 
@@ -220,7 +231,8 @@ def test_the_mode_is_read_back():
 def test_a_lost_gpu_does_not_fail_the_driver():
     host = packaged()
     host.machine.cards[0].dead = "handle"
-    assert (go(UNIT, host, DRIVER).state, modes(host)) == ("converged", [False, True])
+    assert go(UNIT, host, DRIVER).state == "converged"
+    assert modes(host) == [False, True]
 
 
 @pytest.mark.parametrize("unit", [UBUNTU, None], ids=["ubuntu", "none"])
@@ -234,7 +246,9 @@ def test_kills_and_removal(unit):
     a_kill_loses_nothing(UNIT, lambda: packaged(unit), DRIVER, lambda host: (modes(host), written(host)))
     a_kill_loses_nothing(UNIT, converged, None, written)
     host = converged()
-    assert (go(UNIT, host, None).state, written(host), modes(host)) == ("converged", [], [True, True])
+    assert go(UNIT, host, None).state == "converged"
+    assert written(host) == []
+    assert modes(host) == [True, True]
     assert not [call for call in host.calls if call.startswith("systemctl")]
 
 
@@ -255,4 +269,5 @@ def test_a_host_without_the_mode_can_be_adopted(unit):
         name: gather.choose(it, host, gather.propose(it, host, None), None)[0]
         for name, it in zip(SECTION, map(registry.unit, SECTION))
     }
-    assert (adopted["nvidia-driver"]["branch"], adopted["gpu-settings"]["gpus"][0]["powerLimitWatts"]) == ("550", 400)
+    assert adopted["nvidia-driver"]["branch"] == "550"
+    assert adopted["gpu-settings"]["gpus"][0]["powerLimitWatts"] == 400

@@ -29,7 +29,10 @@ def unloaded(done: Any) -> list[str]:
 
 def test_a_free_driver_is_swapped_in_one_pass() -> None:
     done = promises.check_is_truthful(UNIT, running, TO_580)
-    assert (done.state, done.changed, done.pending, done.failure) == ("converged", True, (), None)
+    assert done.state == "converged"
+    assert done.changed is True
+    assert done.pending == ()
+    assert done.failure is None
     steps = {step.action: step.disruption for step in done.steps}
     assert [action for action, disruption in steps.items() if disruption == "gpu"] == [
         next(action for action in steps if action.startswith("Install nvidia-headless-580-server-open")),
@@ -43,7 +46,8 @@ def test_a_free_driver_is_swapped_in_one_pass() -> None:
     ]
     host = running()
     go(host, TO_580)
-    assert (host.running, host.active) == (f"{NEWER} open", {"nvidia-persistenced"})
+    assert host.running == f"{NEWER} open"
+    assert host.active == {"nvidia-persistenced"}
     promises.second_pass_is_quiet(UNIT, host, TO_580)
 
 
@@ -52,21 +56,25 @@ def test_unified_memory_nodes_get_the_new_major_number() -> None:
     assert host.text("/dev/nvidia-uvm") == "511"
     go(host, TO_580)
     assert "510 nvidia-uvm\n" in (host.text("/proc/devices") or "")
-    assert (host.text("/dev/nvidia-uvm"), host.text("/dev/nvidia-uvm-tools")) == ("510", "510")
+    assert host.text("/dev/nvidia-uvm") == "510"
+    assert host.text("/dev/nvidia-uvm-tools") == "510"
 
 
 def test_a_flavour_is_swapped_too() -> None:
     host = running(NEWER)
     done = go(host, {"branch": "580", "open": True})
-    assert (done.state, host.running) == ("converged", f"{NEWER} open")
+    assert done.state == "converged"
+    assert host.running == f"{NEWER} open"
     done = go(host, {"branch": "580", "open": False})
-    assert (done.state, host.running) == ("converged", f"{NEWER} proprietary")
+    assert done.state == "converged"
+    assert host.running == f"{NEWER} proprietary"
 
 
 def test_the_same_version_is_kept_when_only_the_flavour_differs() -> None:
     host = running(NEW)
     done = go(host, {"branch": "580", "open": True})
-    assert (done.state, host.running) == ("converged", f"{NEW} open")
+    assert done.state == "converged"
+    assert host.running == f"{NEW} open"
 
 
 def test_modules_are_unloaded_leaf_first_and_then_reloaded() -> None:
@@ -95,7 +103,9 @@ def test_a_module_that_does_not_fit_the_new_driver_is_reported() -> None:
     host.load("gdrdrv")
     del host.files[f"/lib/modules/{host.release}/gdrdrv.ko"]
     done = go(host, TO_580)
-    assert (done.failure, done.pending, host.running) == (None, (), f"{NEWER} open")
+    assert done.failure is None
+    assert done.pending == ()
+    assert host.running == f"{NEWER} open"
     assert "nvidia-persistenced" in host.active
     again = promises.second_pass_is_quiet(UNIT, host, TO_580)
     assert again.state == "converged"
@@ -123,7 +133,9 @@ def test_the_mps_daemon_does_not_block_and_is_restarted_by_its_owner(unit: str) 
     if unit:
         StateFiles(host).apply(unit, {"mode": "mps"})
     done = go(host, TO_580)
-    assert (done.state, host.running, done.pending) == ("converged", f"{NEWER} open", ())
+    assert done.state == "converged"
+    assert host.running == f"{NEWER} open"
+    assert done.pending == ()
     assert ("bcd-mps" in host.active) == (not unit)
 
 
@@ -131,14 +143,16 @@ def test_fabric_manager_is_left_to_its_own_unit() -> None:
     host = running().serve("nvidia-fabricmanager")
     StateFiles(host).apply("fabric-manager", {})
     done = go(host, TO_580)
-    assert (done.state, host.running) == ("converged", f"{NEWER} open")
+    assert done.state == "converged"
+    assert host.running == f"{NEWER} open"
     assert "nvidia-fabricmanager" not in host.active
 
 
 def test_nothing_is_installed_for_a_disallowed_swap() -> None:
     host = running()
     done = go(host, TO_580, max_disruption="service")
-    assert (reasons(done), done.state) == (["HeldBack"], "progressing")
+    assert reasons(done) == ["HeldBack"]
+    assert done.state == "progressing"
     assert host.running == f"{OLD} proprietary"
     assert "nvidia-headless-580-server-open" not in host.packages
 
@@ -182,7 +196,9 @@ def test_the_flavour_changes_on_request_or_on_an_idle_host():
 
 def test_where_a_process_uses_the_driver_the_packages_are_installed_and_a_reboot_is_due() -> None:
     done = promises.check_is_truthful(UNIT, with_client, TO_580)
-    assert (done.state, reasons(done), done.failure) == ("progressing", ["RebootRequired"], None)
+    assert done.state == "progressing"
+    assert reasons(done) == ["RebootRequired"]
+    assert done.failure is None
     host = with_client()
     first = go(host, TO_580)
     (wait,) = first.pending
@@ -200,7 +216,9 @@ def test_where_a_process_uses_the_driver_the_packages_are_installed_and_a_reboot
     assert NEWER in again.pending[0].message
     host.boot()
     after = go(host, TO_580)
-    assert (after.state, after.pending, host.running) == ("converged", (), f"{NEWER} open")
+    assert after.state == "converged"
+    assert after.pending == ()
+    assert host.running == f"{NEWER} open"
     promises.second_pass_is_quiet(UNIT, host, TO_580)
 
 
@@ -209,7 +227,8 @@ def test_once_the_process_ends_the_driver_is_swapped_without_a_reboot() -> None:
     go(host, TO_580)
     host.end(4242)
     done = go(host, TO_580)
-    assert (done.state, host.running) == ("converged", f"{NEWER} open")
+    assert done.state == "converged"
+    assert host.running == f"{NEWER} open"
 
 
 def test_check_mode_predicts_the_reboot() -> None:
@@ -227,7 +246,8 @@ def test_no_reboot_is_requested_if_nothing_was_installed(check: bool) -> None:
     host.fails["apt-get -y"] = Answer(100, "", "E: Unable to fetch some archives\n")
     if not check:
         done = go(host, TO_580)
-        assert (done.pending, done.state) == ((), "progressing")
+        assert done.pending == ()
+        assert done.state == "progressing"
         assert done.failure is not None
         assert "Unable to fetch some archives" in done.failure.message
 
@@ -293,7 +313,9 @@ def test_under_a_live_hold_or_a_pending_release_nothing_is_installed(path: str, 
     host.put(path, text)
     calls = len(host.calls)
     done = go(host, TO_580)
-    assert (done.state, reasons(done), done.changed) == ("progressing", ["Busy"], False)
+    assert done.state == "progressing"
+    assert reasons(done) == ["Busy"]
+    assert done.changed is False
     assert expected in done.pending[0].message
     assert not [call for call in host.calls[calls:] if not call.startswith("write /var/lib/bcd-hostconfig")]
     assert "nvidia-headless-580-server-open" not in host.packages
@@ -316,7 +338,8 @@ def test_an_external_upgrade_within_the_branch_is_a_mismatch() -> None:
     del host.files["/etc/cdi/bcd-a.json"]
     host.end(4242)
     done = go(host, TO_580)
-    assert (done.state, host.running) == ("converged", f"{NEWER} open")
+    assert done.state == "converged"
+    assert host.running == f"{NEWER} open"
 
 
 def test_missing_files_are_installed_beside_the_loaded_driver() -> None:
@@ -328,12 +351,14 @@ def test_missing_files_are_installed_beside_the_loaded_driver() -> None:
         return host
 
     done = promises.check_is_truthful(UNIT, machine, TO_580)
-    assert (done.state, done.pending) == ("converged", ())
+    assert done.state == "converged"
+    assert done.pending == ()
     assert {step.disruption for step in done.steps} == {"none"}
     assert go(machine(), TO_580, check=True).pending == ()
     host = machine()
     go(host, TO_580)
-    assert (host.running, host.packages["nvidia-utils-580-server"]) == (f"{NEW} open", f"{NEW}-0ubuntu0.24.04.1")
+    assert host.running == f"{NEW} open"
+    assert host.packages["nvidia-utils-580-server"] == f"{NEW}-0ubuntu0.24.04.1"
 
 
 def test_a_failed_unload_asks_for_a_reboot_and_is_not_repeated() -> None:
@@ -359,7 +384,8 @@ def test_an_unchanged_driver_after_a_reload_asks_for_a_reboot() -> None:
     assert f"driver {OLD} (proprietary) was loaded again" in done.pending[0].message
     host.loads_instead = ""
     host.boot()
-    assert (go(host, TO_580).state, host.running) == ("converged", f"{NEWER} open")
+    assert go(host, TO_580).state == "converged"
+    assert host.running == f"{NEWER} open"
 
 
 # -- killed passes
@@ -407,6 +433,8 @@ def test_a_pass_killed_inside_the_package_manager_is_finished_by_the_next(machin
     with pytest.raises(Killed):
         go(host, TO_580)
     after = go(host, TO_580)
-    assert (after.state, reasons(after), shown(host)) == (end.state, reasons(end), shown(whole))
+    assert after.state == end.state
+    assert reasons(after) == reasons(end)
+    assert shown(host) == shown(whole)
     assert host.broken == set()
     promises.second_pass_is_quiet(UNIT, host, TO_580)

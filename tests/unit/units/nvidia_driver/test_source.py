@@ -77,7 +77,8 @@ def test_a_kill_loses_nothing_when_the_source_is_added_or_removed():
 def test_the_source_goes_with_the_setting_or_the_unit(settings):
     host = converged()
     assert promises.check_is_truthful(UNIT, lambda: host, settings).state == "converged"
-    assert (apt_files(host), host.running) == ({}, f"{VERSION} open")
+    assert apt_files(host) == {}
+    assert host.running == f"{VERSION} open"
 
 
 def test_a_mirror_gets_the_dot_on_request():
@@ -97,7 +98,8 @@ def test_the_files_follow_the_setting():
 def test_a_wrong_fingerprint_is_refused_before_anything_is_written(check):
     host = StockHost()
     outcome = promises.go(UNIT, host, {**SETTINGS, "repository": {**MIRROR, "fingerprint": "A" * 40}}, check=check)
-    assert (outcome.failure.reason, host.calls) == ("Refused", [])
+    assert outcome.failure.reason == "Refused"
+    assert host.calls == []
 
 
 def test_nothing_is_added_where_the_refreshed_archive_offers_the_driver():
@@ -133,7 +135,8 @@ def test_another_suite_of_the_same_server_is_not_the_same_repository():
 def test_a_source_that_cannot_be_read_installs_nothing_and_is_tried_again(error, state):
     host = StockHost()
     host.refresh_error = error
-    assert (promises.go(UNIT, host, SETTINGS).state, host.packages) == (state, {})
+    assert promises.go(UNIT, host, SETTINGS).state == state
+    assert host.packages == {}
     host.refresh_error = ""
     assert promises.go(UNIT, host, SETTINGS).state == "converged"
 
@@ -152,7 +155,8 @@ def test_a_vendor_fingerprint_that_is_not_known_must_be_given():
     host = DriverMachine("rocky10", {})
     host.put(STAMP, "")
     outcome = promises.go(UNIT, host, {"branch": "580", "repository": "vendor"})
-    assert (outcome.failure.reason, host.calls) == ("Refused", [])
+    assert outcome.failure.reason == "Refused"
+    assert host.calls == []
     assert outcome.failure.message.endswith("set repository.fingerprint.")
     host.sites[f"{CUDA}/rhel10/x86_64/CDF6BA43.pub"] = Answer(200, KEY, "OK")
     promises.go(UNIT, host, {"branch": "580", "repository": {"fingerprint": FINGERPRINT}})

@@ -57,17 +57,24 @@ def own_changes(host: FakeHost) -> list[str]:
 def test_values_are_set_and_written_and_a_second_pass_changes_nothing() -> None:
     host = machine()
     first = go(host, WANTED)
-    assert (first.changed, first.state, first.failure) == (True, "converged", None)
+    assert first.changed is True
+    assert first.state == "converged"
+    assert first.failure is None
     assert actions(first) == [
         "Set net.ipv4.ip_forward to 1 (now: 0)",
         "Set vm.swappiness to 10 (now: 60)",
         f"Write {FILE}",
     ]
-    assert (host.text(SWAP), host.text(FORWARD), host.text(FILE)) == ("10\n", "1\n", WRITTEN)
+    assert host.text(SWAP) == "10\n"
+    assert host.text(FORWARD) == "1\n"
+    assert host.text(FILE) == WRITTEN
     assert host.files[FILE].mode == 0o644
     host.calls.clear()
     second = go(host, WANTED)
-    assert (second.changed, second.state, second.steps, second.notes) == (False, "converged", (), ())
+    assert second.changed is False
+    assert second.state == "converged"
+    assert second.steps == ()
+    assert second.notes == ()
     assert host.calls == []
 
 
@@ -100,9 +107,12 @@ def test_an_empty_mapping_or_removal_deletes_the_file_and_keeps_live_values() ->
         host = machine()
         go(host, WANTED)
         outcome = go(host, settings)
-        assert (actions(outcome), outcome.state, outcome.changed) == ([f"Remove {FILE}"], "converged", True)
+        assert actions(outcome) == [f"Remove {FILE}"]
+        assert outcome.state == "converged"
+        assert outcome.changed is True
         assert outcome.notes == ("Live values are unchanged until the next reboot.",)
-        assert (host.text(FILE), host.text(SWAP)) == (None, "10\n")
+        assert host.text(FILE) is None
+        assert host.text(SWAP) == "10\n"
         assert not go(host, settings).changed
 
 
@@ -117,7 +127,9 @@ def test_one_refused_key_stops_the_unit_before_anything_is_written() -> None:
     host = machine()
     outcome = go(host, {**WANTED, "kernel.core_pattern": "core"})
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.retryable, outcome.state) == ("Refused", False, "failed")
+    assert outcome.failure.reason == "Refused"
+    assert outcome.failure.retryable is False
+    assert outcome.state == "failed"
     assert outcome.failure.message.startswith("kernel.core_pattern is refused: ")
     assert host.calls == []
 
@@ -130,11 +142,14 @@ def test_a_value_that_the_kernel_refuses_is_not_persisted_and_the_others_are_set
     host = machine({bits: "28\n"}, {bits: refuses(errno.EINVAL)})
     outcome = go(host, {**WANTED, "vm.mmap_rnd_bits": 1024})
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.failure.message) == (
-        "StepFailed",
-        "Cannot set vm.mmap_rnd_bits to 1024 (now: 28): Invalid argument (the kernel rejects this value).",
+    assert outcome.failure.reason == "StepFailed"
+    assert (
+        outcome.failure.message
+        == "Cannot set vm.mmap_rnd_bits to 1024 (now: 28): Invalid argument (the kernel rejects this value)."
     )
-    assert (host.text(FILE), host.text(SWAP), host.text(FORWARD)) == (WRITTEN, "10\n", "1\n")
+    assert host.text(FILE) == WRITTEN
+    assert host.text(SWAP) == "10\n"
+    assert host.text(FORWARD) == "1\n"
     host.calls.clear()
     again = go(host, {**WANTED, "vm.mmap_rnd_bits": 1024})
     assert again.failure == outcome.failure
@@ -185,7 +200,8 @@ def test_a_rounded_value_is_reported_with_the_kernels_value() -> None:
     assert outcome.changed
     assert host.text(FILE) == WRITTEN
     again = go(host, {**WANTED, "net.netfilter.nf_conntrack_buckets": 4100})
-    assert (again.failure, again.changed) == (outcome.failure, False)
+    assert again.failure == outcome.failure
+    assert again.changed is False
 
 
 def test_a_list_in_the_kernels_own_format_is_converged() -> None:
@@ -215,7 +231,8 @@ def test_a_parameter_that_root_cannot_read_is_an_action_and_refused(make: Any) -
     host.unreadable.add(flush)
     outcome = go(make(host), {**WANTED, "net.ipv4.route.flush": 1})
     assert outcome.failure is not None
-    assert (outcome.failure.reason, outcome.state) == ("Refused", "failed")
+    assert outcome.failure.reason == "Refused"
+    assert outcome.state == "failed"
     assert outcome.failure.message.startswith("net.ipv4.route.flush is refused: it is write-only")
     assert host.calls == []
 
@@ -241,7 +258,8 @@ def test_forwarding_is_set_before_the_values_that_it_changes() -> None:
     host = machine({FORWARD: "1\n", redirects: "1\n"}, {FORWARD: forward})
     settings = {"net.ipv4.ip_forward": 0, "net.ipv4.conf.all.accept_redirects": 0}
     assert go(host, settings).state == "converged"
-    assert (host.text(FORWARD), host.text(redirects)) == ("0\n", "0\n")
+    assert host.text(FORWARD) == "0\n"
+    assert host.text(redirects) == "0\n"
 
 
 @pytest.mark.parametrize(
@@ -271,7 +289,8 @@ def test_zero_stays_zero_and_three_numbers_stay_three() -> None:
     host.kernel[rmem] = lambda _host, _path, value: "\t".join(value.split()) + "\n"
     settings = {"kernel.sysrq": 0, "net.ipv4.tcp_rmem": "4096 65536 16777216"}
     assert go(host, settings).state == "converged"
-    assert (host.text(sysrq), host.text(rmem)) == ("0\n", "4096\t65536\t16777216\n")
+    assert host.text(sysrq) == "0\n"
+    assert host.text(rmem) == "4096\t65536\t16777216\n"
     assert host.text(FILE) == HEADER + "kernel.sysrq = 0\nnet.ipv4.tcp_rmem = 4096 65536 16777216\n"
     assert go(host, settings).steps == ()
 
@@ -293,7 +312,8 @@ TABLES = ("/proc/sys/net/bridge/bridge-nf-call-ip6tables", "/proc/sys/net/bridge
 def test_missing_keys_are_reported_and_persisted_and_the_others_are_set() -> None:
     host = machine()
     outcome = go(host, {**WANTED, **BRIDGE})
-    assert (outcome.state, outcome.failure) == ("progressing", None)
+    assert outcome.state == "progressing"
+    assert outcome.failure is None
     assert [wait.reason for wait in outcome.pending] == ["NotReady"]
     assert outcome.pending[0].message == (
         "this kernel has no net.bridge.bridge-nf-call-ip6tables, net.bridge.bridge-nf-call-iptables "
@@ -361,7 +381,9 @@ def test_a_pass_killed_at_any_change_is_completed_by_the_next() -> None:
         except Killed:
             host.kill_at = 0
             go(host, wanted)
-            assert (host.text(SWAP), host.text(FORWARD), host.text(FILE)) == ("10\n", "1\n", WRITTEN)
+            assert host.text(SWAP) == "10\n"
+            assert host.text(FORWARD) == "1\n"
+            assert host.text(FILE) == WRITTEN
         else:
             break
     else:

@@ -102,7 +102,8 @@ def test_a_uuid_waits_for_the_driver():
 @pytest.mark.parametrize(("machine", "settings"), [(VfioHost, ONE), (taken, None), (taken, selecting(index=1))])
 def test_check_mode_and_kills(machine, settings):
     planned = go(UNIT, machine(), settings, check=True)
-    assert (planned.changed, planned.failure) == (True, None)
+    assert planned.changed is True
+    assert planned.failure is None
     if settings == ONE:
         check_is_truthful(UNIT, machine, settings)
     a_kill_loses_nothing(UNIT, machine, settings, shown)
@@ -115,7 +116,8 @@ def test_services_are_stopped_for_the_move_and_started_again():
     section(host, {"nvidia-driver": {"branch": "550"}})
     assert host.machine.clients == ["nvidia-persistenced"]
     assert go(UNIT, host, ONE).state == "converged"
-    assert (host.driver(FIRST), host.machine.clients) == ("vfio-pci", ["nvidia-persistenced"])
+    assert host.driver(FIRST) == "vfio-pci"
+    assert host.machine.clients == ["nvidia-persistenced"]
 
 
 @pytest.mark.parametrize("claim", CLAIMS)
@@ -124,8 +126,10 @@ def test_a_claimed_gpu_stays_now_and_at_boot(claim, driver):
     host, (path, record, reason) = VfioHost(driver=driver), CLAIMS[claim]
     host.put(path, json.dumps(record))
     (wait,) = go(UNIT, host, ONE).pending
-    assert (wait.reason, reason in wait.message) == ("Busy", True)
-    assert (host.driver(AUDIO), host.text(SCRIPT)) == ("snd_hda_intel", None)
+    assert wait.reason == "Busy"
+    assert reason in wait.message
+    assert host.driver(AUDIO) == "snd_hda_intel"
+    assert host.text(SCRIPT) is None
 
 
 @pytest.mark.parametrize("node", ["/dev/nvidia0", "/dev/dri/card1", "/dev/snd/pcmC2D3p"])
@@ -143,7 +147,8 @@ def test_a_gpu_with_vgpus_stays():
     host = VfioHost()
     host.put(f"{BUS}/{FIRST}/mdev_supported_types/nvidia-222/devices/{UUID[4:]}/remove", "")
     assert "vGPU" in go(UNIT, host, ONE).pending[0].message
-    assert (host.driver(FIRST), host.text(SCRIPT)) == ("nvidia", None)
+    assert host.driver(FIRST) == "nvidia"
+    assert host.text(SCRIPT) is None
 
 
 @pytest.mark.parametrize("after", range(1, 5))
@@ -212,7 +217,9 @@ def test_a_shared_group_and_an_unknown_gpu_are_refused():
     host.add_device("0000:18:00.0", 10, "0x144d", "0x010802", "nvme")
     for settings, text in ((ONE, "shares IOMMU group 10 with 0000:18:00.0"), (selecting(index=3), "indexes 0, 1, 2")):
         failure = go(UNIT, host, settings).failure
-        assert (failure.reason, text in failure.message, host.calls) == ("Refused", True, [])
+        assert failure.reason == "Refused"
+        assert text in failure.message
+        assert host.calls == []
 
 
 def test_without_an_iommu_it_is_refused_unless_that_unit_waits():
@@ -247,12 +254,14 @@ def test_the_other_units_stay_converged_and_keep_their_gpus(select):
     assert "vfio" in section(host, units)
     assert [card.mig for card in host.cards.values()] == [False, True, False]
     assert section(host, units) == []
-    assert (discover_labels(host), assess(host).fatal) == (labels, ())
+    assert discover_labels(host) == labels
+    assert assess(host).fatal == ()
     assert verify(host, Options(expected_gpus=3), False)["state"] in ("partial", "untested")
     if not host.machine.cards:  # the driver does not load at a boot without GPUs
         host.machine.unload()
         assert section(host, units) == []
-        assert (assess(host).fatal, assess(host).errors) == ((), ())
+        assert assess(host).fatal == ()
+        assert assess(host).errors == ()
         assert verify(host, Options(expected_gpus=3), False)["state"] in ("partial", "untested")
     units["vfio"] = {}
     section(host, units)
@@ -284,7 +293,8 @@ def test_the_hook_waits_for_the_program_and_leaves_other_hooks():
     assert "Restart libvirtd" in go(UNIT, host, {"libvirtHook": True}).notes[0]
     assert host.files[HOOK].mode == 0o755
     go(UNIT, host, None)
-    assert (host.text(HOOK), host.text(other)) == (None, "mine")
+    assert host.text(HOOK) is None
+    assert host.text(other) == "mine"
 
 
 @pytest.mark.parametrize(

@@ -74,8 +74,10 @@ def test_a_group_follows_the_kernels_rule_and_fails_alone(kind, driver, kernel, 
     host.put("/proc/sys/kernel/osrelease", f"{kernel}-88-generic\n")
     host.add_device(OTHER, 10, "0x1022", kind, driver)
     failure = go(UNIT, host, gpus(FIRST, SECOND)).failure
-    assert (drivers(host), host.driver(OTHER)) == (["vfio-pci" if moves else "nvidia", "vfio-pci", "nvidia"], driver)
-    assert (FIRST in host.text(SCRIPT), failure is None) == (moves, moves)
+    assert drivers(host) == ["vfio-pci" if moves else "nvidia", "vfio-pci", "nvidia"]
+    assert host.driver(OTHER) == driver
+    assert (FIRST in host.text(SCRIPT)) == moves
+    assert (failure is None) == moves
     assert moves or (f"{OTHER} ({driver})" in failure.message and not failure.retryable)
     second_pass_is_quiet(UNIT, host, gpus(FIRST, SECOND))
 
@@ -92,7 +94,8 @@ def test_the_gpus_of_one_group_move_and_return_together():
     assert f"{SECOND} (nvidia)" in go(UNIT, host, gpus(FIRST)).failure.message
     host.open_node(77, "app", "/dev/nvidia1")
     waits = go(UNIT, host, gpus(FIRST, SECOND, THIRD)).pending
-    assert ([wait.reason for wait in waits], drivers(host)) == (["Busy"] * 2, ["nvidia", "nvidia", "vfio-pci"])
+    assert [wait.reason for wait in waits] == ["Busy"] * 2
+    assert drivers(host) == ["nvidia", "nvidia", "vfio-pci"]
     del host.links["/proc/77/fd/3"]
     taken(FIRST, SECOND, THIRD, host=host)
     assert f"with the selected GPU {FIRST}" in go(UNIT, host, gpus(FIRST)).failure.message
@@ -115,12 +118,15 @@ def test_a_gpu_of_another_owner_is_left_alone_and_the_owner_is_named(path, text,
     host = taken(FIRST)
     host.put(path, text)
     failure = go(UNIT, host, None).failure
-    assert (owner in failure.message, failure.retryable, host.calls) == (True, False, [])
+    assert owner in failure.message
+    assert failure.retryable is False
+    assert host.calls == []
     record = host.files.pop(RECORD)
     assert owner in str(choose(UNIT, host, propose(UNIT, host, None), None)[1])
     host.files[RECORD] = record
     host.put(path, "")
-    assert (go(UNIT, host, None).state, host.driver(FIRST)) == ("converged", "nvidia")
+    assert go(UNIT, host, None).state == "converged"
+    assert host.driver(FIRST) == "nvidia"
 
 
 def test_an_owner_of_one_gpu_does_not_keep_the_others():
@@ -135,9 +141,12 @@ def test_an_id_that_only_the_loaded_driver_remembers_is_named():
     host = taken(FIRST)
     host.dynamic_ids.add(FIRST)
     [wait] = go(UNIT, host, None).pending
-    assert (wait.reason, "remove_id" in wait.message, FIRST in host.text(RECORD)) == ("NotReady", True, True)
+    assert wait.reason == "NotReady"
+    assert "remove_id" in wait.message
+    assert FIRST in host.text(RECORD)
     host.dynamic_ids.clear()
-    assert (go(UNIT, host, None).state, host.driver(FIRST)) == ("converged", "nvidia")
+    assert go(UNIT, host, None).state == "converged"
+    assert host.driver(FIRST) == "nvidia"
 
 
 def test_a_gpu_that_driverctl_gives_another_driver_is_not_taken():
@@ -154,7 +163,8 @@ def test_libvirts_guests_that_are_shut_off_are_named(managed):
     moved = go(UNIT, host, gpus(FIRST, SECOND))
     assert ["train" in note and FIRST in note for note in moved.notes] == [True] * (managed == "yes")
     returned = go(UNIT, host, None)
-    assert (returned.state, ["train" in note and FIRST in note for note in returned.notes]) == ("converged", [True])
+    assert returned.state == "converged"
+    assert ["train" in note and FIRST in note for note in returned.notes] == [True]
 
 
 def test_a_guest_that_starts_after_the_probe_loses_nothing(monkeypatch):
@@ -162,9 +172,12 @@ def test_a_guest_that_starts_after_the_probe_loses_nothing(monkeypatch):
     apply = host.apply
     monkeypatch.setattr(host, "apply", lambda step: (host.open_node(77, "firecracker", "/dev/vfio/10"), apply(step)))
     outcome = go(UNIT, host, None)
-    assert (outcome.failure, [wait.reason for wait in outcome.pending]) == (None, ["Busy"])
-    assert (drivers(host), host.driver(AUDIO)) == (["vfio-pci", "nvidia", "nvidia"], "vfio-pci")
-    assert (host.text(f"{BUS}/{FIRST}/driver_override"), FIRST in host.text(SCRIPT)) == ("vfio-pci\n", True)
+    assert outcome.failure is None
+    assert [wait.reason for wait in outcome.pending] == ["Busy"]
+    assert drivers(host) == ["vfio-pci", "nvidia", "nvidia"]
+    assert host.driver(AUDIO) == "vfio-pci"
+    assert host.text(f"{BUS}/{FIRST}/driver_override") == "vfio-pci\n"
+    assert FIRST in host.text(SCRIPT)
 
 
 def with_serial(host, serial):
@@ -204,7 +217,9 @@ def test_the_boot_script_binds_only_the_recorded_gpu(tmp_path, recorded, device,
     script = "modprobe() { :; }\n" + script.replace("/sys/bus/pci", str(tmp_path))
     done = subprocess.run(["/bin/sh"], input=script, capture_output=True, text=True, check=False)
     reserved = [(tmp_path / "devices" / address / "driver_override").exists() for address in (FIRST, AUDIO, SECOND)]
-    assert (reserved, done.returncode, FIRST in done.stderr) == ([is_bound, is_bound, True], not is_bound, not is_bound)
+    assert reserved == [is_bound, is_bound, True]
+    assert done.returncode == (not is_bound)
+    assert (FIRST in done.stderr) == (not is_bound)
 
 
 def test_another_gpu_at_the_address_does_not_inherit_the_uuid():
@@ -214,7 +229,8 @@ def test_another_gpu_at_the_address_does_not_inherit_the_uuid():
     for address in (FIRST, AUDIO):  # as the boot script leaves them
         host.put(f"{BUS}/{address}/driver_override", "(null)\n")
     host.sync()
-    assert ([wait.reason for wait in go(UNIT, host, by_uuid).pending], host.driver(FIRST)) == (["NotReady"], "")
+    assert [wait.reason for wait in go(UNIT, host, by_uuid).pending] == ["NotReady"]
+    assert host.driver(FIRST) == ""
     assert "0x2330-02" in taken(FIRST, host=host).text(SCRIPT)
 
 
@@ -227,7 +243,8 @@ def test_the_files_of_release_1_0_0_are_upgraded_beside_a_guest():
     host.put(SCRIPT, f"bind {FIRST} vfio-pci || status=1\n")
     host.open_node(77, "firecracker", "/dev/vfio/10")
     assert go(UNIT, host, gpus(FIRST, SECOND), max_disruption="none").state == "converged"
-    assert (host.calls, host.text(SCRIPT)) == ([f"write {RECORD}", f"write {SCRIPT}"], current)
+    assert host.calls == [f"write {RECORD}", f"write {SCRIPT}"]
+    assert host.text(SCRIPT) == current
     host.asked.clear()
     second_pass_is_quiet(UNIT, host, gpus(FIRST, SECOND))
     assert "sh" not in [argv[0] for argv in host.asked]

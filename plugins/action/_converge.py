@@ -77,7 +77,8 @@ class ActionModule(_section.ActionModule):
 
     def _converge(self, host: Variables) -> dict[str, Any]:
         is_check = bool(self._task.check_mode)
-        mode, tags = read_mode(host), selection(host.values, self._task.tags)
+        mode = read_mode(host)
+        tags = selection(host.values, self._task.tags)
         options = self._read_options(host, self.OPTIONS.keys(), tags)
         if not manages_units(options):
             return skipped(_section.NO_UNITS)

@@ -58,7 +58,8 @@ class ActionModule(cdi_holds.ActionModule):
         if _is_image(self._task, host):
             return {}
         options = _describing(devices.journal_options(host, []), with_units)
-        was_check, self._task.check_mode = self._task.check_mode, True
+        was_check = self._task.check_mode
+        self._task.check_mode = True
         try:
             return self._run_holds(options, host)
         finally:
@@ -77,7 +78,8 @@ class ActionModule(cdi_holds.ActionModule):
             return skipped("No variable or spec defines holds for this host.")
         if call.args.get("plan"):
             return self._run_after_units(options, host, "bcd_plan")
-        fail_on, url = devices.read_fail_on(host), devices.read_events_url(host)
+        fail_on = devices.read_fail_on(host)
+        url = devices.read_events_url(host)
         result = self._run_after_units({**options, **acknowledgement}, host, "bcd_converge_status")
         if result.get("failed"):
             return result
@@ -142,7 +144,8 @@ def first_request(task: Any, host: Variables) -> Request | None:
         elif acknowledgement:
             options = _describing(acknowledgement)
         elif (node := read_node_spec(host)) and (check or not devices.delivers_conditions(host)):
-            options, check = _describing(devices.journal_options(host, []), with_units=not node.host), True
+            options = _describing(devices.journal_options(host, []), with_units=not node.host)
+            check = True
         else:
             return None
         return cdi_holds.normalized(_holds_call(task, options, host)).request(check)

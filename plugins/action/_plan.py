@@ -84,7 +84,8 @@ class ActionModule(ActionBase):
         if lost:
             self.parts[part] = skipped("The host is unreachable.")
             if part == DISCOVERY:  # programs look for the error there
-                self.parts[UNITS], self.parts[DISCOVERY] = self.parts[DISCOVERY], lost
+                self.parts[UNITS] = self.parts[DISCOVERY]
+                self.parts[DISCOVERY] = lost
             return
         try:
             result = dict(run())

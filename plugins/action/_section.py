@@ -54,7 +54,8 @@ class ActionModule(SectionAction):
     def _run_with(self, arguments: Mapping[str, Any], task_vars: dict[str, Any]) -> Any:
         """Return the result of a pass or a plan with these task arguments."""
         given = dict(arguments)
-        module, without = "host_plan" if given.pop("plan", False) else "host_section", given.pop("without", ())
+        module = "host_plan" if given.pop("plan", False) else "host_section"
+        without = given.pop("without", ())
         host = Variables(task_vars, self._templar)
         if module == "host_plan" and "bcd_pool" in task_vars:
             host = host.extended({PLANNING: True})

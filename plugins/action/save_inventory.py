@@ -41,7 +41,9 @@ class ActionModule(ActionBase):
         super().run(tmp, task_vars)
         _unused, params = self.validate_argument_spec(argument_spec=OPTIONS)
         variables = task_vars or {}
-        sections, not_adopted, configured = {}, {}, []
+        sections = {}
+        not_adopted = {}
+        configured = []
         for host in variables["ansible_play_hosts_all"]:
             own = variables["hostvars"][host]
             try:

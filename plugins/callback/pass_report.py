@@ -197,7 +197,8 @@ class CallbackModule(CallbackBase):
 
     def _record(self, result: Any, failed: bool = False) -> bool:
         """Record a result of this collection, and return whether it was one."""
-        planned, host = bool(_part(result, "task").check_mode), _part(result, "host").get_name()
+        planned = bool(_part(result, "task").check_mode)
+        host = _part(result, "host").get_name()
         facts = _part(result, "result").get("ansible_facts")
         facts = facts if isinstance(facts, Mapping) else {}
         self._becomes |= _is_bcd_task(result) and bool(_part(result, "task").become)
@@ -243,7 +244,8 @@ class CallbackModule(CallbackBase):
 
     def _open_line(self, play: Any) -> None:
         """Open the progress line if it is wanted. The debugger and --step prompt on the terminal, so they get none."""
-        mode, slow = self.get_option("progress"), max(1, int(self.get_option("slow")))
+        mode = self.get_option("progress")
+        slow = max(1, int(self.get_option("slow")))
         if (
             mode == "never"
             or constants.ENABLE_TASK_DEBUGGER

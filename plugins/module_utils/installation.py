@@ -20,8 +20,10 @@ EXIT_WRONG_VERSION = 69  # the exit status of a program whose code is not the re
 EXIT_START_REFUSED = 77  # the exit status with which `bcd libvirt-hook` refuses a virtual machine
 SOCKET = "/run/bcd/helper.sock"  # of the helper, the privileged service for non-root accounts
 GROUP = "bcd"  # its members may use the helper and read config.toml
-HELPER_SOCKET, HELPER_SERVICE = "bcd-helper.socket", "bcd-helper.service"
-AGENT_TIMER, AGENT_SERVICE = "bcd-agent.timer", "bcd-agent.service"
+HELPER_SOCKET = "bcd-helper.socket"
+HELPER_SERVICE = "bcd-helper.service"
+AGENT_TIMER = "bcd-agent.timer"
+AGENT_SERVICE = "bcd-agent.service"
 FABRIC_REPAIR_SERVICE = "bcd-fabric-manager.service"
 HOLDS_SERVICE = "bcd-holds.service"
 

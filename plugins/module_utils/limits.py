@@ -28,7 +28,8 @@ def limit_error(value: object) -> str:
 
     The time is bounded even if the value contains itself or repeats its parts, as YAML aliases do.
     """
-    level, count = [value], 1
+    level = [value]
+    count = 1
     for _depth in range(MAX_DEPTH):
         below: list[object] = []
         for item in level:
@@ -43,7 +44,8 @@ def limit_error(value: object) -> str:
                 return f"it has more than {MAX_VALUES:,} values"
         if not below:
             return ""
-        level, count = below, count + len(below)
+        level = below
+        count = count + len(below)
     return f"it is nested too deeply, more than {MAX_DEPTH} levels"
 
 

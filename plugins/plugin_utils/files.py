@@ -12,7 +12,9 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-PRIVATE, PUBLIC = 0o600, 0o644  # modes
+# modes
+PRIVATE = 0o600
+PUBLIC = 0o644
 
 
 def write_atomically(path: Path, text: str, mode: int) -> None:

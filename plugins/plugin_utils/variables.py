@@ -117,7 +117,8 @@ class Variables:
                 return self.templar.template(value)
             except AnsibleValueOmittedError:
                 return UNSET
-        rendered, omit = self.templar.template(value, fail_on_undefined=True), self.values["omit"]
+        rendered = self.templar.template(value, fail_on_undefined=True)
+        omit = self.values["omit"]
         return UNSET if rendered == omit else _to_literals(rendered, omit)
 
 

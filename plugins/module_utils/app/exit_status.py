@@ -7,7 +7,11 @@ from __future__ import annotations
 
 from typing import Any
 
-CONVERGED, FAILED, PROGRESSING, USAGE, INTERRUPTED = 0, 1, 2, 64, 130
+CONVERGED = 0
+FAILED = 1
+PROGRESSING = 2
+USAGE = 64
+INTERRUPTED = 130
 
 
 class UsageError(Exception):

@@ -22,7 +22,8 @@ from .run.result import error_result
 
 def unit_files_result(host: Host, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     """Return the result of the module _unit_files."""
-    units, state = params["units"], params["state"]
+    units = params["units"]
+    state = params["state"]
     try:
         if state == "planned":
             _require_reload(host, units[0], params["text"])

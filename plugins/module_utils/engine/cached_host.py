@@ -184,7 +184,8 @@ class StateFileHost(Host):
     """The host for state files: writing one leaves the other cached answers valid."""
 
     def __init__(self, real: Host, cached: CachedHost) -> None:
-        self._real, self._cached = real, cached
+        self._real = real
+        self._cached = cached
 
     def read(self, path: str) -> str | None:
         return self._real.read(path)

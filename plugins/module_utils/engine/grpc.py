@@ -20,13 +20,27 @@ from ..errors import StepFailed, Unreadable
 LIMIT = 64 * 1024 * 1024  # bytes of a response: about 100 times the size of a list of 20,000 pods
 MAX_FRAME_BYTES = 16_384  # the protocol's default, which the client's settings do not raise
 STREAM_ID_MASK = 2**31 - 1
-DEFAULT_WINDOW, MAX_WINDOW = 65_535, 2**31 - 1  # flow-control windows, in bytes
-DATA, HEADERS, RESET, SETTINGS, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = 0, 1, 3, 4, 6, 7, 8, 9
-END_STREAM, ACK, END_HEADERS, PADDED, PRIORITY = 0x1, 0x1, 0x4, 0x8, 0x20
+DEFAULT_WINDOW = 65_535  # for flow control, in bytes
+MAX_WINDOW = 2**31 - 1
+DATA = 0
+HEADERS = 1
+RESET = 3
+SETTINGS = 4
+PING = 6
+GOAWAY = 7
+WINDOW_UPDATE = 8
+CONTINUATION = 9
+END_STREAM = 0x1
+ACK = 0x1
+END_HEADERS = 0x4
+PADDED = 0x8
+PRIORITY = 0x20
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 # SETTINGS_HEADER_TABLE_SIZE 0, ENABLE_PUSH 0, INITIAL_WINDOW_SIZE
 CLIENT_SETTINGS = b"\x00\x01\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x04" + MAX_WINDOW.to_bytes(4, "big")
-POST, HTTP = b"\x83", b"\x86"  # of the static table: ":method: POST", ":scheme: http"
+# of the static table: ":method: POST", ":scheme: http"
+POST = b"\x83"
+HTTP = b"\x86"
 # The :status entries of the static table, by index. grpc-status and grpc-message are not in that table.
 STATUSES = {8: "200", 9: "204", 10: "206", 11: "304", 12: "400", 13: "404", 14: "500"}
 # HPACK's Huffman code is canonical, so the symbols for each code length in bits define it. Printable ASCII is enough
@@ -142,7 +156,10 @@ def _call(stream: _Stream, method: str, message: bytes) -> bytes:
         + _frame(HEADERS, END_HEADERS, 1, headers)
         + _frame(DATA, END_STREAM, 1, b"\0" + len(message).to_bytes(4, "big") + message)
     )
-    body, block, response_headers, ended = bytearray(), bytearray(), {}, False
+    body = bytearray()
+    block = bytearray()
+    response_headers = {}
+    ended = False
     while True:
         kind, flags, stream_id, payload = stream.frame()
         if stream_id == 0:
@@ -156,7 +173,8 @@ def _call(stream: _Stream, method: str, message: bytes) -> bytes:
             ended = bool(flags & END_STREAM)
         elif kind in (HEADERS, CONTINUATION):
             if kind == HEADERS:
-                payload, ended = _unpadded(payload, flags), bool(flags & END_STREAM)
+                payload = _unpadded(payload, flags)
+                ended = bool(flags & END_STREAM)
                 payload = payload[5:] if flags & PRIORITY else payload
             block += payload
             if flags & END_HEADERS:
@@ -175,7 +193,8 @@ def _handle_connection_frame(stream: _Stream, kind: int, flags: int, payload: by
     elif kind == PING and not flags & ACK:
         stream.send(_frame(PING, ACK, 0, payload))
     elif kind == GOAWAY:
-        last, code = int.from_bytes(payload[:4], "big") & STREAM_ID_MASK, int.from_bytes(payload[4:8], "big")
+        last = int.from_bytes(payload[:4], "big") & STREAM_ID_MASK
+        code = int.from_bytes(payload[4:8], "big")
         if code or not last:
             raise BadResponse(f"the server closed the connection with error code {code}")
 
@@ -252,7 +271,8 @@ def _index_bits(first: int) -> int:
 def _decode_integer(block: bytes, offset: int, bits: int) -> tuple[int, int]:
     """Decode an integer with a prefix of `bits` bits, and return it with the offset after it."""
     prefix_max = (1 << bits) - 1
-    value, offset = block[offset] & prefix_max, offset + 1
+    value = block[offset] & prefix_max
+    offset = offset + 1
     if value < prefix_max:
         return value, offset
     for shift in (0, 7, 14, 21):
@@ -282,11 +302,16 @@ def _decode_huffman(raw: bytes) -> str:
             codes[length, code] = symbol
             code += 1
         before = length
-    text, code, length = "", 0, 0
+    text = ""
+    code = 0
+    length = 0
     for byte in raw:
         for bit in range(7, -1, -1):
-            code, length = code << 1 | byte >> bit & 1, length + 1
+            code = code << 1 | byte >> bit & 1
+            length = length + 1
             symbol = codes.get((length, code), "")
             if symbol:
-                text, code, length = text + symbol, 0, 0
+                text = text + symbol
+                code = 0
+                length = 0
     return text

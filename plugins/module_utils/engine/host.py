@@ -314,7 +314,8 @@ def _link_times(path: str) -> Iterator[float]:
 
 def _read_links(path: str) -> list[str]:
     """Resolve the directory only once: that is most of the cost in /proc."""
-    fd, targets = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC), []
+    fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    targets = []
     try:
         for name in os.listdir(fd):
             try:

@@ -136,7 +136,8 @@ def _retry_delay(status: int, retry_after: str | None) -> int | None:
 def _request(
     target: SplitResult, context: ssl.SSLContext, options: dict[str, str], proxy: str, deadline: float
 ) -> tuple[Answer, http.client.HTTPMessage]:
-    host, port = str(target.hostname), target.port or 443
+    host = str(target.hostname)
+    port = target.port or 443
     headers = {"Host": target.netloc, "Accept": "*/*", "User-Agent": USER_AGENT, "Connection": "close"}
     token = options.get("token", "")
     if not (token.isascii() and token.isprintable()):  # http.client would quote it in its error

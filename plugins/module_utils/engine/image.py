@@ -126,7 +126,8 @@ class _DeferOnlineSteps(Hook):
         self._host = host
 
     def revise_plan(self, plan: Plan) -> Plan:
-        steps, deferred = [], []
+        steps = []
+        deferred = []
         ended: set[str] = set()
         for step in plan.steps:
             is_reached = ended.isdisjoint(("", step.group))

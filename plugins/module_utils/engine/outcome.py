@@ -220,10 +220,12 @@ def diff_entry(step: Step, before: File | None, after: File | None) -> Mapping[s
     headers = [step.path, step.path]
     if before and after and before.mode != after.mode:
         headers = [f"{step.path} (mode {before.mode:04o})", f"{step.path} (mode {after.mode:04o})"]
-    old, new = "" if before is None else before.text, "" if after is None else after.text
+    old = "" if before is None else before.text
+    new = "" if after is None else after.text
     is_private = any(file is not None and not file.mode & 0o004 for file in (before, after))
     if step.path == PROXY_CONFIG or (is_private and not step.path.startswith(CONFIG_DIRECTORY)):
-        old, new = old and HIDDEN_TEXT, new and f"{HIDDEN_TEXT}(content changed)\n"
+        old = old and HIDDEN_TEXT
+        new = new and f"{HIDDEN_TEXT}(content changed)\n"
     elif step.kind != "set":
         from ..formats.foreign_diff import shown_change
 

@@ -147,7 +147,8 @@ class PlanBuilder:
         becomes a "known after" line, NotReady a wait, and StepFailed a failed step. These errors usually come from
         using a `deferred` value of the probe.
         """
-        outer, self._group = self._group, name
+        outer = self._group
+        self._group = name
         try:
             yield
         except NotKnownYet as unknown:

@@ -119,7 +119,8 @@ def parse_proxy_file(text: str) -> dict[str, str]:
 
 def without_logins(answer: Answer, variables: Mapping[str, str]) -> Answer:
     """Mask the proxies' logins in a program's output. A bare password is masked only where nothing is parsed."""
-    out, err = answer.out, answer.err
+    out = answer.out
+    err = answer.err
     for login in filter(None, (match["login"] for match in map(URL.fullmatch, variables.values()) if match)):
         for form in (login, unquote(login)):
             out, err = (text.replace(f"{form}@", f"{MASK}@") for text in (out, err))

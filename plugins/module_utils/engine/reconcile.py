@@ -192,7 +192,8 @@ class _Pass:
             return ()
 
     def _probe(self, host: Host) -> Any:
-        unit, history = self.goal.unit, self._history()
+        unit = self.goal.unit
+        history = self._history()
         with self._reporting_errors_to_hooks():
             settings = self.settings
             for hook in unit.hooks:

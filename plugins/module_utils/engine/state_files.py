@@ -25,7 +25,8 @@ from .plan import History
 from .predicted_host import PredictedHost
 from .state_format import STATE, VERSION, Fields, StateFile, has_shape
 
-TEXT, NUMBER = (str, None), (int, None)
+TEXT = (str, None)
+NUMBER = (int, None)
 
 
 def _declare(name: str, shape: Fields, if_lost: str) -> StateFile[Fields]:
@@ -249,7 +250,8 @@ class StateFiles:
 
     def ineffective_reboots(self) -> list[str]:
         """Return the units of `reboot_reasons` for which the last reboot should have been enough."""
-        reasons, units = self.reboot_reasons(), self._load(REBOOTS).get("ineffective")
+        reasons = self.reboot_reasons()
+        units = self._load(REBOOTS).get("ineffective")
         if units is None:
             return released_wording.ineffective_reboots(reasons)
         return [unit for unit in reasons if unit in units]

@@ -128,7 +128,8 @@ def _without(line: str, group: Group) -> str:
     size = len(group)
     for index in range(len(spans) - size, -1, -1):
         if tuple(word for word, _start, _end in spans[index : index + size]) == group:
-            start, end = spans[index][1], spans[index + size - 1][2]
+            start = spans[index][1]
+            end = spans[index + size - 1][2]
             if start:
                 start -= 1
             elif end < len(line):

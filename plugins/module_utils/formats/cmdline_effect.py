@@ -45,7 +45,8 @@ VETOES = {("intel_iommu", "on"): ("iommu=off",), ("amd_iommu=on", ""): ("iommu=o
 
 def settings_of(group: Group) -> dict[str, str]:
     """Return the values that a group gives, by setting."""
-    setting, value = key(group), unquoted(group[-1]).partition("=")[2]
+    setting = key(group)
+    value = unquoted(group[-1]).partition("=")[2]
     if setting in OPTION_LISTS:
         return dict(_option_setting(setting, option) for option in value.split(","))
     if setting == "console":

@@ -51,7 +51,8 @@ def _mask(item: str, last: int | None) -> int:
     count = end - first + 1
     if match.group(3) is None:
         return ((1 << count) - 1) << first
-    used, group = int(match.group(3)), int(match.group(4))
+    used = int(match.group(3))
+    group = int(match.group(4))
     if not 0 < used <= group:
         raise ValueError(f"{item} selects {used} of every {group} CPUs")
     bits = ("1" * min(used, count)).ljust(min(group, count), "0") * (count // group + 1)

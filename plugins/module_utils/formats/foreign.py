@@ -102,5 +102,6 @@ def fields_of(key: str, fields: Fields) -> Any:
 
 def is_public_argument(argument: str) -> bool:
     """Return whether a kernel argument, or a module's option as module.key=value, is known to hold no secret."""
-    key, value = name(argument), unquoted(argument.partition("=")[2])
+    key = name(argument)
+    value = unquoted(argument.partition("=")[2])
     return bool(PUBLIC_PARAMETER.fullmatch(key) or PLAIN_VALUE.fullmatch(value)) and not SECRET_NAME.search(key)

@@ -52,8 +52,10 @@ def shown_change(path: str, before: str, after: str) -> tuple[str, str]:
 def _changed_keys(before: Any, after: Any, render: Callable[[Fields], str]) -> tuple[str, str]:
     if not (isinstance(before, dict) and isinstance(after, dict)):
         raise TypeError("The document is no mapping.")
-    old, new = select(before, FIELDS), select(after, FIELDS)
-    old_text, new_text = render(_own_keys(old, new)), render(_own_keys(new, old))
+    old = select(before, FIELDS)
+    new = select(after, FIELDS)
+    old_text = render(_own_keys(old, new))
+    new_text = render(_own_keys(new, old))
     if _own_keys(before, old) != _own_keys(after, new):
         if after:
             new_text += OTHER_CHANGES
@@ -79,7 +81,8 @@ def _own_keys(table: Fields, other: Any) -> Fields:
 
 def _own_lines(text: str, other: str) -> list[str]:
     """Return the lines that the other text lacks."""
-    shared, own = Counter(other.splitlines()), []
+    shared = Counter(other.splitlines())
+    own = []
     for line in text.splitlines():
         shared[line] -= 1
         if shared[line] < 0:

@@ -16,7 +16,8 @@ from .coercion import _from_json, to_list, to_text
 from .pci_address import normalize_pci_address
 
 KINDS = ("uuid", "pci", "index", "model")
-ALL, ANY_MODEL = "all", "*"
+ALL = "all"
+ANY_MODEL = "*"
 UUID = re.compile(r"GPU-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 # Never a float, nor its text: YAML 1.1 reads the unquoted address 0000:00:04.0 as 4.0.
 INDEX = re.compile(r"[0-9]{1,4}")
@@ -74,7 +75,8 @@ def _entries(item: Any) -> list[Any]:
     if not isinstance(item, Mapping):
         return [item]
     if "select" in item:
-        selectors, rest = to_selectors(item["select"]), item
+        selectors = to_selectors(item["select"])
+        rest = item
     else:
         selectors = [{key: value for key, value in item.items() if key in KINDS}]
         rest = {key: value for key, value in item.items() if key not in KINDS}

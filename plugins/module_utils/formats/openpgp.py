@@ -18,7 +18,8 @@ BLOCK = re.compile(rf"{BEGIN}\r?\n(?:[!-9;-~]+: .*\n)*\r?\n([A-Za-z0-9+/=\r\n]+)
 PRIMARY_KEY = 6
 PARTS_OF_A_KEY = (2, 13, 14, 17)  # the packet types of a signature, a user ID, a subkey and a user attribute
 DAMAGED = "is truncated or damaged"
-CRC_START, CRC_POLYNOMIAL = 0xB704CE, 0x1864CFB
+CRC_START = 0xB704CE
+CRC_POLYNOMIAL = 0x1864CFB
 
 
 def read_keys(text: str) -> dict[str, bytes]:
@@ -35,7 +36,8 @@ def read_keys(text: str) -> dict[str, bytes]:
         block = BLOCK.match(text, offset)
         if block is None:
             raise ValueError(DAMAGED)
-        offset, current = block.end(), None
+        offset = block.end()
+        current = None
         for kind, body, packet in _packets(_decode(block[1])):
             if kind == PRIMARY_KEY:
                 current = keys[_fingerprint(body)] = bytearray(packet)

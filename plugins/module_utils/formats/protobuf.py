@@ -40,7 +40,8 @@ def text_of(fields: dict[int, list[bytes]], number: int) -> str:
 
 def _fields(message: bytes) -> Iterator[tuple[int, bytes]]:
     """Yield the number and value of each length-delimited field, and skip other wire types."""
-    at, end = 0, len(message)
+    at = 0
+    end = len(message)
     while at < end:
         key, at = _varint(message, at)
         wire_type = key & 7
@@ -65,7 +66,8 @@ def _varint(message: bytes, at: int) -> tuple[int, int]:
     while at < len(message) and shift < 70:
         byte = message[at]
         value |= (byte & 0x7F) << shift
-        at, shift = at + 1, shift + 7
+        at = at + 1
+        shift = shift + 7
         if byte < 0x80:
             return value, at
     raise ValueError("a truncated protocol buffer")

@@ -76,7 +76,8 @@ class _Reader:
     def document(self) -> Document:
         if self.text.startswith("\ufeff"):
             self._fail("the file starts with a byte order mark (U+FEFF), which some programs reject. Remove it")
-        table, header = self.root, -1
+        table = self.root
+        header = -1
         while self.offset < len(self.text):
             start = self.offset
             self._skip(BLANK)

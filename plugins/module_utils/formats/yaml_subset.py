@@ -126,7 +126,8 @@ class _Reader:
             pair = self._pair(line.text)
             if pair is None:
                 self._fail(line.number, "expected 'key: value'")
-            key, rest = self._scalar(pair[0], line.number), pair[1]
+            key = self._scalar(pair[0], line.number)
+            rest = pair[1]
             if not isinstance(key, str) or key in mapping:
                 self._fail(line.number, f"duplicate or non-string key {pair[0]}")
             self.index += 1

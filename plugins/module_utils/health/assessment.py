@@ -99,7 +99,9 @@ def assess(host: Host, expected: int | None = None) -> Health:
     """
     from .rdma import with_flaps  # a pass over holds imports this file, also on a host that is not monitored
 
-    policy, last, boot_id = read_policy(host), read_record(host), host.boot_id()
+    policy = read_policy(host)
+    last = read_record(host)
+    boot_id = host.boot_id()
     readings = read_gpus(host)
     expected = last.expected if expected is None else expected
     gpus, lost, missing = _inventory(host, last.gpus, readings, expected)
@@ -109,7 +111,8 @@ def assess(host: Host, expected: int | None = None) -> Health:
     try:
         events = _after(position, kernel_log.read_errors(host, position))
     except StepFailed as error:
-        events, errors = (), (*errors, error.message)
+        events = ()
+        errors = (*errors, error.message)
     late: tuple[LoggedError, ...] = ()
     if last.boot_id not in ("", boot_id):
         with suppress(StepFailed):  # only a persistent journal has the end of the last boot
@@ -221,7 +224,8 @@ def _with_readings(findings: list[Finding], readings: Readings, gpus: Mapping[st
 
 def cleared_by_user(health: Health, addresses: Collection[str]) -> Record:
     """Return the record without the findings of these devices. A GPU that has left the bus is no longer expected."""
-    record, gone = health.record, {address for address in health.missing if address in addresses}
+    record = health.record
+    gone = {address for address in health.missing if address in addresses}
     findings = []
     for finding in record.findings:
         if finding.pci not in addresses:

@@ -50,7 +50,8 @@ def parse_policy(tables: Tables) -> Policy:
 def _parse_verdicts(tables: Tables) -> dict[str, str]:
     verdicts: dict[str, str] = {}
     for key, given in tables.get(VERDICTS_TABLE, {}).items():
-        code, verdict = _to_code(key), match_choice(given, VERDICTS)
+        code = _to_code(key)
+        verdict = match_choice(given, VERDICTS)
         if not is_code(code):
             example = (get_close_matches(code, DEFAULTS, 1) or ["xid-48"])[0]
             raise Refused(f"[{VERDICTS_TABLE}] has the unknown finding {key!r}: use a code such as {example}.")

@@ -86,7 +86,8 @@ def link_downs(host: Host, port: Port) -> int | None:
 
 
 def _counter_files(host: Host, port: Port) -> Iterator[str]:
-    folder, interfaces = f"{DEVICES}/{port.device}/ports/{port.number}", f"{DEVICES}/{port.device}/device/net"
+    folder = f"{DEVICES}/{port.device}/ports/{port.number}"
+    interfaces = f"{DEVICES}/{port.device}/device/net"
     if host.read(f"{folder}/link_layer") == "Ethernet\n":  # the link belongs to the network interface
         for name in host.names(interfaces):
             if host.read(f"{interfaces}/{name}/dev_port") == f"{int(port.number) - 1}\n":
@@ -101,12 +102,15 @@ def with_flaps(
 
     The first reading of a boot only sets the base, because links go down while a host starts. Raises StepFailed.
     """
-    findings, counters = list(findings), dict(last)
+    findings = list(findings)
+    counters = dict(last)
     for port in _physical_ports(host):
-        key, count = f"{port.adapter}/{port.number}", link_downs(host, port)
+        key = f"{port.adapter}/{port.number}"
+        count = link_downs(host, port)
         if count is None:
             continue
-        counters[key], rise = count, count - last.get(key, count)
+        counters[key] = count
+        rise = count - last.get(key, count)
         if rise > 0 and port.pci not in managers(host):  # that query is slow
             earlier = [it for it in findings if (it.code, it.pci) == (FLAP, port.adapter)]
             total = rise + sum(it.count for it in earlier)

@@ -16,10 +16,15 @@ VERDICTS: tuple[Verdict, ...] = get_args(Verdict)
 IGNORE, RESET, REBOOT, REPLACE = VERDICTS
 
 NUMBERED = re.compile(r"(s?xid)-(?:0|[1-9][0-9]{0,8})")
-LOST, OFF_BUS, ECC_ERRORS, RECOVERY_RESET = "gpu-lost", "off-bus", "ecc-uncorrectable", "recovery-reset"
-TOO_FEW, FLAP = "gpu-count", "rdma-flap"
+LOST = "gpu-lost"
+OFF_BUS = "off-bus"
+ECC_ERRORS = "ecc-uncorrectable"
+RECOVERY_RESET = "recovery-reset"
+TOO_FEW = "gpu-count"
+FLAP = "rdma-flap"
 
-FABRIC_UNHEALTHY, FABRIC_DEGRADED = "fabric-unhealthy", "fabric-degraded"
+FABRIC_UNHEALTHY = "fabric-unhealthy"
+FABRIC_DEGRADED = "fabric-degraded"
 DEFAULTS: dict[str, Verdict] = {
     **{f"xid-{number}": RESET for number in NEED_RESET},
     **{f"xid-{number}": REBOOT for number in NEED_REBOOT},

@@ -54,7 +54,8 @@ class Ledger:
             return ""
         if self._left is None:
             self._count_existing(self._memory)
-        need, left = limits.memory_bytes or 0, self._left or 0
+        need = limits.memory_bytes or 0
+        left = self._left or 0
         if need and need > left:
             return (
                 f"ResourcesExhausted: {-(-need // MIB)} MiB of memory needed, "
@@ -94,7 +95,8 @@ class Ledger:
         self._pages = {kib: _Pages(pools.get(kib, Pool(kib, 0))) for _size, kib in SIZES}
         left = memory.total - memory.hugetlb - HEADROOM - machine_memory(self._domains, self._instances)
         for allocation in self._held:
-            files, limits = self._slices.get(allocation, Slice()).files, self._limits_of(allocation)
+            files = self._slices.get(allocation, Slice()).files
+            limits = self._limits_of(allocation)
             left -= limits.memory_bytes or 0
             for size, kib in SIZES:
                 count = _booked_pages(limits).get(kib, 0)

@@ -40,10 +40,12 @@ class Selections:
         self, owner: str, selector: str, read_gpus: Callable[[], Sequence[Gpu]], grows: bool = False
     ) -> list[str]:
         """Return the selector's GPUs, or [] if they are unknown. With `grows`, `all` also takes new GPUs."""
-        key, gpus = f"{owner} {selector}", deferred(read_gpus)
+        key = f"{owner} {selector}"
+        gpus = deferred(read_gpus)
         gpus = gpus if is_known(gpus) else ()
         present = {normalize_pci_address(gpu.pci) or gpu.pci: gpu.uuid for gpu in gpus if is_gpu(gpu.uuid)}
-        is_index, is_all = INDEX.fullmatch(selector), selector.lower() == ALL
+        is_index = INDEX.fullmatch(selector)
+        is_all = selector.lower() == ALL
         matched = _known_atoms(selector, lambda: gpus)
         found = {address: uuid for address, uuid in present.items() if uuid in matched}
         kept = self._kept(key, present)

@@ -20,7 +20,8 @@ MIG_ID = re.compile(rf"([^/]+)/gi{NUMBER}/ci{NUMBER}")
 SLOT_ID = re.compile(rf"([^/]+)/s{NUMBER}")
 
 UNIT = "devices"  # the section's name in results, follow-ups and messages
-HOLD, KUBERNETES = "BINDING_HOLD", "BINDING_KUBERNETES"
+HOLD = "BINDING_HOLD"
+KUBERNETES = "BINDING_KUBERNETES"
 BINDINGS = (HOLD, KUBERNETES)
 DEFAULT_SLOT_COUNT = 48  # per shared GPU, unless slot_count overrides it
 MAX_NUMBER = 2**63 - 1  # systemd, the kernel and bcd's file names accept no larger number

@@ -278,7 +278,8 @@ class Binder:
 
         Raise StepFailed before adding a step if the hold would be unusable.
         """
-        context, observed = self._context, self._context.observed
+        context = self._context
+        observed = self._context.observed
         held = Held(
             wanted.allocation,
             wanted.devices,
@@ -356,7 +357,8 @@ class Booking:
 
     def _booked(self) -> Mapping[str, Held]:
         """Return the existing holds, except those that are being bound again and so make their own booking."""
-        wanted, held = self._context.wanted, self._context.observed.held
+        wanted = self._context.wanted
+        held = self._context.observed.held
         completed = {
             name: fill_from_assignment(self._context, hold, wanted[name])
             for name, hold in held.items()

@@ -29,7 +29,9 @@ from .assignment import ALLOCATION, Section
 from .cdi_spec import cdi_name, env_path, spec_path
 from .state import BINDING, Event, Held, Release
 
-BOUND, RELEASED, FAILED = "AllocationBound", "AllocationReleased", "AllocationFailed"
+BOUND = "AllocationBound"
+RELEASED = "AllocationReleased"
+FAILED = "AllocationFailed"
 ATTESTED = (BOUND, RELEASED)  # signed with the node's key
 PURPOSE = "attested-report"
 EVENTS = f"{STATE}/events"
@@ -40,7 +42,8 @@ LOSS_CONSEQUENCE = "the event is then lost; `holds` in host_info shows the curre
 
 SUFFIX = ".json"
 # The helper and the agent of a release read only names with SUFFIX, and would take this type for a damaged event.
-CONDITION_PREFIX, CONDITION_SUFFIX = "condition-", ".condition"
+CONDITION_PREFIX = "condition-"
+CONDITION_SUFFIX = ".condition"
 NAMES = re.compile(rf"(?s)[^.].*({re.escape(SUFFIX)}|{re.escape(CONDITION_SUFFIX)})")
 
 
@@ -84,7 +87,8 @@ class Journal:
 
         An unreadable event fails its own step group until its id is acknowledged, which removes it.
         """
-        acknowledged, damaged = frozenset(accepted), 0
+        acknowledged = frozenset(accepted)
+        damaged = 0
         for event in self._events.values():
             path = event_path(event.id)
             label = f"{event.type} of {event.allocation}" if event.type else f"event {event.id}"
@@ -183,7 +187,8 @@ def is_in_progress(event: Event, held: Held | None, releasing: bool) -> bool:
 
 def plan_acknowledgement(accepted: frozenset[str], observed: JournalState, _history: History) -> Plan:
     """Plan to drop the acknowledged events."""
-    builder, journal = PlanBuilder(), Journal(observed.events)
+    builder = PlanBuilder()
+    journal = Journal(observed.events)
     for event_id in observed.unfinished:
         journal.keep(event_id)
     journal.settle(builder, accepted)

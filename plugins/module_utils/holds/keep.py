@@ -43,8 +43,12 @@ class PlanContext:
         wanted: Mapping[str, Assignment],
         releases: ReleaseOutcomes,
     ) -> None:
-        self.builder, self.section, self.observed = builder, section, observed
-        self.journal, self.wanted, self.releases = journal, wanted, releases
+        self.builder = builder
+        self.section = section
+        self.observed = observed
+        self.journal = journal
+        self.wanted = wanted
+        self.releases = releases
         self.notes: dict[str, None] = {}
         self.failures: list[dict[str, str]] = []
         self._cards: Mapping[str, Card] | None = None
@@ -60,7 +64,8 @@ class PlanContext:
 
     def save_damaged(self, allocation: str) -> None:
         """Keep a copy of the hold's record, if it is damaged, before the plan replaces it."""
-        held, path = self.observed.held.get(allocation), record_path(allocation)
+        held = self.observed.held.get(allocation)
+        path = record_path(allocation)
         if held is not None and held.damaged_text is not None:
             self.builder.add(write(path + DAMAGED_SUFFIX, held.damaged_text, f"Back up {path}", mode=0o600))
             self.note(f"{path} is damaged and was saved as {path}{DAMAGED_SUFFIX}. Inspect the copy, then remove it.")
@@ -116,7 +121,8 @@ def _plan_kept_hold(context: PlanContext, held: Held, assignment: Assignment) ->
         message = f"{held.allocation}: {resolved.message}. The hold is kept and waits for the device to return."
         context.builder.wait("NotReady", message)
         return
-    observed, visible = context.observed, [device.visible for device in resolved]
+    observed = context.observed
+    visible = [device.visible for device in resolved]
     _ensure_file(
         context,
         cdi_spec.env_path(held.allocation),

@@ -118,7 +118,9 @@ def classify_releases(observed: State, wanted: Mapping[str, Assignment]) -> Rele
     A release is cancelled if its allocation is assigned to Kubernetes again with all its devices. Otherwise pods may
     still use a device that is no longer assigned, so the release waits and the allocation is not bound yet.
     """
-    free, cancelled, waiting = [], [], []
+    free = []
+    cancelled = []
+    waiting = []
     for pending in observed.releases:
         assignment = wanted.get(pending.allocation)
         if assignment is not None and _cancels(assignment, pending):

@@ -156,7 +156,8 @@ def _withdraw(context: PlanContext, held: Held) -> None:
 
     The runtime resolves a pod's CDI devices again whenever a container restarts, so the spec stays under another name.
     """
-    path, kept = record_path(held.allocation), releasing_spec_path(held.allocation)
+    path = record_path(held.allocation)
+    kept = releasing_spec_path(held.allocation)
     if held.spec_text and not hold_from_spec(kept, held.spec_text, held.allocation).error:
         context.builder.add(write(kept, held.spec_text, f"Keep {kept} for the remaining pods", mode=0o644))
     _remove_files(context, held)
@@ -166,7 +167,8 @@ def _withdraw(context: PlanContext, held: Held) -> None:
 
 
 def _remove_files(context: PlanContext, held: Held) -> None:
-    env, spec = env_path(held.allocation), spec_path(held.allocation)
+    env = env_path(held.allocation)
+    spec = spec_path(held.allocation)
     if held.env_text is not None or env in held.damaged_files:
         context.builder.add(remove(env, f"Remove {env}: {held.allocation} is no longer assigned"))
     if held.spec_text is not None or spec in held.damaged_files:
@@ -190,7 +192,8 @@ def _stop_leftover_slices(context: PlanContext) -> None:
 
 def _plan_kubernetes_releases(context: PlanContext) -> Mapping[str, tuple[Device, ...]]:
     """Finish the pending releases that can end and begin new ones. Return the finished ones' devices."""
-    builder, observed = context.builder, context.observed
+    builder = context.builder
+    observed = context.observed
     unassigned = _unassigned_kubernetes_holds(context)
     has_releases = observed.releases or observed.releases_error or observed.lost_releases or observed.releasing_specs
     if not (unassigned or has_releases):
@@ -220,7 +223,8 @@ def _unassigned_kubernetes_holds(context: PlanContext) -> list[Held]:
 
 def _finish_releases(context: PlanContext) -> dict[str, tuple[Device, ...]]:
     """Journal the releases whose devices are free. Return their devices and the cancelled ones', by allocation."""
-    observed, outcomes = context.observed, context.releases
+    observed = context.observed
+    outcomes = context.releases
     free = [release for release in outcomes.free if release.allocation not in observed.held]  # withdraw a hold first
     for release in free:
         context.journal.add(context.builder, released_event(release, context.section, observed.boot_id))

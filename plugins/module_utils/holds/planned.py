@@ -23,7 +23,8 @@ def planned_changes(units: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
     """Return the option `planned_changes` for the units' results."""
     changes: list[dict[str, Any]] = []
     for result in units:
-        unit, steps = result["unit"], result["steps"]
+        unit = result["unit"]
+        steps = result["steps"]
         if any(step["done"] for step in steps):
             continue
         changes += [{**change, "waits": True} for change in _waiting_changes(result)]
@@ -60,7 +61,8 @@ def split_devices(devices: Sequence[Device], cards: Mapping[str, Card], observed
 
     A future MIG device is checked as its GPU.
     """
-    checkable, awaited = [], ""
+    checkable = []
+    awaited = ""
     for device in devices:
         gpu = parent_gpu(device.id)
         unit = _changing_unit(gpu, cards, observed)
@@ -74,7 +76,8 @@ def split_devices(devices: Sequence[Device], cards: Mapping[str, Card], observed
 
 def split_awaited(devices: Sequence[Device], cards: Mapping[str, Card], awaited: Awaited) -> tuple[list[Device], str]:
     """Like `split_devices`, for the units that wait. A device that exists waits only on a vacated GPU."""
-    checkable, unit = [], ""
+    checkable = []
+    unit = ""
     for device in devices:
         gpu = parent_gpu(device.id) or ""
         if gpu and any(_may_be(gpu, returning, cards) for returning in awaited.returning):

@@ -30,7 +30,8 @@ def split_assignments(assignments: Sequence[Entry]) -> tuple[list[Entry], list[E
     """
     names = [_allocation_id(entry, at) for at, entry in enumerate(assignments)]
     counts = Counter(names)
-    valid, errors = [], {}
+    valid = []
+    errors = {}
     for name, entry in zip(names, assignments):
         error = "The allocation is listed twice. List it once." if counts[name] > 1 else _error(entry)
         if error:

@@ -17,10 +17,12 @@ from ..tenants.model import Tenant
 from ..tenants.qemu import Domain
 from .assignment import HOLD, Device, Limits, PlannedChange
 
-BINDING, BOUND = "binding", "bound"  # a hold becomes bound after its AllocationBound event is journaled
+BINDING = "binding"
+BOUND = "bound"  # a hold becomes bound after its AllocationBound event is journaled
 
 # Step groups. The space keeps them distinct from allocation ids.
-RELEASES, SLICES = "Kubernetes releases", "leftover slices"
+RELEASES = "Kubernetes releases"
+SLICES = "leftover slices"
 
 
 class Held(NamedTuple):

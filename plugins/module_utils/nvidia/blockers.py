@@ -99,6 +99,7 @@ def restore_reset_blockers(builder: PlanBuilder, scheduled: tuple[str, ...], his
         with builder.group(name):
             builder.add(systemd.control("start", name, f"Start {name} again", completes=(follow_up("start", name),)))
     for address in follow_ups(pending, PERSIST):
-        argv, action = (*persistence.ENABLE, "-i", address), f"Enable persistence mode on GPU {address} again"
+        argv = (*persistence.ENABLE, "-i", address)
+        action = f"Enable persistence mode on GPU {address} again"
         with builder.group(f"{persistence.GROUP} of {address}"):
             builder.add(run(argv, action, ok=(0, *GONE), timeout=TIMEOUT, completes=(follow_up(PERSIST, address),)))

@@ -93,7 +93,8 @@ def plan_boot_service(builder: PlanBuilder, service: BootService, what: str, com
     It follows the MIG service, which may reset a GPU. Only the next boot needs it, so there is no daemon-reload, which
     could cut running containers off from their GPUs.
     """
-    unit, lines = service.unit, [f"ExecStart=-{service.program} {command}" for command in commands]
+    unit = service.unit
+    lines = [f"ExecStart=-{service.program} {command}" for command in commands]
     if not lines:
         if unit.enabled:
             builder.add(remove(unit.link, f"Disable {unit.name}"))

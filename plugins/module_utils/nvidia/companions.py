@@ -17,7 +17,9 @@ from typing import NamedTuple
 
 from ..system.packages.model import Package, upstream
 
-FABRIC_MANAGER, IMEX, NVLSM = "nvidia-fabricmanager", "nvidia-imex", "nvlsm"
+FABRIC_MANAGER = "nvidia-fabricmanager"
+IMEX = "nvidia-imex"
+NVLSM = "nvlsm"
 FIRST_SPLIT_BRANCH = 620
 
 

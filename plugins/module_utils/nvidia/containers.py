@@ -44,7 +44,8 @@ def find_containers(host: Host) -> Iterator[Container]:
             paths.difference_update(of_host)
         elif pid:
             paths.update(_nodes(host, pid))
-        nodes, has_libraries = tuple(sorted(filter(NODE.fullmatch, paths))), any(map(LIBRARY.fullmatch, paths))
+        nodes = tuple(sorted(filter(NODE.fullmatch, paths)))
+        has_libraries = any(map(LIBRARY.fullmatch, paths))
         if nodes or has_libraries:
             yield Container(tuple(pids), nodes, has_libraries, is_shared or PRIVILEGED_NODE in paths)
 

@@ -63,7 +63,8 @@ call("cuDevicePrimaryCtxRelease_v2", device)
 report(intact=read.raw == written)
 """
 
-OUT_OF_MEMORY, DEVICE_UNAVAILABLE = 2, 46
+OUT_OF_MEMORY = 2
+DEVICE_UNAVAILABLE = 46
 CHECK_LOG = "Check the kernel log for NVRM and Xid errors."
 NOT_FOUND = (
     f"CUDA does not find the device. Check that its device nodes exist and that no cgroup blocks them. {CHECK_LOG}"

@@ -29,7 +29,8 @@ def fitting_daemons(
     Within a branch, an installed one that accepts it is the only result. If none does, any is yielded, so that the
     transaction reports why.
     """
-    name, current = companion.daemon, packages.version(companion.daemon)
+    name = companion.daemon
+    current = packages.version(companion.daemon)
     branch = upstream(library.version).partition(".")[0]
     is_in_branch = any(upstream(it.version).startswith(f"{branch}.") for it in companion.versioned(packages.installed))
     kept = [current] if current and is_in_branch else []

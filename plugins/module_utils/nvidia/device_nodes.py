@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import re
 
-CONTROL, CONTROL_MINOR = "/dev/nvidiactl", 255
-MODESET, MODESET_MINOR = "/dev/nvidia-modeset", 254  # containers need it for Vulkan
+CONTROL = "/dev/nvidiactl"
+CONTROL_MINOR = 255
+MODESET = "/dev/nvidia-modeset"  # containers need it for Vulkan
+MODESET_MINOR = 254
 UVM_NODES = (("/dev/nvidia-uvm", 0), ("/dev/nvidia-uvm-tools", 1))
 GPU_NAMES = ("nvidia", "nvidia-frontend", "nvidiactl")  # the name in /proc/devices depends on the driver version
 UVM_NAME = "nvidia-uvm"
@@ -47,6 +49,7 @@ def expected_numbers(path: str, majors: dict[str, int]) -> tuple[int, int] | Non
     for pattern, driver_names in NUMBERED:
         match = pattern.fullmatch(path)
         if match:
-            names, minor = driver_names, int(match.group(1))
+            names = driver_names
+            minor = int(match.group(1))
     major = major_of(majors, names)
     return None if major is None else (major, minor)

@@ -15,7 +15,8 @@ from ..system.kernel.modules import kernel_name
 from .device_nodes import parse_majors
 
 VERSION_FILE = "/proc/driver/nvidia/version"
-OPEN, PROPRIETARY = "open", "proprietary"
+OPEN = "open"
+PROPRIETARY = "proprietary"
 SONAME = "libnvidia-ml.so.1"
 # The directories in which distributions and NVIDIA's installer put the native libnvidia-ml.
 LIBRARY_FOLDERS = (
@@ -143,7 +144,8 @@ def driver_gpus(host: Host) -> tuple[DriverGpu, ...]:
             fields = dict(INFORMATION_LINE.findall(host.read(f"{GPUS}/{name}/information") or ""))
             if fields.get("GPU Excluded") == "Yes":  # excluded from use by a module option
                 continue
-            uuid, minor = fields.get("GPU UUID", ""), fields.get("Device Minor", "")
+            uuid = fields.get("GPU UUID", "")
+            minor = fields.get("Device Minor", "")
             gpus.append(
                 DriverGpu(
                     pci,

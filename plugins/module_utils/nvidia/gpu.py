@@ -45,7 +45,9 @@ SELECTOR_FORMATS = {
     "model": 'a product name pattern such as "*H100*"',
 }
 
-GPU, MIG = "gpu", "gpu.mig"  # device classes
+# device classes
+GPU = "gpu"
+MIG = "gpu.mig"
 ATOM = re.compile(r"GPU-[^/\s]+(?:/gi\d+/ci\d+|/s\d+)?|MIG-\S+")
 SLOT = re.compile(r"[^/]+/s\d+")
 
@@ -185,7 +187,8 @@ def check_select(given: Mapping[str, Any], where: str) -> Select:
     if unknown or len(kinds) != 1:
         keys = ", ".join(unknown or [field.wire for field in kinds]) or "nothing"
         raise Refused(f"{where} needs exactly one of uuid, pci, index and model, but has {keys}.")
-    kind, types = kinds[0].wire, kinds[0].types
+    kind = kinds[0].wire
+    types = kinds[0].types
     wanted = given[kind]
     if type(wanted) not in types or not _is_valid_selector(kind, wanted):
         raise Refused(f"{where}.{kind} has the invalid value {wanted!r}. Use {SELECTOR_FORMATS[kind]}.")

@@ -72,11 +72,14 @@ def identify_gpus(host: Host, taken: Mapping[str, Taken]) -> tuple[Gpu, ...]:
         current = listed.get(normalize_pci_address(device.address))
         if device.address in taken:
             saved = taken[device.address].gpu
-            known, has_index = current or saved, saved.index >= 0
+            known = current or saved
+            has_index = saved.index >= 0
         elif current:
-            known, has_index = current, True
+            known = current
+            has_index = True
         else:
-            known, has_index = Gpu(-1, "", "", ""), not (device.is_on_vfio or listed)
+            known = Gpu(-1, "", "", "")
+            has_index = not (device.is_on_vfio or listed)
         name = known.name or product_name(device.device, pci.subsystem_id(host, device)) or ""
         index = sum(gpu.index >= 0 for gpu in gpus) if has_index else -1
         gpus.append(Gpu(index, known.uuid if is_gpu(known.uuid) else "", device.address, name))

@@ -33,7 +33,8 @@ def parse_links(text: str) -> dict[str, Links]:
     by_gpu: dict[str, Links] = {}
     uuid = ""
     for line in text.splitlines():
-        gpu, link = GPU_LINE.fullmatch(line), LINK_LINE.fullmatch(line)
+        gpu = GPU_LINE.fullmatch(line)
+        link = LINK_LINE.fullmatch(line)
         if gpu:
             uuid = gpu.group(3)
         elif uuid and link:

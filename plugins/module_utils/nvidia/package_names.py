@@ -19,8 +19,10 @@ TOOLKIT = ("nvidia-container-toolkit",)
 PIN = "nvidia-driver-pinning-"  # followed by a branch or a version
 
 # The packagers. Their packages cannot be mixed. A rollout's record stores these names.
-NVIDIA, DEBIAN = "NVIDIA's packages", "Debian's packages"
-UBUNTU_SERVER, UBUNTU_DESKTOP = "Ubuntu's server packages", "Ubuntu's desktop packages"
+NVIDIA = "NVIDIA's packages"
+DEBIAN = "Debian's packages"
+UBUNTU_SERVER = "Ubuntu's server packages"
+UBUNTU_DESKTOP = "Ubuntu's desktop packages"
 ALMALINUX = "AlmaLinux's packages"
 # Its signed module and that one's metapackage. A kernel that is not locked needs their rebuilds.
 ALMALINUX_MODULE, ALMALINUX_METAPACKAGE = LOCKED_WITH_KERNEL = ("kmod-nvidia-open", "nvidia-open-kmod")
@@ -272,7 +274,8 @@ def _debian(is_open: bool) -> PackageSet:
 
 def _red_hat(distribution: Distribution, branch: str, is_open: bool) -> PackageSet:
     """Return NVIDIA's set: with module streams on RHEL 8, RHEL 9 and Amazon 2023, without on RHEL 10 and Fedora."""
-    module, other_module = ("kmod-nvidia-open-dkms", "kmod-nvidia-latest-dkms")
+    module = "kmod-nvidia-open-dkms"
+    other_module = "kmod-nvidia-latest-dkms"
     if not is_open:
         module, other_module = other_module, module
     streams = distribution.has_streams

@@ -13,7 +13,9 @@ from .chips import PciGpu
 
 BUS = "/sys/bus/pci/devices"
 VFIO_SCRIPT = "/etc/bcd-vfio.sh"  # exists while the vfio unit has a GPU, and any account can see it
-NVIDIA, MELLANOX = "0x10de", "0x15b3"  # vendors
+# vendors
+NVIDIA = "0x10de"
+MELLANOX = "0x15b3"
 DISPLAY = "0x03"  # the base class of display and 3D controllers; NVSwitches are bridges, a GPU's sound is multimedia
 BRIDGE = "0x0680"  # the class of NVSwitches
 NETWORK = "0x02"  # the base class of network and InfiniBand controllers

@@ -23,7 +23,9 @@ from .smi.per_gpu import Row
 
 SERVICE = "nvidia-persistenced.service"
 SETTING = "persistenceMode"  # of the nvidia-driver unit
-ON, OFF = "--persistence-mode", "--no-persistence-mode"  # the daemon's options; the last one counts
+# the daemon's options; the last one counts
+ON = "--persistence-mode"
+OFF = "--no-persistence-mode"
 FIELDS = (*smi.IDENTITY_FIELDS, "persistence_mode")
 GROUP = "persistence mode"
 ENABLE = (smi.SMI, "-pm", "1")

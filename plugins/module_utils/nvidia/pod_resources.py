@@ -115,7 +115,8 @@ def _parse_checkpoint(parse: Callable[[Any], Iterator[DeviceUse]], record: Any) 
 
 def _device_plugin_uses(record: Any) -> Iterator[DeviceUse]:
     for entry in _require_list(record["Data"]["PodDeviceEntries"]):
-        uid, given = _require_name(entry["PodUID"]), entry["DeviceIDs"]
+        uid = _require_name(entry["PodUID"])
+        given = entry["DeviceIDs"]
         # Keyed by NUMA node since Kubernetes 1.20.
         parts = given.values() if isinstance(given, dict) else (given,)
         resource = str(entry.get("ResourceName") or "")
@@ -135,7 +136,8 @@ def _dra_uses(record: Any) -> Iterator[DeviceUse]:
             for driver, state in (claim["DriverState"] or {}).items():
                 for device in _require_list(state["Devices"]):
                     cdi = [_require_name(name) for name in _require_list(device.get("CDIDeviceIDs"))]
-                    pool, device_name = _require_name(device["PoolName"]), _require_name(device["DeviceName"])
+                    pool = _require_name(device["PoolName"])
+                    device_name = _require_name(device["DeviceName"])
                     yield dynamic_resource_use(driver, pool, device_name, cdi, _require_name(uid), uid)
 
 

@@ -23,7 +23,8 @@ from .driver import MODULE_NAMES, module_file_names
 
 DKMS_CONFIG = "/etc/dkms/framework.conf"
 DKMS_SETTING = r"""(?m)^[ \t]*(?:export +)?(mok_certificate|sign_tool|sign_file|POST_BUILD)=["']?([^\s"']+)"""
-DKMS_CERTIFICATE, UBUNTU_CERTIFICATE = "/var/lib/dkms/mok.pub", "/var/lib/shim-signed/mok/MOK.der"
+DKMS_CERTIFICATE = "/var/lib/dkms/mok.pub"
+UBUNTU_CERTIFICATE = "/var/lib/shim-signed/mok/MOK.der"
 PRIVATE_KEYS = {DKMS_CERTIFICATE: "/var/lib/dkms/mok.key", UBUNTU_CERTIFICATE: "/var/lib/shim-signed/mok/MOK.priv"}
 GENERATED_SIGNERS = ("DKMS module signing key", "Secure Boot Module Signature key")  # those two, both self-signed
 # Those of akmods, SUSE's packages and NVIDIA's .run file.

@@ -27,7 +27,8 @@ def with_image_hint(message: str, host: Host) -> str:
 
 def is_container_or_chroot(host: Host) -> bool:
     """Return whether there is evidence that this root file system is not the one that the kernel booted."""
-    root, root_of_init = _root_mount(host, "self"), _root_mount(host, "1")
+    root = _root_mount(host, "self")
+    root_of_init = _root_mount(host, "1")
     if root_of_init and root != root_of_init:
         return True
     if host.exists(SYSTEMD_RUN_DIR):

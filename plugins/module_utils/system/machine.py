@@ -15,7 +15,8 @@ from .kernel.memory import node_ids, parse_total, read_pages
 from .kernel.page_pools import HOST_POOLS_DIR, NODES_DIR, Node, Size
 
 CPUS = "/sys/devices/system/cpu"
-IOMMUS, GROUPS = "/sys/class/iommu", "/sys/kernel/iommu_groups"
+IOMMUS = "/sys/class/iommu"
+GROUPS = "/sys/kernel/iommu_groups"
 
 
 def cpu(host: Host) -> dict[str, Any]:
@@ -67,5 +68,6 @@ def numa(host: Host) -> list[dict[str, Any]]:
 
 def iommu(host: Host) -> dict[str, Any]:
     """Return the IOMMUs and the number of groups. An IOMMU is enabled if one exists and devices are in groups."""
-    names, groups = host.names(IOMMUS), len(host.names(GROUPS))
+    names = host.names(IOMMUS)
+    groups = len(host.names(GROUPS))
     return {"enabled": bool(names) and groups > 0, "groups": groups, "names": list(names)}

@@ -20,7 +20,9 @@ from .kept_drain import KeptDrain
 from .patch_record import PATCHED, PATCHING, PatchRecord
 from .unverified import Unverified
 
-ROLLOUT, REBOOT, RESET = "rollout", "reboot", "reset"
+ROLLOUT = "rollout"
+REBOOT = "reboot"
+RESET = "reset"
 GIVEN_UP = "A reboot has not cured the host's GPU either, so it is not tried again unasked. Check the hardware."
 
 
@@ -210,7 +212,8 @@ class Maintenance(NamedTuple):
         """Return the run that meets the host's first need or finishes its rollout, or None."""
         if not self.needs:
             return None if self.phase is Phase.IN_SERVICE else self._rollout_run()
-        need, reason = self.needs[0], self.describe()
+        need = self.needs[0]
+        reason = self.describe()
         if self.is_given_up and need is not Need.REBOOT:
             return NextRun(RESET, [AGAIN], reason)
         drain = self.waiting

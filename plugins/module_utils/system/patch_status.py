@@ -14,7 +14,9 @@ from .kept_drain import KeptDrain
 from .patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord, read_record
 from .unverified import read_unverified
 
-IN_PROGRESS, UNFINISHED, KEPT_DRAIN = "InProgress", "PatchUnfinished", "KeptDrain"
+IN_PROGRESS = "InProgress"
+UNFINISHED = "PatchUnfinished"
+KEPT_DRAIN = "KeptDrain"
 TAKEN_OUT = "TakenOutByOthers"
 
 

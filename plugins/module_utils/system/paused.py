@@ -13,9 +13,15 @@ from ..engine.state_format import STATE, Fields, StateFile
 from ..engine.step import remove
 
 PATH = f"{STATE}/paused.json"
-SERVICE, CONTAINER, LABEL, POD, HOLD = "service", "container", "label", "pod", "hold"
+SERVICE = "service"
+CONTAINER = "container"
+LABEL = "label"
+POD = "pod"
+HOLD = "hold"
 BYSTANDER = "bystander"  # a container that keeps running, and is started again if a reboot ends it
-SERVER, JOB = "server", "job"  # what a site may declare a workload to be
+# what a site may declare a workload to be
+SERVER = "server"
+JOB = "job"
 BY_HAND = "which someone started by hand"
 INTERRUPTED = "whose unsaved progress is lost"
 OF_USER = "which a boot starts only if it is enabled and its user lingers"

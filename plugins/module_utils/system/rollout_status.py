@@ -11,7 +11,10 @@ from typing import Any, TypedDict
 from . import patch_record
 from .rollout_record import APPLYING, DRAINING, FAILED, ROLLED_BACK, ROLLING_BACK
 
-PLANNED, PAUSED, UNVERIFIED, UNKNOWN = "planned", "paused", "unverified", "unknown"
+PLANNED = "planned"
+PAUSED = "paused"
+UNVERIFIED = "unverified"
+UNKNOWN = "unknown"
 WAITING = "waiting"
 PHASES = {
     PLANNED: "A rollout has yet to change this host, and other runs hold that change back",

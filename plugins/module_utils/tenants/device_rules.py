@@ -25,7 +25,8 @@ from .container_names import ContainerNames
 from .gpu_containers import workload_program
 from .survey import CAPABILITY_NODES
 
-MAJOR, CONTROL_MINOR = 195, 255
+MAJOR = 195
+CONTROL_MINOR = 255
 MAX_NAMED = 3
 
 

@@ -38,7 +38,8 @@ def gpu_containers(survey: Survey) -> Iterator[Tenant]:
 
 
 def _tenant(survey: Survey, container: Container, names: ContainerNames) -> Tenant | None:
-    host, pid = survey.host, container.pids[0]
+    host = survey.host
+    pid = container.pids[0]
     if container.sees_all and not container.has_libraries:
         return None
     devices = None if container.sees_all and not container.nodes else survey.devices_of(container.nodes)

@@ -58,7 +58,8 @@ REMOVE_PLUGIN = (
 
 def pods(survey: Survey) -> Iterator[Tenant]:
     """Yield a tenant for each pod and resource name, and one for each source that cannot be read."""
-    host, errors = survey.host, []
+    host = survey.host
+    errors = []
     kubelet = find_kubelet(host)
     if kubelet is None or (survey.action not in (Action.OFFER, Action.FINISH_RELEASE) and _is_gone(host, kubelet)):
         return
@@ -232,7 +233,8 @@ def _by_pod(survey: Survey, uses: list[DeviceUse]) -> list[Tenant]:
     grouped: dict[tuple[str, str, str], list[tuple[str, ...] | None]] = {}
     for use in uses:
         grouped.setdefault((use.pod, use.uid, use.resource), []).append(_devices(survey, use))
-    tenants, inherited = [], {use.uid: use.inherited_claim for use in uses if use.inherited_claim}
+    tenants = []
+    inherited = {use.uid: use.inherited_claim for use in uses if use.inherited_claim}
     for (name, uid, resource), found in grouped.items():
         devices = _union(found)
         used = ", ".join(devices) if devices else "a GPU that cannot be identified"

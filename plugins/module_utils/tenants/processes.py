@@ -40,7 +40,8 @@ def processes(survey: Survey) -> Iterator[Tenant]:
     except StepFailed as error:
         if survey.host.uid() != 0:
             raise
-        openers, gpus = {}, tuple(gpu.uuid or gpu.pci for gpu in survey.gpus)
+        openers = {}
+        gpus = tuple(gpu.uuid or gpu.pci for gpu in survey.gpus)
         yield unreadable(Kind.PROCESS, "the processes that use the GPUs", error.message, gpus or None)
     apps, unlisted = _compute_apps(survey)
     yield from unlisted
@@ -148,11 +149,13 @@ def _opening(opener: Opener, may_compute: bool) -> Tenant:
     nodes += [node for node in opener.nodes if node.startswith(CAPABILITY_NODES) and opener.devices]
     if UVM_NODE in opener.nodes:
         nodes.append(UVM_NODE)
-    kind, devices = Kind.CLIENT, opener.devices
+    kind = Kind.CLIENT
+    devices = opener.devices
     if is_service_program(opener.program) or not nodes:
         kind = Kind.SERVICE
     elif may_compute and not opener.program.startswith(MPS_PROGRAM):
-        kind, devices = Kind.PROCESS, devices or None
+        kind = Kind.PROCESS
+        devices = devices or None
     name = f"{opener.pid} ({opener.program})"
     description = f"process {name} has {(nodes or opener.nodes)[0]} open"
     return Tenant(kind, name, devices, description, pid=opener.pid, program=opener.program)
@@ -160,7 +163,8 @@ def _opening(opener: Opener, may_compute: bool) -> Tenant:
 
 def containers(survey: Survey) -> Iterator[Tenant]:
     """Yield Docker's running containers, unless the running daemon is known to have live-restore."""
-    host, ids = survey.host, []
+    host = survey.host
+    ids = []
     for pid in survey.with_program(r"containerd-shim.*"):
         argv = (host.read(f"/proc/{pid}/cmdline") or "").split("\0")
         options = dict(zip(argv, argv[1:]))

@@ -52,7 +52,10 @@ class Survey:
         places: bool = True,
         waivers: Waivers | None = None,
     ) -> None:
-        self.host, self.kinds, self.action, self.places = host, kinds, action, places
+        self.host = host
+        self.kinds = kinds
+        self.action = action
+        self.places = places
         self._given_waivers = waivers
 
     @cached_property

@@ -199,17 +199,16 @@ def _trusted_roots(
     known = NO_BUNDLE if joined is None else joined.trust_bundle
     if signed.trust_bundle is not None:
         bundle, state = _accept_bundle(signed.trust_bundle, pins, known, state)
-        roots, why = bundle.command_roots, "its trust_bundle lists none"
+        roots = bundle.command_roots
+        why = "its trust_bundle lists none"
     elif state.bundle_version > known.version:
         raise Refused(
             f"signed_spec has no trust_bundle, but this host has accepted bundle version {state.bundle_version}, "
             "which may have changed the root CAs. Include the current bundle in the spec."
         )
     else:
-        roots, why = (
-            pins.roots or known.command_roots,
-            "it has no trust_bundle, and this host has no join record that lists one",
-        )
+        roots = pins.roots or known.command_roots
+        why = "it has no trust_bundle, and this host has no join record that lists one"
     if not roots:
         raise Refused(
             f"No root CA is trusted for signed_spec: {why}. Include a trust_bundle that lists the signer's root CA."

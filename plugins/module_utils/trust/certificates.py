@@ -37,9 +37,16 @@ SIGNATURE_ALGORITHMS = {
 }
 CA_CURVES = ("secp256r1", "secp384r1", "secp521r1")  # accepted for CAs
 # Extensions and key purposes (RFC 5280, section 4.2.1).
-SUBJECT_KEY_ID, KEY_USAGE, ALTERNATIVE_NAMES, BASIC_CONSTRAINTS = "2.5.29.14", "2.5.29.15", "2.5.29.17", "2.5.29.19"
-NAME_CONSTRAINTS, POLICIES, AUTHORITY_KEY_ID, EXTENDED_KEY_USAGE = "2.5.29.30", "2.5.29.32", "2.5.29.35", "2.5.29.37"
-CODE_SIGNING, ANY_PURPOSE = "1.3.6.1.5.5.7.3.3", "2.5.29.37.0"
+SUBJECT_KEY_ID = "2.5.29.14"
+KEY_USAGE = "2.5.29.15"
+ALTERNATIVE_NAMES = "2.5.29.17"
+BASIC_CONSTRAINTS = "2.5.29.19"
+NAME_CONSTRAINTS = "2.5.29.30"
+POLICIES = "2.5.29.32"
+AUTHORITY_KEY_ID = "2.5.29.35"
+EXTENDED_KEY_USAGE = "2.5.29.37"
+CODE_SIGNING = "1.3.6.1.5.5.7.3.3"
+ANY_PURPOSE = "2.5.29.37.0"
 # No particular policy is required, so every policy is acceptable.
 MAY_BE_CRITICAL = {BASIC_CONSTRAINTS, KEY_USAGE, ALTERNATIVE_NAMES, NAME_CONSTRAINTS, POLICIES, EXTENDED_KEY_USAGE}
 # IP address blocks, AS numbers and proxy certificates: OpenSSL enforces them even when they are not critical.
@@ -232,7 +239,8 @@ def _check_name_constraints(issued: Sequence[Certificate], ca: Certificate) -> N
 
 
 def _check_authority_key_id(certificate: Certificate, issuer: Certificate) -> None:
-    wanted, key_id = certificate.extensions.get(AUTHORITY_KEY_ID), issuer.extensions.get(SUBJECT_KEY_ID)
+    wanted = certificate.extensions.get(AUTHORITY_KEY_ID)
+    key_id = issuer.extensions.get(SUBJECT_KEY_ID)
     if wanted is None:
         return
     names = [name.value for name in wanted.authority_cert_issuer or () if type(name).__name__ == "DirectoryName"]
@@ -260,7 +268,8 @@ def _is_exempt_from_profile(certificate: Certificate) -> bool:
 
 def _check_profile(certificate: Certificate, is_root: bool) -> None:
     """Raise Refused unless the certificate meets the rules of RFC 5280 that OpenSSL's -x509_strict adds."""
-    extensions, critical = certificate.extensions, certificate.critical
+    extensions = certificate.extensions
+    critical = certificate.critical
     basic, usage, names = (extensions.get(oid) for oid in (BASIC_CONSTRAINTS, KEY_USAGE, ALTERNATIVE_NAMES))
     is_ca = basic is not None and basic.ca
     may_omit_subject = not is_ca and ALTERNATIVE_NAMES in critical and not (usage and usage.crl_sign)
@@ -306,7 +315,8 @@ def _format_time(timestamp: int) -> str:
 
 def _check_issuer(certificate: Certificate, intermediates: int) -> None:
     """Raise Refused unless this is a CA that allows that many intermediate CAs below it."""
-    basic, usage = certificate.extensions.get(BASIC_CONSTRAINTS), certificate.extensions.get(KEY_USAGE)
+    basic = certificate.extensions.get(BASIC_CONSTRAINTS)
+    usage = certificate.extensions.get(KEY_USAGE)
     if basic is None or not basic.ca or (usage is not None and not usage.key_cert_sign):
         raise Refused(
             f"{certificate.label} is not a CA certificate and may not issue others. Sign with a certificate that a CA "
@@ -320,7 +330,8 @@ def _check_issuer(certificate: Certificate, intermediates: int) -> None:
 
 
 def _check_signature(certificate: Certificate, issuer: Certificate) -> None:
-    pss, pss_key = certificate.details.pss, issuer.details.pss_key
+    pss = certificate.details.pss
+    pss_key = issuer.details.pss_key
     if certificate.algorithm not in SIGNATURE_ALGORITHMS or (pss and not (pss.hash and pss.mask_hash)):
         raise Refused(
             f"{certificate.label} uses the weak or unknown signature algorithm {certificate.algorithm}. Reissue it "

@@ -21,9 +21,12 @@ MANAGED_OUTSIDE = (
     "host.unit: this host's configuration is managed outside bcd ([host] units = false in root's config.toml)"
 )
 
-HEALTH_TABLE, VERDICTS_TABLE = "health", "health.verdicts"  # health/policy.py validates both
+# health/policy.py validates both
+HEALTH_TABLE = "health"
+VERDICTS_TABLE = "health.verdicts"
 HEALTH_KEYS = ("monitor", "cordon", "allow_holds", "max_cordons")
-EVENTS_TABLE, CONDITIONS_KEY = "events", "conditions"
+EVENTS_TABLE = "events"
+CONDITIONS_KEY = "conditions"
 
 # The table of each key. The two pins are accepted in any table.
 TABLE_OF = {

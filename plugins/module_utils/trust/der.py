@@ -20,8 +20,12 @@ HASHES = {
     bytes.fromhex("608648016503040203"): "SHA512",
 }
 # Context-specific tags (RFC 5280, section 4.1; RFC 4055, section 3.1).
-VERSION, EXTENSIONS = 0xA0, 0xA3
-HASH, MASK, SALT, TRAILER = 0xA0, 0xA1, 0xA2, 0xA3
+VERSION = 0xA0
+EXTENSIONS = 0xA3
+HASH = 0xA0
+MASK = 0xA1
+SALT = 0xA2
+TRAILER = 0xA3
 
 
 class Pss(NamedTuple):
@@ -120,7 +124,8 @@ def _elements(data: bytes) -> list[tuple[int, bytes]]:
     """Split a series of DER elements into their tags and contents."""
     elements = []
     while data:
-        length, start = data[1], 2
+        length = data[1]
+        start = 2
         if length & 0x80:  # the long form: the low bits count the bytes of the length
             start += length & 0x7F
             length = int.from_bytes(data[2:start], "big")

@@ -29,7 +29,9 @@ SPEC_FIX = "Pass the envelope exactly as sign_spec returned it."
 ISSUED_FIX = "Pass it exactly as the control plane issued it."  # sign_spec does not create join records or bundles
 
 # The purpose is signed together with the body, so that a signature for one purpose is invalid for another.
-DESIRED_STATE, TRUST_BUNDLE, JOIN_RESPONSE = "desired-state", "trust-bundle", "join-response"
+DESIRED_STATE = "desired-state"
+TRUST_BUNDLE = "trust-bundle"
+JOIN_RESPONSE = "join-response"
 WORKER_ROLE = "bcd://role/worker"  # the URI that a signer of desired states must have as a subject alternative name
 
 SHA256 = re.compile(r"[0-9a-f]{64}")
@@ -159,7 +161,8 @@ def parse_desired_state(body: bytes) -> DesiredState:
     text that is not canonical.
     """
     fields = _spec_fields(body)
-    is_complete, generation = fields.get("complete", False), fields["generation"]
+    is_complete = fields.get("complete", False)
+    generation = fields["generation"]
     if not isinstance(is_complete, bool):
         raise Refused(f"Invalid signed spec: complete must be true or false. {BODY_FIX}")
     if is_complete:  # protobuf omits an empty list

@@ -10,7 +10,8 @@ from typing import Any
 from ..errors import Refused
 from ..formats.config_file import Tables
 
-TABLE, KEY = "metrics", "textfile_directory"
+TABLE = "metrics"
+KEY = "textfile_directory"
 FILE_NAME = "bcd.prom"
 
 

@@ -13,7 +13,8 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-COMMON_NAME, EMAIL_ADDRESS = "2.5.4.3", "1.2.840.113549.1.9.1"
+COMMON_NAME = "2.5.4.3"
+EMAIL_ADDRESS = "1.2.840.113549.1.9.1"
 HOST = r"[\w-]+(?:\.[\w-]+)*"
 # Each captures the part of a name that is compared. OpenSSL 3.0 misreads a URI with a colon in its path.
 SYNTAX = {
@@ -52,7 +53,8 @@ def _names(subject: Any, alternative_names: Sequence[Any], is_signer: bool) -> I
     # As in OpenSSL, a signer's common name with a dot counts as a host name unless there is a DNS name.
     common_name_counts = is_signer and all(kind != "DNSName" for kind, _name in alternatives)
     for attribute in subject:
-        oid, value = attribute.oid.dotted_string, attribute.value
+        oid = attribute.oid.dotted_string
+        value = attribute.value
         if oid == EMAIL_ADDRESS:
             yield "RFC822Name", value
         elif oid == COMMON_NAME and common_name_counts and re.fullmatch(r"[\w-]+(\.[\w-]+)+|.*\0.*", value, re.DOTALL):

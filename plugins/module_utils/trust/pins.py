@@ -14,7 +14,8 @@ from ..errors import RefusedByConfig
 from ..formats.config_file import list_entries
 from ..installation import CONFIG
 
-ROOTS, JOIN_KEY = "command_root_sha256", "join_signing_key_pin"
+ROOTS = "command_root_sha256"
+JOIN_KEY = "join_signing_key_pin"
 FIX = "Fix it as root."
 MISSPELLED_PREFIXES = ("commandroot", "joinsigning", "joinpin", "joinkey")  # a key that begins so is a misspelled pin
 HEX = frozenset("0123456789abcdef")

@@ -19,7 +19,8 @@ from ..errors import Refused
 CRYPTOGRAPHY_MISSING = (
     "Signatures need the Python package cryptography, which this host's Python lacks. Install python3-cryptography."
 )
-MIN_RSA_BITS, MAX_RSA_BITS = 2048, 8192  # bits; a larger key would be too slow to verify
+MIN_RSA_BITS = 2048
+MAX_RSA_BITS = 8192  # a larger key would be too slow to verify
 MIN_RSA_EXPONENT = 65537  # of RSA (FIPS 186-4, B.3.1)
 SUPPORTED_KEYS = f"an Ed25519 key, a P-256 key, or an RSA key of {MIN_RSA_BITS} to {MAX_RSA_BITS} bits"
 

@@ -21,7 +21,8 @@ from ansible.plugins.action import ActionBase
 def load_action(parent: Any, name: str, arguments: dict[str, Any]) -> Any:
     """Return another action plugin, with the connection and the task keywords of `parent`."""
     task = copy.copy(parent._task)  # its own method also copies every block around it
-    task.action, task.args = name, arguments
+    task.action = name
+    task.args = arguments
     return parent._shared_loader_obj.action_loader.get(
         name,
         task=task,
@@ -46,7 +47,8 @@ def without_traces(action: Any) -> Iterator[None]:
     with suppress(AnsibleError, KeyError):  # the connection has no such option
         action._connection.set_option("pipelining", True)
     # The ssh plugin asks its own play context whether -vvv may show a command's output.
-    task, context = action._task, action._connection._play_context
+    task = action._task
+    context = action._connection._play_context
     before = task.no_log, context.no_log
     try:
         task.no_log = context.no_log = True

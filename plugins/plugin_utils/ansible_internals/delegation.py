@@ -34,7 +34,8 @@ def connect_to_delegate(action: Any, task_vars: dict[str, Any], *action_variable
 
     `action_variables` are further variables of the delegate that the action reads.
     """
-    task, templar = action._task, action._templar
+    task = action._task
+    templar = action._templar
     delegated = task_vars["ansible_delegated_vars"][task.delegate_to]
     common = (*COMMON, *action_variables)
     if all(is_plain(delegated.get(name)) for name in (*common, *_variables_of(action._connection))):
@@ -47,12 +48,14 @@ def connect_to_delegate(action: Any, task_vars: dict[str, Any], *action_variable
     keywords = _connection_keywords(task, context)
     for plugin in _plugins_of(connection):
         plugin.set_options(task_keys=keywords, var_options=delegated)
-    action._connection, action._play_context = connection, context
+    action._connection = connection
+    action._play_context = context
 
 
 def _load_connection(action: Any, task_vars: dict[str, Any], common: Sequence[str]) -> tuple[Any, Any]:
     """Render the delegate's variables under its own name, and return its connection and play context."""
-    task, templar = action._task, action._templar
+    task = action._task
+    templar = action._templar
     delegated = task_vars["ansible_delegated_vars"][task.delegate_to]
     delegated["inventory_hostname"] = task.delegate_to
     own = Variables(delegated, templar).extended({})
@@ -85,7 +88,8 @@ def _connection_keywords(task: Any, context: Any) -> dict[str, Any]:
 
 def _without_templates(context: Any, delegated: dict[str, Any]) -> Any:
     """Drop what Ansible rendered for the delegating host, such as its password. The delegate's may be `omit`."""
-    cleared, defaults = context.copy(), PlayContext()
+    cleared = context.copy()
+    defaults = PlayContext()
     for attribute, names in constants.MAGIC_VARIABLE_MAPPING.items():
         if not all(is_plain(delegated.get(name)) for name in names):
             setattr(cleared, attribute, getattr(defaults, attribute, None))

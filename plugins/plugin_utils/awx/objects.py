@@ -290,8 +290,11 @@ def level_step(
     step: dict[str, Any] = {"looks": looks}
     if looked is None:
         return step
-    lookups, new, current_surveys = responses_by_id(looked), responses_by_id(made), responses_by_id(surveys)
-    existing, known = {}, dict(ids)
+    lookups = responses_by_id(looked)
+    new = responses_by_id(made)
+    current_surveys = responses_by_id(surveys)
+    existing = {}
+    known = dict(ids)
     for each in objects:
         own = select_object(each, {**lookups, **new}.get(str(each["id"])), known.get("organization"))
         existing[str(each["id"])] = own

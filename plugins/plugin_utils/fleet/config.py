@@ -63,7 +63,8 @@ def validate_fleet(document: Any) -> list[InputError]:
         return [value_error("$", f"a mapping with the keys {', '.join(TOP_KEYS)}", document)]
     errors: list[InputError] = []
     config = to_builtin(_without_host_variables(document), "$", errors)
-    unreadable, json_error_count = {error.path for error in errors}, len(errors)
+    unreadable = {error.path for error in errors}
+    json_error_count = len(errors)
     errors += unknown_key_errors({key: None for key in config if key not in IGNORED_KEYS}, TOP_KEYS, "$")
     if config.get("plugin", PLUGIN) != PLUGIN:
         errors.append(value_error("$.plugin", f"{PLUGIN} or no plugin key", config["plugin"]))

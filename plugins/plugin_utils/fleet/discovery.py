@@ -29,11 +29,13 @@ from .labels import DECIDED, labels_of
 
 DISCOVERY = "bcd_discovery"
 # Marks the fact DISCOVERY, which the role bcd_converge sets, as one of this run. Ansible makes the directory anew.
-RUN, THIS_RUN = "run", os.path.basename(constants.DEFAULT_LOCAL_TMP)
+RUN = "run"
+THIS_RUN = os.path.basename(constants.DEFAULT_LOCAL_TMP)
 PLANNING = "bcd_planning"  # true while the units are read for a plan
 SWITCH = "bcd_fleet_discovery"
 SWITCH_HINT = f"Set {SWITCH} to true to follow discovered labels, or to false to ignore them. Run plan first."
-GPU_COUNT, GPU_NAMES = "gpu.count", ("gpu.device", "gpu.product")
+GPU_COUNT = "gpu.count"
+GPU_NAMES = ("gpu.device", "gpu.product")
 COUNTS = frozenset(("cpu.count", "cpu.isolated", "numa.nodes", GPU_COUNT))
 DISCOVERABLE = COUNTS | {"cpu.arch", "cpu.vendor", "os.family", "os.id", "os.version", *GPU_NAMES}
 MAX_LOST_GPUS = 64
@@ -55,7 +57,8 @@ def needs_discovery(variables: Variables) -> bool:
         conditions = _conditions(variables)
         if not conditions or _switch(variables) is False:
             return False
-        pool, own = _mapping(variables, variables.values.get("bcd_pool_config")), variables.get("bcd_labels")
+        pool = _mapping(variables, variables.values.get("bcd_pool_config"))
+        own = variables.get("bcd_labels")
         of_pool = {key: _rendered(variables, value) for key, value in _mapping(variables, pool.get("labels")).items()}
         typed = labels_of({**pool, "labels": of_pool}, None if own is UNSET else own)
     except Exception:  # noqa: BLE001  # rendering the units reports the error, whose type depends on the template
@@ -71,14 +74,16 @@ def needed_labels(when: Expression, labels: Mapping[str, Any], unknown: Collecti
 
 def with_discovered(typed: Mapping[str, Any], variables: Variables) -> dict[str, Any]:
     """Return all labels of a host. Raises InvalidVariable if they cannot decide every `when` of its profile."""
-    switch, result = _switch(variables), _discovery(variables)
+    switch = _switch(variables)
+    result = _discovery(variables)
     if switch is False or (not result and _is_role_validation(variables.values)):
         return dict(typed)
     facts = _child(_child(result, "ansible_facts"), "bcd")
     labels, unknown = _merge_labels(typed, facts)
     decisions = {}
     for name, written in _conditions(variables).items():
-        unit, when = _unit_name(name), with_false_zeros(written, COUNTS - typed.keys())
+        unit = _unit_name(name)
+        when = with_false_zeros(written, COUNTS - typed.keys())
         results = Results(decide(written, typed, ()), decide(written, labels, unknown), decide(when, labels, unknown))
         applies = results.wanted if switch else _without_surprise(unit, results, facts, variables)
         if isinstance(applies, frozenset):

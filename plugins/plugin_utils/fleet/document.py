@@ -119,10 +119,12 @@ def _scan(text: str) -> list[InputError]:
             path = stack[-1].child_path() if stack else "$"
             stack.append(_Collection(path, isinstance(event, yaml.MappingStartEvent), event.anchor, values))
             anchors[event.anchor] = (MAX_VALUES, 0)  # an alias inside its own anchor never ends
-            size, height = 1, 0
+            size = 1
+            height = 0
         elif isinstance(event, yaml.CollectionEndEvent):
             ended = stack.pop()
-            size, height = 0, ended.height
+            size = 0
+            height = ended.height
             anchors[ended.anchor] = (values - ended.values_before, height)
         elif isinstance(event, yaml.ScalarEvent):
             size, height = anchors[event.anchor] = (1 + len(event.value) // CHARACTERS_PER_VALUE, 0)
@@ -144,7 +146,8 @@ def _line(event: Any) -> int:
 
 def _add_child(parent: _Collection, event: Any, height: int, errors: list[InputError]) -> None:
     if parent.is_mapping and parent.children % 2 == 0 and isinstance(event, yaml.ScalarEvent):
-        parent.key, line = event.value, _line(event)
+        parent.key = event.value
+        line = _line(event)
         if parent.key in parent.key_lines and parent.key != "<<":
             text = f"Duplicate key in lines {parent.key_lines[parent.key]} and {line}. Keep one of them."
             errors.append(InputError(parent.child_path(), text))

@@ -90,7 +90,8 @@ def _written_path(rest: str, written: Any, path: str) -> str:
                 return path + rest[step.start() :]
         else:
             break  # a string stands for a list or mapping
-        path, written = child_path(path, key), written[key]
+        path = child_path(path, key)
+        written = written[key]
     return path
 
 

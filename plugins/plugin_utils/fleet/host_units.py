@@ -27,8 +27,11 @@ from .overrides import POOL_OVERRIDES
 from .policy import LAYOUT, ProfileUnit, layout_errors, policy_units, pool_layout
 from .unit_errors import settings_errors
 
-POOL_PATH, PROFILE_PATH, LABELS_PATH = "$.pool", "$.profile", "$.labels"
-GPUS_PATH, FROZEN_LAYOUT_PATH = "$.gpus", "$.frozen_layout"
+POOL_PATH = "$.pool"
+PROFILE_PATH = "$.profile"
+LABELS_PATH = "$.labels"
+GPUS_PATH = "$.gpus"
+FROZEN_LAYOUT_PATH = "$.frozen_layout"
 
 
 class _Inputs(NamedTuple):
@@ -83,9 +86,11 @@ def _applies(name: str, unit: ProfileUnit, labels: Mapping[str, Any]) -> bool:
 
 def _apply_pool_overrides(units: dict[str, dict[str, Any]], inputs: _Inputs) -> dict[str, dict[str, Any]]:
     """Merge the pool's overrides over the units. A unit that its `when` left out stays out."""
-    merged, errors = dict(units), []
+    merged = dict(units)
+    errors = []
     for written, changes in (inputs.pool.get(POOL_OVERRIDES) or {}).items():
-        name, path = normalize_unit_name(written), child_path(child_path(POOL_PATH, POOL_OVERRIDES), written)
+        name = normalize_unit_name(written)
+        path = child_path(child_path(POOL_PATH, POOL_OVERRIDES), written)
         if changes is None:
             merged.pop(name, None)
         elif name in units or name not in inputs.profile:

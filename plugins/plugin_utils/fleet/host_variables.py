@@ -41,7 +41,9 @@ def sources_of(host: Variables) -> tuple[Any, Any, Any] | None:
     """
     variables = host.values
     try:
-        pool, profile, own = variables["bcd_pool_config"], variables["bcd_profile_config"], variables.get("bcd_labels")
+        pool = variables["bcd_pool_config"]
+        profile = variables["bcd_profile_config"]
+        own = variables.get("bcd_labels")
         if not _has_default_template("bcd_fleet_labels", variables) or not is_plain([pool, profile, own]):
             return None
         typed = labels_of(pool, own) if all(key in pool for key in FIXED_LABELS.values()) else None

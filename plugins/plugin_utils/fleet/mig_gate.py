@@ -52,7 +52,8 @@ def blocks_change(gpu: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
 
 def _differs(gpu: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
     """Return whether a GPU is known to have a layout other than the wanted one."""
-    current, layout = _current_layout(gpu), _wanted_layout(gpu, wanted)
+    current = _current_layout(gpu)
+    layout = _wanted_layout(gpu, wanted)
     return current is not None and layout is not None and not satisfies(current, layout)
 
 

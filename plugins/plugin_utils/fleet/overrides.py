@@ -27,7 +27,8 @@ def override_errors(overrides: Any, path: str) -> list[InputError]:
     errors: list[InputError] = []
     respell_keys(overrides, ORDER, path, errors)
     for name, changes in overrides.items():
-        unit, key_path = normalize_unit_name(name), child_path(path, name)
+        unit = normalize_unit_name(name)
+        key_path = child_path(path, name)
         if unit not in ORDER:
             errors.append(unknown_unit_error(key_path))
         elif changes is not None:

@@ -54,7 +54,8 @@ MODES = (*REPLICAS, EXCLUSIVE)
 LAYOUT = "migLayout"
 
 WHEN = "when"
-FROM, POOL = "from", "pool"
+FROM = "from"
+POOL = "pool"
 ANY_LAYOUT = "off"
 
 
@@ -264,7 +265,8 @@ def profile_units(config: Mapping[str, Any], path: str) -> tuple[list[InputError
     units: dict[str, ProfileUnit] = {}
     respell_keys(config, ORDER, path, errors)
     for written, given in config.items():
-        name, key_path = normalize_unit_name(written), child_path(path, written)
+        name = normalize_unit_name(written)
+        key_path = child_path(path, written)
         if name not in ORDER:
             errors.append(unknown_unit_error(key_path))
             continue
@@ -293,7 +295,8 @@ def unknown_unit_error(path: str) -> InputError:
 def _parse_when(given: Mapping[str, Any], path: str) -> tuple[list[InputError], Expression | None]:
     if WHEN not in given:
         return [], None
-    key_path, text = child_path(path, WHEN), given[WHEN]
+    key_path = child_path(path, WHEN)
+    text = given[WHEN]
     if not isinstance(text, str):
         return [value_error(key_path, "a label expression such as \"gpu and rack == 'r1'\"", text)], None
     try:

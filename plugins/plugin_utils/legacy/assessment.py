@@ -100,7 +100,8 @@ class Assessment(NamedTuple):
 
 def assess(probe: Any, plan: SectionResult, options: Options) -> Assessment:
     """Return what the rollout does with a host."""
-    facts, state = facts_of(probe), host_status("", probe, {}, True, options)
+    facts = facts_of(probe)
+    state = host_status("", probe, {}, True, options)
     units = selected(plan, options)
     work, is_disruptive = _work(plan, units)
     changes_driver = any(map(_changes_driver, units))
@@ -248,7 +249,8 @@ def _scope_error(plan: SectionResult, units: list[UnitResult], options: Options)
 
 
 def _rollback_error(facts: Result, options: Options, goes_back: bool, changes_driver: bool) -> str:
-    record, loaded = facts.get("rollout") or {}, facts.get("driver") or {}
+    record = facts.get("rollout") or {}
+    loaded = facts.get("driver") or {}
     if goes_back:
         return _rollback_spec_error(options, record.get("driver"), NVIDIA_DRIVER in options.units)
     current = {"version": loaded["loaded"], "flavour": loaded["flavour"]} if loaded.get("loaded") else None
@@ -260,9 +262,11 @@ def _rollback_spec_error(options: Options, driver: Result | None, needs_pin: boo
     """Return why a host with signed specs could not go back, or "". The host itself checks the signature."""
     if not options.spec:
         return ""
-    back, generation = options.rollback_spec or {}, options.spec["generation"]
+    back = options.rollback_spec or {}
+    generation = options.spec["generation"]
     settings = back.get("units", {}).get(NVIDIA_DRIVER, {})
-    pin, is_pinned = "", True
+    pin = ""
+    is_pinned = True
     if driver and needs_pin:
         is_open = driver["flavour"] == OPEN
         pin = f" and {NVIDIA_DRIVER} has version: {driver['version']} and open: {str(is_open).lower()}"

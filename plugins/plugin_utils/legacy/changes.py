@@ -34,7 +34,9 @@ def plan_rollout(
 
     `probes` are the results of the pools' other hosts, and `lost` the targets that an earlier play lost.
     """
-    states, assessed, problems = [], {}, {}
+    states = []
+    assessed = {}
+    problems = {}
     options_by_pool: dict[str, Options] = {}
     is_dry = False
     for host in targets:

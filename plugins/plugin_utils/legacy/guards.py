@@ -81,6 +81,7 @@ def _unit_blockers(facts: Result, units: list[UnitResult]) -> Iterator[Tenant]:
 
 def _may_list_nothing(facts: Result, reboots: bool, was_changed: bool) -> bool:
     """Return whether the rollout's own driver change may keep nvidia-smi from listing processes."""
-    driver, phase = facts.get("driver") or {}, (facts.get("rollout") or {}).get("phase")
+    driver = facts.get("driver") or {}
+    phase = (facts.get("rollout") or {}).get("phase")
     awaits_reboot = reboots and phase in MID_CHANGE and driver.get("loaded") != driver.get("library")
     return was_changed or awaits_reboot or phase in (FAILED, ROLLING_BACK)

@@ -96,7 +96,8 @@ def availability(
             is_probed=False,
             stays_unavailable=True,
         )
-    reasons, done = dict(facts.get("reboot_reasons") or {}), dict(facts.get("rebooted_for") or {})
+    reasons = dict(facts.get("reboot_reasons") or {})
+    done = dict(facts.get("rebooted_for") or {})
     state = state._replace(
         is_due=bool(reasons),
         was_rebooted=bool(done),
@@ -139,7 +140,8 @@ def reboot_state(
 
 def left_to_other_playbook(state: HostState, facts: Mapping[str, Any], playbook: str) -> HostState | None:
     """Return the state of a host that only another playbook may return to service, or None for any other host."""
-    rollout, begun = facts.get("rollout") or {}, (facts.get("unverified") or {}).get("playbook", playbook)
+    rollout = facts.get("rollout") or {}
+    begun = (facts.get("unverified") or {}).get("playbook", playbook)
     if playbook != "rollout" and (rollout.get("phase") in (DRAINING, *MID_CHANGE) or read_error(facts, "rollout")):
         begun = "rollout"
     elif begun == playbook or "reset" not in (begun, playbook) or not state.cordoned:
@@ -230,7 +232,8 @@ def _with_node(state: HostState, facts: Mapping[str, Any], options: RebootOption
 
 def _with_slurm_node(state: HostState, facts: Mapping[str, Any], options: RebootOptions) -> HostState:
     """Add the state of the host's Slurm node, if it has one."""
-    node, error = facts.get("slurm_node"), read_error(facts, "slurm_node")
+    node = facts.get("slurm_node")
+    error = read_error(facts, "slurm_node")
     if not options.slurm or not (node or error):
         return state
     if not node:

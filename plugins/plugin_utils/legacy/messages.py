@@ -125,7 +125,8 @@ def describe_groups(label: str, texts: Mapping[str, str]) -> list[str]:
 
 def failure_messages(plan: Mapping[str, Any], result: RolloutResult, limit: str) -> dict[str, str]:
     """Return each failed host's message: the reason, the hosts that it blocked, and how to continue."""
-    messages, verb = {}, "changed" if plan.get("playbook") == "rollout" else "rebooted"
+    messages = {}
+    verb = "changed" if plan.get("playbook") == "rollout" else "rebooted"
     for host, why in result.failed.items():
         pool = plan["pool_of"].get(host, "")
         is_end = result.ended.get(pool) == host

@@ -54,7 +54,8 @@ def _replay(plan: Mapping[str, Any], outcomes: Mapping[str, Outcome]) -> Iterato
         actions = _decide_wave(plan, wave, ended, unavailable, proven)
         yield actions
         for host, turn in actions.items():
-            pool, before = plan["pool_of"][host], plan["pools"][plan["pool_of"][host]]["unavailable"].get(host, "")
+            pool = plan["pool_of"][host]
+            before = plan["pools"][plan["pool_of"][host]]["unavailable"].get(host, "")
             idle = Outcome(LEFT_OUT, before, bool(before))
             outcome = outcomes.get(host, Outcome(FAILED, NO_ANSWER, True)) if turn.turn else idle
             if outcome.state == FAILED:
@@ -76,7 +77,8 @@ def _decide_wave(
     actions: dict[str, Turn] = {}
     begun: dict[str, int] = {}
     for host in wave:
-        pool, turn = plan["pool_of"][host], plan["turns"][host]
+        pool = plan["pool_of"][host]
+        turn = plan["turns"][host]
         gone = unavailable.get(pool, {})
         if turn not in PLAYBOOKS:
             actions[host] = Turn(turn)
@@ -103,7 +105,8 @@ def _leave_out(plan: Mapping[str, Any], pool: str, host: str, why: str) -> Turn:
 
 def rollout_result(plan: Mapping[str, Any], outcomes: Mapping[str, Outcome]) -> RolloutResult:
     """Compute the run's result by replaying the decisions that were made for each wave."""
-    left_out, failed = dict(plan["left_out"]), dict(plan["failed"])
+    left_out = dict(plan["left_out"])
+    failed = dict(plan["failed"])
     rebooted: list[str] = []
     verified: list[str] = []
     ended = {pool: summary["ended"] for pool, summary in plan["pools"].items() if summary["ended"]}

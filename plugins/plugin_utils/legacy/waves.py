@@ -28,7 +28,12 @@ from typing import Any, Final, Literal, NamedTuple
 from ...module_utils.formats.text import join_first
 from .budget import Limit, allowed_hosts, parse_limit
 
-REBOOT, CHANGE, RESET, VERIFY, UNCORDON, ROLL_BACK = "reboot", "change", "reset", "prove", "release", "roll back"
+REBOOT = "reboot"
+CHANGE = "change"
+RESET = "reset"
+VERIFY = "prove"
+UNCORDON = "release"
+ROLL_BACK = "roll back"
 PLAYBOOKS = {REBOOT: "reboot", CHANGE: "rollout", RESET: "reset"}  # the actions that use the budget
 State = Literal["done", "failed", "stuck", "left out", "refused"]
 DONE: Final = "done"
@@ -184,7 +189,8 @@ def _canary_size(targets: list[HostState], pool_size: int) -> int:
 def _sort_out(targets: list[HostState], action: str) -> tuple[dict[str, str], dict[str, str], dict[str, str]]:
     """Return the hosts' own actions, why some are left out, and why some have failed."""
     failed = {state.host: state.probe_error or state.error for state in targets if state.probe_error or state.error}
-    turns, left_out = {}, {}
+    turns = {}
+    left_out = {}
     for state in targets:
         if state.host in failed and not state.goes_back:
             continue

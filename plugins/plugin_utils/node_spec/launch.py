@@ -35,7 +35,8 @@ def read_launch(values: Mapping[str, Any]) -> dict[str, Any]:
 
 def launched_spec(values: Mapping[str, Any]) -> bytes:
     """Return the text of the host's spec. Raises InvalidVariable for the whole launch, and Refused for the host."""
-    entries, name = read_launch(values), values["inventory_hostname"]
+    entries = read_launch(values)
+    name = values["inventory_hostname"]
     if name not in entries:
         raise Refused(f"The launch has no NodeSpec for {name}. The playbook node_specs leaves such hosts out.")
     if not isinstance(entries[name], str):

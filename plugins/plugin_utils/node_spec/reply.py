@@ -26,7 +26,8 @@ from .document import NodeSpec
 from .source import InvalidSpec, file_name, read_node_spec, read_path, spec_path
 from .status import Status, add_error, add_observations, add_result, is_whole, new_status, summarize
 
-STATUS_DIR, DEFAULT_DIR = "bcd_node_status_dir", "bcd-status"
+STATUS_DIR = "bcd_node_status_dir"
+DEFAULT_DIR = "bcd-status"
 RUN_ID = hashlib.sha256(constants.DEFAULT_LOCAL_TMP.encode()).hexdigest()[:16]  # each run has a new directory
 REPLACED = "The NodeSpec was replaced during the run. Run again to apply the new one."
 
@@ -48,7 +49,8 @@ def with_reply(
     The last task passes `describe`, which queries the host for whatever the status then lacks, and
     `read_facts` for an inventory that a plan lacks, or that its own change has outdated.
     """
-    name, source = str(host.values["inventory_hostname"]), "plan" if is_plan else "converge"
+    name = str(host.values["inventory_hostname"])
+    source = "plan" if is_plan else "converge"
     try:
         spec = read_node_spec(host)
     except InvalidVariable as error:

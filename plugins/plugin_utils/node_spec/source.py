@@ -20,7 +20,8 @@ from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .document import NodeSpec, parse_node_spec
 from .launch import SPECS, launched_spec
 
-SPEC_DIR, SPEC_FILE = "bcd_node_spec_dir", "bcd_node_spec_file"
+SPEC_DIR = "bcd_node_spec_dir"
+SPEC_FILE = "bcd_node_spec_file"
 COMPLETE = "bcd_node_spec_complete"
 NODE_IDS = ("bcd_converge_node_id", "bcd_devices_node_id")
 MAX_MESSAGE = 1000  # characters

@@ -14,7 +14,8 @@ from ..fleet.gate_names import WAITS
 from .document import NodeSpec
 
 Status = dict[str, Any]
-UNKNOWN, UNREACHABLE = "UNKNOWN", "UNREACHABLE"
+UNKNOWN = "UNKNOWN"
+UNREACHABLE = "UNREACHABLE"
 NO_RESULT = "The section has returned no result."
 WORK_KEYS = ("pending", "steps", "notes", "advice")
 UNIT_KEYS = ("unit", "state", "changed", "reason", "retryable", "removal", "deferred", *WORK_KEYS)
@@ -106,7 +107,8 @@ def summarize(status: Status) -> Status:
     message = join_messages(dict.fromkeys(section["message"] for section in sections if section["message"]))
     reason = next((section["reason"] for section in sections if "reason" in section), None)
     if status["error"]:
-        reason, message = status["error"]["reason"], status["error"]["message"]
+        reason = status["error"]["reason"]
+        message = status["error"]["message"]
     conditions = [condition for section in sections for condition in section["conditions"]]
     reported = {condition["type"] for condition in conditions}
     conditions += [condition for condition in status["conditions"] if condition["type"] not in reported]

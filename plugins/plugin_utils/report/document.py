@@ -79,7 +79,9 @@ from .shapes import NUMBER, maybe, text
 
 KIND = "FleetReport"
 VERSION = 2
-PLAN, STATUS = "plan", "status"  # sources
+# sources
+PLAN = "plan"
+STATUS = "status"
 KILLED_CODES = (137, -9)  # the return code after SIGKILL, from a shell and from Python
 UNIT_STATES: tuple[UnitState, ...] = get_args(UnitState)
 STATES = (*UNIT_STATES, "unreachable", "unknown")
@@ -102,7 +104,10 @@ def fleet_document(
     `places` has each host's pool, site and class. `waits` describes a pending MIG layout that a host's plan does not
     report itself.
     """
-    devices, facts, places, waits = devices or {}, facts or {}, places or {}, waits or {}
+    devices = devices or {}
+    facts = facts or {}
+    places = places or {}
+    waits = waits or {}
     by_name = {text(name): name for name in results}
     hosts = {}
     for name in sorted(by_name):
@@ -250,7 +255,8 @@ def _note_layout(host: Mapping[str, Any], sentence: Any) -> None:
 
 def _host_from_plan(result: Mapping[str, Any], devices: Mapping[str, Any], facts: Mapping[str, Any]) -> dict[str, Any]:
     if facts.get("unreachable") and result.get("skipped"):  # the first task found the host unreachable
-        result, facts = facts, {}
+        result = facts
+        facts = {}
     host = _with_devices(_host_entry(result), devices)
     return {**host, **facts_from_info(facts, task_error(facts), result.get("health")), "kept": None}
 
@@ -263,7 +269,9 @@ def _host_from_status(result: Mapping[str, Any]) -> dict[str, Any]:
     """Convert a status to the form of a plan, with the host's observed facts."""
     if not _is_status(result):
         return {**_host_entry(result), **facts_from_info({}, ""), "kept": None}
-    kept, state, devices = text(result["kept"]), result["state"], _mapping(result.get("devices"))
+    kept = text(result["kept"])
+    state = result["state"]
+    devices = _mapping(result.get("devices"))
     section = _mapping(result.get("section"))
     if not section:  # the host has no applied configuration, or it is unreadable
         state = UNMANAGED if state == "converged" else state  # as an older version reports it

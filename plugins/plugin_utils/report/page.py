@@ -39,7 +39,8 @@ def render_page(document: Mapping[str, Any], at: str = "", runs: Sequence[Mappin
     """
     hosts = failing_first(document["hosts"])
     anchors = {name: f"h{number}" for number, name in enumerate(hosts)}
-    entries, diagrams = UnitEntries(hosts), GpuDiagrams()
+    entries = UnitEntries(hosts)
+    diagrams = GpuDiagrams()
     style = _embeddable(_read_asset("page.css") + narrow_screen_style(hosts))
     script = _embeddable(_read_asset("page_rows.js") + _read_asset("page_panel.js"))
     host_sections = [

@@ -25,7 +25,9 @@ from ...module_utils.formats.text import join_first
 from ...module_utils.tenants.model import HOLDS
 from .templating import render
 
-WIDTH, HEIGHT = 640, 44  # of a diagram, in SVG units
+# of a diagram, in SVG units
+WIDTH = 640
+HEIGHT = 44
 CHARACTER_WIDTH = 6.8
 MIN_FREE_LABEL_WIDTH = 70
 MAX_NAMES = 6  # named for each GPU

@@ -17,7 +17,8 @@ from .templating import render
 
 Run = Mapping[str, Any]
 HEIGHT = 90  # of the chart; its width follows from the number of runs
-BAR_SPACING, BAR_WIDTH = 20, 15
+BAR_SPACING = 20
+BAR_WIDTH = 15
 MIN_BAR_HEIGHT = 1.5  # keeps one host in a thousand visible
 STACK_ORDER = ("unmanaged", "converged", "progressing", "unknown", "unreachable", "failed", "sick")  # upwards
 MAX_STATE_CHANGES = 5

@@ -89,7 +89,8 @@ def _filter_data(host: Mapping[str, Any]) -> dict[str, str]:
 def _cells(name: str, host: Mapping[str, Any], entries: UnitEntries) -> dict[str, Cell]:
     cells = {}
     for unit in host["units"]:
-        state, text = unit_state(unit), unit_summary(unit)
+        state = unit_state(unit)
+        text = unit_summary(unit)
         releases = _releases(host["devices"]) if unit["unit"] == UNIT and host.get("devices") else []
         if releases:
             text = ", ".join([*releases, text])

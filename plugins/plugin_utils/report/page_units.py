@@ -108,7 +108,8 @@ def _step_remarks(step: Mapping[str, Any]) -> str:
 
 def _diff(diff: Mapping[str, str]) -> dict[str, Any]:
     """Return a diff's caption, with `have` and `want` for a single value, or unified diff `lines` for a file."""
-    before, after = diff["before"], diff["after"]
+    before = diff["before"]
+    after = diff["after"]
     caption = diff["after_header"] or diff["before_header"]
     if diff["before_header"] not in ("", caption):
         caption = f"{diff['before_header']} → {caption}"
@@ -116,7 +117,8 @@ def _diff(diff: Mapping[str, str]) -> dict[str, Any]:
         return {"caption": caption}
     if max(before.count("\n"), after.count("\n")) <= 1 and before:
         return {"caption": caption, "have": before.strip("\n"), "want": after.strip("\n")}
-    have, want = before.splitlines(), after.splitlines()
+    have = before.splitlines()
+    want = after.splitlines()
     unified = difflib.unified_diff(have[:MAX_DIFF_LINES], want[:MAX_DIFF_LINES], "current", "desired", lineterm="")
     lines = [(_line_class(line, number), line) for number, line in enumerate(unified)]
     excess = max(len(have), len(want)) - MAX_DIFF_LINES

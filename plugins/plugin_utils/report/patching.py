@@ -16,7 +16,10 @@ Host = Mapping[str, Any]
 Hosts = Mapping[str, Host]
 
 MONTH = re.compile(r"[0-9]{4}-(?:0[1-9]|1[0-2])")
-UNREACHABLE, UNKNOWN, POOL_STOPPED, TURN = "Unreachable", "Unknown", "PoolStopped", "Turn"
+UNREACHABLE = "Unreachable"
+UNKNOWN = "Unknown"
+POOL_STOPPED = "PoolStopped"
+TURN = "Turn"
 LOST = "LostInMaintenance"
 # Causes come before their effects. A host's own blocker has rank 0.
 RANKS = {LOST: -3, UNFINISHED: -2, UNREACHABLE: -1, KEPT_DRAIN: 1, IN_PROGRESS: 2, UNKNOWN: 3, POOL_STOPPED: 4, TURN: 5}

@@ -13,7 +13,9 @@ import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-TEXT, NUMBER, BOOLEAN = "text", "number", "truth"
+TEXT = "text"
+NUMBER = "number"
+BOOLEAN = "truth"
 TOO_LARGE = 1 << 64  # exceeds any count on a host; a much larger number would overflow a diagram's floats
 
 

@@ -19,7 +19,8 @@ from ansible.module_utils.urls import open_url
 
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 
-HEADERS, CA_PATH = "bcd_devices_events_headers", "bcd_devices_events_ca_path"
+HEADERS = "bcd_devices_events_headers"
+CA_PATH = "bcd_devices_events_ca_path"
 TIMEOUT = 30
 # The module_defaults of ansible.builtin.uri that apply, with their types.
 URI_OPTIONS: dict[str, Any] = {
@@ -40,7 +41,8 @@ def post_events(
     environment: Mapping[str, Any],
 ) -> tuple[list[str], list[str]]:
     """Return the IDs of the events that the endpoint accepted, and a warning if there are others."""
-    headers, ca_path = host.get_parsed(HEADERS), host.get(CA_PATH)
+    headers = host.get_parsed(HEADERS)
+    ca_path = host.get(CA_PATH)
     try:
         headers = {} if headers is UNSET or is_empty(headers) else check_type_dict(headers)
     except TypeError:
@@ -54,9 +56,11 @@ def post_events(
     sent = [event["id"] for event in events]
     try:
         with _environment(environment), open_url(str(url), json.dumps(events), **options) as response:
-            accepted, cause = _accepted(sent, response.read()), ""
+            accepted = _accepted(sent, response.read())
+            cause = ""
     except (OSError, HTTPException, ValueError) as error:
-        accepted, cause = [], f" ({_describe(error)})"
+        accepted = []
+        cause = f" ({_describe(error)})"
     warning = (
         f"{host.values['inventory_hostname']}: {len(sent) - len(accepted)} of {len(sent)} events were not "
         f"accepted{cause}. The next pass sends them again."

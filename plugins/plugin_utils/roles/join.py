@@ -13,7 +13,8 @@ from ...module_utils.formats.redaction import redact
 from ..ansible_internals.values import to_json_types
 from ..variables import UNSET, InvalidVariable, Variables
 
-TOKEN, REFERENCE = "bcd_converge_join_token", "bcd_converge_join_token_ref"
+TOKEN = "bcd_converge_join_token"
+REFERENCE = "bcd_converge_join_token_ref"
 # A module that breaks down may show what it was given.
 RAW_KEYS = ("exception", "invocation", "module_stderr", "module_stdout")
 

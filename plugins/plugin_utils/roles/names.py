@@ -61,7 +61,8 @@ DRY_RUN_SYNONYM = r"(?:check|noop|plan|pretend|preview|simulate|test|whatif)(?:m
 SITE_FLAGS = re.compile(r"bcd_(check|plan|simulate|test\w*)")  # as likely to switch a site's own tasks on
 TARGET = "bcd_converge_target"
 NODE_SPECS = ("bcd_node_spec_dir", "bcd_node_spec_file", "bcd_node_spec_complete")
-TRUE, FALSE = ("true", "yes", "on", "1", "y", "t"), ("false", "no", "off", "0", "n", "f")
+TRUE = ("true", "yes", "on", "1", "y", "t")
+FALSE = ("false", "no", "off", "0", "n", "f")
 
 
 def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[str]:
@@ -98,7 +99,8 @@ def _asks_for_dry_run(variables: Variables, name: str, playbook: str) -> bool:
 
 
 def _resembles_dry_run(name: str, playbook: str) -> bool:
-    right, letters = f"bcd_{playbook}_dry_run", _letters(name)
+    right = f"bcd_{playbook}_dry_run"
+    letters = _letters(name)
     if name in KNOWN:  # an inventory may make every rollout dry, and still converge
         return bool(playbook) and name.endswith("_dry_run") and name not in (right, f"{SHARED}dry_run")
     if playbook:
@@ -130,7 +132,8 @@ def _require_dry_run(variables: Variables, name: str, is_dry: bool, playbook: st
         if is_dry:
             return problem
         raise InvalidVariable(f"{problem} {override}")
-    right, problem = f"bcd_{playbook}_dry_run", f"The {playbook} playbook ignores {name}."
+    right = f"bcd_{playbook}_dry_run"
+    problem = f"The {playbook} playbook ignores {name}."
     decisive = right if right in variables.values else f"{SHARED}dry_run"
     if is_dry or str(variables.get(decisive)).lower() in TRUE:
         return f"{problem} Did you mean {right}?"

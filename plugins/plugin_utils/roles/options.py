@@ -18,7 +18,8 @@ from .tags import Selection, selection
 from .units import read_section, units_of_section
 
 PREFIX = "bcd_converge_"
-KNOWN, ONLY = "bcd_converge_known", "bcd_converge_only"
+KNOWN = "bcd_converge_known"
+ONLY = "bcd_converge_only"
 SECTION = ("units", "wire_units", "signed_spec")
 MODULE_ONLY = ("fail_on_secrets", "if_converged", "complete", "node_spec")
 # A helper refuses a name in `only` that it does not know. Every release knows these.
@@ -132,7 +133,8 @@ def _apply_tags(only: Any, tags: Selection, options: Mapping[str, Any]) -> Any:
 
     A unit tag never removes its unit: it skips the user's other tasks, and one of them may complete the section.
     """
-    tagged, skipped = tags.tagged, tags.skipped
+    tagged = tags.tagged
+    skipped = tags.skipped
     if not tagged and not skipped:
         return only
     section = units_of_section(options)

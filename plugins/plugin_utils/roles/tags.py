@@ -45,8 +45,10 @@ def selection(variables: Mapping[str, Any], task_tags: Collection[Any] = ()) -> 
     Where a site has tagged the task, a tag such as `sysctl` may belong to another of its tasks, and selects nothing.
     Such a tag still skips its unit, because that changes no host.
     """
-    run_tags, site_tags = set(variables.get("ansible_run_tags", ())), set(task_tags) - OWN_TAGS
-    named, skipped = units_named(run_tags), units_named(variables.get("ansible_skip_tags", ()))
+    run_tags = set(variables.get("ansible_run_tags", ()))
+    site_tags = set(task_tags) - OWN_TAGS
+    named = units_named(run_tags)
+    skipped = units_named(variables.get("ansible_skip_tags", ()))
     if not named or variables.get(ROLE_IS_SELECTED, _selects_all(run_tags, site_tags)):
         return Selection([], skipped)
     if "never" in site_tags:
@@ -59,7 +61,8 @@ def selection(variables: Mapping[str, Any], task_tags: Collection[Any] = ()) -> 
 
 def runs_untagged(variables: Mapping[str, Any], task_tags: Collection[Any]) -> bool:
     """Return whether a task would also run without the tag `always`, which it has while --tags names a unit."""
-    run_tags, site_tags = set(variables.get("ansible_run_tags", ())), set(task_tags) - OWN_TAGS
+    run_tags = set(variables.get("ansible_run_tags", ()))
+    site_tags = set(task_tags) - OWN_TAGS
     return not units_named(run_tags) or _selects_all(run_tags, site_tags)
 
 

@@ -18,8 +18,10 @@ from ..node_spec.source import SPEC_DIR, read_node_spec, spec_options
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .signed_spec import read_unverified
 
-UNITS, WIRE_UNITS = "bcd_converge_units", "bcd_converge_wire_units"
-OVERRIDES, SIGNED_SPEC = "bcd_converge_overrides", "bcd_converge_signed_spec"
+UNITS = "bcd_converge_units"
+WIRE_UNITS = "bcd_converge_wire_units"
+OVERRIDES = "bcd_converge_overrides"
+SIGNED_SPEC = "bcd_converge_signed_spec"
 
 
 def read_section(variables: Variables) -> dict[str, Any]:

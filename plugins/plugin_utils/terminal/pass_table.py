@@ -30,16 +30,20 @@ from .plans import describe_plan, planned_steps
 from .text import sanitize, truncate
 from .waits import IS_LOCAL, Caller, Remedy, planned_remedy_of, remedy_of
 
-KIND, VERSION = "PassReport", 1
+KIND = "PassReport"
+VERSION = 1
 HEADER = ("host", "state", "changed", "waits for", "failed")
 PLAN_HEADER = ("host", "state", "would change", "would wait for", "failed")
 MAX_HOST_NAMES = 5  # named for a shared message
-RETRYABLE, NOT_RETRYABLE = "A retry may help.", "Fix this before retrying."
+RETRYABLE = "A retry may help."
+NOT_RETRYABLE = "Fix this before retrying."
 IGNORED = "The play ignored or rescued this error."
 GPU_UUID = re.compile(r"\b(GPU|MIG)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 WAIT_HINTS = ("blocked", "by_hold", "by_site", "way_back")
 MAX_NOTE_LENGTH = 300  # characters; the result has the full note
-MAX_CELL_WIDTH, MAX_LINE_WIDTH = 120, 4000  # columns of a cell of the table, and of a message below it
+# columns of a cell of the table, and of a message below it
+MAX_CELL_WIDTH = 120
+MAX_LINE_WIDTH = 4000
 
 
 class _Unit(UnitResult):
@@ -91,7 +95,8 @@ class PassReport:
         units: list[Mapping[str, Any]]
         devices = {}
         if is_devices_result(result):
-            units, devices = [as_unit(result)], devices_of(result)
+            units = [as_unit(result)]
+            devices = devices_of(result)
             if not planned:
                 self._note_releases(host, result)
             if not predicted:
@@ -158,7 +163,8 @@ class PassReport:
 
     def add_status(self, host: str, status: Mapping[str, Any], planned: bool = False) -> bool:
         """Record a result of the role bcd_converge. Its `msg` may be a later error, such as a lookup's."""
-        message, section = str(status.get("msg") or ""), status.get("section")
+        message = str(status.get("msg") or "")
+        section = status.get("section")
         section_message = section.get("message") if isinstance(section, Mapping) else None
         taken = self.add(host, status, planned, failed=bool(status.get("failed")))
         units = self._units_of(host)

@@ -47,7 +47,8 @@ def describe_plan(units: Iterable[UnitResult]) -> list[str]:
     total = sum(len(steps) for _unit, steps in plans)
     if not total:
         return []
-    numbers, digits = itertools.count(1), len(str(total))
+    numbers = itertools.count(1)
+    digits = len(str(total))
     lines = []
     for unit, steps in plans:
         lines += [f"  {next(numbers):{digits}}. {step}" for step in steps]

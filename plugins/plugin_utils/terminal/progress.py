@@ -45,8 +45,13 @@ class Progress:
     def begin(self, play: str, batch: Iterable[str], total: int) -> None:
         """Start a play or its next batch. `total` counts the hosts of all its batches."""
         self._passed = self._passed + len(self._hosts) if play == self._play else 0
-        self._play, self._hosts, self._total = play, set(batch), total
-        self._names, self._run_once, self._done, self._running = {}, set(), {}, {}
+        self._play = play
+        self._hosts = set(batch)
+        self._total = total
+        self._names = {}
+        self._run_once = set()
+        self._done = {}
+        self._running = {}
 
     def task(self, task: str, name: str, run_once: bool = False) -> None:
         """Register a task."""

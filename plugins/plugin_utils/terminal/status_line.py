@@ -35,7 +35,9 @@ class PlainLines:
     """Prints the progress as an ordinary line at an interval, for output that is not a terminal."""
 
     def __init__(self, print_line: Callable[[str], None], describe: Describe, interval: float) -> None:
-        self._print_line, self._describe, self._interval = print_line, describe, interval
+        self._print_line = print_line
+        self._describe = describe
+        self._interval = interval
         self._stop = threading.Event()
 
     def open(self) -> None:
@@ -55,8 +57,10 @@ class TerminalLine:
     """Redraws the progress in place on standard output, which must be a terminal."""
 
     def __init__(self, describe: Describe, interval: float = REDRAW_SECONDS) -> None:
-        self._describe, self._interval = describe, interval
-        self._descriptor, self._encoding = sys.stdout.fileno(), sys.stdout.encoding or "utf-8"
+        self._describe = describe
+        self._interval = interval
+        self._descriptor = sys.stdout.fileno()
+        self._encoding = sys.stdout.encoding or "utf-8"
         self._pid = os.getpid()
         self._lock = threading.RLock()  # reentrant, because a signal handler may print
         self._stop = threading.Event()
@@ -129,7 +133,8 @@ class _WrappedStream:
     """A text stream whose writes go through a function."""
 
     def __init__(self, stream: TextIO, write: Callable[[TextIO, str], int]) -> None:
-        self.stream, self._write = stream, write
+        self.stream = stream
+        self._write = write
 
     def write(self, text: str) -> int:
         return self._write(self.stream, text)

@@ -32,7 +32,8 @@ def truncate(text: str, width: int) -> str:
     if display_width(text) <= width and len(text) <= width * MAX_CHARACTERS_PER_COLUMN:
         return text
     dots = "..." if width > 6 else ""
-    kept, taken = [], 0
+    kept = []
+    taken = 0
     for character in text[: width * MAX_CHARACTERS_PER_COLUMN - len(dots)]:
         taken += _character_width(character)
         if taken > width - len(dots):

@@ -27,7 +27,8 @@ class Batch:
 
     def take_waiting(self) -> list[Request]:
         """Return the waiting requests, once."""
-        waiting, self.waiting = self.waiting, []
+        waiting = self.waiting
+        self.waiting = []
         return waiting
 
     def add_answers(self, requests: Sequence[Request], lines: Sequence[str]) -> None:
@@ -46,7 +47,8 @@ class Batch:
     @classmethod
     def load(cls, host: str) -> Batch:
         """Return the answers that the host's last task has left, once."""
-        batch, path = cls(), _path(host)
+        batch = cls()
+        path = _path(host)
         if path.exists():
             batch.answers = json.loads(path.read_bytes())
             path.unlink()

@@ -51,7 +51,8 @@ class SectionAction(ProgramAction):
         gate = self._gate(call, variables) if _may_take_layout(variables) else None
         if gate is None:
             return super()._run_task(call, task_vars)
-        result, waits = None, ""
+        result = None
+        waits = ""
         if not self._task.async_val:  # an asynchronous job would decline too late
             result = self._execute(call._replace(args={**call.args, "if_converged": MIG_LAYOUT}), task_vars)
         if result is None or result.get("declined"):

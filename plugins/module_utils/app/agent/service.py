@@ -222,7 +222,8 @@ def _repairs(results: Iterable[Mapping[str, Any]]) -> tuple[Repair, ...]:
     """Return the changes in these results. Steps that had no effect, which may recur in every pass, do not count."""
     repairs = []
     for result in results:
-        unit, kind = result["unit"], "removing" if result.get("absent") else ""
+        unit = result["unit"]
+        kind = "removing" if result.get("absent") else ""
         if result["changed"]:
             repairs += [Repair(unit, step["action"], kind) for step in result["steps"] if step["done"]]
         if result.get("removal") == "done":

@@ -45,7 +45,8 @@ def _presence(value: Any) -> Any:
 
 def _allocation(data: str | None) -> str:
     """A device plugin's answer has the variables that it gives a container."""
-    answer, kind = b64decode(data or ""), f"{KIND}=".encode()
+    answer = b64decode(data or "")
+    kind = f"{KIND}=".encode()
     signs = [match[0] for match in GIVES_GPU.finditer(answer)]
     if kind in answer:
         signs.append(kind)

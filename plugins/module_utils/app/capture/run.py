@@ -25,7 +25,8 @@ from ..run.result import with_warnings
 from .redact import redact
 from .tape import TapeHost
 
-FORMAT, FORMAT_VERSION = "bcd capture", 1
+FORMAT = "bcd capture"
+FORMAT_VERSION = 1
 SHAPE = {"spec": (dict, None), "answers": dict, "results": dict}
 NEEDS_ROOT = "Only root can capture a host; the helper cannot. Run bcd with sudo, or set become: true."
 

@@ -80,7 +80,9 @@ def _run_host(options: SectionOptions, plans: bool) -> Mapping[str, Any]:
 
 
 def _apply_flags(desired: Sections, options: argparse.Namespace) -> Sections:
-    host, devices, why = desired.host, desired.devices, desired.why
+    host = desired.host
+    devices = desired.devices
+    why = desired.why
     host = host and host._replace(force_leave=options.force_leave, ignore_rollout=options.ignore_rollout)
     devices = devices and devices._replace(ignore_rollout=options.ignore_rollout)
     if options.max_disruption is not None:

@@ -30,7 +30,8 @@ from .probe import read_usable_holds
 from .server import serve_calls
 
 # Seconds. A kubelet deletes every slice of its node when it starts, perhaps after it has registered the driver.
-SLOW_POLL, FAST_POLL = 30.0, 3.0
+SLOW_POLL = 30.0
+FAST_POLL = 3.0
 AFTER_REGISTRATION = 60.0
 REGISTRATION_TIMEOUT = 10.0
 
@@ -41,7 +42,9 @@ class DraDriver:
     def __init__(self, host: Host, inventory: Inventory, is_chosen: bool) -> None:
         self.offers: tuple[Offer, ...] = ()
         self.problem = ""
-        self._host, self._inventory, self._is_chosen = host, inventory, is_chosen
+        self._host = host
+        self._inventory = inventory
+        self._is_chosen = is_chosen
         self._stops: list[Callable[[], None]] = []
         self._started_at = self._registered_at = self._due = -math.inf
         self._refusal: str | None = None  # the kubelet's answer to the registration
@@ -92,7 +95,8 @@ class DraDriver:
 
     def _serve(self, kubelet: Kubelet) -> None:
         """The kubelet finds the registration's socket by itself, also after its restart."""
-        endpoint, registration = f"{dra.driver_folder(kubelet)}/dra.sock", dra.registration_socket(kubelet)
+        endpoint = f"{dra.driver_folder(kubelet)}/dra.sock"
+        registration = dra.registration_socket(kubelet)
         if self._stops and self._host.exists(endpoint) and self._host.exists(registration):
             return
         self.close()
@@ -101,7 +105,8 @@ class DraDriver:
         self._host.apply(
             run(("mkdir", "-p", "-m", "0750", "--", dra.driver_folder(kubelet)), "Create the DRA driver's folder")
         )
-        self._refusal, self._started_at = None, self._host.clock()
+        self._refusal = None
+        self._started_at = self._host.clock()
         calls = {"NodePrepareResources": self.prepare, "NodeUnprepareResources": _unprepare}
         self._stops.append(serve_calls(endpoint, protocol.SERVICE, calls))
         self._stops.append(
@@ -113,12 +118,14 @@ class DraDriver:
         )
 
     def _notify(self, request: bytes) -> bytes:
-        self._refusal, self._registered_at = protocol.registration_error(request), self._host.clock()
+        self._refusal = protocol.registration_error(request)
+        self._registered_at = self._host.clock()
         self._due = -math.inf
         return b""
 
     def _publish(self, kubelet: Kubelet) -> list[str]:
-        now, devices = self._host.clock(), describe_devices(self.offers, self._inventory.holds.allocations)
+        now = self._host.clock()
+        devices = describe_devices(self.offers, self._inventory.holds.allocations)
         if self._is_chosen and self._refusal is None and now - self._started_at < REGISTRATION_TIMEOUT:
             return []
         if now < self._due and (self.problem or devices == self._published):
@@ -134,7 +141,8 @@ class DraDriver:
         except BcdError:
             self._due = now + FAST_POLL
             raise
-        self._published, self.problem = devices, ""
+        self._published = devices
+        self.problem = ""
         if not has_changed:
             return []
         return [f"Published {len(devices)} devices as {dra.DRIVER}."]

@@ -26,7 +26,8 @@ NVIDIA_DEVICE = re.compile(r"(GPU|MIG)-[0-9a-f]{8}-", re.IGNORECASE)
 
 def read_exposure(host: Host, kubelet: Kubelet | None, resources: Collection[str]) -> tuple[Condition, ...]:
     """Return the condition if the GPUs are exposed. `resources` are this plugin's own. Raises StepFailed."""
-    plugins, toolkit = _foreign_plugins(host, kubelet, resources), _permissive_keys(host)
+    plugins = _foreign_plugins(host, kubelet, resources)
+    toolkit = _permissive_keys(host)
     messages = []
     if plugins:
         fix = f"For the GPU Operator's, {gpu_operator.DEVICE_PLUGIN.advice}."

@@ -39,7 +39,8 @@ def take_over() -> bool:
     """If a predecessor started this process, become the service's main process and wait until it stops serving."""
     if os.environ.pop(PREDECESSOR, "") != str(os.getppid()):
         return False
-    predecessor, address = os.getppid(), os.environ[NOTIFY]
+    predecessor = os.getppid()
+    address = os.environ[NOTIFY]
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.sendto(f"MAINPID={os.getpid()}".encode(), f"\0{address[1:]}" if address[0] == "@" else address)
     os.kill(predecessor, signal.SIGTERM)

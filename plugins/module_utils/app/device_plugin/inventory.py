@@ -106,11 +106,15 @@ class Inventory:
     def _refresh_gpus(self, holds: Holds) -> None:
         host = self._host
         try:
-            loaded, library = loaded_driver(host), library_version(host)
+            loaded = loaded_driver(host)
+            library = library_version(host)
             inputs: object = (host.read(HEALTH_RECORD), loaded, library, vendor_texts(host) if holds.devices else ())
             is_resetting = host.exists(RESET_RECORD)  # nvidia-smi opens every GPU, which would fail the reset
         except BcdError:
-            loaded, library, inputs, is_resetting = None, None, None, False
+            loaded = None
+            library = None
+            inputs = None
+            is_resetting = False
         age = host.clock() - self._gpus_at
         is_due = age >= RESET_POLL if is_resetting else age >= SLOW_POLL or inputs != self._inputs
         if is_due or holds.devices != self._devices:
@@ -119,13 +123,16 @@ class Inventory:
             else:
                 gpus = read_gpus(host, self._is_dra) if holds.devices else Gpus()
             self._offers = offers_of(holds.devices, gpus)
-            self._devices, self._inputs, self._gpus_at = holds.devices, inputs, host.clock()
+            self._devices = holds.devices
+            self._inputs = inputs
+            self._gpus_at = host.clock()
             self._pods_at = -math.inf
 
     def _refresh_kubelet(self) -> None:
         is_running = self._kubelet and self._kubelet.pid and self._host.exists(f"/proc/{self._kubelet.pid}")
         if self._host.clock() - self._kubelet_at >= (SLOW_POLL if is_running else WAITING_POLL):
-            self._kubelet, self._kubelet_at = find_kubelet(self._host), self._host.clock()
+            self._kubelet = find_kubelet(self._host)
+            self._kubelet_at = self._host.clock()
 
     def _refresh_pods(self) -> None:
         paths = [CHECKPOINT]
@@ -139,15 +146,18 @@ class Inventory:
         is_waiting = any(offer.reason == "DeviceInUse" for offer in withhold(self._offers, self._pods))
         age = self._host.clock() - self._pods_at
         if is_changed or age >= (WAITING_POLL if is_waiting or self._is_unsettled else SLOW_POLL):
-            self._pods, self._pods_at = read_pods(self._host, self._resources), self._host.clock()
+            self._pods = read_pods(self._host, self._resources)
+            self._pods_at = self._host.clock()
             # A pod counts once it has a directory, a moment after it appears in the checkpoint.
-            self._checkpoint, self._is_unsettled = checkpoint, is_changed
+            self._checkpoint = checkpoint
+            self._is_unsettled = is_changed
 
     def _ask_runtime(self) -> str:
         if self._kubelet is None:
             return ""
         try:
-            self._cdi_problem, self._runtime_at = read_cdi_problem(self._host, self._kubelet), self._host.clock()
+            self._cdi_problem = read_cdi_problem(self._host, self._kubelet)
+            self._runtime_at = self._host.clock()
         except StepFailed as error:
             if self._host.clock() - self._runtime_at >= RUNTIME_GRACE:
                 return error.message

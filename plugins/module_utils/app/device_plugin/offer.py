@@ -133,7 +133,8 @@ def _offer(device: Device, cards: Mapping[str, Card], gpus: Gpus) -> Offer:
         resolved = resolve_devices((device,), cards)
         if isinstance(resolved, Failure):
             return Offer(device.id, problem=f"{resolved.message}. Check nvidia-smi -L.")
-        card, visible = cards[resolved[0].gpu], resolved[0].visible
+        card = cards[resolved[0].gpu]
+        visible = resolved[0].visible
         if not gpus.vendors:
             return Offer(
                 device.id,

@@ -59,7 +59,8 @@ def read_gpus(real: Host, with_traits: bool = False) -> Gpus:
         cards = read_cards(host)
         findings = assess(host).fatal if is_monitored(host) else ()
         numa = {card.uuid: node for card in cards if (node := _numa_node(host, card.pci)) is not None}
-        rows, tables = each_gpu(host, (*IDENTITY_FIELDS, MEMORY)) if with_traits and cards else (), Tables(host)
+        rows = each_gpu(host, (*IDENTITY_FIELDS, MEMORY)) if with_traits and cards else ()
+        tables = Tables(host)
         with_mig = {card.uuid for card in cards if not is_known(card.mig) or card.mig}
         traits = {
             gpu.uuid: deferred(_read_traits, host, gpu, row, tables if gpu.uuid in with_mig else None)

@@ -72,7 +72,8 @@ class Reaper:
             else:
                 free.append(release)
         if free and (tuple(free) != self._reported or host.clock() - self._reported_at >= RECHECK):
-            self._reported, self._reported_at = tuple(free), host.clock()
+            self._reported = tuple(free)
+            self._reported_at = host.clock()
             self._run_pass()
         return messages
 
@@ -96,7 +97,8 @@ def _pods_to_evict(host: Host, devices: Iterable[str]) -> tuple[Pod, ...]:
     uses = (*read_checkpoints(host), *read_allocated(host, find_kubelet(host)))
     if not uses:
         return ()
-    released, pods = [device for device in devices if device not in held], kubernetes.pods(host, _cluster(host))
+    released = [device for device in devices if device not in held]
+    pods = kubernetes.pods(host, _cluster(host))
     returning = pods_with(released, (use for use in uses if use.inherited_claim), pods)
     spared = () if not returning or is_node_cordoned(host) else returning
     return tuple(pod for pod in pods_with(released, uses, pods) if pod not in spared)

@@ -26,7 +26,8 @@ from .resources import Resources
 from .server import Server
 
 # Seconds.
-POLL, FAST_POLL = 0.1, 0.005
+POLL = 0.1
+FAST_POLL = 0.005
 RETRY = 1.0
 SETTLE = 0.05  # for the kubelet to notice that a stream has ended
 REGISTER_TIMEOUT = 10.0
@@ -63,7 +64,9 @@ class Endpoint:
         """
         now = self._host.clock()
         if kubelet != self._kubelet or (not self._is_registered and now >= self._due):
-            self._kubelet, self._is_registered, self._due = kubelet, False, now + retry
+            self._kubelet = kubelet
+            self._is_registered = False
+            self._due = now + retry
             self._attempt()
         elif self._is_registered:
             is_dropped = (self.server.was_watched or now >= self._due) and not self.server.is_watched
@@ -80,13 +83,16 @@ class Endpoint:
             self.error = error.message
             return
         self._kubelet = _socket_identity(protocol.KUBELET_SOCKET)  # a new one may have answered in the old one's place
-        self.error, self._is_registered, self._due = "", True, self._host.clock() + REGISTER_TIMEOUT
+        self.error = ""
+        self._is_registered = True
+        self._due = self._host.clock() + REGISTER_TIMEOUT
         log_line(f"Registered {self.resource} with the kubelet.")
 
     def close(self) -> None:
         """Stop serving, so that a later call of `register` starts anew."""
         self.server.stop()
-        self._is_registered, self._due = False, self._host.clock() + SETTLE
+        self._is_registered = False
+        self._due = self._host.clock() + SETTLE
 
 
 class Registrar:
@@ -106,10 +112,12 @@ class Registrar:
 
     def update(self) -> list[str]:
         """Bring the kubelet up to date, set the `interval` until the next call, and return the current problems."""
-        listing, kubelet = self.listing, _socket_identity(protocol.KUBELET_SOCKET)
+        listing = self.listing
+        kubelet = _socket_identity(protocol.KUBELET_SOCKET)
         is_new = kubelet != self._kubelet
         if is_new:
-            self._kubelet, self._started_at = kubelet, self._host.clock()
+            self._kubelet = kubelet
+            self._started_at = self._host.clock()
         age = self._host.clock() - self._started_at
         offers = listing.at_start if age < READMISSION else listing.offers
         wanted = set(map(self._resource_of, listing.at_start))

@@ -44,7 +44,8 @@ def read_cdi_problem(host: Host, kubelet: Kubelet) -> str:
     try:
         # VersionResponse: runtime_name 2, runtime_version 3.
         identity = fields_by_number(host.unary(socket, CRI_VERSION_METHOD, timeout=TIMEOUT))
-        name, version = text_of(identity, 2), text_of(identity, 3)
+        name = text_of(identity, 2)
+        version = text_of(identity, 3)
         config = _read_config(host, socket) if name == "containerd" else {}
     except (StepFailed, ValueError) as error:
         cause = error.message if isinstance(error, StepFailed) else f"{socket} returned {error}."
@@ -60,7 +61,8 @@ def read_deprived(host: Host, kubelet: Kubelet, pods: Collection[str]) -> list[s
 
     The kubelet restarts a claim's containers without asking the DRA driver, which therefore cannot refuse that start.
     """
-    socket, messages = kubelet.runtime_socket, []
+    socket = kubelet.runtime_socket
+    messages = []
     try:
         # ListContainersRequest: filter 1 (state 2 (state 1: running)). Its response: containers 1 (id 1, labels 8).
         for container in values_of(host.unary(socket, LIST_METHOD, field(1, field(2, field(1, 1))), TIMEOUT), 1):
@@ -107,9 +109,11 @@ def _cdi_problem(name: str, version: str, config: dict[str, object], kubelet: Ku
         return f"{runtime} is not known to support CDI. Use containerd 1.7.2 or newer, or CRI-O."
     folders = config.get("cdiSpecDirs")
     if config.get("enableCDI") is False:  # the key may be missing once CDI cannot be turned off
-        problem, setting = "has CDI turned off", "Set enable_cdi = true"
+        problem = "has CDI turned off"
+        setting = "Set enable_cdi = true"
     elif isinstance(folders, list) and CDI_SPEC_DIR not in (str(folder).rstrip("/") for folder in folders):
-        problem, setting = f"does not read {CDI_SPEC_DIR}", "Add it to cdi_spec_dirs"
+        problem = f"does not read {CDI_SPEC_DIR}"
+        setting = "Add it to cdi_spec_dirs"
     else:
         return ""
     place = CONFIGS.get(kubelet.distribution)

@@ -87,7 +87,8 @@ class Server:
     def publish(self, offers: tuple[Offer, ...]) -> bool:
         """Set the devices that the streams report, and return whether they changed."""
         with self._changed:
-            is_new, self._offers = offers != self._offers, offers
+            is_new = offers != self._offers
+            self._offers = offers
             self._changed.notify_all()
         return is_new
 
@@ -112,7 +113,8 @@ class Server:
 
     def _list_and_watch(self, _request: bytes, context: Any) -> Iterator[bytes]:
         """Send the whole list at once and after each change. The kubelet takes the stream's end for the plugin's."""
-        stream, sent = object(), None
+        stream = object()
+        sent = None
         self._streams.add(stream)
         self.was_watched = True
         context.add_callback(lambda: self._streams.discard(stream))
@@ -130,7 +132,8 @@ class Server:
 
     def _allocate(self, request: bytes, context: Any) -> Any:
         try:
-            containers, holds = protocol.parse_allocate_request(request), self._read_holds()
+            containers = protocol.parse_allocate_request(request)
+            holds = self._read_holds()
             offers = self._recheck(self._offers)
             return protocol.allocate_response([grant(ids, offers, holds) for ids in containers])
         except ValueError as error:

@@ -61,7 +61,8 @@ class Plugin:
     """Passes the inventory to the registrar or the DRA driver. The other one serves only the pods that it has."""
 
     def __init__(self, host: Host, resources: Resources, is_dra: bool) -> None:
-        self._host, self._is_dra = host, is_dra
+        self._host = host
+        self._is_dra = is_dra
         self._inventory = Inventory(host, resources, is_dra)
         self.driver = DraDriver(host, self._inventory, is_dra)
         self.registrar = Registrar(host, resources, self._new_server)
@@ -103,18 +104,22 @@ def _drive(driver: DraDriver, stopping: threading.Event) -> None:
 
 
 def _reap(host: Host, stopping: threading.Event) -> None:
-    reaper, log = Reaper(host, lambda: reapply_devices("bcd device-plugin", log_line)), Log()
+    reaper = Reaper(host, lambda: reapply_devices("bcd device-plugin", log_line))
+    log = Log()
     while not stopping.wait(REAPER_POLL):
         log.round(reaper.reap)
 
 
 def run(resources: Resources, api: str) -> int:
     """Serve until SIGTERM, or until another version of the program takes over. Return the exit status."""
-    host, stopping, log = machine.open_machine(), threading.Event(), Log()
+    host = machine.open_machine()
+    stopping = threading.Event()
+    log = Log()
     try:
         if host.uid() != 0:
             raise StepFailed("Only root can run the device plugin. Install it with the role bcd_device_plugin.")
-        plugin, program = Plugin(host, resources, api == DRA), host.read(SCRIPT)
+        plugin = Plugin(host, resources, api == DRA)
+        program = host.read(SCRIPT)
     except StepFailed as error:
         print_error(error.message)
         return FAILED
@@ -133,7 +138,8 @@ def run(resources: Resources, api: str) -> int:
             host.sleep(POLL)
             log.round(plugin.update)
         log_line("Exiting, because another version of bcd was installed.")
-        successor, deadline = handover.start_successor(resources, api), host.clock() + HANDOVER_TIMEOUT
+        successor = handover.start_successor(resources, api)
+        deadline = host.clock() + HANDOVER_TIMEOUT
         while successor and successor.poll() is None and host.clock() < deadline:  # it sends SIGTERM when it is ready
             host.sleep(POLL)
             log.round(plugin.update)

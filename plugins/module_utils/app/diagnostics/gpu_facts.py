@@ -262,7 +262,8 @@ def sharing_lookup(host: Host, applied: Callable[[], Mapping[str, Any]]) -> Shar
 
     `applied` returns the last applied settings; its errors propagate.
     """
-    recorded, service = applied().get(GPU_SHARING), host.file(SERVICE)
+    recorded = applied().get(GPU_SHARING)
+    service = host.file(SERVICE)
     if recorded is None and service is None:
         return lambda gpu, mig_enabled: None
 

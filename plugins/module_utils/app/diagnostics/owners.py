@@ -18,7 +18,9 @@ from ...tenants.model import NO_JOB, Kind, Tenant, ids_of, overlaps, part_of, po
 
 Facts = Mapping[str, Any]
 
-HEALTHY, SICK, UNKNOWN = "healthy", "sick", "unknown"
+HEALTHY = "healthy"
+SICK = "sick"
+UNKNOWN = "unknown"
 # The kinds that own a GPU, each with its label and the subject of its source. The others only have a GPU open.
 LABELS = {
     Kind.HOLD.value: ("hold {}", "holds"),

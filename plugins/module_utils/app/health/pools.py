@@ -77,7 +77,8 @@ def read_standing(host: Host) -> Standing:
 
 def read_pools(host: Host, standing: Standing) -> tuple[list[Pool], list[str]]:
     """Return the pools that the host can see, and a note for each scheduler that does not show them."""
-    pools, notes = [], []
+    pools = []
+    notes = []
     for scheduler, read in (("Kubernetes", _cluster), ("Slurm", _partitions)):
         try:
             pools += read(host, standing)

@@ -43,7 +43,11 @@ TYPE_NAMES = {
     type(None): "null",
 }
 
-TEXT, NUMBER, FLAG, OBJECT, NULL = str, int, bool, dict, type(None)
+TEXT = str
+NUMBER = int
+FLAG = bool
+OBJECT = dict
+NULL = type(None)
 
 
 class UnitRequest(NamedTuple):
@@ -262,7 +266,8 @@ def _unit(fields: dict[str, Any]) -> UnitRequest:
 def _section(fields: dict[str, Any]) -> SectionRequest:
     op = "host.section"
     _check_lengths(op, fields, ("units", "wire_units", "known", "only"), MAX_UNITS)
-    plans, check = fields.pop("plans"), fields.pop("check")
+    plans = fields.pop("plans")
+    check = fields.pop("check")
     if fields["units"] is not None and fields["wire_units"] is not None:
         raise Refused(f"{op}: units and wire_units are mutually exclusive.")
     options = from_params(SectionOptions, fields)

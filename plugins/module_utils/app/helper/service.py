@@ -232,7 +232,8 @@ def _unit(parsed: request.UnitRequest) -> dict[str, Any]:
 
 def _section(parsed: request.SectionRequest) -> dict[str, Any]:
 
-    host, options = machine.open_machine(), parsed.options
+    host = machine.open_machine()
+    options = parsed.options
     result = run_section(
         join_token.with_token(host, options), parsed.check, parsed.plans, _catalog(options.signed_spec)
     )

@@ -229,7 +229,8 @@ def _masked(value: Any, context: RunContext) -> Any:
 
 def holds_result_by_helper(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     """Return the helper's result for the options of cdi_holds. Raises BcdError."""
-    accepted, changed = options.acknowledge, False
+    accepted = options.acknowledge
+    changed = False
     if isinstance(accepted, list) and len(accepted) > ACKNOWLEDGE_BATCH:
         changed = _acknowledge(accepted[ACKNOWLEDGE_BATCH:], check_mode)["changed"]
         options = options._replace(acknowledge=accepted[:ACKNOWLEDGE_BATCH])
@@ -266,12 +267,14 @@ def _send_bare_spec(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
 
 def _acknowledge(ids: Sequence[str], check_mode: bool = False) -> dict[str, Any]:
     """Acknowledge the events in batches, and return whether that changed anything and which events are left."""
-    changed, events = False, []
+    changed = False
+    events = []
     for start in range(0, len(ids) or 1, ACKNOWLEDGE_BATCH):
         result = holds_by_helper(HoldsOptions(acknowledge=ids[start : start + ACKNOWLEDGE_BATCH]), check_mode)
         if "msg" in result:
             raise StepFailed(result["msg"], result.get("retryable") is True)
-        changed, events = changed or result["changed"], result["events"]
+        changed = changed or result["changed"]
+        events = result["events"]
     return {"changed": changed, "events": events}
 
 

@@ -27,7 +27,8 @@ def request_options(record: type) -> dict[str, Declared]:
 
 def request_fields(options: SectionOptions | HoldsOptions) -> dict[str, Any]:
     """Return the options as the fields of a request."""
-    values, required = options._asdict(), REQUIRED[type(options)]
+    values = options._asdict()
+    required = REQUIRED[type(options)]
     return {
         name: values[name]
         for name, option in request_options(type(options)).items()

@@ -46,7 +46,8 @@ LASTING_PROGRAMS = programs_of(Role.DAEMON, Role.MONITOR, Role.AGENT)
 
 def read_abilities(real: Host) -> Abilities:
     """Return the host's abilities. A source that cannot be read is empty, and is named in `errors`."""
-    host, found = CachedHost(real), Abilities()
+    host = CachedHost(real)
+    found = Abilities()
     for add in (_with_gpus, _with_devices, _with_kubelet, _with_node, _with_dra, _with_slurm, _with_clients):
         try:
             found = add(host, found)

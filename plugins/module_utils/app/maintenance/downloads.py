@@ -39,7 +39,8 @@ def download(host: Host, owner: str, commands: Sequence[tuple[str, ...]], what: 
     if not commands:
         return
     manager = detect_manager(host, distribution(host))
-    record, cached = read_downloads(host) or Downloads(), _dnf_packages(host)
+    record = read_downloads(host) or Downloads()
+    cached = _dnf_packages(host)
     _save(host, record)  # so that a killed run's files are deleted later
     try:
         _run_all(host, manager, commands, what)
@@ -72,7 +73,8 @@ def _run_all(host: Host, manager: str, commands: Iterable[tuple[str, ...]], what
 
 def resume_downloads(host: Host, owner: str, settings: Mapping[str, Any]) -> None:
     """Give a run the downloads of one that was interrupted while it applied the same settings."""
-    downloads, record = read_downloads(host), read_record(host)
+    downloads = read_downloads(host)
+    record = read_record(host)
     if downloads and record and record.phase == APPLYING and downloads.driver == settings:
         _save(host, downloads._replace(run=owner))
 

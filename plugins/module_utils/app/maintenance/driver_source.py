@@ -83,7 +83,8 @@ def _probe(host: Host, _driver: Any, _history: History) -> State:
 
 def _choose_rollback(request: Rollback, observed: State, history: History) -> Choice | None:
     """Return the packager's build of the version, or else its newest of the branch, or else another's build."""
-    packages, branch = observed.packages, branch_of(request.version)
+    packages = observed.packages
+    branch = branch_of(request.version)
     before = versions_before_change(packages, history)
     sets = continuing_sets(packages.distribution, before, branch, request.is_open, observed.kernel, observed.signed)
     names = candidate_names(sets, kernel_images(packages))
@@ -112,7 +113,8 @@ def _plan_choice(request: Rollback, observed: State, history: History) -> Plan:
 
 
 def _plan(request: Rollback, observed: State, history: History, downloads: bool = False) -> Plan:
-    builder, packages = PlanBuilder(), observed.packages
+    builder = PlanBuilder()
+    packages = observed.packages
     if observed.may_refresh and refresh(builder, packages, history):
         return builder.plan()
     choice = _choose_rollback(request, observed, history)

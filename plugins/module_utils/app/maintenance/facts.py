@@ -88,13 +88,15 @@ def _has_job_pods(context: FactContext) -> bool:
 
 
 def _is_quarantined(facts: Mapping[str, Any]) -> bool:
-    node, slurm_node = facts.get("node") or {}, facts.get("slurm_node") or {}
+    node = facts.get("node") or {}
+    slurm_node = facts.get("slurm_node") or {}
     return node.get("cordoned_by") == "health" or "health" in slurm_node.get("purposes", ())
 
 
 def rollout_run(host: Host) -> dict[str, Any]:
     """Return the run that has `planned` a change of the host, and how its last rollout `returned` it to service."""
-    mark, record = read_mark(host), read_record(host)
+    mark = read_mark(host)
+    record = read_record(host)
     return {"planned": mark.run if mark else "", "returned": (record and record.returned) or {}}
 
 

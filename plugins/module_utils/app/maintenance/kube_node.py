@@ -51,7 +51,8 @@ def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
         try:
             listed, wait = _list_pods(machine.open_machine(), check(settings))
         except BcdError as error:
-            listed, wait = dict.fromkeys(listed), error.message
+            listed = dict.fromkeys(listed)
+            wait = error.message
         if wait and params["state"] == SCHEDULABLE and not outcome.failure:
             outcome = outcome._replace(state="progressing", pending=(*outcome.pending, Pending("NotReady", wait)))
     if any(step.disruption == "service" for step in outcome.steps):  # a refused drain may have evicted some pods

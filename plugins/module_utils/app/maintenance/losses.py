@@ -43,7 +43,8 @@ def find_losses(host: Host, timeouts: ReadinessTimeouts) -> dict[str, str]:
     record = unverified.read_unverified(host)
     if not record or "workloads" not in record.get("baseline", ()):
         return {}
-    before, has_rebooted = record["baseline"]["workloads"], record["boot_id"] != host.boot_id()
+    before = record["baseline"]["workloads"]
+    has_rebooted = record["boot_id"] != host.boot_id()
     losses = dict.fromkeys(_await_boot(host, before, timeouts) if has_rebooted else (), "")
     entries = [Entry(CONTAINER, name, was_healthy=was_healthy) for name, was_healthy in before["containers"].items()]
     entries += [Entry(SERVICE, name) for name in having_crashed(host, before["services"])]

@@ -78,7 +78,9 @@ def _restore_units(host: Host, records: StateFiles, units: Collection[str], limi
     before = _earlier_unit_baselines(host, units)
     limit = min(limit, agent_limit(records.accepted_input()), key=DISRUPTIONS.index)
 
-    applied, lost, unconverged = [], [], []
+    applied = []
+    lost = []
+    unconverged = []
     for name in in_order(records.applied().keys() & before):
         baseline = before[name]
         planned = plan_applied([name], host)[name]  # only now, because restoring one unit may undo the next

@@ -80,7 +80,8 @@ def _restore_section(
     record: Record, remove_units: bool, kept: set[str], host: Host, records: StateFiles
 ) -> dict[str, Any]:
     """Put the earlier section back in one write, so that the agent cannot apply the new one again. Return its units."""
-    units, current = dict(record.accepted["units"]), records.accepted_units()
+    units = dict(record.accepted["units"])
+    current = records.accepted_units()
     if MIG_LAYOUT in current and units.get(GPU_SHARING, {}).get("mode") == MPS and _had_no_mig(host):
         units.setdefault(MIG_LAYOUT, {"layout": "off"})  # MPS needs its GPUs back
     if record.rollback_driver and NVIDIA_DRIVER in current:
@@ -184,7 +185,8 @@ def _follow_with_fabric_manager(host: Host, records: StateFiles) -> list[str]:
 
 
 def _unpin(record: Record, host: Host, records: StateFiles) -> None:
-    loaded, current = loaded_driver(host), records.accepted_units().get(NVIDIA_DRIVER)
+    loaded = loaded_driver(host)
+    current = records.accepted_units().get(NVIDIA_DRIVER)
     if not (record.rollback_driver and loaded and current and distribution(host).is_known):
         return
     if host.predicted or library_version(host) != loaded.version:

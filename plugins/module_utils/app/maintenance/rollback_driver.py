@@ -37,7 +37,8 @@ def read_packager(host: Host, version: str) -> str:
 
 def choose_driver(record: Record, host: Host, records: StateFiles, *, is_signed: bool) -> tuple[Record, str]:
     """Return the record with the driver that a rollback would install now, and `describe_choice` of it."""
-    driver, current = record.rollback_driver, records.accepted_units().get(NVIDIA_DRIVER)
+    driver = record.rollback_driver
+    current = records.accepted_units().get(NVIDIA_DRIVER)
     if not (driver and current and distribution(host).is_known):
         return record, ""
     library = library_version(host) or ""

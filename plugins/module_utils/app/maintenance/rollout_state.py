@@ -47,7 +47,10 @@ from .rollback_driver import choose_driver, describe_choice, read_packager
 from .toolkit_version import read_toolkit, restore_toolkit
 from .waiting import is_waiting, reached_units
 
-POSTPONED, ABSENT, PLANNED, UNPLANNED = "postponed", "absent", "planned", "unplanned"
+POSTPONED = "postponed"
+ABSENT = "absent"
+PLANNED = "planned"
+UNPLANNED = "unplanned"
 MAX_REASON = 2000  # characters
 NEEDS_ROOT = "Only root can record a rollout. Set become: true for this task."
 

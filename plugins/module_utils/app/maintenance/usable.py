@@ -174,7 +174,8 @@ def _node_problem(host: Host, needs_gpus: bool) -> str:
 
 def _gres_problem(host: Host) -> str:
     """Return what a pass has yet to do before Slurm has the devices under their present numbers and UUIDs, or ""."""
-    settings, history = gres.UNIT.check({}), History()
+    settings = gres.UNIT.check({})
+    history = History()
     observed = gres.UNIT.probe(host, settings, history)
     planned = gres.UNIT.plan(settings, observed, history)
     if any(step.kind in ("write", "run") for step in planned.steps):

@@ -22,7 +22,8 @@ from .families import exposition
 from .history import FILE, RECORD, History, with_pass
 
 # Not the host's lock, because a pass that gave up waiting for that one is exported too.
-LOCK, LOCK_SECONDS = f"{STATE}/metrics.lock", 10.0
+LOCK = f"{STATE}/metrics.lock"
+LOCK_SECONDS = 10.0
 
 
 def export_metrics(finished: Pass | None, host: Host | None = None) -> list[str]:

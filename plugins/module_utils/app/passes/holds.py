@@ -69,7 +69,8 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     """Run the pass here or through the helper, and return its result with the warnings."""
     root = machine.open_machine().uid() == 0
     warnings: list[str] = []
-    host, failure = None, None
+    host = None
+    failure = None
     try:
         options = normalized(options)
         only_acknowledges = options.assignments is None and options.signed_spec is None

@@ -37,7 +37,9 @@ class RolloutGate:
     def __init__(self, mark: str, host: Host, records: StateFiles, origin: Origin, is_ignored: bool) -> None:
         record = read_record(host)
         self._mark = FILE.parse(mark)
-        self._host, self._records, self._is_ignored = host, records, is_ignored
+        self._host = host
+        self._records = records
+        self._is_ignored = is_ignored
         self._phase = record.phase if record else DONE
         self._is_open = is_ignored or (origin is Origin.ROLLOUT and self._phase in (APPLYING, ROLLING_BACK))
         self._rebooted_for = records.rebooted_for()  # read now, because the first unit's reconcile clears it
@@ -71,7 +73,8 @@ class RolloutGate:
 
     def _converge(self, unit: Unit, goal: Goal, host: Host, records: StateFiles, limit: Disruption) -> Outcome:
         """`unit` is the goal's unit without the hooks that remember its settings."""
-        change, loop = self._mark.units[unit.name], unit.converge or converge
+        change = self._mark.units[unit.name]
+        loop = unit.converge or converge
         is_accepted = goal.settings == records.accepted_units().get(unit.name)
         is_earlier = goal.settings == change.before
         is_begun = self._phase in MID_CHANGE or unit.name in self._rebooted_for
@@ -102,14 +105,16 @@ class RolloutGate:
 
     def _hold_back(self, goal: Goal, host: Host, records: StateFiles) -> Outcome | None:
         """Return the outcome of a unit that is left as it is, or None if the goal needs no step."""
-        name, predicted = goal.unit.name, PredictedHost(host)
+        name = goal.unit.name
+        predicted = PredictedHost(host)
         goal = goal.with_hook(HoldBackPlans(lambda step: step.kind != "record"))
         outcome = converge(goal, predicted, StateFiles(predicted))
         if is_refused(outcome):
             return outcome
         if outcome.state == "converged":
             return None
-        reboot, is_ineffective = records.reboot_reasons().get(name), name in records.ineffective_reboots()
+        reboot = records.reboot_reasons().get(name)
+        is_ineffective = name in records.ineffective_reboots()
         earlier = []
         if reboot:
             earlier.append(Pending("RebootRequired", reboot, ineffective=is_ineffective))

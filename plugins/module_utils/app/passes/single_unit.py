@@ -34,7 +34,8 @@ def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_
 
         return gathered_result(catalog(unit))
 
-    exclusive, absent = params.get("exclusive") is not False, params["state"] == "absent"
+    exclusive = params.get("exclusive") is not False
+    absent = params["state"] == "absent"
     if absent and catalog(unit).sharing is None:  # it has no parts to remove
         exclusive = True
     given = wire_settings(fields_of(unit), params)

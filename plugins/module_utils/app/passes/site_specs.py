@@ -28,7 +28,8 @@ def converge_with_site_spec(
     loop: Callable[..., Outcome], goal: Goal, host: Host, records: StateFiles, limit: Disruption
 ) -> Outcome:
     """Reconcile nvidia-driver or mig-layout with `loop`. It has not converged while a spec that it outdated remains."""
-    unit, name = goal.unit.name, f"{goal.unit.name}-cdi-spec"
+    unit = goal.unit.name
+    name = f"{goal.unit.name}-cdi-spec"
     hook = _ReadSpecBeforeChange(goal, name, host, records)
     outcome = loop(goal.with_hook(hook), host, records, limit)
     if hook.forecast and outcome.state == "progressing":
@@ -55,7 +56,10 @@ class _ReadSpecBeforeChange(Hook):
     """
 
     def __init__(self, goal: Goal, name: str, host: Host, records: StateFiles) -> None:
-        self._goal, self._name, self._host, self._records = goal, name, host, records
+        self._goal = goal
+        self._name = name
+        self._host = host
+        self._records = records
         self._has_read = False
         self.forecast: list[Pending] = []
 

@@ -51,7 +51,8 @@ HOSTNAME = "/proc/sys/kernel/hostname"
 ROOT_ONLY = "Only root can read this."
 OLDER_HELPER = "tenants: The helper is too old to report the GPUs' owners. Update it with the playbook enroll."
 NO_PATCH_STATE = "patch: The helper is too old to report the patch state. Update it with the playbook enroll."
-UNKNOWN, UNMANAGED = "unknown", "unmanaged"
+UNKNOWN = "unknown"
+UNMANAGED = "unmanaged"
 DEVICE_KEYS = (
     "bound", "kept", "released", "releasing", "holds", "failures", "steps", "pending", "notes", "reason", "retryable",
     "refused_by_config", "msg",

@@ -81,9 +81,11 @@ def _site_spec_warnings(host: Host, awaits_reboot: bool) -> list[str]:
     specs = deferred(vendor_specs, host)
     if not is_known(specs):
         return []
-    paths, event = [spec.path for spec in specs if spec.spec], "change"
+    paths = [spec.path for spec in specs if spec.spec]
+    event = "change"
     if awaits_reboot:
-        paths, event = [path for path in paths if path.startswith(FOLDER)], "reboot"  # which empties /run
+        paths = [path for path in paths if path.startswith(FOLDER)]
+        event = "reboot"  # which empties /run
     return [
         f"Containers cannot start from the CDI spec {path} with another driver or MIG layout. After the {event}, run "
         f"nvidia-ctk cdi generate --output={path}, or let {CONTAINER_TOOLKIT} keep the spec current with cdi: true and "

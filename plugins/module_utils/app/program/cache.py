@@ -147,7 +147,8 @@ def _compile(archive: bytes) -> bytes:
     The zip's `modules` has, by name, whether each is a package, and the offset of its code. Its `sources` are for
     engine/standalone.py.
     """
-    modules, texts = {}, {}
+    modules = {}
+    texts = {}
     bytecode = bytearray()
     with zipfile.ZipFile(io.BytesIO(archive)) as sources:
         for path in sources.namelist():

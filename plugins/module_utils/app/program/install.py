@@ -66,7 +66,8 @@ def _install(archive: bytes, check: bool, interpreter: str) -> dict[str, Any]:
     if previous == folder:
         previous = _group(PREVIOUS_FOLDER, script)
     text = render(interpreter, folder, previous)
-    published, written = not exists, host.file(SCRIPT) != File(text, 0o755)
+    published = not exists
+    written = host.file(SCRIPT) != File(text, 0o755)
     if not check:
         if published:
             tree.publish(PROGRAMS, folder, program.parts)

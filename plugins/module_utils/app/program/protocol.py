@@ -9,4 +9,5 @@ STARTED = "bcd-request-started"  # printed before the program reads or changes t
 ANSWER = "bcd_answer"  # the key of the result in the program's last line
 CACHE = "/var/cache/bcd-hostconfig"
 # A program that is sent with its request runs from a temporary file here. Unlike /tmp, only root can write /run.
-TEMPORARY_FOLDER, TEMPORARY_PREFIX = "/run", "bcd-hostconfig-"
+TEMPORARY_FOLDER = "/run"
+TEMPORARY_PREFIX = "bcd-hostconfig-"

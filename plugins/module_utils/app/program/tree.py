@@ -154,7 +154,8 @@ def _is_directory(name: str, folder: int) -> bool:
 def first_untrusted(path: str) -> str:
     """Return the first component of a path that an account other than root could change, or "". Follows links."""
     parts = [part for part in path.split("/") if part]
-    walked, hops = "", 0
+    walked = ""
+    hops = 0
     while parts:
         current = f"{walked}/{parts.pop(0)}"
         status = os.lstat(current)

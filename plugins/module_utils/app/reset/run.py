@@ -69,7 +69,8 @@ def reset_gpus(
     if max_disruption == "gpu":
         unit = unit.with_hook(hook)
     outcome = converge(Goal(unit, {"gpus": names}), host, records, max_disruption)
-    done, notes = _reset_among(hook.selected, outcome, host.predicted), hook.notes
+    done = _reset_among(hook.selected, outcome, host.predicted)
+    notes = hook.notes
     if host.predicted and done:
         outcomes.append(outcome._replace(steps=(*outcome.steps, RESTORE_LATER)))
     elif any(step.done for step in outcome.steps):

@@ -84,8 +84,10 @@ def unit_options(
     limit: Limit, units: Collection[str], records: StateFiles, section: SectionOptions | None = None
 ) -> dict[str, Any]:
     """Return the parts of the record that change when a run is accepted for these units. The host's limit stays."""
-    asked, generation = records.accepted_input(), section.generation if section else None
-    host, limits = asked.get("host", {}), asked.get("limits", {})
+    asked = records.accepted_input()
+    generation = section.generation if section else None
+    host = asked.get("host", {})
+    limits = asked.get("limits", {})
     limits = {unit: value for unit, value in limits.items() if unit not in units or value == limit}
     ceiling = agent_limit({"host": host}) if section else ANY_DISRUPTION  # a task's unit may outlast the host's limit
     if is_stricter(limit, ceiling):
@@ -100,7 +102,8 @@ def remember_section(
     options: SectionOptions, units: Collection[str], staying: Collection[str], resets: bool, records: StateFiles
 ) -> None:
     """Remember the options of an accepted whole section. Of other units, only those `staying` keep their input."""
-    asked, generation = records.accepted_input(), options.generation
+    asked = records.accepted_input()
+    generation = options.generation
     if "units" in asked:
         records.save_accepted_input(
             units={unit: settings for unit, settings in asked["units"].items() if unit in units or unit in staying},
@@ -134,7 +137,8 @@ def remembering_holds(
     unit: Unit, options: HoldsOptions, resets: bool, records: StateFiles, selections: Selections
 ) -> Unit:
     """Return the holds' unit with a hook that remembers its options once they are accepted."""
-    kept, generation = kept_part(options), options.generation
+    kept = kept_part(options)
+    generation = options.generation
     parts = {"devices": kept, **_newest(records.accepted_input(), "devices", generation, generation, resets)}
     chosen: dict[str, Mapping[str, str]] = dict(selections.current)
     if options.origin.is_replay:  # it has the GPUs in place of the selectors that were resolved

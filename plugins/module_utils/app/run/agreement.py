@@ -44,7 +44,8 @@ def agreed_section(signed: Units | None, given: Mapping[str, Any] | None) -> Uni
     units = _require_host_section(signed)
     if given is None:
         return units
-    extra, missing = sorted(set(given) - set(units)), sorted(set(units) - set(given))
+    extra = sorted(set(given) - set(units))
+    missing = sorted(set(units) - set(given))
     if extra or missing:
         which = f"omit {', '.join(missing)}" if missing else f"also include {', '.join(map(str, extra))}"
         raise Refused(
@@ -103,7 +104,8 @@ def describe_difference(given: Mapping[str, Any], signed: Mapping[str, Any]) -> 
         if name not in signed:
             return f"{_truncate(name)} is {_short_repr(given[name])} in the options but missing from the signed spec"
         if _canonical(given[name]) != _canonical(signed[name]):
-            in_options, in_spec = _short_repr(given[name]), _short_repr(signed[name])
+            in_options = _short_repr(given[name])
+            in_spec = _short_repr(signed[name])
             return f"{_truncate(name)} is {in_options} in the options but {in_spec} in the signed spec"
     return "The options differ from the signed spec"
 

@@ -36,7 +36,8 @@ from .result import render as render_outcome
 
 RECORD = f"{STATE}/conditions.json"
 HOSTNAME = "/proc/sys/kernel/hostname"
-HEALTH, REBOOT = "health", "RebootRequired"
+HEALTH = "health"
+REBOOT = "RebootRequired"
 NEXT_BOOT = "next-boot"
 SHAPE = {
     "sources": {str: {str: {"reason": str, "message": str}}},
@@ -112,10 +113,8 @@ class ConditionJournal:
 
     def _without_unmanaged(self, sources: Sources, reconciled: Collection[str]) -> Sources:
         """Drop the units that have left the section. A reboot that a removal needs stays due until it happens."""
-        kept, waiting = (
-            {HEALTH, DEVICES, NEXT_BOOT, *reconciled, *self._records.applied()},
-            self._records.reboot_reasons(),
-        )
+        kept = {HEALTH, DEVICES, NEXT_BOOT, *reconciled, *self._records.applied()}
+        waiting = self._records.reboot_reasons()
         for unit, conditions in sources.items():
             if unit not in kept:
                 left = {kind: condition for kind, condition in conditions.items() if kind == REBOOT and unit in waiting}

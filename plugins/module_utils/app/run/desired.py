@@ -39,7 +39,8 @@ def from_spec(spec: Mapping[str, Any]) -> Sections:
     if unknown or not spec:
         error = f"has an unknown section {unknown[0]!r}" if unknown else "has no sections"
         raise UsageError(f"The spec {error}. Use host (a mapping of units to their settings), devices, or both.")
-    host, devices = spec.get("host"), spec.get("devices") and to_list(spec["devices"])
+    host = spec.get("host")
+    devices = spec.get("devices") and to_list(spec["devices"])
     if "host" in spec and not isinstance(host, dict):
         raise UsageError("host in the spec must be a mapping of units to their settings. Use {} to remove all units.")
     if "devices" in spec and not (isinstance(devices, list) and all(isinstance(each, dict) for each in devices)):

@@ -10,7 +10,10 @@ from typing import Any, NamedTuple
 
 from ...errors import BcdError
 
-HOST, DEVICES, UNIT = "host", "devices", "unit"  # what a pass applied: a section, or one unit by its module
+# what a pass applied: a section, or one unit by its module
+HOST = "host"
+DEVICES = "devices"
+UNIT = "unit"
 
 
 class Pass(NamedTuple):

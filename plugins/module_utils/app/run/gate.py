@@ -103,7 +103,8 @@ def _accept_spec(
         raise RefusedByConfig(UNPINNED)
     signed = parse_envelope(signed_spec)
     try:
-        record, memory = read_root_file(host, JOIN_RECORD_FILE), parse(read_root_file(host, ACCEPTED_STATE_FILE))
+        record = read_root_file(host, JOIN_RECORD_FILE)
+        memory = parse(read_root_file(host, ACCEPTED_STATE_FILE))
     except NotKnownYet:  # the bcd group may read the pins, but only root may read the state files
         return agree(_parse_unverified(signed_spec))
     acceptance = accept(signed, pins, record, memory, host.time(), is_replay)

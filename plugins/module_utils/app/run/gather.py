@@ -41,7 +41,8 @@ def gathered_result(unit: Unit) -> dict[str, Any]:
     try:
         if unit.name == MIG_LAYOUT:  # any account may read the layouts, so they are not planned
             findings = propose(unit, host, None)
-            settings, notes = _merged(None, findings.parts), findings.notes
+            settings = _merged(None, findings.parts)
+            notes = findings.notes
         else:
             applied = managed_units(host).get(unit.name)
             findings = propose(unit, host, applied)
@@ -76,7 +77,9 @@ class _Choice:
     """Selects among the findings of one unit, and collects the notes on what it leaves out."""
 
     def __init__(self, unit: Unit, host: machine.Host, findings: Findings) -> None:
-        self._unit, self._host, self._findings = unit, host, findings
+        self._unit = unit
+        self._host = host
+        self._findings = findings
         self.notes = list(findings.notes)
 
     def settings(self, applied: Applied) -> Applied:
@@ -158,7 +161,8 @@ def _predict(
     unit: Unit, host: machine.Host, settings: Applied, is_harmless: Callable[[Step], bool]
 ) -> tuple[list[Plan], Outcome]:
     """Return the plan of each round and the outcome of a predicted pass, which stops at a plan that is not harmless."""
-    hook, predicted = _StopUnlessHarmless(is_harmless), PredictedHost(host)
+    hook = _StopUnlessHarmless(is_harmless)
+    predicted = PredictedHost(host)
     outcome = converge(Goal(unit.with_hook(hook), settings), predicted, StateFiles(predicted))
     return hook.plans, outcome
 

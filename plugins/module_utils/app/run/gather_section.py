@@ -33,9 +33,11 @@ def gather_section(host: machine.Host) -> tuple[dict[str, Any], list[str]]:
     managed = managed_units(host)
     for name in managed:  # a section without a newer release's unit would remove it
         registry.refuse_unknown(name)
-    units, notes = {}, []
+    units = {}
+    notes = []
     for name in ORDER:
-        unit, applied = registry.unit(name), managed.get(name)
+        unit = registry.unit(name)
+        applied = managed.get(name)
         settings, unit_notes = choose(unit, host, _findings(unit, host, applied), applied)
         if settings is not None:
             units[name] = dict(settings)

@@ -120,7 +120,8 @@ def _options_from_spec(options: HoldsOptions, intent: Any) -> HoldsOptions:
     node_id = agreed_node(intent.node_id, options.node_id)
     assignments = agreed_devices(intent.devices, options.assignments)
     generation = agreed_generation(intent.generation, options.generation)
-    is_complete, rejected = options.complete or intent.complete, None
+    is_complete = options.complete or intent.complete
+    rejected = None
     if is_complete:
         assignments, rejected = split_assignments(assignments)
     spelled = normalize_options({"assignments": assignments, "signed_spec": options.signed_spec})["assignments"]
@@ -471,7 +472,8 @@ def _allocation_changes(finished: HoldsRun) -> dict[str, list[str]]:
 
     A bind or release that an earlier pass began counts for the pass that completes it.
     """
-    first, last = finished.first, finished.last if finished.root else finished.first
+    first = finished.first
+    last = finished.last if finished.root else finished.first
     if first is None or last is None:
         return {"bound": [], "kept": [], "released": [], "releasing": []}
     before, after = ({name for name, held in state.held.items() if held.state == BOUND} for state in (first, last))

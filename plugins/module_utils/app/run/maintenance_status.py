@@ -57,7 +57,8 @@ def _with_gpus(records: Records, host: Host) -> Records:
 
 def read_rollout(host: Host) -> RolloutStatus | None:
     """Return the status of unfinished or failed maintenance, or of a leftover pause. Raises StepFailed."""
-    status, pause = _status(read_maintenance(host), host), read_pause(host)
+    status = _status(read_maintenance(host), host)
+    pause = read_pause(host)
     if not pause.entries or read_lease(host):
         return status
     message = f"A {pause.playbook} has not restored these GPU clients: {', '.join(pause.names())}."
@@ -92,9 +93,12 @@ def _status(state: Maintenance, host: Host) -> RolloutStatus | None:
     mark = read_mark(host)
     if mark and run.playbook == ROLLOUT:
         run = run._replace(settings=list(dict.fromkeys((*mark.variables, *run.settings))))
-    phase, units, reason = _phase(state), [], ""
+    phase = _phase(state)
+    units = []
+    reason = ""
     if phase in (*PHASES, WAITING):
-        record, planned = read_record(host), mark_facts(mark)
+        record = read_record(host)
+        planned = mark_facts(mark)
         units = planned.get("units", [])
         reason = (record.reason if record else "") or planned.get("reason", "")
     lease = None if phase in AT_REST else read_lease(host)

@@ -37,7 +37,9 @@ class _KeepNumbering(Hook):
     """Compares a unit's numbering with the saved one, and saves it unless a GPU is lost."""
 
     def __init__(self, unit: str, numbering: Callable[[Any, Any], Numbering], records: StateFiles) -> None:
-        self._unit, self._numbering, self._records = unit, numbering, records
+        self._unit = unit
+        self._numbering = numbering
+        self._records = records
 
     def after_probe(self, settings: Any, observed: Any) -> Any:
         if settings is None:

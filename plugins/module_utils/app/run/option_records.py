@@ -78,7 +78,8 @@ def from_params(record: type[Record], params: Mapping[str, Any]) -> Record:
 
 def kept_part(options: Record) -> dict[str, Any]:
     """Return the options that root remembers."""
-    values, kept = options._asdict(), _kept(type(options))
+    values = options._asdict()
+    kept = _kept(type(options))
     return {name: values[name] for name, option in kept.items() if values[name] or not option.sparse}
 
 

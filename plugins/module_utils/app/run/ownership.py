@@ -23,7 +23,9 @@ from .order import Catalog, reconcile_unit
 from .secrets import section_context
 from .summary import UnitRequest
 
-SECTION, TASK, UNKNOWN = "section", "task", "unknown"
+SECTION = "section"
+TASK = "task"
+UNKNOWN = "unknown"
 KEPT = "kept"  # a task with exclusive: false. shared_settings.py keeps the units whose settings can be merged.
 OMITTED = "omitted"  # a section, but a rollout's newer one lacked the unit while it waited
 
@@ -57,13 +59,16 @@ class Ownership:
     """One section's view of the owners. `listed` are its units, and `kept` the others that it leaves alone."""
 
     def __init__(self, options: SectionOptions, listed: Collection[str], catalog: Catalog, records: StateFiles) -> None:
-        self._options, self._catalog, self._records = options, catalog, records
+        self._options = options
+        self._catalog = catalog
+        self._records = records
         self._is_signed = options.signed_spec is not None
         self._before = records.accepted_units()
         self._owners = read_owners(records)
         self._listed = set(listed)
         if options.origin.is_replay and not self._is_signed:  # its input has the units of the tasks too
-            self._before, self._listed = {}, set()
+            self._before = {}
+            self._listed = set()
         self._unlisted = [unit for unit in ORDER if unit in self._before and unit not in listed]
         is_emptied = not listed and "host" in records.accepted_input()  # which has always meant every unit
         self._owners = {**dict.fromkeys(self._unlisted, SECTION if is_emptied else UNKNOWN), **self._owners}
@@ -126,7 +131,8 @@ class Ownership:
 
     def _may_disturb(self, request: UnitRequest, host: Host) -> bool:
         """Predict the removal. One that fails or waits may hide steps, which the agent would take later."""
-        predicted, context = PredictedHost(host), section_context(self._options)
+        predicted = PredictedHost(host)
+        context = section_context(self._options)
         outcome = reconcile_unit(request, self._catalog, predicted, StateFiles(predicted), ANY_DISRUPTION, context)
         if is_refused(outcome):  # the pass reports that, and remembers nothing
             return False

@@ -90,7 +90,8 @@ def read_record(host: Host) -> dict[str, Any]:
 
 def record_pass(host: Host, section: str, state: str, message: str, repairs: Iterable[Repair]) -> None:
     """Record the outcome and repairs of the section "host" or "devices". An empty `state` means not maintained."""
-    record, now = read_record(host), host.time()
+    record = read_record(host)
+    now = host.time()
     before = {key: value for key, value in (record["last"] or {}).items() if key != "at"}
     outcome = {"state": state, "message": _truncate(message)} if state else None
     last = {"host": None, "devices": None, **before, "boot_id": host.boot_id(), section: outcome}

@@ -54,7 +54,10 @@ class _RefuseRevokedInherited(Hook):
     """Judges the settings that a run only merges in as those of a replay."""
 
     def __init__(self, unit: Unit, inherited: Inherited, host: Host, records: StateFiles) -> None:
-        self._unit, self._inherited, self._host, self._records = unit, inherited, host, records
+        self._unit = unit
+        self._inherited = inherited
+        self._host = host
+        self._records = records
 
     def before_probe(self, settings: Any) -> Any:
         check = self._unit.plain_check or self._unit.check
@@ -75,7 +78,11 @@ class RefuseRevoked(Hook):
     """
 
     def __init__(self, unit: Unit, host: Host, records: StateFiles, origin: Origin, fails: bool = True) -> None:
-        self._unit, self._host, self._records, self._origin, self._fails = unit, host, records, origin, fails
+        self._unit = unit
+        self._host = host
+        self._records = records
+        self._origin = origin
+        self._fails = fails
         self._source_refusal = ""
 
     def before_probe(self, settings: Any) -> Any:

@@ -84,7 +84,9 @@ class _SectionPass:
     """One pass over a section. A signed spec and `keep_units` update `options` before the first unit runs."""
 
     def __init__(self, options: SectionOptions, catalog: Catalog, host: Host, records: StateFiles) -> None:
-        self.options, self.host, self.records = options, host, records
+        self.options = options
+        self.host = host
+        self.records = records
         self.sharing = Sharing(catalog, host, records)
         origin = options.origin
         if options.signed_spec is not None:  # it needs no entry in root's lists
@@ -168,7 +170,8 @@ class _SectionPass:
         return [kept_warning("units", self.protected)]
 
     def _find_scope(self, section: Mapping[str, Any]) -> _Scope:
-        named, listed = section, set(section)
+        named = section
+        listed = set(section)
         if not self.options.origin.is_replay:  # the agent's copy of the section is merged already
             named = self.sharing.for_section(section, self.is_signed)
         ownership = Ownership(self.options, listed, self.catalog, self.records)
@@ -209,7 +212,8 @@ class _SectionPass:
 
     def _reconcile_guarded(self, scope: _Scope) -> tuple[Outcome, ...]:
         """Reconcile the units, without the removals if any unit is refused, and remember what was accepted."""
-        context, applied = section_context(self.options), self.records.applied()
+        context = section_context(self.options)
+        applied = self.records.applied()
         waiting = scope.ownership.waiting_removals(scope.requests, self.host)
         requests = _without(scope.requests, waiting)
         refused, withheld = self._predict_refusals(requests, scope.leaving, context)
@@ -251,7 +255,8 @@ class _SectionPass:
     def _reconcile(
         self, requests: Sequence[UnitRequest], ownership: Ownership, context: RunContext
     ) -> dict[str, Outcome]:
-        only, limit = self.options.only, self.options.max_disruption
+        only = self.options.only
+        limit = self.options.max_disruption
         if self._remembers_options:
             self.records.options(partial(self._options_of_unit, ownership))
         if only is None:
@@ -283,7 +288,8 @@ class _SectionPass:
         """Remember the options of an accepted run: for the whole host, or for the units that it has reconciled."""
         if not self._remembers_options:
             return
-        options, records = self.options, self.records
+        options = self.options
+        records = self.records
         held = [
             request.unit
             for request in requests
@@ -421,7 +427,8 @@ def report(
     results = [by_unit[unit] for unit in unit_names.in_order(by_unit)]
     if finished.error is None:
         deciding = [result for result in results if only is None or result["unit"] in only]
-        message, failure_message = summary.message_of(results), summary.message_of(deciding)
+        message = summary.message_of(results)
+        failure_message = summary.message_of(deciding)
     else:
         deciding = _deciding_results(finished.outcomes, finished.error)
         message = failure_message = finished.error.message

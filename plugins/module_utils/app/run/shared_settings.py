@@ -63,7 +63,9 @@ class Sharing:
     """One run's changes to the shareable units. Create and use it while the host's lock is held."""
 
     def __init__(self, catalog: Catalog, host: Host, records: StateFiles) -> None:
-        self._catalog, self._host, self._records = catalog, host, records
+        self._catalog = catalog
+        self._host = host
+        self._records = records
         self._changes: dict[str, _Change] = {}
         self.inherited: dict[str, Inherited] = {}  # by unit
 
@@ -72,7 +74,8 @@ class Sharing:
 
         `mode` is "replace", "signed", or for a non-exclusive task "add" or "remove".
         """
-        rules, is_partial = self._rules(unit), mode in ("add", "remove")
+        rules = self._rules(unit)
+        is_partial = mode in ("add", "remove")
         if rules is None and mode == "remove":
             raise Refused(f"{unit}: Cannot remove a part of this unit's settings. Remove the whole unit.")
         if rules is None or (not is_partial and unit not in self._owners() and settings == self._current(unit)):
@@ -82,7 +85,8 @@ class Sharing:
     def for_section(self, named: Mapping[str, Any], signed: bool) -> dict[str, Any]:
         """Return the section's units with the shared settings merged in."""
         units = dict(named)
-        owners, has_section = self._owners(), self._has_section()
+        owners = self._owners()
+        has_section = self._has_section()
         for unit in ORDER:
             if unit not in owners and (has_section or not (unit in named or self._current(unit))):
                 continue

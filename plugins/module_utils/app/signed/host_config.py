@@ -58,7 +58,8 @@ FOLDER = CONFIG.rpartition("/")[0]
 RECORD = JOIN_RECORD
 SIGNING_KEY = "signing_key"
 LISTS = (ROOTS, "allowed_clusters", "allowed_keys", "allowed_sources", "allowed_arguments")
-FOLDER_MODE, MODE = 0o750, 0o640
+FOLDER_MODE = 0o750
+MODE = 0o640
 
 FIELDS = (
     Field("allowedClusters", "allowed_clusters", (list,)),
@@ -211,7 +212,8 @@ def check(given: Mapping[str, Any]) -> Settings:
     errors = [error for entry in list_entries(arguments) or () if (error := argument_error(entry))]
     if errors:
         raise Refused(f"{NAME}: Invalid allowed_kernel_arguments: {' '.join(errors)}")
-    url, no_proxy = _check_proxy(values.get("proxy")), _join_entries("no_proxy", values.get("noProxy"))
+    url = _check_proxy(values.get("proxy"))
+    no_proxy = _join_entries("no_proxy", values.get("noProxy"))
     if no_proxy and not re.fullmatch(r"[!-~]+", no_proxy):
         raise Refused(f"{NAME}: Invalid no_proxy {no_proxy!r}: use host names, domains or addresses.")
     return Settings(
@@ -277,7 +279,8 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
 def _stale_metrics(host: Host, directory: str | None) -> tuple[str, ...]:
     if directory is None:
         return ()
-    old, new = "", metrics_file({METRICS_TABLE: {METRICS_KEY: directory}})
+    old = ""
+    new = metrics_file({METRICS_TABLE: {METRICS_KEY: directory}})
     with suppress(Refused):  # an invalid directory has no file
         old = metrics_file(read_host_config(host))
     paths = (old if old != new else "", "" if new else METRICS_RECORD)

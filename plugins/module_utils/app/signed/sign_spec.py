@@ -36,7 +36,8 @@ def sign_result(params: Mapping[str, Any]) -> dict[str, Any]:
 
 def _sign(params: Mapping[str, Any], local_host: Host) -> dict[str, Any]:
 
-    host, devices = params["host"], None if params["devices"] is None else without_nulls(params["devices"])
+    host = params["host"]
+    devices = None if params["devices"] is None else without_nulls(params["devices"])
     is_complete = bool(params.get("complete"))
     try:
         _check_units(host)  # valid input is signed as written: a host refuses a second body for one generation

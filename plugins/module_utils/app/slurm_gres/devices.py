@@ -185,7 +185,8 @@ def follow_layouts(inventory: Inventory, shares: Mapping[str, Share]) -> Choice:
 
 
 def _choose(included: Mapping[str, list[Resource]], excluded: Sequence[str], withheld: dict[str, str]) -> Choice:
-    shares, given = {}, []
+    shares = {}
+    given = []
     for uuid, resources in included.items():
         reasons = {device.id: device.owner or EXCLUDED for device in resources if device.owner or device.id in excluded}
         free = [resource for resource in resources if resource.id not in reasons]

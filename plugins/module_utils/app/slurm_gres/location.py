@@ -79,12 +79,16 @@ def _innermost(directories: Iterable[str], path: str) -> str:
 
 def _resolve(host: Host, path: str) -> str:
     """Return the path without symbolic links. It need not exist."""
-    done, rest, links = "/", path.split("/"), 0
+    done = "/"
+    rest = path.split("/")
+    links = 0
     while rest:
         candidate = posixpath.normpath(posixpath.join(done, rest.pop(0)))
         target = host.link(candidate) if links < MAX_LINKS else None
         if target is None:
             done = candidate
         else:
-            done, rest, links = "/" if target.startswith("/") else done, [*target.split("/"), *rest], links + 1
+            done = "/" if target.startswith("/") else done
+            rest = [*target.split("/"), *rest]
+            links = links + 1
     return done

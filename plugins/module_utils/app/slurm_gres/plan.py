@@ -118,7 +118,8 @@ def _conf_text(settings: Settings, observed: State, goal: Record, choice: Choice
                 f"{goal.path} already offers GPUs: {foreign[0].strip()!r}. Remove such lines, or run slurm_gres with "
                 "take_over: true to turn them into comments."
             )
-        before, after = files.disable_gpu_lines(before), files.disable_gpu_lines(after)
+        before = files.disable_gpu_lines(before)
+        after = files.disable_gpu_lines(after)
     return files.render_conf(before, choice.given, after)
 
 
@@ -146,7 +147,11 @@ class _Change:
     """The steps of one plan. `saved` is the state file after the steps so far."""
 
     def __init__(self, builder: PlanBuilder, observed: State, history: History, goal: Record, choice: Choice) -> None:
-        self.builder, self.observed, self.history, self.goal, self.choice = builder, observed, history, goal, choice
+        self.builder = builder
+        self.observed = observed
+        self.history = history
+        self.goal = goal
+        self.choice = choice
         self.saved = observed.record
         self.slurmd_runs = observed.slurmd not in ("", *STOPPED)
 
@@ -248,7 +253,10 @@ class _Change:
         return True
 
     def _write_files(self, text: str, is_stale: bool) -> None:
-        builder, observed, given, path = self.builder, self.observed, self.choice.given, self.goal.path
+        builder = self.builder
+        observed = self.observed
+        given = self.choice.given
+        path = self.goal.path
         if given:
             drop_in = files.render_drop_in(given, observed.smi)
             is_due = ensure_file(builder, files.DROP_IN, drop_in, observed.drop_in, schedules=(DAEMON_RELOAD,), why="")

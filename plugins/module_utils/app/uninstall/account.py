@@ -12,7 +12,8 @@ from ...engine.plan import PlanBuilder
 from ...engine.step import run
 from ...installation import CONFIG, GROUP
 
-ACCOUNT, HOME = "bcd", "/var/lib/bcd"
+ACCOUNT = "bcd"
+HOME = "/var/lib/bcd"
 NO_SUCH_GROUP = 6  # userdel may have removed it
 
 

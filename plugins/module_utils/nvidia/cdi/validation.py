@@ -137,7 +137,8 @@ def _kind_errors(kind: str) -> Iterator[str]:
 
 
 def _version_errors(spec: Spec) -> list[str]:
-    given, needed = spec["cdiVersion"], minimum_version(spec)
+    given = spec["cdiVersion"]
+    needed = minimum_version(spec)
     if given not in VERSIONS:
         return [f"cdiVersion {given!r} is unknown"]
     if VERSIONS.index(given) < VERSIONS.index(needed):

@@ -29,7 +29,10 @@ PROFILE = re.compile(r"(?:([0-9]{1,9})c\.)?([0-9]{1,9})g\.([0-9]{1,9})gb((?:[+-]
 # The valid compute instance sizes by GPU instance size, in slices. `nvidia-smi mig -lcip` reports them
 # only for an instance that already exists.
 COMPUTE_SIZES = {1: (1,), 2: (1, 2), 3: (1, 2, 3), 4: (1, 2, 4), 7: (1, 2, 3, 4, 7)}
-MIG_OFF, EMPTY, ALL, LISTED = "off", "empty", "all", "listed"
+MIG_OFF = "off"
+EMPTY = "empty"
+ALL = "all"
+LISTED = "listed"
 
 
 class Profile(NamedTuple):

@@ -196,7 +196,8 @@ def parse_list(text: str, allow_gaps: bool = False) -> tuple[ListedGpu, ...]:
     """Parse `nvidia-smi -L`. Raise StepFailed for an unrecognized line or a gap in the indexes."""
     listed: list[ListedGpu] = []
     for line in text.splitlines():
-        gpu, device = GPU_LINE.fullmatch(line), MIG_DEVICE_LINE.fullmatch(line)
+        gpu = GPU_LINE.fullmatch(line)
+        device = MIG_DEVICE_LINE.fullmatch(line)
         if gpu and (allow_gaps or int(gpu.group(1)) == len(listed)):
             listed.append(ListedGpu(int(gpu.group(1)), gpu.group(2), gpu.group(3)))
         elif device and listed and int(device.group(2)) == len(listed[-1].devices):

@@ -192,7 +192,8 @@ def _fail_overridden(boot: Boot, wanted: tuple[Group, ...], loader_plan: LoaderP
 
 
 def _describe_override(boot: Boot, own: Group, other: Group) -> str:
-    ours, theirs = " ".join(own), " ".join(other)
+    ours = " ".join(own)
+    theirs = " ".join(other)
     places = [path for path, file in boot.files.items() if file and theirs in file.text]
     if boot.loader.kind in (GRUBBY, OSTREE, UKI):
         places.append(f"the boot entries (with {boot.loader.tool})")

@@ -60,7 +60,8 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
 
 
 def _plan_drop_ins(boot: Boot, change: Change) -> LoaderPlan:
-    drop_in_path, late_path = drop_in(change.unit), late_drop_in(change.unit)
+    drop_in_path = drop_in(change.unit)
+    late_path = late_drop_in(change.unit)
     steps = _drop_in_steps(late_path, boot, _repeated_groups(boot, change), "GRUB_CMDLINE_LINUX_DEFAULT")
     steps += _drop_in_steps(drop_in_path, boot, change.wanted, "GRUB_CMDLINE_LINUX")
     stale = change.stale
@@ -213,7 +214,8 @@ def _regenerate_steps(boot: Boot, change: Change, stale: tuple[Group, ...], chan
             "GRUB_CMDLINE_LINUX. Include $GRUB_CMDLINE_LINUX in that assignment or remove it, then run again."
         )
         return (fail(f"Add {missing_text} to {path}", message),)
-    tool, argv = boot.loader.tool, regenerate_command(boot)
+    tool = boot.loader.tool
+    argv = regenerate_command(boot)
     expected = menu
     if not overriding:
         expected = _predict_menu(menu, boot, change, stale) or "# generated\n"
@@ -336,7 +338,8 @@ def _can_hold(assignment: re.Match[str], added: tuple[Group, ...]) -> bool:
 
 
 def _assign(text: str, assignment: re.Match[str], arguments: str) -> str:
-    before, after = text[: assignment.start()], text[assignment.end() :]
+    before = text[: assignment.start()]
+    after = text[assignment.end() :]
     marker = f" {ADDED_MARKER}\n"
     if arguments in ("", PREVIOUS_VALUE) and after.startswith(marker):
         return before + after[len(marker) :]

@@ -65,7 +65,8 @@ def _source_steps(boot: Boot, change: Change) -> tuple[Step, ...]:
     that only it has.
     """
     steps: tuple[Step, ...] = ()
-    kernel, default = boot.files.get(KERNEL_CMDLINE), boot.files.get(grub.DEFAULTS_FILE)
+    kernel = boot.files.get(KERNEL_CMDLINE)
+    default = boot.files.get(grub.DEFAULTS_FILE)
     if default and default.regular:
         steps = edit_shared_file(
             grub.DEFAULTS_FILE, default, grub.with_arguments(default.text, change.stale, change.wanted)

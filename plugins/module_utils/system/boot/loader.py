@@ -12,7 +12,12 @@ from ...engine.observations import Answer, File
 from ...engine.step import Step, fail, remove, write
 from ...formats.cmdline import Group, edit_cmdline, insert_ahead, missing_groups, repeats_key
 
-GRUB, GRUBBY, SYSTEMD_BOOT, UKI, OSTREE, NONE = "grub", "grubby", "systemd-boot", "uki", "ostree", "none"
+GRUB = "grub"
+GRUBBY = "grubby"
+SYSTEMD_BOOT = "systemd-boot"
+UKI = "uki"
+OSTREE = "ostree"
+NONE = "none"
 
 
 GRUB_DROP_IN_DIR = "/etc/default/grub.d"
@@ -173,7 +178,8 @@ class Change(NamedTuple):
 
         Every line has them, or some line and the running kernel: a rescue entry often lacks the site's arguments.
         """
-        existing, found = tuple(lines), []
+        existing = tuple(lines)
+        found = []
         for group in self.wanted:
             present = [not missing_groups(line, (group,)) for line in existing]
             is_running = not missing_groups(self.running, (group,))

@@ -12,7 +12,8 @@ from collections.abc import Iterable, Mapping
 
 GRUB_MENUS = ("/boot/grub/grub.cfg", "/boot/grub2/grub.cfg")
 ID_OPTIONS = ("$menuentry_id_option", "${menuentry_id_option}", "--id")
-SAVED, ONCE = "${saved_entry}", "${next_entry}"
+SAVED = "${saved_entry}"
+ONCE = "${next_entry}"
 
 
 class Entry:

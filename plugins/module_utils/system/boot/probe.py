@@ -36,7 +36,8 @@ BOOT_MOUNTS = ("/efi", "/boot", "/boot/efi")
 DEFAULT_GRUB = "/etc/default/grub"
 MKINITCPIO_PRESETS = "/etc/mkinitcpio.d"
 BOOT_COUNTER = r"(?:\+\d+(?:-\d+)?)?"
-KERNEL_CMDLINE, VENDOR_CMDLINE = "/etc/kernel/cmdline", "/usr/lib/kernel/cmdline"
+KERNEL_CMDLINE = "/etc/kernel/cmdline"
+VENDOR_CMDLINE = "/usr/lib/kernel/cmdline"
 
 
 def probe_boot(host: Host, unit: str) -> Boot:

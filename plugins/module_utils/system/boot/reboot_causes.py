@@ -13,7 +13,8 @@ from ..kernel.modules import running_release
 from ..packages.model import version_key
 from .next_kernel import next_kernel
 
-SYSTEM, KERNEL = "system", "kernel"
+SYSTEM = "system"
+KERNEL = "kernel"
 MARKERS = (
     "/run/reboot-required",  # Debian and Ubuntu
     "/run/reboot-needed",  # SUSE

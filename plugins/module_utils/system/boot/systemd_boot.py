@@ -31,7 +31,8 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
     """Plan the change to /etc/kernel/cmdline for future kernels, then to the current entries or images."""
     booted = tuple(entry_line(file.text) for file in _entries(boot).values()) or _image_command_lines(boot)
     observed = boot.files.get(KERNEL_CMDLINE)
-    text, created = "", change.created
+    text = ""
+    created = change.created
     if observed is not None:
         text = observed.text
         foreign = change.foreign(booted or (parse_cmdline_file(text),))

@@ -71,13 +71,15 @@ def prepare_change(unit: str, observed: Containerd, parts: Parts, history: Histo
     Raises Refused if an unmanaged value would change or the drop-in would have no effect.
     """
     before = dump_site_config(unit, observed, history)
-    candidate, fresh = observed, not toml.parse(observed.text, CONFIG)
+    candidate = observed
+    fresh = not toml.parse(observed.text, CONFIG)
     if not (fresh or parts.kube or _managed_keys(observed, before, parts)):
         return _described(unit, observed, Candidate(removals(observed), (observed.text, "")), before, history)
     if fresh:
         candidate = observed._replace(text=initial_config(observed, before, parts), imported=True)
     base = dump_config(unit, candidate, "", history)
-    config, text = _config_with_import(candidate), _render_drop_in(candidate, base, parts)
+    config = _config_with_import(candidate)
+    text = _render_drop_in(candidate, base, parts)
     change = Candidate(restart.file_edits(unit, observed, text, config, _mode(candidate, is_v2(base))), (config, text))
     if observed.ours is not None and observed.ours.text == text and config == observed.text:
         return change

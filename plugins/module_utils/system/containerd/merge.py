@@ -14,11 +14,13 @@ from .model import Parts
 
 Table = dict[str, Any]
 
-OLD_CRI, NEW_CRI = "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.runtime"  # in config versions 2 and 3
+OLD_CRI = "io.containerd.grpc.v1.cri"  # in config version 2
+NEW_CRI = "io.containerd.cri.v1.runtime"  # in version 3
 RUNC = "io.containerd.runc.v2"
 RUNC_TYPES = "io.containerd.runc."  # the prefix of the runtime types that have the SystemdCgroup option
 PLAIN_BINARIES = ("", "runc", "crun")  # these add no GPU; any other may be the site's wrapper of NVIDIA's
-BINARY_NAME, SYSTEMD_CGROUP = "BinaryName", "SystemdCgroup"
+BINARY_NAME = "BinaryName"
+SYSTEMD_CGROUP = "SystemdCgroup"
 POD_SETTINGS = ("base_runtime_spec", "cni_conf_dir", "container_annotations", "pod_annotations", "snapshotter")
 
 

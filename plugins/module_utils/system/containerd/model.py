@@ -24,7 +24,9 @@ UNIT_FILE = f"{SERVICE}.service"
 RESTART_FOLLOW_UP = follow_up("restart", SERVICE)  # scheduled by a configuration change
 SOCKET = "/run/containerd/containerd.sock"
 CHANGE_RECORD = f"{STATE}/containerd-before.json"  # exists while a change is unfinished or rejected
-DEBIAN_CNI, CNI = "/usr/lib/cni", "/opt/cni/bin"  # where Debian's packages and those of Kubernetes put plugins
+# where Debian's packages and those of Kubernetes put plugins
+DEBIAN_CNI = "/usr/lib/cni"
+CNI = "/opt/cni/bin"
 PARTS_HEADER = re.compile(r"^# For (?:(container-toolkit)( \(without CDI\))?)?(?: and )?(k8s-join)?\.$", re.MULTILINE)
 DEFAULT_HEADER = "# With defaultRuntime.\n"  # a line of its own, so that earlier releases still read the parts
 

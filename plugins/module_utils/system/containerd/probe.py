@@ -206,7 +206,8 @@ def probe_daemon(host: Host, address: str, recheck_after: float = 0.0) -> Daemon
     With `recheck_after`, a daemon that answers is called again after that many seconds.
     """
     unit = probe_service(host, UNIT_FILE)
-    remaining, last_call = STARTUP_TIMEOUT, None
+    remaining = STARTUP_TIMEOUT
+    last_call = None
     while True:
         problem = _cri_problem(host, unit.active, address)
         if not problem and recheck_after:

@@ -26,7 +26,9 @@ from ..systemd.model import ACTIVE_STATES, active_query
 from ..systemd.steps import control
 from .model import CHANGE_RECORD, CONFIG, CRI_VERSION_CALL, RESTART_FOLLOW_UP, SERVICE, UNIT_FILE, Containerd
 
-CHANGING, RESTORING, REFUSED = "changing", "restoring", "refused"
+CHANGING = "changing"
+RESTORING = "restoring"
+REFUSED = "refused"
 IF_RECORD_REMOVED = "if containerd is not running, restore its previous configuration manually"
 RESTART_TIMEOUT = 300.0  # seconds, more than systemd gives a service to stop and to start
 JOURNAL_QUERY = ("journalctl", "--unit", UNIT_FILE, "--boot", "--lines=30", "--output=cat", "--no-pager")

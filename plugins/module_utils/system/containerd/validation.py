@@ -94,7 +94,8 @@ def describe_differences(before: Table, after: Table, prefix: str = "") -> list[
     """
     names = []
     for key in sorted({*before, *after} - {"imports", "version"}):
-        old, new = before.get(key), after.get(key)
+        old = before.get(key)
+        new = after.get(key)
         if old == new or not (old or new):
             continue
         if isinstance(old, dict) and isinstance(new, dict):

@@ -12,7 +12,8 @@ from typing import NamedTuple
 from ...engine.host import Host
 from ...errors import Unreadable
 
-TRUE, FALSE = frozenset(("y", "1", "on", "true")), frozenset(("n", "0", "off", "false"))
+TRUE = frozenset(("y", "1", "on", "true"))
+FALSE = frozenset(("n", "0", "off", "false"))
 
 
 # An option that kmod and the kernel read identically: a name, optionally with a bare or fully quoted value. The kernel
@@ -72,7 +73,8 @@ def _unquoted(text: str) -> str:
 
 def same_value(wanted: str, actual: str) -> bool:
     """Whether the kernel's text equals the wanted value: Y and 1, N and 0, 0x10 and 16, 0660 and 432 are equal."""
-    left, right = wanted.strip().lower(), actual.strip().lower()
+    left = wanted.strip().lower()
+    right = actual.strip().lower()
     if left == right or any(left in kind and right in kind for kind in (TRUE, FALSE)):
         return True
     number = _number(left)

@@ -83,7 +83,8 @@ def same_value(wanted: str, actual: str) -> bool:
     The kernel shows 0x10 as 16, lists of numbers as ranges, CPU masks with leading zeros and sets of names in its own
     order. Of a tab-separated vector such as kernel.printk, a shorter value sets only the first numbers.
     """
-    words, others = wanted.split(), actual.split()
+    words = wanted.split()
+    others = actual.split()
     if words and "\t" in actual:
         others = others[: len(words)]
     if all(word[0].isalpha() for word in words) and set(words) == set(others):

@@ -24,7 +24,8 @@ BY_SECURE_BOOT = "Secure Boot is on"
 BY_PARAMETER = "Module signatures are enforced (module.sig_enforce)"
 PEM_CERTIFICATE = rb"-----BEGIN CERTIFICATE-----([^-]*)"
 MAX_CERTIFICATE_BYTES = 1 << 15
-DER_INTEGER, DER_OCTETS = 2, 4
+DER_INTEGER = 2
+DER_OCTETS = 4
 
 Trust = Literal["trusted", "untrusted", "pending", "revoked", "unknown"]
 # Its exit status has changed between releases, but these texts have not.

@@ -113,7 +113,9 @@ def _read_named(host: Host, path: str) -> str:
 def list_items(host: Host, url: str, path: str = KUBELET_CONF) -> list[dict[str, Any]]:
     """Return every object of a collection, reading it in pages. Raises StepFailed rather than return a part."""
     items: list[dict[str, Any]] = []
-    limit, token, size = PAGE_SIZE, "", 0
+    limit = PAGE_SIZE
+    token = ""
+    size = 0
     for _request in range(MAX_REQUESTS):
         try:
             answer = get(host, first_page(url, limit) + (f"&continue={quote(token, safe='')}" if token else ""), path)
@@ -123,7 +125,9 @@ def list_items(host: Host, url: str, path: str = KUBELET_CONF) -> list[dict[str,
             limit = max(limit // 4, 1)
             continue
         if answer.rc == 410 and token:  # the snapshot behind the token has expired
-            items, token, size = [], "", 0
+            items = []
+            token = ""
+            size = 0
             limit += 1  # a pass caches answers by URL, and the cached first page has the expired token
             continue
         if answer.rc != 200:

@@ -125,7 +125,8 @@ def _drain(
     def is_spared(pod: Pod) -> bool:
         return wait_for_jobs and pod.is_job
 
-    deadline, delay = host.clock() + timeout, 0.5
+    deadline = host.clock() + timeout
+    delay = 0.5
     try:
         remaining = evictable(probe.pods(host, joined))
     except StepFailed as failure:

@@ -31,10 +31,13 @@ from .probe import find_cluster, own_node, pods, require_idle
 NAME = "kube-node"
 RECORD = f"{STATE}/kube-node.json"
 HEALTH_RECORD = HEALTH_CORDON
-DRAINED, SCHEDULABLE = "drained", "schedulable"
+DRAINED = "drained"
+SCHEDULABLE = "schedulable"
 DRAIN = "drain the node for a reboot"  # the key under which a failed drain is remembered
 PODS_GROUP = "pods"  # the step group
-US, HEALTH, OTHERS = "us", "health", "others"
+US = "us"
+HEALTH = "health"
+OTHERS = "others"
 IF_RECORD_REMOVED = "bcd then no longer knows that it cordoned the Node: run kubectl uncordon"
 
 
@@ -270,7 +273,8 @@ def _plan_failed_drain(
 def _report_remaining_pods(
     builder: PlanBuilder, settings: Settings, pods: tuple[Pod, ...], node: Node, refusal: str
 ) -> None:
-    remaining, undone = node_api.names(pods), "" if settings.keep_cordon else ", so it is uncordoned"
+    remaining = node_api.names(pods)
+    undone = "" if settings.keep_cordon else ", so it is uncordoned"
     if not pods:
         builder.wait("Busy", f"The pods of node {node.name} terminated after the timeout{undone}. Run again.")
         return

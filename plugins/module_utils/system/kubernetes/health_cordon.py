@@ -23,7 +23,9 @@ from .cordon import HEALTH, HEALTH_FILE, HEALTH_RECORD, OTHERS, US, State
 from .model import Joined
 from .node import parse_node, require_object
 
-CORDON_GROUP, LABEL_GROUP = "cordon", "label"  # the step groups
+# the step groups
+CORDON_GROUP = "cordon"
+LABEL_GROUP = "label"
 LABEL = "bcd.bettercompute/health-cordon"
 
 
@@ -49,7 +51,8 @@ def list_members(host: Host, joined: Joined) -> dict[str, bool]:
 
     Raises StepFailed if the kubelet may not list Nodes, which is the default from Kubernetes 1.32 on.
     """
-    cordoned, with_gpus = {}, set()
+    cordoned = {}
+    with_gpus = set()
     for item in api.list_items(host, f"{joined.server.rstrip('/')}/api/v1/nodes", joined.kubeconfig):
         try:
             node = parse_node(json.dumps(item))
@@ -70,7 +73,8 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Plan the cordon or its end. The record of a machine that left its cluster stays, because the Node may too."""
     builder = PlanBuilder()
-    joined, node = observed.joined, observed.node
+    joined = observed.joined
+    node = observed.node
     if joined is None or node is None:
         return builder.plan()
     owner = cordon.cordoned_by(node, observed.record, observed.health_record)

@@ -110,8 +110,10 @@ def _plugin(user: dict[str, Any], cluster: dict[str, Any], path: str) -> Credent
         return None
     if not isinstance(entry, dict):
         raise ValueError("has an exec that is not a mapping")
-    command, version = _text(entry, "command", required=True), _text(entry, "apiVersion", required=True)
-    arguments, pairs = entry.get("args") or [], entry.get("env") or []
+    command = _text(entry, "command", required=True)
+    version = _text(entry, "apiVersion", required=True)
+    arguments = entry.get("args") or []
+    pairs = entry.get("env") or []
     if not (isinstance(arguments, list) and all(isinstance(word, str) for word in arguments)):
         raise ValueError("has exec args that are not a list of strings")
     if not (isinstance(pairs, list) and all(isinstance(pair, dict) for pair in pairs)):
@@ -205,7 +207,8 @@ def _elements(data: bytes) -> list[DerElement]:
     elements: list[DerElement] = []
     offset = 0
     while offset < len(data):
-        begin, size = offset + 2, data[offset + 1]
+        begin = offset + 2
+        size = data[offset + 1]
         if size & 0x80:  # long form: the low bits give the size of the length
             begin += size & 0x7F
             size = int.from_bytes(data[offset + 2 : begin], "big")

@@ -240,7 +240,8 @@ def taint_command(node: str, wanted: tuple[Taint, ...], gone: tuple[Taint, ...])
 
 def registered_again(record: Membership, flags: str, node: Node) -> Membership:
     """Return the record for a recreated Node: labels and taints from the kubelet's arguments are managed again."""
-    labels, taints = _flag_values(flags, "node-labels"), _flag_values(flags, "register-with-taints")
+    labels = _flag_values(flags, "node-labels")
+    taints = _flag_values(flags, "register-with-taints")
     restored_labels = {key: value for key, value in node.labels.items() if f"{key}={value}" in labels}
     restored_taints = {(taint.key, taint.effect): taint for taint in node.taints if taint.words in taints}
     managed = {**{(taint.key, taint.effect): taint for taint in record.taints}, **restored_taints}

@@ -10,7 +10,8 @@ from typing import NamedTuple
 from .model import KUBELET_CONF, KUBELET_FLAGS, SERVICE
 
 DEFAULT_ROOT = "/var/lib/kubelet"
-SNAP_DATA, SNAP_COMMON = "/var/snap/microk8s/current", "/var/snap/microk8s/common"
+SNAP_DATA = "/var/snap/microk8s/current"
+SNAP_COMMON = "/var/snap/microk8s/common"
 RANCHER_SOCKET = "/run/k3s/containerd/containerd.sock"  # RKE2 uses k3s's directory
 
 
@@ -34,7 +35,8 @@ class Layout(NamedTuple):
 
 
 def _rancher(name: str, services: tuple[str, ...], embedded_in: tuple[str, ...] = ()) -> Layout:
-    data, config = f"/var/lib/rancher/{name}", f"/etc/rancher/{name}/config.yaml"
+    data = f"/var/lib/rancher/{name}"
+    config = f"/etc/rancher/{name}/config.yaml"
     units = (f"/etc/systemd/system/{service}{suffix}" for service in services for suffix in (".env", "", ".d"))
     arguments = (config, f"{config}.d", *units)
     kubeconfig = "agent/kubelet.kubeconfig"

@@ -34,7 +34,8 @@ class Downloads(NamedTuple):
 
 
 def _decode(fields: Fields) -> Downloads:
-    keys, files = tuple(fields["keys"]), tuple(fields["files"])
+    keys = tuple(fields["keys"])
+    files = tuple(fields["files"])
     return Downloads(fields["run"], fields.get("driver"), fields["has_rollback"], keys, files)
 
 

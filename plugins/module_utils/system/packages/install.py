@@ -202,7 +202,8 @@ def _plan_change(
 ) -> None:
     """Plan to enable the stream, lift the locks, run the transaction, mark its kernel and set the locks."""
     request = change.request
-    prediction, unlock_builder = Prediction(observed), PlanBuilder()
+    prediction = Prediction(observed)
+    unlock_builder = PlanBuilder()
     lifted = _lift_for(unlock_builder, prediction, history, change.versions, request.disruption)
     to_lock = _names_to_lock(prediction.state, change, lifted)
 
@@ -232,7 +233,8 @@ def _plan_change(
 
 def _names_to_lock(unlocked: Packages, change: _Change, lifted: tuple[str, ...]) -> tuple[str, ...]:
     """Return the packages to lock right after the transaction. `unlocked` is the state once `lifted` are unlocked."""
-    versions, removed = change.versions, change.removed
+    versions = change.versions
+    removed = change.removed
     requested = [name for name in change.request.held_names if name in versions or not unlocked.installed[name].held]
     relocked = [name for name in lifted if name in versions and name not in removed]
     return tuple(dict.fromkeys((*requested, *relocked)))
@@ -241,7 +243,9 @@ def _names_to_lock(unlocked: Packages, change: _Change, lifted: tuple[str, ...])
 def _transaction_step(observed: Packages, change: _Change) -> Step:
     """Return the step that runs the package manager, with the preview as its note and diff."""
     backend = backend_for(observed.manager)
-    request, order, transaction = change.request, change.order, change.transaction
+    request = change.request
+    order = change.order
+    transaction = change.transaction
     action = f"Install {describe_packages(order.wanted)}"
     if change.removed:
         action += f", replacing {', '.join(change.removed)}"

@@ -26,7 +26,8 @@ class Inventory(NamedTuple):
 
     def required_by(self, names: list[str]) -> set[str]:
         """Return these names and all that they depend on, directly or not."""
-        required, queue = set(), list(names)
+        required = set()
+        queue = list(names)
         while queue:
             name = queue.pop()
             if name not in required:
@@ -40,7 +41,8 @@ def read_inventory(observed: Packages, history: History, globs: tuple[str, ...])
     backend = backend_for(observed.manager)
     query, width = (DPKG_QUERY, 3) if observed.manager == "apt" else (RPM_QUERY, 2)
     answer = history.ask((*query, *globs))
-    packages, depends = [], {}
+    packages = []
+    depends = {}
     for line in database_output(query[0], answer).splitlines():
         columns = line.split("|")
         architecture, _bar, relations = "|".join(columns[width:]).partition("|")

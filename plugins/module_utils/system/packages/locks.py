@@ -91,7 +91,8 @@ def foreign_locks(state: Packages, history: History, changes: Mapping[str, str])
 
     `changes` maps a name to its new version, or to "" if the package is removed.
     """
-    backend, managed = backend_for(state.manager), managed_locks(state, history)
+    backend = backend_for(state.manager)
+    managed = managed_locks(state, history)
     held = [state.installed[name] for name in changes if name in state.installed and state.installed[name].held]
     if not backend.lock_file:
         absent = held_without_installation(history).intersection(changes).difference(state.installed)

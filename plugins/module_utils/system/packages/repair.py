@@ -17,7 +17,8 @@ from .prediction import Prediction
 HALF_CONFIGURED = re.compile(r"^.F.?\|([^|]+)\|", re.MULTILINE)  # the script failed; its dependents are only unpacked
 UNPACKED = r"(?m)^.U.?\|([^|]+)\|"
 KERNEL = re.compile(r"linux-(image|headers)-|(proxmox|pve)-(kernel|headers)-")  # their scripts run DKMS too
-DPKG_FAILED, APT_FAILED = 1, 100
+DPKG_FAILED = 1
+APT_FAILED = 100
 
 
 def has_failed_build(observed: Packages, history: History) -> bool:

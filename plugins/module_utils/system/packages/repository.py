@@ -100,7 +100,8 @@ def check_repository(unit: str, wire: Mapping[str, Any]) -> Repository | None:
 
 def _url_or_key_problem(repository: Repository, given: Mapping[str, Any]) -> str:
     """Return the first error, or "". URLs are not quoted, because a wrong one may hold a secret."""
-    url, key = repository.url, repository.key
+    url = repository.url
+    key = repository.key
     if re.search(r"[@?]", url if key.startswith(BEGIN) else url + key):
         return (
             "The repository's url and key must not contain a login or a query, because every account can read source "

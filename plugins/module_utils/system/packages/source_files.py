@@ -22,7 +22,9 @@ from .model import Packages
 from .repository import Repository
 
 APT_LIST = "/etc/apt/sources.list"
-APT_FOLDER, DNF_FOLDER, ZYPPER_FOLDER = f"{APT_LIST}.d", "/etc/yum.repos.d", "/etc/zypp/repos.d"
+APT_FOLDER = f"{APT_LIST}.d"
+DNF_FOLDER = "/etc/yum.repos.d"
+ZYPPER_FOLDER = "/etc/zypp/repos.d"
 PINNED = "# Key fingerprint: "  # marks a source file that comes from the `repository` setting
 DISABLED = ("no", "false", "without", "off", "0")
 DEBIAN_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "ppc64le": "ppc64el"}

@@ -132,7 +132,8 @@ def _current_key(host: Host, observed: SourceState, repository: Repository, inst
     """Return the key's text. An installed key is downloaded again only to install, in case its expiry was extended."""
     if repository.key.startswith(BEGIN) or not (repository.url and repository.key and repository.fingerprint):
         return repository.key
-    unit, file = observed.source.unit, observed.files.get(observed.source.key_path(observed.packages.manager))
+    unit = observed.source.unit
+    file = observed.files.get(observed.source.key_path(observed.packages.manager))
     installed = ""
     with suppress(Refused):
         installed = pinned_key(unit, file.text, repository) if file else ""
@@ -174,7 +175,9 @@ def plan_source(
 def _plan_source(
     builder: PlanBuilder, observed: SourceState, history: History, effects: tuple[Effect, ...]
 ) -> InstallOutcome:
-    source, manager, existing = observed.source, observed.packages.manager, observed.existing
+    source = observed.source
+    manager = observed.packages.manager
+    existing = observed.existing
     if observed.repository is None and existing is None:
         return InstallOutcome(planned=remove_files(builder, observed.files))
     words = existing.path if existing else f"the {source.title} repository"
@@ -214,7 +217,8 @@ def _refresh_own_sources(
 
 def _complete(observed: SourceState, repository: Repository) -> Repository:
     """Return the repository, or raise Refused if the vendor's values for this host are not all known."""
-    unit, distro = observed.source.unit, observed.packages.distribution
+    unit = observed.source.unit
+    distro = observed.packages.distribution
     if not repository.url:
         raise Refused(
             f"{unit}: No vendor repository is known for {distro.words} on {distro.arch}. Set repository to a mapping "
@@ -234,13 +238,17 @@ def plan_files(builder: PlanBuilder, observed: SourceState, repository: Reposito
 
     Without a fingerprint, as in the default of k8s-join, apt gets the key as it was downloaded and dnf gets its URL.
     """
-    source, manager, key = observed.source, observed.packages.manager, ""
+    source = observed.source
+    manager = observed.packages.manager
+    key = ""
     if repository.fingerprint:
         key = pinned_key(source.unit, str(observed.key), repository)
     elif manager == "apt":
         key = str(observed.key)
         keys_in(source.unit, key, repository.key)
-    path, key_path, schedules = source.path(manager), source.key_path(manager), (source.follow_up,)
+    path = source.path(manager)
+    key_path = source.key_path(manager)
+    schedules = (source.follow_up,)
     why = " (the repository's key has changed)"
     wrote = bool(key) and ensure_file(
         builder, key_path, key, observed.files.get(key_path), schedules=schedules, why=why

@@ -88,7 +88,8 @@ def _read(host: Host, path: str) -> str:
 
 def read_processes(host: Host) -> Processes:
     """Scan /proc. Job steps outlive slurmd. A slurmd in a pod does not count, because it is drained as a pod."""
-    has_slurmd, jobs = False, set()
+    has_slurmd = False
+    jobs = set()
     for pid in host.names("/proc"):
         name = pid.isdecimal() and re.fullmatch(r"slurm(step)?d(-wlm)?\n", _read(host, f"/proc/{pid}/comm"))
         if not name or "kubepods" in _read(host, f"/proc/{pid}/cgroup"):

@@ -19,7 +19,9 @@ from .model import MAINTENANCE, OTHERS, SlurmNode, clean_comment, drain_reason, 
 from .probe import Clients, boot_time, find_clients, read_node
 
 NAME = "slurm-node"
-DRAINING, DRAINED, RESUMED = "draining", "drained", "resumed"
+DRAINING = "draining"
+DRAINED = "drained"
+RESUMED = "resumed"
 JOBS_GROUP = "jobs"  # the step group of the wait for jobs
 UPDATE_TIMEOUT = 60.0  # seconds
 MAX_LISTED_JOBS = 10

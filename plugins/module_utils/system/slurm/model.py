@@ -16,7 +16,8 @@ from typing import Any, NamedTuple
 from ...errors import StepFailed
 
 MAINTENANCE, HEALTH, LAYOUT, GRES = PURPOSES = ("maintenance", "health", "layout", "gres")
-US, OTHERS = "us", "others"
+US = "us"
+OTHERS = "others"
 MAX_COMMENT = 200  # characters
 
 OUT_OF_SERVICE = frozenset(("DRAIN", "DOWN", "FAIL"))
@@ -94,7 +95,8 @@ def drain_reason(purposes: Mapping[str, str]) -> str:
 
 def parse_node(text: str) -> SlurmNode:
     """Parse `scontrol show node NAME`, with times in seconds. Raises StepFailed if the name or state is missing."""
-    name, state = re.match(r"NodeName=(\S+)", text), re.search(r"^ +State=(\S+)", text, re.MULTILINE)
+    name = re.match(r"NodeName=(\S+)", text)
+    state = re.search(r"^ +State=(\S+)", text, re.MULTILINE)
     if not (name and state):
         raise StepFailed(f"Cannot parse the output of scontrol show node: {text[:200]!r}. Use Slurm 22.05 or later.")
     started = re.search(r" SlurmdStartTime=(\d+)\s", text)

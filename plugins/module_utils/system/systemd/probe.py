@@ -28,7 +28,8 @@ from .model import (
 
 # Any other ActiveState is an error. Older versions of systemd print "unknown" for a missing unit.
 STATES = (*ACTIVE_STATES, "inactive", "failed", "activating", "deactivating", "maintenance", "unknown")
-ACTIVE_STATE, NEED_RELOAD = "ActiveState", "NeedDaemonReload"
+ACTIVE_STATE = "ActiveState"
+NEED_RELOAD = "NeedDaemonReload"
 
 # The rest of the load path (systemd.unit(5), "Unit File Load Path"): systemd uses the first file that it finds.
 DIRS_BEFORE_ETC = ("/etc/systemd/system.control", "/run/systemd/system.control", "/run/systemd/generator.early")

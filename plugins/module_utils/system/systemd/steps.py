@@ -133,7 +133,8 @@ def _effects_of(verb: str, name: str) -> tuple[Effect, ...]:
 
 def _unit_file_effects(verb: str, name: str) -> tuple[Effect, ...]:
     """Return the effects of enable, disable, mask or unmask. The state of an unmasked unit cannot be predicted."""
-    query, path = command_line(enabled_query(name)), f"{ADMIN_UNIT_DIR}/{name}"
+    query = command_line(enabled_query(name))
+    path = f"{ADMIN_UNIT_DIR}/{name}"
     if verb == "mask":  # an empty unit file is equivalent to a link to /dev/null
         return (Effect("fails", query, "masked\n"), Effect("file", path))
     if verb == "unmask":

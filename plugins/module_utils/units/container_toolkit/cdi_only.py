@@ -26,7 +26,8 @@ from ...system.systemd.model import active_query
 from .config import ACCEPT_MOUNTS, ACCEPT_VARIABLE, CDI_ONLY, CONFIG, ENVIRONMENT, OUTPUT, ConfigFile, is_cdi_only
 from .settings import Settings
 
-CONSENT_TABLE, CONSENT_KEY = "containers", "allow_non_cdi"
+CONSENT_TABLE = "containers"
+CONSENT_KEY = "allow_non_cdi"
 MAX_NAMED = 10
 AFFECTED = "NVIDIA's device plugin and, before Docker 29.2, docker run --gpus and Compose's driver: nvidia"
 USE_CDI = (

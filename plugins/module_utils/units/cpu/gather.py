@@ -21,7 +21,8 @@ DEFAULT_GOVERNORS = frozenset(("ondemand", "powersave", "schedutil"))
 
 def gather(host: Host, _applied: Applied) -> Findings:
     """Propose a governor that all CPUs have and that is not a default, and the CPUs that the kernel isolates."""
-    parts, notes = [], []
+    parts = []
+    notes = []
     governors = sorted({policy.governor for policy in read_policies(host, "")})
     if len(governors) > 1:
         notes.append(left_out("governor", f"The CPUs have different ones: {', '.join(governors)}."))

@@ -33,7 +33,8 @@ class Settings(NamedTuple):
 def check(given: dict[str, Any]) -> Settings:
     """Validate settings in wire form. Raises Refused for values that are invalid on every host."""
     wire = strict(UNIT, FIELDS, given)
-    governor, isolate = wire.get("governor"), wire.get("isolate", "").strip()
+    governor = wire.get("governor")
+    isolate = wire.get("isolate", "").strip()
     if governor is not None and not GOVERNOR.fullmatch(governor):
         raise Refused(f"{UNIT}: Invalid governor {governor!r}: use a name such as performance or powersave.")
     try:

@@ -66,7 +66,8 @@ def plan_repair_service(builder: PlanBuilder, service: RepairService | None) -> 
     """Install or remove the service. None leaves it as it is."""
     if service is None:
         return
-    unit, program = service.unit, service.program
+    unit = service.unit
+    program = service.program
     with builder.group(unit.name):
         if not service.is_needed:
             if unit.enabled:

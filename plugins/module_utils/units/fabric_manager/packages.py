@@ -155,7 +155,8 @@ def _install_manager(
     disruption: Disruption = "none"
     schedules: tuple[str, ...] = ()
     if requirement.service_running:
-        disruption, schedules = "gpu", (requirement.restart,)
+        disruption = "gpu"
+        schedules = (requirement.restart,)
     if first and install_packages(builder, observed, history, InstallRequest(first, disruption=disruption)).stuck:
         return InstallOutcome(stuck=True)
     *parts, program = moves

@@ -43,7 +43,8 @@ def gather(host: Host, _applied: Applied) -> Findings:
 def _settings_of(gpu: Gpu, row: Row, notes: list[str]) -> dict[str, Any]:
     """Return one GPU's settings. Add a note if its ECC mode is left out."""
     values: dict[str, Any] = {}
-    limit, ecc = row["power.limit"], row["ecc.mode.current"]
+    limit = row["power.limit"]
+    ecc = row["ecc.mode.current"]
     if NUMBER.fullmatch(limit) and limit != row["power.default_limit"]:
         values[WATTS] = round(float(limit))
     if ecc in MODES and ecc != row["ecc.mode.pending"]:

@@ -171,7 +171,8 @@ def _unsupported_settings(gpu: Gpu, readings: GpuReadings, wanted: Wanted) -> li
     """Return a message for each setting that the GPU cannot take. Host-wide settings skip features that it lacks."""
     problems = []
     if wanted.watts is not None:
-        low, high = _parse_watts(readings.min_limit), _parse_watts(readings.max_limit)
+        low = _parse_watts(readings.min_limit)
+        high = _parse_watts(readings.max_limit)
         if low is not None and high is not None and not low <= wanted.watts <= high:
             problems.append(f"GPU {gpu.index} takes {low:g} to {high:g} W, not {wanted.watts}.")
         if wanted.own_watts and _has_no_limit(readings):

@@ -14,7 +14,8 @@ from ...formats.coercion import _is_int, to_int, to_text
 from ...formats.gpu_selector import selector_advice, to_exceptions
 from ...nvidia.gpu import SELECT_FIELD, Gpu, Select, check_select, first_match
 
-WATTS, ECC = "powerLimitWatts", "ecc"
+WATTS = "powerLimitWatts"
+ECC = "ecc"
 MAX_WATTS = 100_000  # above the range of any GPU; bounds the value when a GPU does not report its range
 
 

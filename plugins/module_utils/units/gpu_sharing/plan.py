@@ -263,10 +263,12 @@ def _memory_limits(text: str) -> dict[int, int]:
 
 def _with_same_slots(observed: State, desired: DesiredService) -> tuple[str, ...]:
     """Return the served GPUs whose slots keep their size. Drivers differ slightly in a GPU's memory."""
-    file, replicas = observed.unit.file, desired.replicas
+    file = observed.unit.file
+    replicas = desired.replicas
     if file is None or f"set_{daemon.SHARE} {desired.percentage} " not in file.text:
         return ()
-    limits, memory = _memory_limits(file.text), {share.uuid: share.memory or 0 for share in desired.shares}
+    limits = _memory_limits(file.text)
+    memory = {share.uuid: share.memory or 0 for share in desired.shares}
     return tuple(
         uuid
         for position, uuid in enumerate(mps.served_gpus(file))

@@ -12,7 +12,8 @@ from ...engine.unit_names import GPU_SHARING as UNIT
 from ...errors import Refused
 from ...formats.coercion import _fold
 
-MPS, TIMESLICE = "mps", "timeslice"
+MPS = "mps"
+TIMESLICE = "timeslice"
 REPLICAS = {MPS: 10, TIMESLICE: 4}  # the defaults, equal to the control plane's
 MAX_REPLICAS = 48  # the most clients that one GPU serves
 

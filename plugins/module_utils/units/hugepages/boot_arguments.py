@@ -81,7 +81,8 @@ def reserve(builder: PlanBuilder, request: Request, reservation: Reservation, hi
     The state file is written before the arguments and removed after them, so the next pass resumes an interrupted
     one.
     """
-    boot, native = reservation.boot, reservation.native
+    boot = reservation.boot
+    native = reservation.native
     if boot is None or not (reservation.exists or request.short or request.needs_small_pool):
         return
     with builder.group(STEP_GROUP):
@@ -191,7 +192,9 @@ def reserved_pages(line: str, native: Size = SIZE_2M) -> dict[int, str]:
     """
     counts: dict[int, str] = {}
     named: set[int] = set()
-    current, default, valid = UNSIZED, UNSIZED, True
+    current = UNSIZED
+    default = UNSIZED
+    valid = True
     for name, _equals, value in (word.partition("=") for word in words(line)):
         size = size_in_kib(value) or UNSIZED
         if name == "hugepages":

@@ -169,7 +169,8 @@ def plan_mount(builder: PlanBuilder, observed: Mount, wanted: bool, in_use: bool
     """
     if observed.by_site:
         return False
-    unit, text = observed.unit, _render_mount(observed.size)
+    unit = observed.unit
+    text = _render_mount(observed.size)
     if unit.is_kept(text) if wanted else _is_absent(unit):
         return False
 
@@ -194,7 +195,8 @@ def mount_without_systemd(builder: PlanBuilder, observed: Mount) -> None:
     """Mount the pages directly. This has to be repeated after every boot."""
     if not _check_mount_point(builder, observed):
         return
-    size, point = observed.size, mount_point(observed.size)
+    size = observed.size
+    point = mount_point(observed.size)
     builder.add(run(("mkdir", "-p", point), f"Create directory {point} if it is missing"))
     argv = ("mount", "-t", FILESYSTEM, "-o", f"pagesize={size.short}", FILESYSTEM, point)
     builder.add(run(argv, f"Mount the {size.words} pages at {point}", effects=_mounted(observed)))

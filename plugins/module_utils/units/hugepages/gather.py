@@ -36,7 +36,8 @@ def gather(host: Host, applied: Applied) -> Findings:
 def _gather_pools(host: Host, line: str, managed: Container[str]) -> Findings:
     nodes = probe_memory(host).nodes
     reservations = reserved_pages(line, native_size(host.read("/proc/meminfo") or ""))
-    parts, notes = [], []
+    parts = []
+    notes = []
     for size in SIZES:
         total = _count(host, size, None)
         reserved = reservations.get(size.kib)

@@ -16,7 +16,8 @@ from ...system.boot.loader import Boot
 from .settings import Settings
 
 INTEL_ON = "intel_iommu=on"  # the other vendors' IOMMUs are enabled without an argument
-X86_PASSTHROUGH, ARM_PASSTHROUGH = "iommu=pt", "iommu.passthrough=1"
+X86_PASSTHROUGH = "iommu=pt"
+ARM_PASSTHROUGH = "iommu.passthrough=1"
 # The arguments by the CPU's vendor_id. An Arm CPU has no vendor_id, and its SMMU is enabled by default.
 VENDOR_ARGUMENTS = {
     "GenuineIntel": (INTEL_ON,),

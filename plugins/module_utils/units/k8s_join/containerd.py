@@ -176,7 +176,8 @@ def _note_limitations(builder: PlanBuilder, observed: Containerd, base: Table, c
 
 def _plan_enable(builder: PlanBuilder, daemon: Daemon) -> None:
     """Enable containerd at boot. Fail if its unit is missing or masked."""
-    load, enabled = daemon.load, daemon.enabled
+    load = daemon.load
+    enabled = daemon.enabled
     message = ""
     if load == "not-found":
         message = f"{UNIT}: {UNIT_FILE} does not exist. Install the containerd package."

@@ -102,7 +102,8 @@ def plan_node_ip(
     """Set the flag in the arguments that kubeadm wrote for a member, and restart its kubelet. Pods keep running."""
     if wait_for_overrides(builder, observed.overrides):
         return
-    wanted, arguments = ",".join(addresses), ARGUMENTS.search(flags)
+    wanted = ",".join(addresses)
+    arguments = ARGUMENTS.search(flags)
     changes = bool(wanted) and (arguments is None or FLAG.findall(arguments[1]) != [wanted])
     if changes:
         if arguments is None:

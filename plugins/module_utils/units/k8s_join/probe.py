@@ -185,7 +185,8 @@ def probe_member(host: Host, joined: Joined, settings: Settings) -> MemberState:
     """Probe a member. The Node is not queried if the kubelet's certificate has expired."""
     days = days_left(host, joined, EXPIRY_WARNING_DAYS)
     kubelet = probe_service(host, SERVICE)
-    record, flags = read_membership(host), host.read(KUBELET_FLAGS) or ""
+    record = read_membership(host)
+    flags = host.read(KUBELET_FLAGS) or ""
     is_quiet = kubelet.load == "not-found" or kubelet.runs
     return MemberState(
         joined,
@@ -217,7 +218,8 @@ def _missing_resolv_conf(host: Host, flags: str) -> str:
 
 def _query_node(host: Host, joined: Joined, settings: Settings, record: Membership | None, flags: str) -> Node | None:
     """Query the Node, keeping only the labels and taints that the settings or the membership record mention."""
-    labels, taints = {DOMAIN, *settings.labels}, list(settings.taints)
+    labels = {DOMAIN, *settings.labels}
+    taints = list(settings.taints)
     if record:
         labels.update(record.labels)
         taints += record.taints
@@ -231,7 +233,8 @@ def summarize_gpus(host: Host) -> Gpus | None:
     if not host.exists(DRIVER):
         return None if any(not gpu.is_on_vfio for gpu in pci_gpus(host)) else Gpus()
 
-    bound, driver = driver_gpus(host), loaded_driver(host)
+    bound = driver_gpus(host)
+    driver = loaded_driver(host)
     if driver is None or not all(gpu.uuid and gpu.model for gpu in bound):
         return None
     return Gpus(len(bound), tuple(gpu.model for gpu in bound), driver.version)
@@ -252,7 +255,8 @@ def _is_error(line: str) -> bool:
 
 def probe_leaving(host: Host, history: History) -> LeavingState:
     """Probe a machine that is to leave its cluster. Obstacles to a reset are probed only if bcd joined it."""
-    joined, record = read_completed_join(host, history), read_membership(host)
+    joined = read_completed_join(host, history)
+    record = read_membership(host)
     member = record or joined
     observed = LeavingState(
         joined,
@@ -306,7 +310,8 @@ def find_data_mounts(host: Host) -> tuple[str, ...]:
     data_mounts = []
     for line in (host.read(MOUNTS) or "").splitlines():
         left, _dash, right = line.partition(" - ")
-        fields, kind = left.split(" "), right.split(" ")[0]
+        fields = left.split(" ")
+        kind = right.split(" ")[0]
         path = unescape(fields[4]) if len(fields) > 4 else ""
         is_below = any(path.startswith(f"{folder}/") for folder in folders)
         if is_below and kind not in VOLATILE_FILE_SYSTEMS and not _is_ephemeral_subpath(path, unescape(fields[3])):

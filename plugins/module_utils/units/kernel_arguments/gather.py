@@ -29,7 +29,8 @@ def gather(host: Host, applied: Applied) -> Findings:
     """Propose each argument that the running kernel and a boot entry have."""
     arguments = words(running_cmdline(host).partition(" -- ")[0])
     own = (applied or {}).get("arguments", ())
-    parts, notes = [], []
+    parts = []
+    notes = []
     for argument in reversed(dict.fromkeys(reversed(arguments))):  # the last occurrence counts
         key = name(argument)
         if IGNORED.fullmatch(key):

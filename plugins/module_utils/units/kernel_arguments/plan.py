@@ -33,7 +33,8 @@ class State(NamedTuple):
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Plan the arguments. Raises Refused if the host's command line cannot take them."""
-    builder, wanted = PlanBuilder(), settings.arguments
+    builder = PlanBuilder()
+    wanted = settings.arguments
     refuse_conflicts(wanted, history)
     with builder.group(STEP_GROUP):
         owned = tuple(map(unquoted, read_record(observed.boot).owned))

@@ -48,7 +48,8 @@ def wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, BusyGpu], con
     ids = [name for gpu in waiting for name in ids_of(gpu)]
     is_held = any(has_hold(busy.users) for busy in waiting.values())
     builder.wait_for_gpus(ids, f"{UNIT}: {_summarize(waiting)} {details}", containers, by_hold=is_held)
-    holds, has_others = set(), False
+    holds = set()
+    has_others = False
     for busy in waiting.values():
         for user in busy.users:
             if user.kind in HOLDS and not user.unreadable:
@@ -60,7 +61,9 @@ def wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, BusyGpu], con
 
 def _summarize(waiting: Mapping[Gpu, BusyGpu]) -> str:
     """Return a sentence that names each GPU once, by the kind of its users."""
-    slurm, held, used = [], [], []
+    slurm = []
+    held = []
+    used = []
     for gpu, busy in waiting.items():
         kinds = {user.kind for user in busy.users}
         if Kind.SLURM_JOB in kinds:

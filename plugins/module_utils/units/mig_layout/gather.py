@@ -29,7 +29,9 @@ def gather(host: Host, _applied: Applied) -> Findings:
     that an export is never incomplete.
     """
     tables = Tables(host)
-    gpus, pending, notes = [], [], []
+    gpus = []
+    pending = []
+    notes = []
     settled: dict[Gpu, str] = {}
     for gpu, row in each_gpu(host, QUERIED):
         if row["mig.mode.current"] not in MODES:

@@ -198,7 +198,8 @@ def _search(
 
 def _groupings(devices: dict[GpuProfile, Counter[int]], existing: list[ExistingInstance]) -> list[list[WantedInstance]]:
     """Return the ways to group the devices into GPU instances: as they are now, then into as few as possible."""
-    as_is, fewest = [], []
+    as_is = []
+    fewest = []
     for kind, counts in devices.items():
         candidates = sorted(
             (instance for instance in existing if instance.kind == kind),

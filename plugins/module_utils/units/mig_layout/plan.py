@@ -144,7 +144,8 @@ def _validate_selectors(settings: Settings, observed: State) -> None:
     """Raise Refused if a selector matches no GPU, or only GPUs without MIG."""
     problems = []
     for number, entry in enumerate(settings.gpus):
-        select, layout = entry.select, entry.layout
+        select = entry.select
+        layout = entry.layout
         selected = [observed_gpu for observed_gpu in observed.gpus if matches(select, observed_gpu.gpu)]
         which = f"gpus[{number}].select ({select})"
         without = [
@@ -280,7 +281,8 @@ def _plan_change(
     if mig.current not in MODES:
         _report_missing_mode(builder, gpu, mig)
         return
-    on, explicit_starts = layout.kind != MIG_OFF, takes_explicit_starts(mig)
+    on = layout.kind != MIG_OFF
+    explicit_starts = takes_explicit_starts(mig)
     restoring = _restoring_goal(observed, gpu, layout, mig)
     changes = restoring or _goal_for(gpu, layout, mig)
     users = observed.users_of(gpu, restoring is not None)
@@ -320,7 +322,8 @@ def _plan_steps(
 ) -> None:
     """Plan a free GPU: its instances go before MIG mode is turned off, and come after it is turned on."""
     gpu, mig = observed_gpu
-    on, explicit_starts = layout.kind != MIG_OFF, takes_explicit_starts(mig)
+    on = layout.kind != MIG_OFF
+    explicit_starts = takes_explicit_starts(mig)
     if mig.on and not on:
         plan_instances(builder, gpu, changes, layout, explicit_starts)
     if plan_mode(builder, gpu, mig, on, blockers, history) and on:

@@ -37,7 +37,8 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     """Read the GPUs, and their users if one may have to change. Read nothing if the unit is being removed."""
     if settings is None:
         return State()
-    tables, listed = Tables(host), Devices(host)
+    tables = Tables(host)
+    listed = Devices(host)
     rows = remaining_gpus(host, QUERIED)
     gpus = tuple(
         ObservedGpu(gpu, deferred(_read_mig_state, tables, listed, gpu, row, settings.of(gpu))) for gpu, row in rows

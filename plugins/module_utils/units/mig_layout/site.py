@@ -31,7 +31,8 @@ from ...tenants.waivers import Waivers, read_waivers
 
 OUTDATED = "/run/bcd-hostconfig/mig-outdated-daemons"  # a PID on each line
 MIG_MANAGER = "nvidia-mig-manager.service"  # of mig-parted, which DGX OS ships; by default it turns MIG off
-PLUGIN, SLURMD = "nvidia-device-plugin", "slurmd"
+PLUGIN = "nvidia-device-plugin"
+SLURMD = "slurmd"
 DAEMONS = {PLUGIN[:15]: PLUGIN, "slurmd": SLURMD, "slurmd-wlm": SLURMD}  # by the kernel's name
 GRES_CONFS = ("/etc/slurm/gres.conf", "/etc/slurm-llnl/gres.conf", "/run/slurm/conf/gres.conf")
 RECREATE = (

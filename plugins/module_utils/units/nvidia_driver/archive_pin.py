@@ -59,7 +59,8 @@ def _from_elsewhere(host: Host, url: str, version: str, pinned: list[str]) -> li
     installed = probe_packages(host, (*package_globs(host), *OTHER_PACKAGES), NVIDIA_DRIVER).installed
     driver = {name for name, package in installed.items() if upstream(package.version) == version}
     names = sorted({*driver, *(installed.keys() & OTHER_PACKAGES)})
-    elsewhere, here = set(pinned), set()
+    elsewhere = set(pinned)
+    here = set()
     for line in host.ask(offers_query("apt", tuple(names))).out.splitlines() if driver else ():
         name, offered, where = (*(part.strip() for part in line.split("|")), "", "")[:3]
         if _place(where.partition(" ")[0]) != _place(url):

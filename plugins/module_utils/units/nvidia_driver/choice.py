@@ -68,7 +68,8 @@ def choose_packages(
     builder: PlanBuilder, target: Target, installation: Installation, history: History, refreshed: str
 ) -> Choice | None:
     """Return the packages to install, with those of the kernel that they need. If there are none, report why."""
-    packages, running = installation.packages, installation.release
+    packages = installation.packages
+    running = installation.release
     choice = _best_choice(target, installation, history)
     if choice is None:
         sets, offered = _offered_sets(target, installation, history, running)
@@ -196,7 +197,8 @@ def _choices(target: Target, installation: Installation, history: History) -> It
 
     If the kernel would reject what DKMS builds, the distribution's signed module is worth a newer kernel.
     """
-    packages, running = installation.packages, installation.release
+    packages = installation.packages
+    running = installation.release
     sets, offered = _offered_sets(target, installation, history, running)
     if not choose(_without_modules(sets), offered, packages, target.branch, target.version):
         return
@@ -279,7 +281,8 @@ def _offered_sets(
 
     Other packagers' sets count only if the installed driver's packager, or a rollback's, does not offer the target.
     """
-    packages, is_open = installation.packages, target.flavour == OPEN
+    packages = installation.packages
+    is_open = target.flavour == OPEN
     before = versions_before_change(packages, history)
     sets = continuing_sets(packages.distribution, before, target.branch, is_open, kernel, installation.signed)
     names = candidate_names(sets, kernel_images(packages))

@@ -96,7 +96,8 @@ def plan_components(
 
     `is_default` means that the components are there for a desktop, and not because of the setting.
     """
-    packages, version = installation.packages, installation.library or ""
+    packages = installation.packages
+    version = installation.library or ""
     driver = [
         Wanted(name, package.version)
         for name, package in packages.installed.items()

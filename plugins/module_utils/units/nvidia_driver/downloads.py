@@ -53,7 +53,8 @@ def plan_downloads(
 
 def _trial_steps(target: Target, choice: Choice | None, observed: State, history: History) -> tuple[Step, ...]:
     """Return the steps of the transactions that the unit would run."""
-    trial, installation = PlanBuilder(), observed.installation
+    trial = PlanBuilder()
+    installation = observed.installation
     if choice and installation:
         install_choice(trial, installation.packages, history, choice, hold=target.hold)
     else:
@@ -111,7 +112,8 @@ def _possible_daemons(version: str, packages: Packages, history: History) -> lis
 
     Which of them the driver's pin or module stream selects is known only once that has moved, after the drain.
     """
-    daemons, transitional = [], []
+    daemons = []
+    transitional = []
     for companion in COMPANIONS:
         if not (companion.is_split(version) and companion.installed(packages.installed)):
             continue

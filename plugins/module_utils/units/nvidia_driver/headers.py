@@ -73,7 +73,8 @@ def probe_kernels(host: Host, settings: Settings, known: Mapping[str, Package], 
     """Read the kernels of a DKMS driver. With the `known` packages of both, a complete host needs no query."""
     if not uses_dkms(known):
         return None
-    distro, running = distribution(host), running_release(host)
+    distro = distribution(host)
+    running = running_release(host)
     is_required = bool(settings.hold) and not running.endswith(PROXMOX)
     newer = _newer_kernels(host, running)
     packages = Packages(detect_manager(host, distro), distro, installed=known)
@@ -119,7 +120,8 @@ def _require_headers(builder: PlanBuilder, kernels: Kernels, missing: list[Wante
 
 def _attempt_headers(builder: PlanBuilder, kernels: Kernels, missing: list[Wanted], history: History) -> None:
     """Plan what is possible now, as steps that neither fail nor wait."""
-    trial, is_planned = PlanBuilder(), False
+    trial = PlanBuilder()
+    is_planned = False
     if ATTEMPT not in history.tried and not kernels.packages.journal:
         with suppress(StepFailed):  # the index is unreadable, which the warning covers
             missing = _without_new_kernels(builder, kernels, missing, history)
@@ -222,7 +224,8 @@ def _usual_headers(kernels: Kernels) -> dict[str, Wanted]:
 
 def _offered_headers(kernels: Kernels, metapackages: list[Wanted], history: History) -> dict[str, Wanted | None]:
     """Return the offered headers, or None, for each kernel's release and each kernel metapackage's name."""
-    packages, usual = kernels.packages, _usual_headers(kernels)
+    packages = kernels.packages
+    usual = _usual_headers(kernels)
     names = tuple(dict.fromkeys(wanted.name for wanted in (*metapackages, *usual.values())))
     offered = offers(packages, history, names, every=False) if names else ()
     found = {release: find_headers(packages, history, release, package, offered) for release, package in usual.items()}

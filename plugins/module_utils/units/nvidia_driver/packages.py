@@ -132,7 +132,8 @@ def _continue_installation(
     builder: PlanBuilder, choice: Choice, target: Target, installation: Installation, history: History, refreshed: str
 ) -> Choice | None:
     """Add the installed and the requested components, and the pin. Return None, and report why, if any is missing."""
-    packages, action = installation.packages, f"Install driver {target.description}"
+    packages = installation.packages
+    action = f"Install driver {target.description}"
     before = versions_before_change(packages, history)
     old = installed_packager(packages.distribution, before)
     warnings = _flavour_warnings(target, installation)
@@ -219,10 +220,8 @@ def build_module(builder: PlanBuilder, installation: Installation, impact: Insta
     """Plan a DKMS build if the running kernel has headers but no module. On rpm systems new headers trigger none."""
     if installation.on_disk or not (installation.dkms and installation.headers):
         return False
-    argv, action = (
-        ("dkms", "autoinstall", "-k", installation.release),
-        f"Build the driver for kernel {installation.release}",
-    )
+    argv = ("dkms", "autoinstall", "-k", installation.release)
+    action = f"Build the driver for kernel {installation.release}"
     builder.add(run(argv, action, effects=impact.effects, disruption=impact.disruption, barrier=True))
     return True
 
@@ -342,7 +341,8 @@ def _install_with_pin(
     builder: PlanBuilder, observed: Packages, history: History, choice: Choice, request: InstallRequest
 ) -> InstallOutcome:
     """Plan the download, the pin and the transaction. Whatever holds back the transaction holds back all three."""
-    pin_builder, driver_builder = PlanBuilder(), PlanBuilder()
+    pin_builder = PlanBuilder()
+    driver_builder = PlanBuilder()
     pin = plan_pin(pin_builder, observed, history, choice.set.first)
     pin_lock: tuple[str, ...] = ()
     if is_exact_pin(choice.set.first) and request.hold:  # see `release_pin`

@@ -198,7 +198,8 @@ def absent(observed: State, history: History) -> Plan:
             plan_initramfs_rebuild(builder, observed.native, history)
     if history.follow_ups:
         restore_enablement(builder, observed.companions, history)
-        gpus, skipped = observed.gpus if observed.loaded is None else (), unable_to_start(observed)
+        gpus = observed.gpus if observed.loaded is None else ()
+        skipped = unable_to_start(observed)
         with builder.group(DRIVER_GROUP):
             finish_interrupted_reload(builder, gpus, observed.modules, observed.stale, history, skipped)
     return builder.plan()

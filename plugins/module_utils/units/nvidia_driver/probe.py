@@ -84,7 +84,8 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
 
 def _with_source_and_kernels(host: Host, settings: Settings, observed: State, history: History) -> State:
     target, _notes = target_of(settings, observed)
-    installed, installation = is_installed(target, observed), observed.installation
+    installed = is_installed(target, observed)
+    installation = observed.installation
     request = None
     if settings.repository is not None:
         on_disk = None

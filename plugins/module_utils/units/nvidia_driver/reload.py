@@ -225,7 +225,8 @@ def finish_interrupted_reload(
     The installed driver is loaded for `gpus`, which have none now. `modules` are already loaded, and the `skipped`
     services are not started.
     """
-    unloaded, services = pending_modules(history), pending_services(history)
+    unloaded = pending_modules(history)
+    services = pending_services(history)
     if UVM not in modules and (unloaded or services):
         remove_uvm_nodes(builder, stale)
         if gpus:

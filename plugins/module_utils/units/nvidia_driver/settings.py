@@ -58,7 +58,8 @@ class Settings(NamedTuple):
 def check(given: dict[str, Any]) -> Settings:
     """Validate settings in wire form. A version alone implies its branch. Raises Refused."""
     wire = strict(UNIT, FIELDS, given)
-    version, branch = wire.get("version", ""), wire.get("branch", "")
+    version = wire.get("version", "")
+    branch = wire.get("branch", "")
     if "version" in wire and not FULL_VERSION.fullmatch(version):
         raise Refused(f"{UNIT}: Invalid version {version!r}. Use a full driver version such as 580.95.05.")
     if "branch" not in wire and not version:

@@ -104,7 +104,8 @@ def _offered_driver(
     host: Host, packages: Packages, target: Target, version: str, before: Mapping[str, str]
 ) -> Choice | None:
     """Return the driver of the target's branch that the index would install over the packages `before`, or None."""
-    is_open, kernel = target.flavour == OPEN, running_release(host)
+    is_open = target.flavour == OPEN
+    kernel = running_release(host)
     sets = continuing_sets(packages.distribution, before, target.branch, is_open, kernel, signed=False)
     if installed_packager(packages.distribution, before) == NVIDIA:
         sets = tuple(package_set for package_set in sets if package_set.packager == NVIDIA)

@@ -67,11 +67,14 @@ def target_of(settings: Settings, observed: State) -> tuple[Target, tuple[str, .
 
     If the GPUs have disappeared under a loaded driver, its flavour is kept.
     """
-    gpus, branch, is_open = host_gpus(observed.gpus), int(settings.branch), settings.open
+    gpus = host_gpus(observed.gpus)
+    branch = int(settings.branch)
+    is_open = settings.open
     if is_open is None and observed.loaded and not gpus:
         is_open = observed.loaded.flavour == OPEN
     flavour = flavour_for(branch, is_open, gpus, settings.version)
-    hold, allow_new_kernel = bool(settings.version or settings.hold), bool(settings.allow_new_kernel)
+    hold = bool(settings.version or settings.hold)
+    allow_new_kernel = bool(settings.allow_new_kernel)
     components = ("display", "graphics") if observed.drives_desktop else settings.components or ()
     target = Target(settings.branch, flavour.name, settings.version, hold, allow_new_kernel, components)
     has_choice = all(len(generation(gpu.device).flavours) > 1 for gpu in gpus)

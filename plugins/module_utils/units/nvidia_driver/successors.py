@@ -116,7 +116,8 @@ def with_successors(
 
 
 def _read_old_driver(packages: Packages, library: str | None, history: History) -> _OldDriver:
-    inventory, remembered = read_inventory(packages, history, DRIVER_GLOBS), _remembered(history)
+    inventory = read_inventory(packages, history, DRIVER_GLOBS)
+    remembered = _remembered(history)
     installed = {name: package.version for name, package in inventory.packages.items()}
     versions = {**remembered, **installed}
     if "xorg-x11-server-Xorg" in inventory.depends.get("nvidia-driver", ()):
@@ -269,7 +270,8 @@ def _module_metapackages(
     """
     if not choice.set.follows:
         return [], []
-    successors, lost = [], []
+    successors = []
+    lost = []
     chosen = {want.version for want in choice.unlocked if want.name.startswith(SIGNED_MODULES)}
     for name in versions:
         match = re.fullmatch(rf"{SIGNED_MODULES}\d+(?:-server)?(?:-open)?-(?!server|open)([a-z].*)", name)

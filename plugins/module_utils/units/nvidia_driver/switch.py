@@ -138,7 +138,8 @@ def _companions(observed: State, history: History) -> Companions:
 
 
 def _replaces_running_companion(target: Target, companions: Companions) -> bool:
-    packages, services = companions.packages, companions.services
+    packages = companions.packages
+    services = companions.services
     for companion in COMPANIONS:
         if companion is FABRIC and companions.leaves_fabric:
             continue
@@ -162,7 +163,8 @@ def plan_companions(builder: PlanBuilder, target: Target, observed: State, histo
 
 def unable_to_start(observed: State) -> set[str]:
     """Return the services that are masked, or whose package no longer matches the loaded driver."""
-    packages, services = observed.companions.packages, observed.companions.services
+    packages = observed.companions.packages
+    services = observed.companions.services
     behind = left_behind(packages.installed, observed.loaded.version) if packages and observed.loaded else ()
     masked = (
         *(name for name, service in services.items() if service.is_masked),

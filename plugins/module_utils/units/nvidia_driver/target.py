@@ -139,7 +139,8 @@ def flavour_for(branch: int, want_open: bool | None, gpus: Sequence[PciGpu], ver
 
 def _choose_flavour(branch: int, want_open: bool | None, gpus: Sequence[PciGpu]) -> str:
     """Return the flavour that a GPU needs, or else the requested one, or else the branch's default."""
-    needs_open, needs_proprietary = _first_limited_to(OPEN, gpus), _first_limited_to(PROPRIETARY, gpus)
+    needs_open = _first_limited_to(OPEN, gpus)
+    needs_proprietary = _first_limited_to(PROPRIETARY, gpus)
     if needs_open and needs_proprietary:
         raise _mixed_flavours_error(needs_open, needs_proprietary)
     if needs_open:
@@ -164,9 +165,13 @@ def _unsupported_branch_error(gpu: PciGpu, branch: int, version: str) -> Refused
     kind = generation(gpu.device)
     given = f"version is {version}" if version else f"branch is {branch}"
     if branch < kind.first:
-        supported, limit, other = f"branch {kind.first} or later", kind.first, "later"
+        supported = f"branch {kind.first} or later"
+        limit = kind.first
+        other = "later"
     else:
-        supported, limit, other = f"branch {kind.last} or earlier", kind.last, "earlier"
+        supported = f"branch {kind.last} or earlier"
+        limit = kind.last
+        other = "earlier"
     return Refused(
         f"{UNIT}: GPU {describe_pci_gpu(gpu)} needs {supported}, but {given}. {_branch_advice(limit, version)} or "
         f"{other}."

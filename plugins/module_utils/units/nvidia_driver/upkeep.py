@@ -29,7 +29,8 @@ BLACKLIST = "/etc/modprobe.d/bcd-nouveau.conf"
 # The in-tree drivers for these GPUs. A GPU is bound either to one of them or to NVIDIA's driver.
 IN_TREE_DRIVERS = ("nouveau", "nova_core")
 PERSISTENCED = "nvidia-persistenced"
-DRIVER_GROUP, NODES_GROUP = "driver", "device nodes"
+DRIVER_GROUP = "driver"
+NODES_GROUP = "device nodes"
 UVM = "nvidia_uvm"  # the unified memory module, which CUDA needs
 
 

@@ -51,7 +51,8 @@ def gather(host: Host, _applied: Applied) -> Findings:
         reason = _reason_to_omit(host, name, path, file, value)
         own = dict(assignments).get(FILE)
         if own is not None and not _reason_to_omit(host, name, path, FILE, own):
-            value, reason = own, ""
+            value = own
+            reason = ""
         if reason:
             notes.append(left_out(name, reason))
         else:

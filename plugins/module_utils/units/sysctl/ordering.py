@@ -64,7 +64,8 @@ def _must_precede(key: Key, other: Key, current: Mapping[str, str], switch: str)
         return other.name == upper and _first_number(other.value) < _first_number(current.get(key.name, at_boot))
     if key.name in CLEARS:
         return other.name == CLEARS[key.name] and key.value == "0" and other.value != "0"
-    first, second = IPV6_INHERITED.fullmatch(key.name), IPV6_INHERITED.fullmatch(other.name)
+    first = IPV6_INHERITED.fullmatch(key.name)
+    second = IPV6_INHERITED.fullmatch(other.name)
     return bool(
         first and second and first[1] == "all" and first[2] == second[2] and not same_value(other.value, key.value)
     )

@@ -12,7 +12,8 @@ from ...installation import EXIT_START_REFUSED, SCRIPT
 from ...nvidia.pci import BUS, NVIDIA, VFIO_SCRIPT
 from ...nvidia.vfio import Taken
 
-SERVICE, WANTED_BY = "bcd-vfio.service", "sysinit.target"
+SERVICE = "bcd-vfio.service"
+WANTED_BY = "sysinit.target"
 HOOK = "/etc/libvirt/hooks/qemu.d/bcd"
 
 # Only these two services load drivers early, and a device with driver_override refuses every other driver.

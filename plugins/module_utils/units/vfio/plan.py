@@ -175,7 +175,8 @@ def _plan_hook(builder: PlanBuilder, is_wanted: bool, observed: State) -> None:
 
 def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[list[Card], list[Card]]:
     """Return the GPUs that the unit may have from the next boot on, and those that it may have now."""
-    admitted, moving = [], []
+    admitted = []
+    moving = []
     for card in observed.selected:
         with builder.group(card.gpu.pci):
             cards = next(cards for cards in _by_group(observed.selected) if any(peer is card for peer in cards))
@@ -314,7 +315,8 @@ def _give_back(builder: PlanBuilder, cards: list[Card], observed: State, history
         builder.wait("NotReady", f"{UNIT}: {_name(cards)} is not back. {history.tried[steps[0].tries] or retaken}")
         return False
     for function in functions:
-        address, search = function.address, (follow_up("probe", function.address),)
+        address = function.address
+        search = (follow_up("probe", function.address),)
         if is_vfio_driver(function.override):
             path = f"{BUS}/{address}/driver_override"
             steps.append(set_value(path, "\n", f"End the reservation of {address}", disruption="gpu", schedules=search))

@@ -45,7 +45,8 @@ CONSOLES = "/sys/class/vtconsole"
 # A guest gets a group only if each member has no driver, or one that sets driver_managed_dma: VFIO's and these.
 # Before Linux 5.19, a bridge could have any driver.
 DRIVERS_WITHOUT_DMA = ("", "pci-stub", "pcieport")
-PCI_BRIDGE, BRIDGE_RULE_ENDED = "0x0604", (5, 19)
+PCI_BRIDGE = "0x0604"
+BRIDGE_RULE_ENDED = (5, 19)
 CONVENTIONAL_CONFIG_BYTES = 256  # such a device has no serial number
 VARIANT = re.compile(r"^alias vfio_(pci:v000010DE\S+) (\w+)$", re.MULTILINE)
 
@@ -76,7 +77,8 @@ def _read_cards(
     host: Host, gpus: tuple[Gpu, ...], selects: tuple[Select, ...], known: Mapping[str, Taken]
 ) -> tuple[list[Card], list[Card]]:
     """Return the selected GPUs, and those of the state file that are no longer selected."""
-    selected, dropped = [], []
+    selected = []
+    dropped = []
     for gpu in gpus:
         if first_match(selects, gpu) is not None:
             selected.append(_read_card(host, gpu, known.get(gpu.pci)))
@@ -244,7 +246,8 @@ def _driver_users(host: Host, selected: Gpu, openers: ResetBlockers, services: l
     if normalize_pci_address(selected.pci) not in rows:
         raise NotReady(f"nvidia-smi does not list GPU {selected.pci}, so its users are unknown. Check the kernel log.")
     gpu, row = rows[normalize_pci_address(selected.pci)]
-    busy, resident = [], []
+    busy = []
+    resident = []
     served = mps.served_gpus(probe_unit_file(host, mps.SERVICE, mps.WANTED_BY).file)
     if gpu.uuid in served and is_active(host, mps.SERVICE):
         busy.append(f"{mps.SERVICE} serves it")

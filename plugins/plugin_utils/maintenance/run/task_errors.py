@@ -25,7 +25,8 @@ def describe_failed_task(result: Mapping[str, Any]) -> str:
     message, out, err = (_text(result, key) for key in ("msg", "stdout", "stderr"))
     status = ""
     if NO_CAUSE in message and result.get("rc"):
-        message, status = "", f"exit status {result['rc']}: "
+        message = ""
+        status = f"exit status {result['rc']}: "
     if not (status or message or out or err):
         return "A task failed."
     if err.strip() in message:  # as in that of apt

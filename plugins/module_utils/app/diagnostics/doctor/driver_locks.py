@@ -38,7 +38,8 @@ def probe_driver_locks(host: Host) -> tuple[str, ...]:
     if not (version and distribution(host).is_known and recorded_names(host)):
         return ()
     applied = StateFiles(host).applied()
-    packages, history = read_packages(host), History(applied=applied)
+    packages = read_packages(host)
+    history = History(applied=applied)
     warnings = []
     if _holds_kernel(applied) and lacks_kernel_lock(packages, history):
         warnings.append(KERNEL_MOVES)

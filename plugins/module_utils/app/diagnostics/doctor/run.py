@@ -96,7 +96,8 @@ def take_snapshot(host: machine.Host, rdma_ports: int = 0, rdma_rate: int = 0) -
     program: Any = deferred(lambda: observed.program._replace(own=VERSION))
     agent: Any = deferred(_with_last_error, host, observed)
     records: Any = deferred(lambda: observed.records._replace(errors=(*observed.records.errors, *state_errors(host))))
-    trust, rollout = deferred(probe_trust, host), deferred(read_rollout, host)
+    trust = deferred(probe_trust, host)
+    rollout = deferred(read_rollout, host)
     return observed._replace(trust=trust, program=program, agent=agent, records=records, rollout=rollout)
 
 

@@ -20,7 +20,9 @@ from ....system.kubernetes.kubelet import Kubelet
 from ....system.kubernetes.model import Joined
 from ....system.systemd.model import Service
 
-OK, WARNING, FAILURE = "ok", "warning", "failure"
+OK = "ok"
+WARNING = "warning"
+FAILURE = "failure"
 
 
 class Finding(NamedTuple):
@@ -47,7 +49,9 @@ class Config(NamedTuple):
     is_unsafe: bool = False  # it is not a regular file that only root can write
 
 
-RECORD, FIRST = "record", "first"  # a host is bound to its node by the join record or by the first accepted spec
+# a host is bound to its node by the join record or by the first accepted spec
+RECORD = "record"
+FIRST = "first"
 
 
 class Trust(NamedTuple):

@@ -16,7 +16,9 @@ from ....nvidia import pci
 from .checks import Verdict
 from .devices import NOT_TESTED, PASSED, WARNING
 
-EXTENDED_CAPABILITIES, ACS, CONTROL = 0x100, 0x000D, 6  # where the list starts, an ID in it, and a register's offset
+EXTENDED_CAPABILITIES = 0x100  # where the list starts
+ACS = 0x000D  # an ID in that list
+CONTROL = 6  # a register's offset
 # Request redirect, completion redirect and egress control: the bits that disable_acs_redir clears.
 REDIRECTS = 0x04 | 0x08 | 0x20
 DETECT_VM = ("systemd-detect-virt", "--vm")
@@ -69,7 +71,8 @@ def _describe_fix(ports: list[str], cmdline: str) -> str:
 
 def read_control(host: Host, address: str) -> int | None:
     """Return a port's ACS Control register, or None if it has no ACS. Raises StepFailed."""
-    offset, visited = EXTENDED_CAPABILITIES, set()
+    offset = EXTENDED_CAPABILITIES
+    visited = set()
     while offset >= EXTENDED_CAPABILITIES and offset not in visited:
         visited.add(offset)
         header = _read_register(host, address, offset, 4)

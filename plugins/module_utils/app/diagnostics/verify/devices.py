@@ -22,7 +22,10 @@ from ....tenants.model import Kind, Tenant, ids_of
 from ....tenants.table import Action, blockers
 from ..gpu_facts import mig_mode
 
-PASSED, WARNING, FAILED, NOT_TESTED = "passed", "warning", "failed", "not_tested"
+PASSED = "passed"
+WARNING = "warning"
+FAILED = "failed"
+NOT_TESTED = "not_tested"
 FIELDS = (*IDENTITY_FIELDS, "mig.mode.current", "compute_mode", "count")
 
 
@@ -82,7 +85,8 @@ def _devices_of(host: Host, whole: Device, row: Row, users: tuple[Tenant, ...]) 
 
 def _mig_devices(host: Host, whole: Device, users: tuple[Tenant, ...]) -> list[Device]:
     """Return a GPU's MIG devices. Those of one GPU instance share its memory, so they are in use together."""
-    gpu, tables = whole.gpu, Tables(host)
+    gpu = whole.gpu
+    tables = Tables(host)
     instances = sorted(tables.compute_instances(gpu.index), key=lambda ci: (ci.gi, ci.id))
     if not instances:
         message = "MIG mode is enabled, but the GPU has no MIG devices."

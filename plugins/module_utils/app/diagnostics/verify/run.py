@@ -23,7 +23,9 @@ from . import training
 from .checks import Bus, Verdict, check_cdi, check_counts, check_dcgm, check_fabric, check_nvlink, count_gpus, read_bus
 from .devices import FAILED, NOT_TESTED, PASSED, WARNING, Device, exercise_devices, list_devices
 
-PARTIAL, UNTESTED, NO_GPUS = "partial", "untested", "no_gpus"
+PARTIAL = "partial"
+UNTESTED = "untested"
+NO_GPUS = "no_gpus"
 FAILING_STATES = {"never": (), FAILED: (FAILED,), UNTESTED: (FAILED, UNTESTED), PARTIAL: (FAILED, UNTESTED, PARTIAL)}
 SKIPPED = NOT_TESTED, "Skipped on request."
 

@@ -25,9 +25,11 @@ from .checks import Verdict
 from .devices import FAILED, NOT_TESTED, PASSED, WARNING
 from .memlock import check_memlock
 
-IMEX_CONFIG, IMEX_QUERY = "/etc/nvidia-imex/config.cfg", ("nvidia-imex-ctl", "-q")
+IMEX_CONFIG = "/etc/nvidia-imex/config.cfg"
+IMEX_QUERY = ("nvidia-imex-ctl", "-q")
 IMEX_SECONDS = 10.0
-BOOT_SECONDS, POLL_SECONDS = 600, 2  # links and IMEX may still be coming up for this long after a boot
+BOOT_SECONDS = 600  # links and IMEX may still be coming up for this long after a boot
+POLL_SECONDS = 2
 
 
 class Expected(NamedTuple):

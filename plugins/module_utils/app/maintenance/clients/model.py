@@ -122,7 +122,8 @@ def read_status(host: Host, folder: str) -> Status:
 def client_of(kind: str, name: str, members: Sequence[Process]) -> Client:
     """Return a client that consists of these processes."""
     containers = sorted({process.container for process in members if process.container})
-    pids, uses_cuda = [process.pid for process in members], any(process.uses_cuda for process in members)
+    pids = [process.pid for process in members]
+    uses_cuda = any(process.uses_cuda for process in members)
     return Client(kind, name, pids=pids, containers=containers, computes=computes(members), uses_cuda=uses_cuda)
 
 

@@ -129,7 +129,8 @@ def _read_own_pause(host: Host) -> Pause:
 
 
 def _with_expectations(host: Host, entries: Sequence[Entry], clients: Sequence[Client]) -> list[Entry]:
-    by_entry, kinds = {_entry(client): client for client in clients}, (*LOCAL_KINDS, BYSTANDER)
+    by_entry = {_entry(client): client for client in clients}
+    kinds = (*LOCAL_KINDS, BYSTANDER)
     return [with_expectations(host, it, by_entry.get(it)) if it.kind in kinds else it for it in entries]
 
 
@@ -207,7 +208,8 @@ def _awaits_driver(host: Host, pause: Pause) -> bool:
 
 
 def _restore_pods(host: Host, pause: Pause) -> dict[Entry, str]:
-    labels, errors = pause.of_kind(LABEL), {}
+    labels = pause.of_kind(LABEL)
+    errors = {}
     if in_cluster := [*labels, *(entry for entry in pause.of_kind(POD) if entry.id)]:
         errors.update(_attempt(in_cluster, _restart_pods, host, pause))
         names = [entry.name for entry in labels]

@@ -28,7 +28,8 @@ from ....system.paused import POD, Client
 from ....units.mig_layout.site import PLUGIN, outdated_plugins
 from .model import Process, client_of, has_gpu, read_processes
 
-DEPLOYED, PAUSED = "true", "paused-for-bcd"
+DEPLOYED = "true"
+PAUSED = "paused-for-bcd"
 LIST_DEVICES_ONCE = programs_of(Role.MONITOR) | {"nv-hostengine"}
 KNOWN_PROGRAMS = programs_of(*Role)
 EXIT_SECONDS = 120

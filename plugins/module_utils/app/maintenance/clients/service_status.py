@@ -53,7 +53,8 @@ def _read_all_status(host: Host, names: Sequence[str]) -> dict[str, WorkloadStat
 
 
 def _to_status(host: Host, name: str, values: Mapping[str, str]) -> WorkloadStatus:
-    state, started = values.get("ActiveState"), values.get(STARTED) or "0"
+    state = values.get("ActiveState")
+    started = values.get(STARTED) or "0"
     has_crashed = state == "failed" or values.get("SubState", "").startswith("auto-restart")
     if state == "inactive" and BOOT_TARGET in values.get("WantedBy", "") and not values.get("Job"):
         has_crashed = values.get("ConditionTimestampMonotonic") == "0"  # it was never tried, for a failed dependency

@@ -278,7 +278,8 @@ def _has_job(host: Host, name: str, client: Client | None, members: Sequence[Pro
 
 
 def _dependents(host: Host, name: str, states: Sequence[str]) -> list[str]:
-    found, queue = [name], [name]
+    found = [name]
+    queue = [name]
     while queue:
         for unit in host.ask(dependents_query(queue.pop())).out.split():
             if unit not in found and unit_state(host, unit) in states:

@@ -23,7 +23,9 @@ from .readiness import read_status
 POLL_SECONDS = 5
 GRACE_SECONDS = 90  # Docker's delay between two restarts grows to a minute
 START_INTERVAL = 30  # seconds between bcd's starts of a container that has no restart policy
-CRASHES, UNHEALTHY, UNREADABLE = "does not stay up", "has not become healthy", "cannot be checked"
+CRASHES = "does not stay up"
+UNHEALTHY = "has not become healthy"
+UNREADABLE = "cannot be checked"
 
 
 class ReadinessTimeouts(NamedTuple):
@@ -38,7 +40,9 @@ class _Watch:
     """What has been seen of one workload."""
 
     def __init__(self, entry: Entry, timeouts: ReadinessTimeouts, may_start: bool) -> None:
-        self.entry, self.timeouts, self.may_start = entry, timeouts, may_start
+        self.entry = entry
+        self.timeouts = timeouts
+        self.may_start = may_start
         self.status = WorkloadStatus()
         self.is_readable = True
         self.started_at = self.failed_at = self.next_start = 0.0  # by the host's clock
@@ -46,11 +50,14 @@ class _Watch:
         self.longest_run = 0.0  # that has ended, and which the next one has to outlast
 
     def look(self, host: Host) -> None:
-        now, before = host.clock(), self.status
+        now = host.clock()
+        before = self.status
         try:
-            self.status, self.is_readable = read_status(host, self.entry), True
+            self.status = read_status(host, self.entry)
+            self.is_readable = True
         except BcdError:
-            self.failed_at, self.is_readable = now, False
+            self.failed_at = now
+            self.is_readable = False
             return
         is_new_run = self.status.run != before.run
         if self.status.has_crashed or (before.run and is_new_run):

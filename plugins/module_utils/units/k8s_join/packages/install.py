@@ -69,7 +69,8 @@ def install_missing(builder: PlanBuilder, settings: Settings, observed: Software
     if not observed.lacks:  # have dpkg finish the half-installed packages
         request = InstallRequest(tuple(map(Wanted, observed.broken)), barrier=True)
         return install_packages(builder, observed.packages, history, request)
-    changed, to_refresh = False, None
+    changed = False
+    to_refresh = None
     if settings.repository is not None:
         source = plan_source(builder, observed.configured, history, _install_effects(observed))
         if source.planned:
@@ -77,7 +78,8 @@ def install_missing(builder: PlanBuilder, settings: Settings, observed: Software
         if source.planned or source.stuck:
             return source
     elif observed.missing:
-        changed, to_refresh = _plan_repository(builder, settings, observed), _source_to_refresh(settings, observed)
+        changed = _plan_repository(builder, settings, observed)
+        to_refresh = _source_to_refresh(settings, observed)
     refreshed = refresh(builder, observed.packages, history, to_refresh, changed, effects=_install_effects(observed))
     existing = observed.elsewhere or observed.configured.existing
     lift = existing.name if existing else REPOSITORY_ID

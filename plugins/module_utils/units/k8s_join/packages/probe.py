@@ -147,7 +147,8 @@ def _missing_tools(host: Host, settings: Settings, observed: Software) -> tuple[
 
 def _with_default_repository(host: Host, settings: Settings, observed: Software, history: History) -> Software:
     """Add the source of the missing packages: an existing definition, a mirror, or the repository and its apt key."""
-    packages, source = observed.packages, managed_source(settings.minor)
+    packages = observed.packages
+    source = managed_source(settings.minor)
     if not settings.minor or int(settings.minor.split(".")[1]) < OLDEST_MINOR:
         return observed
     repository = default_repository(settings.minor, packages.distribution)
@@ -162,7 +163,8 @@ def _with_default_repository(host: Host, settings: Settings, observed: Software,
 
 def _probe_configured(host: Host, settings: Settings, observed: Software, history: History) -> SourceState:
     """Probe the source of the `repository` setting. It is added only if packages are missing."""
-    minor, request = settings.minor or minor_of(observed.kubeadm), None
+    minor = settings.minor or minor_of(observed.kubeadm)
+    request = None
     if settings.repository is not None:
         request = Request(
             settings.repository,

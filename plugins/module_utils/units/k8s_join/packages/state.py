@@ -26,7 +26,9 @@ CONTAINERD_PACKAGES = (
     "moby-containerd",
 )
 DEFAULT_SOURCE = managed_source("")
-SOURCE, KEY, REPO = DEFAULT_SOURCE.path("apt"), DEFAULT_SOURCE.key_path("apt"), DEFAULT_SOURCE.path("dnf")
+SOURCE = DEFAULT_SOURCE.path("apt")
+KEY = DEFAULT_SOURCE.key_path("apt")
+REPO = DEFAULT_SOURCE.path("dnf")
 HELD = f"{STATE}/k8s-packages.json"  # records the packages that bcd put on hold
 HELD_FILE: StateFile[tuple[str, ...]] = StateFile(
     HELD,

@@ -331,7 +331,8 @@ def _restore_from_record(builder: PlanBuilder, observed: Swap, history: History)
 
 def _restore_units(builder: PlanBuilder, observed: Swap) -> bool:
     """Unmask and enable the recorded units. Return whether to reload."""
-    needs_reload, units = False, {unit.name: unit for unit in observed.units}
+    needs_reload = False
+    units = {unit.name: unit for unit in observed.units}
     for name in observed.record.masked:
         if observed.target_masked if name == TARGET else name in units and units[name].masked:
             enabled = (Effect("answers", command_line(enabled_query(name)), "enabled\n"),)
@@ -351,7 +352,8 @@ def _restore_fstab(builder: PlanBuilder, observed: Swap) -> tuple[bool, bool]:
     _note_commented_lines(builder, observed, count_commented(restored))
     if observed.fstab is None or restored == text:
         return False, False
-    action, why = f"Uncomment the swap lines in {FSTAB}", _fstab_obstacle(observed)
+    action = f"Uncomment the swap lines in {FSTAB}"
+    why = _fstab_obstacle(observed)
     if why:
         message = f"{UNIT}: {FSTAB} {why}, or uncomment its swap lines manually, and run again."
         builder.add(fail(action, message, group=FSTAB))

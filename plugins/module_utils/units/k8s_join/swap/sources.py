@@ -13,7 +13,8 @@ from ....engine.state_format import STATE, Fields, StateFile
 
 RECORD = f"{STATE}/k8s-swap.json"
 LOSS_WARNING = "swap then stays off when this machine leaves its cluster"
-BOOT, HAND = "boot", "hand"
+BOOT = "boot"
+HAND = "hand"
 
 SWAPS_HEADER = "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n"
 

@@ -9,7 +9,7 @@ import shlex
 
 import pytest
 
-from tests.unit.fakes.hold_host import assign, go, hold_host, uuids
+from tests.unit.fakes.hold_host import assign, converge_holds, hold_host, uuids
 
 PATH = "/run/bcd/allocations/job.env"
 PLAIN = ["", "/data/a-b_c.d", "0,1", "a=b:c@d%e+f"]
@@ -22,7 +22,9 @@ LOOP = f'while IFS= read -r line; do export "$line"; done < {PATH}; env'
 
 def install(machine, values):
     host = hold_host()
-    go(host, assign("job", uuids(host)[0], env=[f"V{number}={value}" for number, value in enumerate(values)]))
+    converge_holds(
+        host, assign("job", uuids(host)[0], env=[f"V{number}={value}" for number, value in enumerate(values)])
+    )
     machine.run("mkdir -p /run/bcd/allocations")
     machine.write(PATH, host.text(PATH))
 

@@ -12,7 +12,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.version import release_in
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cdi.spec import supports_cdi_version
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cdi.validation import VERSIONS
-from tests.unit.fakes.hold_host import VENDOR, assign, generate, go, hold_host, part, spec, uuids
+from tests.unit.fakes.hold_host import VENDOR, assign, converge_holds, generate, hold_host, part, spec, uuids
 
 RENDER = "/dev/dri/renderD128"
 CONTROL = "/run/nvidia-mps/control"
@@ -73,7 +73,7 @@ def test_a_default_hold_gives_a_container_its_device(podman, kind):
     host.put(CONTROL, "")
     gpu = uuids(host)[0]
     atom = {"gpu": gpu, "mig": host.mig[0], "slot": f"{gpu}/s0"}[kind]
-    assert go(host, assign("a", atom)).state == "converged"
+    assert converge_holds(host, assign("a", atom)).state == "converged"
 
     script = "echo $BCD_ALLOCATION_ID; find /dev -name 'nvidia*' -type c; ls /usr/lib/*/libcuda.so.*"
     script += "; ls $CUDA_MPS_PIPE_DIRECTORY/control" if kind == "slot" else ""
@@ -92,11 +92,11 @@ def test_a_hold_is_bound_only_if_the_containers_user_may_open_the_gpu(podman, ow
     host.put(VENDOR, host.text(VENDOR).replace('"gid": 44', f'{owner}"gid": 44'))
     wanted = assign("a", uuids(host)[0])
     ceiling = {"4.3": "0.5.0", "5.4": "0.8.0"}[podman.release]
-    is_bound = go(host, wanted, max_cdi_version=ceiling).state == "converged"
+    is_bound = converge_holds(host, wanted, max_cdi_version=ceiling).state == "converged"
     assert is_bound == (podman.release == "5.4" or not owner)
     if not is_bound:  # get the spec that was refused
         host.put(VENDOR, host.text(VENDOR).replace('"additionalGids": [44]', '"additionalGids": []'))
-        go(host, wanted, max_cdi_version=ceiling)
+        converge_holds(host, wanted, max_cdi_version=ceiling)
     done = podman.run(deploy(podman, spec(host, "a")), "cat /dev/nvidia0", user=1000)
     # No driver is behind the node, so an open that is permitted fails with ENXIO.
     assert ("No such device" if is_bound else "Permission denied") in done.stderr
@@ -105,7 +105,7 @@ def test_a_hold_is_bound_only_if_the_containers_user_may_open_the_gpu(podman, ow
 def test_podman_takes_an_outdated_major_number_from_the_spec(podman):
     """This is why a hold checks the numbers: a runtime does not correct them."""
     host = host_beside(podman)
-    go(host, assign("a", uuids(host)[0]))
+    converge_holds(host, assign("a", uuids(host)[0]))
     device = deploy(podman, spec(host, "a"))
     podman.machine.run("rm /dev/nvidia-uvm; mknod /dev/nvidia-uvm c 234 0")
     assert podman.run(device, "stat -c %t /dev/nvidia-uvm").stdout == f"{195:x}\n"

@@ -28,9 +28,9 @@ def test_a_host_waits_until_its_image_has_the_blacklist(tmp_path):
 
     build_image(builder, UNIT, {"blacklist": ["floppy"]})
     assert "ostree-prepare-root" in debian.check(f"lsinitrd /usr/lib/modules/{debian.kernel}/initramfs.img")
-    assert promises.go(UNIT, host, {"blacklist": ["nouveau"]}).state == "converged"  # not in the initramfs
-    assert "bootc upgrade" in promises.go(UNIT, host, settings).pending[0].message
+    assert promises.converge_unit(UNIT, host, {"blacklist": ["nouveau"]}).state == "converged"  # not in the initramfs
+    assert "bootc upgrade" in promises.converge_unit(UNIT, host, settings).pending[0].message
 
     build_image(builder, UNIT, settings)
-    assert promises.go(UNIT, host, settings).state == "converged"
+    assert promises.converge_unit(UNIT, host, settings).state == "converged"
     shutil.rmtree(tmp_path)

@@ -66,34 +66,34 @@ def test_the_open_flavour_is_installed(host):
 
 def test_module_options_reach_the_renamed_file(host):
     wanted = {"load": ["nvidia_peermem", "nvidia-current-open"], "options": {"nvidia_peermem": "peerdirect_support=1"}}
-    assert promises.go(KERNEL_MODULES, host, wanted).state == "converged"
+    assert promises.converge_unit(KERNEL_MODULES, host, wanted).state == "converged"
     assert re.search(r"/nvidia-current-open-peermem\.ko\S* peerdirect_support=1$", host.inserted["nvidia_peermem"])
-    assert promises.go(KERNEL_MODULES, host, None).state == "converged"
+    assert promises.converge_unit(KERNEL_MODULES, host, None).state == "converged"
 
 
 @pytest.mark.matrix
 def test_a_failed_download_changes_nothing_and_leaves_the_locks_in_place(host, debian):
     before = held(debian)
     debian.check("mv /srv/debs /srv/away")
-    outcome = promises.go(DRIVER, host, settings(host, "proprietary"))
+    outcome = promises.converge_unit(DRIVER, host, settings(host, "proprietary"))
     debian.check("mv /srv/away /srv/debs")
     assert "Failed to fetch" in outcome.failure.message
     assert any(line.startswith("Unlock") for line in promises.lines(outcome))
     assert held(debian) == before
-    assert not promises.go(DRIVER, host, settings(host, "open")).changed
+    assert not promises.converge_unit(DRIVER, host, settings(host, "open")).changed
 
 
 @pytest.mark.matrix
 def test_a_failed_build_is_reported_with_its_cause(host, debian):
     debian.set_build("proprietary", fails=True)
-    outcome = promises.go(DRIVER, host, settings(host, "proprietary"))
+    outcome = promises.converge_unit(DRIVER, host, settings(host, "proprietary"))
     assert_names_the_cause(outcome, debian, "proprietary")
     assert "error processing package nvidia-kernel-dkms" in outcome.failure.message
     assert outcome.changed
     assert any("nvidia-open-kernel-dkms" in note and "no longer locked" in note for note in outcome.notes)
     assert host.running == f"{debian.driver} open"
 
-    again = promises.go(DRIVER, host, settings(host, "proprietary"))
+    again = promises.converge_unit(DRIVER, host, settings(host, "proprietary"))
     assert_names_the_cause(again, debian, "proprietary")
     assert not again.changed
 
@@ -111,7 +111,7 @@ def test_a_branch_is_pinned_in_spite_of_the_failed_build(host, debian):
         return probe_packages(host, ("nvidia-*",), "pin")
 
     debian.offer_empty_package(PIN)
-    outcome = promises.go(Unit("pin", (), dict, probe, plan, lambda *_: Plan()), host, {})
+    outcome = promises.converge_unit(Unit("pin", (), dict, probe, plan, lambda *_: Plan()), host, {})
     assert outcome.state == "converged", outcome.failure
     assert debian.check(f"dpkg-query -W -f '${{db:Status-Status}}' {PIN}") == "installed"
 
@@ -122,7 +122,7 @@ def test_on_rpm_systems_the_build_is_repeated_to_get_its_cause(debian):
     host = RealCommands("rocky9", red_hat(debian.driver), debian, ("dkms",), ("/var/lib/dkms/",))
     host.breaks_dkms, branch = True, debian.driver.partition(".")[0]
     host.streams[f"{branch}-dkms"] = ""
-    outcome = promises.go(DRIVER, host, {"branch": branch, "open": False})
+    outcome = promises.converge_unit(DRIVER, host, {"branch": branch, "open": False})
     assert_names_the_cause(outcome, debian, "proprietary")
     assert outcome.changed
 
@@ -132,7 +132,7 @@ def test_the_former_driver_returns_even_after_dpkg_was_killed_in_the_build(host,
     debian.kill_dpkg_in_build("proprietary")
     assert debian.check("ls /var/lib/dpkg/updates")
     debian.set_build("proprietary", fails=True)
-    outcome = promises.go(DRIVER, host, settings(host, "open"))
+    outcome = promises.converge_unit(DRIVER, host, settings(host, "open"))
     assert_converged(host, outcome, "open")
     assert not any(line.startswith("Unload") for line in promises.lines(outcome))
 
@@ -143,7 +143,7 @@ def test_another_driver_is_installed_after_the_build_failed_in_a_kernels_script(
     debian.set_build("proprietary", fails=False)
     debian.check(f"dkms unbuild {DKMS_NAMES['open']}/{debian.driver} -k {debian.kernel}")
     assert debian.run("sh", "-c", f"dpkg --install /srv/debs/linux-headers-{debian.kernel}_*").returncode
-    assert_converged(host, promises.go(DRIVER, host, settings(host, "proprietary")), "proprietary")
+    assert_converged(host, promises.converge_unit(DRIVER, host, settings(host, "proprietary")), "proprietary")
     assert "/nvidia-current-peermem.ko" in host.inserted["nvidia_peermem"]
 
 
@@ -152,7 +152,7 @@ def test_with_both_flavours_installed_the_alternative_decides(host, debian):
     debian.set_build("open", fails=False)
     debian.check("apt-get --yes --no-install-recommends install nvidia-open-kernel-dkms")
     debian.check("update-alternatives --set nvidia /usr/lib/nvidia/current-open")
-    planned = promises.lines(promises.go(DRIVER, host, settings(host, "open"), check=True))
+    planned = promises.lines(promises.converge_unit(DRIVER, host, settings(host, "open"), check=True))
     assert "Unload kernel module nvidia" in planned
     assert not any(line.startswith("Install") for line in planned)
 

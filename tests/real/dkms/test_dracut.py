@@ -26,7 +26,7 @@ def test_the_blacklist_of_an_earlier_release_reaches_this_initramfs_and_the_next
     host = DracutHost(debian)
     settings = {"blacklist": [module]}
     dracut = host.programs.pop("dracut")
-    promises.go(UNIT, host, settings)
+    promises.converge_unit(UNIT, host, settings)
     del host.programs["update-initramfs"]
     host.programs["dracut"] = dracut
 
@@ -38,11 +38,11 @@ def test_the_blacklist_of_an_earlier_release_reaches_this_initramfs_and_the_next
 
     update_kernel()
     assert copy() == ""
-    assert promises.go(UNIT, host, settings).state == "converged"
+    assert promises.converge_unit(UNIT, host, settings).state == "converged"
     assert copy() == host.text(OPTIONS)
     update_kernel()
     assert copy() == host.text(OPTIONS)
 
     del host.files[DracutHost.CONFIG]
-    assert promises.lines(promises.go(UNIT, host, settings)) == [f"Write {DracutHost.CONFIG}"]
+    assert promises.lines(promises.converge_unit(UNIT, host, settings)) == [f"Write {DracutHost.CONFIG}"]
     shutil.rmtree(tmp_path)

@@ -51,7 +51,7 @@ def confirm(host):
 
 def test_the_printed_steps_lead_from_an_unsigned_module_to_a_trusted_one(host):
     def converge():
-        return promises.go(UNIT, host, {"branch": host.debian.driver.partition(".")[0], "open": True})
+        return promises.converge_unit(UNIT, host, {"branch": host.debian.driver.partition(".")[0], "open": True})
 
     host.debian.write("/etc/dkms/framework.conf.d/off.conf", "sign_file=/bin/true\n")
     unsigned = converge().pending[0].message

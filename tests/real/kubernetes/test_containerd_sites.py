@@ -24,7 +24,7 @@ from tests.real.kubernetes.test_containerd import flatten
 from tests.real.kubernetes.worker import containerd_2_binds
 from tests.unit.fakes.container_host import CONFIG, NEW, OLD, ContainerHost
 from tests.unit.fakes.containerd_sites import EKS_VERSION_3, PASSWORD, SITES
-from tests.unit.fakes.promises import go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import converge_unit, lines, second_pass_is_quiet
 
 ONLY = {"runtimes": ["containerd"]}
 VERSIONS = ("1.7.24", "2.1.9")
@@ -45,7 +45,7 @@ else:
 for files in json.loads(sites):
     host = container_host.ContainerHost(Machine([]), {"containerd": version}, files)
     use_real_dump(host, binary)
-    promises.go(UNIT, host, {"runtimes": ["containerd"]})
+    promises.converge_unit(UNIT, host, {"runtimes": ["containerd"]})
     print(json.dumps({path: file.text for path, file in host.files.items() if path.startswith("/etc/containerd/")}))
 """
 
@@ -74,9 +74,9 @@ def values(host):
 def converge(host):
     """Assert that a pass changes exactly the keys and tables that its plan names, and return those."""
     before = values(host)
-    plan = "\n".join(lines(go(UNIT, host, ONLY, check=True)))
+    plan = "\n".join(lines(converge_unit(UNIT, host, ONLY, check=True)))
     named = {key.partition(" to ")[0] for keys in re.findall(r"\(changes (.*)\)", plan) for key in keys.split(", ")}
-    assert go(UNIT, host, ONLY).state == "converged"
+    assert converge_unit(UNIT, host, ONLY).state == "converged"
     after = values(host)
     changed = {key for key in {*before, *after} if before.get(key) != after.get(key)}
     if f"{NVIDIA}.runtime_type" not in before:
@@ -143,14 +143,14 @@ def test_the_changes_of_a_release_are_found_and_repaired(version, commit, tmp_pa
 @pytest.mark.parametrize("site", SITES)
 def test_the_default_runtime_keeps_the_limits_of_pods_and_is_undone(version, site):
     host = host_with(version, SITES[site])
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     before = values(host)
     earlier = f"containerd.runtimes.{before['containerd.default_runtime_name']}"
 
-    assert go(UNIT, host, {**ONLY, "defaultRuntime": True}).state == "converged"
+    assert converge_unit(UNIT, host, {**ONLY, "defaultRuntime": True}).state == "converged"
     after = values(host)
     assert after["containerd.default_runtime_name"] == "nvidia"
     assert after[f"{NVIDIA}.base_runtime_spec"] == before[f"{earlier}.base_runtime_spec"]
 
-    assert go(UNIT, host, None).state == "converged"
+    assert converge_unit(UNIT, host, None).state == "converged"
     assert values(host) == before

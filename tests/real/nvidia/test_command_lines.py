@@ -16,7 +16,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.nvlink im
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.smi import client as smi_probe
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout import plan as mig_layout
 from tests.real.nvidia.hosts import RealSmiHost
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 from tests.unit.gpu.test_gpu_hosts import A100, H100, MIG, MPS, SETTINGS, SHARING, converge, facts
 
 PLUGINS = Path(__file__).parents[3] / "plugins"
@@ -79,7 +79,7 @@ def use_every_feature(branch, monkeypatch):
 
     converge(SETTINGS, host, {"powerLimitWatts": 300})
     assert [part.settings for part in SETTINGS.gather(host, None).parts] == [{"powerLimitWatts": 300}, {"ecc": True}]
-    go(SETTINGS, host, {"ecc": False})
+    converge_unit(SETTINGS, host, {"ecc": False})
     assert [(card.power, card.ecc_pending) for card in machine.cards] == [(300, False)] * 2
 
     converge(SHARING, host, MPS)

@@ -104,7 +104,7 @@ class GpuHost(DriverMachine):
 
 def converge(host, settings, unit=DRIVER):
     """Converge a unit, check that a second run changes nothing, and return the first outcome."""
-    outcome = promises.go(unit, host, settings)
+    outcome = promises.converge_unit(unit, host, settings)
     assert outcome.state == "converged", outcome.failure.message if outcome.failure else outcome.pending
     promises.second_pass_is_quiet(unit, host, settings)
     return outcome

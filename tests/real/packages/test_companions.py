@@ -188,10 +188,12 @@ def test_apt_moves_a_sites_companions_with_the_driver_and_across_a_reboot(host, 
     host.serve(FABRIC, IMEX).load("nvidia_drm").open_nodes(1, "kernel console", "/dev/dri/card0")
 
     administer(host, f"apt-mark hold {IMEX}-570")
-    assert f"apt-mark unhold {IMEX}-570" in promises.go(DRIVER, host, {"branch": "580"}).failure.message
+    assert f"apt-mark unhold {IMEX}-570" in promises.converge_unit(DRIVER, host, {"branch": "580"}).failure.message
     administer(host, f"apt-mark unhold {IMEX}-570")
 
-    assert [wait.reason for wait in promises.go(DRIVER, host, {"branch": "580"}).pending] == ["RebootRequired"]
+    assert [wait.reason for wait in promises.converge_unit(DRIVER, host, {"branch": "580"}).pending] == [
+        "RebootRequired"
+    ]
     assert host.companions() == dict.fromkeys((f"{FABRIC}-580", f"{IMEX}-580"), f"{NEW}-{BUILD}")
     host.boot()
     assert host.running == f"{NEW} open"
@@ -201,17 +203,17 @@ def test_apt_moves_a_sites_companions_with_the_driver_and_across_a_reboot(host, 
 
 @on(matrix=["el9", "fedora", "sles"])
 def test_rpms_follow_the_driver_across_their_renames(host, manager):
-    promises.go(DRIVER, host, {"branch": "570"})
+    promises.converge_unit(DRIVER, host, {"branch": "570"})
     command = "zypper --non-interactive install" if manager.name == "zypper" else "dnf -y install"
     administer(host, f"{command} nvidia-fabric-manager {IMEX}-570 nvlsm-{NVLSM[0]}")
     host.serve(FABRIC, IMEX).open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
     before = manager.installed()
-    assert [wait.reason for wait in promises.go(DRIVER, host, {"version": NEW}).pending] == ["Busy"]
+    assert [wait.reason for wait in promises.converge_unit(DRIVER, host, {"version": NEW}).pending] == ["Busy"]
     assert manager.installed() == before
 
     host.end(4242)
     for version in (NEW, NEWER):
-        assert promises.go(DRIVER, host, {"version": version}).state == "converged"
+        assert promises.converge_unit(DRIVER, host, {"version": version}).state == "converged"
         assert host.companions() == {FABRIC: f"{version}-1", IMEX: f"{version}-1", "nvlsm": NVLSM[1]}
         assert host.running == f"{version} open"
         assert {FABRIC, IMEX} <= host.active
@@ -373,13 +375,13 @@ def test_a_held_toolkit_survives_an_upgrade_and_keeps_an_administrators_lock(man
 
 @on(matrix=["sles"])
 def test_a_driver_change_leaves_the_toolkits_locks_alone(host, manager):
-    promises.go(DRIVER, host, {"branch": "570"})
+    promises.converge_unit(DRIVER, host, {"branch": "570"})
     administer(host, "zypper --non-interactive install nvidia-container-toolkit")
     show_toolkit(host, manager.installed())
-    promises.go(TOOLKIT, host, {"cdi": False, "hold": True})  # this host has no ln for the unit's other work
-    steps = promises.lines(promises.go(DRIVER, host, {"branch": "580"}))
+    promises.converge_unit(TOOLKIT, host, {"cdi": False, "hold": True})  # this host has no ln for the unit's other work
+    steps = promises.lines(promises.converge_unit(DRIVER, host, {"branch": "580"}))
     assert host.running == f"{NEWER} open"
     assert [step for step in steps if "container" in step] == []
     assert set(TOOLKIT_NEEDS) <= manager.locked()
-    promises.go(TOOLKIT, host, {"cdi": False, "hold": False})
+    promises.converge_unit(TOOLKIT, host, {"cdi": False, "hold": False})
     assert {"G06" in name for name in manager.locked()} == {True}, "only the driver's locks remain"

@@ -215,7 +215,7 @@ def test_a_failed_download_changes_nothing(manager, serve):
 def test_a_converge_that_cannot_download_leaves_the_pin(tmp_path, serve):
     host, mirror = packaged_host(tmp_path, serve, DGX_OS_7)
     mirror.refuses = lambda path: "nvidia-dkms" in path
-    outcome = promises.go(DRIVER, host, {"branch": "595"})
+    outcome = promises.converge_unit(DRIVER, host, {"branch": "595"})
     assert "version 580*" in host.real.read(PIN_FILE)
     assert "Cannot download" in outcome.failure.message
 
@@ -225,7 +225,7 @@ def test_a_converge_that_cannot_download_leaves_the_stream(manager, serve):
     mirror, host = serve(manager), GpuHost(manager)
     converge(host, {"branch": "570"})
     mirror.refuses = lambda path: "kmod-common" in path
-    assert promises.go(DRIVER, host, {"branch": "580"}).failure
+    assert promises.converge_unit(DRIVER, host, {"branch": "580"}).failure
     assert "stream=570-open" in manager.read("/etc/dnf/modules.d/nvidia-driver.module")
 
     mirror.refuses = lambda _path: False

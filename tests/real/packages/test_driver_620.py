@@ -201,7 +201,9 @@ def test_dnf_swaps_fabric_manager_after_the_reboot(tmp_path, distribution):
     converge_fabric(host)
     for version in (R620, R580):
         host.start_job()
-        assert [wait.reason for wait in promises.go(DRIVER, host, {"version": version}).pending] == ["RebootRequired"]
+        assert [wait.reason for wait in promises.converge_unit(DRIVER, host, {"version": version}).pending] == [
+            "RebootRequired"
+        ]
         host.boot(version)
         converge(host, {"version": version})
         converge_fabric(host)
@@ -212,7 +214,7 @@ def test_dnf_keeps_the_toolkit_and_the_driver_with_the_advice_on_cuda(tmp_path, 
     host = rpm_host(tmp_path, distribution, "minimum")
     administer(host, "dnf -y install cuda")
     before = set(host.packages)
-    message = promises.go(DRIVER, host, {"branch": "580"}).failure.message
+    message = promises.converge_unit(DRIVER, host, {"branch": "580"}).failure.message
     assert "set open: false" in message
     for command in message.rpartition("run: ")[2].split(" && "):
         administer(host, f"{command} -y")

@@ -21,7 +21,7 @@ from tests.real.packages.stock_archives import LATE_595
 from tests.real.packages.stock_host import IMAGES, UPDATES
 from tests.real.packages.test_sources import unattended_command
 from tests.real.packages.test_stock_images import VENDOR, assert_boots_a_new_kernel, example
-from tests.unit.app.run.test_whole_host import go, states
+from tests.unit.app.run.test_whole_host import run_pass, states
 from tests.unit.fakes import promises
 
 stock = test_stock_images.stock
@@ -29,7 +29,7 @@ matrix = pytest.mark.matrix
 
 
 def converge_all(host, units):
-    result = go(host, units)
+    result = run_pass(host, units)
     assert states(result) == dict.fromkeys(units, "converged"), result.get("msg")
     return result
 
@@ -108,9 +108,9 @@ def test_the_headers_follow_the_kernel(stock, name, hold):
 @pytest.mark.parametrize("hold", [True, False])
 def test_the_plan_shows_the_headers_metapackage(stock, hold):
     host = stock("debian")
-    promises.go(DRIVER, host, {"version": "595.1.1", **VENDOR})  # which adds only the source
+    promises.converge_unit(DRIVER, host, {"version": "595.1.1", **VENDOR})  # which adds only the source
     settings = {"branch": "595", "hold": hold, **VENDOR}
-    for outcome in (promises.go(DRIVER, host, settings, check=True), converge(host, settings)):
+    for outcome in (promises.converge_unit(DRIVER, host, settings, check=True), converge(host, settings)):
         assert "Install linux-headers-amd64" in " ".join(promises.lines(outcome))
         assert "The packages bring a kernel" in " ".join(outcome.warnings)
     assert "linux-headers-amd64" in dict(host.packages)
@@ -191,7 +191,7 @@ def test_fabric_manager_alone_keeps_the_kernel_of_a_signed_driver(stock):
     driver, alone = {"nvidia-driver": {"branch": "580"}}, {"fabric-manager": {}}
     host.real.enable("earlier")
     converge_all(host, driver)
-    go(host, {})
+    run_pass(host, {})
     assert not host.real.locked()
     converge_all(host, alone)
     for source in IMAGES["ubuntu"].sources:

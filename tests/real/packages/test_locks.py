@@ -113,7 +113,7 @@ def test_administrators_lock_blocks_the_change(host, manager, name):
     administer(host, f"{LOCK[manager.name]} {name}")
     converge(host, {"version": NEWER})
     locked, calls = manager.locked(), len(host.calls)
-    outcome = promises.go(DRIVER, host, {"branch": "570"})
+    outcome = promises.converge_unit(DRIVER, host, {"branch": "570"})
     assert f"the lock on {name} is not managed by bcd" in outcome.failure.message
     assert [call for call in host.calls[calls:] if not call.startswith(f"write {STATE}")] == []
     assert manager.locked() == locked
@@ -129,7 +129,7 @@ def test_the_advice_for_an_administrators_pattern_allows_the_change(host, manage
     if manager.name == "dnf":
         administer(host, f"dnf -y install {LOCK_PLUGIN}")
     administer(host, f"{LOCK[manager.name]} nvidia-* libnvidia-*")  # apt also holds what is not installed
-    message = promises.go(DRIVER, host, {"branch": "570"}).failure.message
+    message = promises.converge_unit(DRIVER, host, {"branch": "570"}).failure.message
 
     administer(host, message.rpartition(", run: ")[2])
     converge(host, {"branch": "570"})
@@ -155,7 +155,7 @@ def test_administrators_branch_pattern_allows_changes_within_the_branch(host, ma
     administer(host, "dnf versionlock add --raw *nvidia*580*")
     converge(host, {"version": NEW})
     converge(host, {"version": NEWER})
-    message = promises.go(DRIVER, host, {"branch": "570"}).failure.message
+    message = promises.converge_unit(DRIVER, host, {"branch": "570"}).failure.message
     assert "is not managed by bcd" in message
     assert "*nvidia*580*" in manager.check("dnf", "versionlock", "list")
 
@@ -178,7 +178,7 @@ def test_kill_while_the_locks_are_lifted(host, manager):
 
     host.programs[program] = killed_after_installing
     with pytest.raises(Killed):
-        promises.go(DRIVER, host, {"version": NEWER})
+        promises.converge_unit(DRIVER, host, {"version": NEWER})
     assert manager.locked() == set()
     host.programs[program] = real
     converge(host, {"version": NEWER})

@@ -88,12 +88,14 @@ def test_the_driver_update_leaves_only_the_sites_marks(tmp_path):
 def test_the_plan_names_the_marks_and_a_killed_run_loses_none(debian, hold, is_first_install):
     settings = settings_for(debian, hold=hold)
     if is_first_install:
-        promises.go(DRIVER, debian, {"version": "595.1.1", "repository": debian.mirror()})  # adds only the source
+        promises.converge_unit(
+            DRIVER, debian, {"version": "595.1.1", "repository": debian.mirror()}
+        )  # adds only the source
     else:
         converge(debian, settings)
         debian.begin_month(1)
         debian.shell("apt-get update && apt-get install linux-image-amd64 linux-headers-amd64-")
-    plan = promises.lines(promises.go(DRIVER, debian, settings, check=True))
+    plan = promises.lines(promises.converge_unit(DRIVER, debian, settings, check=True))
     assert f"Mark linux-headers-{debian.kernels()[-1]} as automatically installed" in " ".join(plan)
     apt_mark = debian.programs["apt-mark"]
 
@@ -104,7 +106,7 @@ def test_the_plan_names_the_marks_and_a_killed_run_loses_none(debian, hold, is_f
 
     debian.programs["apt-mark"] = killed
     with pytest.raises(Killed):
-        promises.go(DRIVER, debian, settings)
+        promises.converge_unit(DRIVER, debian, settings)
     debian.programs["apt-mark"] = apt_mark
     converge(debian, settings)
     assert manual_kernel_packages(debian) == set()

@@ -66,12 +66,12 @@ def test_apt_does_not_remove_fabric_manager_under_a_job(host, manager):
     administer(host, f"apt-get -y install nvidia-fabricmanager-{OLD[:3]}")
     host.serve("nvidia-fabricmanager").open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
     before = manager.installed(), manager.locked()
-    [wait] = promises.go(DRIVER, host, {"version": NEW}).pending
+    [wait] = promises.converge_unit(DRIVER, host, {"version": NEW}).pending
     assert wait.reason == "Busy"
     assert "process 4242" in wait.message
     assert (manager.installed(), manager.locked()) == before
     host.end(4242)
-    promises.go(DRIVER, host, {"version": NEW})
+    promises.converge_unit(DRIVER, host, {"version": NEW})
     assert driver_versions(manager.installed()) == {NEW}
     assert [version for name, version in manager.installed() if "fabric" in name] == [f"{NEW}-1"]
 

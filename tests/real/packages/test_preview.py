@@ -33,9 +33,9 @@ def host(tmp_path, distribution):
     return host
 
 
-def go(host, name, version="", check=False, **terms):
+def install_package(host, name, version="", check=False, **terms):
     before = host.real.installed()
-    outcome = promises.go(installer(Wanted(name, version), **terms), host, {}, check=check)
+    outcome = promises.converge_unit(installer(Wanted(name, version), **terms), host, {}, check=check)
     assert host.real.installed() == before or not (check or outcome.failure)
     return outcome
 
@@ -44,51 +44,60 @@ def go(host, name, version="", check=False, **terms):
 def test_the_plan_names_all_that_a_transaction_does(host):
     old, new = VERSIONS
     said = f"The {host.real.name} transaction"
-    assert go(host, "tool", new, hold=True).state == "converged"
-    assert go(host, "nvidia-rival", old).state == "converged"
+    assert install_package(host, "tool", new, hold=True).state == "converged"
+    assert install_package(host, "nvidia-rival", old).state == "converged"
 
     terms = {"hold": True, "instead_of": ("nvidia-rival",)}
     expected = f"{said} installs helper {old}; downgrades below to {old}, tool to {old}; removes nvidia-rival."
-    planned = go(host, "tool", old, check=True, **terms)
+    planned = install_package(host, "tool", old, check=True, **terms)
     assert planned.notes == (expected,)
     assert [(it["before"], it["after"]) for it in planned.diff if it["after_header"].startswith("packages")] == [
         (f"below {new}\nnvidia-rival {old}\ntool {new}\n", f"below {old}\nhelper {old}\ntool {old}\n")
     ]
-    assert go(host, "tool", old, **terms).notes == (expected,)
+    assert install_package(host, "tool", old, **terms).notes == (expected,)
     assert {("helper", old), ("below", old), ("tool", old)} <= set(host.real.installed())
     assert "nvidia-rival" not in dict(host.real.installed())
-    assert go(host, "tool", new, check=True, hold=True).notes == (f"{said} upgrades below to {new}, tool to {new}.",)
+    assert install_package(host, "tool", new, check=True, hold=True).notes == (
+        f"{said} upgrades below to {new}, tool to {new}.",
+    )
 
 
 @on("ubuntu", matrix=["el10", "fedora", "sles"])
 def test_a_harmful_transaction_does_not_run_unnoticed(host):
     old = VERSIONS[0]
-    assert f"would add a kernel: {host.kernel} {old}." in go(host, "nvidia-prebuilt", old).failure.message
-    assert "bring a kernel" in go(host, "nvidia-prebuilt", old, may_add_kernel=True).warnings[0]
-    assert "bring nvidia-driver-open 595.91.07-1, which" in go(host, "nvidia-open", "595.58.03-1").failure.message
-    assert "no-such-package" in go(host, "nvidia-broken", old).failure.message
-    assert "bring an X server" in go(host, "nvidia-desktop", old).warnings[0]
+    assert f"would add a kernel: {host.kernel} {old}." in install_package(host, "nvidia-prebuilt", old).failure.message
+    assert "bring a kernel" in install_package(host, "nvidia-prebuilt", old, may_add_kernel=True).warnings[0]
+    assert (
+        "bring nvidia-driver-open 595.91.07-1, which"
+        in install_package(host, "nvidia-open", "595.58.03-1").failure.message
+    )
+    assert "no-such-package" in install_package(host, "nvidia-broken", old).failure.message
+    assert "bring an X server" in install_package(host, "nvidia-desktop", old).warnings[0]
 
 
 @on("ubuntu", matrix=["el10", "fedora"])
 def test_a_package_that_needs_the_replaced_one_is_not_removed_with_it(host):
     old = VERSIONS[0]
-    assert go(host, "foreign", old).state == "converged"
-    assert "would remove foreign." in go(host, "tool", old, instead_of=("nvidia-rival",)).failure.message
-    assert go(host, "tool", old, instead_of=("nvidia-rival",), may_go=("foreign",)).state == "converged"
+    assert install_package(host, "foreign", old).state == "converged"
+    assert "would remove foreign." in install_package(host, "tool", old, instead_of=("nvidia-rival",)).failure.message
+    assert install_package(host, "tool", old, instead_of=("nvidia-rival",), may_go=("foreign",)).state == "converged"
 
 
 @on(matrix=["el10", "fedora", "sles"])
 def test_an_obsoleted_package_goes_and_is_named(host):
     old = VERSIONS[0]
-    assert go(host, "nvidia-former", old).state == "converged"
-    assert go(host, "nvidia-renamed", old).notes[0].endswith(f"installs nvidia-renamed {old}; removes nvidia-former.")
+    assert install_package(host, "nvidia-former", old).state == "converged"
+    assert (
+        install_package(host, "nvidia-renamed", old)
+        .notes[0]
+        .endswith(f"installs nvidia-renamed {old}; removes nvidia-former.")
+    )
 
 
 @on(matrix=["el10", "sles"])
 def test_the_stand_ins_print_what_the_real_programs_do(host, distribution):
     old, new = VERSIONS
-    go(host, "tool", new)
+    install_package(host, "tool", new)
     tool, stand_in = (
         (zypper, previews.zypper) if DISTRIBUTIONS[distribution].manager == "zypper" else (dnf, previews.dnf)
     )
@@ -100,12 +109,12 @@ def test_the_stand_ins_print_what_the_real_programs_do(host, distribution):
 
 @on(matrix=["el10", "sles"])
 def test_a_plan_without_root_says_that_it_has_no_preview(host):
-    go(host, "below", VERSIONS[1])
+    install_package(host, "below", VERSIONS[1])
     run = host.real.run
     host.real.root.chmod(0o755)
     host.real.path("/var/tmp").chmod(0o1777)
     nobody = ("chroot", "--userspec=65534:65534", "/")
     host.real.run = lambda *argv: run(*(nobody if {"--assumeno", "--dry-run"} & set(argv) else ()), *argv)
-    planned = go(host, "tool", VERSIONS[1], check=True)
+    planned = install_package(host, "tool", VERSIONS[1], check=True)
     assert planned.failure is None
     assert "known only to root" in planned.notes[0]

@@ -101,7 +101,7 @@ def test_a_playbook_installs_the_driver_through_a_proxy(tmp_path, manager, route
 def test_only_the_pinned_key_of_a_file_is_trusted(host, manager):
     if manager.name == "zypper":  # it cannot read an rpm database that has a key but no package
         administer(host, "zypper --non-interactive install dkms")
-    outcome = promises.go(DRIVER, host, from_mirror(manager, "other", branch="580"))
+    outcome = promises.converge_unit(DRIVER, host, from_mirror(manager, "other", branch="580"))
     assert outcome.failure is not None, outcome
     assert not driver_versions(manager.installed())
 
@@ -120,7 +120,7 @@ def test_a_key_appended_as_an_unsigned_subkey_is_not_trusted(host, manager):
     subkey = b"\xb9" + extra[1 : 3 + int.from_bytes(extra[1:3], "big")]
     settings = from_mirror(manager, "other", branch="580")
     settings["repository"]["key"] = armour(pinned + subkey)
-    assert promises.go(DRIVER, host, settings).failure is not None
+    assert promises.converge_unit(DRIVER, host, settings).failure is not None
     assert not driver_versions(manager.installed())
 
 
@@ -130,7 +130,7 @@ def test_the_vendors_toolkit_is_verified_by_its_metadata(host, manager, monkeypa
     for name, installs in (("other", False), ("mirror", True)):
         vendor = Repository("file:///repositories/toolkit", key(name), fingerprint(name), signs_metadata=True)
         monkeypatch.setattr(toolkit_probe, "toolkit_repository", lambda _distribution, vendor=vendor: vendor)
-        outcome = promises.go(TOOLKIT, host, {"repository": "vendor"})
+        outcome = promises.converge_unit(TOOLKIT, host, {"repository": "vendor"})
         assert ("nvidia-container-toolkit" in dict(manager.installed())) is installs, outcome
         assert installs or "Cannot verify the signature" in outcome.failure.message
 
@@ -139,7 +139,7 @@ def test_the_vendors_toolkit_is_verified_by_its_metadata(host, manager, monkeypa
 def test_a_host_without_epel_is_told_to_enable_it(host, manager):
     with manager.path("/etc/yum.repos.d/base.repo").open("a") as base:
         base.write("exclude=dkms\n")
-    assert "Enable EPEL" in promises.go(DRIVER, host, from_mirror(manager, branch="580")).failure.message
+    assert "Enable EPEL" in promises.converge_unit(DRIVER, host, from_mirror(manager, branch="580")).failure.message
     assert not driver_versions(manager.installed())
 
 

@@ -21,7 +21,7 @@ from tests.real.packages.repositories import KERNEL, NEW, NEWER, NEXT_KERNEL
 from tests.real.packages.stock_archives import DEBIAN_KERNELS, EARLY_595, LATE_595, SUSE_KERNELS, UBUNTU_KERNELS
 from tests.real.packages.stock_host import StockHost, trust_test_key
 from tests.tools.paths import TOP
-from tests.unit.app.run.test_whole_host import go, states
+from tests.unit.app.run.test_whole_host import run_pass, states
 from tests.unit.fakes import promises
 
 MIG = {"gpu-settings": {"powerLimitWatts": 500}, "mig-layout": {"layout": "all-1g.10gb"}}
@@ -48,15 +48,15 @@ def driver_versions(host):
 
 
 def assert_example_converges(host, units, version):
-    result = go(host, units)
+    result = run_pass(host, units)
     assert states(result) == dict.fromkeys(units, "converged"), result["msg"]
     assert '"0"' in host.text("/etc/cdi/nvidia.json")
 
     units = {**units, **MIG}
-    partitioned = go(host, units)
+    partitioned = run_pass(host, units)
     assert states(partitioned) == dict.fromkeys(units, "converged"), partitioned["msg"]
     calls = len(host.calls)
-    again = go(host, units)
+    again = run_pass(host, units)
     assert again["changed"] is False
     assert states(again) == states(partitioned)
     assert host.calls[calls:] == []
@@ -79,7 +79,7 @@ def assert_boots_a_new_kernel(host, version):
 
 def assert_asks_for_the_option(host, settings, kernel):
     before = host.packages
-    message = promises.go(DRIVER, host, settings).failure.message
+    message = promises.converge_unit(DRIVER, host, settings).failure.message
     assert f"Kernel {kernel} can have driver" in message
     assert "set allow_new_kernel (allowNewKernel in a section) to true" in message
     assert host.packages == before
@@ -139,19 +139,19 @@ def test_the_example_with_secure_boot_needs_the_next_kernel(stock):
     assert "No signed module" in assert_asks_for_the_option(host, units["nvidia-driver"], new)
 
     units["nvidia-driver"].update(ALLOW)
-    for result in (go(PredictedHost(host), units), go(host, units)):
+    for result in (run_pass(PredictedHost(host), units), run_pass(host, units)):
         assert not [unit for unit in result["units"] if "reason" in unit]
         assert [unit["unit"] for unit in result["units"] if unit["reboot_required"]] == ["nvidia-driver"]
     expected = (f"linux-modules-extra-{new}", "linux-generic", "linux-modules-nvidia-580-server-open-generic")
     assert {(name, UBUNTU_KERNELS[new]) for name in expected} <= set(host.packages)
     assert {name for name in host.real.locked() if name.startswith("linux-")} == {"linux-image-generic", *expected[1:]}
     assert_waits_for_reboot(host, promises.second_pass_is_quiet(DRIVER, host, units["nvidia-driver"]), new)
-    assert_waits_for_reboot(host, promises.go(DRIVER, host, example("ubuntu")["nvidia-driver"]), new)
+    assert_waits_for_reboot(host, promises.converge_unit(DRIVER, host, example("ubuntu")["nvidia-driver"]), new)
 
     host.boot()
     assert_example_converges(host, units, NEWER)
     assert "dkms" not in dict(host.packages)
-    assert f"Available versions: {NEWER}" in promises.go(DRIVER, host, {"version": NEW}).failure.message
+    assert f"Available versions: {NEWER}" in promises.converge_unit(DRIVER, host, {"version": NEW}).failure.message
 
 
 @pytest.mark.matrix
@@ -172,14 +172,14 @@ def test_a_signed_driver_stays_on_its_kernel_until_a_version_needs_the_next(stoc
     assert host.kernels() == [host.release]
 
     before, update = host.packages, {"version": NEWER, **ALLOW}
-    [wait] = promises.go(DRIVER, host, update, max_disruption="service").pending
+    [wait] = promises.converge_unit(DRIVER, host, update, max_disruption="service").pending
     assert wait.reason == "HeldBack"
     assert host.packages == before
     assert_waits_for_reboot(host, promises.check_is_truthful(DRIVER, lambda: host, update), new)
     assert host.machine.loaded == NEW
     before = host.packages
-    assert_waits_for_reboot(host, promises.go(DRIVER, host, {"branch": "580", "hold": True}), new)
-    message = promises.go(DRIVER, host, {"version": NEW}).failure.message
+    assert_waits_for_reboot(host, promises.converge_unit(DRIVER, host, {"branch": "580", "hold": True}), new)
+    message = promises.converge_unit(DRIVER, host, {"version": NEW}).failure.message
     assert f"kernel {new}, which would boot next" in message
     assert f"Boot that kernel and use driver {NEWER}" in message
     assert host.packages == before
@@ -188,7 +188,7 @@ def test_a_signed_driver_stays_on_its_kernel_until_a_version_needs_the_next(stoc
     assert host.machine.loaded == NEWER
 
     before = host.packages
-    assert "No signed module" in promises.go(DRIVER, host, {"version": NEW, **ALLOW}).failure.message
+    assert "No signed module" in promises.converge_unit(DRIVER, host, {"version": NEW, **ALLOW}).failure.message
     assert host.packages == before
     assert host.machine.loaded == NEWER
     require_source({"version": NEWER, "flavour": "open"}, host, StateFiles(host))
@@ -201,11 +201,16 @@ def test_a_signed_driver_is_not_replaced_by_one_that_the_kernel_would_reject(sto
     host.real.enable("previous")
     converge(host, {"branch": "580"})
     before = host.packages
-    assert "would reject the one that DKMS" in promises.go(DRIVER, host, {"branch": "595", **VENDOR}).failure.message
+    assert (
+        "would reject the one that DKMS"
+        in promises.converge_unit(DRIVER, host, {"branch": "595", **VENDOR}).failure.message
+    )
     assert host.packages == before
     assert host.machine.loaded == NEW
     host.put("/etc/dkms/framework.conf", "mok_certificate=/root/mok.der\n")
-    assert "Install" in " ".join(promises.lines(promises.go(DRIVER, host, {"branch": "595", **VENDOR}, check=True)))
+    assert "Install" in " ".join(
+        promises.lines(promises.converge_unit(DRIVER, host, {"branch": "595", **VENDOR}, check=True))
+    )
 
 
 @pytest.mark.matrix
@@ -235,7 +240,7 @@ def test_a_host_with_an_enrolled_key_builds_its_own_module(stock):
 def test_a_kernel_that_the_repositories_have_left_behind_is_replaced_whole(stock, name, branch, kernel, whole):
     host, settings = stock(name, without=("previous",)), {"branch": branch, **(VENDOR if name != "suse" else {})}
     assert_asks_for_the_option(host, settings, kernel)
-    assert_waits_for_reboot(host, promises.go(DRIVER, host, {**settings, **ALLOW}), kernel)
+    assert_waits_for_reboot(host, promises.converge_unit(DRIVER, host, {**settings, **ALLOW}), kernel)
     assert whole <= set(host.packages)
     host.boot()
     converge(host, settings)
@@ -254,10 +259,10 @@ def test_suse_takes_the_module_that_fits_the_running_kernel(stock):
 def test_dkms_brings_no_kernel_to_an_image_with_headers_once_epel_is_enabled(stock):
     host, settings = stock("rocky", without=("epel",)), {"branch": "580", **VENDOR}
     administer(host, f"dnf -y install kernel-devel-{KERNEL}")
-    assert "Enable EPEL" in promises.go(DRIVER, host, settings).failure.message
+    assert "Enable EPEL" in promises.converge_unit(DRIVER, host, settings).failure.message
     host.real.enable("epel")
     administer(host, "dnf makecache")
-    assert promises.go(DRIVER, host, settings).state == "converged"
+    assert promises.converge_unit(DRIVER, host, settings).state == "converged"
     assert host.kernels() == [host.release]
 
 
@@ -273,11 +278,11 @@ def test_dkms_brings_no_kernel_to_an_image_with_headers_once_epel_is_enabled(sto
 def test_a_missing_component_is_named(stock, name, unit, component):
     host = stock(name, without=(component,))
     units = {"nvidia-driver": example(name)["nvidia-driver"], "fabric-manager": {}}
-    [message] = [result["msg"] for result in go(host, units)["units"] if result["unit"] == unit]
+    [message] = [result["msg"] for result in run_pass(host, units)["units"] if result["unit"] == unit]
     assert re.search(f"components .*{component}.* add them and run apt-get update", message)
     host.real.enable(component)
     administer(host, "apt-get update")
-    assert states(go(host, units)) == dict.fromkeys(units, "converged")
+    assert states(run_pass(host, units)) == dict.fromkeys(units, "converged")
 
 
 @pytest.mark.matrix

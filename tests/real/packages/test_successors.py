@@ -187,7 +187,7 @@ def test_apt_is_killed_between_two_unpacked_packages(site, branch):
 
     host.programs["apt-get"] = dies
     with pytest.raises(Killed):
-        promises.go(DRIVER, host, {"branch": "595"})
+        promises.converge_unit(DRIVER, host, {"branch": "595"})
     host.programs["apt-get"] = apt_get
     converge(host, {"branch": branch})
     assert host.driver_packages() == site(cases.at_branch(UBUNTU_FULL, branch), cases.NVIDIAS).driver_packages()

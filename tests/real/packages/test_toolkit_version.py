@@ -23,7 +23,7 @@ from tests.real.packages.repositories import RpmBuilder, repositories, write_deb
 from tests.real.packages.tools import Chroot, stable_tools
 from tests.unit.fakes.container_host import RUNTIME, STAMP, ContainerHost
 from tests.unit.fakes.driver_archives import Deb
-from tests.unit.fakes.promises import go, lines
+from tests.unit.fakes.promises import converge_unit, lines
 
 OLD, NEW, CANDIDATE = VERSIONS = ("1.17.8", "1.18.1", "1.19.0~rc.1")
 TOOLKIT, BASE = "nvidia-container-toolkit", "nvidia-container-toolkit-base"
@@ -79,7 +79,7 @@ def test_all_packages_move_together_and_stay_through_a_system_update(host, manag
     host.put(RUNTIME, config)
     for version in (NEW, OLD):
         stamp = host.text(STAMP)
-        planned = go(UNIT, host, {"version": version}, check=True)
+        planned = converge_unit(UNIT, host, {"version": version}, check=True)
         assert planned.failure is None
         assert f"{TOOLKIT} {version}-1" in " ".join(lines(planned))
         converge(host, {"version": version}, UNIT)
@@ -88,7 +88,7 @@ def test_all_packages_move_together_and_stay_through_a_system_update(host, manag
         assert host.text(STAMP) != stamp
     assert host.text(RUNTIME) == config
 
-    failure = go(UNIT, host, {"version": "1.19.0"}).failure
+    failure = converge_unit(UNIT, host, {"version": "1.19.0"}).failure
     assert f"{NEW}, {OLD}" in failure.message
     assert not failure.retryable
     assert_at(manager, OLD)
@@ -114,7 +114,7 @@ def test_a_rollback_returns_to_unlocked_packages(host, manager):
 def test_a_lock_of_the_site_stops_the_change_until_the_printed_command(host, manager):
     converge(host, {}, UNIT)
     administer(host, f"apt-mark hold {LIBRARY}")
-    message = go(UNIT, host, {"version": OLD}).failure.message
+    message = converge_unit(UNIT, host, {"version": OLD}).failure.message
     assert_at(manager, CANDIDATE)
     administer(host, message.partition("run: ")[2])
     converge(host, {"version": OLD}, UNIT)
@@ -124,6 +124,6 @@ def test_a_lock_of_the_site_stops_the_change_until_the_printed_command(host, man
 @EVERYWHERE
 def test_the_removal_prints_a_command_that_lifts_the_locks(host, manager):
     converge(host, {"version": OLD}, UNIT)
-    [advice] = [text for text in go(UNIT, host, None).advice if "run: " in text]
+    [advice] = [text for text in converge_unit(UNIT, host, None).advice if "run: " in text]
     administer(host, advice.partition("run: ")[2])
     assert_at(manager, OLD, locked=())

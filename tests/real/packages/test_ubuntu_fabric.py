@@ -18,7 +18,7 @@ from tests.real.packages.hosts import administer
 from tests.real.packages.repositories import NEW, NEWER, OLD, ubuntu_driver, write_debs
 from tests.real.packages.test_kernel_updates import converge_all
 from tests.real.packages.test_stock_images import assert_boots_a_new_kernel, driver_versions
-from tests.unit.app.run.test_whole_host import go
+from tests.unit.app.run.test_whole_host import run_pass
 
 FABRIC = "nvidia-fabricmanager-580"
 stock = test_stock_images.stock
@@ -65,7 +65,7 @@ def test_after_hold_false_an_update_moves_the_driver_with_fabric_manager(host, t
     later = units(hold=False)
     if not keeps_unit:
         del later["fabric-manager"]
-    go(host, later)
+    run_pass(host, later)
     assert host.real.locked() == set()
     assert not converge_all(host, later)["changed"]
     publish(host, NEWER, tied)
@@ -98,7 +98,7 @@ def test_patch_day_does_not_lose_an_unlocked_fabric_manager_that_the_mirror_lack
 
 def test_only_the_printed_command_lets_an_update_move_the_driver(host, tied):
     converge_all(host, units())
-    [command] = set(re.findall(r"apt-mark unhold [-\w ]+", str(go(host, {}))))
+    [command] = set(re.findall(r"apt-mark unhold [-\w ]+", str(run_pass(host, {}))))
     publish(host, NEWER, tied)
     administer(host, "apt-mark unhold nvidia-fabricmanager-580")
     host.update_system()

@@ -12,7 +12,7 @@ from tests.real.packages.mirror import MANAGED_FILES
 from tests.real.packages.stock_host import ImageManager, StockHost, trust_test_key
 from tests.real.packages.test_kernel_updates import converge_all
 from tests.real.packages.test_stock_images import example
-from tests.unit.app.run.test_whole_host import go
+from tests.unit.app.run.test_whole_host import run_pass
 
 pytestmark = pytest.mark.matrix
 LISTS = "/etc/apt/sources.list.d"
@@ -76,7 +76,7 @@ def assert_only_the_sites_sources_remain(host, units):
     converge_all(host, units)
     assert managed_files(host) == []
     assert not converge_all(host, units)["changed"]
-    go(host, {})
+    run_pass(host, {})
     assert apt_errors(host) == ""
 
 
@@ -122,7 +122,7 @@ def test_a_key_stays_while_the_sites_list_names_it(stock, keeps_units):
     converge_all(host, units)
     add_toolkit(host, key)
 
-    go(host, units if keeps_units else {})
+    run_pass(host, units if keeps_units else {})
 
     assert managed_files(host) == [key]
     assert apt_errors(host) == ""

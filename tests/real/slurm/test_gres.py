@@ -156,7 +156,7 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         node = cluster.nodes[0]
         host = NodeHost(node)
         held, second, third = hold_host.uuids(host)
-        assert hold_host.reasons(hold_host.go(host, hold_host.assign("job", held))) == {}
+        assert hold_host.reasons(hold_host.converge_holds(host, hold_host.assign("job", held))) == {}
 
         first = gres(host)
         assert first.failure is None

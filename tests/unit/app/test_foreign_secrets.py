@@ -156,7 +156,7 @@ def test_a_capture_lacks_the_settings_that_are_named_as_secrets(monkeypatch):
 def test_a_bound_holds_variables():
     host = hold_host.hold_host()
     hold = hold_host.assign("a", hold_host.uuids(host)[0], env=[f"MODEL={SECRET}", f"OPTIONS=-k {SECRET}"])
-    hold_host.go(host, hold)
+    hold_host.converge_holds(host, hold)
     text, warnings = capture(host, {"devices": [hold]})
     assert_clean(capture=text)
     assert warnings == []

@@ -40,7 +40,7 @@ def unit(plan: Callable[[Any, History], Plan], absent: Callable[[Any, History], 
     )
 
 
-def go(host: Any, made: Unit, *, max_disruption: str = "gpu", records: StateFiles | None = None) -> Outcome:
+def converge_unit(host: Any, made: Unit, *, max_disruption: str = "gpu", records: StateFiles | None = None) -> Outcome:
     return converge(Goal(made, {"want": "it"}), host, records or StateFiles(host), max_disruption)
 
 
@@ -61,12 +61,12 @@ def keeps_files(*paths: str) -> Unit:
 
 def test_a_pass_converges_and_the_next_one_changes_nothing() -> None:
     host = FakeHost({A: "edited\n"})
-    first = go(host, keeps_files(A, B))
+    first = converge_unit(host, keeps_files(A, B))
     assert first.state == "converged"
     assert first.changed is True
     assert actions(first) == [(f"write {A}", True), (f"write {B}", True)]
     assert first.diff[0] == {"before_header": A, "after_header": A, "before": "edited\n", "after": "ours\n"}
-    second = go(host, keeps_files(A, B))
+    second = converge_unit(host, keeps_files(A, B))
     assert second.state == "converged"
     assert second.changed is False
     assert second.steps == ()
@@ -76,12 +76,12 @@ def test_a_pass_converges_and_the_next_one_changes_nothing() -> None:
 def test_check_mode_plans_the_same_steps_and_touches_nothing() -> None:
     host = FakeHost({A: "edited\n"})
     before = dict(host.files)
-    planned = go(PredictedHost(host), keeps_files(A, B))
+    planned = converge_unit(PredictedHost(host), keeps_files(A, B))
     assert planned.state == "progressing"
     assert planned.changed is True
     assert host.files == before
     assert host.calls == []
-    taken = go(host, keeps_files(A, B))
+    taken = converge_unit(host, keeps_files(A, B))
     assert [line.action for line in planned.steps] == [line.action for line in taken.steps]
     assert planned.diff == taken.diff
 
@@ -91,7 +91,7 @@ def test_a_changed_mode_appears_in_the_diff() -> None:
         seen = host.file(A)
         return Plan() if seen.mode == 0o600 else Plan((write(A, seen.text, f"write {A}", mode=0o600),))
 
-    outcome = go(FakeHost({A: "x\n"}), unit(plan))
+    outcome = converge_unit(FakeHost({A: "x\n"}), unit(plan))
     assert outcome.changed
     assert outcome.diff[0]["before_header"] == f"{A} (mode 0644)"
     assert outcome.diff[0]["after_header"] == f"{A} (mode 0600)"
@@ -107,7 +107,7 @@ def test_a_failed_step_ends_only_its_own_group() -> None:
         return todo.plan()
 
     host = FakeHost(programs={"false": lambda _host, _argv: Answer(1, "", "it is broken")})
-    outcome = go(host, unit(plan))
+    outcome = converge_unit(host, unit(plan))
     assert actions(outcome) == [("break", False), (f"write {B}", True)]
     assert host.text(A) is None
     assert host.text(B) == "ours\n"
@@ -126,7 +126,7 @@ def test_a_failed_step_without_a_group_stops_all_later_steps() -> None:
         )
 
     host = FakeHost(programs={"false": lambda _host, _argv: Answer(1, "", "no")})
-    outcome = go(host, unit(plan))
+    outcome = converge_unit(host, unit(plan))
     assert host.text(B) is None
     assert actions(outcome) == [("break", False)]
 
@@ -135,7 +135,7 @@ def test_a_step_without_effect_fails_the_read_back_check() -> None:
     def plan(host: Any, _history: History) -> Plan:
         return Plan() if host.read(DONE) else Plan((run(("liar",), "do it"),))
 
-    outcome = go(FakeHost(programs={"liar": lambda _host, _argv: Answer(0, "All done.")}), unit(plan))
+    outcome = converge_unit(FakeHost(programs={"liar": lambda _host, _argv: Answer(0, "All done.")}), unit(plan))
     assert outcome.failure is not None
     assert outcome.failure.message == "Step 'do it' succeeded but had no effect: the host did not change."
     assert outcome.state == "progressing"
@@ -151,7 +151,7 @@ def test_a_file_that_was_written_in_between_is_removed_again(check: bool) -> Non
         return Plan((remove(A, "nothing is pending"),)) if host.read(A) else Plan()
 
     host = FakeHost({A: "damaged"})
-    outcome = go(PredictedHost(host) if check else host, unit(plan))
+    outcome = converge_unit(PredictedHost(host) if check else host, unit(plan))
     assert outcome.failure is None
     assert [line.action for line in outcome.steps] == [
         "remove what is damaged",
@@ -167,7 +167,7 @@ def test_steps_that_keep_undoing_each_other_are_reported(check: bool) -> None:
         return Plan((write(A, "x", "write it"),)) if host.read(A) is None else Plan((remove(A, "remove it"),))
 
     host = FakeHost()
-    outcome = go(PredictedHost(host) if check else host, unit(plan))
+    outcome = converge_unit(PredictedHost(host) if check else host, unit(plan))
     assert outcome.state == "progressing"
     assert len(outcome.steps) < 10
     assert check or (outcome.failure is not None and "succeeded but had no effect" in outcome.failure.message)
@@ -178,7 +178,7 @@ def test_a_value_that_the_kernel_ignores_is_reported_with_the_current_value() ->
         return Plan() if host.read(A) == "4100\n" else Plan((set_value(A, "4100", "set it to 4100"),))
 
     host = FakeHost({A: "0\n"}, kernel={A: lambda _host, _path, _value: "4096\n"})
-    outcome = go(host, unit(plan))
+    outcome = converge_unit(host, unit(plan))
     assert outcome.failure is not None
     assert outcome.failure.message == (
         "Step 'set it to 4100' succeeded but had no effect: the kernel kept 4096. Use a value that the kernel accepts."
@@ -195,7 +195,7 @@ def test_a_planner_sees_the_failed_groups_and_plans_again() -> None:
         return todo.plan()
 
     host = FakeHost(programs={"false": lambda _host, _argv: Answer(1, "", "it is broken")})
-    outcome = go(host, unit(plan))
+    outcome = converge_unit(host, unit(plan))
     assert actions(outcome) == [("break", False), (f"write {B}", True)]
     assert host.text(B) == "without a"
     assert outcome.failure is not None
@@ -206,7 +206,7 @@ def test_a_refusal_writes_nothing_and_is_final() -> None:
         raise Refused("sample: no")
 
     host = FakeHost()
-    outcome = go(host, unit(plan))
+    outcome = converge_unit(host, unit(plan))
     assert outcome.state == "failed"
     assert outcome.failure == Failure("Refused", "sample: no", False)
     assert host.calls == []
@@ -218,7 +218,7 @@ def test_a_refusal_after_a_step_is_a_failure_that_is_not_retryable() -> None:
             raise Refused("sample: no")
         return Plan((write(A, "x", f"write {A}"),))
 
-    outcome = go(FakeHost(), unit(plan))
+    outcome = converge_unit(FakeHost(), unit(plan))
     assert outcome.state == "failed"
     assert outcome.failure == Failure("StepFailed", "sample: no", False)
     assert outcome.changed
@@ -228,7 +228,7 @@ def test_a_probe_that_is_not_ready_makes_the_unit_wait() -> None:
     def plan(_host: Any, _history: History) -> Plan:
         raise NotReady("sample: the driver does not answer")
 
-    outcome = go(FakeHost(), unit(plan))
+    outcome = converge_unit(FakeHost(), unit(plan))
     assert outcome.state == "progressing"
     assert outcome.failure is None
     assert outcome.pending[0][:2] == ("NotReady", "sample: the driver does not answer")
@@ -249,7 +249,7 @@ def test_a_step_above_max_disruption_is_held_back(ceiling: str, runs: bool) -> N
         return Answer(0, "")
 
     host = FakeHost(programs={"restart": restart})
-    outcome = go(host, unit(plan), max_disruption=ceiling)
+    outcome = converge_unit(host, unit(plan), max_disruption=ceiling)
     assert actions(outcome) == [("restart it", runs), (f"write {B}", True)]
     assert outcome.state == ("converged" if runs else "progressing")
     assert [wait.reason for wait in outcome.pending] == ([] if runs else ["HeldBack"])
@@ -276,7 +276,7 @@ def test_a_barrier_waits_until_it_has_taken_effect() -> None:
         return Answer(0, "")
 
     host = FakeHost(programs={"start": start})
-    outcome = go(host, unit(plan))
+    outcome = converge_unit(host, unit(plan))
     assert actions(outcome) == [("start it", True), (f"write {B}", True)]
     assert host.now >= 3
     assert outcome.state == "converged"
@@ -295,7 +295,7 @@ def test_a_barrier_also_waits_while_the_probe_is_not_ready() -> None:
         return Answer(0, "")
 
     host = FakeHost(programs={"start": start})
-    outcome = go(host, unit(plan))
+    outcome = converge_unit(host, unit(plan))
     assert outcome.state == "converged"
     assert host.text(B) == "x"
     assert 3 <= host.now < 30
@@ -309,7 +309,7 @@ def test_a_final_not_ready_does_not_hide_held_back_steps() -> None:
             (run(("x",), "restart it", group="b", disruption="service"), write(A, "x", f"write {A}", group="a"))
         )
 
-    outcome = go(FakeHost(), unit(plan), max_disruption="none")
+    outcome = converge_unit(FakeHost(), unit(plan), max_disruption="none")
     assert [wait.reason for wait in outcome.pending] == ["NotReady", "HeldBack"]
 
 
@@ -335,8 +335,8 @@ def test_a_step_without_a_group_waits_for_groups_paused_at_a_barrier() -> None:
 
     host = FakeHost(programs={"mode": makes("/mode"), "create": makes("/instance")})
     order = ["set the mode", "create the instance", "start the clients again"]
-    assert [line.action for line in go(PredictedHost(host), unit(plan)).steps] == order
-    assert [line.action for line in go(host, unit(plan)).steps] == order
+    assert [line.action for line in converge_unit(PredictedHost(host), unit(plan)).steps] == order
+    assert [line.action for line in converge_unit(host, unit(plan)).steps] == order
 
 
 def test_a_run_with_tries_is_attempted_once_per_boot_and_then_waits() -> None:
@@ -360,14 +360,14 @@ def test_a_run_with_tries_is_attempted_once_per_boot_and_then_waits() -> None:
 
     host = FakeHost(programs={"reset": reset})
     for _again in range(2):
-        outcome = go(host, unit(plan))
+        outcome = converge_unit(host, unit(plan))
         assert outcome.failure is None
         assert outcome.state == "progressing"
         assert outcome.changed is False
         assert "not supported" in outcome.pending[0].message
     assert len(calls) == 1
     host.reboot()
-    assert go(host, unit(plan)).state == "converged"
+    assert converge_unit(host, unit(plan)).state == "converged"
 
 
 def test_one_dead_device_ends_only_its_own_group() -> None:
@@ -389,13 +389,13 @@ def test_one_dead_device_ends_only_its_own_group() -> None:
 
     made = unit(lambda _host, _history: Plan())._replace(probe=probe, plan=plan)
     host = FakeHost(programs={"tool": lambda _host, argv: Answer(15 if argv[1] == "0" else 0, "well")})
-    outcome = go(host, made)
+    outcome = converge_unit(host, made)
     assert outcome.notes == ("device 1 says well",)
     assert outcome.failure == Failure("StepFailed", "sample: device 0 is lost: replace it", False)
 
 
 def test_a_bug_fails_the_unit_and_names_its_location() -> None:
-    outcome = go(FakeHost({A: "[N/A]"}), unit(lambda host, _history: Plan(notes=(str(int(host.read(A))),))))
+    outcome = converge_unit(FakeHost({A: "[N/A]"}), unit(lambda host, _history: Plan(notes=(str(int(host.read(A))),))))
     assert outcome.failure is not None
     assert outcome.failure.retryable is False
     assert outcome.state == "failed"
@@ -406,7 +406,7 @@ def test_a_bug_fails_the_unit_and_names_its_location() -> None:
 def test_a_step_without_effect_is_not_a_change() -> None:
     host = FakeHost(programs={"liar": lambda _host, _argv: Answer(0, "All done.")})
     made = unit(lambda _host, _history: Plan((run(("liar",), "do it"),)))
-    assert go(host, made).changed is False
+    assert converge_unit(host, made).changed is False
 
 
 def owing() -> Unit:
@@ -434,26 +434,26 @@ def test_no_follow_up_is_lost_wherever_the_pass_is_killed(at: int) -> None:
     host = FakeHost(programs={"compile": compiled})
     host.kill_at = at
     try:
-        go(host, owing())
+        converge_unit(host, owing())
     except Killed:
         host.kill_at = 0
-    after = go(host, owing())
+    after = converge_unit(host, owing())
     assert after.state == "converged"
     assert host.text(DONE) == "ours\nours\n"
-    assert go(host, owing()).changed is False
+    assert converge_unit(host, owing()).changed is False
 
 
 def test_a_follow_up_that_is_no_longer_planned_is_dropped() -> None:
     host = FakeHost({A: "ours\n", f"{STATE}/owed.json": '{"units": {"sample": ["load x"]}, "version": 1}'})
-    assert go(host, keeps_files(A)).state == "converged"
+    assert converge_unit(host, keeps_files(A)).state == "converged"
     assert StateFiles(host).history("sample").follow_ups == frozenset()
 
 
 def test_a_failed_follow_up_stays_pending_until_it_succeeds() -> None:
     host = FakeHost(programs={"compile": lambda _host, _argv: Answer(1, "", "full")})
-    assert go(host, owing()).state == "progressing"
+    assert converge_unit(host, owing()).state == "progressing"
     host.programs["compile"] = compiled
-    mended = go(host, owing())
+    mended = converge_unit(host, owing())
     assert actions(mended) == [("compile", True)]
     assert mended.state == "converged"
 
@@ -491,7 +491,7 @@ def serves(state: str) -> Callable[[FakeHost, tuple[str, ...]], Answer]:
 
 def test_a_restarted_service_may_be_stopped_once_more() -> None:
     host = FakeHost(programs={"reset": resets, "stop": serves("stopped"), "start": serves("running")})
-    outcome = go(host, resetting())
+    outcome = converge_unit(host, resetting())
     assert actions(outcome) == [
         ("stop the service", True),
         ("reset a", False),
@@ -521,7 +521,7 @@ def test_a_failed_probe_while_a_service_is_stopped_does_not_prevent_another_stop
         return todo.plan()
 
     host = FakeHost(programs={"reset": resets, "stop": serves("stopped"), "start": serves("running")})
-    outcome = go(host, unit(plan))
+    outcome = converge_unit(host, unit(plan))
     assert outcome.failure is None
     stops = ["stop the service", "reset b", "start the service", "stop the service", "reset c", "start the service"]
     assert [line for line, _done in actions(outcome)] == stops
@@ -539,7 +539,7 @@ def test_the_read_back_check_fails_a_step_even_if_its_follow_up_runs_each_time()
 
     nothing = {name: (lambda _host, _argv: Answer(0, "")) for name in ("enable", "reload")}
     host = FakeHost(programs=nothing)
-    outcome = go(host, unit(plan))
+    outcome = converge_unit(host, unit(plan))
     assert outcome.failure is not None
     assert "Step 'enable it' succeeded but had no effect" in outcome.failure.message
     assert host.calls.count("reload") <= 2
@@ -555,7 +555,7 @@ def test_a_held_back_step_has_no_follow_up() -> None:
         return todo.plan()
 
     host = FakeHost(programs={"stop": serves("stopped"), "start": serves("running")})
-    outcome = go(host, unit(plan), max_disruption="none")
+    outcome = converge_unit(host, unit(plan), max_disruption="none")
     assert outcome.failure is None
     assert host.text("/service") is None
     assert [wait.reason for wait in outcome.pending] == ["HeldBack"]
@@ -585,17 +585,17 @@ def pool() -> Unit:
 
 def test_a_retry_without_effect_in_one_boot_is_no_change() -> None:
     host = FakeHost({"/sys/pool": "0\n", "/memory": "40"}, kernel={"/sys/pool": short_pool})
-    first = go(host, pool())
+    first = converge_unit(host, pool())
     assert first.changed is True
     assert first.state == "progressing"
     assert first.failure is None
     for _again in range(2):
-        again = go(host, pool())
+        again = converge_unit(host, pool())
         assert again.changed is False
         assert again.state == "progressing"
-        assert go(PredictedHost(host), pool()).changed is False
+        assert converge_unit(PredictedHost(host), pool()).changed is False
     host.put("/memory", "64")
-    healed = go(host, pool())
+    healed = converge_unit(host, pool())
     assert healed.changed is True
     assert healed.state == "converged"
     assert host.text("/sys/pool") == "64\n"
@@ -604,7 +604,7 @@ def test_a_retry_without_effect_in_one_boot_is_no_change() -> None:
 
 def test_tries_from_another_boot_are_ignored() -> None:
     host = FakeHost({"/sys/pool": "0\n", "/memory": "40"}, kernel={"/sys/pool": short_pool})
-    go(host, pool())
+    converge_unit(host, pool())
     host.reboot()
     assert StateFiles(host).history("sample").tried == {}
 
@@ -614,7 +614,7 @@ def test_a_query_is_run_on_private_files_and_the_planner_is_called_again() -> No
         result = history.ask(("judge", "{candidate}"), (("candidate", "text"),))
         return Plan((write(A, result.out, f"write {A}"),)) if host.read(A) is None else Plan()
 
-    outcome = go(FakeHost(programs={"judge": lambda _host, _argv: Answer(0, "good\n")}), unit(plan))
+    outcome = converge_unit(FakeHost(programs={"judge": lambda _host, _argv: Answer(0, "good\n")}), unit(plan))
     assert outcome.state == "converged"
 
 
@@ -637,7 +637,7 @@ def test_an_answer_is_kept_until_a_step_is_applied_and_needs_no_new_probe() -> N
         return Answer(0, "new" if host.text(A) else "old")
 
     host = FakeHost(programs={"update": makes(A), "policy": policy})
-    assert go(host, counted).notes == ("new", "new")
+    assert converge_unit(host, counted).notes == ("new", "new")
     assert len(probes) == 2
 
 
@@ -652,7 +652,9 @@ def test_a_query_of_a_program_not_yet_installed_ends_its_group_as_unknown() -> N
             todo.note(history.ask(("apt-cache", "policy")).out)
         return todo.plan()
 
-    outcome = go(PredictedHost(FakeHost(programs={"apt-cache": lambda _h, _a: Answer(0, "stale")})), unit(plan))
+    outcome = converge_unit(
+        PredictedHost(FakeHost(programs={"apt-cache": lambda _h, _a: Answer(0, "stale")})), unit(plan)
+    )
     assert [line.action for line in outcome.steps] == [
         "add the repository",
         "package: known after the lists are fetched",
@@ -674,7 +676,7 @@ def test_a_prediction_keeps_its_plan_when_its_steps_make_the_probe_unknown() -> 
         return todo.plan()
 
     made = unit(lambda _host, _history: Plan())._replace(probe=probe, plan=plan)
-    outcome = go(PredictedHost(FakeHost(programs={"tool": lambda _h, _a: Answer(0, "")})), made)
+    outcome = converge_unit(PredictedHost(FakeHost(programs={"tool": lambda _h, _a: Answer(0, "")})), made)
     assert [line.action for line in outcome.steps] == ["create"]
     assert [wait.reason for wait in outcome.pending] == ["Busy"]
     assert outcome.notes == ("Secure Boot is on",)
@@ -688,14 +690,14 @@ def test_a_reboot_reason_is_saved_with_the_boot_id_and_expires_with_it() -> None
         return todo.plan()
 
     host = FakeHost()
-    go(host, unit(plan))
+    converge_unit(host, unit(plan))
     assert StateFiles(host).reboot_reasons() == {"sample": "sample: it is there from the next boot: reboot the node"}
     written = host.files[f"{STATE}/reboot.json"]
-    go(host, unit(plan))
+    converge_unit(host, unit(plan))
     assert host.files[f"{STATE}/reboot.json"] is written
     host.reboot()
     assert StateFiles(host).reboot_reasons() == {}
-    go(host, unit(plan))
+    converge_unit(host, unit(plan))
     assert StateFiles(host).reboot_reasons() == {}
 
 
@@ -703,7 +705,7 @@ def test_settings_are_saved_before_the_first_step_and_dropped_on_removal() -> No
     host = FakeHost()
     host.kill_at = 2  # 1: applied.json, 2: the write
     with pytest.raises(Killed):
-        go(host, keeps_files(A))
+        converge_unit(host, keeps_files(A))
     host.kill_at = 0
     assert StateFiles(host).applied() == {"sample": {"want": "it"}}
 
@@ -732,7 +734,7 @@ def test_check_mode_reports_unknown_values_per_group() -> None:
                     todo.wait("NotReady", f"no {key}")
         return todo.plan()
 
-    outcome = go(PredictedHost(FakeHost(programs={"modprobe": lambda _h, _a: Answer(0, "")})), unit(plan))
+    outcome = converge_unit(PredictedHost(FakeHost(programs={"modprobe": lambda _h, _a: Answer(0, "")})), unit(plan))
     assert [line.action for line in outcome.steps] == [
         "load the module tun",
         "net/x: known after the module tun is loaded and the module br is loaded",
@@ -749,7 +751,7 @@ def test_a_removal_that_failed_is_not_forgotten() -> None:
 
     made = unit(lambda _host, _history: Plan(), absent)
     host = FakeHost({A: "ours"}, programs={"drop": lambda _h, _a: Answer(1, "", "busy")})
-    go(host, made)
+    converge_unit(host, made)
     assert converge(Goal(made, None), host, StateFiles(host)).state == "progressing"
     assert StateFiles(host).applied() == {"sample": {"want": "it"}}
     del host.files[A]
@@ -763,7 +765,7 @@ def test_a_waiting_removal_is_retried_unless_it_waits_only_for_a_reboot(reason: 
         lambda _host, _history: Plan(), lambda _host, _history: Plan(pending=(Pending(reason, "reboot the node"),))
     )
     host = FakeHost()
-    go(host, made)
+    converge_unit(host, made)
     assert converge(Goal(made, None), host, StateFiles(host)).state == "progressing"
     assert bool(StateFiles(host).applied()) is kept
 
@@ -780,7 +782,7 @@ def test_a_value_that_is_readable_only_after_a_write_is_set() -> None:
         return value + "\n"
 
     host.kernel["/secret"] = show
-    assert go(host, unit(plan)).state == "converged"
+    assert converge_unit(host, unit(plan)).state == "converged"
 
 
 @pytest.mark.parametrize(
@@ -790,7 +792,7 @@ def test_a_value_that_is_readable_only_after_a_write_is_set() -> None:
 @pytest.mark.parametrize("name", ["owed", "applied"])
 def test_a_damaged_state_file_is_named(name: str, text: str) -> None:
     host = FakeHost({f"{STATE}/{name}.json": text})
-    outcome = go(host, keeps_files(A))
+    outcome = converge_unit(host, keeps_files(A))
     assert outcome.failure is not None
     assert outcome.failure.message.startswith(f"{STATE}/{name}.json is not a valid state file of version 1")
 
@@ -802,7 +804,7 @@ def test_an_unwritable_state_file_is_named(monkeypatch: pytest.MonkeyPatch) -> N
         raise OSError(28, "No space left on device")
 
     monkeypatch.setattr(host, "write", full)
-    outcome = go(host, keeps_files(A))
+    outcome = converge_unit(host, keeps_files(A))
     assert outcome.failure is not None
     assert (
         outcome.failure.message == f"Cannot write {STATE}/applied.json: No space left on device (free some disk space)."
@@ -814,7 +816,7 @@ def test_an_unwritable_state_file_is_named(monkeypatch: pytest.MonkeyPatch) -> N
 @pytest.mark.parametrize("text", ['{"version": 1, "units": []}', "garbage"])
 def test_a_damaged_optional_state_file_only_adds_a_note(text: str) -> None:
     host = FakeHost({f"{STATE}/tried.json": text})
-    outcome = go(host, keeps_files(A))
+    outcome = converge_unit(host, keeps_files(A))
     assert outcome.state == "converged"
     assert host.text(A) is not None
     (note,) = outcome.notes
@@ -831,7 +833,7 @@ def test_a_damaged_tried_file_is_not_overwritten() -> None:
 
 def test_all_damaged_state_files_are_named_at_once() -> None:
     names = ("applied", "owed", "tried", "reboot")
-    outcome = go(FakeHost({f"{STATE}/{name}.json": "garbage" for name in names}), keeps_files(A))
+    outcome = converge_unit(FakeHost({f"{STATE}/{name}.json": "garbage" for name in names}), keeps_files(A))
     assert outcome.failure is not None
     assert outcome.failure.retryable is False
     for name in names:
@@ -844,7 +846,7 @@ def test_all_damaged_state_files_are_named_at_once() -> None:
 
 def test_a_foreign_state_file_stops_the_unit_and_is_named() -> None:
     host = FakeHost({f"{STATE}/owed.json": '{"version": 2}'})
-    outcome = go(host, keeps_files(A))
+    outcome = converge_unit(host, keeps_files(A))
     assert outcome.failure is not None
     assert outcome.failure.message.startswith(f"{STATE}/owed.json was written by a newer release")
     assert outcome.state == "failed"
@@ -855,7 +857,7 @@ def test_a_unit_that_never_settles_is_stopped() -> None:
     def plan(host: Any, _history: History) -> Plan:
         return Plan((write(A, (host.read(A) or "") + "x", f"write {A}"),))
 
-    outcome = go(FakeHost(), unit(plan))
+    outcome = converge_unit(FakeHost(), unit(plan))
     assert outcome.failure is not None
     assert "did not converge after 20 rounds" in outcome.failure.message
 
@@ -867,7 +869,7 @@ def test_a_full_disk_fails_the_step_with_a_fix() -> None:
                 raise OSError(28, "No space left on device", path)
             super().write(path, text, mode)
 
-    outcome = go(Full(), keeps_files(A))
+    outcome = converge_unit(Full(), keeps_files(A))
     assert outcome.failure is not None
     assert outcome.failure.message == f"Cannot write {A}: No space left on device (free some disk space)."
     assert outcome.failure.retryable
@@ -877,13 +879,13 @@ def test_a_denied_read_is_unknown_in_unprivileged_check_mode() -> None:
     host = FakeHost({A: "x"})
     host.unreadable.add(A)
     host.user = 1000
-    outcome = go(PredictedHost(host), keeps_files(A))
+    outcome = converge_unit(PredictedHost(host), keeps_files(A))
     assert [line.action for line in outcome.steps] == ["sample: known after it is read as root"]
 
 
 def test_a_file_that_root_cannot_read_fails_in_check_mode_too() -> None:
     host = FakeHost({A: "x"})
     host.unreadable.add(A)
-    outcome = go(PredictedHost(host), keeps_files(A))
+    outcome = converge_unit(PredictedHost(host), keeps_files(A))
     assert outcome.failure is not None
     assert outcome.failure.message == f"Cannot read {A}: Permission denied."

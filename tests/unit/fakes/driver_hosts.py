@@ -17,8 +17,8 @@ BLACKLIST = "/etc/modprobe.d/bcd-nouveau.conf"
 OLD, NEW, NEWER = "550.163.01", "580.95.05", "580.105.08"
 
 
-def go(host: DriverMachine, settings: dict[str, Any] | None, **given: Any) -> Outcome:
-    return promises.go(UNIT, host, settings, **given)
+def converge_driver(host: DriverMachine, settings: dict[str, Any] | None, **given: Any) -> Outcome:
+    return promises.converge_unit(UNIT, host, settings, **given)
 
 
 def bare(distribution: str = "ubuntu", gpus: tuple[str, ...] = ("2330",)) -> DriverMachine:

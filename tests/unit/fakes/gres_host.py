@@ -63,7 +63,7 @@ class Node:
 
 def gres(host, check=False, **options):
     """Run slurm_gres once."""
-    return promises.go(UNIT, host, {**DEFAULTS, **options}, check=check)
+    return promises.converge_unit(UNIT, host, {**DEFAULTS, **options}, check=check)
 
 
 def unit_pass(host, unit, settings, check=False, max_disruption="gpu"):

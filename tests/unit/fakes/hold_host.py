@@ -84,9 +84,9 @@ def section(*assignments: dict[str, Any], generation: int = 1, **more: Any) -> d
     return {"assignments": list(assignments), "generation": generation, "node_id": "node-1", **more}
 
 
-def go(host: GpuHost, *assignments: dict[str, Any], check: bool = False, **more: Any) -> Outcome:
+def converge_holds(host: GpuHost, *assignments: dict[str, Any], check: bool = False, **more: Any) -> Outcome:
     """One pass over a section of these assignments; `more` are its other settings."""
-    return promises.go(UNIT, host, section(*assignments, **more), check=check)
+    return promises.converge_unit(UNIT, host, section(*assignments, **more), check=check)
 
 
 def reasons(outcome: Outcome) -> dict[str, tuple[str, str]]:

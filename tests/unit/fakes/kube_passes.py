@@ -13,7 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret im
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.unit import UNIT
 from tests.cluster.control_plane import TOKEN
 from tests.unit.fakes.kube_host import KubeHost
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 
 Settings = dict[str, Any]
 NODE = "gpu-01"
@@ -31,7 +31,7 @@ def passed(
 ) -> Outcome:
     """A pass with the settings of the machine's cluster, and `more` of them."""
     settings = host.settings(**more)
-    return go(UNIT, host, settings, check=check, max_disruption=max_disruption, given=given(token))
+    return converge_unit(UNIT, host, settings, check=check, max_disruption=max_disruption, given=given(token))
 
 
 def actions(outcome: Outcome) -> list[str]:

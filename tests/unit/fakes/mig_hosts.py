@@ -22,8 +22,8 @@ def host_of(*products: str, **more: Any) -> GpuHost:
     return gpu_host(Machine.from_products(products, **more))
 
 
-def go(host: GpuHost, settings: dict[str, Any] | None, **more: Any) -> Outcome:
-    return promises.go(UNIT, host, settings, **more)
+def converge_layout(host: GpuHost, settings: dict[str, Any] | None, **more: Any) -> Outcome:
+    return promises.converge_unit(UNIT, host, settings, **more)
 
 
 def made(host: GpuHost, gpu: int, *profiles: str) -> None:

@@ -25,7 +25,7 @@ NOTHING = RunContext()
 MOST_CHANGES = 200  # upper limit for one pass
 
 
-def go(
+def converge_unit(
     unit: Unit,
     host: FakeHost,
     settings: Settings | None,
@@ -54,10 +54,10 @@ def check_is_truthful(
     """
     host = machine()
     files, calls = dict(host.files), list(host.calls)
-    planned = go(unit, host, settings, check=True, given=given)
+    planned = converge_unit(unit, host, settings, check=True, given=given)
     assert host.files == files, "check mode changed the host"
     assert host.calls == calls, "check mode changed the host"
-    real = go(unit, host, settings, given=given)
+    real = converge_unit(unit, host, settings, given=given)
     if any(line.later for line in planned.steps):
         taken = iter(lines(real))
         missing = [action for action in lines(planned) if action not in taken]
@@ -71,7 +71,7 @@ def check_is_truthful(
 def second_pass_is_quiet(unit: Unit, host: FakeHost, settings: Settings | None) -> Outcome:
     """Assert that another pass changes and writes nothing, even if the unit is still waiting. Return its outcome."""
     calls = len(host.calls)
-    again = go(unit, host, settings)
+    again = converge_unit(unit, host, settings)
     assert again.changed is False, again.steps
     assert host.calls[calls:] == [], "the second pass touched the host"
     return again
@@ -93,20 +93,22 @@ def a_kill_loses_nothing(
     Return the number of changes in a pass.
     """
     whole = machine()
-    end = go(unit, whole, settings, given=given)
+    end = converge_unit(unit, whole, settings, given=given)
     changes, want = len(whole.calls), (end.state, shown(whole))
     for at in range(1, MOST_CHANGES, stride):
         host = machine()
         host.kill_at = at
         try:
-            go(unit, host, settings, given=given)
+            converge_unit(unit, host, settings, given=given)
         except Killed:
             host.kill_at = 0
         else:
             assert at > 1, "this pass changes nothing: nothing can be killed in it"
             return min(at - 1, changes)
         meanwhile(host)
-        after = go(unit, host, settings, given=given)
+        after = converge_unit(unit, host, settings, given=given)
         assert (after.state, shown(host)) == want, f"killed before change {at}: {host.calls[at - 1 :]}"
-        assert go(unit, host, settings).changed is False, f"killed before change {at}: not settled by the next pass"
+        assert converge_unit(unit, host, settings).changed is False, (
+            f"killed before change {at}: not settled by the next pass"
+        )
     raise AssertionError(f"more than {MOST_CHANGES} changes in one pass")

@@ -24,7 +24,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout
 from tests.gpu.fake import gpu_host
 from tests.gpu.model import Machine
 from tests.gpu.products import products
-from tests.unit.fakes.promises import check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import check_is_truthful, converge_unit, lines, second_pass_is_quiet
 
 H100, A100, B200 = "H100-80GB", "A100-80GB", "B200-180GB"
 MIG_SERVICE, MPS_SERVICE = "/etc/systemd/system/bcd-mig.service", "/etc/systemd/system/bcd-mps.service"
@@ -34,7 +34,7 @@ MPS = {"mode": "mps", "replicas": 4}
 
 def converge(unit, host, settings):
     """Run a pass that must converge, and a second one that must change nothing."""
-    outcome = go(unit, host, settings)
+    outcome = converge_unit(unit, host, settings)
     assert outcome.state == "converged"
     assert outcome.failure is None
     second_pass_is_quiet(unit, host, settings)
@@ -99,7 +99,7 @@ class TestGpuHosts:
     def test_gpus_that_wait_for_an_invisible_fabric_are_reported(self, make_host, product, advice, check):
         host = make_host(product, product)
         set_fabric(host, "In Progress")
-        outcome = go(FABRIC, host, {}, check=check)
+        outcome = converge_unit(FABRIC, host, {}, check=check)
         assert outcome.state == "progressing"
         assert outcome.changed is False
         assert outcome.steps == ()
@@ -121,7 +121,7 @@ class TestGpuHosts:
     @pytest.mark.parametrize("product", [H100, A100])
     def test_a_layout_is_made_while_mig_is_off(self, make_host, product):
         host = make_host(product, product)
-        assert any("Create 1g.10gb" in line for line in lines(go(MIG, host, SEVEN, check=True)))
+        assert any("Create 1g.10gb" in line for line in lines(converge_unit(MIG, host, SEVEN, check=True)))
         assert check_is_truthful(MIG, lambda: host, SEVEN).state == "converged"
         assert [host.machine.instances(index) for index in (0, 1)] == [["1g.10gb"] * 7] * 2
         second_pass_is_quiet(MIG, host, SEVEN)
@@ -129,14 +129,14 @@ class TestGpuHosts:
     @pytest.mark.parametrize("layout", ["3g.40gb:2,1g.10gb", "all-1g.5gb"])
     def test_an_impossible_layout_is_refused_before_mig_is_enabled(self, make_host, layout):
         host = make_host(H100)
-        assert go(MIG, host, {"layout": layout}).failure.reason == "Refused"
+        assert converge_unit(MIG, host, {"layout": layout}).failure.reason == "Refused"
         assert host.calls == []
 
     def test_an_unknown_product_is_asked_for_its_profiles_once_mig_is_on(self, make_host, monkeypatch):
         monkeypatch.setattr(placement, "PRODUCTS", ())
         host = make_host(H100)
         host.machine.occupy(0)
-        assert [wait.reason for wait in go(MIG, host, HALVES).pending] == ["Busy"]
+        assert [wait.reason for wait in converge_unit(MIG, host, HALVES).pending] == ["Busy"]
         host.machine.free(0)
         host.sync()
         assert check_is_truthful(MIG, lambda: host, HALVES).state == "converged"
@@ -146,7 +146,7 @@ class TestGpuHosts:
     def test_a_virtual_machine_gets_its_layout_at_the_reboot(self, make_host):
         host = make_host(A100)
         host.machine.passthrough = True
-        assert [wait.reason for wait in go(MIG, host, HALVES).pending] == ["RebootRequired"]
+        assert [wait.reason for wait in converge_unit(MIG, host, HALVES).pending] == ["RebootRequired"]
         host.boot()
         assert host.machine.instances(0) == ["3g.40gb"] * 2
 
@@ -161,7 +161,7 @@ class TestGpuHosts:
     def test_settings_reach_the_gpu_beside_a_lost_one(self, make_host):
         host = make_host(H100, H100)
         lose_gpu(host, 0)
-        outcome = go(SETTINGS, host, {"powerLimitWatts": 500, "ecc": False})
+        outcome = converge_unit(SETTINGS, host, {"powerLimitWatts": 500, "ecc": False})
         assert "GPU is lost" in outcome.failure.message
         assert host.machine.cards[1].power == 500
         assert host.machine.cards[1].ecc_pending is False
@@ -181,8 +181,8 @@ class TestGpuHosts:
         assert f"nvidia-smi -i {host.machine.cards[1].uuid} -mig 1\n" in healthy
         for index in (0, 2):
             lose_gpu(host, index)
-            go(MIG, host, HALVES)
-        assert not go(MIG, host, HALVES).changed
+            converge_unit(MIG, host, HALVES)
+        assert not converge_unit(MIG, host, HALVES).changed
 
         host.machine.reload()
         host.services.boot()
@@ -197,9 +197,9 @@ class TestGpuHosts:
     def test_mps_starts_and_stops_beside_a_lost_gpu(self, make_host, how):
         host = make_host(H100, H100)
         host.machine.cards[0].dead = how
-        go(SHARING, host, MPS)
+        converge_unit(SHARING, host, MPS)
         assert host.machine.cards[1].compute_mode == "EXCLUSIVE_PROCESS"
-        go(SHARING, host, None)
+        converge_unit(SHARING, host, None)
         assert host.machine.cards[1].compute_mode == "DEFAULT"
         assert host.text(MPS_SERVICE) is None
 

@@ -14,9 +14,9 @@ from tests.unit.fakes.hold_host import (
     KUBERNETES,
     VENDOR,
     assign,
+    converge_holds,
     events,
     generate,
-    go,
     hold_host,
     part,
     spec,
@@ -51,7 +51,7 @@ def host_with_group(path="/dev/dri/renderD128", **versions):
 
 
 def refusal(host, wanted=WANTED, **more):
-    outcome = go(host, wanted, **more)
+    outcome = converge_holds(host, wanted, **more)
     assert host.text(SPEC) is None
     assert events(host) == []
     return outcome.failure.message
@@ -70,28 +70,28 @@ def refusal(host, wanted=WANTED, **more):
 )
 def test_a_new_hold_suits_the_installed_runtimes(versions, version):
     host = host_with_group(**versions)
-    outcome = go(host, WANTED)
+    outcome = converge_holds(host, WANTED)
     assert outcome.state == "converged"
     assert spec(host, "a")["cdiVersion"] == version
     assert ["--group-add" in note for note in outcome.notes] == ([] if version == "0.7.0" else [True])
-    assert not go(host, WANTED).changed
+    assert not converge_holds(host, WANTED).changed
 
 
 def test_an_existing_hold_is_lowered_only_if_no_runtime_reads_it():
     host = host_with_group()
-    go(host, WANTED)
+    converge_holds(host, WANTED)
     install(host, podman="4.9.3", containerd="2.1.3")
-    outcome = go(host, WANTED)
+    outcome = converge_holds(host, WANTED)
     assert not outcome.changed
     assert outcome.notes[0].startswith("podman 4.9.3 cannot use holds of CDI 0.7.0")
     del host.programs["containerd"]
-    go(host, WANTED)
+    converge_holds(host, WANTED)
     assert spec(host, "a")["cdiVersion"] == "0.6.0"
 
 
 def test_a_kubernetes_hold_keeps_its_annotations():
     host = host_with_group(podman="4.3.1", containerd="1.7.11")
-    (note,) = go(host, assign("a", GPU, binding=KUBERNETES)).notes
+    (note,) = converge_holds(host, assign("a", GPU, binding=KUBERNETES)).notes
     assert note.startswith("containerd 1.7.11 cannot use holds of CDI 0.6.0")
     assert spec(host, "a")["annotations"]["bcd.dev/binding"] == "kubernetes"
 
@@ -100,7 +100,7 @@ def test_a_group_that_the_gpu_needs_is_not_dropped_by_default():
     host = host_with_group("/dev/nvidia0", podman="4.9.3")
     assert "needs the additionalGids" in refusal(host)
     install(host, containerd="2.1.3")
-    assert go(host, WANTED).notes[0].startswith("podman 4.9.3 cannot use")
+    assert converge_holds(host, WANTED).notes[0].startswith("podman 4.9.3 cannot use")
     assert spec(host, "a")["devices"][0]["containerEdits"]["additionalGids"] == [44]
 
 
@@ -111,7 +111,7 @@ def test_max_cdi_version_drops_the_group_only_if_the_containers_user_will_own_th
     assert "Raise max_cdi_version" in refusal(host, max_cdi_version="0.6.0")
     host.put(VENDOR, ownerless)
     assert "set max_cdi_version to 0.6.0" in refusal(host)
-    assert go(host, WANTED, max_cdi_version="0.6.0").state == "converged"
+    assert converge_holds(host, WANTED, max_cdi_version="0.6.0").state == "converged"
 
 
 def test_the_node_mode_on_the_host_is_used_if_the_spec_has_none():
@@ -120,7 +120,7 @@ def test_the_node_mode_on_the_host_is_used_if_the_spec_has_none():
     host.files["/dev/nvidia0"] = File("", 0o660)
     assert "to open /dev/nvidia0" in refusal(host)
     host.files["/dev/nvidia0"] = File("", 0o666)
-    assert go(host, WANTED).state == "converged"
+    assert converge_holds(host, WANTED).state == "converged"
 
 
 @pytest.mark.parametrize(
@@ -141,11 +141,11 @@ def test_an_unusable_vendor_spec_binds_nothing_and_spoils_no_hold(old, new, mess
     assert message in refusal(host)
 
     host.put(VENDOR, right)
-    go(host, WANTED)
+    converge_holds(host, WANTED)
     working = host.text(SPEC)
     host.put(VENDOR, right.replace(old, new))
     host.files[RECORD] = File(host.text(RECORD).replace('"bound"', '"binding"'), 0o600)  # as after a killed pass
-    (waiting,) = go(host, WANTED).pending
+    (waiting,) = converge_holds(host, WANTED).pending
     assert message in waiting.message
     assert host.text(SPEC) == working
     assert '"binding"' in host.text(RECORD)
@@ -162,7 +162,7 @@ def test_a_mig_device_needs_both_capability_nodes():
     generate(host, drop_one)
     assert "/dev/nvidia-caps" in refusal(host, wanted)
     generate(host)
-    assert go(host, wanted).state == "converged"
+    assert converge_holds(host, wanted).state == "converged"
 
 
 @pytest.mark.parametrize("binding", [HOLD, KUBERNETES])
@@ -172,7 +172,7 @@ def test_a_slot_needs_and_gets_the_mps_pipe(binding):
     wanted = assign("a", f"{GPU}/s0", binding=binding)
     assert "/run/nvidia-mps/control is missing" in refusal(host, wanted)
     host.put("/run/nvidia-mps/control", "")
-    go(host, wanted)
+    converge_holds(host, wanted)
     assert "CUDA_MPS_PIPE_DIRECTORY=/run/nvidia-mps" in spec(host, "a")["containerEdits"]["env"]
 
 

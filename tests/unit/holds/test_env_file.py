@@ -12,7 +12,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds import bind
 from tests.unit.app.helper.helped import stand_in
-from tests.unit.fakes.hold_host import assign, go, hold_host, reasons, uuids
+from tests.unit.fakes.hold_host import assign, converge_holds, hold_host, reasons, uuids
 from tests.unit.fakes.params import HOLDS_OPTIONS
 
 ENV_FILE = "/run/bcd/allocations/job.env"
@@ -31,7 +31,7 @@ UNSAFE = [
 @pytest.mark.parametrize(("fields", "problem"), UNSAFE)
 def test_an_unsafe_line_fails_only_its_own_new_hold(fields, problem):
     host = hold_host()
-    outcome = go(host, assign("job", uuids(host)[0], **fields), assign("other", uuids(host)[1]))
+    outcome = converge_holds(host, assign("job", uuids(host)[0], **fields), assign("other", uuids(host)[1]))
     reason, message = reasons(outcome)["job"]
     assert reason == "unsupported-env"
     assert message.startswith(problem)
@@ -45,14 +45,14 @@ def test_a_hold_that_was_bound_before_the_check_keeps_its_env_file_across_a_rebo
     wanted = assign("job", uuids(host)[0], env=["A=$(date)", "B=x\\"])
     with monkeypatch.context() as released:
         released.setattr(bind, "env_error", lambda _hold: "")
-        go(host, wanted)
+        converge_holds(host, wanted)
     text = host.text(ENV_FILE)
-    kept = go(host, wanted)
+    kept = converge_holds(host, wanted)
     assert kept.state == "converged"
     assert kept.changed is False
     assert kept.notes[0].startswith("job: env[0] has a command substitution")
     host.remove(ENV_FILE)
-    assert go(host, wanted).state == "converged"
+    assert converge_holds(host, wanted).state == "converged"
     assert host.text(ENV_FILE) == text
 
 
@@ -69,5 +69,5 @@ def test_other_lines_are_written_verbatim_and_special_characters_are_noted_once(
 
 def test_a_value_for_env_file_may_end_with_a_backslash_or_open_a_quote():
     host, lines = hold_host(), ["SEPARATOR=\\", "PASSWORD='x", 'QUOTE="']
-    assert go(host, assign("job", uuids(host)[0], env=lines)).extra_results["held"] == ["job"]
+    assert converge_holds(host, assign("job", uuids(host)[0], env=lines)).extra_results["held"] == ["job"]
     assert host.text(ENV_FILE).splitlines()[-3:] == lines

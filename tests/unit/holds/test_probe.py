@@ -26,7 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.record imp
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import BOUND, Held
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu import Card
 from tests.unit.fakes.fake_host import FakeHost
-from tests.unit.fakes.hold_host import H100, assign, go, hold_host, part, uuids
+from tests.unit.fakes.hold_host import H100, assign, converge_holds, hold_host, part, uuids
 
 A = "GPU-5f1c2a90-0000-4000-8000-000000000001"
 RECORD, SPEC, ENV = "/var/lib/bcd-hostconfig/holds/a1.json", "/etc/cdi/bcd-a1.json", "/run/bcd/allocations/a1.env"
@@ -153,7 +153,7 @@ def test_memory_is_read_only_for_a_new_hold_with_limits() -> None:
     memory = probe(host, Section((limited,)), History()).memory
     assert memory is not None
     assert memory.total == 64 << 30
-    go(host, assign("a1", gpu, limits={"memory_bytes": 1 << 30}))
+    converge_holds(host, assign("a1", gpu, limits={"memory_bytes": 1 << 30}))
     assert probe(host, Section((limited,)), History()).memory is None
 
 
@@ -161,7 +161,7 @@ def test_memory_is_read_only_for_a_new_hold_with_limits() -> None:
 def test_vendor_specs_are_probed_for_a_plain_hold_despite_a_changed_assignment(wanted: str) -> None:
     host = hold_host()
     gpu = uuids(host)[0]
-    go(host, assign("a1", gpu))
+    converge_holds(host, assign("a1", gpu))
     now = probe(host, Section((Assignment("a1", wanted, (Device(gpu),)),)), History())
     assert [vendor.path for vendor in now.vendors] == ["/etc/cdi/nvidia.json"]
 

@@ -9,7 +9,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from tests.unit.fakes.hold_host import KUBERNETES, assign, events, go, hold_host, uuids
+from tests.unit.fakes.hold_host import KUBERNETES, assign, converge_holds, events, hold_host, uuids
 
 GPU, OTHER = uuids(hold_host())
 CDI_ON = '["/etc/cdi","/var/run/cdi"]\n'
@@ -37,7 +37,7 @@ def docker_host(toolkit=None, config="", runs=True, **outputs):
 )
 def test_a_hold_that_no_container_could_use_waits(setup, fix):
     host = docker_host(**setup)
-    [wait] = go(host, assign("a", GPU)).pending
+    [wait] = converge_holds(host, assign("a", GPU)).pending
     assert wait.reason == "NotReady"
     assert fix in wait.message
     assert events(host) == []
@@ -57,16 +57,16 @@ def test_a_hold_that_no_container_could_use_waits(setup, fix):
     ],
 )
 def test_a_hold_that_some_container_could_use_is_bound(setup):
-    assert go(docker_host(**setup), assign("a", GPU)).extra_results["held"] == ["a"]
+    assert converge_holds(docker_host(**setup), assign("a", GPU)).extra_results["held"] == ["a"]
 
 
 def test_existing_holds_and_those_for_pods_do_not_wait():
     host = docker_host()
-    go(host, assign("a", GPU))
+    converge_holds(host, assign("a", GPU))
     StateFiles(host).apply("container-toolkit", {})
-    assert go(host, assign("a", GPU), assign("pods", OTHER, binding=KUBERNETES)).state == "converged"
+    assert converge_holds(host, assign("a", GPU), assign("pods", OTHER, binding=KUBERNETES)).state == "converged"
 
 
 def test_a_hold_that_only_docker_cannot_use_comes_with_a_warning():
-    [warning] = go(docker_host({}, podman="5.4.2"), assign("a", GPU)).warnings
+    [warning] = converge_holds(docker_host({}, podman="5.4.2"), assign("a", GPU)).warnings
     assert "Restart Docker" in warning

@@ -25,7 +25,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.slices imp
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import Slice
 from tests.unit.fakes.fake_host import FakeHost
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 from tests.unit.fakes.slice_host import CONTROL, ROOT, TREE, add_slices, reboot_slices, run_in, slice_folder
 
 GIB = 1024**3
@@ -89,7 +95,7 @@ def test_a_slice_gets_all_its_limits() -> None:
     host = _machine()
     done = check_is_truthful(SLICES, _machine, {"a1": WHOLE})
     assert done.state == "converged"
-    assert go(SLICES, host, {"a1": WHOLE}).changed
+    assert converge_unit(SLICES, host, {"a1": WHOLE}).changed
     assert host.calls == [
         "systemctl start bcd-alloc-a1.slice",
         (
@@ -109,12 +115,12 @@ def test_a_slice_gets_all_its_limits() -> None:
 
 def test_unset_limits_are_left_alone() -> None:
     host = _machine(controllers="memory pids")
-    assert go(SLICES, host, {"a1": Limits(memory_bytes=GIB)}).state == "converged"
+    assert converge_unit(SLICES, host, {"a1": Limits(memory_bytes=GIB)}).state == "converged"
     assert host.calls[1:] == [
         "systemctl set-property --runtime bcd-alloc-a1.slice MemoryMax=1073741824 MemoryHigh=966367641"
     ]
     host = _machine()
-    assert go(SLICES, host, {"a1": Limits(cpus="", cpu_millis=0, memory_bytes=0, hugepages_2mi=0)}).changed
+    assert converge_unit(SLICES, host, {"a1": Limits(cpus="", cpu_millis=0, memory_bytes=0, hugepages_2mi=0)}).changed
     assert host.calls == ["systemctl start bcd-alloc-a1.slice"]
     second_pass_is_quiet(SLICES, host, {"a1": Limits()})
 
@@ -123,10 +129,10 @@ def test_unset_limits_are_left_alone() -> None:
 def test_memory_is_compared_as_the_kernel_rounds_it(page: int) -> None:
     host = _machine(page=page)
     limits = {"a1": Limits(memory_bytes=GIB + 1)}
-    assert go(SLICES, host, limits).state == "converged"
+    assert converge_unit(SLICES, host, limits).state == "converged"
     second_pass_is_quiet(SLICES, host, limits)
     host.put(f"{slice_folder('a1')}/memory.max", f"{GIB - 65536}\n")
-    assert go(SLICES, host, limits).changed
+    assert converge_unit(SLICES, host, limits).changed
 
 
 @pytest.mark.parametrize(
@@ -177,7 +183,7 @@ def test_the_last_step_is_a_barrier() -> None:
 
 def test_missing_cpus_fail_the_group_although_systemd_succeeds() -> None:
     host = _machine(cpus="0-3")
-    done = go(SLICES, host, {"a1": Limits(cpus="9-12"), "a2": Limits(cpus="0-3")})
+    done = converge_unit(SLICES, host, {"a1": Limits(cpus="9-12"), "a2": Limits(cpus="0-3")})
     assert done.failure is not None
     assert done.failure.retryable
     assert "Step 'Set AllowedCPUs=9-12 on bcd-alloc-a1.slice (now: cpuset.cpus empty)' succeeded but had no effect" in (
@@ -189,13 +195,13 @@ def test_missing_cpus_fail_the_group_although_systemd_succeeds() -> None:
 def test_ineffective_cpus_fail_the_group() -> None:
     """A cpuset without a CPU of its parent's uses the parent's."""
     host = _machine()
-    go(SLICES, host, {"a1": Limits(cpus="4-7")})
+    converge_unit(SLICES, host, {"a1": Limits(cpus="4-7")})
     host.put(f"{slice_folder('a1')}/cpuset.cpus.effective", "0-3\n")
-    done = go(SLICES, host, {"a1": Limits(cpus="4-7")})
+    done = converge_unit(SLICES, host, {"a1": Limits(cpus="4-7")})
     assert done.failure is not None
     assert "bcd-alloc-a1.slice can use CPUs 0-3 although its cpuset.cpus is 4-7" in done.failure.message
     host.put(f"{slice_folder('a1')}/cpuset.cpus.effective", "4-5\n")  # the others are offline
-    assert go(SLICES, host, {"a1": Limits(cpus="4-7")}).failure is None
+    assert converge_unit(SLICES, host, {"a1": Limits(cpus="4-7")}).failure is None
 
 
 @pytest.mark.parametrize(
@@ -210,11 +216,11 @@ def test_ineffective_cpus_fail_the_group() -> None:
 )
 def test_a_removed_limit_is_set_again(file: str, shows: str, why: str) -> None:
     host = _machine()
-    go(SLICES, host, {"a1": WHOLE})
+    converge_unit(SLICES, host, {"a1": WHOLE})
     before = _shows(host)
     host.put(f"{slice_folder('a1')}/{file}", f"{shows}\n")
     host.calls.clear()
-    assert go(SLICES, host, {"a1": WHOLE}).changed
+    assert converge_unit(SLICES, host, {"a1": WHOLE}).changed
     assert len(host.calls) == 1
     assert why in host.calls[0]
     assert _shows(host) == before
@@ -222,21 +228,21 @@ def test_a_removed_limit_is_set_again(file: str, shows: str, why: str) -> None:
 
 def test_a_controller_that_was_dropped_is_enabled_again() -> None:
     host = _machine()
-    go(SLICES, host, {"a1": WHOLE})
+    converge_unit(SLICES, host, {"a1": WHOLE})
     host.calls.clear()
     host.put(f"{TREE[1]}/cgroup.subtree_control", "cpuset cpu memory pids\n")
-    assert go(SLICES, host, {"a1": WHOLE}).changed
+    assert converge_unit(SLICES, host, {"a1": WHOLE}).changed
     assert host.calls == [f"set {TREE[1]}/cgroup.subtree_control +hugetlb"]
     assert host.text(f"{TREE[1]}/cgroup.subtree_control") == "cpuset cpu memory pids hugetlb\n"
 
 
 def test_a_pass_restores_the_slice_after_a_reboot() -> None:
     host = _machine()
-    go(SLICES, host, {"a1": WHOLE})
+    converge_unit(SLICES, host, {"a1": WHOLE})
     before = _shows(host)
     reboot_slices(host)
     assert not _shows(host)
-    assert go(SLICES, host, {"a1": WHOLE}).changed
+    assert converge_unit(SLICES, host, {"a1": WHOLE}).changed
     assert _shows(host) == before
 
 
@@ -256,7 +262,7 @@ def test_an_inactive_slice_is_started_even_if_its_cgroup_exists() -> None:
 
 def test_no_slice_without_cgroup_v2() -> None:
     host = FakeHost({f"{ROOT}/memory/cgroup.procs": ""})
-    done = go(SLICES, host, {"a1": Limits(memory_bytes=GIB)})
+    done = converge_unit(SLICES, host, {"a1": Limits(memory_bytes=GIB)})
     assert done.failure is not None
     assert done.failure.message == (
         "bcd-alloc-a1.slice needs cgroup v2, but /sys/fs/cgroup/cgroup.controllers is missing. Boot this "
@@ -267,7 +273,7 @@ def test_no_slice_without_cgroup_v2() -> None:
 
 def test_a_controller_that_is_missing_is_named() -> None:
     host = _machine(controllers="cpu memory pids")
-    done = go(SLICES, host, {"a1": WHOLE, "a2": Limits(memory_bytes=GIB)})
+    done = converge_unit(SLICES, host, {"a1": WHOLE, "a2": Limits(memory_bytes=GIB)})
     assert done.failure is not None
     assert done.failure.message.startswith("bcd-alloc-a1.slice needs the cgroup controller cpuset and hugetlb, which")
     assert "bcd-alloc-a1.slice" not in " ".join(host.calls)
@@ -276,9 +282,9 @@ def test_a_controller_that_is_missing_is_named() -> None:
 
 def test_an_unsupported_page_size_is_reported() -> None:
     host = _machine()
-    go(SLICES, host, {"a1": Limits(hugepages_2mi=1)})
+    converge_unit(SLICES, host, {"a1": Limits(hugepages_2mi=1)})
     del host.files[f"{slice_folder('a1')}/hugetlb.1GB.max"]
-    done = go(SLICES, host, {"a1": Limits(hugepages_2mi=1, hugepages_1gi=1)})
+    done = converge_unit(SLICES, host, {"a1": Limits(hugepages_2mi=1, hugepages_1gi=1)})
     assert done.failure is not None
     assert "bcd-alloc-a1.slice has no hugetlb.1GB.max" in done.failure.message
 
@@ -313,9 +319,9 @@ def test_invalid_cpu_lists_are_reported(limits: Limits | None, said: str) -> Non
 
 def test_a_slice_is_stopped_when_it_is_empty_and_leaves_nothing() -> None:
     host = _machine()
-    go(SLICES, host, {"a1": WHOLE, "a2": Limits(memory_bytes=GIB)})
+    converge_unit(SLICES, host, {"a1": WHOLE, "a2": Limits(memory_bytes=GIB)})
     host.calls.clear()
-    assert go(SLICES, host, {"a2": Limits(memory_bytes=GIB)}).changed
+    assert converge_unit(SLICES, host, {"a2": Limits(memory_bytes=GIB)}).changed
     assert host.calls == ["systemctl stop bcd-alloc-a1.slice", "systemctl --no-reload revert bcd-alloc-a1.slice"]
     assert host.names(slice_folder("a1")) == ()
     assert host.names(CONTROL) == ("bcd-alloc-a2.slice.d",)
@@ -324,22 +330,22 @@ def test_a_slice_is_stopped_when_it_is_empty_and_leaves_nothing() -> None:
 
 def test_a_workload_keeps_its_slice_and_its_limits() -> None:
     host = _machine()
-    go(SLICES, host, {"a1": WHOLE})
+    converge_unit(SLICES, host, {"a1": WHOLE})
     run_in(host, "a1")
     before = _shows(host)
     host.calls.clear()
-    assert not go(SLICES, host, {}).changed
+    assert not converge_unit(SLICES, host, {}).changed
     assert host.calls == []
     assert _shows(host) == before
     run_in(host, "a1", False)
-    assert go(SLICES, host, {}).changed
+    assert converge_unit(SLICES, host, {}).changed
     assert not _shows(host)
 
 
 def test_stopping_disturbs_nothing_that_runs() -> None:
     host = _machine()
-    go(SLICES, host, {"a1": WHOLE})
-    done = go(SLICES, host, {}, max_disruption="none")
+    converge_unit(SLICES, host, {"a1": WHOLE})
+    done = converge_unit(SLICES, host, {}, max_disruption="none")
     assert done.pending == ()
     assert not _shows(host)
 
@@ -347,7 +353,7 @@ def test_stopping_disturbs_nothing_that_runs() -> None:
 def test_check_mode_predicts_a_stop_and_a_killed_stop_is_finished() -> None:
     def machine() -> FakeHost:
         host = _machine()
-        go(SLICES, host, {"a1": WHOLE})
+        converge_unit(SLICES, host, {"a1": WHOLE})
         host.calls.clear()
         return host
 
@@ -360,12 +366,12 @@ def test_check_mode_predicts_a_stop_and_a_killed_stop_is_finished() -> None:
 
 def test_a_new_slice_does_not_inherit_the_limits_of_an_old_one_of_its_name() -> None:
     host = _machine()
-    go(SLICES, host, {"a1": Limits(memory_bytes=GIB)})
+    converge_unit(SLICES, host, {"a1": Limits(memory_bytes=GIB)})
     host.kill_at = len(host.calls) + 2  # between the stop and the revert
     with pytest.raises(BaseException, match="revert"):
-        go(SLICES, host, {})
+        converge_unit(SLICES, host, {})
     host.kill_at = 0
-    go(SLICES, host, {"a1": Limits(cpus="0")})
+    converge_unit(SLICES, host, {"a1": Limits(cpus="0")})
     assert "memory.max" not in _shows(host)
     assert host.names(f"{CONTROL}/bcd-alloc-a1.slice.d") == ("50-AllowedCPUs.conf",)
 

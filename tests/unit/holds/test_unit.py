@@ -23,11 +23,11 @@ from tests.unit.fakes.hold_host import (
     VENDOR,
     add_kubelet,
     assign,
+    converge_holds,
     describe,
     env,
     events,
     files,
-    go,
     hold_host,
     part,
     reasons,
@@ -107,7 +107,7 @@ def test_a_second_pass_changes_nothing_and_repeats_no_report() -> None:
     host = hold_host()
     first, second = uuids(host)
     wanted = section(assign("a1", first, limits=LIMITS), assign("a2", f"{second}/s0"), assign("a3", "GPU-gone"))
-    promises.go(UNIT, host, wanted)
+    promises.converge_unit(UNIT, host, wanted)
     promises.second_pass_is_quiet(UNIT, host, wanted)
     promises.second_pass_is_quiet(UNIT, host, {**wanted, "assignments": wanted["assignments"][::-1]})
 
@@ -127,7 +127,7 @@ def test_a_hold_with_limits_is_bound_in_its_slice() -> None:
 def test_a_kubernetes_hold_has_no_slice() -> None:
     host = hold_host()
     gpu = uuids(host)[0]
-    done = go(host, assign("k1", gpu, binding=KUBERNETES, limits=LIMITS))
+    done = converge_holds(host, assign("k1", gpu, binding=KUBERNETES, limits=LIMITS))
     assert done.state == "converged"
     assert [call for call in host.calls if call.startswith("systemctl")] == []
     assert "BCD_CGROUP_PARENT" not in (env(host, "k1") or "")
@@ -141,7 +141,9 @@ def test_mig_instances_and_slots_are_bound() -> None:
     mig = part(host, 0, "3g.40gb", "1g.10gb")
     card = host.machine.cards[0]
     names = [card.device_uuid(gi, ci, host.machine.branch) for gi, ci in card.devices()]
-    done = go(host, assign("a1", mig[0]), assign("a2", mig[1]), assign("a3", f"{second}/s0", f"{second}/s1"))
+    done = converge_holds(
+        host, assign("a1", mig[0]), assign("a2", mig[1]), assign("a3", f"{second}/s0", f"{second}/s1")
+    )
     assert done.state == "converged"
     assert done.extra_results["held"] == ["a1", "a2", "a3"]
     assert f"NVIDIA_VISIBLE_DEVICES={names[0]}\n" in (env(host, "a1") or "")
@@ -154,7 +156,7 @@ def test_a_kill_loses_nothing() -> None:
     def machine() -> GpuHost:
         host = hold_host()
         first, second = uuids(host)
-        go(host, assign("a1", first), assign("k1", f"{second}/s0", binding=KUBERNETES))
+        converge_holds(host, assign("a1", first), assign("k1", f"{second}/s0", binding=KUBERNETES))
         host.calls.clear()
         return host
 
@@ -171,7 +173,7 @@ def test_a_kill_loses_nothing() -> None:
 def test_a_failed_assignment_has_its_reason_and_the_rest_are_bound() -> None:
     host = hold_host(H100, H100, H100)
     first, second, third = uuids(host)
-    done = go(
+    done = converge_holds(
         host,
         assign("a1", first, binding="BINDING_INSTANCE"),
         assign("a2", second),
@@ -235,19 +237,19 @@ def test_the_first_check_that_fails_decides(spoiled: set[str], reason: str) -> N
         "binding": "BINDING_HOLD" if "binding" in spoiled else "BINDING_NODE",
         "devices": devices,
     }
-    assert reasons(go(host, assign("a1", first), bad))["a2"][0] == reason
+    assert reasons(converge_holds(host, assign("a1", first), bad))["a2"][0] == reason
 
 
 def test_a_non_root_account_binds_and_writes_nothing() -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a1", first))
+    converge_holds(host, assign("a1", first))
     host.user = 1000
     host.unreadable.update(path for path in host.files if path.startswith("/var/lib/bcd-hostconfig/"))
     before = len(host.calls)
     other = {**assign("a4", "sda"), "devices": [{"id": "sda", "device_class": "disk"}]}
     node = assign("a3", "x", binding="BINDING_NODE")
-    done = go(host, assign("a1", first), assign("a2", second), node, other, generation=2)
+    done = converge_holds(host, assign("a1", first), assign("a2", second), node, other, generation=2)
     assert reasons(done) == {
         "a2": ("node-unprivileged", UNPRIVILEGED),
         "a3": ("unsupported-binding", "binding BINDING_NODE is not supported"),
@@ -260,14 +262,14 @@ def test_a_non_root_account_binds_and_writes_nothing() -> None:
 
 def test_a_failure_is_reported_once_per_generation() -> None:
     host = hold_host()
-    go(host, assign("a1", "GPU-a"))
-    go(host, assign("a1", "GPU-a"))
+    converge_holds(host, assign("a1", "GPU-a"))
+    converge_holds(host, assign("a1", "GPU-a"))
     assert events(host) == ["failed-a1-1"]
-    again = go(host, assign("a1", "GPU-a"), acknowledge=["failed-a1-1"])
+    again = converge_holds(host, assign("a1", "GPU-a"), acknowledge=["failed-a1-1"])
     assert events(host) == ["failed-a1-1"]
     assert reasons(again)["a1"][0] == "device-missing"
-    assert go(host, assign("a1", "GPU-a")).changed is False
-    go(host, assign("a1", "GPU-a"), generation=2)
+    assert converge_holds(host, assign("a1", "GPU-a")).changed is False
+    converge_holds(host, assign("a1", "GPU-a"), generation=2)
     assert events(host) == ["failed-a1-2"]
 
 
@@ -277,7 +279,7 @@ def test_a_vendor_spec_without_the_device_is_not_a_failure() -> None:
     gpu = uuids(host)[0]
     vendor = json.loads(host.text(VENDOR) or "")
     host.put(VENDOR, json.dumps({**vendor, "devices": vendor["devices"][1:]}))
-    done = go(host, assign("a1", gpu, limits=LIMITS))
+    done = converge_holds(host, assign("a1", gpu, limits=LIMITS))
     assert done.state == "progressing"
     assert done.changed is False
     assert done.extra_results["failures"] == []
@@ -293,7 +295,7 @@ def test_a_missing_host_path_does_not_fail_a_new_hold() -> None:
     host = hold_host()
     wanted = assign("a1", uuids(host)[0], limits=LIMITS)
     del host.files["/dev/nvidia0"]
-    done = go(host, wanted)
+    done = converge_holds(host, wanted)
     assert done.state == "progressing"
     assert done.changed is False
     assert done.extra_results["failures"] == []
@@ -302,7 +304,7 @@ def test_a_missing_host_path_does_not_fail_a_new_hold() -> None:
     assert done.failure.retryable
     assert f"/dev/nvidia0 (listed in {VENDOR})" in done.failure.message
     describe(host)
-    assert go(host, wanted).state == "converged"
+    assert converge_holds(host, wanted).state == "converged"
     assert events(host) == ["bound-a1-1"]
 
 
@@ -311,7 +313,7 @@ def test_a_missing_host_path_does_not_fail_a_new_hold() -> None:
 def test_an_invalid_cpulist_is_not_an_allocation_failure(limits: dict[str, Any], binding: str) -> None:
     host = hold_host()
     first, second = uuids(host)
-    done = go(host, assign("a1", first, binding=binding, limits=limits), assign("a2", second))
+    done = converge_holds(host, assign("a1", first, binding=binding, limits=limits), assign("a2", second))
     assert done.state == "progressing"
     assert done.extra_results["failures"] == []
     assert done.extra_results["held"] == ["a2"]
@@ -323,7 +325,7 @@ def test_an_invalid_cpulist_is_not_an_allocation_failure(limits: dict[str, Any],
 
 def test_the_steps_of_a_release_are_in_order() -> None:
     host = hold_host()
-    go(host, assign("a1", uuids(host)[0], limits=LIMITS))
+    converge_holds(host, assign("a1", uuids(host)[0], limits=LIMITS))
     before = len(host.calls)
     promises.check_is_truthful(UNIT, lambda: host, section(generation=2))
     assert changes(host, before) == [
@@ -340,9 +342,9 @@ def test_the_steps_of_a_release_are_in_order() -> None:
 def test_releases_precede_binds_in_any_section_order() -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a1", first), assign("a2", second))
+    converge_holds(host, assign("a1", first), assign("a2", second))
     before = len(host.calls)
-    done = go(host, assign("b1", second), assign("b2", first), generation=2)
+    done = converge_holds(host, assign("b1", second), assign("b2", first), generation=2)
     assert done.state == "converged"
     assert done.extra_results["held"] == ["b1", "b2"]
     assert done.extra_results["failures"] == []
@@ -356,9 +358,9 @@ def test_releases_precede_binds_in_any_section_order() -> None:
 def test_kubernetes_holds_are_withdrawn_before_binds_too() -> None:
     host = hold_host(H100, H100, H100)
     first, second, third = uuids(host)
-    go(host, assign("k1", first, binding=KUBERNETES), assign("a1", second))
+    converge_holds(host, assign("k1", first, binding=KUBERNETES), assign("a1", second))
     before = len(host.calls)
-    go(host, assign("b1", third), generation=2)
+    converge_holds(host, assign("b1", third), generation=2)
     calls = changes(host, before)
     assert max(calls.index(f"remove STATE/holds/{name}.json") for name in ("a1", "k1")) < calls.index(
         "write STATE/holds/b1.json"
@@ -368,19 +370,19 @@ def test_kubernetes_holds_are_withdrawn_before_binds_too() -> None:
 def test_a_failed_release_keeps_its_device_claimed(monkeypatch: pytest.MonkeyPatch) -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a1", first))
+    converge_holds(host, assign("a1", first))
 
     def read_only(path: str) -> None:
         raise OSError(30, "Read-only file system", path)
 
     monkeypatch.setattr(host, "remove", read_only)
-    done = go(host, assign("b1", first), assign("b2", second), generation=2)
+    done = converge_holds(host, assign("b1", first), assign("b2", second), generation=2)
     assert done.state == "progressing"
     assert done.extra_results["held"] == ["a1", "b2"]
     assert done.extra_results["failures"] == []
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "b1")]
     monkeypatch.undo()
-    done = go(host, assign("b1", first), assign("b2", second), generation=2)
+    done = converge_holds(host, assign("b1", first), assign("b2", second), generation=2)
     assert done.state == "converged"
     assert done.extra_results["held"] == ["b1", "b2"]
 
@@ -389,9 +391,9 @@ def test_a_failed_release_keeps_its_device_claimed(monkeypatch: pytest.MonkeyPat
 def test_released_memory_is_booked_in_section_order(binding: str) -> None:
     host = hold_host(H100, H100, H100)
     first, second, third = uuids(host)
-    go(host, assign("a1", first, limits={"memory_bytes": 40 << 30}))
+    converge_holds(host, assign("a1", first, limits={"memory_bytes": 40 << 30}))
     large, small = {"memory_bytes": 60 << 30}, {"memory_bytes": 20 << 30}
-    done = go(
+    done = converge_holds(
         host, assign("b1", second, limits=large), assign("b2", third, binding=binding, limits=small), generation=2
     )
     # 63 GiB are left: b1 gets 60 of them, though b2 would have fit beside a1.
@@ -402,15 +404,15 @@ def test_released_memory_is_booked_in_section_order(binding: str) -> None:
 
 def test_a_slice_with_a_workload_outlives_its_hold() -> None:
     host = hold_host()
-    go(host, assign("a1", uuids(host)[0], limits=LIMITS))
+    converge_holds(host, assign("a1", uuids(host)[0], limits=LIMITS))
     run_in(host, "a1")
-    done = go(host, generation=2)
+    done = converge_holds(host, generation=2)
     assert done.state == "converged"
     assert done.extra_results["held"] == []
     assert host.exists(slice_folder("a1"))
-    assert go(host, generation=2).changed is False
+    assert converge_holds(host, generation=2).changed is False
     run_in(host, "a1", runs=False)
-    assert go(host, generation=2).changed is True
+    assert converge_holds(host, generation=2).changed is True
     assert not host.exists(slice_folder("a1"))
 
 
@@ -419,11 +421,11 @@ def test_a_slice_with_a_workload_outlives_its_hold() -> None:
 
 def test_a_reboot_keeps_the_hold_and_brings_back_slice_and_env_file() -> None:
     host = hold_host()
-    go(host, assign("a1", uuids(host)[0], limits=LIMITS, env=["A=1"]), acknowledge=[])
+    converge_holds(host, assign("a1", uuids(host)[0], limits=LIMITS, env=["A=1"]), acknowledge=[])
     before = env(host, "a1")
     reboot_slices(host)
     del host.files[ENV.format("a1")]
-    done = go(host, assign("a1", uuids(host)[0], limits=LIMITS, env=["A=1"]), generation=9)
+    done = converge_holds(host, assign("a1", uuids(host)[0], limits=LIMITS, env=["A=1"]), generation=9)
     assert done.state == "converged"
     assert done.changed is True
     assert env(host, "a1") == before
@@ -434,12 +436,12 @@ def test_a_reboot_keeps_the_hold_and_brings_back_slice_and_env_file() -> None:
 def test_new_vendor_edits_reach_an_existing_hold_without_an_event() -> None:
     host = hold_host()
     wanted = assign("a1", uuids(host)[0])
-    go(host, wanted)
+    converge_holds(host, wanted)
     vendor = json.loads(host.text(VENDOR) or "")
     vendor["devices"][0]["containerEdits"]["deviceNodes"] = [{"path": "/dev/nvidia7"}]
     host.put(VENDOR, json.dumps(vendor))
     host.put("/dev/nvidia7", "")
-    done = go(host, wanted, generation=5)
+    done = converge_holds(host, wanted, generation=5)
     assert done.state == "converged"
     assert done.changed is True
     assert spec(host, "a1")["devices"][0]["containerEdits"]["deviceNodes"] == [{"path": "/dev/nvidia7"}]
@@ -450,9 +452,9 @@ def test_new_vendor_edits_reach_an_existing_hold_without_an_event() -> None:
 def test_an_existing_hold_with_a_missing_path_waits() -> None:
     host = hold_host()
     wanted = assign("a1", uuids(host)[0])
-    go(host, wanted)
+    converge_holds(host, wanted)
     del host.files["/dev/nvidia0"]
-    done = go(host, wanted)
+    done = converge_holds(host, wanted)
     assert done.state == "progressing"
     assert done.changed is False
     assert done.failure is None
@@ -463,14 +465,14 @@ def test_an_existing_hold_with_a_missing_path_waits() -> None:
 def test_a_changed_assignment_waits_for_a_release() -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a1", first, env=["A=1"]))
+    converge_holds(host, assign("a1", first, env=["A=1"]))
     changed = assign("a1", second, env=["A=2"], reservation_id="r2", limits=LIMITS)
-    done = go(host, changed, generation=2)
+    done = converge_holds(host, changed, generation=2)
     assert done.state == "converged"
     assert done.changed is False
     assert done.extra_results["held"] == ["a1"]
     assert ["devices, limits, env, reservation_id" in note for note in done.notes] == [True]
-    assert reasons(go(host, changed, assign("a2", first), generation=2)) == {
+    assert reasons(converge_holds(host, changed, assign("a2", first), generation=2)) == {
         "a2": ("overlap", f"{first} is assigned to a1")
     }
 
@@ -479,11 +481,11 @@ def test_a_changed_assignment_waits_for_a_release() -> None:
 def test_a_lost_file_is_recreated(lost: tuple[str, ...]) -> None:
     host = hold_host()
     wanted = assign("a1", uuids(host)[0], limits=LIMITS, env=["A=1"], reservation_id="r1")
-    go(host, wanted)
+    converge_holds(host, wanted)
     whole = files(host)
     for path in lost:
         del host.files[path.format("a1")]
-    done = go(host, wanted, generation=3)
+    done = converge_holds(host, wanted, generation=3)
     assert done.state == "converged"
     assert done.changed is True
     assert done.notes == ()
@@ -500,25 +502,25 @@ def test_a_lost_file_is_recreated(lost: tuple[str, ...]) -> None:
 def test_a_damaged_file_is_recreated(path: str, text: str) -> None:
     host = hold_host()
     wanted = assign("a1", uuids(host)[0], env=["A=1"])
-    go(host, wanted)
+    converge_holds(host, wanted)
     whole = spec(host, "a1")
     host.put(path.format("a1"), text)
-    done = go(host, wanted)
+    done = converge_holds(host, wanted)
     assert done.state == "converged"
     assert done.changed is True
     assert spec(host, "a1") == whole
     assert done.extra_results["held"] == ["a1"]
     assert record(host, "a1")["state"] == "bound"
     assert host.text(RECORD.format("a1") + ".unreadable") == (text if path == RECORD else None)
-    assert go(host, wanted).changed is False
+    assert converge_holds(host, wanted).changed is False
 
 
 @pytest.mark.parametrize("path", [RECORD, SPEC])
 def test_a_hold_with_one_file_is_released_with_its_event(path: str) -> None:
     host = hold_host()
-    go(host, assign("a1", uuids(host)[0]))
+    converge_holds(host, assign("a1", uuids(host)[0]))
     del host.files[path.format("a1")]
-    done = go(host, generation=2, acknowledge=[f"bound-a1-1-{host.unix}"])
+    done = converge_holds(host, generation=2, acknowledge=[f"bound-a1-1-{host.unix}"])
     assert done.state == "converged"
     assert done.extra_results["held"] == []
     assert len(events(host)) == 1
@@ -530,14 +532,14 @@ def test_a_killed_release_of_a_hold_without_a_record_is_still_reported() -> None
     """Its specification alone tells what is released, and goes before the event is journaled."""
     for at in range(1, 20):
         host = hold_host()
-        go(host, assign("a1", uuids(host)[0]))
+        converge_holds(host, assign("a1", uuids(host)[0]))
         del host.files[RECORD.format("a1")]
         host.kill_at = len(host.calls) + at
         try:
-            go(host, generation=2)
+            converge_holds(host, generation=2)
         except Killed:
             host.kill_at = 0
-            go(host, generation=2)
+            converge_holds(host, generation=2)
             assert [name.rpartition("-")[0] for name in events(host)][1:] == ["released-a1-1"], at
         else:
             assert at > 4
@@ -548,22 +550,22 @@ def test_a_killed_release_of_a_hold_without_a_record_is_still_reported() -> None
 def test_a_file_that_others_can_write_gets_its_owner_and_mode_back() -> None:
     host = hold_host()
     wanted = assign("a1", uuids(host)[0])
-    go(host, wanted)
+    converge_holds(host, wanted)
     host.files[SPEC.format("a1")] = File(host.text(SPEC.format("a1")) or "", 0o666)
     host.files[ENV.format("a1")] = File(host.text(ENV.format("a1")) or "", 0o644, uid=1000)
-    assert go(host, wanted).changed is True
+    assert converge_holds(host, wanted).changed is True
     assert host.files[SPEC.format("a1")].mode == 0o644
     assert host.files[ENV.format("a1")].uid == 0
-    assert go(host, wanted).changed is False
+    assert converge_holds(host, wanted).changed is False
 
 
 def test_an_unreadable_hold_is_bound_again_if_it_is_assigned() -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a1", first))
+    converge_holds(host, assign("a1", first))
     host.put(RECORD.format("a1"), "{")
     host.put(SPEC.format("a1"), "{")
-    done = go(host, assign("a2", second), assign("a1", first), generation=2)
+    done = converge_holds(host, assign("a2", second), assign("a1", first), generation=2)
     assert done.state == "converged"
     assert done.extra_results["held"] == ["a1", "a2"]
     assert done.extra_results["failures"] == []
@@ -573,11 +575,11 @@ def test_an_unreadable_hold_is_bound_again_if_it_is_assigned() -> None:
 def test_an_unreadable_hold_claims_every_gpu_until_it_is_repaired() -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a1", first))
+    converge_holds(host, assign("a1", first))
     host.put(RECORD.format("a1"), "{")
     host.put(SPEC.format("a1"), "{")
     before = files(host)
-    done = go(host, assign("a2", second), generation=2)
+    done = converge_holds(host, assign("a2", second), generation=2)
     assert reasons(done) == {"a2": ("overlap", f"{second} is assigned to a1")}
     assert done.failure is not None
     assert done.failure.retryable is False
@@ -586,7 +588,7 @@ def test_an_unreadable_hold_claims_every_gpu_until_it_is_repaired() -> None:
     assert {path: text for path, text in files(host).items() if "events" not in path} == {
         path: text for path, text in before.items() if "events" not in path
     }
-    done = go(host, assign("a1", "GPU-gone"), generation=3)
+    done = converge_holds(host, assign("a1", "GPU-gone"), generation=3)
     assert done.state == "failed"
     assert done.extra_results["held"] == ["a1"]
     assert done.extra_results["failures"] == []
@@ -597,14 +599,14 @@ def test_a_missing_mig_instance_keeps_its_hold() -> None:
     host = hold_host()
     mig = part(host, 0, "3g.40gb")[0]
     wanted = assign("a1", mig)
-    go(host, wanted)
+    converge_holds(host, wanted)
     before = (env(host, "a1"), spec(host, "a1"))
     card = host.machine.cards[0]
     instances, card.instances, card.mig = card.instances, [], False
     host.reboot()
     host.sync()
     del host.files[ENV.format("a1")]
-    done = go(host, wanted, assign("a2", uuids(host)[0]))
+    done = converge_holds(host, wanted, assign("a2", uuids(host)[0]))
     assert done.state == "progressing"
     assert done.failure is None
     assert (env(host, "a1"), spec(host, "a1")) == before
@@ -612,7 +614,7 @@ def test_a_missing_mig_instance_keeps_its_hold() -> None:
     assert reasons(done)["a2"][0] == "overlap"
     card.instances, card.mig = instances, True
     describe(host)
-    assert go(host, wanted).state == "converged"
+    assert converge_holds(host, wanted).state == "converged"
 
 
 # -- without nvidia-smi
@@ -623,7 +625,7 @@ def test_without_nvidia_smi_holds_are_kept_and_released_but_not_bound(why: str) 
     host = hold_host(H100, H100, H100)
     first, second, third = uuids(host)
     kept, left = assign("a1", first, limits=LIMITS), assign("a2", second)
-    go(host, kept, left)
+    converge_holds(host, kept, left)
     if why == "hangs":
         host.machine.faults.append(Fault("", do="hang"))
     else:
@@ -633,7 +635,7 @@ def test_without_nvidia_smi_holds_are_kept_and_released_but_not_bound(why: str) 
             "communicate with the NVIDIA driver. Make sure that the latest NVIDIA driver is installed and running.\n",
         )
     del host.files[ENV.format("a1")]
-    done = go(host, kept, assign("a3", third), assign("a4", second), generation=2)
+    done = converge_holds(host, kept, assign("a3", third), assign("a4", second), generation=2)
     assert done.state == "progressing"
     assert done.failure is None
     assert done.extra_results["failures"] == []
@@ -647,7 +649,7 @@ def test_unsupported_devices_are_reported_without_nvidia_smi() -> None:
     host = hold_host()
     host.machine.faults.append(Fault("", do="hang"))
     wrong = {**assign("a1", "eth0"), "devices": [{"id": "eth0", "device_class": "nic.vf"}]}
-    done = go(host, wrong, assign("a2", uuids(host)[0]))
+    done = converge_holds(host, wrong, assign("a2", uuids(host)[0]))
     assert reasons(done) == {"a1": ("unsupported-device", "device class nic.vf cannot be held")}
     assert [wait.group for wait in done.pending] == ["a2"]
 
@@ -657,7 +659,7 @@ def test_an_unresponsive_gpu_is_waited_for_and_blocks_no_other() -> None:
     first, second = uuids(host)
     host.machine.cards[0].dead = "fields"  # [GPU is lost]
     host.sync()
-    done = go(host, assign("a1", first), assign("a2", second))
+    done = converge_holds(host, assign("a1", first), assign("a2", second))
     assert done.state == "progressing"
     assert done.failure is None
     assert done.extra_results["failures"] == []
@@ -668,10 +670,10 @@ def test_an_unresponsive_gpu_is_waited_for_and_blocks_no_other() -> None:
 def test_a_gpu_off_the_bus_is_missing_and_its_hold_remains() -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a1", first))
+    converge_holds(host, assign("a1", first))
     host.machine.cards[0].dead = "handle"
     host.sync()
-    done = go(host, assign("a1", first), assign("a2", second))
+    done = converge_holds(host, assign("a1", first), assign("a2", second))
     assert done.state == "progressing"
     assert done.failure is None
     assert done.extra_results["held"] == ["a1", "a2"]
@@ -679,7 +681,7 @@ def test_a_gpu_off_the_bus_is_missing_and_its_hold_remains() -> None:
     other = hold_host()
     other.machine.cards[0].dead = "handle"
     other.sync()
-    assert reasons(go(other, assign("a1", first))) == {"a1": ("device-missing", f"{first} not present")}
+    assert reasons(converge_holds(other, assign("a1", first))) == {"a1": ("device-missing", f"{first} not present")}
 
 
 # -- Kubernetes
@@ -688,7 +690,7 @@ def test_a_gpu_off_the_bus_is_missing_and_its_hold_remains() -> None:
 def test_a_kubernetes_hold_is_recorded_then_withdrawn_then_reported() -> None:
     host = hold_host()
     add_kubelet(host)
-    go(host, assign("k1", uuids(host)[0], binding=KUBERNETES))
+    converge_holds(host, assign("k1", uuids(host)[0], binding=KUBERNETES))
     before = len(host.calls)
     promises.check_is_truthful(UNIT, lambda: host, section(generation=2))
     assert changes(host, before) == [
@@ -707,19 +709,19 @@ def test_a_kubernetes_hold_is_recorded_then_withdrawn_then_reported() -> None:
 def test_devices_used_by_pods_stay_claimed() -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("k1", first, binding=KUBERNETES))
+    converge_holds(host, assign("k1", first, binding=KUBERNETES))
     add_kubelet(host, pod(first))
-    done = go(host, assign("a1", first), assign("a2", second), generation=2)
+    done = converge_holds(host, assign("a1", first), assign("a2", second), generation=2)
     assert done.extra_results["held"] == ["a2"]
     assert done.extra_results["releasing"] == ["k1"]
     assert reasons(done) == {"a1": ("overlap", f"{first} is assigned to k1")}
     assert done.conditions == ()
     host.unix += 301
-    assert [(one.type, one.reason) for one in go(host, assign("a2", second), generation=2).conditions] == [
+    assert [(one.type, one.reason) for one in converge_holds(host, assign("a2", second), generation=2).conditions] == [
         ("KubernetesReleaseStuck", "PodsHoldDevices")
     ]
     add_kubelet(host)
-    done = go(host, assign("a1", first), assign("a2", second), generation=3)
+    done = converge_holds(host, assign("a1", first), assign("a2", second), generation=3)
     assert done.state == "converged"
     assert done.extra_results["held"] == ["a1", "a2"]
     assert done.extra_results["releasing"] == []
@@ -729,11 +731,11 @@ def test_a_pending_release_waits_for_pods_regardless_of_the_hold_files() -> None
     """A specification that lost its annotations tells of a plain hold, which would be reported at once."""
     host = hold_host()
     gpu = uuids(host)[0]
-    go(host, assign("a1", gpu))
+    converge_holds(host, assign("a1", gpu))
     add_kubelet(host, pod(gpu))
     release = {"devices": [{"id": gpu, "device_class": "gpu"}], "generation": 1, "since": host.unix, "asked": host.unix}
     host.put(RELEASING, json.dumps({"version": 1, "releases": {"a1": release}}))
-    done = go(host, generation=2)
+    done = converge_holds(host, generation=2)
     assert done.extra_results["held"] == []
     assert done.extra_results["releasing"] == ["a1"]
     assert events(host) == ["bound-a1-1"]
@@ -743,10 +745,10 @@ def test_a_cancelled_release_is_not_reported() -> None:
     host = hold_host()
     first = uuids(host)[0]
     wanted = assign("k1", first, binding=KUBERNETES)
-    go(host, wanted)
+    converge_holds(host, wanted)
     add_kubelet(host, pod(first))
-    go(host, generation=2)
-    done = go(host, wanted, generation=3)
+    converge_holds(host, generation=2)
+    done = converge_holds(host, wanted, generation=3)
     assert done.state == "converged"
     assert done.extra_results["held"] == ["k1"]
     assert done.extra_results["releasing"] == []
@@ -756,17 +758,17 @@ def test_a_cancelled_release_is_not_reported() -> None:
 def test_an_allocation_that_comes_back_with_other_devices_waits_for_its_pods() -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("k1", first, binding=KUBERNETES))
+    converge_holds(host, assign("k1", first, binding=KUBERNETES))
     add_kubelet(host, pod(first))
-    go(host, generation=2)
-    done = go(host, assign("k1", second, binding=KUBERNETES), assign("a1", first), generation=3)
+    converge_holds(host, generation=2)
+    done = converge_holds(host, assign("k1", second, binding=KUBERNETES), assign("a1", first), generation=3)
     assert done.state == "progressing"
     assert done.extra_results["held"] == []
     assert done.extra_results["releasing"] == ["k1"]
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "k1")]
     assert reasons(done) == {"a1": ("overlap", f"{first} is assigned to k1")}
     add_kubelet(host)
-    done = go(host, assign("k1", second, binding=KUBERNETES), assign("a1", first), generation=4)
+    done = converge_holds(host, assign("k1", second, binding=KUBERNETES), assign("a1", first), generation=4)
     assert done.state == "converged"
     assert done.extra_results["held"] == ["a1", "k1"]
 
@@ -774,10 +776,10 @@ def test_an_allocation_that_comes_back_with_other_devices_waits_for_its_pods() -
 def test_unreadable_releases_claim_every_gpu_and_are_kept() -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a1", first))
+    converge_holds(host, assign("a1", first))
     add_kubelet(host, pod(second))
     host.put("/var/lib/bcd-hostconfig/releasing.json", "{")
-    done = go(host, assign("a1", first), assign("a2", second), generation=2)
+    done = converge_holds(host, assign("a1", first), assign("a2", second), generation=2)
     pending = "(pending Kubernetes releases that could not be read)"
     assert reasons(done) == {"a2": ("overlap", f"{second} is assigned to {pending}")}
     assert [(one.type, one.reason) for one in done.conditions] == [
@@ -786,7 +788,7 @@ def test_unreadable_releases_claim_every_gpu_and_are_kept() -> None:
     assert host.text(f"/var/lib/bcd-hostconfig/releasing.json.unreadable-{host.unix}") == "{"
     assert host.exists("/var/lib/bcd-hostconfig/releasing.unreadable")
     add_kubelet(host)
-    done = go(host, assign("a1", first), assign("a2", second), generation=3)
+    done = converge_holds(host, assign("a1", first), assign("a2", second), generation=3)
     assert done.state == "converged"
     assert done.extra_results["held"] == ["a1", "a2"]
     assert done.conditions == ()
@@ -797,7 +799,7 @@ def test_kubernetes_releases_survive_a_kill() -> None:
         host = hold_host()
         add_kubelet(host)
         first, second = uuids(host)
-        go(host, assign("k1", first, binding=KUBERNETES), assign("k2", second, binding=KUBERNETES))
+        converge_holds(host, assign("k1", first, binding=KUBERNETES), assign("k2", second, binding=KUBERNETES))
         host.calls.clear()
         return host
 
@@ -811,16 +813,16 @@ def test_kubernetes_releases_survive_a_kill() -> None:
 def test_a_gpu_assigned_to_a_vm_cannot_be_held() -> None:
     host = hold_host()
     first = uuids(host)[0]
-    done = go(host, assign("a1", first), passthrough=[{"gpu": first, "instance": "vm-1"}])
+    done = converge_holds(host, assign("a1", first), passthrough=[{"gpu": first, "instance": "vm-1"}])
     assert reasons(done) == {"a1": ("overlap", f"{first} is passed through to instance vm-1")}
 
 
 def test_an_unreadable_passthrough_record_blocks_only_new_holds() -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a1", first))
+    converge_holds(host, assign("a1", first))
     host.put("/var/lib/bcd-hostconfig/passthrough.json", "{")
-    done = go(host, assign("a2", second), generation=2)
+    done = converge_holds(host, assign("a2", second), generation=2)
     assert done.extra_results["held"] == []
     assert done.extra_results["failures"] == []
     assert done.failure is not None
@@ -833,7 +835,7 @@ def test_an_unreadable_passthrough_record_blocks_only_new_holds() -> None:
 def test_unreadable_host_memory_binds_with_a_note() -> None:
     host = hold_host()
     del host.files["/proc/meminfo"]
-    done = go(host, assign("a1", uuids(host)[0], limits={"memory_bytes": 1 << 40}))
+    done = converge_holds(host, assign("a1", uuids(host)[0], limits={"memory_bytes": 1 << 40}))
     assert done.extra_results["held"] == ["a1"]
     said = "host memory unreadable; binding without host-side admission"
     assert [said in step.action for step in done.steps].count(True) == 1
@@ -844,13 +846,15 @@ def test_cpu_limits_alone_need_no_admission(limits: dict[str, Any]) -> None:
     """Neither to a host that has nothing left, nor with a word on one that does not tell."""
     host = hold_host(memory_mib=512)
     first, second = uuids(host)
-    done = go(host, assign("a1", first, limits=limits), assign("a2", second, limits={"memory_bytes": 1 << 20}))
+    done = converge_holds(
+        host, assign("a1", first, limits=limits), assign("a2", second, limits={"memory_bytes": 1 << 20})
+    )
     left = "ResourcesExhausted: 1 MiB of memory needed, 0 MiB left on this host"
     assert done.extra_results["held"] == ["a1"]
     assert reasons(done) == {"a2": ("resources-exhausted", left)}
     silent = hold_host()
     del silent.files["/proc/meminfo"]
-    done = go(silent, assign("a1", first, limits=limits))
+    done = converge_holds(silent, assign("a1", first, limits=limits))
     assert done.extra_results["held"] == ["a1"]
     assert done.notes == ()
 
@@ -863,18 +867,26 @@ def test_huge_pages_are_admitted_against_the_free_pages() -> None:
         host.put(f"{pool}/{name}_hugepages", f"{pages}\n")
     gpu = uuids(host)[0]
     left = "ResourcesExhausted: 8 hugepages of 1048576 KiB needed, 2 free"
-    assert reasons(go(host, assign("a1", gpu, limits={"hugepages_1gi": 8}))) == {"a1": ("resources-exhausted", left)}
-    assert go(host, assign("a2", gpu, limits={"hugepages_1gi": 2}), generation=2).extra_results["held"] == ["a2"]
+    assert reasons(converge_holds(host, assign("a1", gpu, limits={"hugepages_1gi": 8}))) == {
+        "a1": ("resources-exhausted", left)
+    }
+    assert converge_holds(host, assign("a2", gpu, limits={"hugepages_1gi": 2}), generation=2).extra_results["held"] == [
+        "a2"
+    ]
 
 
 def test_a_kubernetes_holds_memory_counts() -> None:
     host = hold_host()
     first, second = uuids(host)
     booked = {"memory_bytes": 60 << 30}
-    done = go(host, assign("k1", first, binding=KUBERNETES, limits=booked), assign("a1", second, limits=booked))
+    done = converge_holds(
+        host, assign("k1", first, binding=KUBERNETES, limits=booked), assign("a1", second, limits=booked)
+    )
     left = "ResourcesExhausted: 61440 MiB of memory needed, 3072 MiB left on this host"
     assert reasons(done) == {"a1": ("resources-exhausted", left)}
-    done = go(host, assign("k1", first, binding=KUBERNETES, limits=booked), assign("a1", second, limits={"cpus": "0"}))
+    done = converge_holds(
+        host, assign("k1", first, binding=KUBERNETES, limits=booked), assign("a1", second, limits={"cpus": "0"})
+    )
     assert done.extra_results["held"] == ["a1", "k1"]
 
 
@@ -884,9 +896,9 @@ def test_a_lost_record_frees_no_memory(binding: str) -> None:
     first, second = uuids(host)
     booked = {"memory_bytes": 60 << 30}
     there, more = assign("a1", first, binding=binding, limits=booked), assign("a2", second, limits=booked)
-    go(host, there)
+    converge_holds(host, there)
     del host.files[RECORD.format("a1")]
-    done = go(host, there, {**more, "binding": KUBERNETES}, generation=2)
+    done = converge_holds(host, there, {**more, "binding": KUBERNETES}, generation=2)
     left = "ResourcesExhausted: 61440 MiB of memory needed, 3072 MiB left on this host"
     assert reasons(done) == {"a2": ("resources-exhausted", left)}
     assert record(host, "a1")["limits"] == booked
@@ -895,10 +907,10 @@ def test_a_lost_record_frees_no_memory(binding: str) -> None:
 def test_a_rebound_hold_is_not_refused_for_its_own_memory() -> None:
     host = hold_host()
     wanted = assign("a1", uuids(host)[0], limits={"memory_bytes": 60 << 30})
-    go(host, wanted)
+    converge_holds(host, wanted)
     for path in (RECORD, SPEC):
         host.put(path.format("a1"), "{")
-    done = go(host, wanted)
+    done = converge_holds(host, wanted)
     assert done.state == "converged"
     assert done.extra_results["held"] == ["a1"]
     assert record(host, "a1")["state"] == "bound"
@@ -907,11 +919,11 @@ def test_a_rebound_hold_is_not_refused_for_its_own_memory() -> None:
 def test_a_rebound_hold_goes_through_admission() -> None:
     host = hold_host()
     wanted = assign("a1", uuids(host)[0], limits={"memory_bytes": 60 << 30})
-    go(host, wanted)
+    converge_holds(host, wanted)
     for path in (RECORD, SPEC):
         host.put(path.format("a1"), "{")
     host.put("/proc/meminfo", "MemTotal: 2097152 kB\nHugetlb: 0 kB\n")
-    done = go(host, wanted)
+    done = converge_holds(host, wanted)
     assert done.state == "failed"
     assert done.changed is False
     assert done.failure is not None
@@ -924,13 +936,13 @@ def test_a_rebound_hold_goes_through_admission() -> None:
 def test_events_are_kept_until_they_are_acknowledged() -> None:
     host = hold_host()
     wanted = assign("a1", uuids(host)[0])
-    go(host, wanted)
-    assert go(host, wanted).changed is False
+    converge_holds(host, wanted)
+    assert converge_holds(host, wanted).changed is False
     assert events(host) == ["bound-a1-1"]
-    go(host, wanted, acknowledge=[f"bound-a1-1-{host.unix}", "bound-a9-1-1"])
+    converge_holds(host, wanted, acknowledge=[f"bound-a1-1-{host.unix}", "bound-a9-1-1"])
     assert events(host) == []
-    assert go(host, wanted).changed is False
-    go(host, generation=2)
+    assert converge_holds(host, wanted).changed is False
+    converge_holds(host, generation=2)
     assert events(host) == ["released-a1-1"]
-    go(host, generation=2, acknowledge=[f"released-a1-1-{host.unix}"])
+    converge_holds(host, generation=2, acknowledge=[f"released-a1-1-{host.unix}"])
     assert events(host) == []

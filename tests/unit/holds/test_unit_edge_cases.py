@@ -18,9 +18,9 @@ from tests.unit.fakes.hold_host import (
     KUBERNETES,
     add_kubelet,
     assign,
+    converge_holds,
     events,
     files,
-    go,
     hold_host,
     reasons,
     record,
@@ -50,10 +50,10 @@ def no_passthrough(host: GpuHost) -> None:
 def test_a_damaged_hold_blocks_no_other_release(lacks: Any) -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a", first), assign("b", second))
+    converge_holds(host, assign("a", first), assign("b", second))
     damage(host, "a")
     lacks(host)
-    done = go(host, assign("a", first))
+    done = converge_holds(host, assign("a", first))
     assert done.state != "converged"
     assert "b" not in done.extra_results["held"]
     assert "released-b-1" in events(host)
@@ -64,10 +64,10 @@ def test_a_damaged_hold_blocks_no_other_release(lacks: Any) -> None:
 def test_a_damaged_hold_claims_every_gpu_even_if_other_state_is_unknown(lacks: Any) -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a", first))
+    converge_holds(host, assign("a", first))
     damage(host, "a")
     lacks(host)
-    done = go(host, assign("a", first), assign("b", second))
+    done = converge_holds(host, assign("a", first), assign("b", second))
     assert done.state != "converged"
     assert host.text(RECORD.format("b")) is None
 
@@ -75,9 +75,9 @@ def test_a_damaged_hold_claims_every_gpu_even_if_other_state_is_unknown(lacks: A
 def test_a_record_that_names_no_device_never_frees_one() -> None:
     host = hold_host()
     first, _second = uuids(host)
-    go(host, assign("a", first))
+    converge_holds(host, assign("a", first))
     host.put(RECORD.format("a"), json.dumps({**record(host, "a"), "devices": [{"id": "x", "device_class": "gpu"}]}))
-    done = go(host, assign("a", first), assign("b", first))
+    done = converge_holds(host, assign("a", first), assign("b", first))
     assert reasons(done) == {"b": ("overlap", f"{first} is assigned to a")}
     assert record(host, "a")["devices"] == [{"id": first, "device_class": "gpu"}]
 
@@ -85,7 +85,7 @@ def test_a_record_that_names_no_device_never_frees_one() -> None:
 def test_an_unreadable_hold_gives_its_advice_once() -> None:
     host = hold_host()
     host.put(SPEC.format("z"), "garbage")
-    done = go(host)
+    done = converge_holds(host)
     assert done.failure is not None
     assert done.failure.message == (
         "/etc/cdi/bcd-z.json is not valid JSON, so every GPU is treated as held until the file is repaired or removed."
@@ -95,8 +95,8 @@ def test_an_unreadable_hold_gives_its_advice_once() -> None:
 def test_a_hold_recreated_at_the_same_time_gets_a_new_event() -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a", first))
-    go(host)
+    converge_holds(host, assign("a", first))
+    converge_holds(host)
     done = promises.check_is_truthful(UNIT, lambda: host, section(assign("a", second)))
     assert done.state == "converged"
     told = [json.loads(text) for path, text in files(host).items() if "/events/" in path]
@@ -112,12 +112,12 @@ def test_a_hold_recreated_at_the_same_time_gets_a_new_event() -> None:
 def test_an_allocation_may_be_named_like_an_internal_step_group(name: str) -> None:
     host = hold_host()
     kept = assign(name, uuids(host)[0])
-    go(host, kept)
+    converge_holds(host, kept)
     no_passthrough(host)
     host.put("/sys/fs/cgroup/bcd.slice/bcd-alloc.slice/bcd-alloc-z.slice/cgroup.events", "populated 0\n")
     host.programs["systemctl"] = lambda _host, _argv: Answer(1, "", "no bus")
     host.remove(f"/run/bcd/allocations/{name}.env")
-    done = go(host, kept)
+    done = converge_holds(host, kept)
     assert done.failure is not None
     assert [line.action for line in done.steps if line.done] == [f"Write /run/bcd/allocations/{name}.env"]
 
@@ -125,7 +125,7 @@ def test_an_allocation_may_be_named_like_an_internal_step_group(name: str) -> No
 def test_changed_cpus_of_a_slice_are_restored() -> None:
     host = hold_host()
     wanted = section(assign("a", uuids(host)[0], limits={"cpus": "0-1", "mems": "0"}))
-    promises.go(UNIT, host, wanted)
+    promises.converge_unit(UNIT, host, wanted)
     for file in ("cpuset.cpus", "cpuset.cpus.effective"):
         host.put(f"{slice_folder('a')}/{file}", "2-3\n")
     done = promises.check_is_truthful(UNIT, lambda: host, wanted)
@@ -136,7 +136,7 @@ def test_changed_cpus_of_a_slice_are_restored() -> None:
 def test_a_kubernetes_hold_is_released_in_the_pass_that_finds_the_releases_damaged() -> None:
     host = hold_host()
     add_kubelet(host)
-    go(host, assign("k", uuids(host)[0], binding=KUBERNETES))
+    converge_holds(host, assign("k", uuids(host)[0], binding=KUBERNETES))
     host.put(f"{STATE}/releasing.json", "garbage")
     done = promises.check_is_truthful(UNIT, lambda: host, section())
     assert done.state == "converged"
@@ -151,7 +151,7 @@ def test_a_kubernetes_hold_is_released_in_the_pass_that_finds_the_releases_damag
 def test_lost_releases_without_users_fail_no_hold(lost: str) -> None:
     host = hold_host()
     first, second = uuids(host)
-    go(host, assign("a", first))
+    converge_holds(host, assign("a", first))
     damage(host, "a")
     host.put(f"{STATE}/{lost}", "garbage")
     wanted = section(assign("a", first), assign("b", second))
@@ -168,7 +168,7 @@ def test_lost_releases_that_cannot_be_quarantined_claim_every_gpu() -> None:
     host.put(f"{STATE}/releasing.json", "")
     host.unreadable.add(f"{STATE}/releasing.json")
     first = uuids(host)[0]
-    done = go(host, assign("a", first))
+    done = converge_holds(host, assign("a", first))
     pending = f"{first} is assigned to (pending Kubernetes releases that could not be read)"
     assert reasons(done) == {"a": ("overlap", pending)}
     assert host.text(RECORD.format("a")) is None
@@ -177,8 +177,8 @@ def test_lost_releases_that_cannot_be_quarantined_claim_every_gpu() -> None:
 def test_an_invalid_cpulist_waits_with_the_hold_that_waits_for_a_release() -> None:
     host = hold_host()
     first, _second = uuids(host)
-    go(host, assign("old", first))
-    go(host, assign("a", first), assign("b", first, limits={"cpus": "x"}), generation=2)
+    converge_holds(host, assign("old", first))
+    converge_holds(host, assign("a", first), assign("b", first, limits={"cpus": "x"}), generation=2)
     assert "failed-b-2" in events(host)
 
 
@@ -186,9 +186,9 @@ def test_a_hold_with_an_invalid_cpulist_keeps_its_claim_and_does_not_fail() -> N
     host = hold_host()
     first, second = uuids(host)
     wanted = [assign("a", first, limits={"cpus": "x"}), assign("b", second), assign("c", first)]
-    done = go(host, *wanted)
+    done = converge_holds(host, *wanted)
     assert done.state == "progressing"
     assert reasons(done) == {"c": ("overlap", f"{first} is assigned to a")}
     assert events(host) == ["bound-b-1", "failed-c-1"]
-    go(host, assign("a", first, limits={"cpus": "0"}), *wanted[1:])
+    converge_holds(host, assign("a", first, limits={"cpus": "0"}), *wanted[1:])
     assert record(host, "a")["state"] == "bound"

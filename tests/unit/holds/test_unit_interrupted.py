@@ -28,7 +28,17 @@ from tests.gpu.fake import GpuHost
 from tests.kubelet.pods import Container, Pod
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import Killed
-from tests.unit.fakes.hold_host import H100, KUBERNETES, add_kubelet, assign, files, go, hold_host, reasons, uuids
+from tests.unit.fakes.hold_host import (
+    H100,
+    KUBERNETES,
+    add_kubelet,
+    assign,
+    converge_holds,
+    files,
+    hold_host,
+    reasons,
+    uuids,
+)
 from tests.unit.fakes.slice_host import CONTROL, TREE, reboot_slices
 from tests.unit.fakes.sweeps import sample, sweep
 
@@ -70,10 +80,10 @@ def prepared() -> GpuHost:
     kept = assign("kept", gpus[0], limits=LIMITS, env=["A=1"])
     gone = [assign("gone", gpus[1], limits=LIMITS), assign("gonek", gpus[2], binding=KUBERNETES)]
     left = [assign(f"left{at}", f"{gpus[3]}/s{at}", binding=KUBERNETES) for at in (0, 1)]
-    assert go(host, kept, *gone, *left).state == "converged"
+    assert converge_holds(host, kept, *gone, *left).state == "converged"
     stays = Pod("uid-2", "stays", (Container(devices=(f"{gpus[3]}_s1",)),))
     add_kubelet(host, Pod("uid-1", "trains", (Container(devices=(f"{gpus[3]}_s0",)),)), stays)
-    done = go(host, kept, *gone, generation=2)
+    done = converge_holds(host, kept, *gone, generation=2)
     assert done.extra_results["releasing"] == ["left0", "left1"]
     del host.files["/var/lib/kubelet/pods/uid-1/etc-hosts"]
     add_kubelet(host, stays)
@@ -91,7 +101,7 @@ def machine() -> GpuHost:
 
 
 def clean(host: GpuHost) -> Outcome:
-    return go(host, *wishes(uuids(host)), generation=3)
+    return converge_holds(host, *wishes(uuids(host)), generation=3)
 
 
 @cache
@@ -138,7 +148,7 @@ class Reader:
         """Read what is there, and acknowledge it."""
         names = self.read(host)
         self.accepted.update(names)
-        assert promises.go(ACKNOWLEDGEMENT, host, {"acknowledge": names}).failure is None
+        assert promises.converge_unit(ACKNOWLEDGEMENT, host, {"acknowledge": names}).failure is None
 
     def seen(self) -> list[str]:
         """Every id that was ever seen, without its time."""

@@ -25,7 +25,18 @@ from tests.kubelet.kubelet import Kubelet
 from tests.kubelet.pods import Container, Pod
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import FakeHost, Killed
-from tests.unit.fakes.hold_host import KUBELET, KUBERNETES, SOCKET, assign, events, files, go, hold_host, reasons, uuids
+from tests.unit.fakes.hold_host import (
+    KUBELET,
+    KUBERNETES,
+    SOCKET,
+    assign,
+    converge_holds,
+    events,
+    files,
+    hold_host,
+    reasons,
+    uuids,
+)
 
 STATE = "/var/lib/bcd-hostconfig"
 RELEASING, MARKER = f"{STATE}/releasing.json", f"{STATE}/releasing.unreadable"
@@ -58,7 +69,7 @@ def holding(kubelet: Kubelet, *pods: Pod) -> tuple[GpuHost, str, str]:
     one, two = uuids(host)
     kubelet.run(*pods)
     join(host, kubelet)
-    go(host, assign("alloc_1", one, binding=KUBERNETES))
+    converge_holds(host, assign("alloc_1", one, binding=KUBERNETES))
     return host, one, two
 
 
@@ -84,7 +95,7 @@ def released(host: GpuHost) -> list[str]:
 
 def test_a_release_is_recorded_withdrawn_and_reported_once_the_pod_is_gone(kubelet: Kubelet) -> None:
     host, one, _two = holding(kubelet, pod(ONE))
-    waiting = go(host, generation=2)
+    waiting = converge_holds(host, generation=2)
     assert pending(host) == {
         "alloc_1": {
             "devices": [{"id": one, "device_class": "gpu"}],
@@ -100,15 +111,15 @@ def test_a_release_is_recorded_withdrawn_and_reported_once_the_pod_is_gone(kubel
     assert waiting.extra_results["releasing"] == ["alloc_1"]
     assert released(host) == []
     assert read_pending_releases(host)[0].devices == (one,)
-    assert not go(host, generation=2).changed
+    assert not converge_holds(host, generation=2).changed
     kubelet.end(UID)
     join(host, kubelet)
-    done = go(host, generation=2)
+    done = converge_holds(host, generation=2)
     assert done.changed
     assert done.extra_results["releasing"] == []
     assert pending(host) == {}
     assert released(host) == ["released-alloc_1-1"]
-    assert not go(host, generation=2).changed
+    assert not converge_holds(host, generation=2).changed
 
 
 def specs_of(host: FakeHost, gpu: str) -> list[dict[str, Any]]:
@@ -121,22 +132,22 @@ def specs_of(host: FakeHost, gpu: str) -> list[dict[str, Any]]:
 def test_a_pods_cdi_device_resolves_until_its_release_ends(kubelet: Kubelet, ending: str) -> None:
     host, one, _two = holding(kubelet, pod(ONE))
     [granted] = specs_of(host, one)
-    go(host)
+    converge_holds(host)
     if ending == "lost":
         host.put(RELEASING, "{")
-    go(host)
+    converge_holds(host)
     assert specs_of(host, one) == [granted]
     if ending != "cancelled":
         kubelet.end(UID)
         join(host, kubelet)
     name, binding = ("alloc_1", KUBERNETES) if ending == "cancelled" else ("next", "BINDING_HOLD")
-    assert go(host, assign(name, one, binding=binding)).extra_results["held"] == [name]
+    assert converge_holds(host, assign(name, one, binding=binding)).extra_results["held"] == [name]
     assert [it["annotations"]["bcd.dev/allocation-id"] for it in specs_of(host, one)] == [name]
 
 
 def test_a_release_without_pods_is_reported_in_the_same_pass(kubelet: Kubelet) -> None:
     host, _one, _two = holding(kubelet)
-    go(host, generation=2)
+    converge_holds(host, generation=2)
     assert pending(host) == {}
     assert released(host) == ["released-alloc_1-1"]
 
@@ -144,7 +155,7 @@ def test_a_release_without_pods_is_reported_in_the_same_pass(kubelet: Kubelet) -
 def test_a_release_is_recorded_before_anything_is_removed(kubelet: Kubelet) -> None:
     host, _one, _two = holding(kubelet, pod(ONE))
     before = len(host.calls)
-    go(host, generation=2)
+    converge_holds(host, generation=2)
     calls = host.calls[before:]
     removals = [at for at, call in enumerate(calls) if call.startswith("remove ")]
     assert calls.index(f"write {RELEASING}") < min(removals)
@@ -155,9 +166,9 @@ def test_many_releases_are_recorded_in_one_write(kubelet: Kubelet) -> None:
     one = ONE
     kubelet.run(pod(*(f"{one}_s{at}" for at in range(8))))
     join(host, kubelet)
-    go(host, *(assign(f"alloc_{at}", f"{one}/s{at}", binding=KUBERNETES) for at in range(8)))
+    converge_holds(host, *(assign(f"alloc_{at}", f"{one}/s{at}", binding=KUBERNETES) for at in range(8)))
     before = len(host.calls)
-    go(host, generation=2)
+    converge_holds(host, generation=2)
     assert host.calls[before:].count(f"write {RELEASING}") == 1
     assert len(pending(host)) == 8
 
@@ -165,7 +176,9 @@ def test_many_releases_are_recorded_in_one_write(kubelet: Kubelet) -> None:
 @pytest.mark.parametrize("kind", ["app", "init", "sidecar"])
 def test_devices_stay_claimed_while_the_release_is_pending(kubelet: Kubelet, kind: str) -> None:
     host, one, two = holding(kubelet, pod(ONE, kind=kind))
-    outcome = go(host, assign("alloc_2", one), assign("alloc_3", f"{one}/s1"), assign("alloc_4", two), generation=2)
+    outcome = converge_holds(
+        host, assign("alloc_2", one), assign("alloc_3", f"{one}/s1"), assign("alloc_4", two), generation=2
+    )
     assert reasons(outcome) == {
         "alloc_2": ("overlap", f"{one} is assigned to alloc_1"),
         "alloc_3": ("overlap", f"{one} is assigned to alloc_1"),
@@ -173,27 +186,27 @@ def test_devices_stay_claimed_while_the_release_is_pending(kubelet: Kubelet, kin
     assert outcome.extra_results["held"] == ["alloc_4"]
     kubelet.end(UID)
     join(host, kubelet)
-    outcome = go(host, assign("alloc_2", one), assign("alloc_4", two), generation=3)
+    outcome = converge_holds(host, assign("alloc_2", one), assign("alloc_4", two), generation=3)
     assert outcome.extra_results["held"] == ["alloc_2", "alloc_4"]
     assert released(host) == ["released-alloc_1-1"]
 
 
 def test_a_reassigned_hold_cancels_its_release_without_a_report(kubelet: Kubelet) -> None:
     host, one, _two = holding(kubelet, pod(ONE))
-    go(host, generation=2)
+    converge_holds(host, generation=2)
     assert list(pending(host)) == ["alloc_1"]
-    outcome = go(host, assign("alloc_1", one, binding=KUBERNETES), generation=3)
+    outcome = converge_holds(host, assign("alloc_1", one, binding=KUBERNETES), generation=3)
     assert outcome.extra_results["held"] == ["alloc_1"]
     assert outcome.extra_results["releasing"] == []
     assert pending(host) == {}
     assert released(host) == []
-    assert not go(host, assign("alloc_1", one, binding=KUBERNETES), generation=3).changed
+    assert not converge_holds(host, assign("alloc_1", one, binding=KUBERNETES), generation=3).changed
 
 
 def test_a_cancelled_release_gives_no_earlier_assignment_the_gpu_of_its_pods(kubelet: Kubelet) -> None:
     host, one, _two = holding(kubelet, pod(ONE))
-    go(host, assign("alloc_2", one), generation=2)
-    outcome = go(host, assign("alloc_2", one), assign("alloc_1", one, binding=KUBERNETES), generation=3)
+    converge_holds(host, assign("alloc_2", one), generation=2)
+    outcome = converge_holds(host, assign("alloc_2", one), assign("alloc_1", one, binding=KUBERNETES), generation=3)
     assert outcome.extra_results["held"] == ["alloc_1"]
     assert pending(host) == {}
     assert reasons(outcome) == {"alloc_2": ("overlap", f"{one} is assigned to alloc_1")}
@@ -202,47 +215,47 @@ def test_a_cancelled_release_gives_no_earlier_assignment_the_gpu_of_its_pods(kub
 @pytest.mark.parametrize("is_slurms", [False, True])
 def test_a_release_stays_for_its_pods_if_the_hold_cannot_be_bound_again(kubelet: Kubelet, is_slurms: bool) -> None:
     host, one, two = holding(kubelet, pod(ONE))
-    go(host, assign("alloc_2", two), generation=2)
+    converge_holds(host, assign("alloc_2", two), generation=2)
     if is_slurms:
         host.put(f"{STATE}/slurm-gres.json", json.dumps({"version": 1, "devices": [one]}))
     again = assign("alloc_1", one, *(() if is_slurms else (two,)), binding=KUBERNETES)
-    outcome = go(host, assign("alloc_2", two), again, generation=3)
+    outcome = converge_holds(host, assign("alloc_2", two), again, generation=3)
     assert reasons(outcome)["alloc_1"][0] == "overlap"
     assert list(pending(host)) == ["alloc_1"]
     kubelet.end(UID)
     join(host, kubelet)
-    go(host, assign("alloc_2", two), again, generation=3)
+    converge_holds(host, assign("alloc_2", two), again, generation=3)
     assert pending(host) == {}
 
 
 @pytest.mark.parametrize("after", range(1, 7))
 def test_a_killed_cancellation_keeps_the_gpu_claimed(kubelet: Kubelet, after: int) -> None:
     host, one, _two = holding(kubelet, pod(ONE))
-    go(host, generation=2)
+    converge_holds(host, generation=2)
     again = assign("alloc_1", one, binding=KUBERNETES)
     host.kill_at = len(host.calls) + after
     with pytest.raises(Killed):
-        go(host, again, generation=3)
+        converge_holds(host, again, generation=3)
     assert pending(host) or host.exists(f"{STATE}/holds/alloc_1.json")
-    assert go(host, again, generation=3).extra_results["held"] == ["alloc_1"]
+    assert converge_holds(host, again, generation=3).extra_results["held"] == ["alloc_1"]
     assert pending(host) == {}
     assert released(host) == []
 
 
 def test_a_hold_reassigned_with_other_devices_is_bound_once_its_pods_are_gone(kubelet: Kubelet) -> None:
     host, _one, two = holding(kubelet, pod(ONE))
-    go(host, generation=2)
+    converge_holds(host, generation=2)
     other = assign("alloc_1", two, binding=KUBERNETES)
-    outcome = go(host, other, generation=3)
+    outcome = converge_holds(host, other, generation=3)
     assert outcome.extra_results["held"] == []
     assert outcome.extra_results["releasing"] == ["alloc_1"]
     assert reasons(outcome) == {}, "what may pass is no failure"
     assert outcome.pending, "it says what it waits for"
     assert outcome.state == "progressing"
-    assert not go(host, other, generation=3).changed
+    assert not converge_holds(host, other, generation=3).changed
     kubelet.end(UID)
     join(host, kubelet)
-    outcome = go(host, other, generation=3)
+    outcome = converge_holds(host, other, generation=3)
     assert outcome.extra_results["held"] == ["alloc_1"]
     assert outcome.extra_results["releasing"] == []
     assert released(host) == ["released-alloc_1-1"]
@@ -250,18 +263,18 @@ def test_a_hold_reassigned_with_other_devices_is_bound_once_its_pods_are_gone(ku
 
 def test_a_release_is_stuck_after_five_minutes(kubelet: Kubelet) -> None:
     host, one, _two = holding(kubelet, pod(ONE))
-    assert conditions(go(host, generation=2)) == []
+    assert conditions(converge_holds(host, generation=2)) == []
     host.unix = START + 300
-    assert conditions(go(host, generation=2)) == []
+    assert conditions(converge_holds(host, generation=2)) == []
     host.unix = START + 301
-    stuck = go(host, generation=2)
+    stuck = converge_holds(host, generation=2)
     assert conditions(stuck) == [("KubernetesReleaseStuck", "PodsHoldDevices")]
     assert "alloc_1" in stuck.conditions[0].message
     assert f"{one} (pod team-a/train uses {one})" in stuck.conditions[0].message
     assert not stuck.changed
     kubelet.end(UID)
     join(host, kubelet)
-    assert conditions(go(host, generation=2)) == []
+    assert conditions(converge_holds(host, generation=2)) == []
 
 
 @pytest.mark.parametrize("fault", ["restart", "stop", "hang", "status", "checkpoint", "claims"])
@@ -281,19 +294,19 @@ def test_an_unresponsive_kubelet_keeps_the_claim(kubelet: Kubelet, fault: str) -
     else:
         name = {"checkpoint": "device-plugins/kubelet_internal_checkpoint", "claims": "dra_manager_state"}[fault]
         host.put(f"{KUBELET}/{name}", "{")
-    outcome = go(host, generation=2)
+    outcome = converge_holds(host, generation=2)
     assert outcome.extra_results["releasing"] == ["alloc_1"]
     assert released(host) == []
     if fault == "stop":
         kubelet.start()
-        assert go(host, generation=2).extra_results["releasing"] == []
+        assert converge_holds(host, generation=2).extra_results["releasing"] == []
 
 
 def test_a_host_without_a_kubelet_reports_at_once() -> None:
     host = hold_host()
     one = ONE
-    go(host, assign("alloc_1", one, binding=KUBERNETES))
-    go(host, generation=2)
+    converge_holds(host, assign("alloc_1", one, binding=KUBERNETES))
+    converge_holds(host, generation=2)
     assert pending(host) == {}
     assert released(host) == ["released-alloc_1-1"]
 
@@ -307,7 +320,7 @@ def test_a_damaged_file_is_kept_and_every_gpu_claimed(kubelet: Kubelet) -> None:
     kubelet.run(pod(one))
     join(host, kubelet)
     host.files[RELEASING] = File("{ \udcff", 0o600)
-    outcome = go(host, assign("alloc_1", two))
+    outcome = converge_holds(host, assign("alloc_1", two))
     kept = f"{RELEASING}.unreadable-{START}"
     assert host.files[kept] == File("{ \udcff", 0o600)
     assert RELEASING not in host.files
@@ -317,12 +330,12 @@ def test_a_damaged_file_is_kept_and_every_gpu_claimed(kubelet: Kubelet) -> None:
     assert conditions(outcome) == [("KubernetesReleasesUnreadable", "ReleasesFileUnreadable")]
     assert f"pod team-a/train uses {one}" in outcome.conditions[0].message
     assert read_pending_releases(host)[0].error.startswith(MARKER)
-    again = go(host, assign("alloc_1", two))
+    again = converge_holds(host, assign("alloc_1", two))
     assert not again.changed
     assert conditions(again) == [("KubernetesReleasesUnreadable", "ReleasesFileUnreadable")]
     kubelet.end(UID)
     join(host, kubelet)
-    outcome = go(host, assign("alloc_1", two), generation=2)
+    outcome = converge_holds(host, assign("alloc_1", two), generation=2)
     assert MARKER not in host.files
     assert host.files[kept] == File("{ \udcff", 0o600)
     assert conditions(outcome) == []
@@ -334,7 +347,7 @@ def test_pods_of_known_allocations_do_not_keep_the_marker(kubelet: Kubelet) -> N
     kubelet.run(pod(one))
     join(host, kubelet)
     host.files[RELEASING] = File("", 0o600)
-    outcome = go(host, assign("alloc_1", one, binding=KUBERNETES))
+    outcome = converge_holds(host, assign("alloc_1", one, binding=KUBERNETES))
     assert MARKER not in host.files
     assert conditions(outcome) == []
     assert outcome.extra_results["held"] == ["alloc_1"]
@@ -346,10 +359,10 @@ def test_an_operator_may_remove_the_marker(kubelet: Kubelet) -> None:
     kubelet.run(pod(one))
     join(host, kubelet)
     host.files[RELEASING] = File("[]", 0o600)
-    go(host)
+    converge_holds(host)
     assert MARKER in host.files
     del host.files[MARKER]
-    outcome = go(host, assign("alloc_1", two))
+    outcome = converge_holds(host, assign("alloc_1", two))
     assert conditions(outcome) == []
     assert outcome.extra_results["held"] == ["alloc_1"]
 
@@ -366,11 +379,11 @@ def test_a_completely_unreadable_file_is_moved(kubelet: Kubelet) -> None:
     host.put(RELEASING, "of which nothing is read")
     host.unreadable.add(RELEASING)
     host.programs["mv"] = move
-    outcome = go(host)
+    outcome = converge_holds(host)
     assert MARKER in host.files
     assert host.text(f"{RELEASING}.unreadable-{START}") == "of which nothing is read"
     assert conditions(outcome) == [("KubernetesReleasesUnreadable", "ReleasesFileUnreadable")]
-    assert not go(host).changed
+    assert not converge_holds(host).changed
 
 
 def test_new_releases_are_recorded_beside_lost_ones(kubelet: Kubelet) -> None:
@@ -378,9 +391,9 @@ def test_new_releases_are_recorded_beside_lost_ones(kubelet: Kubelet) -> None:
     one, two = uuids(host)
     kubelet.run(pod(one), Pod("other", "web", (Container("main", (two,)),)))
     join(host, kubelet)
-    go(host, assign("alloc_1", one, binding=KUBERNETES))
+    converge_holds(host, assign("alloc_1", one, binding=KUBERNETES))
     host.put(RELEASING, "{")
-    outcome = go(host, generation=2)
+    outcome = converge_holds(host, generation=2)
     assert list(pending(host)) == ["alloc_1"]
     assert MARKER in host.files, "the other pod's GPU is of an allocation that nobody knows"
     assert outcome.extra_results["releasing"] == ["alloc_1"]
@@ -399,12 +412,12 @@ def test_an_interrupted_withdrawal_finishes_before_the_report(kubelet: Kubelet) 
     host, _one, _two = holding(kubelet)
     host.kill_at = len(host.calls) + 2  # the release is recorded, and no more
     with pytest.raises(Killed):
-        go(host, generation=2)
+        converge_holds(host, generation=2)
     host.kill_at = 0
     assert list(pending(host)) == ["alloc_1"]
     assert "/etc/cdi/bcd-alloc_1.json" in host.files
     before = len(host.calls)
-    go(host, generation=2)
+    converge_holds(host, generation=2)
     order = ["/run/bcd/allocations/", "/etc/cdi/bcd-", f"{STATE}/holds/", f"{STATE}/events/released-", RELEASING]
     done = host.calls[before:]
     at = [next(at for at, call in enumerate(done) if path in call) for path in order]
@@ -417,7 +430,7 @@ def test_a_kill_never_loses_the_claim_and_the_next_pass_recovers(kubelet: Kubele
         host = hold_host()
         join(host, kubelet)
         if text is None:
-            go(host, assign("alloc_1", ONE, binding=KUBERNETES))
+            converge_holds(host, assign("alloc_1", ONE, binding=KUBERNETES))
         else:
             host.files[RELEASING] = File(text, 0o600)
         host.calls.clear()
@@ -425,46 +438,46 @@ def test_a_kill_never_loses_the_claim_and_the_next_pass_recovers(kubelet: Kubele
 
     kubelet.run(pod(ONE))
     whole = machine()
-    go(whole, generation=2)
+    converge_holds(whole, generation=2)
     steps = len(whole.calls)
     assert steps > 2
     for at in range(1, steps + 1):
         host = machine()
         host.kill_at = at
         with pytest.raises(Killed):
-            go(host, generation=2)
+            converge_holds(host, generation=2)
         host.kill_at = 0
         assert claims_of(host, ONE), f"killed at {at}: {host.calls}"
-        go(host, generation=2)
+        converge_holds(host, generation=2)
         assert files(host) == files(whole), f"killed at {at}"
-        assert not go(host, generation=2).changed
+        assert not converge_holds(host, generation=2).changed
 
 
 def test_a_release_is_reported_once_despite_a_kill(kubelet: Kubelet) -> None:
     def machine() -> GpuHost:
         host = hold_host()
         join(host, kubelet)
-        go(host, assign("alloc_1", ONE, binding=KUBERNETES))
+        converge_holds(host, assign("alloc_1", ONE, binding=KUBERNETES))
         host.calls.clear()
         return host
 
     whole = machine()
-    go(whole, generation=2)
+    converge_holds(whole, generation=2)
     for at in range(1, len(whole.calls) + 1):
         host = machine()
         host.kill_at = at
         with pytest.raises(Killed):
-            go(host, generation=2)
+            converge_holds(host, generation=2)
         host.kill_at = 0
-        go(host, generation=2)
+        converge_holds(host, generation=2)
         assert released(host) == ["released-alloc_1-1"]
         assert files(host) == files(whole), f"killed at {at}"
 
 
 def test_check_mode_predicts_the_real_pass(kubelet: Kubelet) -> None:
     host, _one, _two = holding(kubelet)
-    planned = go(host, generation=2, check=True)
-    real = go(host, generation=2)
+    planned = converge_holds(host, generation=2, check=True)
+    real = converge_holds(host, generation=2)
     assert [line.action for line in planned.steps] == [line.action for line in real.steps]
 
 
@@ -473,20 +486,20 @@ def test_check_mode_predicts_the_real_pass(kubelet: Kubelet) -> None:
 
 def test_the_layout_of_a_gpu_waits_for_its_pending_release_and_for_lost_ones(kubelet: Kubelet) -> None:
     host, one, two = holding(kubelet, pod(ONE))
-    go(host, generation=2)
+    converge_holds(host, generation=2)
     layout = {"gpus": [{"select": {"uuid": gpu}, "layout": "all-1g.10gb"} for gpu in (one, two)]}
-    waiting = promises.go(MIG_LAYOUT, host, layout)
+    waiting = promises.converge_unit(MIG_LAYOUT, host, layout)
     assert [wait.reason for wait in waiting.pending] == ["Busy"]
     assert f"allocation alloc_1 holds {one}" in waiting.pending[0].message
     assert host.machine.cards[0].mig is False
     assert host.machine.cards[1].mig is True
     host.put(MARKER, "")
     del host.files[RELEASING]
-    lost = promises.go(MIG_LAYOUT, host, layout)
+    lost = promises.converge_unit(MIG_LAYOUT, host, layout)
     assert [wait.reason for wait in lost.pending] == ["Busy"]
     assert MARKER in lost.pending[0].message
     kubelet.end(UID)
     join(host, kubelet)
-    go(host, generation=2)
-    assert promises.go(MIG_LAYOUT, host, layout).pending == ()
+    converge_holds(host, generation=2)
+    assert promises.converge_unit(MIG_LAYOUT, host, layout).pending == ()
     assert host.machine.cards[0].mig is True

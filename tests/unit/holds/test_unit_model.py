@@ -25,8 +25,8 @@ from tests.unit.fakes.hold_host import (
     KUBERNETES,
     add_kubelet,
     assign,
+    converge_holds,
     events,
-    go,
     hold_host,
     part,
     uuids,
@@ -163,7 +163,7 @@ def test_any_sequence_of_sections_matches_the_model(
             for wish in some
         ]
         before = len(host.calls)
-        done = go(host, *wanted, generation=generation, slot_count=SLOTS)
+        done = converge_holds(host, *wanted, generation=generation, slot_count=SLOTS)
         after = expected(host, mig, held, wanted)
         check(host, done, after, wanted)
         assert releases_come_first(host.calls[before:])
@@ -174,7 +174,7 @@ def test_any_sequence_of_sections_matches_the_model(
             told
         )
         written = len(host.calls)
-        again = go(host, *wanted, generation=generation, slot_count=SLOTS)
+        again = converge_holds(host, *wanted, generation=generation, slot_count=SLOTS)
         assert again.changed is False, again.steps
         assert host.calls[written:] == [], again.steps
         held = after

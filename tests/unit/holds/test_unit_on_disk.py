@@ -21,7 +21,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import rootfs
 from tests.bench.bench_host import OURS, BenchHost
 from tests.gpu.fake import GpuHost
-from tests.unit.fakes.hold_host import H100, KUBERNETES, add_kubelet, assign, go, hold_host, uuids
+from tests.unit.fakes.hold_host import H100, KUBERNETES, add_kubelet, assign, converge_holds, hold_host, uuids
 from tests.unit.fakes.jail import in_jail
 from tests.unit.fakes.sweeps import sweep
 
@@ -145,11 +145,11 @@ def prepare(host: GpuHost) -> Callable[[], str]:
     gpus = uuids(host)
     add_kubelet(host)
     kept = assign("kept", gpus[0], env=["A=1"])
-    go(host, kept, assign("gone", gpus[1]), assign("gonek", gpus[2], binding=KUBERNETES))
+    converge_holds(host, kept, assign("gone", gpus[1]), assign("gonek", gpus[2], binding=KUBERNETES))
     host.remove("/run/bcd/allocations/kept.env")
     host.unix += 60
     new = (assign("new", gpus[1], env=["A=2"]), assign("newk", gpus[3], binding=KUBERNETES))
-    return lambda: go(host, kept, *new, assign("lacks", gpus[0]), generation=2).state
+    return lambda: converge_holds(host, kept, *new, assign("lacks", gpus[0]), generation=2).state
 
 
 def story(strike: Callable[[str], None], counted: tuple[str, ...], stride: int) -> int:

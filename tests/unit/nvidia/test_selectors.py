@@ -20,7 +20,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit 
 from tests.unit.app.helper.helped import DEVICES, ask, stand_in
 from tests.unit.fakes.gres_host import Node, gres
 from tests.unit.fakes.hold_host import assign, describe, hold_host, uuids
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 from tests.unit.fakes.sick_host import KMSG, check, reset, xid
 from tests.unit.fakes.vfio_host import BUS, DRIVERS, VfioHost
 
@@ -38,7 +38,7 @@ def host(monkeypatch):
 
 
 def converge(unit, host, given):
-    return go(unit, host, normalize_settings(unit.name, given))
+    return converge_unit(unit, host, normalize_settings(unit.name, given))
 
 
 def given_to_slurm(tmp_path, **options):

@@ -12,7 +12,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_sharin
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout import unit as mig_layout
 from tests.gpu.fake import gpu_host
 from tests.gpu.model import Fault, Machine
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 
 MPS = {"mode": "mps", "replicas": 2}
 # The unit, the settings that it has, and the settings that would end the job.
@@ -39,7 +39,7 @@ ANSWERS = {
 
 def host_with_job(unit, settings):
     host = gpu_host(Machine.from_products(["A100-40GB"]))
-    assert go(unit, host, settings).state == "converged"
+    assert converge_unit(unit, host, settings).state == "converged"
     instances = host.machine.cards[0].instances
     host.machine.occupy(0, gi=instances[0].id if instances else None)
     host.calls.clear()
@@ -58,7 +58,7 @@ def test_a_job_survives_a_failing_nvidia_smi(change, answer, query):
     unit, before, after = CHANGES[change]
     host = host_with_job(unit, before)
     host.machine.faults.append(Fault(query, **ANSWERS[answer]))
-    assert_left_alone(host, go(unit, host, after))
+    assert_left_alone(host, converge_unit(unit, host, after))
 
 
 @pytest.mark.parametrize("change", CHANGES)
@@ -74,12 +74,12 @@ def test_a_job_survives_when_it_is_neither_listed_nor_readable_in_proc(change):
         return names(path)
 
     host.names = denied
-    assert_left_alone(host, go(unit, host, after))
+    assert_left_alone(host, converge_unit(unit, host, after))
 
 
 def test_an_idle_mps_daemon_is_removed_without_nvidia_smi():
     host = host_with_job(gpu_sharing.UNIT, MPS)
     host.machine.free(0)
     host.machine.faults.append(Fault("--query", **ANSWERS["upgraded library"]))
-    assert go(gpu_sharing.UNIT, host, None).state == "converged"
+    assert converge_unit(gpu_sharing.UNIT, host, None).state == "converged"
     assert "systemctl stop bcd-mps.service" in host.calls

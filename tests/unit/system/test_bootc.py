@@ -17,7 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_mod
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT as DRIVER
 from tests.unit.fakes.bootc import as_bootc, build_image
 from tests.unit.fakes.driver_hosts import NEW, running
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 
 KARGS = "/usr/lib/bootc/kargs.d/90-bcd-kernel-arguments.toml"
 WANTED = {"arguments": ["numa_balancing=disable", "tsc=reliable"]}
@@ -52,27 +52,27 @@ def test_an_image_gets_and_loses_its_arguments(host):
 
 def test_a_host_without_ostree_needs_the_arguments_in_its_image(host):
     host.put("/proc/cmdline", "BOOT_IMAGE=/vmlinuz composefs=7e11ac\n")
-    assert "target: image" in go(ARGUMENTS, host, WANTED).failure.message
+    assert "target: image" in converge_unit(ARGUMENTS, host, WANTED).failure.message
     build_image(host, ARGUMENTS, WANTED)
     host.put("/proc/cmdline", "BOOT_IMAGE=/vmlinuz composefs=8b7df1 numa_balancing=disable tsc=reliable\n")
-    assert go(ARGUMENTS, host, WANTED).state == "converged"
+    assert converge_unit(ARGUMENTS, host, WANTED).state == "converged"
 
 
 @EACH_UNIT
 def test_a_host_stays_upgradable_until_the_site_chooses_rpm_ostree(host, unit, settings):
     host.put("/run/ostree-booted", "")
     for check in (True, False, False):
-        [wait] = go(unit, host, settings, check=check).pending
+        [wait] = converge_unit(unit, host, settings, check=check).pending
         assert "rpm-ostree initramfs-etc --track=/etc/modprobe.d/bcd" in wait.message
     assert "initramfs-etc" not in " ".join(host.calls)
     as_bootc(host, is_modified=True)
-    assert go(unit, host, settings).state == "converged"
+    assert converge_unit(unit, host, settings).state == "converged"
     assert "initramfs-etc" in " ".join(host.calls)
 
 
 def test_withdrawing_the_setting_ends_the_wait(host):
-    assert go(MODULES, host, BLACKLIST).pending
-    removed = go(MODULES, host, None)
+    assert converge_unit(MODULES, host, BLACKLIST).pending
+    removed = converge_unit(MODULES, host, None)
     assert not removed.pending
     assert removed.failure is None
 
@@ -80,12 +80,12 @@ def test_withdrawing_the_setting_ends_the_wait(host):
 def test_coreos_keeps_using_rpm_ostree(host):
     host.put("/run/ostree-booted", "")
     host.put("/etc/os-release", "ID=fedora\nVARIANT_ID=coreos\n")
-    assert go(MODULES, host, BLACKLIST).state == "converged"
+    assert converge_unit(MODULES, host, BLACKLIST).state == "converged"
 
 
 def test_a_failed_status_is_reported(host):
     host.programs["bootc"] = lambda *_: Answer(1, "", "error")
-    assert "printed no status" in go(MODULES, host, BLACKLIST).failure.message
+    assert "printed no status" in converge_unit(MODULES, host, BLACKLIST).failure.message
 
 
 def test_a_capture_keeps_the_status_without_the_registry(host):

@@ -33,7 +33,7 @@ def with_dracut(host, is_generic=True, module="nouveau"):
 )
 def test_a_converged_host_rebuilds_only_an_initramfs_that_needs_the_file(unit, settings, is_generic, module, rebuilds):
     host = running(NEW, "-open")
-    promises.go(unit, host, settings)
+    promises.converge_unit(unit, host, settings)
     assert host.names(FOLDER) == ()
     with_dracut(host, is_generic, module)
 
@@ -42,14 +42,14 @@ def test_a_converged_host_rebuilds_only_an_initramfs_that_needs_the_file(unit, s
     [name] = host.names("/etc/modprobe.d")
     assert f'install_optional_items+=" /etc/modprobe.d/{name} "' in host.text(f"{FOLDER}/{name}")
     host.asked.clear()
-    assert not promises.go(unit, host, settings).changed
+    assert not promises.converge_unit(unit, host, settings).changed
     assert "lsinitrd" not in str(host.asked)
 
 
 def test_the_entry_comes_and_goes_with_the_file_where_update_initramfs_wraps_dracut():
     host = running()
     host.programs["dracut"] = lambda *_: Answer(0, "")
-    promises.go(MODULES, host, BLACKLIST)
+    promises.converge_unit(MODULES, host, BLACKLIST)
     assert host.names(FOLDER) == ("bcd.conf",)
-    promises.go(MODULES, host, None)
+    promises.converge_unit(MODULES, host, None)
     assert host.names(FOLDER) == ()

@@ -42,7 +42,7 @@ def tenants_of(host, request):
 
 
 def converge(host, name, settings):
-    return promises.go(registry.unit(name), host, settings)
+    return promises.converge_unit(registry.unit(name), host, settings)
 
 
 def attempt(host, name, settings, command):
@@ -57,7 +57,9 @@ def bind(request, binding=hold_host.HOLD):
     yield tenants
     if host.exists("/var/lib/bcd-hostconfig/releasing.json"):  # without its pod, this pass would finish the release
         tenants.pod()
-    outcome = hold_host.go(host, *tenants.assignments, hold_host.assign("new", tenants.gpu, binding=binding))
+    outcome = hold_host.converge_holds(
+        host, *tenants.assignments, hold_host.assign("new", tenants.gpu, binding=binding)
+    )
     yield host.exists("/etc/cdi/bcd-new.json"), str(outcome)
 
 
@@ -68,7 +70,7 @@ def bind_for_pods(request):
 def offer(request):
     tenants = tenants_of(host := hold_host.hold_host(), request)
     hold_host.generate(host)
-    hold_host.go(host, hold_host.assign("new", tenants.gpu, binding=hold_host.KUBERNETES))
+    hold_host.converge_holds(host, hold_host.assign("new", tenants.gpu, binding=hold_host.KUBERNETES))
     inventory = Inventory(host, Resources())
     offers = inventory.read()[0].offers
     yield tenants
@@ -78,11 +80,11 @@ def offer(request):
 
 def finish_release(request):
     tenants = tenants_of(host := hold_host.hold_host(), request)
-    hold_host.go(host, hold_host.assign("old", tenants.gpu, binding=hold_host.KUBERNETES))
+    hold_host.converge_holds(host, hold_host.assign("old", tenants.gpu, binding=hold_host.KUBERNETES))
     yield tenants
-    outcome = hold_host.go(host, *tenants.assignments, generation=2)
+    outcome = hold_host.converge_holds(host, *tenants.assignments, generation=2)
     host.unix += 600  # by then, a condition names the pods
-    text = f"{outcome} {hold_host.go(host, *tenants.assignments, generation=2)}"
+    text = f"{outcome} {hold_host.converge_holds(host, *tenants.assignments, generation=2)}"
     yield any(event.startswith("released-old") for event in hold_host.events(host)), text
 
 

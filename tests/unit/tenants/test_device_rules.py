@@ -73,7 +73,7 @@ def test_nothing_reloads_systemd_until_the_container_has_ended(name, state):
     assert reloads() == []
     assert (NAMED in str(first.pending)) == (state == "progressing")
     for check in (True, False):
-        again = promises.go(registry.unit(name), host, UNITS[name], check=check)
+        again = promises.converge_unit(registry.unit(name), host, UNITS[name], check=check)
         assert again.state == state
         assert again.changed is False
         assert reloads() == []

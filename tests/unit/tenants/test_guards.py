@@ -65,11 +65,11 @@ def test_a_converged_pass_reads_no_tenants(monkeypatch):
         actions.converge(host, name, normalize_settings(name, settings))
     hold = hold_host.hold_host()
     assignment = hold_host.assign("job", hold_host.uuids(hold)[0])
-    hold_host.go(hold, assignment)
+    hold_host.converge_holds(hold, assignment)
     monkeypatch.setattr(account, "Survey", None)
     for name, settings in whole_host.UNITS.items():
         assert actions.converge(host, name, normalize_settings(name, settings)).state == "converged", name
-    assert hold_host.go(hold, assignment).state == "converged"
+    assert hold_host.converge_holds(hold, assignment).state == "converged"
 
 
 # -- holds
@@ -80,12 +80,12 @@ def test_a_hold_waits_for_a_pod_alone_and_is_bound_after_it(tenants, check):
     host, (first, second) = tenants.host, hold_host.uuids(tenants.host)
     wanted = hold_host.assign("a", first), hold_host.assign("b", second)
     tenants.pod()
-    outcome = hold_host.go(host, *wanted, check=check)
+    outcome = hold_host.converge_holds(host, *wanted, check=check)
     assert reasons(outcome) == ["Busy"]
     assert outcome.extra_results["held"] == ["b"]
     assert outcome.extra_results["failures"] == []
     hold_host.add_kubelet(host)
-    assert hold_host.go(host, *wanted).extra_results["held"] == ["a", "b"]
+    assert hold_host.converge_holds(host, *wanted).extra_results["held"] == ["a", "b"]
 
 
 @pytest.mark.parametrize(("rival", "state"), [(False, "converged"), (True, "progressing")])
@@ -95,15 +95,15 @@ def test_a_hold_waits_for_nvidias_plugin_but_not_for_bcds_under_the_same_name(te
     tenants.host.put(socket := "/var/lib/kubelet/device-plugins/nvidia-gpu.sock", "")
     if rival:
         tenants.host.servers[socket] = lambda _method, _message: b""
-    assert hold_host.go(tenants.host, hold_host.assign("new", tenants.gpu)).state == state
+    assert hold_host.converge_holds(tenants.host, hold_host.assign("new", tenants.gpu)).state == state
     other = hold_host.assign("other", hold_host.uuids(tenants.host)[1])  # which the plugin does not offer
-    assert hold_host.go(tenants.host, other).state == "converged"
+    assert hold_host.converge_holds(tenants.host, other).state == "converged"
 
 
 def test_an_existing_hold_stays_when_another_plugin_arrives(tenants):
-    hold_host.go(tenants.host, hold := hold_host.assign("old", tenants.gpu))
+    hold_host.converge_holds(tenants.host, hold := hold_host.assign("old", tenants.gpu))
     tenants.plugin()
-    outcome = hold_host.go(tenants.host, hold)
+    outcome = hold_host.converge_holds(tenants.host, hold)
     assert outcome.state == "converged"
     assert outcome.changed is False
 
@@ -111,13 +111,13 @@ def test_an_existing_hold_stays_when_another_plugin_arrives(tenants):
 def test_a_hold_that_waits_keeps_its_place_before_later_ones(tenants):
     tenants.pod()
     wanted = (hold_host.assign("a", tenants.gpu), hold_host.assign("b", tenants.gpu, binding=hold_host.KUBERNETES))
-    assert hold_host.go(tenants.host, *wanted).extra_results["held"] == []
+    assert hold_host.converge_holds(tenants.host, *wanted).extra_results["held"] == []
 
 
 def test_a_privileged_pod_that_computes_keeps_a_hold_waiting(tenants):
     hold_host.add_kubelet(tenants.host)
     start_process(tenants.host, 70, "python3", tenants.node, "/dev/nvidia-uvm", cgroup=POD_CGROUP)
-    assert reasons(hold_host.go(tenants.host, hold_host.assign("a", tenants.gpu))) == ["Busy"]
+    assert reasons(hold_host.converge_holds(tenants.host, hold_host.assign("a", tenants.gpu))) == ["Busy"]
 
 
 def test_a_pod_on_another_mig_device_does_not_keep_a_hold_waiting(tenants):
@@ -126,7 +126,9 @@ def test_a_pod_on_another_mig_device_does_not_keep_a_hold_waiting(tenants):
     uuid = card.device_uuid(*card.devices()[0], host.machine.branch)
     hold_host.add_kubelet(host, Pod(UID, "p", (Container("main", (uuid,), resource="nvidia.com/mig-3g.40gb"),)))
     start_process(host, 70, "python3", tenants.node, "/dev/nvidia-uvm", cgroup=POD_CGROUP)
-    assert hold_host.go(host, hold_host.assign("a", taken), hold_host.assign("b", free)).extra_results["held"] == ["b"]
+    assert hold_host.converge_holds(host, hold_host.assign("a", taken), hold_host.assign("b", free)).extra_results[
+        "held"
+    ] == ["b"]
 
 
 @pytest.mark.parametrize(
@@ -144,7 +146,7 @@ def test_a_sites_slurm_jobs_leave_the_gpus_outside_its_gres_conf_free(tenants, t
     tenants.slurm_job()
     tenants.host.put("/etc/slurm/gres.conf", text.format(tenants.node))
     wanted = (hold_host.assign(name, gpu) for name, gpu in zip("ab", hold_host.uuids(tenants.host)))
-    assert hold_host.go(tenants.host, *wanted).extra_results["held"] == held
+    assert hold_host.converge_holds(tenants.host, *wanted).extra_results["held"] == held
 
 
 @pytest.mark.parametrize("edited", ["/etc/slurm/gres.conf", "/etc/slurm/gpus.conf"])
@@ -155,9 +157,9 @@ def test_a_gpu_leaves_a_sites_slurm_only_when_slurmd_has_read_the_file_again(ten
     host.put("/etc/slurm/gpus.conf", f"Name=gpu File={tenants.node}\n")
     tenants.slurm_node.change(started=1000)
     host.mtimes[edited] = 1001
-    assert "restart slurmd" in hold_host.go(host, wanted).pending[0].message
+    assert "restart slurmd" in hold_host.converge_holds(host, wanted).pending[0].message
     tenants.slurm_node.change(started=1002)
-    assert hold_host.go(host, wanted).extra_results["held"] == ["a"]
+    assert hold_host.converge_holds(host, wanted).extra_results["held"] == ["a"]
 
 
 @pytest.mark.parametrize("gres", ["gpu:h100:1", ""])
@@ -170,7 +172,7 @@ def test_a_job_keeps_the_gpu_that_a_restarted_slurmd_no_longer_lists(tenants, gr
     host.put("/etc/slurm/gres.conf", f"Name=gpu File={tenants.node}\n" if gres else "")
     host.mtimes["/etc/slurm/gres.conf"] = edited
     tenants.slurm_node.change(started=1000, jobs_started=job_started, gres=gres)
-    assert hold_host.go(host, hold_host.assign("a", hold_host.uuids(host)[1])).extra_results["held"] == held
+    assert hold_host.converge_holds(host, hold_host.assign("a", hold_host.uuids(host)[1])).extra_results["held"] == held
 
 
 def test_a_drained_slurmd_keeps_the_gpus_of_a_deleted_gres_conf(tenants):
@@ -179,9 +181,9 @@ def test_a_drained_slurmd_keeps_the_gpus_of_a_deleted_gres_conf(tenants):
     host.put("/etc/slurm/slurm.conf", "")
     host.mtimes["/etc/slurm"] = 1001
     tenants.slurm_node.change(started=1000, drain=True, reason="new GPUs")
-    assert hold_host.go(host, wanted).extra_results["held"] == []
+    assert hold_host.converge_holds(host, wanted).extra_results["held"] == []
     tenants.slurm_node.change(started=1002)
-    assert hold_host.go(host, wanted).extra_results["held"] == ["a"]
+    assert hold_host.converge_holds(host, wanted).extra_results["held"] == ["a"]
 
 
 @pytest.mark.parametrize(("verb", "held"), [("enable", []), ("disable", ["a"])])
@@ -192,17 +194,17 @@ def test_a_stopped_scheduler_keeps_its_gpus_if_it_starts_at_the_next_boot(tenant
         host.ask(("systemctl", verb, service))
     host.put("/etc/slurm/slurm.conf", "")
     host.put("/etc/slurm/gres.conf", f"Name=gpu File={tenants.node}\n")
-    assert hold_host.go(host, wanted).extra_results["held"] == held
-    hold_host.go(host)
+    assert hold_host.converge_holds(host, wanted).extra_results["held"] == held
+    hold_host.converge_holds(host)
     tenants.plugin()
-    assert hold_host.go(host, hold_host.assign("b", tenants.gpu)).extra_results["held"] == ["b"] * len(held)
+    assert hold_host.converge_holds(host, hold_host.assign("b", tenants.gpu)).extra_results["held"] == ["b"] * len(held)
 
 
 def test_nvidias_plugin_may_have_any_gpu_while_the_kubelet_lists_none(tenants):
     hold_host.add_kubelet(tenants.host)
     tenants.host.put(socket := "/var/lib/kubelet/device-plugins/nvidia-gpu.sock", "")
     tenants.host.servers[socket] = lambda _method, _message: b""
-    assert socket in hold_host.go(tenants.host, hold_host.assign("a", tenants.gpu)).pending[0].message
+    assert socket in hold_host.converge_holds(tenants.host, hold_host.assign("a", tenants.gpu)).pending[0].message
 
 
 def test_a_plugin_does_not_keep_slurm_from_the_new_mig_devices_of_its_own_gpu(tenants):
@@ -218,7 +220,7 @@ def test_a_kubernetes_hold_gets_a_gpu_that_slurm_gres_has_just_taken_back(tenant
     Node(tenants.host, tenants.folder).give()
     gres(tenants.host, state="absent")
     wanted = hold_host.assign("a", tenants.gpu, binding=hold_host.KUBERNETES)
-    assert hold_host.go(tenants.host, wanted).extra_results["held"] == ["a"]
+    assert hold_host.converge_holds(tenants.host, wanted).extra_results["held"] == ["a"]
 
 
 def test_a_drained_node_of_a_sites_slurm_may_be_repartitioned(request):
@@ -232,16 +234,16 @@ def test_a_drained_node_of_a_sites_slurm_may_be_repartitioned(request):
 def test_a_host_whose_rollout_failed_keeps_its_holds_and_takes_no_new_one(tenants):
     host, (first, second) = tenants.host, hold_host.uuids(tenants.host)
     wanted = hold_host.assign("old", first), hold_host.assign("new", second)
-    hold_host.go(host, wanted[0])
+    hold_host.converge_holds(host, wanted[0])
     set_rollout(host, "applying")
     set_rollout(host, "failed", reason="CUDA failed.")
-    outcome = hold_host.go(host, *wanted)
+    outcome = hold_host.converge_holds(host, *wanted)
     assert outcome.extra_results["held"] == ["old"]
     assert hold_host.reasons(outcome) == {
         "new": ("device-unhealthy", "a failed rollout took this host out of service: CUDA failed.")
     }
     set_rollout(host, "rolled_back")
-    assert hold_host.go(host, *wanted).extra_results["held"] == ["new", "old"]
+    assert hold_host.converge_holds(host, *wanted).extra_results["held"] == ["new", "old"]
 
 
 # -- the kubelet
@@ -266,7 +268,7 @@ def test_the_kubelet_is_restarted_once_the_pod_has_gone(request):
     host = actions.worker(request)
     Tenants(host, host.machine.cards[0], None).init_pod()
     settings = host.settings(nodeIp="192.0.2.10")
-    assert reasons(promises.go(registry.unit("k8s-join"), host, settings, check=True)) == ["Busy"]
+    assert reasons(promises.converge_unit(registry.unit("k8s-join"), host, settings, check=True)) == ["Busy"]
     assert reasons(actions.converge(host, "k8s-join", settings)) == ["Busy"]
     assert reasons(actions.converge(host, "k8s-join", settings)) == ["Busy"]
     hold_host.add_kubelet(host)
@@ -459,7 +461,7 @@ def test_a_guest_does_not_get_the_memory_that_holds_have_booked(tenants):
     """Of 64 GiB, the host keeps 1. A guest costs a 32nd more than its memory, and 256 MiB."""
     host = tenants.host
     assert refusals(host, domain(100)) == []
-    hold_host.go(host, hold_host.assign("job", tenants.gpu, limits={"memory_bytes": 32 * GIB}))
+    hold_host.converge_holds(host, hold_host.assign("job", tenants.gpu, limits={"memory_bytes": 32 * GIB}))
     assert refusals(host, domain(29)) == []
     [refusal] = refusals(host, domain(30))
     assert refusal.startswith("ResourcesExhausted: 31936 MiB of memory needed, 31744 MiB left on this host.")
@@ -472,7 +474,7 @@ def test_a_guest_does_not_get_the_memory_that_holds_have_booked(tenants):
 def test_a_guest_does_not_get_the_huge_pages_that_holds_have_booked(tenants, page):
     host, backing = tenants.host, f"<memoryBacking><hugepages>{page}</hugepages></memoryBacking>"
     host.put("/sys/kernel/mm/hugepages/hugepages-2048kB/free_hugepages", "2048\n")
-    hold_host.go(host, hold_host.assign("job", tenants.gpu, limits={"hugepages_2mi": 1024}))
+    hold_host.converge_holds(host, hold_host.assign("job", tenants.gpu, limits={"hugepages_2mi": 1024}))
     assert refusals(host, domain(2, backing)) == []
     assert refusals(host, domain(3, backing))[0].startswith(
         "ResourcesExhausted: 1536 hugepages of 2048 KiB needed, 1024"

@@ -13,7 +13,7 @@ from tests.gpu.model import Process
 from tests.unit.app.helper import helped
 from tests.unit.fakes.hold_host import hold_host
 from tests.unit.fakes.mig_hosts import A100, host_of
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 from tests.unit.fakes.sick_host import KMSG, reset
 from tests.unit.fakes.vfio_host import VfioHost
 
@@ -29,12 +29,12 @@ def for_reset(monkeypatch):
 def for_mig(_monkeypatch):
     host = host_of(A100, A100)
     settings = {"layout": "off", "gpus": [{"select": {"index": 0}, "layout": "3g.20gb"}]}
-    return host, lambda: go(LAYOUT, host, settings).state
+    return host, lambda: converge_unit(LAYOUT, host, settings).state
 
 
 def for_vfio(_monkeypatch):
     host = VfioHost()
-    return host, lambda: go(VFIO, host, {"gpus": [{"select": {"index": 0}}]}).state
+    return host, lambda: converge_unit(VFIO, host, {"gpus": [{"select": {"index": 0}}]}).state
 
 
 @pytest.mark.parametrize("prepare", [for_reset, for_mig, for_vfio])

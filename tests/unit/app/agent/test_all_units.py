@@ -18,7 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_r
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.cluster.control_plane import Cluster
-from tests.unit.app.run.test_whole_host import go, shown
+from tests.unit.app.run.test_whole_host import run_pass, shown
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import REFERENCE
@@ -82,7 +82,7 @@ def test_every_unit_has_a_drift_case() -> None:
 @pytest.mark.parametrize("unit", DRIFTS)
 def test_drift_in_each_unit_is_repaired(unit: str) -> None:
     host = WholeHost()
-    assert go(host)["unconverged"] == []
+    assert run_pass(host)["unconverged"] == []
     want = shown(host)
     DRIFTS[unit](host)
     assert shown(host) != want
@@ -98,7 +98,7 @@ def test_drift_in_each_unit_is_repaired(unit: str) -> None:
 
 def test_the_agent_leaves_a_required_reboot_to_the_operator() -> None:
     host = WholeHost()
-    assert go(host, {"cpu": {"isolate": "2-3"}})["unconverged"] == ["cpu"]
+    assert run_pass(host, {"cpu": {"isolate": "2-3"}})["unconverged"] == ["cpu"]
     host.calls.clear()
     status, log = kept(host)
     assert status == 0
@@ -110,9 +110,9 @@ def test_the_agent_finishes_the_work_after_a_reboot() -> None:
     """The settings of a unit that waits are accepted too, so the agent finishes it without a controller."""
     host = WholeHost(fresh=True)
     wanted = {"gpu-settings": UNITS["gpu-settings"]}
-    waiting = go(host, wanted)
+    waiting = run_pass(host, wanted)
     assert waiting["unconverged"] == ["gpu-settings"]
-    go(host, {**wanted, "nvidia-driver": UNITS["nvidia-driver"]})
+    run_pass(host, {**wanted, "nvidia-driver": UNITS["nvidia-driver"]})
     assert kept(host)[0] == 0
     assert [card.power for card in host.machine.cards] == [500.0, 500.0]
 

@@ -31,7 +31,18 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernete
 from tests.gpu import nodes
 from tests.kubelet.pods import Container, Pod, field
 from tests.tools.paths import TOP
-from tests.unit.fakes.hold_host import H100, KUBERNETES, SOCKET, VENDOR, add_kubelet, assign, go, hold_host, part, uuids
+from tests.unit.fakes.hold_host import (
+    H100,
+    KUBERNETES,
+    SOCKET,
+    VENDOR,
+    add_kubelet,
+    assign,
+    converge_holds,
+    hold_host,
+    part,
+    uuids,
+)
 
 SPEC = "/etc/cdi/bcd-whole.json"
 TOOLKIT = "/etc/nvidia-container-runtime/config.toml"
@@ -85,7 +96,7 @@ class Node:
         return [atom for atom in atoms if field(1, atom) + field(2, "Healthy") in listed]
 
     def converge(self):
-        return go(self.host, *self.assignments, slot_count=2)
+        return converge_holds(self.host, *self.assignments, slot_count=2)
 
     def offers(self):
         return {offer.id: offer for offer in self.inventory.read()[0].offers}

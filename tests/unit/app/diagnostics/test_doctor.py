@@ -401,7 +401,7 @@ def test_a_worker_without_allowed_clusters_is_reported(
 def gpus(monkeypatch: pytest.MonkeyPatch) -> GpuHost:
     """A healthy host that is not enrolled, with two GPUs of which one is held."""
     host = hold_host.hold_host()
-    hold_host.go(host, hold_host.assign("a1", hold_host.uuids(host)[0]))
+    hold_host.converge_holds(host, hold_host.assign("a1", hold_host.uuids(host)[0]))
     host.calls.clear()
     monkeypatch.setattr(machine, "open_machine", lambda: host)
     host.put("/etc/systemd/system/bcd-holds.service", "[Service]\n")
@@ -499,7 +499,7 @@ READ = (
 @given(st.dictionaries(st.sampled_from(READ), GARBLED, min_size=1, max_size=6))
 def test_a_garbled_file_does_not_hide_other_findings(garbled: dict[str, str]) -> None:
     host = hold_host.hold_host()
-    hold_host.go(host, hold_host.assign("a1", hold_host.uuids(host)[0]))
+    hold_host.converge_holds(host, hold_host.assign("a1", hold_host.uuids(host)[0]))
     for path, text in garbled.items():
         host.put(path, text)
     with pytest.MonkeyPatch.context() as patched:

@@ -13,7 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.cluster.control_plane import Cluster
 from tests.unit.app.helper import helped
-from tests.unit.app.run.test_whole_host import go
+from tests.unit.app.run.test_whole_host import run_pass
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import NODE, passed
@@ -136,7 +136,7 @@ def test_the_cordon_stays_while_the_health_is_unknown(host, cluster):
 
 def test_stopped_services_call_for_a_cordon(monkeypatch):
     host = WholeHost(fresh=True)
-    go(host, UNITS)
+    run_pass(host, UNITS)
     configure(helped.stand_in(monkeypatch, host), CORDON)
     host.put(KMSG, "")
     assert check()["cordon_reasons"] == []

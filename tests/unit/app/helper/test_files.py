@@ -16,7 +16,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.mps import PIPE
 from tests.gpu.fake import GpuHost
 from tests.pki import ControlPlane
-from tests.unit.fakes.hold_host import VENDOR, assign, go, hold_host, part, uuids
+from tests.unit.fakes.hold_host import VENDOR, assign, converge_holds, hold_host, part, uuids
 from tests.unit.fakes.slice_host import run_in, slice_folder
 
 from .helped import CONFIG, ask, stand_in, untouched
@@ -44,7 +44,7 @@ def of_ours(host: GpuHost, *devices: str, **more: Any) -> tuple[str, str]:
     twin = hold_host()
     twin.machine = host.machine
     twin.files = dict(host.files)
-    go(twin, assign("alloc_1", *devices, **more))
+    converge_holds(twin, assign("alloc_1", *devices, **more))
     return twin.text(SPEC) or "", twin.text(ENV) or ""
 
 
@@ -81,7 +81,7 @@ def test_specs_are_accepted_for_any_cdi_version_and_devices(host: GpuHost, ceili
         if ceiling is not None:
             twin = hold_host()
             twin.machine, twin.files = host.machine, dict(host.files)
-            go(twin, assign("alloc_1", *devices, limits=limits), max_cdi_version=ceiling)
+            converge_holds(twin, assign("alloc_1", *devices, limits=limits), max_cdi_version=ceiling)
             spec = twin.text(SPEC) or ""
         assert spec
         assert "msg" not in write("cdi", spec)
@@ -243,7 +243,7 @@ def test_an_env_file_ends_with_its_last_line(host: GpuHost) -> None:
 @pytest.mark.parametrize("kind", ["cdi", "allocation-env"])
 def test_the_files_of_a_managed_hold_cannot_be_changed(host: GpuHost, kind: str) -> None:
     """To remove its specification would free its GPUs for others."""
-    go(host, assign("alloc_1", uuids(host)[0]))
+    converge_holds(host, assign("alloc_1", uuids(host)[0]))
     host.calls.clear()
     told = write(kind, None)
     assert told["msg"] == (

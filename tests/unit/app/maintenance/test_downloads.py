@@ -17,7 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_for
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.downloads import PATH
 from ansible_collections.bettercompute.bcd.plugins.modules.rollout_state import OPTIONS
-from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, go, running, shown
+from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, converge_driver, running, shown
 from tests.unit.fakes.driver_machine import STAMP
 
 TARGET = {"version": NEW}
@@ -85,13 +85,13 @@ def test_check_mode_downloads_nothing(host):
 
 
 def test_the_run_does_not_refresh_the_index_after_the_drain(drained):
-    assert go(drained, TARGET).state == "converged"
+    assert converge_driver(drained, TARGET).state == "converged"
     assert STAMP not in drained.files
 
 
 def test_a_converge_after_a_killed_run_refreshes_the_index(drained):
     drained.unix += lease.SECONDS
-    assert go(drained, TARGET).state == "converged"
+    assert converge_driver(drained, TARGET).state == "converged"
     assert STAMP in drained.files
 
 
@@ -106,7 +106,7 @@ def test_only_a_run_that_resumes_the_same_change_keeps_the_index(drained, phase,
 
 
 def test_a_later_run_rolls_back_from_the_downloads_even_after_a_failed_retry(drained):
-    go(drained, TARGET)
+    converge_driver(drained, TARGET)
     set_phase(drained, "failed")
     apt_get = drained.programs["apt-get"]
     drained.programs["apt-get"] = lambda host, argv: (
@@ -132,4 +132,4 @@ def test_the_end_of_a_rollout_deletes_the_downloads(host, state):
 
 def test_a_damaged_record_only_costs_a_download(drained):
     drained.put(PATH, "{")
-    assert go(drained, TARGET).state == "converged"
+    assert converge_driver(drained, TARGET).state == "converged"

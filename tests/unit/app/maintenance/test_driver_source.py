@@ -11,7 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
-from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, go, running, shown
+from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, converge_driver, running, shown
 from tests.unit.fakes.driver_machine import STAMP
 from tests.unit.fakes.package_sources import OTHER_FINGERPRINT, OTHER_KEY, UNREACHABLE
 from tests.unit.units.nvidia_driver.test_companions import BUILD, COMPANIONS, TO_580, site
@@ -40,7 +40,7 @@ def target(host, settings, check=False):
 def test_a_busy_host_names_the_version_that_the_unit_then_installs(settings, version, check):
     host, idle = site(*COMPANIONS), site(*COMPANIONS)
     host.open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
-    assert go(idle, settings).state == "converged"
+    assert converge_driver(idle, settings).state == "converged"
     assert target(host, settings, check) == idle.running.split()[0] == version
 
 

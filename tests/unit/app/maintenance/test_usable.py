@@ -43,7 +43,9 @@ def hold_for_pods(tenants, *devices):
     """Bind a hold that the kubelet has as healthy, and cordon the Node."""
     host = tenants.host
     hold_host.generate(host)
-    outcome = hold_host.go(host, hold_host.assign("pods", *devices, binding=hold_host.KUBERNETES), slot_count=4)
+    outcome = hold_host.converge_holds(
+        host, hold_host.assign("pods", *devices, binding=hold_host.KUBERNETES), slot_count=4
+    )
     assert outcome.state == "converged", outcome.failure
     tenants.cordon()
     healthy = b"".join(field(1, field(1, RESOURCE) + field(2, device)) for device in devices)
@@ -68,7 +70,7 @@ def places(host):
 
 
 def test_a_plain_hold_needs_its_device(host):
-    hold_host.go(host, hold_host.assign("plain", hold_host.uuids(host)[0]))
+    hold_host.converge_holds(host, hold_host.assign("plain", hold_host.uuids(host)[0]))
     assert unusable(host) == {}
     host.machine.unload()
     assert "The containers of plain cannot use" in unusable(host)[hold_host.uuids(host)[0]]
@@ -185,7 +187,7 @@ def node(host, tmp_path):
     unit_pass(host, "mig-layout", LAYOUT)
     node = Node(host, tmp_path)
     node.give()
-    promises.go(drain.UNIT, host, {"state": "drained", "purpose": "maintenance"})
+    promises.converge_unit(drain.UNIT, host, {"state": "drained", "purpose": "maintenance"})
     assert unusable(host) == {}
     return node
 

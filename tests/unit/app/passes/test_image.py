@@ -202,6 +202,6 @@ def test_a_step_that_is_not_known_to_be_offline_never_runs(step):
     host.programs["systemctl"] = host.programs["new-tool"] = lambda *_: Answer(0, "")
     image = ImageHost(host, lambda _host: "")
     unit = Unit("new", (), dict, lambda *_: None, plan, plan, recorded=False, image_plan=plan)
-    assert promises.go(for_image(unit, image), image, {}).extra_results["deferred"] == ["First", "Second"]
-    assert promises.go(unit, image, {}).state == "failed"
+    assert promises.converge_unit(for_image(unit, image), image, {}).extra_results["deferred"] == ["First", "Second"]
+    assert promises.converge_unit(unit, image, {}).state == "failed"
     assert host.calls == []

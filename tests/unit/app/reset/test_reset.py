@@ -21,7 +21,7 @@ from tests.gpu.model import Fault
 from tests.unit.app.helper import helped
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.hold_host import hold_host, part, uuids
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 from tests.unit.fakes.sick_host import KMSG, check, reset, verdicts, xid
 
 PERSISTENCED = "nvidia-persistenced.service"
@@ -146,8 +146,8 @@ def test_a_reset_cures_what_came_before_it_only(host):
 
 
 def test_a_gpu_that_cannot_report_gets_the_applied_settings(host):
-    go(LAYOUT, host, {"gpus": [{"select": {"index": 0}, "layout": "2g.20gb"}]})
-    go(SETTINGS, host, {"powerLimitWatts": 350})
+    converge_unit(LAYOUT, host, {"gpus": [{"select": {"index": 0}, "layout": "2g.20gb"}]})
+    converge_unit(SETTINGS, host, {"powerLimitWatts": 350})
     host.machine.cards[0].dead = "fields"
     result = reset("0")
     assert result["state"] == "converged", result
@@ -177,7 +177,7 @@ def test_a_kill_at_any_change_loses_nothing(monkeypatch, resume):
 def test_settings_applied_after_a_kill_are_not_undone(host):
     host.machine.faults.append(Fault("-pl", rc=255, text="Unknown Error", times=1))
     assert "msg" in reset("1")
-    go(SETTINGS, host, {"powerLimitWatts": 350})
+    converge_unit(SETTINGS, host, {"powerLimitWatts": 350})
     assert reset()["state"] == "converged"
     assert host.machine.cards[1].power == 350
     assert host.text(RECORD) is None

@@ -24,7 +24,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import Action, kinds_for
 from tests.kubelet.pods import Container, Pod
 from tests.manual import FILES
-from tests.unit.app.run.test_whole_host import go, states
+from tests.unit.app.run.test_whole_host import run_pass, states
 from tests.unit.fakes import containerd_sites as sites
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.container_host import DROP_IN
@@ -61,7 +61,7 @@ def deploy(host, *pods, **values):
 def host():
     """A host that runs the example."""
     host = WholeHost(fresh=True, switched=False)
-    assert set(states(go(host, UNITS)).values()) == {"converged"}
+    assert set(states(run_pass(host, UNITS)).values()) == {"converged"}
     deploy(host)
     return host
 
@@ -75,7 +75,7 @@ def doctor(host):
 
 
 def test_the_example_stays_converged_and_the_operators_pods_are_no_workload(host):
-    result = go(host, {**UNITS, "gpu-settings": {"powerLimitWatts": 400}})
+    result = run_pass(host, {**UNITS, "gpu-settings": {"powerLimitWatts": 400}})
     assert set(states(result).values()) == {"converged"}
     assert [level for level, _message in doctor(host)] == ["ok"]
     kinds = {tenant.kind for tenant in read_tenants(host)}
@@ -98,7 +98,7 @@ def test_a_driver_change_needs_a_drained_node_and_a_reboot(host, monkeypatch, is
     monkeypatch.setattr(kubernetes, "pods", lambda *_: ())
     container = Container("main", (host.machine.cards[0].uuid,), resource="nvidia.com/gpu")
     deploy(host, *[Pod("uid", "train", (container,))] * has_pod)
-    driver = unit(go(host, {**UNITS, "nvidia-driver": {"branch": "550", "open": True}}), "nvidia-driver")
+    driver = unit(run_pass(host, {**UNITS, "nvidia-driver": {"branch": "550", "open": True}}), "nvidia-driver")
     [wait] = driver["pending"]
     assert wait["reason"] == reason
     assert cause in wait["message"]
@@ -117,9 +117,9 @@ def test_a_driver_change_needs_a_drained_node_and_a_reboot(host, monkeypatch, is
 )
 def test_a_unit_that_would_undo_the_operators_work_is_refused(name, settings, key):
     host = WholeHost(fresh=True)
-    go(host, {"nvidia-driver": UNITS["nvidia-driver"]})
+    run_pass(host, {"nvidia-driver": UNITS["nvidia-driver"]})
     deploy(host, **{key: True})
-    refused = unit(go(host, {"nvidia-driver": UNITS["nvidia-driver"], name: settings}), name)
+    refused = unit(run_pass(host, {"nvidia-driver": UNITS["nvidia-driver"], name: settings}), name)
     assert refused["reason"] == "Refused"
     assert refused["changed"] is False
     assert f"{key}.enabled=false" in refused["msg"]
@@ -127,7 +127,7 @@ def test_a_unit_that_would_undo_the_operators_work_is_refused(name, settings, ke
 
 def test_the_toolkit_leaves_containerd_to_the_operator(host):
     before = {path: file for path, file in host.files.items() if path.startswith("/etc/containerd/")}
-    toolkit = unit(go(host, {**UNITS, "container-toolkit": {}}), "container-toolkit")
+    toolkit = unit(run_pass(host, {**UNITS, "container-toolkit": {}}), "container-toolkit")
     assert toolkit["state"] == "converged"
     assert "toolkit.enabled=false" in " ".join(toolkit["notes"])
     assert {path: file for path, file in host.files.items() if path.startswith("/etc/containerd/")} == before
@@ -141,19 +141,19 @@ def test_an_earlier_drop_in_stops_hiding_the_operators_runtime(host):
         host.put(path, text)
     host.put(DROP_IN, f"# For container-toolkit.\n{sites.VERSION}{sites.RUNC}{sites.nvidia()}")
     assert "runtimes" in [finding["check"] for finding in diagnose(PredictedHost(host))["findings"]]
-    go(host, {**UNITS, "container-toolkit": {}})
+    run_pass(host, {**UNITS, "container-toolkit": {}})
     assert host.cri()["containerd"]["runtimes"]["nvidia"]["options"]["BinaryName"] == sites.OPERATOR_BINARY
 
 
 def test_the_files_of_a_mig_manager_that_has_gone_refuse_nothing(host):
     host.machine.clients.clear()
     host.sync()
-    assert states(go(host, {**UNITS, "mig-layout": {"layout": "3g.40gb"}}))["mig-layout"] == "converged"
+    assert states(run_pass(host, {**UNITS, "mig-layout": {"layout": "3g.40gb"}}))["mig-layout"] == "converged"
 
 
 def test_the_doctor_fails_a_hold_that_nvidias_plugin_offers_to_pods():
     host = hold_host.hold_host()
-    hold_host.go(host, hold_host.assign("team_a", hold_host.uuids(host)[0]))
+    hold_host.converge_holds(host, hold_host.assign("team_a", hold_host.uuids(host)[0]))
     deploy(host)
     [(level, message)] = doctor(host)
     assert level == "failure"

@@ -22,6 +22,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.lock impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from tests.unit.fakes import hold_host
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.hold_host import (
     KUBERNETES,
@@ -30,7 +31,6 @@ from tests.unit.fakes.hold_host import (
     env,
     events,
     generate,
-    go,
     hold_host,
     part,
     record,
@@ -83,7 +83,7 @@ def test_the_first_hold_installs_the_service_as_predicted_and_the_last_release_r
 
 
 def test_a_hold_of_an_earlier_release_gets_the_service(host):
-    go(host, HOLD)
+    hold_host.converge_holds(host, HOLD)
     assert run(host, HOLD, max_disruption="none")["kept"] == ["a"]
     power_off(host)
     host.services.boot()

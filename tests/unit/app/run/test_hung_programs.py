@@ -71,7 +71,7 @@ def test_a_hung_step_is_not_repeated_on_the_other_gpus():
     host = gpu_host(Machine.from_products(["H100-80GB"] * 4))
     fault = Fault("-mig 1", do="hang")
     host.machine.faults.append(fault)
-    outcome = promises.go(mig_layout.UNIT, CachedHost(host), {"layout": "all-1g.10gb"})
+    outcome = promises.converge_unit(mig_layout.UNIT, CachedHost(host), {"layout": "all-1g.10gb"})
     assert outcome.state == "progressing"
     assert fault.seen == 1
 
@@ -81,6 +81,6 @@ def test_a_reset_that_was_skipped_is_not_remembered_as_tried():
     for card in host.machine.cards:
         card.mig_pending = True
     host.machine.faults.append(Fault("--gpu-reset", do="hang"))
-    promises.go(mig_layout.UNIT, CachedHost(host), {"layout": "all-1g.5gb"})
+    promises.converge_unit(mig_layout.UNIT, CachedHost(host), {"layout": "all-1g.5gb"})
     [tried] = StateFiles(host).history("mig-layout").tried
     assert host.machine.cards[0].uuid in tried

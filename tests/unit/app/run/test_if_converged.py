@@ -24,7 +24,7 @@ MORE = {**DIVIDED, "sysctl": {"vm.swappiness": 10}}
 PREMISE: dict[str, Any] = {"if_converged": "mig-layout"}
 
 
-def go(host: WholeHost, units: dict[str, Any], check: bool = False, **more: Any) -> dict[str, Any]:
+def run_cached_pass(host: WholeHost, units: dict[str, Any], check: bool = False, **more: Any) -> dict[str, Any]:
     """Run a pass with cached queries, as a module does."""
     host.calls.clear()
     host.asked.clear()
@@ -42,20 +42,20 @@ def of_gpus(host: WholeHost) -> list[tuple[str, ...]]:
 def host() -> WholeHost:
     """With eight GPUs, which have their layouts by generation 4."""
     made = WholeHost(gpus=8)
-    assert go(made, DIVIDED, generation=4)["unconverged"] == []
+    assert run_cached_pass(made, DIVIDED, generation=4)["unconverged"] == []
     return made
 
 
 @pytest.mark.parametrize("check", [False, True])
 def test_the_check_runs_no_extra_command(host: WholeHost, check: bool) -> None:
-    without, asked = go(host, DIVIDED, check), of_gpus(host)
-    assert go(host, DIVIDED, check, **PREMISE) == without
+    without, asked = run_cached_pass(host, DIVIDED, check), of_gpus(host)
+    assert run_cached_pass(host, DIVIDED, check, **PREMISE) == without
     assert of_gpus(host) == asked
     assert 0 < len(asked) <= 4
 
 
 def test_other_units_are_converged(host: WholeHost) -> None:
-    result = go(host, MORE, **PREMISE)
+    result = run_cached_pass(host, MORE, **PREMISE)
     assert "declined" not in result
     assert result["unconverged"] == []
     assert host.text(SWAPPINESS) == "10\n"
@@ -63,7 +63,7 @@ def test_other_units_are_converged(host: WholeHost) -> None:
 
 def declined(host: WholeHost, units: dict[str, Any], check: bool) -> None:
     before = dict(host.files)
-    result = go(host, units, check, generation=5, **PREMISE)
+    result = run_cached_pass(host, units, check, generation=5, **PREMISE)
     assert result["declined"] is True
     assert result["changed"] is False
     assert result["section"]["observed_generation"] == 4

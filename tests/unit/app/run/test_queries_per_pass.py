@@ -33,7 +33,7 @@ HALF = {
 }
 
 
-def go(host: Host, units: dict[str, Any], records: StateFiles | None = None) -> dict[str, Any]:
+def run_pass(host: Host, units: dict[str, Any], records: StateFiles | None = None) -> dict[str, Any]:
     """A pass over the section."""
     params = {**dict.fromkeys(OPTIONS), "units": units, "max_disruption": "gpu", "fail_on": "failed"}
     return section.report(
@@ -44,7 +44,7 @@ def go(host: Host, units: dict[str, Any], records: StateFiles | None = None) -> 
 @cache
 def _ended() -> WholeHost:
     host = WholeHost(gpus=8)
-    result = go(host, HALF)
+    result = run_pass(host, HALF)
     assert result["unconverged"] == [], result["unconverged"]
     return host
 
@@ -85,7 +85,7 @@ def test_a_pass_over_eight_gpus_runs_nvidia_smi_at_most_four_times() -> None:
     work(host)
     for seen in (host, PredictedHost(host)):
         host.asked.clear()
-        result = go(seen, HALF)
+        result = run_pass(seen, HALF)
         assert result["changed"] is False
         assert result["unconverged"] == []
         assert len(started(host)) <= MOST, started(host)
@@ -102,9 +102,9 @@ def test_a_pass_over_eight_gpus_runs_nvidia_smi_at_most_four_times() -> None:
 def test_nvidia_smi_runs_no_more_often_than_the_layouts_need(layout: str, most: int) -> None:
     host = converged()
     units = {**UNITS, "mig-layout": {"layout": layout}, "gpu-sharing": {"mode": "timeslice"}}
-    assert go(host, units)["unconverged"] == []
+    assert run_pass(host, units)["unconverged"] == []
     host.asked.clear()
-    assert go(host, units)["changed"] is False
+    assert run_pass(host, units)["changed"] is False
     assert len(started(host)) <= most, started(host)
 
 
@@ -146,7 +146,7 @@ def test_a_converged_pass_runs_each_query_once():
     work(host)
     host.asked.clear()
     cached = CachedHost(host)
-    assert go(cached, HALF, StateFiles(StateFileHost(host, cached)))["changed"] is False
+    assert run_pass(cached, HALF, StateFiles(StateFileHost(host, cached)))["changed"] is False
     queries = [
         argv for argv in host.asked if argv[-1] != "nvidia-cuda-mps-control"
     ]  # its queries differ in their input
@@ -165,4 +165,4 @@ def test_a_converged_pass_runs_each_query_once():
 def test_drift_is_noticed(unit, drift):
     host = converged()
     drift(host)
-    assert unit in go(PredictedHost(CachedHost(host)), HALF)["unconverged"]
+    assert unit in run_pass(PredictedHost(CachedHost(host)), HALF)["unconverged"]

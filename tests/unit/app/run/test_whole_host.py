@@ -30,7 +30,7 @@ MOST_CHANGES = 150  # of one pass
 OPTIONS = ("units", "wire_units", "known", "generation", "signed_spec", "secrets", "node_id", "site", "only", "label")
 
 
-def go(host: Host, units: dict[str, Any] = UNITS) -> dict[str, Any]:
+def run_pass(host: Host, units: dict[str, Any] = UNITS) -> dict[str, Any]:
     """A pass over the section."""
     params = {**dict.fromkeys(OPTIONS), "units": units, "max_disruption": "gpu", "fail_on": "failed"}
     return section.report(
@@ -82,7 +82,7 @@ def shown(host: WholeHost) -> dict[str, Any]:
 def ended() -> tuple[WholeHost, dict[str, Any]]:
     """Return a host after one pass, and the pass's result."""
     host = WholeHost()
-    return host, go(host)
+    return host, run_pass(host)
 
 
 def test_one_pass_converges_a_fresh_host() -> None:
@@ -147,7 +147,7 @@ def test_one_pass_converges_a_fresh_host() -> None:
 def test_a_second_pass_changes_nothing() -> None:
     host, _result = ended()
     calls = len(host.calls)
-    again = go(host)
+    again = run_pass(host)
     assert again["changed"] is False
     assert [unit["steps"] for unit in again["units"] if unit["steps"]] == []
     assert host.calls[calls:] == []
@@ -158,11 +158,11 @@ def test_a_second_pass_changes_nothing() -> None:
 def test_check_mode_predicts_the_pass(fresh: bool) -> None:
     host = WholeHost(fresh)
     before = dict(host.files), dict(host.links), host.machine.dump()
-    planned = go(PredictedHost(host))
+    planned = run_pass(PredictedHost(host))
     assert (dict(host.files), dict(host.links), host.machine.dump()) == before
     assert host.calls == []
     assert planned["changed"] is True
-    real = go(host)
+    real = run_pass(host)
     done = lines(real)
     for unit, actions in lines(planned).items():
         taken = iter(done[unit])
@@ -194,21 +194,21 @@ def test_the_next_pass_converges_after_a_kill_at_any_change(stride: int) -> None
         host = WholeHost()
         host.kill_at = at
         with pytest.raises(Killed):
-            go(host)
+            run_pass(host)
         host.kill_at = 0
         told = f"killed before change {at}: {host.calls[at - 1]}"
-        after = go(host)
+        after = run_pass(host)
         assert states(after) == dict.fromkeys(UNITS, "converged"), (told, [unit.get("msg") for unit in after["units"]])
         assert shown(host) == want, told
-        assert go(host)["changed"] is False, told
+        assert run_pass(host)["changed"] is False, told
 
 
 def test_no_unit_is_reported_as_unknown_because_of_its_own_steps() -> None:
     """Where the driver runs and the GPUs are not as they should be, each unit is looked at twice."""
     host = WholeHost()
     gpus = {"gpu-settings", "mig-layout", "gpu-sharing", "container-toolkit"}
-    go(host, {name: settings for name, settings in UNITS.items() if name not in gpus})
-    planned = {unit["unit"]: unit["steps"] for unit in go(PredictedHost(host), UNITS)["units"]}
+    run_pass(host, {name: settings for name, settings in UNITS.items() if name not in gpus})
+    planned = {unit["unit"]: unit["steps"] for unit in run_pass(PredictedHost(host), UNITS)["units"]}
     told = [step["action"] for name in ("gpu-settings", "mig-layout") for step in planned[name]]
     assert any(line.startswith("Set the power limit of GPU 1") for line in told)
     assert any(line.startswith("Create ") for line in told)
@@ -218,5 +218,5 @@ def test_no_unit_is_reported_as_unknown_because_of_its_own_steps() -> None:
 def test_a_pass_leaves_a_required_reboot_to_the_operator() -> None:
     host = WholeHost()
     for _pass in range(2):
-        assert go(host, {**UNITS, "cpu": {"isolate": "2-3"}})["reboot_required"]
+        assert run_pass(host, {**UNITS, "cpu": {"isolate": "2-3"}})["reboot_required"]
     assert not {"reboot", "shutdown", "kexec", "reboot.target"} & {word for call in host.calls for word in call.split()}

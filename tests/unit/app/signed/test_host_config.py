@@ -218,14 +218,14 @@ def test_check_mode_idempotence_and_recovery_from_a_kill(group: bool) -> None:
 
     assert promises.check_is_truthful(UNIT, bare, settings).state == "converged"
     host = bare()
-    promises.go(UNIT, host, settings)
+    promises.converge_unit(UNIT, host, settings)
     promises.second_pass_is_quiet(UNIT, host, settings)
     assert promises.a_kill_loses_nothing(UNIT, bare, settings, seen) >= 4
 
 
 def test_it_is_not_recorded_as_an_applied_unit() -> None:
     host = ConfigHost()
-    promises.go(UNIT, host, {"commandRoots": [DIGEST]})
+    promises.converge_unit(UNIT, host, {"commandRoots": [DIGEST]})
     assert host.names("/var/lib/bcd-hostconfig") == ()
 
 

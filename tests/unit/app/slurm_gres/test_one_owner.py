@@ -97,7 +97,7 @@ class World:
 
     def apply_holds(self):
         hold_host.describe(self.host)
-        hold_host.go(self.host, *self.assignments.values(), slot_count=2)
+        hold_host.converge_holds(self.host, *self.assignments.values(), slot_count=2)
 
     def end_pods(self):
         self.pods = {}

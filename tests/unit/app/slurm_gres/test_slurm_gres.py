@@ -24,7 +24,17 @@ from tests.kubelet.pods import Container, Pod
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.gres_host import CONF, DEFAULTS, SLURMD, Node, gres, offered, unit_pass
-from tests.unit.fakes.hold_host import KUBELET, VENDOR, add_kubelet, assign, go, hold_host, part, reasons, uuids
+from tests.unit.fakes.hold_host import (
+    KUBELET,
+    VENDOR,
+    add_kubelet,
+    assign,
+    converge_holds,
+    hold_host,
+    part,
+    reasons,
+    uuids,
+)
 
 BOTH, ONE = "gpu:h100_80gb_hbm3:2", "gpu:h100_80gb_hbm3:1"
 SPLIT = {"gpus": [{"select": {"index": 1}, "layout": "3g.40gb:2"}]}
@@ -105,7 +115,7 @@ def test_the_files_name_minor_numbers_and_mig_capabilities(node):
     host = node.host
     host.machine.cards[0].minor, host.machine.cards[1].minor = 1, 0
     held, free = part(host, 0, "3g.40gb", "2g.20gb")
-    go(host, assign("job", held))
+    converge_holds(host, assign("job", held))
     done = node.give()
     gi = f"/proc/driver/nvidia/capabilities/gpu1/mig/{free.split('/')[1]}"
     caps = [f"/dev/nvidia-caps/nvidia-cap{host.read(f'{path}/access').split()[1]}" for path in (gi, f"{gi}/ci0")]
@@ -206,7 +216,7 @@ def test_a_new_gpu_waits_for_a_pod_and_a_process_is_noted(node):
 
 def test_a_converged_node_keeps_its_gpus_without_looking_at_what_runs(node, monkeypatch):
     host = node.host
-    go(host, assign("job", uuids(host)[0]))
+    converge_holds(host, assign("job", uuids(host)[0]))
     node.give()
     node.change(jobs={"7": None})
     host.machine.occupy(1)
@@ -297,11 +307,11 @@ def test_holds_refuse_slurms_devices_until_they_are_taken_back(node):
     node.give()
     node.change(drain=True, reason="bad fan")
     for atom in (whole, f"{whole}/s0", split, f"{split}/s0", device):
-        [(reason, message)] = reasons(go(host, assign("job", atom))).values()
+        [(reason, message)] = reasons(converge_holds(host, assign("job", atom))).values()
         assert reason == "overlap"
         assert "Slurm" in message
     node.give(exclude_devices=[device], **NOT_FIRST)
-    assert list(reasons(go(host, assign("a", whole), assign("b", device), assign("c", other)))) == ["c"]
+    assert list(reasons(converge_holds(host, assign("a", whole), assign("b", device), assign("c", other)))) == ["c"]
     assert node["drain"] is True
     assert node["reason"] == "bad fan"
 
@@ -325,7 +335,7 @@ def test_nothing_changes_under_a_job(node, starts_meanwhile):
     assert host.text(CONF) == before
     assert node.loaded == before
     assert node["drain"] is True
-    assert reasons(go(host, assign("job", uuids(host)[0])))
+    assert reasons(converge_holds(host, assign("job", uuids(host)[0])))
     node.change(jobs={}, gres=ONE)
     assert waits(unit_pass(host, "mig-layout", {"layout": "off"})) == []  # as the agent would
     assert offered(node.loaded) == [["/dev/nvidia1"]]
@@ -385,12 +395,12 @@ def test_an_abandoned_layout_change_ends_its_drain(node):
 
 def test_a_pass_gives_slurm_nothing_that_a_hold_has_released(node):
     held, _free = part(node.host, 1, "3g.40gb", "3g.40gb")
-    go(node.host, assign("a", uuids(node.host)[0]), assign("b", held))
+    converge_holds(node.host, assign("a", uuids(node.host)[0]), assign("b", held))
     node.give()
     other = {"gpus": [{"select": {"index": 1}, "layout": "all-1g.10gb"}]}
     assert waits(unit_pass(node.host, "mig-layout", other)) == ["Busy"]
     assert node["drain"] is False
-    go(node.host)
+    converge_holds(node.host)
     unit_pass(node.host, "mig-layout", SPLIT)
     assert len(offered(node.loaded)) == 1
     assert node["drain"] is False
@@ -462,7 +472,7 @@ def test_an_error_changes_nothing(node, options, prepare, message):
 
 def test_a_damaged_state_file_keeps_holds_off_every_gpu(node):
     node.host.put(SLURM_GRES, json.dumps({"devices": "all"}))
-    assert SLURM_GRES in go(node.host, assign("job", uuids(node.host)[0])).failure.message
+    assert SLURM_GRES in converge_holds(node.host, assign("job", uuids(node.host)[0])).failure.message
 
 
 def test_slurmctld_is_needed_only_for_a_change_of_a_node_that_may_have_jobs(node):

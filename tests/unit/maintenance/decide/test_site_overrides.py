@@ -9,7 +9,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result i
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.unit import UNIT
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.blocker import Effect
 from tests.unit.fakes.fake_host import FakeHost
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 from tests.unit.maintenance.support.decisions import decide_change
 from tests.unit.maintenance.support.probes import probe_result
 from tests.unit.maintenance.support.results import DRIVER, INSTALL, options, planned, unit
@@ -17,7 +17,7 @@ from tests.unit.maintenance.support.results import DRIVER, INSTALL, options, pla
 
 def test_a_host_with_an_overridden_setting_is_skipped_before_the_drain():
     host = FakeHost({"/proc/sys/vm/swappiness": "10\n", "/etc/sysctl.d/99-site.conf": "vm.swappiness = 30\n"})
-    pending = render_unit(go(UNIT, host, {"vm.swappiness": 10}, check=True))["pending"]
+    pending = render_unit(converge_unit(UNIT, host, {"vm.swappiness": 10}, check=True))["pending"]
     change = planned({**unit("sysctl"), "pending": pending}, unit(DRIVER, INSTALL))
     blocker = decide_change(probe_result(), change, options()).blocker
     assert blocker.code == "HeldBack"

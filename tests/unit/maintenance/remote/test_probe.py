@@ -41,7 +41,7 @@ def test_a_probe_reports_a_finding_without_saving_it(host):
 
 def test_a_probe_reports_a_reserved_gpu_that_pods_cannot_use(host):
     gpu = hold_host.uuids(host)[0]
-    hold_host.go(host, hold_host.assign("pods", gpu, binding=hold_host.KUBERNETES))
+    hold_host.converge_holds(host, hold_host.assign("pods", gpu, binding=hold_host.KUBERNETES))
     assert list(probe()["unusable"]) == [gpu]
 
 

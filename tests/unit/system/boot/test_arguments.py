@@ -39,7 +39,9 @@ NAMES = {
 HEADER = "# Managed by bettercompute.bcd: local edits are replaced.\n"
 
 
-def go(host: FakeHost, settings: dict[str, Any] | None, unit: Unit = CPU, *, check: bool = False) -> Outcome:
+def converge_arguments(
+    host: FakeHost, settings: dict[str, Any] | None, unit: Unit = CPU, *, check: bool = False
+) -> Outcome:
     seen = PredictedHost(host) if check else host
     return converge(Goal(unit, settings), seen, StateFiles(seen))
 
@@ -61,7 +63,7 @@ def has(line: str, arguments: str) -> bool:
 def test_a_fresh_host_gets_isolated_cpus(loader: str) -> None:
     host = machine(loader)
     before = next_line(host)
-    first = go(host, ISOLATE)
+    first = converge_arguments(host, ISOLATE)
     assert first.failure is None
     assert first.changed
     assert [wait.message for wait in first.pending] == [
@@ -70,13 +72,13 @@ def test_a_fresh_host_gets_isolated_cpus(loader: str) -> None:
     assert all(has(line, WANTED) for line in entries(host)), entries(host)
     assert all(word in next_line(host).split() for word in before.split())
 
-    waiting = go(host, ISOLATE)
+    waiting = converge_arguments(host, ISOLATE)
     assert waiting.changed is False
     assert waiting.steps == ()
     assert waiting.pending == first.pending
 
     reboot(host)
-    after = go(host, ISOLATE)
+    after = converge_arguments(host, ISOLATE)
     assert after.changed is False
     assert after.steps == ()
     assert after.pending == ()
@@ -87,18 +89,18 @@ def test_a_fresh_host_gets_isolated_cpus(loader: str) -> None:
 def test_check_mode_predicts_the_real_steps(loader: str) -> None:
     host = machine(loader)
     before = dict(host.files)
-    predicted = go(host, ISOLATE, check=True)
+    predicted = converge_arguments(host, ISOLATE, check=True)
     assert host.files == before
     assert host.calls == []
-    taken = go(host, ISOLATE)
+    taken = converge_arguments(host, ISOLATE)
     assert lines(predicted) == lines(taken)
     assert predicted.pending == taken.pending
     assert predicted.changed
     reboot(host)
-    predicted = go(host, {"isolate": "6-7"}, check=True)
-    assert lines(predicted) == lines(go(host, {"isolate": "6-7"}))
-    predicted = go(host, None, check=True)
-    assert lines(predicted) == lines(go(host, None))
+    predicted = converge_arguments(host, {"isolate": "6-7"}, check=True)
+    assert lines(predicted) == lines(converge_arguments(host, {"isolate": "6-7"}))
+    predicted = converge_arguments(host, None, check=True)
+    assert lines(predicted) == lines(converge_arguments(host, None))
     assert predicted.failure is None
 
 
@@ -106,8 +108,8 @@ def test_check_mode_predicts_the_real_steps(loader: str) -> None:
 def test_check_mode_predicts_the_iommu_steps(loader: str) -> None:
     host = machine(loader)
     for settings in ({}, {"passthrough": False}, None):
-        predicted = go(host, settings, IOMMU, check=True)
-        taken = go(host, settings, IOMMU)
+        predicted = converge_arguments(host, settings, IOMMU, check=True)
+        taken = converge_arguments(host, settings, IOMMU)
         assert lines(predicted) == lines(taken) != []
         assert predicted.pending == taken.pending
 
@@ -116,17 +118,17 @@ def test_check_mode_predicts_the_iommu_steps(loader: str) -> None:
 def test_removal_leaves_every_file_as_it_was(loader: str) -> None:
     host = machine(loader)
     before = tree(host)
-    go(host, ISOLATE)
-    go(host, {}, IOMMU)
+    converge_arguments(host, ISOLATE)
+    converge_arguments(host, {}, IOMMU)
     assert all(has(line, WANTED) and has(line, AMD) for line in entries(host))
-    go(host, None)
+    converge_arguments(host, None)
     assert not any(has(line, WANTED) for line in entries(host))
     assert all(has(line, AMD) for line in entries(host))
-    gone = go(host, None, IOMMU)
+    gone = converge_arguments(host, None, IOMMU)
     assert tree(host) == before
     assert gone.state == "converged"
     assert host.text(RECORD) is None
-    again = go(host, None)
+    again = converge_arguments(host, None)
     assert again.changed is False
     assert again.steps == ()
 
@@ -135,23 +137,23 @@ def test_removal_leaves_every_file_as_it_was(loader: str) -> None:
 def test_removing_the_only_unit_leaves_no_files(loader: str) -> None:
     host = machine(loader)
     before = tree(host)
-    go(host, ISOLATE)
-    go(host, {"isolate": ""})
+    converge_arguments(host, ISOLATE)
+    converge_arguments(host, {"isolate": ""})
     assert tree(host) == before
 
 
 @pytest.mark.parametrize("loader", LOADERS)
 def test_a_new_cpu_list_replaces_the_old(loader: str) -> None:
     host = machine(loader)
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     reboot(host)
-    moved = go(host, {"isolate": "6-7"})
+    moved = converge_arguments(host, {"isolate": "6-7"})
     assert [wait.message for wait in moved.pending] == [
         'cpu: CPUs 6-7 are isolated from the next boot (now: "4-5"): reboot the node'
     ]
     assert all(has(line, WANTED.replace("4-5", "6-7")) and "4-5" not in line for line in entries(host)), entries(host)
     reboot(host, "third-boot")
-    assert go(host, {"isolate": "6-7"}).state == "converged"
+    assert converge_arguments(host, {"isolate": "6-7"}).state == "converged"
 
 
 @pytest.mark.parametrize("loader", LOADERS)
@@ -162,34 +164,34 @@ def test_a_kill_at_any_change_loses_nothing(loader: str, settings: dict[str, Any
     def prepared() -> FakeHost:
         host = machine(loader)
         if settings != ISOLATE:
-            go(host, ISOLATE)
+            converge_arguments(host, ISOLATE)
             host.calls.clear()
         return host
 
     straight = prepared()
-    go(straight, settings)
+    converge_arguments(straight, settings)
     changes = len(straight.calls)
     assert changes > 2
     for at in range(1, changes + 1):
         host = prepared()
         host.kill_at = at
         with pytest.raises(Killed):
-            go(host, settings)
+            converge_arguments(host, settings)
         host.kill_at = 0
-        healed = go(host, settings)
+        healed = converge_arguments(host, settings)
         assert healed.failure is None, (at, healed.failure)
         assert entries(host) == entries(straight), at
         assert tree(host) == tree(straight), at
-        assert go(host, settings).steps == (), at
+        assert converge_arguments(host, settings).steps == (), at
 
 
 @pytest.mark.parametrize("loader", LOADERS)
 def test_a_boot_without_the_argument_is_reported(loader: str) -> None:
     host = machine(loader)
     without = next_line(host)
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     reboot(host, line=without)
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     (wait,) = outcome.pending
     assert wait.reason == "RebootRequired"
     assert wait.message.startswith("cpu: CPUs 4-5 are isolated from the next boot (now: none): reboot the node")
@@ -204,13 +206,13 @@ def test_arguments_lost_before_the_boot_are_not_reported_as_ignored(loader: str)
     """Somebody took the arguments out, and the node booted: they are put back, and the next boot has them."""
     host = machine(loader)
     pristine = tree(host)
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     for path in set(tree(host)) - set(pristine):
         del host.files[path]
     for path, text in pristine.items():
         host.put(path, text)
     reboot(host)
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     assert outcome.changed
     assert [wait.message for wait in outcome.pending] == [
         "cpu: CPUs 4-5 are isolated from the next boot (now: none): reboot the node"
@@ -221,19 +223,19 @@ def test_arguments_lost_before_the_boot_are_not_reported_as_ignored(loader: str)
 @pytest.mark.parametrize("loader", ["suse", "grubby", "systemd-boot", "uki", "ostree"])
 def test_preexisting_arguments_survive_removal(loader: str) -> None:
     host = machine(loader)
-    go(host, {}, IOMMU)
+    converge_arguments(host, {}, IOMMU)
     host.remove("/var/lib/bcd-hostconfig/bootargs/iommu")  # as if an administrator had set them
     before = tree(host)
-    outcome = go(host, {}, IOMMU)
+    outcome = converge_arguments(host, {}, IOMMU)
     assert json.loads(host.text("/var/lib/bcd-hostconfig/bootargs/iommu") or "")["owned"] == []
     assert outcome.failure is None
-    go(host, None, IOMMU)
+    converge_arguments(host, None, IOMMU)
     assert tree(host) == before
 
 
 def test_the_record_has_the_arguments_and_the_boot_id() -> None:
     host = machine("grubby")
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     record = json.loads(host.text(RECORD) or "")
     assert record == {
         "version": 1,
@@ -250,7 +252,7 @@ def test_the_record_has_the_arguments_and_the_boot_id() -> None:
 def test_the_drop_in_wins_over_the_cloud_image_and_reaches_recovery_entries() -> None:
     host = machine("grub")
     foreign = {path: host.text(path) for path in ("/etc/default/grub", "/etc/default/grub.d/50-cloudimg-settings.cfg")}
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     assert host.text(DROP_IN) == HEADER + f'GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX {WANTED}"\n'
     assert {path: host.text(path) for path in foreign} == foreign
     assert foreign["/etc/default/grub.d/50-cloudimg-settings.cfg"] == CLOUD
@@ -264,11 +266,11 @@ def test_the_drop_in_wins_over_the_cloud_image_and_reaches_recovery_entries() ->
 
 def test_an_entry_without_the_arguments_is_not_converged() -> None:
     host = machine("grub")
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     menu = host.text("/boot/grub/grub.cfg") or ""
     host.put("/boot/grub/grub.cfg", menu[::-1].replace(f" {WANTED}"[::-1], "", 1)[::-1])
     assert not all(has(line, WANTED) for line in entries(host))
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     assert lines(outcome) == ["Regenerate /boot/grub/grub.cfg with update-grub"]
     assert all(has(line, WANTED) for line in entries(host))
 
@@ -277,7 +279,7 @@ def test_an_entry_without_the_arguments_is_not_converged() -> None:
 def test_an_overriding_drop_in_is_reported(check: bool) -> None:
     host = machine("grub")
     host.put("/etc/default/grub.d/zz.cfg", 'GRUB_CMDLINE_LINUX="quiet"\n')
-    outcome = go(host, ISOLATE, check=check)
+    outcome = converge_arguments(host, ISOLATE, check=check)
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert (
@@ -288,36 +290,36 @@ def test_an_overriding_drop_in_is_reported(check: bool) -> None:
     assert outcome.pending == ()
     if check:
         return
-    again = go(host, ISOLATE)
+    again = converge_arguments(host, ISOLATE)
     assert again.failure == outcome.failure
     assert not again.changed
     host.remove("/etc/default/grub.d/zz.cfg")
-    assert go(host, ISOLATE).failure is None
+    assert converge_arguments(host, ISOLATE).failure is None
     assert all(has(line, WANTED) for line in entries(host))
 
 
 def test_a_later_drop_in_that_appends_is_accepted() -> None:
     host = machine("grub")
     host.put("/etc/default/grub.d/zz.cfg", 'GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX audit=1"\n')
-    assert go(host, ISOLATE).failure is None
+    assert converge_arguments(host, ISOLATE).failure is None
 
 
 def test_an_ineffective_update_grub_is_detected() -> None:
     host = machine("grub")
     host.programs["update-grub"] = lambda _host, _argv: Answer(0, "")
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     assert outcome.failure is not None
     assert "succeeded but had no effect" in outcome.failure.message
 
 
 def test_a_local_edit_of_the_drop_in_is_replaced() -> None:
     host = machine("grub")
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     host.put(DROP_IN, HEADER + 'GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX isolcpus=1"\n')
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     assert f"Update {DROP_IN} (content, mode or owner differs)" in lines(outcome)
     assert "Regenerate /boot/grub/grub.cfg with update-grub" in lines(outcome)
-    assert go(host, ISOLATE).steps == ()
+    assert converge_arguments(host, ISOLATE).steps == ()
 
 
 def test_a_conflicting_argument_is_reported_and_kept() -> None:
@@ -325,17 +327,17 @@ def test_a_conflicting_argument_is_reported_and_kept() -> None:
     host.put("/etc/default/grub", 'GRUB_CMDLINE_LINUX="isolcpus=2-3"\n')
     update = host.programs["update-grub"]
     update(host, ())
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     assert any("isolcpus=2-3" in note and "/etc/default/grub" in note for note in outcome.notes)
     assert host.text("/etc/default/grub") == 'GRUB_CMDLINE_LINUX="isolcpus=2-3"\n'
-    assert not any("4-5" in note for note in go(host, {"isolate": "6-7"}).notes)
+    assert not any("4-5" in note for note in converge_arguments(host, {"isolate": "6-7"}).notes)
 
 
 def test_an_unreadable_menu_is_reported() -> None:
     host = machine("grub")
     host.unreadable.add("/boot/grub/grub.cfg")
     host.user = 1000
-    outcome = go(host, ISOLATE, check=True)
+    outcome = converge_arguments(host, ISOLATE, check=True)
     assert outcome.failure is None
     assert lines(outcome) == ["boot arguments: known after it is read as root"]
 
@@ -345,7 +347,7 @@ def test_an_unreadable_menu_is_reported() -> None:
 
 def test_suse_gets_the_arguments_in_etc_default_grub() -> None:
     host = machine("suse")
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     text = host.text("/etc/default/grub") or ""
     assert f'GRUB_CMDLINE_LINUX="quiet  dyndbg=\\"file a +p\\" {WANTED}"\n# end\n' in text
     assert "grub2-mkconfig -o /boot/grub2/grub.cfg" in host.calls
@@ -359,9 +361,9 @@ def test_suse_without_the_variable_is_restored_on_removal(text: str | None) -> N
         del host.files["/etc/default/grub"]
     else:
         host.put("/etc/default/grub", text)
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     assert all(has(line, WANTED) for line in entries(host))
-    go(host, None)
+    converge_arguments(host, None)
     left = host.text("/etc/default/grub")
     assert left == (text + "\n" if text == "GRUB_TIMEOUT=5" else text)
 
@@ -371,24 +373,24 @@ def test_suse_without_the_variable_is_restored_on_removal(text: str | None) -> N
 
 def test_grubby_changes_entries_and_the_files_of_future_kernels() -> None:
     host = machine("grubby")
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     assert f"grubby --update-kernel=ALL --args={WANTED} --no-etc-grub-update" in host.calls
     assert has((host.text("/etc/kernel/cmdline") or "").strip(), WANTED)
     assert f'GRUB_CMDLINE_LINUX="crashkernel=1G console=tty0 console=ttyS0 {WANTED}"\n' in (
         host.text("/etc/default/grub") or ""
     )
     assert all("console=tty0 console=ttyS0" in line for line in entries(host))
-    go(host, None)
+    converge_arguments(host, None)
     assert f"grubby --update-kernel=ALL --remove-args={WANTED} --no-etc-grub-update" in host.calls
 
 
 def test_grubby_checks_every_entry() -> None:
     host = machine("grubby")
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     path = next(path for path in host.files if path.endswith("6.12.1.conf"))
     host.put(path, (host.text(path) or "").replace(" nohz_full=4-5", ""))
     assert not all(has(line, "nohz_full=4-5") for line in entries(host))
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     assert outcome.changed
     assert outcome.failure is None
     assert all("nohz_full=4-5" in line.split() for line in entries(host))
@@ -398,7 +400,7 @@ def test_unlistable_entries_fail_the_step_group() -> None:
     host = machine("grubby")
     for path in [path for path in host.files if path.startswith("/boot/loader/entries/")]:
         del host.files[path]
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert "grubby --info=ALL" in outcome.failure.message
@@ -410,7 +412,7 @@ def test_unlistable_entries_fail_the_step_group() -> None:
 def test_systemd_boot_gets_the_arguments_in_entries_and_kernel_cmdline() -> None:
     """update-grub is installed and works, but the machine does not boot with GRUB."""
     host = machine("systemd-boot")
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     assert host.text("/etc/kernel/cmdline") == f"root=UUID=5b0c ro quiet {WANTED}\n"
     assert (
         host.text("/efi/loader/entries/other.conf")
@@ -421,11 +423,11 @@ def test_systemd_boot_gets_the_arguments_in_entries_and_kernel_cmdline() -> None
 
 def test_unified_images_are_rebuilt_and_verified() -> None:
     host = machine("uki")
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     made = [call for call in host.calls if call.startswith("kernel-install")]
     assert made == [f"kernel-install add {release} /boot/vmlinuz-{release}" for release in ("6.12.1", "6.12.9")]
     host.put(f"/efi/EFI/Linux/{MACHINE}-6.12.1.efi", "MZ\nroot=UUID=5b0c ro quiet")
-    assert go(host, ISOLATE).changed
+    assert converge_arguments(host, ISOLATE).changed
     assert all(has(line, WANTED) for line in entries(host))
 
 
@@ -448,12 +450,12 @@ def test_a_unified_image_rebuild_stays_pending_until_it_succeeds(tool: str, call
     for program in ("kernel-install", "bootctl"):
         del host.programs[program]
     host.programs[tool] = lambda _host, _argv: Answer(1, "", "no space left")
-    assert go(host, ISOLATE).failure is not None
+    assert converge_arguments(host, ISOLATE).failure is not None
     host.programs[tool] = lambda _host, _argv: Answer(0, "")
     host.calls.clear()
-    assert go(host, ISOLATE).failure is None
+    assert converge_arguments(host, ISOLATE).failure is None
     assert [call for call in host.calls if call.startswith(tool)] == calls
-    assert go(host, ISOLATE).steps == ()
+    assert converge_arguments(host, ISOLATE).steps == ()
 
 
 def test_proxmox_refreshes_partitions_that_are_not_mounted() -> None:
@@ -463,18 +465,18 @@ def test_proxmox_refreshes_partitions_that_are_not_mounted() -> None:
     host.put("/etc/kernel/proxmox-boot-uuids", "AAAA-BBBB\n")
     host.put("/etc/kernel/cmdline", "root=ZFS=rpool/ROOT/pve-1 boot=zfs\n")
     host.programs["proxmox-boot-tool"] = lambda _host, _argv: Answer(0, "")
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     assert outcome.failure is None
     assert host.text("/etc/kernel/cmdline") == f"root=ZFS=rpool/ROOT/pve-1 boot=zfs {WANTED}\n"
     assert [call for call in host.calls if "proxmox" in call] == ["proxmox-boot-tool refresh"]
-    assert go(host, ISOLATE).steps == ()
+    assert converge_arguments(host, ISOLATE).steps == ()
 
 
 def test_systemd_boot_without_a_mounted_partition_fails_the_step_group() -> None:
     host = machine("systemd-boot")
     for path in [path for path in host.files if path.startswith("/efi/")]:
         del host.files[path]
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert "is the EFI system partition mounted?" in outcome.failure.message
@@ -482,10 +484,10 @@ def test_systemd_boot_without_a_mounted_partition_fails_the_step_group() -> None
 
 def test_ostree_is_one_call_and_keeps_consoles() -> None:
     host = machine("ostree")
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     calls = [call for call in host.calls if call.startswith("rpm-ostree")]
     assert calls == ["rpm-ostree kargs " + " ".join(f"--append={word}" for word in WANTED.split())]
-    go(host, {"isolate": "6-7"})
+    converge_arguments(host, {"isolate": "6-7"})
     assert host.calls.count(next(call for call in host.calls if "--delete=" in call)) == 1
     assert "console=tty0 console=ttyS0" in next_line(host)
 
@@ -496,7 +498,7 @@ def test_ostree_is_one_call_and_keeps_consoles() -> None:
 def test_a_missing_loader_is_a_retryable_failure() -> None:
     host = machine("grub")
     del host.programs["update-grub"]
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     assert outcome.failure is not None
     assert outcome.failure.reason == "StepFailed"
     assert outcome.failure.retryable is True
@@ -510,8 +512,8 @@ def test_a_missing_loader_is_a_retryable_failure() -> None:
 
 def test_without_a_loader_there_is_nothing_to_remove() -> None:
     host = FakeHost({"/proc/cmdline": "root=/dev/vda\n"})
-    assert go(host, None).state == "converged"
-    assert go(host, {"isolate": ""}).state == "converged"
+    assert converge_arguments(host, None).state == "converged"
+    assert converge_arguments(host, {"isolate": ""}).state == "converged"
 
 
 # -- what a tool reports is read back
@@ -529,7 +531,7 @@ TOOLS = {
 @pytest.mark.parametrize("settings", [None, {"isolate": ""}, {"isolate": "6-7"}])
 def test_a_tool_that_removes_nothing_is_detected(loader: str, settings: dict[str, Any] | None) -> None:
     host = machine(loader)
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     real = host.programs[TOOLS[loader]]
 
     def idle(host: FakeHost, argv: tuple[str, ...]) -> Answer:
@@ -537,14 +539,14 @@ def test_a_tool_that_removes_nothing_is_detected(loader: str, settings: dict[str
 
     host.programs[TOOLS[loader]] = idle
     for _pass in range(2):
-        outcome = go(host, settings)
+        outcome = converge_arguments(host, settings)
         assert outcome.failure is not None
         assert "succeeded but had no effect" in outcome.failure.message
         assert all(has(line, WANTED) for line in entries(host))
     host.programs[TOOLS[loader]] = real
-    assert go(host, settings).failure is None
+    assert converge_arguments(host, settings).failure is None
     assert not any("4-5" in line for line in entries(host)), entries(host)
-    assert go(host, settings).steps == ()
+    assert converge_arguments(host, settings).steps == ()
 
 
 @pytest.mark.parametrize("loader", ["grub", "suse"])
@@ -559,9 +561,9 @@ def test_an_argument_that_the_administrator_also_sets_stays_and_converges(loader
     host.programs[generate[0]](host, generate)
     before = tree(host)
     for settings in (ISOLATE, {"isolate": "6-7"}, None):
-        outcome = go(host, settings)
+        outcome = converge_arguments(host, settings)
         assert outcome.failure is None, outcome.failure
-        assert go(host, settings).steps == ()
+        assert converge_arguments(host, settings).steps == ()
     assert tree(host) == before
 
 
@@ -573,15 +575,15 @@ def test_arguments_of_a_removed_unit_are_not_copied_from_the_running_kernel(load
     host = machine(loader)
     host.files.pop("/etc/kernel/cmdline", None)
     before = tree(host)
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     reboot(host)
-    gone = go(host, None)
+    gone = converge_arguments(host, None)
     assert gone.failure is None, gone.failure
     assert entries(host) == ["root=UUID=5b0c ro quiet"] * 2
-    go(host, {}, IOMMU)
+    converge_arguments(host, {}, IOMMU)
     assert host.text("/etc/kernel/cmdline") == f"root=UUID=5b0c ro quiet {AMD}\n"
     assert entries(host) == [f"root=UUID=5b0c ro quiet {AMD}"] * 2
-    assert go(host, None, IOMMU).failure is None
+    assert converge_arguments(host, None, IOMMU).failure is None
     disk = ("/etc/", "/boot/", "/efi/")
     assert {path: text for path, text in tree(host).items() if path.startswith(disk)} == {
         path: text for path, text in before.items() if path.startswith(disk)
@@ -604,11 +606,11 @@ def test_an_argument_that_every_entry_already_had_survives_removal(loader: str) 
     before = entries(host)
     files = set(tree(host))
     assert all(has(line, "amd_iommu=on") for line in before)
-    assert go(host, {}, IOMMU).failure is None
+    assert converge_arguments(host, {}, IOMMU).failure is None
     assert all({"amd_iommu=on", "iommu=pt"} <= set(line.split()) for line in entries(host))
     assert json.loads(host.text("/var/lib/bcd-hostconfig/bootargs/iommu") or "")["owned"] == ["iommu=pt"]
-    assert go(host, {}, IOMMU).steps == ()
-    assert go(host, None, IOMMU).failure is None
+    assert converge_arguments(host, {}, IOMMU).steps == ()
+    assert converge_arguments(host, None, IOMMU).failure is None
     assert entries(host) == before
     assert set(tree(host)) == files
 
@@ -619,9 +621,9 @@ def test_an_argument_that_only_one_entry_had_becomes_managed(loader: str) -> Non
     host = machine(loader)
     path = next(path for path in host.files if path.endswith("6.12.1.conf"))
     host.put(path, (host.text(path) or "").replace(" ro ", " ro iommu=pt "))
-    go(host, {}, IOMMU)
+    converge_arguments(host, {}, IOMMU)
     assert json.loads(host.text("/var/lib/bcd-hostconfig/bootargs/iommu") or "")["owned"] == AMD.split()
-    go(host, None, IOMMU)
+    converge_arguments(host, None, IOMMU)
     assert not any("iommu" in line for line in entries(host))
 
 
@@ -685,10 +687,10 @@ def test_an_uneditable_value_is_appended_to() -> None:
     host = machine("suse")
     text = 'GRUB_CMDLINE_LINUX="quiet"\nif true; then\n  GRUB_CMDLINE_LINUX="audit=1"\nfi\n'
     host.put("/etc/default/grub", text)
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     added = f'GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX {WANTED}" # added by bettercompute.bcd\n'
     assert host.text("/etc/default/grub") == text + added
-    assert go(host, None).failure is None
+    assert converge_arguments(host, None).failure is None
     assert host.text("/etc/default/grub") == text
 
 
@@ -710,14 +712,14 @@ def test_an_uneditable_value_is_appended_to() -> None:
 @pytest.mark.parametrize("settings", [ISOLATE, None])
 def test_a_damaged_record_is_reported_and_kept(damage: dict[str, Any], settings: dict[str, Any] | None) -> None:
     host = machine("grub")
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     record = json.dumps({**json.loads(host.text(RECORD) or ""), **damage})
     host.put(RECORD, record)
-    outcome = go(host, settings)
+    outcome = converge_arguments(host, settings)
     assert outcome.failure is not None
     assert outcome.failure.message == f"{RECORD} is not a valid state file of version 1. Inspect it, then move it away."
     assert host.text(RECORD) == record
-    assert go(host, {}, IOMMU).failure is None  # the other unit's own record is sound
+    assert converge_arguments(host, {}, IOMMU).failure is None  # the other unit's own record is sound
 
 
 # -- another loader than before
@@ -733,21 +735,21 @@ def test_the_drop_in_is_removed_when_the_loader_changes(
     host = machine(loader)
     before = tree(host)
     old = machine("grub")
-    go(old, ISOLATE)
+    converge_arguments(old, ISOLATE)
     for path in (DROP_IN, RECORD):
         host.put(path, old.text(path) or "")
-    predicted = go(host, settings, check=True)
+    predicted = converge_arguments(host, settings, check=True)
     assert f"Remove {DROP_IN} (the host now boots with {NAMES[loader]})" in lines(predicted)
     if check:
         assert host.text(DROP_IN) is not None
         return
-    outcome = go(host, settings)
+    outcome = converge_arguments(host, settings)
     assert lines(outcome) == lines(predicted)
     assert outcome.failure is None
     assert host.text(DROP_IN) is None
     assert all(has(line, WANTED) == (settings is not None) for line in entries(host))
-    assert go(host, settings).steps == ()
-    go(host, None)
+    assert converge_arguments(host, settings).steps == ()
+    converge_arguments(host, None)
     assert tree(host) == before
 
 
@@ -755,7 +757,7 @@ def test_an_unrecorded_drop_in_is_removed() -> None:
     host = machine("systemd-boot")
     before = tree(host)
     host.put("/etc/default/grub.d/90-bcd-iommu.cfg", HEADER + f'GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX {AMD}"\n')
-    assert go(host, None, IOMMU).changed
+    assert converge_arguments(host, None, IOMMU).changed
     assert tree(host) == before
 
 
@@ -774,10 +776,10 @@ def test_a_shared_file_is_removed_with_the_last_unit(loader: str, first: Unit) -
     wanted = {CPU.name: ISOLATE, IOMMU.name: {"passthrough": False}}
     units = [first, *(unit for unit in (CPU, IOMMU) if unit != first)]
     for unit in units:
-        assert go(host, wanted[unit.name], unit).failure is None
+        assert converge_arguments(host, wanted[unit.name], unit).failure is None
     left, kept = units
-    go(host, None, left)
-    assert go(host, wanted[kept.name], kept).steps == ()
+    converge_arguments(host, None, left)
+    assert converge_arguments(host, wanted[kept.name], kept).steps == ()
     assert host.text("/etc/kernel/cmdline") is not None
-    assert go(host, None, kept).failure is None
+    assert converge_arguments(host, None, kept).failure is None
     assert tree(host) == before

@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.boot.argu
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.boot.probe import probe_boot
 from tests.sim.bls import sourced
 from tests.unit.fakes.boot_machines import MACHINE, SECOND, entries, grubby, machine, next_line
-from tests.unit.system.boot.test_arguments import ISOLATE, WANTED, go, has
+from tests.unit.system.boot.test_arguments import ISOLATE, WANTED, converge_arguments, has
 
 DEFAULT, CMDLINE = "/etc/default/grub", "/etc/kernel/cmdline"
 
@@ -39,13 +39,13 @@ def test_grubby_hosts_keep_their_defaults_and_give_the_arguments_to_the_next_ker
     host.programs["grubby"] = partial(grubby, old=old)
     host.put(DEFAULT, text)
     linux, default = sourced(text)
-    assert go(host, ISOLATE).failure is None
+    assert converge_arguments(host, ISOLATE).failure is None
     after = sourced(host.text(DEFAULT))
     assert after[0].split() == [*linux.split(), *WANTED.split()]
     assert after[1] == default
     assert all(has(line, WANTED) for line in entries(host))
-    assert go(host, ISOLATE).steps == ()
-    assert go(host, None).failure is None
+    assert converge_arguments(host, ISOLATE).steps == ()
+    assert converge_arguments(host, None).failure is None
     assert host.text(DEFAULT) == text
 
 
@@ -53,7 +53,7 @@ def test_a_linked_defaults_file_is_reported_and_left_alone():
     host = machine("grubby")
     host.links[DEFAULT] = "/etc/sysconfig/grub"
     del host.files[DEFAULT]
-    outcome = go(host, ISOLATE)
+    outcome = converge_arguments(host, ISOLATE)
     assert outcome.failure is None
     assert host.links[DEFAULT] == "/etc/sysconfig/grub"
     assert any(f"{DEFAULT} is not a regular file" in note for note in outcome.notes)
@@ -66,7 +66,7 @@ def test_etc_kernel_cmdline_is_never_left_older_than_etc_default_grub():
     for _unused in range(2):  # the second time only /etc/default/grub differs
         host.put(DEFAULT, defaults)
         host.calls.clear()
-        assert go(host, ISOLATE).failure is None
+        assert converge_arguments(host, ISOLATE).failure is None
         assert [call for call in host.calls if "/etc/" in call] == [f"write {DEFAULT}", f"write {CMDLINE}"]
 
 
@@ -75,12 +75,12 @@ def test_etc_kernel_cmdline_is_never_left_older_than_etc_default_grub():
 def test_a_later_assignment_neither_repeats_nor_hides_managed_arguments(loader, prefix):
     host = machine(loader)
     original, later = host.text(DEFAULT), f'{prefix}GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX audit=1"\n'
-    go(host, ISOLATE)
+    converge_arguments(host, ISOLATE)
     host.put(DEFAULT, host.text(DEFAULT) + later)
-    assert go(host, ISOLATE).steps == ()
-    go(host, {"isolate": "6-7"})
+    assert converge_arguments(host, ISOLATE).steps == ()
+    converge_arguments(host, {"isolate": "6-7"})
     assert "4-5" not in host.text(DEFAULT)
-    go(host, None)
+    converge_arguments(host, None)
     assert host.text(DEFAULT) == original + later
 
 
@@ -135,6 +135,6 @@ def test_only_the_images_that_the_tool_rebuilds_are_checked(tool, name):
     host.programs[tool] = rebuild
     for _unused in range(2):  # the second time only the image differs
         host.put(image, outdated)
-        assert go(host, ISOLATE).failure is None
+        assert converge_arguments(host, ISOLATE).failure is None
         assert has(host.text(image), WANTED)
-        assert go(host, ISOLATE).steps == ()
+        assert converge_arguments(host, ISOLATE).steps == ()

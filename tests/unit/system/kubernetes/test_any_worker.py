@@ -67,7 +67,7 @@ def worker(cluster, user=None, answer=None, path=EKS, name=NODE):
 
 
 def drain(host):
-    return promises.go(cordon.UNIT, host, {"state": "drained", "timeout": 5})
+    return promises.converge_unit(cordon.UNIT, host, {"state": "drained", "timeout": 5})
 
 
 def doctor(host, name):
@@ -104,7 +104,7 @@ def test_a_worker_without_a_certificate_file_is_drained(cluster, kind):
 
 def test_the_plugin_gets_its_variables_and_the_request(cluster):
     host = worker(cluster)
-    assert promises.go(health_cordon.UNIT, host, {"sick": True}).changed
+    assert promises.converge_unit(health_cordon.UNIT, host, {"sick": True}).changed
     request = {"kind": "ExecCredential", "apiVersion": VERSION, "spec": {"interactive": False}}
     assert host.variables["KEY"] == "s3cret"
     assert json.loads(host.variables["KUBERNETES_EXEC_INFO"]) == request
@@ -151,7 +151,7 @@ def test_a_worker_that_cannot_be_drained_fails_before_any_change(cluster, seen, 
     files = {POD_PROCESSES: "populated 1\n"} if seen == "pods" else process("kubelet --kubeconfig=/gone")
     host = worker(cluster) if seen == "no Node" else KubeHost(cluster, installed=False, files=files)
     cluster.nodes.clear()
-    for outcome in (drain(host), promises.go(health_cordon.UNIT, host, {"sick": True})):
+    for outcome in (drain(host), promises.converge_unit(health_cordon.UNIT, host, {"sick": True})):
         assert outcome.state == "failed"
         assert host.calls == []
         assert f"bcd_config_kubelet_{setting}" in outcome.failure.message
@@ -165,7 +165,7 @@ def test_a_cordon_is_not_forgotten_while_only_the_dead_kubelet_knew_its_kubeconf
     host = worker(cluster, path="/opt/site/kubeconfig")
     assert drain(host).state == "converged"
     host.worker.remove("/proc/700")
-    outcome = promises.go(cordon.UNIT, host, {"state": "schedulable", "timeout": 5})
+    outcome = promises.converge_unit(cordon.UNIT, host, {"state": "schedulable", "timeout": 5})
     assert outcome.state == "progressing"
     assert host.exists(cordon.RECORD)
 
@@ -174,8 +174,8 @@ def test_a_cordon_is_not_forgotten_while_only_the_dead_kubelet_knew_its_kubeconf
 def test_k8s_join_keeps_a_worker_that_kubeadm_joined_for_someone_else(cluster, trace):
     host = member(cluster, ours=False)
     host.put(trace, "")
-    assert promises.go(k8s_join.UNIT, host, host.settings()).state == "converged"
-    assert promises.go(k8s_join.UNIT, host, None).state == "converged"
+    assert promises.converge_unit(k8s_join.UNIT, host, host.settings()).state == "converged"
+    assert promises.converge_unit(k8s_join.UNIT, host, None).state == "converged"
     assert host.exists(KUBEADM)
 
 
@@ -184,10 +184,10 @@ def test_k8s_join_never_changes_a_worker_of_another_distribution(cluster, kind):
     host = worker(cluster) if kind == "eks" else member(cluster, ours=True)
     for path, text in process(f"kubelet --kubeconfig={RKE2}").items() if kind != "eks" else ():
         host.put(path, text)
-    refused = promises.go(k8s_join.UNIT, host, host.settings())
+    refused = promises.converge_unit(k8s_join.UNIT, host, host.settings())
     assert refused.failure.reason == "Refused"
     assert "another Kubernetes distribution" in refused.failure.message
-    removed = promises.go(k8s_join.UNIT, host, None)
+    removed = promises.converge_unit(k8s_join.UNIT, host, None)
     assert removed.state == "converged"
     assert removed.steps == ()
     assert host.exists(KUBEADM) == (kind != "eks")

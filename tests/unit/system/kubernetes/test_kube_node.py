@@ -50,8 +50,8 @@ def host(cluster: Cluster) -> Iterator[KubeHost]:
     cluster.budgets.clear()
 
 
-def go(host: KubeHost, state: str, timeout: int = 30, **more: Any) -> Outcome:
-    return promises.go(UNIT, host, {"state": state, "timeout": timeout}, **more)
+def set_node_state(host: KubeHost, state: str, timeout: int = 30, **more: Any) -> Outcome:
+    return promises.converge_unit(UNIT, host, {"state": state, "timeout": timeout}, **more)
 
 
 def is_cordoned(cluster: Cluster) -> bool:
@@ -70,7 +70,7 @@ def facts(host: KubeHost) -> dict[str, Any]:
 
 
 def test_a_node_is_cordoned_and_uncordoned(host: KubeHost, cluster: Cluster) -> None:
-    done = go(host, "cordoned")
+    done = set_node_state(host, "cordoned")
     assert done.state == "converged"
     assert done.changed is True
     assert done.pending == ()
@@ -84,11 +84,11 @@ def test_a_node_is_cordoned_and_uncordoned(host: KubeHost, cluster: Cluster) -> 
     }
     assert host.files[RECORD].mode == 0o600
     assert facts(host)["node"] == {"name": NODE, "ready": True, "cordoned_by": "us", "remembered": True}
-    again = go(host, "cordoned")
+    again = set_node_state(host, "cordoned")
     assert again.state == "converged"
     assert again.changed is False
     assert again.steps == ()
-    freed = go(host, "schedulable")
+    freed = set_node_state(host, "schedulable")
     assert freed.state == "converged"
     assert freed.changed is True
     assert dict(freed.extra_results) == {"node": NODE, "cordoned_by": None}
@@ -99,9 +99,9 @@ def test_a_node_is_cordoned_and_uncordoned(host: KubeHost, cluster: Cluster) -> 
 
 
 def test_the_cordon_stays_managed_after_a_reboot(host: KubeHost, cluster: Cluster) -> None:
-    go(host, "cordoned")
+    set_node_state(host, "cordoned")
     host.boot()
-    assert go(host, "schedulable").state == "converged"
+    assert set_node_state(host, "schedulable").state == "converged"
     assert not is_cordoned(cluster)
 
 
@@ -112,13 +112,13 @@ def test_the_next_run_undoes_a_killed_run(host: KubeHost, cluster: Cluster, stat
     host.calls.clear()
     host.kill_at = at
     try:
-        go(host, state)
+        set_node_state(host, state)
     except Killed:
         host.kill_at = 0
     host.kill_at = 0
     if is_cordoned(cluster):
         assert facts(host)["node"]["cordoned_by"] == "us"
-    assert go(host, "schedulable").state == "converged"
+    assert set_node_state(host, "schedulable").state == "converged"
     assert is_cordoned(cluster) is False
     assert host.text(RECORD) is None
 
@@ -143,7 +143,7 @@ def test_check_mode_predicts_the_real_steps(cluster: Cluster) -> None:
 
 def test_a_foreign_cordon_stays_and_is_reported(host: KubeHost, cluster: Cluster) -> None:
     cordon(cluster)
-    found = go(host, "drained")
+    found = set_node_state(host, "drained")
     assert found.state == "progressing"
     assert found.changed is False
     [wait] = found.pending
@@ -153,7 +153,7 @@ def test_a_foreign_cordon_stays_and_is_reported(host: KubeHost, cluster: Cluster
         f"uncordon {NODE}, and run again."
     )
     assert dict(found.extra_results) == {"node": NODE, "cordoned_by": "others"}
-    freed = go(host, "schedulable")
+    freed = set_node_state(host, "schedulable")
     assert freed.state == "converged"
     assert freed.changed is False
     assert host.typed == []
@@ -163,24 +163,24 @@ def test_a_foreign_cordon_stays_and_is_reported(host: KubeHost, cluster: Cluster
 
 
 def test_a_cordon_on_a_recreated_node_is_foreign(host: KubeHost, cluster: Cluster) -> None:
-    go(host, "cordoned")
+    set_node_state(host, "cordoned")
     cluster.admin(f"kubectl delete node {NODE}")
     cluster.node(NODE)
     cordon(cluster)
-    assert go(host, "cordoned").extra_results["cordoned_by"] == "others"
-    go(host, "schedulable")
+    assert set_node_state(host, "cordoned").extra_results["cordoned_by"] == "others"
+    set_node_state(host, "schedulable")
     assert is_cordoned(cluster)
     assert host.text(RECORD) is None
 
 
 def test_an_administrators_uncordon_is_not_overruled(host: KubeHost, cluster: Cluster) -> None:
-    go(host, "cordoned")
+    set_node_state(host, "cordoned")
     cluster.admin(f"kubectl uncordon {NODE}")
     assert facts(host)["node"] == {"name": NODE, "ready": True, "cordoned_by": None, "remembered": True}
-    assert go(host, "schedulable").state == "converged"
+    assert set_node_state(host, "schedulable").state == "converged"
     assert verbs(host) == ["API cordon"]
     cordon(cluster)
-    assert go(host, "cordoned").extra_results["cordoned_by"] == "others"
+    assert set_node_state(host, "cordoned").extra_results["cordoned_by"] == "others"
 
 
 @pytest.mark.parametrize(("unit", "cordoned", "lifted"), [
@@ -188,20 +188,20 @@ def test_an_administrators_uncordon_is_not_overruled(host: KubeHost, cluster: Cl
     (health_cordon.UNIT, {"sick": True}, {"sick": False}),
 ])  # fmt: skip
 def test_a_record_that_outlived_its_cordon_does_not_claim_the_next_one(host, cluster, unit, cordoned, lifted):
-    promises.go(unit, host, cordoned)
+    promises.converge_unit(unit, host, cordoned)
     cluster.admin(f"kubectl uncordon {NODE}")
     cordon(cluster)
     assert facts(host)["node"]["cordoned_by"] == "others"
-    promises.go(unit, host, lifted)
+    promises.converge_unit(unit, host, lifted)
     assert is_cordoned(cluster)
 
 
 def test_the_cordon_that_a_release_set_with_kubectl_is_shared_and_lifted(host, cluster):
     cordon(cluster)
     host.put(RECORD, json.dumps({"version": 1, "node": NODE, "uid": cluster.nodes[NODE]["metadata"]["uid"]}))
-    promises.go(health_cordon.UNIT, host, {"sick": True})
-    assert go(host, "schedulable").extra_results["cordoned_by"] == "health"
-    promises.go(health_cordon.UNIT, host, {"sick": False})
+    promises.converge_unit(health_cordon.UNIT, host, {"sick": True})
+    assert set_node_state(host, "schedulable").extra_results["cordoned_by"] == "health"
+    promises.converge_unit(health_cordon.UNIT, host, {"sick": False})
     assert not is_cordoned(cluster)
 
 
@@ -212,7 +212,7 @@ def test_all_pods_but_daemonset_pods_are_evicted(host: KubeHost, cluster: Cluste
     cluster.pod("web", NODE)
     cluster.pod("bare", NODE, owner="")
     cluster.pod("agent", NODE, namespace="kube-system", owner="DaemonSet")
-    done = go(host, "drained")
+    done = set_node_state(host, "drained")
     assert done.state == "converged"
     assert done.pending == ()
     assert sorted(cluster.pods) == [("kube-system", "agent")]
@@ -223,25 +223,25 @@ def test_all_pods_but_daemonset_pods_are_evicted(host: KubeHost, cluster: Cluste
 def test_a_pod_that_comes_back_is_reported_and_not_waited_for(host, cluster):
     cluster.pod("web", NODE, tolerant=True)
     before = host.clock()
-    done = go(host, "drained")
+    done = set_node_state(host, "drained")
     assert done.state == "converged"
     assert done.extra_results["cordoned_by"] == "us"
     assert host.clock() == before
     assert "default/web-next" in done.notes[0]
-    assert go(host, "drained").steps == ()
-    go(host, "schedulable")
-    go(host, "drained")
+    assert set_node_state(host, "drained").steps == ()
+    set_node_state(host, "schedulable")
+    set_node_state(host, "drained")
     assert list(cluster.pods) == [("default", "web-next-next")]
 
 
 def test_a_drain_that_gave_up_does_not_hide_later_pods(host, cluster):
     cluster.pod("db", NODE)
     cluster.faults.eviction = 429
-    assert go(host, "drained").state == "progressing"
+    assert set_node_state(host, "drained").state == "progressing"
     cluster.faults.eviction = 0
     cluster.pods.clear()
     cluster.pod("web", NODE)
-    assert go(host, "drained").state == "converged"
+    assert set_node_state(host, "drained").state == "converged"
     assert not cluster.pods
 
 
@@ -249,7 +249,7 @@ def test_a_failed_drain_uncordons_the_node(host: KubeHost, cluster: Cluster) -> 
     cluster.pod("web", NODE)
     cluster.faults.eviction = 429
     before = host.clock()
-    found = go(host, "drained", timeout=40)
+    found = set_node_state(host, "drained", timeout=40)
     assert 40 <= host.clock() - before < 100
     assert [wait.reason for wait in found.pending] == ["Busy"]
     assert found.pending[0].message.startswith(
@@ -262,13 +262,13 @@ def test_a_failed_drain_uncordons_the_node(host: KubeHost, cluster: Cluster) -> 
     assert host.text(RECORD) is None
     assert ("default", "web") in cluster.pods
     cluster.faults.eviction = 0
-    assert go(host, "drained").state == "converged"  # the same boot
+    assert set_node_state(host, "drained").state == "converged"  # the same boot
 
 
 def test_a_denied_eviction_fails_and_uncordons_the_node(host, cluster):
     cluster.pod("web", NODE)
     cluster.faults.eviction = 403
-    found = go(host, "drained", timeout=2)
+    found = set_node_state(host, "drained", timeout=2)
     assert "bcd_config_kubelet_kubeconfig" in found.failure.message
     assert is_cordoned(cluster) is False
     assert host.text(RECORD) is None
@@ -285,7 +285,7 @@ def test_a_refused_eviction_is_repeated_until_the_budget_allows_it(host, cluster
         cluster.faults.eviction = 429 if host.clock() < start + 10 else 0
 
     host.sleep = relent
-    assert go(host, "drained").state == "converged"
+    assert set_node_state(host, "drained").state == "converged"
     assert cluster.pods == {}
     assert is_cordoned(cluster) is True
 
@@ -295,7 +295,7 @@ def test_unlistable_pods_fail_before_any_change(host: KubeHost, cluster: Cluster
     host.get = lambda url, *more, **named: (  # type: ignore[method-assign]
         Answer(500, "", "Internal Server Error") if "pods" in url else get(url, *more, **named)
     )
-    found = go(host, "drained")
+    found = set_node_state(host, "drained")
     assert found.failure is not None
     assert "returned 500" in found.failure.message
     assert found.steps == ()
@@ -322,7 +322,7 @@ def budget(host, cluster):
 
 @pytest.mark.usefixtures("budget")
 def test_other_pods_stay_while_a_budget_blocks(host, cluster):
-    [wait] = go(host, "drained").pending
+    [wait] = set_node_state(host, "drained").pending
     assert pod_names(cluster) == ["app", "db-0", "db-1"]
     assert wait.message.startswith(f"default/db-0, default/db-1 did not leave node {NODE}")
     assert "disruption budget db needs" in wait.message
@@ -330,7 +330,7 @@ def test_other_pods_stay_while_a_budget_blocks(host, cluster):
 
 @pytest.mark.usefixtures("budget")
 def test_a_refused_pod_gets_real_requests_and_the_others_one_dry_run(host, cluster):
-    go(host, "drained")
+    set_node_state(host, "drained")
     assert cluster.requests.count("POST /api/v1/namespaces/default/pods/db-0/eviction") > 1
     assert sum("/app/eviction" in request for request in cluster.requests) == 1
 
@@ -338,7 +338,7 @@ def test_a_refused_pod_gets_real_requests_and_the_others_one_dry_run(host, clust
 def test_other_pods_stay_if_a_budget_allows_only_one_of_two_replicas(host, cluster, budget, monkeypatch):
     helped.stand_in(monkeypatch, host)
     budget.allowed = 1
-    go(host, "cordoned")
+    set_node_state(host, "cordoned")
     result = kube_node.node_result({"state": "drained", "timeout": 30, "keep_cordon": True}, False)
     assert pod_names(cluster) == ["app", "db-1"]
     assert result["changed"]
@@ -346,7 +346,7 @@ def test_other_pods_stay_if_a_budget_allows_only_one_of_two_replicas(host, clust
 
 def test_a_drain_finishes_under_a_budget_that_allows_one_pod_at_a_time(host, cluster, budget, monkeypatch):
     during_the_wait(host, monkeypatch, lambda: setattr(budget, "allowed", 1))
-    assert go(host, "drained").state == "converged"
+    assert set_node_state(host, "drained").state == "converged"
     assert not cluster.pods
 
 
@@ -360,7 +360,7 @@ def test_the_printed_override_evicts_the_other_pods(task, cluster):
 
 def test_a_drain_without_refusals_needs_no_time(host, budget):
     budget.allowed = 2
-    assert go(host, "drained", timeout=0).state == "converged"
+    assert set_node_state(host, "drained", timeout=0).state == "converged"
 
 
 def test_a_webhook_that_rejects_dry_runs_does_not_block(host, budget):
@@ -369,7 +369,7 @@ def test_a_webhook_that_rejects_dry_runs_does_not_block(host, budget):
     host.send = lambda method, url, *more, **named: (
         Answer(400, "", "Bad Request") if "dryRun" in url else send(method, url, *more, **named)
     )
-    assert go(host, "drained").state == "converged"
+    assert set_node_state(host, "drained").state == "converged"
 
 
 def test_a_volume_server_does_not_hold_back_the_pods_that_it_waits_for(host, cluster, monkeypatch):
@@ -378,7 +378,10 @@ def test_a_volume_server_does_not_hold_back_the_pods_that_it_waits_for(host, clu
     cluster.pods["default", "longhorn"]["spec"]["restartPolicy"] = "Never"
     budget = cluster.budget("longhorn", "longhorn")
     during_the_wait(host, monkeypatch, lambda: setattr(budget, "allowed", int("app" not in pod_names(cluster))))
-    assert promises.go(UNIT, host, {"state": "drained", "timeout": 30, "wait_for_jobs": True}).state == "converged"
+    assert (
+        promises.converge_unit(UNIT, host, {"state": "drained", "timeout": 30, "wait_for_jobs": True}).state
+        == "converged"
+    )
 
 
 # -- what does not answer
@@ -387,7 +390,7 @@ def test_a_volume_server_does_not_hold_back_the_pods_that_it_waits_for(host, clu
 def test_a_refused_cordon_leaves_no_record_and_evicts_nothing(host, cluster):
     cluster.pod("web", NODE)
     cluster.faults.webhook = True
-    for outcome in (go(host, "drained"), promises.go(health_cordon.UNIT, host, {"sick": True})):
+    for outcome in (set_node_state(host, "drained"), promises.converge_unit(health_cordon.UNIT, host, {"sick": True})):
         assert "admission webhook" in outcome.failure.message
     assert host.text(RECORD) is None
     assert host.text(HEALTH_RECORD) is None
@@ -395,21 +398,21 @@ def test_a_refused_cordon_leaves_no_record_and_evicts_nothing(host, cluster):
 
 
 def test_a_refused_uncordon_fails_and_is_retried(host: KubeHost, cluster: Cluster) -> None:
-    go(host, "cordoned")
+    set_node_state(host, "cordoned")
     cluster.faults.webhook = True
-    found = go(host, "schedulable")
+    found = set_node_state(host, "schedulable")
     assert found.failure is not None
     assert 'admission webhook "nodes" denied the request' in found.failure.message
     assert found.extra_results["cordoned_by"] == "us"
     assert host.text(RECORD) is not None
     cluster.faults.webhook = False
-    assert go(host, "schedulable").state == "converged"
+    assert set_node_state(host, "schedulable").state == "converged"
 
 
 def test_an_unreachable_server_waits_without_changes(host: KubeHost, cluster: Cluster) -> None:
     cluster.stop()
     for state in ("cordoned", "schedulable"):
-        found = go(host, state)
+        found = set_node_state(host, state)
         assert found.state == "progressing"
         assert [wait.reason for wait in found.pending] == ["NotReady"]
         assert cluster.url in found.pending[0].message
@@ -420,10 +423,10 @@ def test_an_unreachable_server_waits_without_changes(host: KubeHost, cluster: Cl
 
 
 def test_a_node_that_is_not_ready_is_uncordoned_and_awaited(host: KubeHost, cluster: Cluster) -> None:
-    go(host, "cordoned")
+    set_node_state(host, "cordoned")
     host.stop_kubelet()
     cluster.put({**cluster.nodes[NODE], "status": status(False)})
-    found = go(host, "schedulable")
+    found = set_node_state(host, "schedulable")
     assert [wait.message for wait in found.pending] == [
         f"Node {NODE} is not Ready in this boot. Check the kubelet's log on this machine."
     ]
@@ -433,21 +436,21 @@ def test_a_node_that_is_not_ready_is_uncordoned_and_awaited(host: KubeHost, clus
 
 @pytest.mark.parametrize("reboots", [True, False])
 def test_a_node_is_not_ready_until_its_kubelet_runs_and_reports_in_this_boot(host, cluster, reboots):
-    go(host, "cordoned")
+    set_node_state(host, "cordoned")
     host.stop_kubelet()
     if reboots:
         host.reboot()
         host.services.state["kubelet.service"] = "active"
     assert cluster.nodes[NODE]["status"]["conditions"][0]["status"] == "True"
-    assert [wait.reason for wait in go(host, "schedulable").pending] == ["NotReady"]
+    assert [wait.reason for wait in set_node_state(host, "schedulable").pending] == ["NotReady"]
     assert facts(host)["node"]["ready"] is False
     host.start_kubelet()
-    assert go(host, "schedulable").state == "converged"
+    assert set_node_state(host, "schedulable").state == "converged"
 
 
 def test_a_machine_in_no_cluster_has_nothing_to_cordon(cluster: Cluster) -> None:
     bare = KubeHost(cluster)
-    found = go(bare, "drained")
+    found = set_node_state(bare, "drained")
     assert found.state == "converged"
     assert found.changed is False
     assert dict(found.extra_results) == {"node": None, "cordoned_by": None}
@@ -457,7 +460,7 @@ def test_a_machine_in_no_cluster_has_nothing_to_cordon(cluster: Cluster) -> None
 
 def test_a_damaged_record_is_reported(host: KubeHost, cluster: Cluster) -> None:
     host.put(RECORD, "garbage")
-    found = go(host, "cordoned")
+    found = set_node_state(host, "cordoned")
     assert found.failure is not None
     assert found.failure.message.startswith(
         f"{RECORD} is not a valid state file of version 1. Inspect it, then move it away"

@@ -60,8 +60,8 @@ def installer(*wanted: Wanted, **terms: Any) -> Unit:
     return Unit("t", (), lambda given: given, look, plan, lambda _now, _past: Plan())
 
 
-def go(host: PackageHost, unit: Unit, **given: Any) -> Outcome:
-    return promises.go(unit, host, {}, **given)
+def run_installer(host: PackageHost, unit: Unit, **given: Any) -> Outcome:
+    return promises.converge_unit(unit, host, {}, **given)
 
 
 def said(outcome: Outcome) -> list[str]:
@@ -105,7 +105,7 @@ def test_an_exact_version_is_installed_and_held_and_the_second_pass_changes_noth
     make, old, _new = HOSTS[kind]
     unit = installer(Wanted("tool", old), hold=True)
     host = make(shelf_of(kind))
-    first = go(host, unit)
+    first = run_installer(host, unit)
     assert first.state == "converged"
     assert first.failure is None
     assert host.shelf.installed["tool"] == old
@@ -117,9 +117,9 @@ def test_an_exact_version_is_installed_and_held_and_the_second_pass_changes_noth
 def test_a_held_package_changes_and_is_held_again(kind: str) -> None:
     make, old, new = HOSTS[kind]
     host = make(shelf_of(kind))
-    go(host, installer(Wanted("tool", old), hold=True))
+    run_installer(host, installer(Wanted("tool", old), hold=True))
     unit = installer(Wanted("tool", new))  # by itself it would hold nothing
-    assert go(host, unit).state == "converged"
+    assert run_installer(host, unit).state == "converged"
     seen = probe_packages(host, NAMES, "t").installed["tool"]
     assert seen.version == new
     assert seen.held is True
@@ -144,9 +144,9 @@ def fail_transactions(host: PackageHost, *, halfway: bool) -> None:
 def test_a_failed_transaction_is_followed_by_the_locks(kind: str, halfway: bool) -> None:
     make, old, new = HOSTS[kind]
     host = make(shelf_of(kind))
-    go(host, installer(Wanted("tool", old), hold=True))
+    run_installer(host, installer(Wanted("tool", old), hold=True))
     fail_transactions(host, halfway=halfway)
-    outcome = go(host, installer(Wanted("tool", new), hold=True))
+    outcome = run_installer(host, installer(Wanted("tool", new), hold=True))
     assert message(outcome) == "The disk is full."
     seen = probe_packages(host, NAMES, "t").installed["tool"]
     assert seen.version == (new if halfway else old)
@@ -159,18 +159,20 @@ def test_a_failed_transaction_is_a_change_if_the_packages_differ(kind: str, half
     make, old, _new = HOSTS[kind]
     host = make(shelf_of(kind))
     fail_transactions(host, halfway=halfway)
-    outcome = go(host, installer(Wanted("tool", old)))
+    outcome = run_installer(host, installer(Wanted("tool", old)))
     assert message(outcome) == "The disk is full."
     assert outcome.changed == halfway
 
 
 def test_a_lock_that_cannot_be_set_again_is_reported_with_the_transaction() -> None:
     host = apt_host(shelf_of("apt"))
-    go(host, installer(Wanted("tool", "1.0-1"), hold=True))
+    run_installer(host, installer(Wanted("tool", "1.0-1"), hold=True))
     fail_transactions(host, halfway=False)
     mark = host.programs["apt-mark"]
     host.programs["apt-mark"] = lambda host, argv: Answer(100, "", "E: no") if "hold" in argv else mark(host, argv)
-    assert message(go(host, installer(Wanted("tool", "2.0-1")))).startswith("The disk is full. Cannot lock tool")
+    assert message(run_installer(host, installer(Wanted("tool", "2.0-1")))).startswith(
+        "The disk is full. Cannot lock tool"
+    )
 
 
 @pytest.mark.parametrize("kind", HOSTS)
@@ -178,7 +180,7 @@ def test_a_package_is_downgraded(kind: str) -> None:
     make, old, new = HOSTS[kind]
     host = make(shelf_of(kind))
     host.come("tool", new)
-    assert go(host, installer(Wanted("tool", old), hold=True)).state == "converged"
+    assert run_installer(host, installer(Wanted("tool", old), hold=True)).state == "converged"
     assert host.shelf.installed["tool"] == old
 
 
@@ -190,7 +192,7 @@ def test_check_mode_predicts_the_real_steps(kind: str, held: bool) -> None:
     def machine() -> PackageHost:
         host: PackageHost = make(shelf_of(kind))
         if held:
-            go(host, installer(Wanted("tool", old), hold=True))
+            run_installer(host, installer(Wanted("tool", old), hold=True))
         age(host)
         return host
 
@@ -204,7 +206,7 @@ def test_a_kill_loses_no_hold(kind: str) -> None:
 
     def machine() -> PackageHost:
         host: PackageHost = make(shelf_of(kind))
-        go(host, installer(Wanted("tool", old), hold=True))
+        run_installer(host, installer(Wanted("tool", old), hold=True))
         age(host)
         host.calls.clear()
         return host
@@ -220,11 +222,11 @@ def test_an_ineffective_install_fails_whatever_its_exit_status(kind: str) -> Non
     make, old, _new = HOSTS[kind]
     host = make(shelf_of(kind))
     host.shelf.lies = True
-    outcome = go(host, installer(Wanted("tool", old)))
+    outcome = run_installer(host, installer(Wanted("tool", old)))
     assert outcome.state == "progressing"
     assert "succeeded but had no effect" in message(outcome)
     host.shelf.lies = False
-    assert go(host, installer(Wanted("tool", old))).state == "converged"
+    assert run_installer(host, installer(Wanted("tool", old))).state == "converged"
 
 
 # -- the index
@@ -235,7 +237,7 @@ def test_the_index_is_refreshed_only_when_it_is_old_and_something_is_due(kind: s
     make, old, _new = HOSTS[kind]
     host = make(shelf_of(kind, fresh=False))
     unit = installer(Wanted("tool", old))
-    assert go(host, unit).state == "converged"
+    assert run_installer(host, unit).state == "converged"
     refreshes = [call for call in host.calls if {"update", "makecache", "refresh"} & {*call.split()}]
     assert len(refreshes) == 1
     assert host.text(STAMP)
@@ -249,7 +251,7 @@ def test_check_mode_refreshes_no_index(kind: str, is_fresh: bool) -> None:
     """dnf and zypper refresh an expired index in any query, unless an option forbids it."""
     make, old, _new = HOSTS[kind]
     host = make(shelf_of(kind, fresh=is_fresh))
-    planned = go(host, installer(Wanted("tool", old)), check=True)
+    planned = run_installer(host, installer(Wanted("tool", old)), check=True)
     assert planned.changed is True
     assert planned.failure is None
     assert host.calls == []
@@ -262,7 +264,7 @@ def test_check_mode_refreshes_no_index(kind: str, is_fresh: bool) -> None:
 def test_check_mode_defers_a_missing_package_until_the_refresh(kind: str) -> None:
     make, old, _new = HOSTS[kind]
     host = make(shelf_of(kind, fresh=False))
-    planned = go(host, installer(Wanted("tool", old)), check=True)
+    planned = run_installer(host, installer(Wanted("tool", old)), check=True)
     assert said(planned)[-1] == "install tool: known after the package index is refreshed"
     assert planned.failure is None
     assert host.calls == []
@@ -271,7 +273,7 @@ def test_check_mode_defers_a_missing_package_until_the_refresh(kind: str) -> Non
 @pytest.mark.parametrize("kind", HOSTS)
 def test_an_unavailable_package_is_retryable(kind: str) -> None:
     host = HOSTS[kind][0](shelf_of(kind))
-    outcome = go(host, installer(Wanted("tool", "9.9-1")))
+    outcome = run_installer(host, installer(Wanted("tool", "9.9-1")))
     assert outcome.failure is not None
     assert outcome.failure.reason == "StepFailed"
     assert outcome.failure.retryable is True
@@ -282,18 +284,18 @@ def test_an_unavailable_package_is_retryable(kind: str) -> None:
 def test_an_unsuccessful_search_is_not_a_change(kind: str) -> None:
     host = HOSTS[kind][0](shelf_of(kind))
     unit = installer(Wanted("tool", "9.9-1"))
-    go(host, unit)
+    run_installer(host, unit)
     age(host)
-    again = go(host, unit)
+    again = run_installer(host, unit)
     assert said(again)[0].startswith("Refresh the package index")
     assert again.changed is False
     assert again.state == "progressing"
-    assert not go(host, unit, check=True).changed
+    assert not run_installer(host, unit, check=True).changed
 
 
 def test_a_failed_index_is_explained_on_the_second_probe() -> None:
     host = dnf_host(Shelf({}))
-    outcome = go(host, installer(Wanted("tool", "1.0-1")))
+    outcome = run_installer(host, installer(Wanted("tool", "1.0-1")))
     assert "no cache for 'cuda-rhel9-x86_64'" in message(outcome)
 
 
@@ -314,11 +316,11 @@ def test_apt_removes_no_unrelated_package() -> None:
     shelf.exact["foreign"] = ("nvidia-utils-550",)
     shelf.installed.update({"nvidia-utils-550": "550.90.07-1", "foreign": "1-1"})
     host = apt_host(shelf)
-    outcome = go(host, installer(Wanted("tool", "1.0-1"), may_go=("nvidia-utils-*",)))
+    outcome = run_installer(host, installer(Wanted("tool", "1.0-1"), may_go=("nvidia-utils-*",)))
     assert message(outcome).startswith("Installing tool 1.0-1 would remove foreign. ")
     assert ran(host, "apt") == []
     del shelf.installed["foreign"]
-    assert go(host, installer(Wanted("tool", "1.0-1"), may_go=("nvidia-utils-*",))).state == "converged"
+    assert run_installer(host, installer(Wanted("tool", "1.0-1"), may_go=("nvidia-utils-*",))).state == "converged"
     assert set(shelf.installed) == {"tool"}
 
 
@@ -339,10 +341,10 @@ def test_a_dependency_that_restarts_a_service_waits_for_its_users(host_of, packa
     shelf.exact["tool"] = (package,)
     shelf.installed[package] = "1.0-1"
     host, unit = host_of(shelf), installer(Wanted("tool", "2.0-1"))
-    outcome = go(host, unit._replace(guard=lambda _host, step: "a job" * (service in step.interrupts)))
+    outcome = run_installer(host, unit._replace(guard=lambda _host, step: "a job" * (service in step.interrupts)))
     assert [wait.reason for wait in outcome.pending] == ["Busy"]
     assert shelf.installed == {package: "1.0-1"}
-    assert go(host, unit._replace(guard=lambda _host, _step: "")).state == "converged"
+    assert run_installer(host, unit._replace(guard=lambda _host, _step: "")).state == "converged"
 
 
 def test_another_units_packages_do_not_change_the_driver():
@@ -350,14 +352,14 @@ def test_another_units_packages_do_not_change_the_driver():
     shelf.exact["tool"] = ("libnvidia-ml1",)
     shelf.installed["libnvidia-ml1"] = "570.172.08-1"
     host, unit = apt_host(shelf), installer(Wanted("tool"), Wanted("below", "1-1"))
-    assert "would bring libnvidia-ml1 580.95.05-1" in message(go(host, unit))
+    assert "would bring libnvidia-ml1 580.95.05-1" in message(run_installer(host, unit))
 
 
 def test_a_refused_transaction_leaves_the_module_stream():
     shelf = Shelf({"tool": ["2.0-1"], "kernel-core": ["2.0-1"]})
     shelf.exact["tool"], shelf.needs_stream["tool"] = ("kernel-core",), "580-open"
     shelf.streams = {"570-open": "[e]", "580-open": ""}
-    outcome = go(dnf_host(shelf), installer(Wanted("tool", "2.0-1"), stream=("nvidia-driver", "580-open")))
+    outcome = run_installer(dnf_host(shelf), installer(Wanted("tool", "2.0-1"), stream=("nvidia-driver", "580-open")))
     assert "would add a kernel: kernel-core 2.0-1" in message(outcome)
     assert shelf.streams == {"570-open": "[e]", "580-open": ""}
 
@@ -366,10 +368,10 @@ def test_apt_lifts_only_managed_holds() -> None:
     shelf = Shelf({"tool": ["1.0-1"], "nvidia-utils-550": ["550.90.07-1"]})
     shelf.conflicts["tool"] = ("nvidia-utils-550",)
     host = apt_host(shelf)
-    go(host, installer(Wanted("nvidia-utils-550", "550.90.07-1"), hold=True))
-    refused = go(host, installer(Wanted("tool", "1.0-1")))
+    run_installer(host, installer(Wanted("nvidia-utils-550", "550.90.07-1"), hold=True))
+    refused = run_installer(host, installer(Wanted("tool", "1.0-1")))
     assert message(refused).startswith("Installing tool 1.0-1 would remove nvidia-utils-550. ")
-    done = go(host, installer(Wanted("tool", "1.0-1"), may_go=("nvidia-utils-*",)))
+    done = run_installer(host, installer(Wanted("tool", "1.0-1"), may_go=("nvidia-utils-*",)))
     assert done.state == "converged"
     assert said(done) == [
         "Unlock nvidia-utils-550",
@@ -381,7 +383,7 @@ def test_apt_gets_the_exact_dependencies_of_an_older_package() -> None:
     shelf = Shelf({"tool": ["1.0-1", "2.0-1"], "below": ["1.0-1", "2.0-1"], "ground": ["1.0-1", "2.0-1"]})
     shelf.exact.update({"tool": ("below",), "below": ("ground",)})
     host = apt_host(shelf)
-    assert go(host, installer(Wanted("tool", "1.0-1"))).state == "converged"
+    assert run_installer(host, installer(Wanted("tool", "1.0-1"))).state == "converged"
     assert shelf.installed == {"tool": "1.0-1", "below": "1.0-1", "ground": "1.0-1"}
 
 
@@ -390,7 +392,7 @@ def test_a_foreign_hold_in_the_way_is_reported() -> None:
     shelf.exact["tool"] = ("foreign",)
     shelf.installed["foreign"] = "1.0-1"
     shelf.held.add("foreign")
-    outcome = go(apt_host(shelf), installer(Wanted("tool", "2.0-1")))
+    outcome = run_installer(apt_host(shelf), installer(Wanted("tool", "2.0-1")))
     assert "would change foreign, locked outside bcd. " in message(outcome)
     assert "apt-mark unhold foreign" in message(outcome)
 
@@ -399,7 +401,7 @@ def test_an_apt_conflict_is_reported_before_any_change() -> None:
     shelf = Shelf({"tool": ["1.0-1"], "below": ["2.0-1"]})
     shelf.exact["tool"] = ("below",)
     host = apt_host(shelf)
-    outcome = go(host, installer(Wanted("tool", "1.0-1")))
+    outcome = run_installer(host, installer(Wanted("tool", "1.0-1")))
     assert message(outcome) == "apt cannot install tool 1.0-1: Version '1.0-1' for 'below' was not found."
     assert ran(host, "apt") == []
 
@@ -431,7 +433,7 @@ def test_packages_are_probed_again_after_a_repair() -> None:
         return repairs(host, argv)
 
     host.programs["dpkg"] = dpkg
-    outcome = go(host, installer(Wanted("tool", "1.0-1")))
+    outcome = run_installer(host, installer(Wanted("tool", "1.0-1")))
     assert outcome.state == "converged"
     assert said(outcome) == ["Finish the interrupted dpkg run"]
     assert ran(host, "apt-get") == []
@@ -448,7 +450,7 @@ def test_a_half_configured_package_is_not_downloaded_again() -> None:
         return todo.plan()
 
     unit = installer()._replace(plan=plan)
-    outcome = promises.go(unit, host, {})
+    outcome = promises.converge_unit(unit, host, {})
     assert said(outcome) == ["Finish the interrupted dpkg run: configure nvidia-smi"]
     assert outcome.state == "converged"
     assert ran(host, "apt-get") == []
@@ -457,7 +459,7 @@ def test_a_half_configured_package_is_not_downloaded_again() -> None:
 def test_a_locked_database_is_reported_and_retried() -> None:
     host = apt_host(Shelf({"tool": ["1.0-1"]}))
     host.shelf.locked = "process 812 (unattended-upgr)"
-    outcome = go(host, installer(Wanted("tool", "1.0-1")))
+    outcome = run_installer(host, installer(Wanted("tool", "1.0-1")))
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert "held by process 812 (unattended-upgr)" in outcome.failure.message
@@ -465,7 +467,7 @@ def test_a_locked_database_is_reported_and_retried() -> None:
 
 def test_apt_is_non_interactive_keeps_edited_files_and_waits_for_the_lock() -> None:
     host = apt_host(Shelf({"tool": ["1.0-1"]}))
-    go(host, installer(Wanted("tool", "1.0-1")))
+    run_installer(host, installer(Wanted("tool", "1.0-1")))
     (call,) = ran(host, "apt-get")
     for option in ("-y", "--no-install-recommends", "Dpkg::Options::=--force-confold", "DPkg::Lock::Timeout=120"):
         assert option in call.split()
@@ -483,7 +485,7 @@ def test_an_image_based_host_is_refused_before_any_write(path: str) -> None:
         host.put("/proc/self/mounts", "overlay / overlay ro,relatime 0 0\n")
     else:
         host.put(path, "")
-    outcome = go(host, installer(Wanted("tool", "1.0-1")))
+    outcome = run_installer(host, installer(Wanted("tool", "1.0-1")))
     assert outcome.failure is not None
     assert outcome.failure.reason == "Refused"
     assert outcome.failure.retryable is False
@@ -495,13 +497,13 @@ def test_leap_with_a_writable_root_installs_despite_transactional_update() -> No
     host = zypper_host(Shelf({"tool": ["1.0-1"]}))
     host.programs["transactional-update"] = host.programs["find"]
     host.put("/proc/self/mounts", "/dev/vda2 / btrfs rw,relatime 0 0\n")
-    assert go(host, installer(Wanted("tool", "1.0-1"))).state == "converged"
+    assert run_installer(host, installer(Wanted("tool", "1.0-1"))).state == "converged"
 
 
 def test_an_unknown_distribution_is_refused_by_id() -> None:
     host = apt_host(Shelf({}))
     host.put("/etc/os-release", 'ID="gentoo"\n')
-    outcome = go(host, installer(Wanted("tool", "1.0-1")))
+    outcome = run_installer(host, installer(Wanted("tool", "1.0-1")))
     assert outcome.failure is not None
     assert outcome.failure.reason == "Refused"
     assert "'gentoo'" in outcome.failure.message
@@ -510,7 +512,7 @@ def test_an_unknown_distribution_is_refused_by_id() -> None:
 def test_a_pending_lock_whose_plugin_cannot_be_installed_reports_dnfs_error() -> None:
     make, old, new = HOSTS["dnf"]
     host = make(shelf_of("dnf"))
-    go(host, installer(Wanted("tool", old), hold=True))
+    run_installer(host, installer(Wanted("tool", old), hold=True))
     dnf = host.programs["dnf"]
 
     def without_mirror(machine: PackageHost, argv: tuple[str, ...]) -> Any:
@@ -520,10 +522,10 @@ def test_a_pending_lock_whose_plugin_cannot_be_installed_reports_dnfs_error() ->
 
     host.programs["dnf"] = without_mirror
     upgrade = installer(Wanted("tool", new), hold=True)
-    go(host, upgrade)  # lifts the lock, and cannot set it again
+    run_installer(host, upgrade)  # lifts the lock, and cannot set it again
     del host.shelf.installed[LOCKER]
-    assert "Cannot download repomd.xml" in message(go(host, upgrade))
+    assert "Cannot download repomd.xml" in message(run_installer(host, upgrade))
 
     host.programs["dnf"] = dnf
-    assert go(host, upgrade).state == "converged"
+    assert run_installer(host, upgrade).state == "converged"
     assert probe_packages(host, NAMES, "t").installed["tool"].held

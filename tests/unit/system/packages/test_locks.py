@@ -10,7 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.unit import UNIT as FABRIC_MANAGER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.unit.fakes import nvswitch_host, promises
-from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, bare, go, reasons, running
+from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, bare, converge_driver, reasons, running
 from tests.unit.fakes.fake_host import Killed
 
 RECORD = "/var/lib/bcd-hostconfig/package-locks.json"
@@ -20,7 +20,7 @@ DISTRIBUTIONS = ["ubuntu", "rocky9", "rocky10", "sles"]
 
 def pinned(distribution):
     host = bare(distribution)
-    assert go(host, {"version": NEW}).state == "converged"
+    assert converge_driver(host, {"version": NEW}).state == "converged"
     host.calls.clear()
     return host
 
@@ -42,7 +42,7 @@ def test_kill_at_any_step_of_a_pin_change_keeps_locks_and_their_record(distribut
 
 def test_locks_return_when_a_killed_branch_change_is_abandoned():
     host = bare("sles")
-    go(host, {"branch": "580"})
+    converge_driver(host, {"branch": "580"})
     before, zypper = locks(host), host.programs["zypper"]
 
     def killed_after_unlocking(host, argv):
@@ -53,9 +53,9 @@ def test_locks_return_when_a_killed_branch_change_is_abandoned():
 
     host.programs["zypper"] = killed_after_unlocking
     with pytest.raises(Killed):
-        go(host, {"branch": "550"})
+        converge_driver(host, {"branch": "550"})
     assert locks(host) == set()
-    assert go(host, {"branch": "580"}).state == "converged"
+    assert converge_driver(host, {"branch": "580"}).state == "converged"
     assert locks(host) == before
 
 
@@ -63,7 +63,7 @@ def test_locks_return_when_a_killed_branch_change_is_abandoned():
 def test_held_back_change_leaves_locks_and_streams(distribution):
     host = pinned(distribution)
     before = locks(host), dict(host.streams)
-    assert reasons(go(host, {"version": OLD}, max_disruption="none")) == ["HeldBack"]
+    assert reasons(converge_driver(host, {"version": OLD}, max_disruption="none")) == ["HeldBack"]
     assert (locks(host), host.streams) == before
 
 
@@ -74,50 +74,54 @@ def test_locks_stay_managed_after_the_unit_is_removed(distribution, recorded):
     before = locks(host)
     if not recorded:
         del host.files[RECORD]
-    assert go(host, None).changed is False
+    assert converge_driver(host, None).changed is False
     assert locks(host) == before
-    assert go(host, {"version": NEWER}).state == "converged"
+    assert converge_driver(host, {"version": NEWER}).state == "converged"
 
 
 def test_hold_from_before_the_first_pass_is_not_adopted():
     host = running(NEW, "-open")
     host.held.update(host.packages)
-    assert go(host, {"version": NEW}).state == "converged"
-    assert "apt-mark unhold nvidia-headless-580-server-open" in go(host, {"version": NEWER}).failure.message
+    assert converge_driver(host, {"version": NEW}).state == "converged"
+    assert (
+        "apt-mark unhold nvidia-headless-580-server-open" in converge_driver(host, {"version": NEWER}).failure.message
+    )
     assert host.held == set(host.packages)
 
 
 def test_hold_that_the_administrator_removed_and_later_set_is_theirs():
     host = pinned("ubuntu")
     host.held.clear()
-    go(host, {"branch": "580"})
+    converge_driver(host, {"branch": "580"})
     host.held.add("nvidia-utils-580-server")
-    assert "apt-mark unhold nvidia-utils-580-server" in go(host, {"version": NEWER}).failure.message
+    assert "apt-mark unhold nvidia-utils-580-server" in converge_driver(host, {"version": NEWER}).failure.message
 
 
 def test_administrators_hold_on_fabric_manager_stays():
     host = nvswitch_host.nvswitch(version="580.82.07")
     host.come("nvidia-fabricmanager-580", f"580.82.07{nvswitch_host.BUILD}")
     host.shelf.held.add("nvidia-fabricmanager-580")
-    assert promises.go(FABRIC_MANAGER, host, {}).state == "converged"
+    assert promises.converge_unit(FABRIC_MANAGER, host, {}).state == "converged"
     nvswitch_host.load(host, NEW)
-    assert "apt-mark unhold nvidia-fabricmanager-580" in promises.go(FABRIC_MANAGER, host, {}).failure.message
+    assert (
+        "apt-mark unhold nvidia-fabricmanager-580" in promises.converge_unit(FABRIC_MANAGER, host, {}).failure.message
+    )
 
 
 def test_unrecorded_hold_on_fabric_manager_is_lifted():
     host = nvswitch_host.nvswitch(version="580.82.07")
-    promises.go(FABRIC_MANAGER, host, {})
+    promises.converge_unit(FABRIC_MANAGER, host, {})
     del host.files[RECORD]
     promises.second_pass_is_quiet(FABRIC_MANAGER, host, {})
     nvswitch_host.load(host, NEW)
-    assert promises.go(FABRIC_MANAGER, host, {}).state == "converged"
+    assert promises.converge_unit(FABRIC_MANAGER, host, {}).state == "converged"
 
 
 @pytest.mark.parametrize("units", ["[]", '{"nvidia-driver": [["name"]]}', '{"nvidia-driver": [[[], ""]]}'])
 def test_damaged_record_is_named(units):
     host = pinned("ubuntu")
     host.put(RECORD, f'{{"version": 1, "units": {units}}}')
-    assert go(host, {"version": NEWER}).failure.message.startswith(RECORD)
+    assert converge_driver(host, {"version": NEWER}).failure.message.startswith(RECORD)
 
 
 @pytest.mark.parametrize(
@@ -136,16 +140,16 @@ def test_packages_are_not_installed_over_a_foreign_driver(files, packages, advic
     host.packages = dict(packages)
     for path in files:
         host.put(path, "")
-    failure = go(host, {"version": NEWER}, check=check).failure
+    failure = converge_driver(host, {"version": NEWER}, check=check).failure
     assert failure.reason == "Refused"
     assert host.calls == []
     assert advice in failure.message
     assert f"set version to the installed one ({NEW}) and open to true" in failure.message
-    assert go(host, {"version": NEW}).state == "converged"
+    assert converge_driver(host, {"version": NEW}).state == "converged"
 
 
 def test_the_advice_for_a_foreign_proprietary_driver_keeps_it():
     host = running(NEW, "")
     host.put("/usr/bin/nvidia-uninstall", "")
-    assert f"({NEW}) and open to false" in go(host, {"version": NEW}).failure.message
-    assert go(host, {"version": NEW, "open": False}).state == "converged"
+    assert f"({NEW}) and open to false" in converge_driver(host, {"version": NEW}).failure.message
+    assert converge_driver(host, {"version": NEW, "open": False}).state == "converged"

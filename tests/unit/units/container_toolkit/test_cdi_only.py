@@ -16,7 +16,7 @@ from tests.unit.app.helper import helped
 from tests.unit.app.run.test_root_lists import run_agent
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.container_host import DAEMON, PACKAGED, RUNTIME, read_toml
-from tests.unit.fakes.promises import check_is_truthful, go, second_pass_is_quiet
+from tests.unit.fakes.promises import check_is_truthful, converge_unit, second_pass_is_quiet
 from tests.unit.fakes.tenants import POD_CGROUP, UID, start_container, start_process
 from tests.unit.units.container_toolkit.docker_hosts import (
     ALL,
@@ -39,7 +39,7 @@ def is_open(host):
 
 
 def waits_for(host):
-    users = go(UNIT, host, {}).extra_results.get("non_cdi_users", [])
+    users = converge_unit(UNIT, host, {}).extra_results.get("non_cdi_users", [])
     assert is_open(host) == bool(users)
     return users
 
@@ -48,7 +48,7 @@ def waits_for(host):
 @pytest.mark.parametrize("check", [True, False])
 def test_an_unused_host_is_closed_last_and_with_a_warning(version, check):
     host = docker_host(version)
-    done = go(UNIT, host, {}, check=check)
+    done = converge_unit(UNIT, host, {}, check=check)
     assert done.pending == ()
     assert done.steps[-1][:2] == (f"Allow GPU requests only through CDI in {RUNTIME}", "service")
     assert all(words in done.warnings[0] for words in ("--gpus", "--device nvidia.com/gpu=all", "cdiOnly: false"))
@@ -57,7 +57,7 @@ def test_an_unused_host_is_closed_last_and_with_a_warning(version, check):
 
 def test_a_run_without_disruption_closes_nothing():
     host = docker_host()
-    assert [wait.reason for wait in go(UNIT, host, {}, max_disruption="none").pending] == ["HeldBack"]
+    assert [wait.reason for wait in converge_unit(UNIT, host, {}, max_disruption="none").pending] == ["HeldBack"]
     assert is_open(host)
 
 
@@ -120,19 +120,19 @@ def test_nvidias_plugin_counts_until_it_uses_cdi(strategy, depends):
 @pytest.mark.parametrize(("settings", "stays_open"), [(OPEN, True), ({"forceCdiOnly": True}, False)])
 def test_each_advised_setting_ends_the_wait(settings, stays_open):
     create_container(host := docker_host())
-    [wait] = go(UNIT, host, {}).pending
+    [wait] = converge_unit(UNIT, host, {}).pending
     assert json.dumps(settings).strip("{}").replace('"', "") in wait.message
-    assert go(UNIT, host, settings).state == "converged"
+    assert converge_unit(UNIT, host, settings).state == "converged"
     assert is_open(host) == stays_open
     second_pass_is_quiet(UNIT, host, settings)
 
 
 def test_nothing_is_closed_until_docker_has_restarted_by_any_hand():
     tenants_of(host := docker_host("26.1.5")).container()
-    assert [wait.reason for wait in go(UNIT, host, {}).pending] == ["Busy"]
+    assert [wait.reason for wait in converge_unit(UNIT, host, {}).pending] == ["Busy"]
     assert is_open(host)
     host.ask(("systemctl", "restart", "docker"))
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert host.restarts == ["docker"]
     assert not is_open(host)
 
@@ -141,7 +141,7 @@ def test_nothing_is_closed_until_docker_has_restarted_by_any_hand():
 def test_a_configured_docker_without_cdi_keeps_its_gpus(version, advice):
     host = docker_host(version)
     host.put(DAEMON, json.dumps({**json.loads(CONFIGURED), "features": {"cdi": True}}))
-    assert advice in go(UNIT, host, {}).pending[0].message
+    assert advice in converge_unit(UNIT, host, {}).pending[0].message
     assert is_open(host)
 
 
@@ -150,7 +150,7 @@ def test_an_old_containerd_matters_only_under_a_kubelet(has_kubelet):
     host = docker_host(containerd="1.6.33")
     if has_kubelet:
         hold_host.add_kubelet(host)
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert is_open(host) == has_kubelet
 
 
@@ -158,7 +158,7 @@ def test_an_old_containerd_matters_only_under_a_kubelet(has_kubelet):
 def test_a_docker_that_has_cdi_by_default_is_left_alone(text):
     tenants_of(host := docker_host()).container()
     host.put(DAEMON, text)
-    assert go(UNIT, host, OPEN).state == "converged"
+    assert converge_unit(UNIT, host, OPEN).state == "converged"
     assert host.text(DAEMON) == text
     assert host.text(RUNTIME) == PACKAGED
 
@@ -168,14 +168,14 @@ def test_a_runtime_on_dockers_command_line_is_not_repeated_in_its_file():
     host.remove(DAEMON)
     host.put("/run/docker.pid", "90")
     start_process(host, 90, "dockerd", argv=("--add-runtime", "nvidia=/usr/bin/nvidia-container-runtime"))
-    assert go(UNIT, host, OPEN).state == "converged"
+    assert converge_unit(UNIT, host, OPEN).state == "converged"
     assert json.loads(host.text(DAEMON)) == {"features": {"cdi": True}}
 
 
 def harmed_host():
     create_container(host := docker_host("26.1.5"))
     tenants_of(host).container()
-    go(UNIT, host, {"forceCdiOnly": True})
+    converge_unit(UNIT, host, {"forceCdiOnly": True})
     spec = host.spec()
     host.put("/etc/cdi/nvidia.json", json.dumps({**spec, "devices": spec["devices"][1:]}))
     return host
@@ -190,16 +190,16 @@ def test_the_doctor_finds_each_harm_and_its_advice_works():
     assert "nvidia.com/gpu=0" in indexes
     assert "Docker has CDI off" in docker
     assert "Docker container llm. Converge container-toolkit with cdiOnly: false" in users
-    go(UNIT, host, OPEN, max_disruption="none")
+    converge_unit(UNIT, host, OPEN, max_disruption="none")
     assert is_open(host)
     assert findings() == []
 
 
 def test_cdi_false_names_the_way_back():
     host = harmed_host()
-    assert "cdiOnly: false" in go(UNIT, host, {"cdi": False}).warnings[0]
+    assert "cdiOnly: false" in converge_unit(UNIT, host, {"cdi": False}).warnings[0]
     assert not is_open(host)
-    go(UNIT, host, {"cdi": False, **OPEN})
+    converge_unit(UNIT, host, {"cdi": False, **OPEN})
     assert is_open(host)
     check_is_truthful(UNIT, harmed_host, OPEN)
 
@@ -207,18 +207,18 @@ def test_cdi_false_names_the_way_back():
 def test_a_site_that_requests_gpus_by_mounts_keeps_its_policy():
     host, policy = docker_host(), f"{VARIABLE} = false\n{MOUNTS} = true\n"
     host.put(RUNTIME, policy)
-    assert go(UNIT, host, OPEN).state == "converged"
+    assert converge_unit(UNIT, host, OPEN).state == "converged"
     assert host.text(RUNTIME) == policy
 
 
 @pytest.mark.parametrize("settings", [{"cdi": False, "cdiOnly": True}, {**OPEN, "forceCdiOnly": True}])
 def test_contradicting_settings_are_refused(settings):
-    assert go(UNIT, docker_host(), settings).failure.reason == "Refused"
+    assert converge_unit(UNIT, docker_host(), settings).failure.reason == "Refused"
 
 
 def test_the_helper_and_the_agent_reopen_only_while_root_consents(monkeypatch):
     host = helped.stand_in(monkeypatch, docker_host())
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     closed = host.text(RUNTIME)
     assert "[containers] allow_non_cdi = true" in helped.ask(helped.UNIT, unit=UNIT.name, settings=OPEN)["msg"]
     assert not is_open(host)

@@ -32,7 +32,13 @@ from tests.unit.fakes.container_host import (
 )
 from tests.unit.fakes.container_host import PACKAGE as TOOLKIT
 from tests.unit.fakes.fake_host import FakeHost, Killed
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 
 HEADER = "# Managed by bettercompute.bcd: local edits are replaced.\n"
 CRIO = "/etc/crio/crio.conf.d/99-zz-bcd-nvidia.conf"
@@ -59,7 +65,7 @@ def configuration(host: ContainerHost) -> dict[str, str]:
 
 def test_a_bare_host_gets_everything_in_one_pass() -> None:
     host = everything()
-    done = go(UNIT, host, {})
+    done = converge_unit(UNIT, host, {})
     assert done.state == "converged"
     assert done.failure is None
     assert done.pending == ()
@@ -80,7 +86,7 @@ def test_check_mode_predicts_the_steps() -> None:
 
 
 def test_check_mode_on_a_bare_host_reports_unknown_values() -> None:
-    planned = go(UNIT, everything(), {}, check=True)
+    planned = converge_unit(UNIT, everything(), {}, check=True)
     after = "known after nvidia-container-toolkit is installed"
     assert [step.action for step in planned.steps if step.later] == [
         f"{REFRESH_ENV}: {after}",
@@ -101,27 +107,27 @@ def test_a_kill_anywhere_loses_nothing() -> None:
 
 def test_a_held_back_restart_stays_pending() -> None:
     host = everything(toolkit=True)
-    held = go(UNIT, host, {}, max_disruption="none")
+    held = converge_unit(UNIT, host, {}, max_disruption="none")
     assert [wait.reason for wait in held.pending] == ["HeldBack"] * 3
     assert host.restarts == []
     assert "service" in held.pending[0].message
-    again = go(UNIT, host, {}, max_disruption="none")
+    again = converge_unit(UNIT, host, {}, max_disruption="none")
     assert again.changed is False
     assert host.restarts == []
-    assert go(UNIT, host, {}, max_disruption="service").state == "converged"
+    assert converge_unit(UNIT, host, {}, max_disruption="service").state == "converged"
     assert sorted(host.restarts) == ["containerd", "crio", "docker"]
 
 
 def test_a_stopped_runtime_is_not_started() -> None:
     host = everything(toolkit=True)
     host.running = {"docker"}
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert host.restarts == ["docker"]
     second_pass_is_quiet(UNIT, host, {})
 
 
 def test_a_host_without_a_runtime_gets_a_note() -> None:
-    done = go(UNIT, host_with(), {})
+    done = converge_unit(UNIT, host_with(), {})
     assert done.state == "converged"
     assert done.notes[1:] == ("No container runtime is installed. If you install one, the next pass configures it.",)
 
@@ -132,7 +138,7 @@ def test_the_containerd_of_rke2_and_k3s_is_left_alone(distribution: str, runtime
     folder = f"/var/lib/rancher/{distribution}/agent/etc/containerd"
     generated = {f"{folder}/config.toml": "version = 2\n", f"{folder}/config.toml.tmpl": '{{ template "base" . }}\n'}
     host = host_with(generated, True, **runtimes)
-    done = go(UNIT, host, {})
+    done = converge_unit(UNIT, host, {})
     assert done.state == "converged"
     assert host.restarts == list(runtimes)
     assert {path: file.text for path, file in host.files.items() if "/rancher/" in path} == generated
@@ -142,7 +148,7 @@ def test_the_containerd_of_rke2_and_k3s_is_left_alone(distribution: str, runtime
 def test_a_toolkit_that_no_repository_offers_is_a_failed_step() -> None:
     host = everything()
     host.offered = ""
-    failed = go(UNIT, host, {})
+    failed = converge_unit(UNIT, host, {})
     assert failed.failure is not None
     assert failed.failure.retryable is True
     assert "No repository on this host provides nvidia-container-toolkit" in failed.failure.message
@@ -187,7 +193,7 @@ def killed_while_apt_ran(left: dict[str, str]) -> tuple[ContainerHost, Dpkg]:
     host = host_with(toolkit=False, docker="28.5.2")
     dpkg = Dpkg(host, left)
     with pytest.raises(Killed):
-        go(UNIT, host, {})
+        converge_unit(UNIT, host, {})
     assert "nvidia-ctk" in host.programs
     return host, dpkg
 
@@ -203,7 +209,7 @@ def killed_while_apt_ran(left: dict[str, str]) -> tuple[ContainerHost, Dpkg]:
 def test_an_installation_that_was_killed_half_way_is_finished(left: dict[str, str], finish: str) -> None:
     check_is_truthful(UNIT, lambda: killed_while_apt_ran(left)[0], {})
     host, dpkg = killed_while_apt_ran(left)
-    done = go(UNIT, host, {})
+    done = converge_unit(UNIT, host, {})
     assert done.state == "converged"
     assert dpkg.states == {f"{TOOLKIT}-base": "i", TOOLKIT: "i"}
     assert lines(done)[0] == finish
@@ -217,31 +223,31 @@ def test_an_installation_killed_before_it_began_is_repeated() -> None:
     host = host_with(toolkit=False)
     dpkg = Dpkg(host, {})
     with pytest.raises(Killed):
-        go(UNIT, host, {})
-    assert go(UNIT, host, {}).state == "converged"
+        converge_unit(UNIT, host, {})
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert dpkg.states == {TOOLKIT: "i"}
 
 
 def test_removal_finishes_what_a_killed_pass_left_half_installed() -> None:
     host, dpkg = killed_while_apt_ran(HALF)
-    assert lines(go(UNIT, host, None)) == [FINISH]
+    assert lines(converge_unit(UNIT, host, None)) == [FINISH]
     assert dpkg.states[TOOLKIT] == "i"
-    assert go(UNIT, host, None).changed is False
+    assert converge_unit(UNIT, host, None).changed is False
 
 
 def test_a_package_without_its_program_does_not_count_as_installed() -> None:
     host = host_with(toolkit=False)
     host.programs["dpkg-query"] = lambda _host, _argv: Answer(0, f"ii |{TOOLKIT}|1.18.1-1\n")
-    failed = go(UNIT, host, {})
+    failed = converge_unit(UNIT, host, {})
     assert failed.failure is not None
     assert "is installed, but /usr/bin/nvidia-ctk is missing. Reinstall the package" in failed.failure.message
 
 
 def test_removal_keeps_everything_and_reports_it() -> None:
     host = everything(toolkit=True)
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     before = configuration(host)
-    gone = go(UNIT, host, None)
+    gone = converge_unit(UNIT, host, None)
     assert gone.state == "converged"
     assert gone.changed is False
     assert configuration(host) == before
@@ -250,8 +256,8 @@ def test_removal_keeps_everything_and_reports_it() -> None:
 
 def test_removal_performs_a_pending_restart() -> None:
     host = everything(toolkit=True)
-    go(UNIT, host, {"runtimes": ["docker"]}, max_disruption="none")
-    go(UNIT, host, None)
+    converge_unit(UNIT, host, {"runtimes": ["docker"]}, max_disruption="none")
+    converge_unit(UNIT, host, None)
     assert host.restarts == ["docker"]
 
 
@@ -277,14 +283,14 @@ def test_invalid_settings_are_refused(settings: dict[str, Any], said: str) -> No
 
 def test_only_named_runtimes_are_configured() -> None:
     host = everything(toolkit=True)
-    assert go(UNIT, host, {"runtimes": ["docker"]}).state == "converged"
+    assert converge_unit(UNIT, host, {"runtimes": ["docker"]}).state == "converged"
     assert host.restarts == ["docker"]
     assert host.text(CRIO) is None
 
 
 def test_a_missing_named_runtime_waits_without_blocking_the_others() -> None:
     host = host_with(docker="28.5.2")
-    waits = go(UNIT, host, {"runtimes": ["crio", "docker"]})
+    waits = converge_unit(UNIT, host, {"runtimes": ["crio", "docker"]})
     assert [(wait.reason, "crio is listed in runtimes" in wait.message) for wait in waits.pending] == [
         ("NotReady", True)
     ]
@@ -293,7 +299,7 @@ def test_a_missing_named_runtime_waits_without_blocking_the_others() -> None:
 
 def test_without_cdi_only_the_runtimes_are_configured() -> None:
     host = everything(toolkit=True)
-    assert go(UNIT, host, {"cdi": False}).state == "converged"
+    assert converge_unit(UNIT, host, {"cdi": False}).state == "converged"
     assert host.text(RUNTIME) == PACKAGED
     assert host.text(SPEC) is None
     assert "features" not in json.loads(host.text(DAEMON) or "")
@@ -312,7 +318,7 @@ def test_docker_keeps_every_key_and_its_mode() -> None:
     }
     host = host_with(docker="27.5.1")
     host.files[DAEMON] = File(json.dumps(given), 0o600)
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     after = json.loads(host.text(DAEMON) or "")
     assert list(after) == ["exec-opts", "runtimes", "features"]
     assert after["runtimes"] == {"kata": {"path": "kata"}, "nvidia": {"args": [], "path": "nvidia-container-runtime"}}
@@ -324,14 +330,14 @@ def test_docker_keeps_every_key_and_its_mode() -> None:
 def test_a_configured_docker_is_left_unchanged() -> None:
     text = '{"features":{"cdi":true},\n"runtimes":{"nvidia":{"path":"/usr/local/bin/nvidia-container-runtime"}}}'
     host = host_with({DAEMON: text}, docker="28.5.2")
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.text(DAEMON) == text
     assert host.restarts == []
 
 
 def test_docker_reads_the_cdi_spec_directory() -> None:
     host = host_with({DAEMON: '{"cdi-spec-dirs": ["/run/cdi"]}'}, docker="28.5.2")
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert json.loads(host.text(DAEMON) or "")["cdi-spec-dirs"] == ["/run/cdi", "/etc/cdi"]
 
 
@@ -348,7 +354,7 @@ def test_docker_reads_the_cdi_spec_directory() -> None:
 )
 def test_a_daemon_json_that_cannot_be_read_is_refused(text: str, said: str) -> None:
     host = host_with({DAEMON: text}, docker="28.5.2")
-    refused = go(UNIT, host, {})
+    refused = converge_unit(UNIT, host, {})
     assert refused.failure is not None
     assert refused.failure.reason == "Refused"
     assert said in refused.failure.message
@@ -360,7 +366,7 @@ def test_a_daemon_json_that_cannot_be_read_is_refused(text: str, said: str) -> N
 def test_docker_is_never_restarted_with_an_invalid_configuration() -> None:
     text = '{"bogus": 1}'
     host = host_with({DAEMON: text}, docker="28.5.2")
-    failed = go(UNIT, host, {})
+    failed = converge_unit(UNIT, host, {})
     assert failed.failure is not None
     assert "don't match any configuration option: bogus" in failed.failure.message
     assert host.text(DAEMON) == text
@@ -380,30 +386,30 @@ def test_a_dockerd_command_line_error_is_not_blamed_on_the_file() -> None:
         return Answer(1, "", f"unable to configure the Docker daemon with file {path}: invalid userland-proxy-path\n")
 
     host.programs["dockerd"] = flags
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert host.restarts == ["docker"]
 
 
 def test_an_old_docker_has_no_cdi() -> None:
     host = host_with(docker="24.0.7")
-    left = go(UNIT, host, {"cdiOnly": False})
+    left = converge_unit(UNIT, host, {"cdiOnly": False})
     assert left.state == "converged"
     assert host.text(DAEMON) is None
     assert left.notes == (
         "The installed docker does not support CDI, which needs 25 or later. Its configuration is left unchanged.",
     )
-    named = go(UNIT, host, {"runtimes": ["docker"]})
+    named = converge_unit(UNIT, host, {"runtimes": ["docker"]})
     assert named.failure is not None
     assert named.failure.reason == "Refused"
     assert "remove docker from runtimes" in named.failure.message
-    assert go(UNIT, host, {"cdi": False}).state == "converged"
+    assert converge_unit(UNIT, host, {"cdi": False}).state == "converged"
     assert "nvidia" in json.loads(host.text(DAEMON) or "")["runtimes"]
 
 
 def test_a_symbolic_link_is_never_replaced() -> None:
     host = host_with({"/srv/daemon.json": "{}"}, docker="28.5.2")
     host.links[DAEMON] = "/srv/daemon.json"
-    refused = go(UNIT, host, {})
+    refused = converge_unit(UNIT, host, {})
     assert refused.failure is not None
     assert "is a symbolic link or special file" in refused.failure.message
     assert host.text("/srv/daemon.json") == "{}"
@@ -414,7 +420,7 @@ def test_a_symbolic_link_is_never_replaced() -> None:
 
 def test_crio_gets_a_drop_in() -> None:
     host = host_with(crio="1.30.0")
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert host.text(CRIO) == HEADER + (
         "[crio]\n\n  [crio.runtime]\n\n    [crio.runtime.runtimes]\n\n      [crio.runtime.runtimes.nvidia]\n"
         '        runtime_path = "/usr/bin/nvidia-container-runtime"\n        runtime_type = "oci"\n'
@@ -427,21 +433,21 @@ def test_crio_configured_by_nvidia_ctk_is_left_alone() -> None:
         '[crio.runtime.runtimes.nvidia]\nruntime_path = "/usr/bin/nvidia-container-runtime"\nruntime_type = "oci"\n'
     )
     host = host_with({"/etc/crio/crio.conf.d/99-nvidia.toml": theirs}, crio="1.30.0")
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.text(CRIO) is None
     assert host.restarts == []
 
 
 def test_crio_reads_the_cdi_spec_directory() -> None:
     host = host_with({"/etc/crio/crio.conf": '[crio.runtime]\ncdi_spec_dirs = ["/run/cdi"]\n'}, crio="1.30.0")
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert 'cdi_spec_dirs = ["/run/cdi", "/etc/cdi"]' in (host.text(CRIO) or "")
 
 
 def test_a_later_conflicting_crio_file_is_refused() -> None:
     theirs = '[crio.runtime.runtimes.nvidia]\nruntime_path = "/usr/bin/runc"\n'
     host = host_with({"/etc/crio/crio.conf.d/zzz": theirs}, crio="1.30.0")
-    refused = go(UNIT, host, {})
+    refused = converge_unit(UNIT, host, {})
     assert refused.failure is not None
     assert (
         "/etc/crio/crio.conf.d/zzz is read after /etc/crio/crio.conf.d/99-zz-bcd-nvidia.conf" in refused.failure.message
@@ -450,7 +456,7 @@ def test_a_later_conflicting_crio_file_is_refused() -> None:
 
 def test_toml_that_cannot_be_read_is_refused_by_file_and_line() -> None:
     host = host_with({"/etc/crio/crio.conf.d/10-x": "[crio]\na = = 1\n"}, crio="1.30.0")
-    refused = go(UNIT, host, {})
+    refused = converge_unit(UNIT, host, {})
     assert refused.failure is not None
     assert refused.failure.message.startswith("/etc/crio/crio.conf.d/10-x line 2: ")
 
@@ -460,7 +466,7 @@ def test_toml_that_cannot_be_read_is_refused_by_file_and_line() -> None:
 
 def test_only_the_cdi_only_keys_are_changed() -> None:
     host = host_with()
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     after = host.text(RUNTIME) or ""
     assert after.splitlines()[:4] == [
         f"#{MOUNTS} = false",
@@ -475,7 +481,7 @@ def test_keys_that_expose_gpus_are_disabled() -> None:
     text = f"{ENVVAR} = true # as it was\n{MOUNTS} = false\n\n[x]\n{ENVVAR} = true\n"
     host = host_with()
     host.files[RUNTIME] = File(text, 0o640)
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.text(RUNTIME) == text.replace("true # as it was", "false # as it was")
     assert host.files[RUNTIME].mode == 0o640
 
@@ -483,7 +489,7 @@ def test_keys_that_expose_gpus_are_disabled() -> None:
 def test_a_missing_toolkit_configuration_is_created() -> None:
     host = host_with()
     del host.files[RUNTIME]
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.text(RUNTIME) == f"{ENVVAR} = false\n{MOUNTS} = false\n"
 
 
@@ -494,7 +500,7 @@ def test_the_refresh_service_is_redirected_and_other_lines_stay() -> None:
     host = host_with()
     host.unpack(refresh=True)
     host.put(REFRESH_ENV, ENVIRONMENT + "NVIDIA_CTK_CDI_OUTPUT_FILE_PATH=/var/run/cdi/nvidia.yaml\nX=1\n")
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.text(REFRESH_ENV) == ENVIRONMENT + (
         "NVIDIA_CTK_CDI_OUTPUT_FILE_PATH=/etc/cdi/nvidia.json\nX=1\n"
         "NVIDIA_CTK_CDI_GENERATE_OUTPUT_FORMAT=json\nNVIDIA_CTK_CDI_GENERATE_DEVICE_NAME_STRATEGIES=index,uuid\n"
@@ -504,7 +510,7 @@ def test_the_refresh_service_is_redirected_and_other_lines_stay() -> None:
 
 def test_no_environment_file_is_created_without_the_service() -> None:
     host = host_with()
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.text(REFRESH_ENV) is None
 
 
@@ -541,14 +547,14 @@ def test_administrator_variables_are_passed_to_nvidia_ctk() -> None:
     host = host_with()
     host.unpack(refresh=True)
     host.put(REFRESH_ENV, line + "\n")
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert ("env", line, "nvidia-ctk", "cdi", "generate", "--format=json", "--device-name-strategy=uuid") in host.asked
 
 
 def test_a_hung_program_fails_only_its_own_group() -> None:
     host = host_with(docker="28.5.2", crio="1.30.0")
     host.programs["dockerd"] = lambda _host, _argv: Answer(137, "", "Killed")
-    failed = go(UNIT, host, {})
+    failed = converge_unit(UNIT, host, {})
     assert failed.failure is not None
     assert host.restarts == ["crio"]
 
@@ -562,13 +568,13 @@ def test_the_next_pass_continues_after_a_hung_program(program: str) -> None:
         raise StepFailed(f"{' '.join(argv)} did not end within 60 seconds: see what it waits for")
 
     host.programs[program] = hangs
-    failed = go(UNIT, host, {})
+    failed = converge_unit(UNIT, host, {})
     assert failed.state == "progressing"
     assert failed.failure is not None
     assert "did not end within 60 seconds" in failed.failure.message
     assert host.text(SPEC) is not None
     host.programs[program] = good
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert sorted(set(host.restarts)) == ["containerd", "crio", "docker"]
 
 
@@ -581,10 +587,10 @@ def test_a_failed_restart_is_reported_and_repeated_by_the_next_pass() -> None:
         return Answer(1, "", "Job for docker.service failed") if stopped else good(host, argv)
 
     host.programs["systemctl"] = fails
-    failed = go(UNIT, host, {})
+    failed = converge_unit(UNIT, host, {})
     assert failed.failure is not None
     assert "systemctl restart docker.service exited with 1" in failed.failure.message
     host.programs["systemctl"] = good
-    again = go(UNIT, host, {})
+    again = converge_unit(UNIT, host, {})
     assert again.state == "converged"
     assert lines(again)[0] == "Restart docker to load its configuration"

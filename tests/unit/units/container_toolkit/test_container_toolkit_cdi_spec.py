@@ -22,7 +22,13 @@ from tests.gpu.model import Fault, Machine
 from tests.unit.fakes.cdi_rules import is_taken
 from tests.unit.fakes.container_host import REFRESH_ENV, SPEC, STAMP, ContainerHost
 from tests.unit.fakes.fake_host import FakeHost
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 
 NO_DRIVER = "NVIDIA-SMI has failed because it couldn't communicate with the NVIDIA driver.\n"
 OLD = "/etc/cdi/nvidia.yaml"
@@ -37,7 +43,7 @@ def two_gpus() -> ContainerHost:
 def converged_host() -> ContainerHost:
     """Return a converged host."""
     host = two_gpus()
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     return host
 
 
@@ -94,7 +100,7 @@ def test_the_specification_names_every_device_by_uuid() -> None:
 
 def test_check_mode_predicts_the_steps_and_shows_the_specification() -> None:
     check_is_truthful(UNIT, two_gpus, {})
-    planned = go(UNIT, two_gpus(), {}, check=True)
+    planned = converge_unit(UNIT, two_gpus(), {}, check=True)
     assert any(NAMES[0] in str(part["after"]) for part in planned.diff)
 
 
@@ -182,7 +188,7 @@ def stamp_lost(host: ContainerHost) -> None:
 def test_the_spec_follows_host_changes(change: Callable[[ContainerHost], None]) -> None:
     host = converged_host()
     change(host)
-    done = go(UNIT, host, {})
+    done = converge_unit(UNIT, host, {})
     assert done.state == "converged"
     assert done.changed is True
     assert host.files[SPEC].mode == 0o644
@@ -198,7 +204,7 @@ def test_the_spec_follows_host_changes(change: Callable[[ContainerHost], None]) 
 def test_a_new_input_that_gives_the_same_spec_is_no_drift(change) -> None:
     host = converged_host()
     change(host)
-    assert not go(UNIT, host, {}, check=True).changed
+    assert not converge_unit(UNIT, host, {}, check=True).changed
     assert regenerates(host)
     assert not regenerates(host)
 
@@ -206,7 +212,7 @@ def test_a_new_input_that_gives_the_same_spec_is_no_drift(change) -> None:
 def test_a_new_layout_is_described_by_its_mig_devices() -> None:
     host = converged_host()
     new_layout(host)
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     listed = host.machine.smi(("nvidia-smi", "-L"))[1]
     found = names(host)
     assert found[0] == NAMES[0]
@@ -220,10 +226,10 @@ def test_replaced_devices_with_the_same_nodes_regenerate_the_spec(profiles: tupl
     host = two_gpus()
     if profiles:
         with_mig(host, *profiles)
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     before, nodes = names(host), (host.names("/dev"), host.names("/dev/nvidia-caps"))
     host.machine.cards[1].uuid = "GPU-0000000f-0000-4000-8000-00000000000f"
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     listed = host.machine.smi(("nvidia-smi", "-L"))[1]
     found = names(host)
     assert (host.names("/dev"), host.names("/dev/nvidia-caps")) == nodes
@@ -237,12 +243,12 @@ def test_replaced_devices_with_the_same_nodes_regenerate_the_spec(profiles: tupl
 def test_another_mig_profile_with_the_same_nodes_regenerates_the_spec() -> None:
     host = converged_host()
     with_mig(host, "3g.40gb")
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     nodes = host.names("/dev/nvidia-caps")
     [gi] = host.machine.cards[1].instances
     gi.profile = next(row.id for row in host.machine.cards[1].kind.profiles if row.name == "4g.40gb")
     host.asked.clear()
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.names("/dev/nvidia-caps") == nodes
     assert [argv for argv in host.asked if argv[:3] == ("nvidia-ctk", "cdi", "generate")]
 
@@ -252,11 +258,11 @@ def test_a_mig_mode_change_regenerates_the_spec() -> None:
     host = converged_host()
     assert names(host) == [*NAMES[:2], "all"]
     with_mig(host)
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert names(host) == [NAMES[0], "all"]
     second_pass_is_quiet(UNIT, host, {})
     host.machine.smi(("nvidia-smi", "-i", "1", "-mig", "0"))
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert names(host) == [*NAMES[:2], "all"]
 
 
@@ -269,14 +275,14 @@ def test_after_a_boot_without_change_nothing_is_done() -> None:
 def test_a_spec_from_the_redirected_service_is_accepted() -> None:
     host = two_gpus()
     host.unpack(refresh=True)
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     host.put(SPEC, json.dumps(host.spec()))  # by nvidia-ctk itself, on one line
     second_pass_is_quiet(UNIT, host, {})
 
 
 def test_without_a_driver_the_spec_waits_and_the_rest_is_applied() -> None:
     host = ContainerHost(Machine([]), {"docker": "28.5.2"})
-    waits = go(UNIT, host, {})
+    waits = converge_unit(UNIT, host, {})
     assert [wait.reason for wait in waits.pending] == ["NotReady"]
     assert "No NVIDIA driver is loaded" in waits.pending[0].message
     assert host.restarts == ["docker"]
@@ -313,7 +319,7 @@ def test_each_recorded_failure_has_a_message(name: str) -> None:
     before = host.text(SPEC)
     new_node(host)
     host.programs["nvidia-ctk"] = answering(captures.session(name)[0].answer)
-    waits = go(UNIT, host, {})
+    waits = converge_unit(UNIT, host, {})
     reason, words = FAILURES[name]
     assert [(wait.reason, words in wait.message) for wait in waits.pending] == [(reason, True)]
     assert waits.failure is None
@@ -324,7 +330,7 @@ def test_only_empty_mig_gpus_are_a_state_of_their_own() -> None:
     host = ContainerHost(Machine.from_products(["H100-80GB", "H100-80GB"]))
     for index in ("0", "1"):
         host.machine.smi(("nvidia-smi", "-i", index, "-mig", "1"))
-    waits = go(UNIT, host, {})
+    waits = converge_unit(UNIT, host, {})
     assert "no GPUs, or all are in MIG mode without instances" in waits.pending[0].message
     assert waits.state == "progressing"
 
@@ -359,12 +365,12 @@ def test_an_invalid_spec_is_never_installed(kind: str) -> None:
     answer, words = WRONG[kind]
     good = host.programs["nvidia-ctk"]
     host.programs["nvidia-ctk"] = answering(answer)
-    failed = go(UNIT, host, {})
+    failed = converge_unit(UNIT, host, {})
     assert words in failure_message(failed)
     assert failed.state == "progressing"
     assert (host.text(SPEC), host.text(STAMP)) == before
     host.programs["nvidia-ctk"] = good
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
 
 
 def test_a_spec_that_lacks_a_listed_gpu_is_rejected() -> None:
@@ -373,14 +379,14 @@ def test_a_spec_that_lacks_a_listed_gpu_is_rejected() -> None:
     new_node(host)
     before["devices"] = [device for device in before["devices"] if device["name"] != NAMES[0]]
     host.programs["nvidia-ctk"] = answering(Answer(0, json.dumps(before)))
-    assert f"nvidia-ctk omitted {NAMES[0]}" in failure_message(go(UNIT, host, {}))
+    assert f"nvidia-ctk omitted {NAMES[0]}" in failure_message(converge_unit(UNIT, host, {}))
 
 
 def test_a_gpu_in_mig_mode_without_instances_is_left_out() -> None:
     host = converged_host()
     with_mig(host)
     new_node(host)
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert names(host) == [NAMES[0], "all"]
 
 
@@ -389,7 +395,7 @@ def test_a_spec_that_lacks_a_listed_mig_device_is_rejected() -> None:
     before = host.text(SPEC)
     new_layout(host)
     host.programs["nvidia-ctk"] = answering(Answer(0, before or ""))
-    assert "nvidia-ctk omitted MIG-" in failure_message(go(UNIT, host, {}))
+    assert "nvidia-ctk omitted MIG-" in failure_message(converge_unit(UNIT, host, {}))
     assert host.text(SPEC) == before
 
 
@@ -408,25 +414,25 @@ def test_an_error_never_counts_as_converged(fault: Fault, state: str) -> None:
     host = converged_host()
     new_node(host)
     host.machine.faults = [fault]
-    assert go(UNIT, host, {}).state == state
+    assert converge_unit(UNIT, host, {}).state == state
     host.machine.faults = []
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     second_pass_is_quiet(UNIT, host, {})
 
 
 def test_a_lost_gpu_is_named_and_the_old_specification_stays() -> None:
     host = ContainerHost(Machine.from_products(["H100-80GB"] * 8), {"docker": "28.5.2"})
-    go(UNIT, host, {"runtimes": []})
+    converge_unit(UNIT, host, {"runtimes": []})
     before = host.text(SPEC)
     host.machine.cards[7].dead = "handle"  # behind seven lines of listing
-    lost = go(UNIT, host, {})
+    lost = converge_unit(UNIT, host, {})
     pci = host.machine.cards[7].pci[4:]
     assert failure_message(lost).startswith(f"GPU {pci} does not respond, so {SPEC} cannot be regenerated for any GPU.")
     assert lost.state == "progressing"
     assert host.text(SPEC) == before
     assert host.restarts == ["docker"]
     host.machine.cards[7].dead = ""
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
 
 
 # -- other specifications
@@ -435,7 +441,7 @@ def test_a_lost_gpu_is_named_and_the_old_specification_stays() -> None:
 def test_the_sites_spec_is_updated_in_place() -> None:
     host = two_gpus()
     host.put(OLD, yaml("0", *NAMES))
-    done = go(UNIT, host, {})
+    done = converge_unit(UNIT, host, {})
     assert done.state == "converged"
     assert host.names("/etc/cdi") == ("nvidia.yaml",)
     assert f"Write {OLD} with 2 devices" in lines(done)
@@ -445,7 +451,7 @@ def test_nvidias_service_gets_the_sites_path_before_a_driver_is_loaded() -> None
     host = ContainerHost(Machine([]))
     host.unpack(refresh=True)
     host.put(OLD, yaml("all"))
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert f"\nNVIDIA_CTK_CDI_OUTPUT_FILE_PATH={OLD}\n" in host.text(REFRESH_ENV)
     assert host.services.enabled("bcd-cdi-watch.path")
 
@@ -454,7 +460,7 @@ def test_two_specs_in_the_runtime_directory_are_not_converged() -> None:
     host = converged_host()
     host.put(RUN, host.text(SPEC))
     host.put("/run/cdi/site.json", host.text(SPEC))
-    [wait] = go(UNIT, host, {}).pending
+    [wait] = converge_unit(UNIT, host, {}).pending
     assert f"cannot resolve it: {RUN}, /run/cdi/site.json." in wait.message
 
 
@@ -462,7 +468,7 @@ def test_the_earlier_output_of_the_refresh_service_is_removed() -> None:
     host = two_gpus()
     host.unpack(refresh=True)
     host.put(RUN, yaml(*NAMES))
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert host.text(RUN) is None
     assert "NVIDIA_CTK_CDI_OUTPUT_FILE_PATH=/etc/cdi/nvidia.json" in (host.text(REFRESH_ENV) or "")
     second_pass_is_quiet(UNIT, host, {})
@@ -475,7 +481,7 @@ def test_device_names_that_go_away_are_reported(path, check):
     host.unpack(refresh=True)
     host.put(path, json.dumps(vendor("0", "2", "all")) if path == SPEC else yaml('"0"', '"2"', "all", *NAMES))
     host.put(path, host.text(path).replace("0.3.0", "0.5.0"))
-    note = go(UNIT, host, {}, check=check).warnings[0]
+    note = converge_unit(UNIT, host, {}, check=check).warnings[0]
     assert f"{path} will no longer exist: nvidia.com/gpu=2. " in note
 
 
@@ -484,7 +490,7 @@ def test_the_name_of_a_whole_gpu_in_mig_mode_is_no_loss():
     host.unpack(refresh=True)
     host.put(RUN, yaml('"0"', '"1"', "all", *NAMES).replace("0.3.0", "0.5.0"))
     with_mig(host, "3g.40gb")
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert outcome.state == "converged"
     assert host.text(RUN) is None
     assert "no longer exist" not in str(outcome.warnings)
@@ -492,9 +498,9 @@ def test_the_name_of_a_whole_gpu_in_mig_mode_is_no_loss():
 
 def test_a_gpu_that_goes_into_mig_mode_loses_its_name():
     host = two_gpus()
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     with_mig(host, "3g.40gb")
-    [note] = go(UNIT, host, {}).warnings
+    [note] = converge_unit(UNIT, host, {}).warnings
     assert note.endswith("nvidia.com/gpu=1. For the current names, run nvidia-ctk cdi list.")
 
 
@@ -503,7 +509,7 @@ FLAG = "NVIDIA_CTK_CDI_GENERATE_FEATURE_FLAGS=no-additional-gids-for-device-node
 
 def regenerates(host):
     host.asked.clear()
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     return any("generate" in argv for argv in host.asked)
 
 
@@ -535,7 +541,7 @@ def test_a_spec_with_outdated_device_nodes_is_replaced(old, new):
     right = host.text(SPEC)
     assert old in right
     host.put(SPEC, right.replace(old, new))
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.text(SPEC) == right
 
 
@@ -545,9 +551,9 @@ def test_a_stamp_without_inputs_stays_until_a_setting_changes_the_spec():
     host.put(STAMP, json.dumps({"digest": json.loads(host.text(STAMP))["digest"], "version": 1}) + "\n")
     assert not regenerates(host)
     host.put(REFRESH_ENV, FLAG)
-    assert not go(UNIT, host, {}).changed
+    assert not converge_unit(UNIT, host, {}).changed
     host.put(SPEC, right.replace("NVIDIA_CTK_DEBUG=false", "NVIDIA_CTK_DEBUG=true"))  # as if made without the flag
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.text(SPEC) == right
     assert regenerates(host) is False
 
@@ -555,7 +561,7 @@ def test_a_stamp_without_inputs_stays_until_a_setting_changes_the_spec():
 def test_another_spec_with_higher_precedence_is_reported() -> None:
     host = converged_host()
     host.put("/run/cdi/operator.yaml", yaml(*NAMES))
-    done = go(UNIT, host, {})
+    done = converge_unit(UNIT, host, {})
     assert done.notes[0].startswith(
         "/run/cdi/operator.yaml also defines nvidia.com/gpu and overrides /etc/cdi/nvidia.json"
     )
@@ -566,14 +572,14 @@ def test_another_spec_with_higher_precedence_is_reported() -> None:
 def test_a_device_is_never_left_in_two_files_of_one_directory() -> None:
     host = two_gpus()
     host.put("/etc/cdi/mine.json", json.dumps(vendor(NAMES[1])))
-    failed = go(UNIT, host, {})
+    failed = converge_unit(UNIT, host, {})
     assert failure_message(failed).startswith(f"/etc/cdi/mine.json and {SPEC} both define nvidia.com/gpu={NAMES[1]}")
     assert failed.state == "failed"
     assert host.text(SPEC) is None
     del host.files["/etc/cdi/mine.json"]
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     host.put("/etc/cdi/mine.json", json.dumps(vendor(NAMES[1])))
-    assert go(UNIT, host, {}).state == "failed"
+    assert converge_unit(UNIT, host, {}).state == "failed"
 
 
 def test_other_kinds_and_hold_specs_are_ignored() -> None:
@@ -635,7 +641,7 @@ def test_a_specification_that_cannot_be_read_is_named() -> None:
     host.put("/etc/cdi/odd.yaml", "kind: nvidia.com/gpu\ndevices: [{name: x}]\n")
     assert any(
         note.startswith("/etc/cdi/odd.yaml mentions nvidia.com/gpu, but bcd cannot parse it")
-        for note in go(UNIT, host, {}).notes
+        for note in converge_unit(UNIT, host, {}).notes
     )
 
 
@@ -650,14 +656,14 @@ def test_without_cdi_an_old_specification_stays() -> None:
     host = converged_host()
     before = host.text(SPEC)
     new_driver(host)
-    assert go(UNIT, host, {"cdi": False}).state == "converged"
+    assert converge_unit(UNIT, host, {"cdi": False}).state == "converged"
     assert host.text(SPEC) == before
 
 
 def test_a_runtime_that_is_too_old_for_the_specification_is_named() -> None:
     host = ContainerHost(Machine.from_products(["H100-80GB"]), {"podman": "4.9.3", "docker": "28.5.2"})
     host.programs["podman"] = lambda _host, _argv: Answer(0, "podman version 4.9.3\n")
-    assert go(UNIT, host, {}).notes[1:] == ()  # 0.5.0 is read by all
+    assert converge_unit(UNIT, host, {}).notes[1:] == ()  # 0.5.0 is read by all
     spec = host.spec()
     spec["cdiVersion"] = "0.7.0"
     host.put(SPEC, json.dumps(spec))
@@ -680,8 +686,8 @@ def test_a_new_layout_is_described_in_the_same_pass_and_in_check_mode() -> None:
     assert converge(Goal(MIG_LAYOUT, layout), seen, StateFiles(seen)).changed is True
     planned = converge(Goal(UNIT, {}), seen, StateFiles(seen))
     assert [step.action.partition(":")[0] for step in planned.steps if step.later] == [SPEC]
-    assert go(MIG_LAYOUT, host, layout).state == "converged"
-    done = go(UNIT, host, {})
+    assert converge_unit(MIG_LAYOUT, host, layout).state == "converged"
+    done = converge_unit(UNIT, host, {})
     assert done.state == "converged"
     assert done.changed is True
     assert [name[:4] for name in names(host)] == ["MIG-"] * 14 + ["all"]
@@ -701,9 +707,9 @@ def test_a_boot_with_another_driver_refreshes_the_spec_and_keeps_its_names() -> 
 
 def test_the_boot_service_is_removed_with_cdi_and_the_watch_with_the_spec() -> None:
     host = converged_host()
-    go(UNIT, host, {"cdi": False})
+    converge_unit(UNIT, host, {"cdi": False})
     assert not host.services.enabled("bcd-cdi.service")
     assert host.services.enabled("bcd-cdi-watch.path")
     del host.files[SPEC]
-    go(UNIT, host, {"cdi": False})
+    converge_unit(UNIT, host, {"cdi": False})
     assert [path for path in (*host.files, *host.links) if "bcd-cdi" in path] == []

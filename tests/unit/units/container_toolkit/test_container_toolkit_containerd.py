@@ -18,7 +18,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_
 from tests.gpu.model import Machine
 from tests.unit.examples import examples
 from tests.unit.fakes.container_host import CONFIG, DEBIAN, DROP_IN, OLD, ContainerHost
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 from tests.unit.fakes.sweeps import sweep
 
 ONLY = {"runtimes": ["containerd"]}
@@ -117,7 +123,7 @@ def refusal(outcome: Outcome) -> str:
 def test_no_existing_key_is_lost(version: str, layout: str) -> None:
     host = host_with(version, LAYOUTS[layout])
     before = host.dump()
-    done = go(UNIT, host, ONLY)
+    done = converge_unit(UNIT, host, ONLY)
     assert done.state == "converged"
     assert done.failure is None
     gone = lost(before, host.dump())
@@ -155,7 +161,7 @@ def test_a_kill_anywhere_loses_nothing(version: str, layout: str, stride: int) -
 
 def test_the_drop_in_of_1_7_carries_the_whole_table() -> None:
     host = host_with("1.7.24", LAYOUTS["kubernetes"])
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     assert (
         host.text(DROP_IN)
         == f'''# Managed by bettercompute.bcd: local edits are replaced.
@@ -198,14 +204,14 @@ version = 2
 
 def test_the_drop_in_of_2_x_has_only_managed_keys_in_the_same_config_version() -> None:
     host = host_with("2.1.9", LAYOUTS["kubernetes"])
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     text = host.text(DROP_IN) or ""
     assert "version = 2\n" in text
     assert OLD in text
     assert "registry" not in text
     assert "runc]" not in text
     fresh = host_with("2.1.9", {CONFIG: "version = 3\n"})
-    go(UNIT, fresh, ONLY)
+    converge_unit(UNIT, fresh, ONLY)
     assert "version = 3\n" in (fresh.text(DROP_IN) or "")
     assert "io.containerd.cri.v1.runtime" in (fresh.text(DROP_IN) or "")
 
@@ -213,21 +219,21 @@ def test_the_drop_in_of_2_x_has_only_managed_keys_in_the_same_config_version() -
 @pytest.mark.parametrize("version", VERSIONS)
 def test_a_first_configuration_starts_from_containerds_defaults_with_systemds_cgroups(version: str) -> None:
     host = host_with(version, {})
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     assert host.cri()["containerd"]["runtimes"]["runc"]["options"]["SystemdCgroup"] is True
     other = host_with(version, {})
     del other.files["/run/systemd/system"]
     other.running = set()
-    go(UNIT, other, ONLY)
+    converge_unit(UNIT, other, ONLY)
     assert other.cri()["containerd"]["runtimes"]["runc"]["options"]["SystemdCgroup"] is False
 
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_later_changes_by_others_are_carried_over(version: str) -> None:
     host = host_with(version, LAYOUTS["debian"])
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     host.put(KUBERNETES, SYSTEMD)
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     cri = host.cri()
     assert cri["containerd"]["runtimes"]["runc"]["options"]["SystemdCgroup"] is True
     assert cri["containerd"]["runtimes"]["nvidia"]["options"]["SystemdCgroup"] is True
@@ -237,10 +243,10 @@ def test_later_changes_by_others_are_carried_over(version: str) -> None:
 
 def test_a_lost_import_is_restored() -> None:
     host = host_with("1.7.24", LAYOUTS["debian"])
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     host.put(CONFIG, DEBIAN)
     assert "nvidia" not in host.cri()["containerd"]["runtimes"]
-    again = go(UNIT, host, ONLY)
+    again = converge_unit(UNIT, host, ONLY)
     assert lines(again)[1] == (
         f"Import /etc/containerd/conf.d/*.toml in {CONFIG} (changes containerd.runtimes.nvidia, enable_cdi to true)"
     )
@@ -250,18 +256,18 @@ def test_a_lost_import_is_restored() -> None:
 
 def test_the_drop_in_is_where_containerd_reads_it() -> None:
     host = host_with("1.7.24", LAYOUTS["another folder"])
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     assert host.text("/etc/containerd/config.d/99-zz-bcd.toml") is not None
     assert host.text(DROP_IN) is None
     host = host_with("1.7.24", {**LAYOUTS["another folder"], DROP_IN: "version = 2\n"})
-    assert f"Remove {DROP_IN} (bcd's drop-in has moved)" in lines(go(UNIT, host, ONLY))
+    assert f"Remove {DROP_IN} (bcd's drop-in has moved)" in lines(converge_unit(UNIT, host, ONLY))
 
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_a_configuration_by_nvidia_ctk_is_left_alone(version: str) -> None:
     runc = SYSTEMD[SYSTEMD.index(f'  [plugins."{OLD}".containerd') :].replace("true", "false")
     host = host_with(version, {CONFIG: "version = 2\n" + IMPORTS, CTK: BY_CTK + runc})
-    done = go(UNIT, host, ONLY)
+    done = converge_unit(UNIT, host, ONLY)
     assert done.state == "converged"
     assert host.text(DROP_IN) is None
     assert host.restarts == []
@@ -271,7 +277,7 @@ def test_a_configuration_by_nvidia_ctk_is_left_alone(version: str) -> None:
 def test_an_nvidia_ctk_copy_that_hides_other_files_is_reported() -> None:
     host = host_with("1.7.24", {**LAYOUTS["kubernetes"], CTK: BY_CTK})
     assert "runc" not in host.cri()["containerd"]["runtimes"]  # what it did to this host
-    done = go(UNIT, host, ONLY)
+    done = converge_unit(UNIT, host, ONLY)
     assert any(
         note.startswith(
             f"{CTK}, written by nvidia-ctk runtime configure, overrides the CRI plugin settings in {KUBERNETES}"
@@ -279,28 +285,28 @@ def test_an_nvidia_ctk_copy_that_hides_other_files_is_reported() -> None:
         for note in done.notes
     )
     del host.files[CTK]
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     assert host.cri()["containerd"]["runtimes"]["nvidia"]["options"]["SystemdCgroup"] is True
 
 
 def test_containerd_reads_the_cdi_spec_directory() -> None:
     host = host_with("1.7.24", {CONFIG: f'version = 2\n[plugins."{OLD}"]\ncdi_spec_dirs = ["/run/cdi"]\n'})
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     assert host.cri()["cdi_spec_dirs"] == ["/run/cdi", "/etc/cdi"]
 
 
 def test_a_file_mode_change_restarts_nothing() -> None:
     host = host_with("1.7.24", LAYOUTS["debian"])
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     host.files[DROP_IN] = File(host.text(DROP_IN) or "", 0o600)
-    assert go(UNIT, host, ONLY).changed is True
+    assert converge_unit(UNIT, host, ONLY).changed is True
     assert host.restarts == ["containerd"]
 
 
 def test_a_configuration_keeps_its_mode() -> None:
     host = host_with("1.7.24", {})
     host.files[CONFIG] = File(DEBIAN, 0o600)
-    go(UNIT, host, ONLY)
+    converge_unit(UNIT, host, ONLY)
     assert host.files[CONFIG].mode == 0o600
 
 
@@ -346,7 +352,7 @@ def test_any_set_of_files_is_preserved_or_left_unwritten(
         files[f"/etc/containerd/conf.d/{name}.toml"] = render({"version": 2, "plugins": {OLD: inside}})
     host = host_with(version, files)
     before = host.dump()
-    done = go(UNIT, host, ONLY)
+    done = converge_unit(UNIT, host, ONLY)
     if done.failure is not None:
         assert done.failure.reason == "Refused"
         assert {path: host.text(path) for path in files} == files
@@ -379,7 +385,7 @@ def test_any_set_of_files_is_preserved_or_left_unwritten(
 )
 def test_a_configuration_that_cannot_be_extended_is_refused(text: str, said: str) -> None:
     host = host_with("1.7.24", {CONFIG: text})
-    assert said in refusal(go(UNIT, host, ONLY))
+    assert said in refusal(converge_unit(UNIT, host, ONLY))
     assert host.text(CONFIG) == text
     assert host.text(DROP_IN) is None
     assert host.restarts == []
@@ -387,15 +393,15 @@ def test_a_configuration_that_cannot_be_extended_is_refused(text: str, said: str
 
 def test_a_drop_in_that_cannot_be_read_is_refused_by_file_and_line() -> None:
     host = host_with("1.7.24", {CONFIG: "version = 2\n" + IMPORTS, "/etc/containerd/conf.d/10-x.toml": "\n[a\n"})
-    assert refusal(go(UNIT, host, ONLY)).startswith("/etc/containerd/conf.d/10-x.toml line 2: ")
+    assert refusal(converge_unit(UNIT, host, ONLY)).startswith("/etc/containerd/conf.d/10-x.toml line 2: ")
 
 
 def test_a_later_file_that_replaces_the_drop_in_is_reported() -> None:
     late = "/etc/containerd/conf.d/zz.toml"
     host = host_with("1.7.24", {CONFIG: "version = 2\n" + IMPORTS, late: SYSTEMD})
-    assert f"{late} is read after it" in refusal(go(UNIT, host, ONLY))
+    assert f"{late} is read after it" in refusal(converge_unit(UNIT, host, ONLY))
     modern = host_with("2.1.9", {CONFIG: "version = 2\n" + IMPORTS, late: SYSTEMD})
-    assert go(UNIT, modern, ONLY).state == "converged"
+    assert converge_unit(UNIT, modern, ONLY).state == "converged"
 
 
 def test_imports_of_imports_are_read_last() -> None:
@@ -404,15 +410,15 @@ def test_imports_of_imports_are_read_last() -> None:
         "/etc/containerd/a.toml": 'version = 2\nimports = ["/etc/containerd/b.toml"]\n',
         "/etc/containerd/b.toml": SYSTEMD,
     }
-    assert "/etc/containerd/b.toml is read after it" in refusal(go(UNIT, host_with("1.7.24", files), ONLY))
+    assert "/etc/containerd/b.toml is read after it" in refusal(converge_unit(UNIT, host_with("1.7.24", files), ONLY))
     modern = host_with("2.1.9", files)
-    assert go(UNIT, modern, ONLY).state == "converged"
+    assert converge_unit(UNIT, modern, ONLY).state == "converged"
     assert modern.cri()["containerd"]["runtimes"]["nvidia"]["options"]["SystemdCgroup"] is True
 
 
 def test_an_import_that_would_activate_other_changes_is_refused() -> None:
     host = host_with("1.7.24", {CONFIG: MIRRORS.replace(IMPORTS, ""), KUBERNETES: SYSTEMD})
-    said = refusal(go(UNIT, host, ONLY))
+    said = refusal(converge_unit(UNIT, host, ONLY))
     assert f"with the newly imported {KUBERNETES} would change plugins.{OLD}.sandbox_image" in said
     assert host.text(DROP_IN) is None
     assert host.restarts == []
@@ -421,7 +427,7 @@ def test_an_import_that_would_activate_other_changes_is_refused() -> None:
 @pytest.mark.parametrize("text", ['disabled_plugins = ["cri"]\n', f'version = 2\ndisabled_plugins = ["{OLD}"]\n'])
 def test_without_the_cri_plugin_there_is_nothing_to_configure(text: str) -> None:
     host = host_with("1.7.27", {CONFIG: text})
-    done = go(UNIT, host, ONLY)
+    done = converge_unit(UNIT, host, ONLY)
     assert done.state == "converged"
     assert host.text(DROP_IN) is None
     assert host.restarts == []
@@ -431,7 +437,7 @@ def test_without_the_cri_plugin_there_is_nothing_to_configure(text: str) -> None
 def test_a_drop_in_may_turn_the_cri_plugin_off_too() -> None:
     off = f'version = 2\ndisabled_plugins = ["{OLD}"]\n'
     host = host_with("1.7.27", {CONFIG: "version = 2\n" + IMPORTS, "/etc/containerd/conf.d/a.toml": off})
-    done = go(UNIT, host, ONLY)
+    done = converge_unit(UNIT, host, ONLY)
     assert done.state == "converged"
     assert host.text(DROP_IN) is None
     assert "CRI plugin is missing or disabled" in done.notes[-1]
@@ -439,11 +445,11 @@ def test_a_drop_in_may_turn_the_cri_plugin_off_too() -> None:
 
 def test_an_old_containerd_has_no_cdi() -> None:
     host = host_with("1.6.20", LAYOUTS["debian"])
-    assert "does not support CDI, which needs 1.7" in refusal(go(UNIT, host, ONLY))
-    assert go(UNIT, host, {}).notes[1:] == (
+    assert "does not support CDI, which needs 1.7" in refusal(converge_unit(UNIT, host, ONLY))
+    assert converge_unit(UNIT, host, {}).notes[1:] == (
         "The installed containerd does not support CDI, which needs 1.7 or later. Its configuration is left unchanged.",
     )
     assert host.text(DROP_IN) is None
-    assert go(UNIT, host, {**ONLY, "cdi": False}).state == "converged"
+    assert converge_unit(UNIT, host, {**ONLY, "cdi": False}).state == "converged"
     assert "nvidia" in host.cri()["containerd"]["runtimes"]
     assert "runc" in host.cri()["containerd"]["runtimes"]

@@ -20,7 +20,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_
 from tests import captures
 from tests.gpu.model import Machine
 from tests.unit.fakes.container_host import CONFIG, DAEMON, NEW, OLD, ContainerHost
-from tests.unit.fakes.promises import go, second_pass_is_quiet
+from tests.unit.fakes.promises import converge_unit, second_pass_is_quiet
 
 CTK = "/etc/containerd/conf.d/99-nvidia.toml"
 CRIO_CTK = "/etc/crio/crio.conf.d/99-nvidia.toml"
@@ -109,7 +109,7 @@ def test_recorded_containerd_files_of_version_3_are_parsed() -> None:
 
 def test_containerd_1_7_configured_by_nvidia_ctk_is_left_alone() -> None:
     host = host_with(recorded("containerd B"), containerd="1.7.24")
-    assert go(UNIT, host, {"runtimes": ["containerd"]}).state == "converged"
+    assert converge_unit(UNIT, host, {"runtimes": ["containerd"]}).state == "converged"
     assert {path: host.text(path) for path in host.files if path.startswith("/etc/containerd")} == recorded(
         "containerd B"
     )
@@ -120,14 +120,14 @@ def test_containerd_1_7_configured_by_nvidia_ctk_is_left_alone() -> None:
 @pytest.mark.parametrize("case", ["containerd A", "containerd C"])
 def test_containerd_2_x_configured_by_nvidia_ctk_is_left_alone(case: str) -> None:
     host = host_with(recorded(case), containerd="2.1.9")
-    assert go(UNIT, host, {"runtimes": ["containerd"]}).state == "converged"
+    assert converge_unit(UNIT, host, {"runtimes": ["containerd"]}).state == "converged"
     assert host.restarts == []
     assert host.cri()["containerd"]["runtimes"]["runc"]["runtime_type"] == "io.containerd.runc.v2"
 
 
 def test_containerd_config_version_1_is_refused() -> None:
     host = host_with(recorded("containerd D"), containerd="1.7.24")
-    refused = go(UNIT, host, {"runtimes": ["containerd"]})
+    refused = converge_unit(UNIT, host, {"runtimes": ["containerd"]})
     assert refused.failure is not None
     assert refused.failure.reason == "Refused"
     assert "has config version 1" in refused.failure.message
@@ -142,17 +142,17 @@ def test_the_docker_configuration_matches_nvidia_ctk() -> None:
 @pytest.mark.parametrize("case", ["docker B", "docker D", "docker E"])
 def test_docker_configured_by_nvidia_ctk_is_left_unchanged(case: str) -> None:
     host = host_with(recorded(case), docker="28.5.2")
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert host.text(DAEMON) == recorded(case)[DAEMON]
     assert host.restarts == []
 
 
 def test_docker_configured_by_nvidia_ctk_without_cdi_gets_cdi() -> None:
     host = host_with(recorded("docker A"), docker="27.5.1")
-    go(UNIT, host, {"cdi": False})
+    converge_unit(UNIT, host, {"cdi": False})
     assert host.text(DAEMON) == recorded("docker A")[DAEMON]
     assert host.restarts == []
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert json.loads(host.text(DAEMON) or "") == {
         **json.loads(recorded("docker A")[DAEMON]),
         "features": {"cdi": True},
@@ -162,7 +162,7 @@ def test_docker_configured_by_nvidia_ctk_without_cdi_gets_cdi() -> None:
 
 def test_a_daemon_json_that_nvidia_ctk_cannot_read_is_refused_with_its_line() -> None:
     host = host_with(recorded("docker F"), docker="28.5.2")
-    refused = go(UNIT, host, {})
+    refused = converge_unit(UNIT, host, {})
     assert refused.failure is not None
     assert f"{DAEMON} line " in refused.failure.message
 
@@ -172,9 +172,9 @@ def test_the_crio_configuration_matches_nvidia_ctk_and_an_existing_one_is_kept()
     assert list(files) == [CRIO_CTK]
     path, text = CRIO_CTK, files[CRIO_CTK]
     host = host_with({}, crio="1.30.0")
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert toml.parse(host.text(CRIO) or "", CRIO) == toml.parse(text, path)
     host = host_with({path: text}, crio="1.30.0")
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert host.text(CRIO) is None
     assert host.restarts == []

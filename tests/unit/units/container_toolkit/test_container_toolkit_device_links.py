@@ -15,7 +15,13 @@ from tests.gpu.fake import ln
 from tests.gpu.model import Fault, Machine
 from tests.unit.fakes.container_host import ContainerHost
 from tests.unit.fakes.fake_host import FakeHost
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 
 RULE = "/etc/udev/rules.d/72-bcd-nvidia-dev-char.rules"
 CREATE = "nvidia-ctk system create-dev-char-symlinks --create-all"
@@ -40,7 +46,7 @@ def fresh() -> ContainerHost:
 
 def linked() -> ContainerHost:
     host = fresh()
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     return host
 
 
@@ -75,13 +81,13 @@ def test_a_kill_anywhere_loses_nothing() -> None:
 
 def test_nodes_are_linked_without_cdi_too() -> None:
     host = fresh()
-    assert go(UNIT, host, {"cdi": False}).state == "converged"
+    assert converge_unit(UNIT, host, {"cdi": False}).state == "converged"
     assert links(host) == NODES
 
 
 def test_without_a_driver_only_the_rule_is_written() -> None:
     host = ContainerHost(Machine([]))
-    go(UNIT, host, {"cdi": False})
+    converge_unit(UNIT, host, {"cdi": False})
     assert host.text(RULE) is not None
     assert CREATE not in host.calls
 
@@ -101,7 +107,7 @@ def test_nodes_are_linked_again_after_a_boot_without_the_rule() -> None:
     del host.files[RULE]
     host.boot()
     assert links(host) == {}
-    assert lines(go(UNIT, host, {}))[:2] == [f"Write {RULE}", LINK]
+    assert lines(converge_unit(UNIT, host, {}))[:2] == [f"Write {RULE}", LINK]
     assert links(host) == NODES
 
 
@@ -116,7 +122,7 @@ def test_the_rule_runs_nvidia_ctk_for_the_driver_and_for_nvidia_uvm() -> None:
 
 def test_removal_keeps_the_rule_and_reports_it() -> None:
     host = linked()
-    gone = go(UNIT, host, None)
+    gone = converge_unit(UNIT, host, None)
     assert host.text(RULE) is not None
     assert any(RULE in note for note in gone.notes)
 
@@ -151,7 +157,7 @@ def failing(host: ContainerHost) -> None:
 def test_ln_is_used_if_nvidia_ctk_links_nothing(fault: Callable[[ContainerHost], None]) -> None:
     host = fresh()
     fault(host)
-    done = go(UNIT, host, {})
+    done = converge_unit(UNIT, host, {})
     expected = {number: path for number, path in NODES.items() if "uvm" not in path or host.machine.uvm}
     assert done.state == "converged"
     assert done.failure is None
@@ -163,11 +169,11 @@ def test_ln_is_used_if_nvidia_ctk_links_nothing(fault: Callable[[ContainerHost],
 def test_a_wrong_link_is_corrected() -> None:
     host = linked()
     host.links["/dev/char/510:0"] = "/dev/nvidia0"  # of a number that was another's before
-    assert lines(go(UNIT, host, {})) == ["Link /dev/char/510:0 to /dev/nvidia-uvm"]
+    assert lines(converge_unit(UNIT, host, {})) == ["Link /dev/char/510:0 to /dev/nvidia-uvm"]
     assert links(host) == NODES
     del host.links["/dev/char/195:0"]
     host.files["/dev/char/195:0"] = File("", regular=False)
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert by_hand(host)[-1] == "ln -sfn /dev/nvidia0 /dev/char/195:0"
 
 
@@ -183,7 +189,7 @@ def test_a_node_that_cannot_be_linked_fails_alone() -> None:
     host.programs["ln"] = lambda host, argv: (
         Answer(1, "", "ln: Read-only file system") if argv[2].endswith("uvm") else ln(host, argv)
     )
-    failed = go(UNIT, host, {})
+    failed = converge_unit(UNIT, host, {})
     assert failed.failure is not None
     assert "link /dev/char/510:0 to /dev/nvidia-uvm" in failed.failure.message.lower()
     assert links(host) == {number: path for number, path in NODES.items() if path != "/dev/nvidia-uvm"}
@@ -196,7 +202,7 @@ def test_mig_devices_that_come_later_have_their_links_already() -> None:
     host = linked()
     host.machine.smi(("nvidia-smi", "-i", "1", "-mig", "1"))
     host.machine.smi(("nvidia-smi", "mig", "-i", "1", "-cgi", "3g.40gb,1g.10gb", "-C"))
-    done = go(UNIT, host, {})
+    done = converge_unit(UNIT, host, {})
     assert not [line for line in lines(done) if line.startswith("Link")]
     found = links(host)
     caps = {f"511:{node[len(CAPS) :]}": node for node in host.files if node.startswith(CAPS)}
@@ -210,6 +216,6 @@ def test_nodes_unknown_to_nvidia_ctk_are_linked_with_ln() -> None:
     majors = host.text("/proc/devices") or ""
     host.put("/proc/devices", majors.replace("\n\nBlock", "\n234 nvidia-caps-imex-channels\n\nBlock"))
     host.put(channel, "")
-    assert f"Link /dev/char/234:0 to {channel}" in lines(go(UNIT, host, {}))
+    assert f"Link /dev/char/234:0 to {channel}" in lines(converge_unit(UNIT, host, {}))
     assert links(host)["234:0"] == channel
     assert CREATE not in host.calls[host.calls.index(CREATE) + 1 :]

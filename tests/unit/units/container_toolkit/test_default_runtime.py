@@ -13,7 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.unit.fakes.container_host import CONFIG, DAEMON, DEBIAN, OLD, read_toml, silent, systemctl
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, second_pass_is_quiet
+from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, converge_unit, second_pass_is_quiet
 from tests.unit.units.container_toolkit.docker_hosts import OPEN, docker_host, tenants_of
 
 ON = {**OPEN, "defaultRuntime": True}
@@ -40,7 +40,7 @@ def site(default="crun", docker="28.5.2", containerd="1.7.24", applied=None):
 
     host.programs.update(systemctl=control, docker=client, crun=silent)
     if applied:
-        assert go(UNIT, host, applied).state == "converged"
+        assert converge_unit(UNIT, host, applied).state == "converged"
         host.restarts.clear()
         host.calls.clear()
     return host
@@ -55,13 +55,13 @@ def defaults(host):
 @pytest.mark.parametrize(("docker", "containerd"), [("20.10.24", "1.6.20"), ("26.1.5", "1.7.24"), ("28.5.2", "2.1.4")])
 def test_the_default_is_replaced_and_restored(docker, containerd, ending):
     host = site(docker=docker, containerd=containerd)
-    assert go(UNIT, host, ON).state == "converged"
+    assert converge_unit(UNIT, host, ON).state == "converged"
     assert defaults(host) == ["nvidia"] * 3
     assert check_runtimes(host) == ()
     second_pass_is_quiet(UNIT, host, ON)
 
     earlier = len(host.restarts)
-    assert go(UNIT, host, ending).state == "converged"
+    assert converge_unit(UNIT, host, ending).state == "converged"
     assert defaults(host) == ["crun", "runc", None]
     assert sorted(host.restarts[earlier:]) == ["containerd", "crio"]
     second_pass_is_quiet(UNIT, host, ending)
@@ -78,27 +78,27 @@ def test_check_mode_and_kills(before, after):
 @pytest.mark.parametrize("ending", [OFF, None])
 def test_a_default_of_the_site_stays(ending):
     host = site("nvidia", applied=ON)
-    go(UNIT, host, ending)
+    converge_unit(UNIT, host, ending)
     assert host.loaded == "nvidia"
 
     host = site(applied=ON)
     host.put(DAEMON, '{"default-runtime": "kata"}')
-    assert go(UNIT, host, ending).state == "converged"
+    assert converge_unit(UNIT, host, ending).state == "converged"
     assert json.loads(host.text(DAEMON))["default-runtime"] == "kata"
 
 
 def test_docker_does_not_wait_for_its_containers():
     tenants_of(host := site(applied=OPEN)).container()
-    assert go(UNIT, host, {**ON, "runtimes": ["docker"]}).state == "converged"
+    assert converge_unit(UNIT, host, {**ON, "runtimes": ["docker"]}).state == "converged"
     assert host.loaded == "nvidia"
 
 
 @pytest.mark.parametrize(("before", "after"), [(OPEN, ON), (ON, None)])
 def test_restarts_obey_max_disruption(before, after):
     host = site(applied=before)
-    assert {wait.reason for wait in go(UNIT, host, after, max_disruption="none").pending} == {"HeldBack"}
+    assert {wait.reason for wait in converge_unit(UNIT, host, after, max_disruption="none").pending} == {"HeldBack"}
     assert host.restarts == []
-    assert go(UNIT, host, after).state == "converged"
+    assert converge_unit(UNIT, host, after).state == "converged"
     assert sorted(host.restarts) == ["containerd", "crio"]
 
 
@@ -107,15 +107,15 @@ def test_an_option_of_dockerd_is_refused_until_it_is_gone(option):
     host = site()
     host.put("/run/docker.pid", "90")
     host.put("/proc/90/cmdline", f"dockerd\0{option}\0")
-    assert go(UNIT, host, ON).failure.reason == "Refused"
+    assert converge_unit(UNIT, host, ON).failure.reason == "Refused"
     host.put("/proc/90/cmdline", "dockerd\0")
-    assert go(UNIT, host, ON).state == "converged"
+    assert converge_unit(UNIT, host, ON).state == "converged"
 
 
 def test_crio_gets_no_default_that_cannot_start_a_pod():
     host = site()
     del host.programs["crun"]
-    assert "no pod would start" in go(UNIT, host, ON).failure.message
+    assert "no pod would start" in converge_unit(UNIT, host, ON).failure.message
     assert host.text(CRIO) is None
 
 
@@ -127,6 +127,6 @@ def test_pods_keep_their_cgroup_driver(systemd):
         for name, value in (("runc", systemd), ("nvidia", not systemd))
     )
     host.put(CONFIG, "version = 2\n" + "".join(tables))
-    assert go(UNIT, host, ON).state == "converged"
+    assert converge_unit(UNIT, host, ON).state == "converged"
     assert host.cri()["containerd"]["runtimes"]["nvidia"]["options"]["SystemdCgroup"] is systemd
     second_pass_is_quiet(UNIT, host, ON)

@@ -10,7 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.unit.fakes.container_host import DAEMON, stat, systemctl
-from tests.unit.fakes.promises import check_is_truthful, go
+from tests.unit.fakes.promises import check_is_truthful, converge_unit
 from tests.unit.units.container_toolkit.docker_hosts import CONFIGURED, OPEN, docker_host, tenants_of
 
 PID_FILE, HOOK = "/run/docker.pid", "/usr/bin/nvidia-container-runtime-hook"
@@ -59,17 +59,17 @@ def test_the_mildest_step_is_taken_once(version, installed, updated, verbs):
     host = running_docker(version, installed, updated)
     for _pass in range(3):
         host.asked.clear()
-        assert go(UNIT, host, OPEN).state == "converged"
+        assert converge_unit(UNIT, host, OPEN).state == "converged"
     assert host.verbs == verbs
     assert [argv for argv in host.asked if argv[0] in ("docker", "stat")] == []
 
 
 def test_a_restart_for_the_hook_waits_for_containers_and_may_be_done_by_hand():
     tenants_of(host := running_docker("20.10.24", LATER, LATER)).container()
-    [wait] = go(UNIT, host, OPEN).pending
+    [wait] = converge_unit(UNIT, host, OPEN).pending
     assert "systemctl restart docker" in wait.message
     host.ask(("systemctl", "restart", "docker.service"))
-    assert go(UNIT, host, OPEN).state == "converged"
+    assert converge_unit(UNIT, host, OPEN).state == "converged"
     assert host.verbs == ["restart"]
 
 
@@ -77,12 +77,12 @@ def test_a_file_that_nvidia_ctk_wrote_is_loaded_under_running_containers():
     tenants_of(host := running_docker("28.5.2")).container()
     host.put(DAEMON, CONFIGURED)
     host.mtimes[DAEMON] = LATER
-    assert go(UNIT, host, OPEN).state == "converged"
+    assert converge_unit(UNIT, host, OPEN).state == "converged"
     assert host.verbs == ["reload"]
 
 
 def test_a_reload_without_effect_is_followed_by_a_restart():
     host = running_docker("28.5.2", loads_on=["restart"])
-    assert go(UNIT, host, OPEN).state == "progressing"
-    assert go(UNIT, host, OPEN).state == "converged"
+    assert converge_unit(UNIT, host, OPEN).state == "progressing"
+    assert converge_unit(UNIT, host, OPEN).state == "converged"
     assert host.verbs == ["reload", "restart"]

@@ -9,7 +9,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.unit.fakes.container_host import OLD
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 from tests.unit.units.container_toolkit.test_container_toolkit import host_with
 
 ON = {"defaultRuntime": True, "cdiOnly": False}
@@ -50,17 +50,17 @@ def test_every_run_names_the_distributions_option_until_it_is_set(name, runtimes
     files, advice, config, runtime = DISTRIBUTIONS[name]
     host = host_with({**files, config: '# default_runtime_name = "nvidia"\n'}, True, **runtimes)
     for check in (True, False, False):
-        outcome = go(UNIT, host, ON, check=check)
+        outcome = converge_unit(UNIT, host, ON, check=check)
         assert advice in " ".join(outcome.warnings)
         assert "No container runtime" not in " ".join(outcome.notes)
     assert outcome.state == "converged"
 
     host.put(config, f'[plugins."{OLD}".containerd]\n  default_runtime_name = "{runtime}"\n')
-    assert "defaultRuntime" not in " ".join(go(UNIT, host, ON).notes)
+    assert "defaultRuntime" not in " ".join(converge_unit(UNIT, host, ON).notes)
 
 
 def test_the_plan_warns_before_the_toolkit_is_installed():
-    assert K3S_OPTION in " ".join(go(UNIT, host_with(K3S, False), ON, check=True).warnings)
+    assert K3S_OPTION in " ".join(converge_unit(UNIT, host_with(K3S, False), ON, check=True).warnings)
 
 
 @pytest.mark.parametrize("option", ["container-runtime-endpoint: /run/containerd/containerd.sock", "docker: true"])
@@ -69,7 +69,7 @@ def test_k3s_on_the_hosts_own_runtime_needs_no_warning(option):
     if "docker" in option:
         files["/run/k3s/cri-dockerd/cri-dockerd.sock"] = ""
     host = host_with(files, True, containerd="1.7.24", docker="28.5.2")
-    assert "defaultRuntime" not in " ".join(go(UNIT, host, ON).notes)
+    assert "defaultRuntime" not in " ".join(converge_unit(UNIT, host, ON).notes)
 
 
 @pytest.mark.parametrize(
@@ -78,5 +78,5 @@ def test_k3s_on_the_hosts_own_runtime_needs_no_warning(option):
     ids=["no runtime", "podman", "none selected"],
 )
 def test_a_default_runtime_without_a_daemon_is_reported(installed, settings):
-    outcome = go(UNIT, host_with({}, True, **installed), {**ON, **settings})
+    outcome = converge_unit(UNIT, host_with({}, True, **installed), {**ON, **settings})
     assert "defaultRuntime has no effect" in " ".join(outcome.advice)

@@ -9,19 +9,19 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.unit.fakes.container_host import DROP_IN, RUNTIME
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 from tests.unit.units.container_toolkit.test_site_runtimes import host_with
 
 
 @pytest.mark.parametrize(("version", "warns"), [("1.7.24", True), ("2.1.9", False)])
 def test_the_removal_warns_of_a_drop_in_that_hides_later_edits(version, warns):
     host = host_with({}, containerd=version)
-    go(UNIT, host, {})
-    assert (DROP_IN in str(go(UNIT, host, None).warnings)) is warns
+    converge_unit(UNIT, host, {})
+    assert (DROP_IN in str(converge_unit(UNIT, host, None).warnings)) is warns
 
 
 def test_crios_own_crun_has_to_be_named():
     host = host_with({"/usr/libexec/crio/crun": ""}, crio="1.31.0")
-    assert "neither runc nor crun" in str(go(UNIT, host, {}).warnings)
+    assert "neither runc nor crun" in str(converge_unit(UNIT, host, {}).warnings)
     host.put(RUNTIME, '[nvidia-container-runtime]\nruntimes = ["/usr/libexec/crio/crun"]\n')
-    assert "neither runc nor crun" not in str(go(UNIT, host, {}).warnings)
+    assert "neither runc nor crun" not in str(converge_unit(UNIT, host, {}).warnings)

@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_
 from tests.gpu.model import Machine
 from tests.unit.fakes import containerd_sites as sites
 from tests.unit.fakes.container_host import CONFIG, DROP_IN, ContainerHost, containerd, read_toml
-from tests.unit.fakes.promises import check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import check_is_truthful, converge_unit, lines, second_pass_is_quiet
 
 VERSIONS = ("1.7.24", "2.1.9")
 OUR_HEADER = f"# For container-toolkit.\n{sites.VERSION}"
@@ -79,7 +79,7 @@ def test_a_redundant_drop_in_is_removed_without_a_restart():
 
 def test_a_new_password_that_the_drop_in_hides_is_named_but_not_shown():
     host = host_with(sites.SITES["kubespray"], containerd="1.7.24")
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.files[DROP_IN].mode == 0o600
     host.put(CONFIG, host.text(CONFIG).replace(sites.PASSWORD, "rotated"))
     [finding] = check_runtimes(host)
@@ -89,7 +89,7 @@ def test_a_new_password_that_the_drop_in_hides_is_named_but_not_shown():
 
 def test_a_first_configuration_keeps_the_driver_of_a_cgroupfs_kubelet():
     host = host_with({POD_CGROUP: ""}, containerd="2.1.9")
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert [runtime["options"]["SystemdCgroup"] for runtime in runtimes(host).values()] == [False, False]
 
 
@@ -108,7 +108,7 @@ def test_containerd_2_4_has_cdi_without_the_key():
 
     host = host_with({CONFIG: "version = 3\n"}, containerd="2.4.0")
     host.programs["containerd"] = without_key
-    assert go(UNIT, host, {"runtimes": ["containerd"]}).state == "converged"
+    assert converge_unit(UNIT, host, {"runtimes": ["containerd"]}).state == "converged"
     assert "nvidia" in runtimes(host)
     assert "enable_cdi" not in host.text(DROP_IN)
 
@@ -149,9 +149,9 @@ def fail_to_start(host, service, is_broken):
 def test_a_crio_that_does_not_start_runs_without_the_drop_in_until_its_files_change():
     host = host_with({}, crio="1.31.0")
     fail_to_start(host, "crio", lambda: host.exists(CRIO) and not host.exists(CRIO_SITE))
-    assert go(UNIT, host, {}).failure
+    assert converge_unit(UNIT, host, {}).failure
     assert "crio" in host.running
-    again = go(UNIT, host, {})
+    again = converge_unit(UNIT, host, {})
     assert "did not start" in again.failure.message
     assert not again.changed
     host.put(CRIO_SITE, f"[crio.runtime.runtimes.crun]\n{CONMON}")
@@ -162,10 +162,10 @@ def test_a_crio_that_does_not_start_runs_without_the_drop_in_until_its_files_cha
 def test_a_docker_that_the_restart_left_down_is_never_converged():
     host = host_with({"/broken": ""}, docker="26.1.5")
     fail_to_start(host, "docker", lambda: host.exists("/broken"))
-    assert go(UNIT, host, {}).failure
-    assert go(UNIT, host, {}).failure
+    assert converge_unit(UNIT, host, {}).failure
+    assert converge_unit(UNIT, host, {}).failure
     del host.files["/broken"]
-    assert go(UNIT, host, {}).failure is None
+    assert converge_unit(UNIT, host, {}).failure is None
     assert "docker" in host.running
 
 
@@ -173,6 +173,6 @@ def test_containerds_logged_structures_stay_out_of_the_error():
     host = host_with({}, containerd="2.1.9")
     host.breaks = lambda _host: "dies" if host.exists(DROP_IN) else ""
     host.programs["journalctl"] = lambda _host, _argv: Answer(0, 'level=fatal msg="bad config {Auth:hunter2}"\n')
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert "bad config" in outcome.failure.message
     assert "hunter2" not in str(outcome)

@@ -19,7 +19,7 @@ from tests import captures
 from tests.gpu.model import Machine
 from tests.unit.app.helper import helped
 from tests.unit.fakes.container_host import REFRESH_ENV, SPEC, ContainerHost
-from tests.unit.fakes.promises import go, second_pass_is_quiet
+from tests.unit.fakes.promises import converge_unit, second_pass_is_quiet
 
 FLAG = "no-additional-gids-for-device-nodes"
 
@@ -54,7 +54,7 @@ def test_a_site_keeps_its_names_by_type():
     host = host_with_refresh()
     device = {"name": "gpu0", "containerEdits": {"deviceNodes": [{"path": "/dev/nvidia0"}]}}
     host.put(SPEC, json.dumps({"cdiVersion": "0.3.0", "kind": "nvidia.com/gpu", "devices": [device]}))
-    assert go(UNIT, host, {"cdiOnly": False}).warnings == ()
+    assert converge_unit(UNIT, host, {"cdiOnly": False}).warnings == ()
     assert {"0", "gpu0"} < by_name(host.spec()).keys()
     assert "STRATEGIES=type-index,index,uuid\n" in host.text(REFRESH_ENV)
     second_pass_is_quiet(UNIT, host, {"cdiOnly": False})
@@ -76,8 +76,8 @@ def test_the_groups_are_left_out_for_a_runtime_that_cannot_read_them(podman, ver
         return Answer(0, json.dumps({**spec, "cdiVersion": "0.7.0"}))
 
     host.programs["nvidia-ctk"] = with_groups
-    predicted = go(UNIT, host, {}, check=True)
-    done = go(UNIT, host, {})
+    predicted = converge_unit(UNIT, host, {}, check=True)
+    done = converge_unit(UNIT, host, {})
     assert done.state == "converged"
     assert [step.action for step in predicted.steps] == [step.action for step in done.steps]
     assert host.spec()["cdiVersion"] == version
@@ -86,6 +86,6 @@ def test_the_groups_are_left_out_for_a_runtime_that_cannot_read_them(podman, ver
 
 
 def test_a_layout_that_changes_without_the_toolkit_says_that_the_spec_is_outdated(monkeypatch):
-    go(UNIT, helped.stand_in(monkeypatch, host_with_refresh()), {})
+    converge_unit(UNIT, helped.stand_in(monkeypatch, host_with_refresh()), {})
     result = helped.ask(helped.UNIT, unit="mig-layout", settings={"layout": "3g.40gb:2"})
     assert "Converge container-toolkit" in " ".join(result["warnings"])

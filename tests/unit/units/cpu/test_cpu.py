@@ -29,7 +29,7 @@ SYS = "/sys/devices/system/cpu"
 PSTATE = "performance powersave"
 
 
-def go(host: FakeHost, settings: dict[str, Any] | None, *, check_mode: bool = False) -> Outcome:
+def converge_cpu(host: FakeHost, settings: dict[str, Any] | None, *, check_mode: bool = False) -> Outcome:
     seen = PredictedHost(host) if check_mode else host
     return converge(Goal(UNIT, settings), seen, StateFiles(seen))
 
@@ -100,7 +100,7 @@ def test_a_cpu_list_gives_the_isolation_arguments() -> None:
 def test_every_governor_that_differs_is_set() -> None:
     host = scaling(3)
     host.put(f"{SYS}/cpu1/cpufreq/scaling_governor", "performance\n")
-    outcome = go(host, {"governor": "performance"})
+    outcome = converge_cpu(host, {"governor": "performance"})
     assert outcome.state == "converged"
     assert outcome.changed
     assert governors(host) == ["performance"] * 3
@@ -108,14 +108,14 @@ def test_every_governor_that_differs_is_set() -> None:
         f"set {SYS}/cpu0/cpufreq/scaling_governor performance",
         f"set {SYS}/cpu2/cpufreq/scaling_governor performance",
     ]
-    again = go(host, {"governor": "performance"})
+    again = converge_cpu(host, {"governor": "performance"})
     assert again.changed is False
     assert again.steps == ()
 
 
 def test_a_governor_that_a_driver_lacks_is_refused_before_anything_is_written() -> None:
     host = scaling(2)
-    outcome = go(host, {"governor": "schedutil"})
+    outcome = converge_cpu(host, {"governor": "schedutil"})
     assert outcome.failure is not None
     assert outcome.failure.reason == "Refused"
     assert outcome.failure.retryable is False
@@ -129,20 +129,20 @@ def test_a_governor_that_a_driver_lacks_is_refused_before_anything_is_written() 
 
 def test_a_machine_without_cpufreq_has_nothing_to_set() -> None:
     host = FakeHost({f"{SYS}/online": "0-3\n", f"{SYS}/cpu0/topology/core_id": "0\n"})
-    assert go(host, {"governor": "performance"}).state == "converged"
+    assert converge_cpu(host, {"governor": "performance"}).state == "converged"
 
 
 def test_an_offline_cpu_is_left_alone() -> None:
     host = scaling(3)
     host.put(f"{SYS}/online", "0-1\n")
-    go(host, {"governor": "performance"})
+    converge_cpu(host, {"governor": "performance"})
     assert governors(host) == ["performance", "performance", "powersave"]
 
 
 def test_cpus_of_one_policy_are_set_once_in_check_mode_too() -> None:
     host = scaling(4)
     host.shared = {f"{SYS}/cpu{cpu}/cpufreq": f"../cpufreq/policy{cpu // 2 * 2}" for cpu in range(4)}
-    foreseen = go(host, {"governor": "performance"}, check_mode=True)
+    foreseen = converge_cpu(host, {"governor": "performance"}, check_mode=True)
     assert [line.action for line in foreseen.steps] == [
         "Set the governor of CPU 0-1 to performance (now: powersave)",
         "Set the governor of CPU 2-3 to performance (now: powersave)",
@@ -158,7 +158,7 @@ def test_one_failing_cpu_does_not_stop_the_others() -> None:
         raise OSError(5, "Input/output error")
 
     host.kernel[f"{SYS}/cpu1/cpufreq/scaling_governor"] = refuse
-    outcome = go(host, {"governor": "performance"})
+    outcome = converge_cpu(host, {"governor": "performance"})
     assert governors(host) == ["performance", "powersave", "performance"]
     assert outcome.failure is not None
     assert outcome.failure.retryable
@@ -167,7 +167,7 @@ def test_one_failing_cpu_does_not_stop_the_others() -> None:
 def test_read_back_detects_a_governor_that_did_not_change() -> None:
     host = scaling(1)
     host.kernel[f"{SYS}/cpu0/cpufreq/scaling_governor"] = lambda _host, _path, _value: None
-    outcome = go(host, {"governor": "performance"})
+    outcome = converge_cpu(host, {"governor": "performance"})
     assert outcome.failure is not None
     assert "had no effect" in outcome.failure.message
 
@@ -184,32 +184,32 @@ def test_another_governor_service_is_reported(active: str, named: bool) -> None:
         return shown_units(argv, lambda unit: "active" if unit == f"{active}.service" else "inactive")
 
     host.programs["systemctl"] = systemctl
-    outcome = go(host, {"governor": "performance"})
+    outcome = converge_cpu(host, {"governor": "performance"})
     assert outcome.state == "converged"
     assert any(f"{active} is active and also sets governors" in note for note in outcome.notes) == named
-    assert go(host, {}).notes == ()
+    assert converge_cpu(host, {}).notes == ()
 
 
 def test_uninstalled_services_are_not_queried() -> None:
     host = scaling(1, "performance")
     host.put("/run/systemd/system/x", "")
-    go(host, {"governor": "performance"})
+    converge_cpu(host, {"governor": "performance"})
     assert host.asked == []
 
 
 def test_the_governor_is_restored_at_boot_without_a_pass() -> None:
     host = scaling(2)
     host.put("/run/systemd/system/x", "")
-    planned = go(host, {"governor": "performance"}, check_mode=True)
-    taken = go(host, {"governor": "performance"})
+    planned = converge_cpu(host, {"governor": "performance"}, check_mode=True)
+    taken = converge_cpu(host, {"governor": "performance"})
     assert [line.action for line in planned.steps] == [line.action for line in taken.steps]
     assert (host.text(TMPFILES_CONFIG) or "").splitlines()[1:] == [
         "w /sys/devices/system/cpu/cpu*/cpufreq/scaling_governor - - - - performance"
     ]
-    go(host, {"governor": "powersave"})
+    converge_cpu(host, {"governor": "powersave"})
     assert (host.text(TMPFILES_CONFIG) or "").endswith(" powersave\n")
-    assert go(host, {"governor": "powersave"}).changed is False
-    go(host, {})
+    assert converge_cpu(host, {"governor": "powersave"}).changed is False
+    converge_cpu(host, {})
     assert host.text(TMPFILES_CONFIG) is None
 
 
@@ -217,19 +217,19 @@ def test_a_rejected_governor_is_not_persisted() -> None:
     host = scaling(1)
     host.put("/run/systemd/system/x", "")
     host.kernel[f"{SYS}/cpu0/cpufreq/scaling_governor"] = lambda _host, _path, _value: "powersave\n"
-    go(host, {"governor": "performance"})
+    converge_cpu(host, {"governor": "performance"})
     assert host.text(TMPFILES_CONFIG) is None
 
 
 def test_removal_keeps_the_governor_and_reports_it() -> None:
     host = scaling(1)
     host.put("/run/systemd/system/x", "")
-    go(host, {"governor": "performance"})
-    outcome = go(host, None)
+    converge_cpu(host, {"governor": "performance"})
+    outcome = converge_cpu(host, None)
     assert governors(host) == ["performance"]
     assert "cpu: The governor is unchanged until the next boot." in outcome.notes
     assert host.text(TMPFILES_CONFIG) is None
-    assert not go(host, None).changed
+    assert not converge_cpu(host, None).changed
 
 
 # -- isolation
@@ -246,7 +246,7 @@ def test_removal_keeps_the_governor_and_reports_it() -> None:
 def test_a_cpu_that_this_host_lacks_is_refused(isolate: str, said: str) -> None:
     host = machine("grub")
     before = dict(host.files)
-    outcome = go(host, {"isolate": isolate})
+    outcome = converge_cpu(host, {"isolate": isolate})
     assert outcome.failure is not None
     assert outcome.failure.reason == "Refused"
     assert outcome.failure.retryable is False
@@ -258,30 +258,30 @@ def test_a_cpu_that_this_host_lacks_is_refused(isolate: str, said: str) -> None:
 def test_isolating_all_online_cpus_is_refused() -> None:
     host = machine("grub")
     host.put(f"{SYS}/online", "1-7\n")
-    outcome = go(host, {"isolate": "1-7"})
+    outcome = converge_cpu(host, {"isolate": "1-7"})
     assert outcome.failure is not None
     assert "leaves no CPU for the host" in outcome.failure.message
 
 
 def test_the_last_cpu_is_resolved_on_the_host() -> None:
     host = machine("grub")
-    outcome = go(host, {"isolate": "6-N"})
+    outcome = converge_cpu(host, {"isolate": "6-N"})
     assert outcome.pending[0].message.startswith("cpu: CPUs 6-7 are isolated from the next boot")
     reboot(host)
-    assert go(host, {"isolate": "6-N"}).state == "converged"
+    assert converge_cpu(host, {"isolate": "6-N"}).state == "converged"
 
 
 def test_an_offline_cpu_may_be_isolated() -> None:
     host = machine("grub")
     host.put(f"{SYS}/online", "0-5\n")
-    assert go(host, {"isolate": "6-7"}).failure is None
+    assert converge_cpu(host, {"isolate": "6-7"}).failure is None
 
 
 def test_partial_isolation_reports_the_missing_arguments() -> None:
     host = machine("grub")
     host.put("/proc/cmdline", "BOOT_IMAGE=/boot/vmlinuz root=/dev/vda isolcpus=4-5\n")
     show_cpus(host)
-    outcome = go(host, {"isolate": "4-5"})
+    outcome = converge_cpu(host, {"isolate": "4-5"})
     assert [wait.message for wait in outcome.pending] == [
         (
             "cpu: CPUs 4-5 are isolated, but nohz_full=4-5 rcu_nocbs=4-5 take effect only at the next boot: "
@@ -292,11 +292,11 @@ def test_partial_isolation_reports_the_missing_arguments() -> None:
 
 def test_an_overridden_boot_argument_is_reported() -> None:
     host = machine("grub")
-    go(host, {"isolate": "4-5"})
+    converge_cpu(host, {"isolate": "4-5"})
     reboot(host)
     host.put("/proc/cmdline", (host.text("/proc/cmdline") or "").strip() + " isolcpus=2-3\n")
     show_cpus(host)
-    (wait,) = go(host, {"isolate": "4-5"}).pending
+    (wait,) = converge_cpu(host, {"isolate": "4-5"}).pending
     assert wait.message.startswith('cpu: CPUs 4-5 are isolated from the next boot (now: "2-3"): reboot the node.')
     assert "booted with the argument" in wait.message
     assert StateFiles(host).ineffective_reboots() == ["cpu"]
@@ -305,13 +305,13 @@ def test_an_overridden_boot_argument_is_reported() -> None:
 @pytest.mark.parametrize("shown", ["(null)\n", None])
 def test_a_kernel_without_nohz_full_is_noted(shown: str | None) -> None:
     host = machine("grub")
-    go(host, {"isolate": "4-5"})
+    converge_cpu(host, {"isolate": "4-5"})
     reboot(host)
     if shown is None:
         del host.files[f"{SYS}/nohz_full"]
     else:
         host.put(f"{SYS}/nohz_full", shown)
-    outcome = go(host, {"isolate": "4-5"})
+    outcome = converge_cpu(host, {"isolate": "4-5"})
     assert outcome.state == "converged"
     assert any("keep their timer tick" in note for note in outcome.notes)
 
@@ -321,15 +321,15 @@ def test_an_empty_list_removes_the_arguments_and_isolation_lasts_until_reboot(
     settings: dict[str, Any] | None,
 ) -> None:
     host = machine("grub")
-    go(host, {"isolate": "4-5"})
+    converge_cpu(host, {"isolate": "4-5"})
     reboot(host)
-    outcome = go(host, settings)
+    outcome = converge_cpu(host, settings)
     assert outcome.changed
     assert outcome.pending == ()
     assert "cpu: CPUs 4-5 stay isolated at least until the next boot." in outcome.notes
     reboot(host, "third-boot")
     assert (host.text(f"{SYS}/isolated") or "").strip() == ""
-    last = go(host, settings)
+    last = converge_cpu(host, settings)
     assert last.changed is False
     assert not any("isolated" in note for note in last.notes)
 
@@ -337,7 +337,7 @@ def test_an_empty_list_removes_the_arguments_and_isolation_lasts_until_reboot(
 def test_governors_are_set_where_no_loader_can_be_changed() -> None:
     host = scaling(6)
     host.put("/proc/cmdline", "root=/dev/vda\n")
-    outcome = go(host, {"governor": "performance", "isolate": "4-5"})
+    outcome = converge_cpu(host, {"governor": "performance", "isolate": "4-5"})
     assert governors(host) == ["performance"] * 6
     assert outcome.failure is not None
     assert outcome.failure.retryable
@@ -346,7 +346,7 @@ def test_governors_are_set_where_no_loader_can_be_changed() -> None:
 def test_a_broken_record_is_terminal() -> None:
     host = machine("grub")
     host.put("/var/lib/bcd-hostconfig/bootargs/cpu", '{"version": 9}')
-    outcome = go(host, {"isolate": "4-5"})
+    outcome = converge_cpu(host, {"isolate": "4-5"})
     assert outcome.failure is not None
     assert not outcome.failure.retryable
     assert "/var/lib/bcd-hostconfig/bootargs/cpu" in outcome.failure.message
@@ -356,13 +356,13 @@ def test_a_failed_generator_run_stays_pending() -> None:
     host = machine("grub")
     real = host.programs["update-grub"]
     host.programs["update-grub"] = lambda _host, _argv: Answer(1, "", "no space left on device")
-    outcome = go(host, {"isolate": "4-5"})
+    outcome = converge_cpu(host, {"isolate": "4-5"})
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert "no space left on device" in outcome.failure.message
     assert outcome.pending == ()
     host.programs["update-grub"] = real
-    assert [line.action for line in go(host, {"isolate": "4-5"}).steps] == [
+    assert [line.action for line in converge_cpu(host, {"isolate": "4-5"}).steps] == [
         "Regenerate /boot/grub/grub.cfg with update-grub"
     ]
 
@@ -372,12 +372,12 @@ def test_the_unit_waits_while_tuned_sets_another_governor_at_boot():
     host.put("/usr/lib/tuned/balanced/tuned.conf", "[cpu]\ngovernor=conservative|powersave\n")
     host.put("/usr/lib/tuned/desktop/tuned.conf", "[main]\ninclude=balanced\n")
     host.put("/etc/tuned/active_profile", "desktop\n")
-    assert go(host, {"governor": "performance"}).state == "converged"
+    assert converge_cpu(host, {"governor": "performance"}).state == "converged"
     host.put("/etc/systemd/system/multi-user.target.wants/tuned.service", "")
-    [wait] = go(host, {"governor": "performance"}).pending
+    [wait] = converge_cpu(host, {"governor": "performance"}).pending
     assert "tuned's profile desktop sets governor=conservative|powersave" in wait.message
     host.put("/etc/tuned/desktop/tuned.conf", "[main]\ninclude=desktop\n[cpu]\ngovernor = performance\n")
-    assert go(host, {"governor": "performance"}).state == "converged"
+    assert converge_cpu(host, {"governor": "performance"}).state == "converged"
 
 
 CPUPOWER = {"/etc/systemd/system/multi-user.target.wants/cpupower.service": ""}
@@ -399,7 +399,7 @@ def test_the_unit_waits_for_a_service_that_sets_another_governor_at_boot(files, 
     host = scaling(1, offered=offered)
     for path, text in files.items():
         host.put(path, text)
-    assert bool(go(host, {"governor": "performance"}).pending) is waits
+    assert bool(converge_cpu(host, {"governor": "performance"}).pending) is waits
     assert governors(host) == ["performance"]
 
 
@@ -408,6 +408,6 @@ def test_power_profiles_daemon_is_a_warning_where_it_sets_the_governor():
     host.put("/run/systemd/system/x", "")
     host.put("/usr/lib/systemd/system/power-profiles-daemon.service", "[Service]\n")
     host.programs["systemctl"] = lambda _host, argv: shown_units(argv, lambda _unit: "active")
-    assert go(host, {"governor": "performance"}).warnings == ()
+    assert converge_cpu(host, {"governor": "performance"}).warnings == ()
     host.put(f"{SYS}/cpu0/cpufreq/energy_performance_preference", "performance\n")
-    assert "systemctl mask --now" in go(host, {"governor": "performance"}).warnings[0]
+    assert "systemctl mask --now" in converge_cpu(host, {"governor": "performance"}).warnings[0]

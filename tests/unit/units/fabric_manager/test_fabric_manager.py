@@ -42,8 +42,8 @@ KINDS = {
 }
 
 
-def go(host: FakeHost, **given: Any) -> Outcome:
-    return promises.go(UNIT, host, {}, **given)
+def converge_fabric_manager(host: FakeHost, **given: Any) -> Outcome:
+    return promises.converge_unit(UNIT, host, {}, **given)
 
 
 def step_actions(outcome: Outcome) -> list[str]:
@@ -68,7 +68,7 @@ def commands(host: FakeHost) -> list[str]:
 def test_a_host_without_nvswitches_runs_no_program() -> None:
     """A bridge between two cards is not a switch."""
     host = nvswitch(product="NVIDIA A40", switches=False)
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     assert outcome.state == "converged"
     assert outcome.changed is False
     assert outcome.steps == ()
@@ -81,13 +81,13 @@ def test_switches_known_only_to_the_driver_count() -> None:
     """In a virtual machine, the switches may not appear on the PCI bus."""
     host = nvswitch(switches=False)
     host.put("/proc/driver/nvidia-nvswitch/devices/0000:05:00.0/information", "BIOS Version: 96.10.6B.00.01\n")
-    assert "Start nvidia-fabricmanager.service" in step_actions(go(host))
+    assert "Start nvidia-fabricmanager.service" in step_actions(converge_fabric_manager(host))
 
 
 @pytest.mark.parametrize("name", ["NVIDIA GB200", "NVIDIA GB300"])
 def test_a_rack_is_managed_externally_and_its_imex_is_left_alone(name: str) -> None:
     host = nvswitch(product=name)
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     assert outcome.state == "converged"
     assert outcome.steps == ()
     assert commands(host) == []
@@ -103,12 +103,12 @@ def test_names_are_compared_by_whole_words() -> None:
     assert fabric.Board(products=("NVIDIA B200", "NVIDIA H200")).racks == ()
     assert fabric.Board(products=("NVIDIA GB200-NVL",)).racks == ("GB200",)
     alone = nvswitch(product="NVIDIA GH200 480GB", switches=False)
-    assert go(alone).state == "converged"
-    assert go(alone).steps == ()
+    assert converge_fabric_manager(alone).state == "converged"
+    assert converge_fabric_manager(alone).steps == ()
 
 
 def test_the_unit_takes_no_settings() -> None:
-    outcome = promises.go(UNIT, nvswitch(), {"version": "580.95.05"})
+    outcome = promises.converge_unit(UNIT, nvswitch(), {"version": "580.95.05"})
     assert outcome.failure is not None
     assert outcome.failure.reason == "Refused"
     assert "version" in outcome.failure.message
@@ -121,7 +121,7 @@ def test_the_unit_takes_no_settings() -> None:
 def test_the_exact_driver_version_is_installed_held_and_started(kind: str) -> None:
     board = Board()
     host = nvswitch(kind, board=board)
-    first = go(host)
+    first = converge_fabric_manager(host)
     assert board.enabled is True
     assert board.active is True
     name, version = KINDS[kind]
@@ -137,7 +137,7 @@ def test_the_exact_driver_version_is_installed_held_and_started(kind: str) -> No
 def test_a_newer_version_in_the_repository_changes_nothing(kind: str) -> None:
     """The package manager's hold also stops system upgrades from changing it."""
     host = nvswitch(kind)
-    go(host)
+    converge_fabric_manager(host)
     name, version = KINDS[kind]
     host.shelf.carried[name].append("600.10.01-1")
     age(host)
@@ -165,7 +165,7 @@ def test_a_newer_version_in_the_repository_changes_nothing(kind: str) -> None:
 )
 def test_the_older_package_name_is_used_before_580(kind: str, name: str) -> None:
     host = nvswitch(kind, version="570.195.03")
-    assert go(host).state == "converged"
+    assert converge_fabric_manager(host).state == "converged"
     assert [one for one in host.shelf.installed if "fabric" in one] == [name]
     assert host.shelf.installed[name].startswith("570.195.03-")
 
@@ -183,7 +183,7 @@ def test_check_mode_predicts_the_steps(kind: str, fresh: bool) -> None:
 
 
 def test_check_mode_knows_the_fabric_only_after_the_start() -> None:
-    outcome = go(nvswitch(), check=True)
+    outcome = converge_fabric_manager(nvswitch(), check=True)
     assert step_actions(outcome)[-2:] == [
         "Start nvidia-fabricmanager.service",
         "nvidia-fabricmanager.service: known after Fabric Manager has started",
@@ -208,17 +208,17 @@ def test_a_kill_loses_nothing(kind: str) -> None:
 def test_the_repair_at_boot_moves_the_package_and_its_lock_and_queues_the_start(kind: str, old: str) -> None:
     board = Board()
     host = nvswitch(kind, old, board=board)
-    go(host)
+    converge_fabric_manager(host)
     load(host, "580.95.05")
     board.active = False
     assert repair_at_boot(host) == 0
     assert commands(host)[-1] == "systemctl start --no-block nvidia-fabricmanager.service"
-    assert step_actions(go(host)) == []
+    assert step_actions(converge_fabric_manager(host)) == []
 
 
 def test_a_missing_version_is_reported_with_the_available_ones() -> None:
     host = nvswitch(version="580.105.08")
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert "provides Fabric Manager 580.105.08" in outcome.failure.message
@@ -229,7 +229,7 @@ def test_a_missing_version_is_reported_with_the_available_ones() -> None:
 
 def test_a_transitional_package_does_not_count_as_its_named_version() -> None:
     carried = {"nvidia-fabricmanager-570": ["580.126.20-0ubuntu0.26.04.1"]}
-    outcome = go(nvswitch(version="570.195.03", carried=carried))
+    outcome = converge_fabric_manager(nvswitch(version="570.195.03", carried=carried))
     assert outcome.failure is not None
     assert "570.195.03" in outcome.failure.message
     assert "580.126.20" in outcome.failure.message
@@ -239,7 +239,7 @@ def test_a_transitional_package_does_not_count_as_its_named_version() -> None:
 
 
 def test_without_a_loaded_driver_it_waits() -> None:
-    outcome = go(nvswitch(version=None))
+    outcome = converge_fabric_manager(nvswitch(version=None))
     assert [wait.reason for wait in outcome.pending] == ["NotReady"]
     assert outcome.state == "progressing"
     assert down(outcome)
@@ -256,9 +256,9 @@ def test_check_mode_reports_unknown_until_the_driver_is_installed() -> None:
 
 def test_fabric_manager_follows_a_driver_change() -> None:
     host = nvswitch()
-    go(host)
+    converge_fabric_manager(host)
     load(host, "580.126.20")
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     assert outcome.state == "converged"
     assert step_actions(outcome) == [
         "Unlock nvidia-fabricmanager-580",
@@ -272,18 +272,18 @@ def test_fabric_manager_follows_a_driver_change() -> None:
 def test_while_another_driver_waits_for_its_reboot_nothing_is_downgraded() -> None:
     """apt upgraded Fabric Manager with the driver, which is installed but not loaded yet."""
     host = nvswitch()
-    go(host)
+    converge_fabric_manager(host)
     host.come("nvidia-fabricmanager-580", "580.126.20-0ubuntu0.24.04.1")
     library(host, "580.126.20")
     host.calls.clear()
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     (wait,) = outcome.pending
     assert wait.reason == "NotReady"
     assert "580.95.05" in wait.message
     assert "580.126.20" in wait.message
     assert commands(host) == []
     load(host, "580.126.20")
-    assert go(host).state == "converged"
+    assert converge_fabric_manager(host).state == "converged"
 
 
 # -- under a running service
@@ -292,7 +292,7 @@ def test_while_another_driver_waits_for_its_reboot_nothing_is_downgraded() -> No
 def mismatched(board: Board | None = None) -> PackageHost:
     """Fabric Manager runs at another version than the driver."""
     host = nvswitch(board=board or Board())
-    go(host)
+    converge_fabric_manager(host)
     host.come("nvidia-fabricmanager-580", "580.82.07-0ubuntu0.24.04.1")
     host.calls.clear()
     return host
@@ -343,7 +343,7 @@ def test_monitors_and_holds_without_gpus_do_not_block() -> None:
     opens(host, 71, "/usr/bin/nv-fabricmanager", "/dev/nvidiactl", "/dev/nvidia-nvswitch0")
     opens(host, 72, "/usr/bin/nv-hostengine", "/dev/nvidia0", "/dev/nvidia-uvm")
     opens(host, 73, "/usr/bin/nvtop", "/dev/nvidiactl")
-    assert go(host).state == "converged"
+    assert converge_fabric_manager(host).state == "converged"
 
 
 def test_nothing_changes_if_compute_processes_cannot_be_listed() -> None:
@@ -352,21 +352,21 @@ def test_nothing_changes_if_compute_processes_cannot_be_listed() -> None:
     answers = host.programs["nvidia-smi"]
     lost = Answer(15, "Unable to determine the device handle for GPU 0000:17:00.0: GPU is lost.\n")
     host.programs["nvidia-smi"] = lambda host, argv: lost if "compute-apps" in argv[1] else answers(host, argv)
-    (wait,) = go(host).pending
+    (wait,) = converge_fabric_manager(host).pending
     assert wait.reason == "Busy"
     assert "compute processes cannot be determined" in wait.message
     assert "GPU is lost" in wait.message
     assert commands(host) == []
     host.programs["nvidia-smi"] = answers
-    assert go(host).state == "converged"
+    assert converge_fabric_manager(host).state == "converged"
     assert board.restarts == 1
 
 
 def test_a_converged_board_is_not_queried_for_processes() -> None:
     host = nvswitch()
-    go(host)
+    converge_fabric_manager(host)
     host.asked.clear()
-    assert go(host).steps == ()
+    assert converge_fabric_manager(host).steps == ()
     assert [argv for argv in host.asked if "compute-apps" in argv[1]] == []
 
 
@@ -377,7 +377,7 @@ def test_a_running_service_is_not_changed_while_gpus_are_in_use(busy: Callable[[
     board = Board()
     host = mismatched(board)
     who = busy(host, board)
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     (wait,) = outcome.pending
     assert wait.reason == "Busy"
     assert outcome.state == "progressing"
@@ -388,16 +388,16 @@ def test_a_running_service_is_not_changed_while_gpus_are_in_use(busy: Callable[[
     ended(host)
     for path in ("/etc/cdi/bcd-alloc7.json", RELEASING):
         host.files.pop(path, None)
-    assert go(host).state == "converged"
+    assert converge_fabric_manager(host).state == "converged"
     assert board.restarts == 1
 
 
 def test_a_change_is_held_back_if_gpu_disruption_is_not_allowed() -> None:
     host = mismatched()
-    outcome = go(host, max_disruption="service")
+    outcome = converge_fabric_manager(host, max_disruption="service")
     assert [wait.reason for wait in outcome.pending] == ["HeldBack"]
     assert host.shelf.installed["nvidia-fabricmanager-580"].startswith("580.82.07")
-    assert "nvidia-fabricmanager-580" in host.shelf.held or go(host).state == "converged"
+    assert "nvidia-fabricmanager-580" in host.shelf.held or converge_fabric_manager(host).state == "converged"
 
 
 def test_a_pending_restart_waits_for_new_users() -> None:
@@ -405,21 +405,21 @@ def test_a_pending_restart_waits_for_new_users() -> None:
     host = mismatched(board)
     host.kill_at = next(at for at in range(1, 30) if _killed_before(at))
     with pytest.raises(BaseException, match="systemctl restart"):
-        go(host)
+        converge_fabric_manager(host)
     host.kill_at = 0
     hold(host, "alloc9")
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     assert [wait.reason for wait in outcome.pending] == ["Busy"]
     assert board.restarts == 0
     del host.files["/etc/cdi/bcd-alloc9.json"]
-    assert go(host).state == "converged"
+    assert converge_fabric_manager(host).state == "converged"
     assert board.restarts == 1
 
 
 def _killed_before(at: int) -> bool:
     """Whether the n-th change of such a pass is the restart."""
     host = mismatched()
-    go(host)
+    converge_fabric_manager(host)
     return len(host.calls) >= at and host.calls[at - 1].startswith("systemctl restart")
 
 
@@ -429,10 +429,10 @@ def _killed_before(at: int) -> bool:
 def test_a_stopped_service_is_started_even_if_gpus_are_held() -> None:
     board = Board()
     host = nvswitch(board=board)
-    go(host)
+    converge_fabric_manager(host)
     board.active = False
     hold(host, "alloc7")
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     assert outcome.state == "converged"
     assert step_actions(outcome) == ["Start nvidia-fabricmanager.service"]
     assert [line.disruption for line in outcome.steps] == ["none"]
@@ -441,7 +441,7 @@ def test_a_stopped_service_is_started_even_if_gpus_are_held() -> None:
 def test_a_service_that_exits_is_down_whatever_systemctl_returns() -> None:
     board = Board()
     board.starts = False
-    outcome = go(nvswitch(board=board))
+    outcome = converge_fabric_manager(nvswitch(board=board))
     assert outcome.state == "progressing"
     assert outcome.failure is not None
     assert "had no effect" in outcome.failure.message
@@ -451,9 +451,9 @@ def test_a_service_that_exits_is_down_whatever_systemctl_returns() -> None:
 def test_a_masked_service_is_not_unmasked() -> None:
     board = Board()
     host = nvswitch(board=board)
-    go(host)
+    converge_fabric_manager(host)
     board.active, board.masked = False, True
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     assert outcome.failure is not None
     assert "systemctl unmask nvidia-fabricmanager.service" in outcome.failure.message
     assert down(outcome)
@@ -463,7 +463,7 @@ def test_gpus_are_waited_for_until_they_have_joined() -> None:
     board = Board()
     board.joins_after = 5
     host = nvswitch(board=board)
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     assert outcome.state == "converged"
     assert down(outcome) is False
     assert host.now > 0
@@ -472,7 +472,7 @@ def test_gpus_are_waited_for_until_they_have_joined() -> None:
 def test_a_fabric_that_is_not_up_is_a_condition_although_the_service_runs() -> None:
     board = Board("In Progress, [N/A]")
     host = nvswitch(board=board)
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     (wait,) = outcome.pending
     assert wait.reason == "NotReady"
     assert outcome.state == "progressing"
@@ -480,27 +480,27 @@ def test_a_fabric_that_is_not_up_is_a_condition_although_the_service_runs() -> N
     assert "In Progress" in wait.message
     assert down(outcome)
     board.state = "Completed, Success"
-    later = go(host)
+    later = converge_fabric_manager(host)
     assert later.state == "converged"
     assert down(later) is False
     assert later.changed is False
 
 
 def test_a_failed_fabric_is_reported_with_its_status() -> None:
-    outcome = go(nvswitch(board=Board("Completed, Insufficient Resources")))
+    outcome = converge_fabric_manager(nvswitch(board=Board("Completed, Insufficient Resources")))
     assert down(outcome)
     assert "Insufficient Resources" in outcome.pending[0].message
 
 
 def test_before_hopper_only_the_service_counts() -> None:
-    outcome = go(nvswitch(product="NVIDIA A100-SXM4-80GB", board=Board("[N/A], [N/A]")))
+    outcome = converge_fabric_manager(nvswitch(product="NVIDIA A100-SXM4-80GB", board=Board("[N/A], [N/A]")))
     assert outcome.state == "converged"
     assert down(outcome) is False
 
 
 @pytest.mark.parametrize("text", ["[Unknown Error], [Unknown Error]", "[GPU is lost], [GPU is lost]", "[N/A], Success"])
 def test_a_gpu_with_a_fabric_error_has_not_joined(text: str) -> None:
-    outcome = go(nvswitch(board=Board(text)))
+    outcome = converge_fabric_manager(nvswitch(board=Board(text)))
     assert outcome.state == "progressing"
     assert down(outcome) is True
     assert text.partition(",")[0].strip("[]") in outcome.pending[0].message.replace("None", "N/A")
@@ -509,9 +509,9 @@ def test_a_gpu_with_a_fabric_error_has_not_joined(text: str) -> None:
 def test_a_gpu_in_mig_mode_has_no_links_and_is_not_waited_for() -> None:
     board = Board("Not Started, [N/A]")
     board.mig = set(GPUS)
-    assert go(nvswitch(board=board)).state == "converged"
+    assert converge_fabric_manager(nvswitch(board=board)).state == "converged"
     board.mig = {GPUS[0]}
-    outcome = go(nvswitch(board=board))
+    outcome = converge_fabric_manager(nvswitch(board=board))
     assert GPUS[0] not in outcome.pending[0].message
     assert GPUS[1] in outcome.pending[0].message
 
@@ -535,7 +535,7 @@ def board_of_b200(kind: str = "ubuntu") -> PackageHost:
 @pytest.mark.parametrize("kind", KINDS)
 def test_nvlink_5_gets_its_subnet_manager_and_module(kind: str) -> None:
     host = board_of_b200(kind)
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     assert outcome.state == "converged"
     assert {"nvlsm", "infiniband-diags", KINDS[kind][0]} <= host.shelf.installed.keys()
     assert host.text(LOAD) == f"{HEADER}ib_umad\n"
@@ -545,7 +545,7 @@ def test_nvlink_5_gets_its_subnet_manager_and_module(kind: str) -> None:
 
 
 def test_the_module_comes_before_the_service() -> None:
-    actions = step_actions(go(board_of_b200()))
+    actions = step_actions(converge_fabric_manager(board_of_b200()))
     assert actions.index("Load kernel module ib_umad to manage the NVLink switches") < actions.index(
         "Start nvidia-fabricmanager.service"
     )
@@ -558,7 +558,7 @@ def test_check_mode_predicts_the_steps_on_nvlink_5() -> None:
 def test_a_missing_subnet_manager_is_named() -> None:
     host = board_of_b200()
     del host.shelf.index["nvlsm"]
-    outcome = go(host)
+    outcome = converge_fabric_manager(host)
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert "nvlsm" in outcome.failure.message
@@ -567,7 +567,7 @@ def test_a_missing_subnet_manager_is_named() -> None:
 def test_other_adapters_are_not_a_switched_board() -> None:
     host = nvswitch(product="NVIDIA H100 PCIe", switches=False)
     adapter(host, "0000:18:00.0", "\x82\x1aConnectX-7\udcff")
-    assert go(host).steps == ()
+    assert converge_fabric_manager(host).steps == ()
 
 
 def test_a_predicted_module_load_leaves_the_board_known() -> None:
@@ -578,7 +578,7 @@ def test_a_predicted_module_load_leaves_the_board_known() -> None:
     predicted.apply(run(("modprobe", "tun"), "load the module tun", effects=appears))
     outcome = converge(Goal(UNIT, {}), predicted, StateFiles(predicted))
     assert [line.action for line in outcome.steps if "the module tun is loaded" in line.action] == []
-    assert promises.lines(outcome) == step_actions(go(host))
+    assert promises.lines(outcome) == step_actions(converge_fabric_manager(host))
 
 
 # -- removal
@@ -586,9 +586,9 @@ def test_a_predicted_module_load_leaves_the_board_known() -> None:
 
 def test_removal_keeps_the_service_running_and_reports_it() -> None:
     host = nvswitch()
-    go(host)
+    converge_fabric_manager(host)
     host.calls.clear()
-    outcome = promises.go(UNIT, host, None)
+    outcome = promises.converge_unit(UNIT, host, None)
     assert outcome.state == "converged"
     assert commands(host) == []
     assert "keeps running" in outcome.notes[0]

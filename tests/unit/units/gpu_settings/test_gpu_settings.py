@@ -21,7 +21,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_settin
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_settings.unit import UNIT
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.gpu_cards import HANG, LIE, Cards, card, uuid
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 
 T4 = {"name": "Tesla T4", "power_limit": "70.00", "power_min_limit": "60.00", "power_max_limit": "70.00"}
 NO_DRIVER = (
@@ -57,7 +63,7 @@ def test_no_setting_runs_no_program() -> None:
     host, _gpus = host_of(card(0))
     nothing: tuple[dict[str, Any] | None, ...] = ({}, None, {"gpus": []})
     for settings in nothing:
-        outcome = go(UNIT, host, settings)
+        outcome = converge_unit(UNIT, host, settings)
         assert outcome.state == "converged"
         assert outcome.steps == ()
         assert host.asked == []
@@ -94,7 +100,7 @@ def test_settings_are_strict(settings: dict[str, Any], said: str) -> None:
 
 def test_every_gpu_gets_the_limit_and_a_second_pass_changes_nothing() -> None:
     host, gpus = host_of(card(0), card(1))
-    outcome = go(UNIT, host, {"powerLimitWatts": 500})
+    outcome = converge_unit(UNIT, host, {"powerLimitWatts": 500})
     assert outcome.state == "converged"
     assert outcome.changed is True
     assert values(gpus, "power.limit") == ["500.00", "500.00"]
@@ -106,14 +112,14 @@ def test_every_gpu_gets_the_limit_and_a_second_pass_changes_nothing() -> None:
 @pytest.mark.parametrize(("shown", "sets"), [("400.00", 0), ("400.99", 0), ("399.01", 0), ("401.00", 1), ("399.00", 1)])
 def test_a_limit_that_differs_by_a_watt_or_more_is_set(shown: str, sets: int) -> None:
     host, _gpus = host_of(card(0, power_limit=shown))
-    assert len(go(UNIT, host, {"powerLimitWatts": 400}).steps) == sets
+    assert len(converge_unit(UNIT, host, {"powerLimitWatts": 400}).steps) == sets
 
 
 def test_the_driver_forgets_the_limit_and_the_next_pass_sets_it_again() -> None:
     host, gpus = host_of(card(0))
-    go(UNIT, host, {"powerLimitWatts": 500})
+    converge_unit(UNIT, host, {"powerLimitWatts": 500})
     gpus.cards[0]["power.limit"] = "700.00"
-    again = go(UNIT, host, {"powerLimitWatts": 500})
+    again = converge_unit(UNIT, host, {"powerLimitWatts": 500})
     assert again.state == "converged"
     assert again.changed is True
     assert values(gpus, "power.limit") == ["500.00"]
@@ -121,7 +127,7 @@ def test_the_driver_forgets_the_limit_and_the_next_pass_sets_it_again() -> None:
 
 def test_a_limit_out_of_range_is_refused_and_nothing_is_written_on_any_gpu() -> None:
     host, gpus = host_of(card(0), card(1, **T4))
-    outcome = go(UNIT, host, {"powerLimitWatts": 400, "ecc": False})
+    outcome = converge_unit(UNIT, host, {"powerLimitWatts": 400, "ecc": False})
     assert outcome.failure is not None
     assert outcome.state == "failed"
     assert outcome.failure.reason == "Refused"
@@ -134,14 +140,14 @@ def test_a_limit_out_of_range_is_refused_and_nothing_is_written_on_any_gpu() -> 
 @pytest.mark.parametrize(("watts", "fits"), [(199, False), (200, True), (700, True), (701, False)])
 def test_the_range_is_inclusive(watts: int, fits: bool) -> None:
     host, _gpus = host_of(card(0))
-    assert (go(UNIT, host, {"powerLimitWatts": watts}).state == "converged") is fits
+    assert (converge_unit(UNIT, host, {"powerLimitWatts": watts}).state == "converged") is fits
 
 
 def test_a_gpu_without_power_management_is_skipped_with_a_note() -> None:
     bare = {"power_limit": "[N/A]", "power_min_limit": "[N/A]", "power_max_limit": "[N/A]"}
     for limit in ("[N/A]", "[Not Supported]", "[Unknown Error]"):
         host, gpus = host_of(card(0), card(1, **{**bare, "power_limit": limit}))
-        outcome = go(UNIT, host, {"powerLimitWatts": 500})
+        outcome = converge_unit(UNIT, host, {"powerLimitWatts": 500})
         assert outcome.state == "converged"
         assert values(gpus, "power.limit") == ["500.00", limit]
         assert outcome.notes[0] == "Skipped the power limit of GPU 1: it has no power management."
@@ -150,7 +156,7 @@ def test_a_gpu_without_power_management_is_skipped_with_a_note() -> None:
 def test_a_per_gpu_limit_is_refused_without_power_management() -> None:
     bare = {"power_limit": "[Unknown Error]", "power_min_limit": "[N/A]", "power_max_limit": "[N/A]"}
     host, _gpus = host_of(card(0), card(1, **bare))
-    outcome = go(UNIT, host, {"gpus": [{"select": {"index": 1}, "powerLimitWatts": 300}]})
+    outcome = converge_unit(UNIT, host, {"gpus": [{"select": {"index": 1}, "powerLimitWatts": 300}]})
     assert outcome.failure
     assert outcome.failure.reason == "Refused"
     assert "GPU 1 (NVIDIA H100 80GB HBM3) has no power management" in outcome.failure.message
@@ -159,15 +165,15 @@ def test_a_per_gpu_limit_is_refused_without_power_management() -> None:
 
 def test_an_unknown_range_is_left_to_the_driver() -> None:
     host, gpus = host_of(card(0, power_min_limit="[N/A]", power_max_limit="[N/A]"))
-    assert go(UNIT, host, {"powerLimitWatts": 500}).state == "converged"
+    assert converge_unit(UNIT, host, {"powerLimitWatts": 500}).state == "converged"
     assert values(gpus, "power.limit") == ["500.00"]
 
 
 def test_a_host_without_systemd_is_told_that_the_limit_does_not_last() -> None:
-    assert go(UNIT, two(), {"powerLimitWatts": 700}).notes == (
+    assert converge_unit(UNIT, two(), {"powerLimitWatts": 700}).notes == (
         "systemd is not running, so bcd-power-limits.service was not installed. A boot resets the power limits.",
     )
-    assert go(UNIT, two(), {"ecc": True}).notes == ()
+    assert converge_unit(UNIT, two(), {"ecc": True}).notes == ()
 
 
 # -- per-GPU values
@@ -184,7 +190,7 @@ def test_the_first_matching_selector_wins() -> None:
             {"select": {"index": 1}, "powerLimitWatts": 200},
         ],
     }
-    outcome = go(UNIT, host, settings)
+    outcome = converge_unit(UNIT, host, settings)
     assert values(gpus, "power.limit") == ["600.00", "300.00", "65.00", "600.00"]
     assert values(gpus, "ecc.mode.pending") == ["Enabled", "Enabled", "Enabled", "Disabled"]
     assert [wait.reason for wait in outcome.pending] == ["RebootRequired"]
@@ -193,13 +199,13 @@ def test_the_first_matching_selector_wins() -> None:
 def test_a_selector_without_a_gpu_is_terminal_once_nvidia_smi_answers() -> None:
     host, gpus = host_of(card(0))
     settings = {"powerLimitWatts": 500, "gpus": [{"select": {"index": 4}, "ecc": True}]}
-    outcome = go(UNIT, host, settings)
+    outcome = converge_unit(UNIT, host, settings)
     assert outcome.failure
     assert outcome.failure.reason == "Refused"
     assert "gpus[0].select (index 4) matches no GPU. This host's GPUs have the indexes 0." in outcome.failure.message
     assert host.calls == []
     gpus.faults["nvidia-smi"] = Answer(9, NO_DRIVER)
-    assert [wait.reason for wait in go(UNIT, host, settings).pending] == ["NotReady"]
+    assert [wait.reason for wait in converge_unit(UNIT, host, settings).pending] == ["NotReady"]
 
 
 # -- ECC
@@ -207,7 +213,7 @@ def test_a_selector_without_a_gpu_is_terminal_once_nvidia_smi_answers() -> None:
 
 def test_ecc_is_set_for_the_next_reset_and_waits_for_it() -> None:
     host, gpus = host_of(card(0), card(1), card(2, ecc_mode_current="Disabled", ecc_mode_pending="Disabled"))
-    outcome = go(UNIT, host, {"ecc": False})
+    outcome = converge_unit(UNIT, host, {"ecc": False})
     assert host.calls[1:3] == [f"nvidia-smi -i {uuid(0)} -e 0", f"nvidia-smi -i {uuid(1)} -e 0"]
     assert outcome.state == "progressing"
     assert outcome.changed is True
@@ -222,12 +228,12 @@ def test_ecc_is_set_for_the_next_reset_and_waits_for_it() -> None:
     for one in gpus.cards:
         one["ecc.mode.current"] = one["ecc.mode.pending"]
     host.reboot()
-    assert go(UNIT, host, {"ecc": False}).state == "converged"
+    assert converge_unit(UNIT, host, {"ecc": False}).state == "converged"
 
 
 def test_a_pending_mode_set_by_others_is_reverted_without_a_reboot() -> None:
     host, gpus = host_of(card(0, ecc_mode_pending="Disabled"))
-    outcome = go(UNIT, host, {"ecc": True})
+    outcome = converge_unit(UNIT, host, {"ecc": True})
     assert outcome.state == "converged"
     assert outcome.pending == ()
     assert values(gpus, "ecc.mode.pending") == ["Enabled"]
@@ -236,13 +242,13 @@ def test_a_pending_mode_set_by_others_is_reverted_without_a_reboot() -> None:
 def test_a_gpu_without_ecc_is_skipped_unless_it_is_selected() -> None:
     bare = {"ecc_mode_current": "[N/A]", "ecc_mode_pending": "[N/A]"}
     host, _gpus = host_of(card(0), card(1, **bare))
-    outcome = go(UNIT, host, {"ecc": True})
+    outcome = converge_unit(UNIT, host, {"ecc": True})
     assert outcome.state == "converged"
     assert outcome.notes == ("Skipped the ECC mode of GPU 1: it does not support ECC.",)
-    refused = go(UNIT, host, {"gpus": [{"select": {"index": 1}, "ecc": True}]})
+    refused = converge_unit(UNIT, host, {"gpus": [{"select": {"index": 1}, "ecc": True}]})
     assert refused.failure
     assert refused.failure.reason == "Refused"
-    assert go(UNIT, host, {"gpus": [{"select": {"index": 1}, "ecc": False}]}).state == "converged"
+    assert converge_unit(UNIT, host, {"gpus": [{"select": {"index": 1}, "ecc": False}]}).state == "converged"
 
 
 # -- one dead GPU
@@ -266,7 +272,7 @@ def test_a_gpu_without_ecc_is_skipped_unless_it_is_selected() -> None:
 )
 def test_a_gpu_with_an_error_value_fails_alone(text: str) -> None:
     host, gpus = host_of(card(0, power_limit=text), card(1))
-    outcome = go(UNIT, host, {"powerLimitWatts": 500})
+    outcome = converge_unit(UNIT, host, {"powerLimitWatts": 500})
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert text in outcome.failure.message
@@ -274,7 +280,7 @@ def test_a_gpu_with_an_error_value_fails_alone(text: str) -> None:
     assert outcome.state == "progressing"
     assert values(gpus, "power.limit") == [text, "500.00"]
     host, gpus = host_of(card(0, ecc_mode_current=text, ecc_mode_pending=text), card(1))
-    outcome = go(UNIT, host, {"ecc": False})
+    outcome = converge_unit(UNIT, host, {"ecc": False})
     assert outcome.failure is not None
     assert text in outcome.failure.message
     assert values(gpus, "ecc.mode.pending") == [text, "Disabled"]
@@ -289,7 +295,7 @@ def test_a_failed_query_is_repeated_for_each_gpu() -> None:
     gpus.faults["--format=csv,noheader,nounits -i 00000000:1B:00.0"] = Answer(15, lost)
     whole = Answer(15, lost)
     host.programs["nvidia-smi"] = lambda seen, argv: whole if "-i" not in argv else gpus(seen, argv)
-    outcome = go(UNIT, host, {"powerLimitWatts": 500})
+    outcome = converge_unit(UNIT, host, {"powerLimitWatts": 500})
     assert values(gpus, "power.limit") == ["500.00", "700.00", "500.00"]
     assert outcome.failure is not None
     assert "GPU is lost" in outcome.failure.message
@@ -299,7 +305,7 @@ def test_a_failed_query_is_repeated_for_each_gpu() -> None:
 def test_if_no_gpu_responds_the_nvidia_smi_error_is_reported() -> None:
     host, gpus = host_of(card(0), card(1))
     gpus.faults["nvidia-smi"] = Answer(15, "Failed to initialize NVML: GPU is lost\n")
-    outcome = go(UNIT, host, {"powerLimitWatts": 500})
+    outcome = converge_unit(UNIT, host, {"powerLimitWatts": 500})
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert "GPU is lost" in outcome.failure.message
@@ -332,12 +338,12 @@ def test_if_no_gpu_responds_the_nvidia_smi_error_is_reported() -> None:
 def test_an_unresponsive_query_never_converges(answer: Any, reason: str) -> None:
     host, gpus = host_of(card(0))
     gpus.faults["nvidia-smi"] = answer
-    outcome = go(UNIT, host, {"powerLimitWatts": 500, "ecc": True})
+    outcome = converge_unit(UNIT, host, {"powerLimitWatts": 500, "ecc": True})
     assert outcome.state == "progressing"
     assert [wait.reason for wait in outcome.pending] == ([reason] if reason else [])
     assert (outcome.failure is None) is bool(reason)
     gpus.faults.clear()
-    assert go(UNIT, host, {"powerLimitWatts": 500, "ecc": True}).state == "converged"
+    assert converge_unit(UNIT, host, {"powerLimitWatts": 500, "ecc": True}).state == "converged"
 
 
 UNSUPPORTED = (
@@ -365,7 +371,7 @@ def test_a_failed_or_ineffective_write_fails_its_gpu_until_the_next_pass(words: 
     host, gpus = host_of(card(0), card(1))
     settings = {"powerLimitWatts": 500, "ecc": False}
     gpus.faults[f"-i {uuid(0)} {words}"] = fault
-    outcome = go(UNIT, host, settings)
+    outcome = converge_unit(UNIT, host, settings)
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert outcome.state == "progressing"
@@ -375,7 +381,7 @@ def test_a_failed_or_ineffective_write_fails_its_gpu_until_the_next_pass(words: 
     armed = ", ".join(one["index"] for one in gpus.cards if one["ecc.mode.pending"] == "Disabled")
     assert [f"the ECC mode of GPU(s) {armed} changes" in wait.message for wait in outcome.pending] == [True]
     gpus.faults.clear()
-    again = go(UNIT, host, settings)
+    again = converge_unit(UNIT, host, settings)
     assert again.failure is None
     assert [wait.reason for wait in again.pending] == ["RebootRequired"]
     assert values(gpus, "power.limit") == ["500.00"] * 2
@@ -388,7 +394,7 @@ def test_a_failed_or_ineffective_write_fails_its_gpu_until_the_next_pass(words: 
 def test_check_mode_predicts_the_steps() -> None:
     real = check_is_truthful(UNIT, two, {"powerLimitWatts": 500, "ecc": False})
     assert len(real.steps) == 4
-    planned = go(UNIT, two(), {"powerLimitWatts": 500, "ecc": False}, check=True)
+    planned = converge_unit(UNIT, two(), {"powerLimitWatts": 500, "ecc": False}, check=True)
     assert planned.pending == real.pending
 
 
@@ -403,9 +409,9 @@ def test_a_pass_killed_anywhere_is_finished_by_the_next() -> None:
 
 def test_removal_undoes_nothing_and_reports_it() -> None:
     host, gpus = host_of(card(0))
-    go(UNIT, host, {"powerLimitWatts": 500})
+    converge_unit(UNIT, host, {"powerLimitWatts": 500})
     asked = len(host.asked)
-    outcome = go(UNIT, host, None)
+    outcome = converge_unit(UNIT, host, None)
     assert outcome.state == "converged"
     assert values(gpus, "power.limit") == ["500.00"]
     assert len(host.asked) == asked
@@ -425,7 +431,7 @@ def test_effects_name_the_query_of_the_probe() -> None:
 
 
 def test_an_index_selector_uses_the_printed_index() -> None:
-    assert lines(go(UNIT, two(), {"gpus": [{"select": {"index": 1}, "powerLimitWatts": 250}]})) == [
+    assert lines(converge_unit(UNIT, two(), {"gpus": [{"select": {"index": 1}, "powerLimitWatts": 250}]})) == [
         "Set the power limit of GPU 1 to 250 W (now: 700 W)"
     ]
 
@@ -435,10 +441,10 @@ def test_a_gpu_that_nvidia_smi_leaves_out_fails_and_the_others_are_set() -> None
     host, _gpus = host_of(card(0))
     for pci, known in (("0000:1a:00.0", uuid(0)), ("0000:c1:00.0", "GPU-????????")):
         host.put(f"/proc/driver/nvidia/gpus/{pci}/information", f"Model: \t\t NVIDIA H100\nGPU UUID: \t {known}\n")
-    outcome = go(UNIT, host, {"powerLimitWatts": 500})
+    outcome = converge_unit(UNIT, host, {"powerLimitWatts": 500})
     assert outcome.state == "progressing"
     assert outcome.failure is not None
     assert "00000000:C1:00.0" in outcome.failure.message
     assert "nvidia-smi does not list it" in outcome.failure.message
     host.put("/proc/driver/nvidia/gpus/0000:c1:00.0/information", "Model: \t\t NVIDIA H100\nGPU Excluded:\t Yes\n")
-    assert go(UNIT, host, {"powerLimitWatts": 500}).state == "converged"
+    assert converge_unit(UNIT, host, {"powerLimitWatts": 500}).state == "converged"

@@ -12,7 +12,7 @@ from tests.gpu import persistenced
 from tests.gpu.fake import gpu_host
 from tests.gpu.model import Fault, Machine
 from tests.sim.units import sections
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, second_pass_is_quiet
+from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, converge_unit, second_pass_is_quiet
 
 SERVICE = "/etc/systemd/system/bcd-power-limits.service"
 LIMITS = {"powerLimitWatts": 500, "gpus": [{"select": {"index": 2}, "powerLimitWatts": 300}]}
@@ -40,7 +40,7 @@ def files(host):
 def test_the_limits_last_without_the_driver_unit(daemon):
     assert check_is_truthful(UNIT, lambda: booted(daemon), LIMITS).state == "converged"
     host = booted(daemon)
-    assert go(UNIT, host, LIMITS, max_disruption="none").state == "converged"
+    assert converge_unit(UNIT, host, LIMITS, max_disruption="none").state == "converged"
     assert watts(host) == [500, 500, 300]
     host.boot()
     assert watts(host) == [500, 500, 300]
@@ -49,7 +49,7 @@ def test_the_limits_last_without_the_driver_unit(daemon):
 
 def test_only_gpus_with_a_limit_get_persistence_mode():
     host = booted()
-    go(UNIT, host, {"gpus": LIMITS["gpus"]})
+    converge_unit(UNIT, host, {"gpus": LIMITS["gpus"]})
     host.boot()
     assert [(card.persistence, card.power) for card in host.machine.cards] == [(False, 700), (False, 700), (True, 300)]
 
@@ -58,7 +58,7 @@ def test_a_persistence_mode_that_does_not_take_effect_fails():
     host = booted()
     host.machine.occupy(0)
     host.machine.faults.append(Fault(f"-pm 1 -i {host.machine.cards[0].uuid}", do="lie"))
-    outcome = go(UNIT, host, LIMITS)
+    outcome = converge_unit(UNIT, host, LIMITS)
     assert "'Enable persistence mode on GPU 0' succeeded but had no effect" in outcome.failure.message
     assert watts(host) == [500, 500, 300]
 
@@ -88,7 +88,7 @@ def lose(cards):
 )
 def test_one_changed_gpu_does_not_cost_the_others_their_limit(change, first):
     host = booted()
-    go(UNIT, host, LIMITS)
+    converge_unit(UNIT, host, LIMITS)
     change(host.machine.cards)
     host.boot()
     assert watts(host) == [*first, 500, 300]
@@ -98,14 +98,14 @@ def test_one_changed_gpu_does_not_cost_the_others_their_limit(change, first):
 def test_a_gpu_that_is_lost_during_the_pass_gets_its_limit_at_boot():
     host = booted()
     host.machine.cards[2].dead = "handle"
-    go(UNIT, host, {"powerLimitWatts": 500})
+    converge_unit(UNIT, host, {"powerLimitWatts": 500})
     host.boot()
     assert watts(host) == [500, 500, 500]
 
 
 def test_the_service_follows_mig_and_precedes_every_scheduler():
     host = booted()
-    go(UNIT, host, LIMITS)
+    converge_unit(UNIT, host, LIMITS)
     order = sections(host.text(SERVICE))["Unit"]
     assert {"nvidia-persistenced.service", "bcd-mig.service"} <= set(order["After"][0].split())
     kubelets = ("kubelet", "k3s", "k3s-agent", "rke2-agent", "rke2-server", "k0sworker", "k0scontroller")
@@ -117,13 +117,13 @@ def test_the_service_follows_mig_and_precedes_every_scheduler():
 def test_the_service_goes_with_the_last_limit(settings):
     def limited():
         host = booted()
-        go(UNIT, host, LIMITS)
+        converge_unit(UNIT, host, LIMITS)
         host.calls.clear()
         return host
 
     host = limited()
     assert len(files(host)) == 2
-    assert go(UNIT, host, settings).state == "converged"
+    assert converge_unit(UNIT, host, settings).state == "converged"
     assert files(host) == []
     assert watts(host) == [500, 500, 300]
     a_kill_loses_nothing(UNIT, limited, settings, files)

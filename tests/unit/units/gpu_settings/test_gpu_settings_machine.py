@@ -14,7 +14,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_settin
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout.unit import UNIT as MIG_LAYOUT
 from tests.gpu.fake import GpuHost, gpu_host
 from tests.gpu.model import Fault, Machine
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 
 # Watts that boards take, as hardware shows them.
 RANGES = {
@@ -41,11 +47,11 @@ def watts(host: GpuHost) -> list[float]:
 def test_each_board_is_validated_against_its_own_range(product: str, low: int, high: int) -> None:
     for limit in (low, high):
         host = host_of(product)
-        assert go(UNIT, host, {"powerLimitWatts": limit}).state == "converged"
+        assert converge_unit(UNIT, host, {"powerLimitWatts": limit}).state == "converged"
         assert watts(host) == [limit]
     for limit in (low - 1, high + 1):
         host = host_of(product)
-        outcome = go(UNIT, host, {"powerLimitWatts": limit})
+        outcome = converge_unit(UNIT, host, {"powerLimitWatts": limit})
         assert outcome.failure is not None
         assert outcome.failure.reason == "Refused"
         assert f"GPU 0 takes {low} to {high} W, not {limit}" in outcome.failure.message
@@ -54,18 +60,18 @@ def test_each_board_is_validated_against_its_own_range(product: str, low: int, h
 
 def test_mixed_boards_take_a_limit_by_model() -> None:
     host = host_of("H100-80GB", "T4", "L40S")
-    outcome = go(UNIT, host, SETTINGS)
+    outcome = converge_unit(UNIT, host, SETTINGS)
     assert outcome.failure is not None
     assert "GPU 1 takes 60 to 70 W, not 300" in outcome.failure.message
     settings = {**SETTINGS, "gpus": [{"select": {"model": "*T4"}, "powerLimitWatts": 65, "ecc": True}]}
-    go(UNIT, host, settings)
+    converge_unit(UNIT, host, settings)
     assert watts(host) == [300, 65, 300]
     assert [card.ecc_pending for card in host.machine.cards] == [False, True, False]
 
 
 def test_a_board_without_power_management_and_ecc_is_skipped() -> None:
     host = host_of("GT-1030", "L40S")
-    outcome = go(UNIT, host, {"powerLimitWatts": 300, "ecc": True})
+    outcome = converge_unit(UNIT, host, {"powerLimitWatts": 300, "ecc": True})
     assert outcome.state == "converged"
     assert watts(host)[1] == 300
     assert outcome.notes == (
@@ -78,7 +84,7 @@ def test_a_board_without_power_management_and_ecc_is_skipped() -> None:
 def test_one_dead_gpu_does_not_stop_the_others(dead: str) -> None:
     host = host_of("H100-80GB", "H100-80GB", "H100-80GB")
     host.machine.cards[1].dead = dead
-    outcome = go(UNIT, host, SETTINGS)
+    outcome = converge_unit(UNIT, host, SETTINGS)
     assert outcome.failure is not None
     assert outcome.state == "progressing"
     assert outcome.failure.retryable is True
@@ -90,17 +96,17 @@ def test_one_dead_gpu_does_not_stop_the_others(dead: str) -> None:
         "gpu-settings: the ECC mode of GPU(s) 0, 2 changes at their next reset: reboot the node."
     ]
     host.machine.cards[1].dead = ""
-    assert go(UNIT, host, SETTINGS).failure is None
+    assert converge_unit(UNIT, host, SETTINGS).failure is None
     assert watts(host) == [300, 300, 300]
 
 
 def test_a_reboot_applies_the_ecc_mode_and_keeps_the_limit() -> None:
     host = host_of("A100-40GB", "A100-40GB")
-    assert go(UNIT, host, SETTINGS).state == "progressing"
+    assert converge_unit(UNIT, host, SETTINGS).state == "progressing"
     host.boot()
     assert watts(host) == [300, 300]
     assert [card.ecc for card in host.machine.cards] == [False, False]
-    outcome = go(UNIT, host, SETTINGS)
+    outcome = converge_unit(UNIT, host, SETTINGS)
     assert outcome.state == "converged"
     assert outcome.changed is False
     assert watts(host) == [300, 300]
@@ -110,7 +116,7 @@ def test_a_reboot_applies_the_ecc_mode_and_keeps_the_limit() -> None:
 def test_a_gpu_with_mig_takes_a_limit_too() -> None:
     host = host_of("H100-80GB")
     host.machine.cards[0].mig = host.machine.cards[0].mig_pending = True
-    assert go(UNIT, host, {"powerLimitWatts": 300}).state == "converged"
+    assert converge_unit(UNIT, host, {"powerLimitWatts": 300}).state == "converged"
     assert watts(host) == [300]
 
 
@@ -128,7 +134,7 @@ def test_check_mode_still_plans_a_later_layout() -> None:
 def test_a_driver_that_is_gone_between_two_calls_is_waited_for() -> None:
     host = host_of("H100-80GB")
     host.machine.faults.append(Fault("-pl", rc=9, text="NVIDIA-SMI has failed because it couldn't communicate ...\n\n"))
-    outcome = go(UNIT, host, {"powerLimitWatts": 300})
+    outcome = converge_unit(UNIT, host, {"powerLimitWatts": 300})
     assert outcome.failure is not None
     assert outcome.state == "progressing"
     assert outcome.failure.retryable is True

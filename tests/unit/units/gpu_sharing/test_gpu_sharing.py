@@ -23,7 +23,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_sharin
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout.unit import UNIT as MIG_LAYOUT
 from tests.gpu.fake import GpuHost, gpu_host
 from tests.gpu.model import Fault, Machine, Process
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 from tests.unit.fakes.shown_units import shown_units
 
 FILE = "/etc/systemd/system/bcd-mps.service"
@@ -45,7 +51,7 @@ def two() -> GpuHost:
 def shared() -> GpuHost:
     """Return a host whose two GPUs are already shared by MPS, with no pending follow-ups."""
     host = two()
-    assert go(UNIT, host, MPS).state == "converged"
+    assert converge_unit(UNIT, host, MPS).state == "converged"
     host.calls.clear()
     return host
 
@@ -117,7 +123,7 @@ def test_replicas_have_the_control_planes_defaults() -> None:
 
 def test_mps_is_a_service_that_answers_with_its_limits() -> None:
     host = two()
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.state == "converged"
     assert outcome.changed is True
     assert outcome.failure is None
@@ -140,7 +146,7 @@ def test_mps_is_a_service_that_answers_with_its_limits() -> None:
 
 def test_the_unit_file_matches_the_specification() -> None:
     host = two()
-    go(UNIT, host, MPS)
+    converge_unit(UNIT, host, MPS)
     first, second = uuids(host)
     text = unit_lines(host)
     assert text[0] == "# Managed by bettercompute.bcd: local edits are replaced."
@@ -168,14 +174,14 @@ def test_the_unit_file_matches_the_specification() -> None:
 @pytest.mark.parametrize(("replicas", "percent", "memory"), [(1, "100.0", 15360), (3, "33.0", 5120), (48, "2.0", 320)])
 def test_limits_follow_the_replicas(replicas: int, percent: str, memory: int) -> None:
     host = host_of("T4")
-    assert go(UNIT, host, {"mode": "mps", "replicas": replicas}).state == "converged"
+    assert converge_unit(UNIT, host, {"mode": "mps", "replicas": replicas}).state == "converged"
     assert daemon(host)["percentage"] == percent
     assert daemon(host)["limits"] == {"0": f"{memory}M"}
 
 
 def test_each_gpu_has_the_limit_of_its_own_memory() -> None:
     host = host_of("T4", "L40S")
-    go(UNIT, host, {"mode": "mps", "replicas": 4})
+    converge_unit(UNIT, host, {"mode": "mps", "replicas": 4})
     assert daemon(host)["limits"] == {"0": "3840M", "1": "11517M"}
 
 
@@ -185,13 +191,13 @@ def test_the_service_comes_back_with_its_limits_after_a_boot_and_after_a_crash()
     assert state(host) == "active"
     assert daemon(host)["percentage"] == "12.0"
     assert modes(host) == ["EXCLUSIVE_PROCESS"] * 2
-    assert go(UNIT, host, MPS).changed is False
+    assert converge_unit(UNIT, host, MPS).changed is False
     host.services.crash("bcd-mps.service")
     assert modes(host) == ["DEFAULT", "DEFAULT"]
-    down = go(UNIT, host, MPS, max_disruption="service")
+    down = converge_unit(UNIT, host, MPS, max_disruption="service")
     expected = "bcd-mps.service is failed. Clients of the shared GPUs fail until it is running."
     assert down.conditions == (Condition("MPSDown", "true", "NotRunning", expected),)
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.state == "converged"
     assert outcome.conditions == ()
     assert lines(outcome) == ["Start bcd-mps.service"]
@@ -203,7 +209,7 @@ def test_the_service_comes_back_with_its_limits_after_a_boot_and_after_a_crash()
 def test_without_its_program_it_waits_and_names_the_package() -> None:
     host = two()
     program = host.programs.pop("nvidia-cuda-mps-control")
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.state == "progressing"
     assert reasons(outcome) == ["NotReady"]
     assert outcome.steps == ()
@@ -211,7 +217,7 @@ def test_without_its_program_it_waits_and_names_the_package() -> None:
     assert "nvidia-compute-utils on Ubuntu" in outcome.pending[0].message
     assert outcome.conditions == ()
     host.programs["nvidia-cuda-mps-control"] = program
-    assert go(UNIT, host, MPS).state == "converged"
+    assert converge_unit(UNIT, host, MPS).state == "converged"
 
 
 @pytest.mark.parametrize(
@@ -225,7 +231,7 @@ def test_without_its_program_it_waits_and_names_the_package() -> None:
 def test_without_a_driver_it_waits(rc: int, text: str) -> None:
     host = two()
     host.machine.faults.append(Fault("--query-gpu", rc=rc, text=text))
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert reasons(outcome) == ["NotReady"]
     assert outcome.steps == ()
     assert outcome.conditions == ()
@@ -234,7 +240,7 @@ def test_without_a_driver_it_waits(rc: int, text: str) -> None:
 def test_without_systemd_it_waits() -> None:
     host = two()
     del host.files["/run/systemd/system"]
-    assert reasons(go(UNIT, host, MPS)) == ["NotReady"]
+    assert reasons(converge_unit(UNIT, host, MPS)) == ["NotReady"]
 
 
 # -- MIG
@@ -244,7 +250,7 @@ def test_mps_is_refused_where_every_gpu_has_mig() -> None:
     host = host_of("H100-80GB", "H100-80GB")
     for card in host.machine.cards:
         card.mig = card.mig_pending = True
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.failure is not None
     assert outcome.failure.reason == "Refused"
     assert outcome.failure.retryable is False
@@ -268,7 +274,7 @@ def test_mps_is_refused_where_every_gpu_has_mig() -> None:
 def test_mps_is_refused_where_every_gpu_is_to_have_mig(settings: dict[str, Any], refused: bool, check: bool) -> None:
     host = host_of("H100-80GB", "H100-80GB")
     apply_layout(host, settings)
-    outcome = go(UNIT, host, MPS, check=check)
+    outcome = converge_unit(UNIT, host, MPS, check=check)
     assert (outcome.failure is not None) is refused
 
 
@@ -276,7 +282,7 @@ def test_gpus_without_mig_are_covered_and_the_rest_is_noted() -> None:
     host = host_of("L40S", "H100-80GB", "H100-80GB", "T4")
     host.machine.cards[1].mig = host.machine.cards[1].mig_pending = True
     apply_layout(host, {"gpus": [{"select": {"index": 2}, "layout": "all-1g.10gb"}]})
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     first, _mig, _to_be, last = uuids(host)
     assert outcome.state == "converged"
     assert daemon(host)["visible"] == [first, last]
@@ -290,12 +296,12 @@ def test_gpus_without_mig_are_covered_and_the_rest_is_noted() -> None:
 
 def test_a_gpu_that_gets_mig_later_leaves_the_service_and_its_mode_is_reset() -> None:
     host = host_of("H100-80GB", "H100-80GB")
-    go(UNIT, host, MPS)
+    converge_unit(UNIT, host, MPS)
     settings = {"gpus": [{"select": {"index": 1}, "layout": "all-1g.10gb"}]}
     record = json.loads(host.text(APPLIED) or "")
     record["units"]["mig-layout"] = settings
     host.put(APPLIED, json.dumps(record))
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.state == "converged"
     assert daemon(host)["visible"] == uuids(host)[:1]
     assert modes(host) == ["EXCLUSIVE_PROCESS", "DEFAULT"]
@@ -306,7 +312,7 @@ def test_a_gpu_that_gets_mig_later_leaves_the_service_and_its_mode_is_reset() ->
 def test_an_added_gpu_changes_the_service() -> None:
     host = shared()
     host.machine.cards += Machine.from_products(["L40S"] * 3).cards[2:]
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.state == "converged"
     assert daemon(host)["visible"] == uuids(host)
     assert sorted(daemon(host)["limits"]) == ["0", "1", "2"]
@@ -320,7 +326,7 @@ def test_a_running_service_is_left_alone_while_a_slot_is_held(settings: dict[str
     host = shared()
     hold(host, "alloc_1", f"{uuids(host)[1]}/s3")
     before = host.text(FILE)
-    outcome = go(UNIT, host, settings)
+    outcome = converge_unit(UNIT, host, settings)
     assert outcome.state == "progressing"
     assert reasons(outcome) == ["Busy"]
     assert outcome.steps == ()
@@ -329,44 +335,44 @@ def test_a_running_service_is_left_alone_while_a_slot_is_held(settings: dict[str
     assert state(host) == "active"
     assert daemon(host)["percentage"] == "12.0"
     del host.files["/var/lib/bcd-hostconfig/holds/alloc_1.json"]
-    assert go(UNIT, host, settings).state == "converged"
+    assert converge_unit(UNIT, host, settings).state == "converged"
 
 
 def test_a_pending_release_blocks_a_change_like_a_hold() -> None:
     host = shared()
     entry = {"devices": [{"id": f"{uuids(host)[1]}/s3", "device_class": "gpu.slot"}], "generation": 1, "asked": 1}
     host.put("/var/lib/bcd-hostconfig/releasing.json", json.dumps({"version": 1, "releases": {"alloc_1": entry}}))
-    outcome = go(UNIT, host, {"mode": "mps", "replicas": 4})
+    outcome = converge_unit(UNIT, host, {"mode": "mps", "replicas": 4})
     assert reasons(outcome) == ["Busy"]
     assert outcome.steps == ()
     assert f"allocation alloc_1 holds {uuids(host)[1]}/s3" in outcome.pending[0].message
     del host.files["/var/lib/bcd-hostconfig/releasing.json"]
     host.put("/var/lib/bcd-hostconfig/releasing.unreadable", "lost\n")
-    assert reasons(go(UNIT, host, {"mode": "mps", "replicas": 4})) == ["Busy"]
+    assert reasons(converge_unit(UNIT, host, {"mode": "mps", "replicas": 4})) == ["Busy"]
     del host.files["/var/lib/bcd-hostconfig/releasing.unreadable"]
-    assert go(UNIT, host, {"mode": "mps", "replicas": 4}).state == "converged"
+    assert converge_unit(UNIT, host, {"mode": "mps", "replicas": 4}).state == "converged"
 
 
 def test_an_unreadable_hold_counts_for_every_gpu() -> None:
     host = shared()
     host.put("/var/lib/bcd-hostconfig/holds/alloc_2.json", "{")
-    assert reasons(go(UNIT, host, {"mode": "mps", "replicas": 4})) == ["Busy"]
+    assert reasons(converge_unit(UNIT, host, {"mode": "mps", "replicas": 4})) == ["Busy"]
 
 
 def test_held_slots_do_not_keep_a_stopped_service_from_starting() -> None:
     host = shared()
     hold(host, "alloc_1", f"{uuids(host)[1]}/s3")
     host.services.crash("bcd-mps.service")
-    assert go(UNIT, host, MPS).state == "converged"
+    assert converge_unit(UNIT, host, MPS).state == "converged"
     assert state(host) == "active"
 
 
 @pytest.mark.parametrize("earlier", [{"mode": "mps", "replicas": 4}, {"mode": "timeslice", "replicas": 4}])
 def test_a_held_slot_is_not_resized_or_put_under_mps_while_no_service_runs(earlier) -> None:
-    go(UNIT, host := two(), earlier)
+    converge_unit(UNIT, host := two(), earlier)
     hold(host, "alloc_1", f"{uuids(host)[1]}/s3")
     host.ask(("systemctl", "stop", "bcd-mps.service"))
-    outcome = go(UNIT, host, {"mode": "mps", "replicas": 8})
+    outcome = converge_unit(UNIT, host, {"mode": "mps", "replicas": 8})
     assert reasons(outcome) == ["Busy"]
     assert outcome.steps == ()
 
@@ -376,14 +382,14 @@ def test_a_stopped_service_starts_for_held_slots_although_another_gpu_has_gone()
     hold(host, "alloc_1", f"{uuids(host)[0]}/s3")
     host.services.crash("bcd-mps.service")
     host.machine.cards.pop()
-    assert go(UNIT, host, MPS).state == "converged"
+    assert converge_unit(UNIT, host, MPS).state == "converged"
     assert state(host) == "active"
 
 
 def test_an_allocation_of_a_whole_gpu_keeps_the_service_from_starting() -> None:
     host = two()
     hold(host, "alloc_1", uuids(host)[0])
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert reasons(outcome) == ["Busy"]
     assert host.text(FILE) is None
     assert modes(host) == ["DEFAULT", "DEFAULT"]
@@ -393,17 +399,17 @@ def test_an_allocation_of_a_whole_gpu_keeps_the_service_from_starting() -> None:
 def test_a_compute_process_is_not_interrupted(running: bool) -> None:
     host = shared() if running else two()
     host.machine.occupy(1, 4242, "python3")
-    outcome = go(UNIT, host, {"mode": "mps", "replicas": 4})
+    outcome = converge_unit(UNIT, host, {"mode": "mps", "replicas": 4})
     assert reasons(outcome) == ["Busy"]
     assert outcome.steps == ()
     assert "process 4242 (python3) is running on" in outcome.pending[0].message
     host.machine.free(1)
-    assert go(UNIT, host, {"mode": "mps", "replicas": 4}).state == "converged"
+    assert converge_unit(UNIT, host, {"mode": "mps", "replicas": 4}).state == "converged"
 
 
 def test_a_process_on_a_formerly_served_gpu_does_not_block_a_start() -> None:
     host = host_of("H100-80GB", "H100-80GB")
-    go(UNIT, host, MPS)
+    converge_unit(UNIT, host, MPS)
     host.services.crash("bcd-mps.service")
     for card in host.machine.cards:
         card.compute_mode = "EXCLUSIVE_PROCESS"
@@ -411,7 +417,7 @@ def test_a_process_on_a_formerly_served_gpu_does_not_block_a_start() -> None:
     record["units"]["mig-layout"] = {"gpus": [{"select": {"index": 1}, "layout": "all-1g.10gb"}]}
     host.put(APPLIED, json.dumps(record))
     host.machine.occupy(1, 4242, "python3")
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.state == "converged"
     assert daemon(host)["visible"] == uuids(host)[:1]
     assert modes(host) == ["EXCLUSIVE_PROCESS", "DEFAULT"]
@@ -427,26 +433,26 @@ def test_a_client_that_nvidia_smi_does_not_list_is_not_interrupted(node: str | N
     for number, path in enumerate(["/dev/nvidia-uvm", *([node] if node else [])], 3):
         host.links[f"/proc/4244/fd/{number}"] = path
     before = host.text(FILE)
-    outcome = go(UNIT, host, {"mode": "mps", "replicas": 4})
+    outcome = converge_unit(UNIT, host, {"mode": "mps", "replicas": 4})
     assert reasons(outcome) == ["Busy"]
     assert outcome.steps == ()
     assert host.text(FILE) == before
     assert f"process 4244 (python3) has {node or '/dev/nvidia-uvm'} open" in outcome.pending[0].message
-    assert go(UNIT, host, MPS).state == "converged"  # where nothing is to be done, nobody is waited for
+    assert converge_unit(UNIT, host, MPS).state == "converged"  # where nothing is to be done, nobody is waited for
     for path in [path for path in host.links if path.startswith("/proc/4244/")]:
         del host.links[path]
-    assert go(UNIT, host, {"mode": "mps", "replicas": 4}).state == "converged"
+    assert converge_unit(UNIT, host, {"mode": "mps", "replicas": 4}).state == "converged"
 
 
 def test_the_mps_server_is_not_a_client() -> None:
     host = shared()
     host.machine.occupy(1, 4243, "nvidia-cuda-mps-server")
-    assert go(UNIT, host, {"mode": "mps", "replicas": 4}).state == "converged"
+    assert converge_unit(UNIT, host, {"mode": "mps", "replicas": 4}).state == "converged"
 
 
 def test_changes_are_held_back_if_gpu_disruption_is_not_allowed() -> None:
     host = two()
-    outcome = go(UNIT, host, MPS, max_disruption="service")
+    outcome = converge_unit(UNIT, host, MPS, max_disruption="service")
     assert outcome.state == "progressing"
     assert reasons(outcome) == ["HeldBack"]
     assert state(host) == "inactive"
@@ -458,7 +464,7 @@ def test_changes_are_held_back_if_gpu_disruption_is_not_allowed() -> None:
 
 def test_other_replicas_restart_the_service() -> None:
     host = shared()
-    outcome = go(UNIT, host, {"mode": "mps", "replicas": 4})
+    outcome = converge_unit(UNIT, host, {"mode": "mps", "replicas": 4})
     assert outcome.state == "converged"
     assert daemon(host)["percentage"] == "25.0"
     assert daemon(host)["limits"]["1"] == "11517M"
@@ -468,7 +474,7 @@ def test_other_replicas_restart_the_service() -> None:
 def test_changed_limits_are_restored_without_a_restart() -> None:
     host = shared()
     daemon(host).update(percentage="50.0", limits={"0": "5758M", "1": "40000M"})
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.state == "converged"
     assert daemon(host)["percentage"] == "12.0"
     assert daemon(host)["limits"]["1"] == "5758M"
@@ -481,15 +487,15 @@ def test_changed_limits_are_restored_without_a_restart() -> None:
 
 def test_a_limit_is_compared_as_a_size() -> None:
     host = host_of("T4")
-    go(UNIT, host, {"mode": "mps", "replicas": 5})
+    converge_unit(UNIT, host, {"mode": "mps", "replicas": 5})
     daemon(host)["limits"]["0"] = "3G"
-    assert go(UNIT, host, {"mode": "mps", "replicas": 5}).changed is False
+    assert converge_unit(UNIT, host, {"mode": "mps", "replicas": 5}).changed is False
 
 
 def test_a_changed_compute_mode_is_restored() -> None:
     host = shared()
     host.machine.cards[1].compute_mode = "DEFAULT"
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.state == "converged"
     assert modes(host) == ["EXCLUSIVE_PROCESS"] * 2
     assert lines(outcome) == ["Set the compute mode of GPU 1 to EXCLUSIVE_PROCESS"]
@@ -500,7 +506,7 @@ def test_an_edited_file_is_restored() -> None:
     host = shared()
     text = host.text(FILE) or ""
     host.put(FILE, text + "# mine\n")
-    assert go(UNIT, host, MPS).state == "converged"
+    assert converge_unit(UNIT, host, MPS).state == "converged"
     assert host.text(FILE) == text
     assert state(host) == "active"
 
@@ -508,11 +514,11 @@ def test_an_edited_file_is_restored() -> None:
 def test_disabled_persistence_mode_is_reported() -> None:
     host = two()
     host.machine.cards[1].persistence = False
-    assert [note for note in go(UNIT, host, MPS).notes if "Persistence mode is off on GPU(s) 1" in note]
+    assert [note for note in converge_unit(UNIT, host, MPS).notes if "Persistence mode is off on GPU(s) 1" in note]
 
 
 def test_gpus_without_client_limits_are_reported() -> None:
-    notes = go(UNIT, host_of("P100", "V100"), MPS).notes
+    notes = converge_unit(UNIT, host_of("P100", "V100"), MPS).notes
     assert notes[1:] == (
         "GPU(s) 0 are older than Volta, so MPS serves at most 16 clients on each and enforces no limits.",
     )
@@ -528,7 +534,7 @@ def test_a_slow_daemon_is_waited_for() -> None:
     host = two()
     host.machine.faults.append(copy.copy(NO_DAEMON))
     host.machine.faults[0].times = 5
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.state == "converged"
     assert outcome.conditions == ()
     assert lines(outcome)[-1] == "Start bcd-mps.service"
@@ -538,7 +544,7 @@ def test_a_slow_daemon_is_waited_for() -> None:
 def test_an_unresponsive_daemon_is_down_even_if_its_service_runs() -> None:
     host = two()
     host.machine.faults.append(copy.copy(NO_DAEMON))
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.state == "progressing"
     assert reasons(outcome) == ["NotReady"]
     assert state(host) == "active"
@@ -555,7 +561,7 @@ def test_a_service_that_systemd_is_starting_is_waited_for() -> None:
     host.programs["systemctl"] = lambda seen, argv: (
         shown_units(argv, lambda _name: "activating") if argv[1] == "show" else real(seen, argv)
     )
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert reasons(outcome) == ["NotReady"]
     assert outcome.steps == ()
     assert [one.message.partition(". ")[0] for one in outcome.conditions] == ["bcd-mps.service is activating"]
@@ -597,7 +603,7 @@ def test_a_layout_on_every_gpu_refuses_mps_in_the_same_pass_and_in_check_mode() 
 def test_a_layout_on_every_gpu_waits_until_the_daemon_is_removed() -> None:
     layout = {"layout": "7g.80gb"}
     host = host_of("H100-80GB", "H100-80GB")
-    assert go(UNIT, host, MPS).state == "converged"
+    assert converge_unit(UNIT, host, MPS).state == "converged"
     for card in host.machine.cards:
         card.processes.append(Process(4242, "nvidia-cuda-mps-server"))
     for _each in range(2):
@@ -608,7 +614,7 @@ def test_a_layout_on_every_gpu_waits_until_the_daemon_is_removed() -> None:
         assert refused.failure.reason == "Refused"
         assert state(host) == "active"
         assert len(host.machine.mps) == 1
-    assert go(UNIT, host, {"mode": "timeslice"}).state == "converged"
+    assert converge_unit(UNIT, host, {"mode": "timeslice"}).state == "converged"
     assert host.machine.mps == {}
     for card in host.machine.cards:
         card.processes.clear()  # its server ends with it
@@ -635,7 +641,7 @@ def test_check_mode_reports_unknown_after_mig_is_disabled() -> None:
 def test_a_gpu_moves_from_mps_to_mig_in_one_pass_as_check_mode_predicts() -> None:
     def both_shared() -> GpuHost:
         host = host_of("H100-80GB", "L40S")
-        assert go(UNIT, host, MPS).state == "converged"
+        assert converge_unit(UNIT, host, MPS).state == "converged"
         return host
 
     layout = {"gpus": [{"select": {"index": 0}, "layout": "all-1g.10gb"}]}
@@ -655,7 +661,7 @@ def test_a_gpu_moves_from_mps_to_mig_in_one_pass_as_check_mode_predicts() -> Non
 def test_a_dead_gpu_fails_alone_and_the_others_are_shared() -> None:
     host = two()
     host.machine.cards[0].dead = "fields"
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.failure is not None
     assert outcome.state == "progressing"
     assert outcome.failure.retryable is True
@@ -671,7 +677,7 @@ def test_a_gpu_that_dies_under_the_daemon_does_not_disturb_the_others(dead: str,
         hold(host, "alloc_1", f"{uuids(host)[1]}/s3")
     lost, text = uuids(host)[0], host.text(FILE)
     host.machine.cards[0].dead = dead
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.failure is not None
     assert outcome.state == "progressing"
     assert outcome.changed is False
@@ -684,11 +690,11 @@ def test_a_gpu_that_dies_under_the_daemon_does_not_disturb_the_others(dead: str,
         f"gpu-sharing: No response from {lost}. bcd-mps.service was not restarted and keeps serving the other GPUs. "
         "Reset or replace each failed GPU, or reboot the node."
     )
-    planned = go(UNIT, host, MPS, check=True)
+    planned = converge_unit(UNIT, host, MPS, check=True)
     assert planned.changed is False
     assert planned.pending == outcome.pending
     host.machine.cards[0].dead = ""
-    assert go(UNIT, host, MPS).state == "converged"
+    assert converge_unit(UNIT, host, MPS).state == "converged"
     assert host.calls == []
 
 
@@ -696,14 +702,14 @@ def test_a_gpu_that_dies_under_the_daemon_does_not_disturb_the_others(dead: str,
 def test_other_drift_beside_a_dead_gpu_is_corrected_on_the_live_gpus(dead: str) -> None:
     host = shared()
     host.machine.cards[0].dead = dead
-    outcome = go(UNIT, host, {"mode": "mps", "replicas": 4})
+    outcome = converge_unit(UNIT, host, {"mode": "mps", "replicas": 4})
     assert reasons(outcome) == []
     assert daemon(host)["visible"] == uuids(host)[1:]
     assert daemon(host)["percentage"] == "25.0"
     host = shared()
     host.machine.cards[0].dead = dead
     host.services.crash("bcd-mps.service")
-    assert reasons(go(UNIT, host, MPS)) == []
+    assert reasons(converge_unit(UNIT, host, MPS)) == []
     assert daemon(host)["visible"] == uuids(host)[1:]
 
 
@@ -712,7 +718,7 @@ def test_limits_and_modes_are_maintained_beside_a_dead_gpu() -> None:
     host.machine.cards[0].dead = "fields"
     host.machine.cards[1].compute_mode = "DEFAULT"
     daemon(host)["limits"]["1"] = "1M"
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert lines(outcome) == [
         f"Probe {uuids(host)[0]}",
         "Set the compute mode of GPU 1 to EXCLUSIVE_PROCESS",
@@ -725,7 +731,7 @@ def test_limits_and_modes_are_maintained_beside_a_dead_gpu() -> None:
 def test_a_removed_gpu_is_no_longer_served() -> None:
     host = shared()
     gone = host.machine.cards.pop(0).uuid
-    outcome = go(UNIT, host, MPS)
+    outcome = converge_unit(UNIT, host, MPS)
     assert outcome.state == "converged"
     assert gone not in daemon(host)["visible"]
     assert reasons(outcome) == []
@@ -734,9 +740,9 @@ def test_a_removed_gpu_is_no_longer_served() -> None:
 def test_replacing_an_unmanaged_service_is_reported() -> None:
     host = two()
     host.put(FILE, "[Service]\nExecStart=/usr/bin/nvidia-cuda-mps-control -f\n")
-    assert lines(go(UNIT, host, MPS))[0] == f"Update {FILE} (replaces a service that is not managed by bcd)"
+    assert lines(converge_unit(UNIT, host, MPS))[0] == f"Update {FILE} (replaces a service that is not managed by bcd)"
     host.put(FILE, f"{host.text(FILE)}# mine\n")
-    assert lines(go(UNIT, host, MPS))[0] == f"Update {FILE} (content, mode or owner differs)"
+    assert lines(converge_unit(UNIT, host, MPS))[0] == f"Update {FILE} (content, mode or owner differs)"
 
 
 # -- rivals
@@ -751,7 +757,7 @@ def test_another_mps_daemon_is_reported() -> None:
         host.put(f"/proc/{pid}/environ", f"HOME=/root\0{f'CUDA_MPS_PIPE_DIRECTORY={pipe}' if pipe else ''}\0")
     host.put("/proc/902/comm", "nvidia-cuda-mps\n")
     host.put("/proc/902/cmdline", "nvidia-cuda-mps-server\0")
-    notes = go(UNIT, host, MPS).notes
+    notes = converge_unit(UNIT, host, MPS).notes
     assert [note.partition(",")[0] for note in notes] == [
         "nvidia-mps.service runs another MPS daemon (PID 812",
         "Process 901 runs another MPS daemon (PID 901",
@@ -765,7 +771,7 @@ def test_another_mps_daemon_is_reported() -> None:
 @pytest.mark.parametrize("settings", [TIMESLICE, None])
 def test_the_service_is_stopped_and_the_compute_modes_are_reset(settings: dict[str, Any] | None) -> None:
     host = shared()
-    outcome = go(UNIT, host, settings)
+    outcome = converge_unit(UNIT, host, settings)
     assert outcome.state == "converged"
     assert outcome.conditions == ()
     assert state(host) == "inactive"
@@ -785,7 +791,7 @@ def test_the_service_is_stopped_and_the_compute_modes_are_reset(settings: dict[s
 def test_without_a_managed_service_nothing_is_run(settings: dict[str, Any] | None) -> None:
     host = two()
     host.machine.cards[0].compute_mode = "EXCLUSIVE_PROCESS"  # an operator's own
-    outcome = go(UNIT, host, settings)
+    outcome = converge_unit(UNIT, host, settings)
     assert outcome.state == "converged"
     assert outcome.steps == ()
     assert host.asked == []
@@ -796,7 +802,7 @@ def test_without_a_managed_service_nothing_is_run(settings: dict[str, Any] | Non
 def test_an_unmanaged_service_stays(settings: dict[str, Any] | None) -> None:
     host = two()
     host.put(FILE, "[Service]\nExecStart=/usr/bin/nvidia-cuda-mps-control -f\n")
-    outcome = go(UNIT, host, settings)
+    outcome = converge_unit(UNIT, host, settings)
     assert outcome.state == "converged"
     assert outcome.steps == ()
     assert "is not managed by bcd and was left in place" in outcome.notes[0]
@@ -805,7 +811,7 @@ def test_an_unmanaged_service_stays(settings: dict[str, Any] | None) -> None:
 def test_modes_left_by_an_incomplete_stop_are_reset() -> None:
     host = shared()
     host.machine.faults.append(Fault("-c DEFAULT", rc=127, text="", times=2))
-    outcome = go(UNIT, host, TIMESLICE)
+    outcome = converge_unit(UNIT, host, TIMESLICE)
     assert outcome.state == "converged"
     assert modes(host) == ["DEFAULT", "DEFAULT"]
     assert host.text(FILE) is None
@@ -820,7 +826,7 @@ def test_the_service_can_be_removed_when_its_programs_are_gone() -> None:
     host = shared()
     for name in ("nvidia-cuda-mps-control", "nvidia-smi"):
         del host.programs[name]
-    outcome = go(UNIT, host, None)
+    outcome = converge_unit(UNIT, host, None)
     assert outcome.state == "converged"
     assert outcome.failure is None
     assert state(host) == "inactive"
@@ -864,7 +870,7 @@ CHANGES: list[tuple[Any, dict[str, Any] | None]] = [
 def test_check_mode_predicts_the_steps(machine: Any, settings: dict[str, Any] | None) -> None:
     real = check_is_truthful(UNIT, machine, settings)
     assert real.state == "converged"
-    assert not [line for line in go(UNIT, machine(), settings, check=True).steps if line.later]
+    assert not [line for line in converge_unit(UNIT, machine(), settings, check=True).steps if line.later]
 
 
 @pytest.mark.parametrize(("machine", "settings"), CHANGES)

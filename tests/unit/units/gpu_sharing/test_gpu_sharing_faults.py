@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import St
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_sharing.unit import UNIT
 from tests.gpu.fake import GpuHost, gpu_host
 from tests.gpu.model import Fault, Machine
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 from tests.unit.fakes.sweeps import sampled_params
 
 FILE = "/etc/systemd/system/bcd-mps.service"
@@ -75,7 +75,7 @@ class Case(NamedTuple):
     def host(self) -> GpuHost:
         host = gpu_host(Machine.from_products(["L40S", "T4"]))
         if self.before:
-            assert go(UNIT, host, self.before).state == "converged"
+            assert converge_unit(UNIT, host, self.before).state == "converged"
         host.machine.calls.clear()
         return host
 
@@ -111,7 +111,7 @@ def faults() -> list[Any]:
     found = []
     for case in CASES[:-1]:  # a removal runs what the end of the daemon runs
         host = case.host()
-        go(UNIT, host, case.settings)
+        converge_unit(UNIT, host, case.settings)
         calls = dict.fromkeys(" ".join(words) for words in host.machine.calls)
         for call in calls:
             kinds = CONTROLS if "mps-control" in call else SETTERS if " -c " in f" {call}" else QUERIES
@@ -126,15 +126,15 @@ def faults() -> list[Any]:
 def test_a_program_failure_never_counts_as_success(case: Case, call: str, fault: Fault) -> None:
     host = case.host()
     host.machine.faults.append(Fault(call, fault.do, fault.rc, fault.text))
-    outcome = go(UNIT, host, case.settings)
+    outcome = converge_unit(UNIT, host, case.settings)
     assert matches_settings(host, case.settings) or outcome.state != "converged", outcome
     assert outcome.failure is None or outcome.failure.retryable, outcome.failure
     host.machine.faults.clear()
-    again = go(UNIT, host, case.settings)
+    again = converge_unit(UNIT, host, case.settings)
     assert again.state == "converged", again
     assert again.failure is None, again
     assert matches_settings(host, case.settings) is True, again
-    assert go(UNIT, host, case.settings).changed is False
+    assert converge_unit(UNIT, host, case.settings).changed is False
 
 
 def test_the_injected_failures_cover_the_queries_of_a_pass() -> None:
@@ -170,13 +170,13 @@ def test_a_systemctl_failure_never_counts_as_success(case: Case, verb: str, kind
         return Answer(0, "", "") if kind == "lie" else Answer(1, "", "Failed to connect to bus: Connection refused\n")
 
     host.programs["systemctl"] = broken
-    outcome = go(UNIT, host, case.settings)
+    outcome = converge_unit(UNIT, host, case.settings)
     shows = matches_settings(host, case.settings) and is_loaded(host)
     assert shows or outcome.state != "converged", outcome
     host.programs["systemctl"] = real
-    again = go(UNIT, host, case.settings)
+    again = converge_unit(UNIT, host, case.settings)
     assert again.state == "converged", again
     assert again.failure is None, again
     assert matches_settings(host, case.settings) is True, again
     assert is_loaded(host)
-    assert go(UNIT, host, case.settings).changed is False
+    assert converge_unit(UNIT, host, case.settings).changed is False

@@ -28,14 +28,16 @@ RECORD = f"{STATE}/hugepages-1g-boot"
 FROM_THE_NEXT_BOOT = "the boot loader reserves them from the next boot: reboot the node"
 
 
-def go(host: HugeHost, settings: dict[str, Any] | None, *, check: bool = False, ceiling: str = "gpu") -> Outcome:
+def converge_hugepages(
+    host: HugeHost, settings: dict[str, Any] | None, *, check: bool = False, ceiling: str = "gpu"
+) -> Outcome:
     seen = PredictedHost(host) if check else host
     return converge(Goal(UNIT, settings), seen, StateFiles(seen), ceiling)
 
 
 def passes(host: HugeHost, settings: dict[str, Any]) -> Outcome:
     """A pass that works, and one after it that has nothing to do."""
-    first = go(host, settings)
+    first = converge_hugepages(host, settings)
     assert first.failure is None, (first.failure, first.pending)
     assert first.state == "converged", (first.failure, first.pending)
     quiet(host, settings)
@@ -45,7 +47,7 @@ def passes(host: HugeHost, settings: dict[str, Any]) -> Outcome:
 def quiet(host: HugeHost, settings: dict[str, Any]) -> Outcome:
     """A pass that changes nothing, whatever it waits for."""
     before, calls = host_files(host), len(host.calls)
-    again = go(host, settings)
+    again = converge_hugepages(host, settings)
     assert not again.changed
     assert again.failure is None
     assert host_files(host) == before
@@ -166,7 +168,7 @@ def test_a_2_mib_shortfall_is_retried_without_reporting_a_change() -> None:
     host.pools[1, LARGE] = [0, 0, 0]
     host.nodes[1] = Node(mib=600)  # 300 pages
     settings = {"pages2m": 400, "perNuma": True}
-    first = go(host, settings)
+    first = converge_hugepages(host, settings)
     assert first.changed
     assert host.by_node(SMALL) == [400, 300]
     [(reason, message)] = waits(first)
@@ -177,15 +179,15 @@ def test_a_2_mib_shortfall_is_retried_without_reporting_a_change() -> None:
     again = quiet(host, settings)
     assert host.calls[calls:] == [f"set {NODES}/node1/hugepages/{SMALL}/nr_hugepages 400"]
     assert waits(again) == waits(first)
-    checked = go(host, settings, check=True)
+    checked = converge_hugepages(host, settings, check=True)
     assert not checked.changed
     assert waits(checked) == waits(first)
     host.nodes[1] = Node(mib=700)
-    moved = go(host, settings)
+    moved = converge_hugepages(host, settings)
     assert moved.changed
     assert "350 of 400 on node 1" in waits(moved)[0][1]
     host.nodes[1] = Node(mib=1024)
-    assert go(host, settings).state == "converged"
+    assert converge_hugepages(host, settings).state == "converged"
     quiet(host, settings)
 
 
@@ -193,7 +195,7 @@ def test_a_kernel_without_2_mib_pages_waits() -> None:
     host = HugeHost()
     for path in [path for path in host.files if path.startswith(f"/sys/kernel/mm/hugepages/{SMALL}/")]:
         del host.files[path]
-    [(reason, message)] = waits(go(host, {"pages2m": 8}))
+    [(reason, message)] = waits(converge_hugepages(host, {"pages2m": 8}))
     assert reason == "NotReady"
     assert "hugepages-2048kB" in message
     assert passes(host, {"pages2m": 0}).pending == ()
@@ -206,7 +208,7 @@ def test_a_shortfall_of_1_gib_pages_is_reserved_by_the_boot_loader() -> None:
     host = HugeHost()
     host.finds(at_runtime=1)
     settings = {"pages1g": 4, "perNuma": True}
-    first = go(host, settings)
+    first = converge_hugepages(host, settings)
     assert first.changed
     assert first.state == "progressing"
     [(reason, message)] = waits(first)
@@ -219,7 +221,7 @@ def test_a_shortfall_of_1_gib_pages_is_reserved_by_the_boot_loader() -> None:
     calls = len(host.calls)
     assert waits(quiet(host, settings)) == waits(first)
     assert host.calls[calls:] == []  # not even nr_hugepages is written again in this boot
-    checked = go(host, settings, check=True)
+    checked = converge_hugepages(host, settings, check=True)
     assert not checked.changed
     assert waits(checked) == waits(first)
     host.boot()
@@ -230,13 +232,13 @@ def test_a_shortfall_of_1_gib_pages_is_reserved_by_the_boot_loader() -> None:
 def test_a_reservation_follows_the_count_and_is_removed_at_0() -> None:
     host = HugeHost()
     host.finds(at_runtime=1)
-    go(host, {"pages1g": 8})
+    converge_hugepages(host, {"pages1g": 8})
     host.boot()
     passes(host, {"pages1g": 6})
     assert host.count(LARGE) == 6
     assert "hugepages=6" in (host.text(GRUB) or "")
     assert json.loads(host.text(RECORD) or "")["count"] == 6
-    more = go(host, {"pages1g": 7})
+    more = converge_hugepages(host, {"pages1g": 7})
     assert waits(more)[0][0] == "RebootRequired"
     assert "hugepages=7" in (host.text(GRUB) or "")
     done = passes(host, {"pages1g": 0})
@@ -250,7 +252,7 @@ def test_a_reservation_follows_the_count_and_is_removed_at_0() -> None:
 def test_uneven_counts_are_reserved_by_node_where_the_kernel_can() -> None:
     host = HugeHost(release="5.16.0-1-amd64")
     host.finds(at_runtime=0)
-    go(host, {"pages1g": [1, 3]})
+    converge_hugepages(host, {"pages1g": [1, 3]})
     assert "hugepagesz=1G hugepages=0:1,1:3" in (host.text(GRUB) or "")
     host.boot()
     assert host.by_node(LARGE) == [1, 3]
@@ -260,7 +262,7 @@ def test_uneven_counts_are_reserved_by_node_where_the_kernel_can() -> None:
 def test_an_older_kernel_gets_the_total_and_is_rebalanced_at_boot() -> None:
     host = HugeHost(release="5.15.0-91-generic")
     host.finds(at_runtime=0)
-    go(host, {"pages1g": [1, 3]})
+    converge_hugepages(host, {"pages1g": [1, 3]})
     assert "hugepagesz=1G hugepages=4" in (host.text(GRUB) or "")
     host.finds(at_runtime=99)  # memory is whole after a boot
     host.boot()
@@ -271,7 +273,7 @@ def test_an_older_kernel_gets_the_total_and_is_rebalanced_at_boot() -> None:
 def test_the_pass_rebalances_nodes_if_the_service_did_not_run() -> None:
     host = HugeHost(release="5.15.0-91-generic")
     host.finds(at_runtime=0)
-    go(host, {"pages1g": [1, 3]})
+    converge_hugepages(host, {"pages1g": [1, 3]})
     del host.files[f"{WANTS}/{SERVICE}"]
     host.finds(at_runtime=99)
     host.boot()
@@ -283,10 +285,10 @@ def test_the_pass_rebalances_nodes_if_the_service_did_not_run() -> None:
 def test_an_imbalance_that_cannot_be_fixed_is_reported_with_its_nodes() -> None:
     host = HugeHost(release="5.15.0-91-generic")
     host.finds(at_runtime=0)
-    go(host, {"pages1g": [1, 3]})
+    converge_hugepages(host, {"pages1g": [1, 3]})
     host.boot()
     assert host.by_node(LARGE) == [1, 2]
-    [(reason, message)] = waits(go(host, {"pages1g": [1, 3]}))
+    [(reason, message)] = waits(converge_hugepages(host, {"pages1g": [1, 3]}))
     assert reason == "NotReady"
     assert "2 of 3 on node 1" in message
     assert "hugepagesz=1G hugepages=4" in message
@@ -297,9 +299,9 @@ def test_a_shortfall_after_boot_reports_the_count_and_asks_for_no_reboot() -> No
     host = HugeHost()
     host.finds(at_runtime=1, at_boot=3)
     settings = {"pages1g": 8}
-    assert waits(go(host, settings))[0][0] == "RebootRequired"
+    assert waits(converge_hugepages(host, settings))[0][0] == "RebootRequired"
     host.boot()
-    after = go(host, settings)
+    after = converge_hugepages(host, settings)
     [(reason, message)] = waits(after)
     assert reason == "NotReady"
     assert "6 of 8" in message
@@ -311,10 +313,10 @@ def test_a_boot_without_the_argument_is_distinguished_from_no_reboot() -> None:
     host = HugeHost()
     host.finds(at_runtime=1)
     settings = {"pages1g": 8}
-    assert "booted without" not in waits(go(host, settings))[0][1]
+    assert "booted without" not in waits(converge_hugepages(host, settings))[0][1]
     assert StateFiles(host).ineffective_reboots() == []
     host.boot(arguments=False)
-    after = go(host, settings)
+    after = converge_hugepages(host, settings)
     assert StateFiles(host).ineffective_reboots() == ["hugepages"]
     [(reason, message)] = waits(after)
     assert reason == "RebootRequired"
@@ -331,7 +333,7 @@ def test_without_a_boot_loader_the_step_fails_and_promises_nothing() -> None:
     del host.files[GRUB]
     host.put("/proc/cmdline", "root=/dev/vda1\n")
     for _turn in range(2):
-        failed = go(host, {"pages1g": 8})
+        failed = converge_hugepages(host, {"pages1g": 8})
         assert failed.failure is not None
         assert failed.failure.retryable
         assert "update-grub" in failed.failure.message
@@ -348,7 +350,7 @@ def test_a_kernel_that_refuses_1_gib_pages_at_runtime_leaves_them_to_the_boot_lo
         raise OSError(22, "Invalid argument", path)
 
     host.kernel[f"/sys/kernel/mm/hugepages/{LARGE}/nr_hugepages"] = refuse
-    seen = go(host, {"pages1g": 4})
+    seen = converge_hugepages(host, {"pages1g": 4})
     assert seen.failure is not None
     assert seen.failure.retryable
     assert "hugepagesz=1G hugepages=4" in (host.text(GRUB) or "")
@@ -366,7 +368,7 @@ def test_a_pool_that_was_shrunk_by_hand_is_repaired_and_nothing_else() -> None:
     host.set(f"{NODES}/node1/hugepages/{LARGE}/nr_hugepages", "0")
     host.set(f"{NODES}/node0/hugepages/{SMALL}/nr_hugepages", "255")
     calls = len(host.calls)
-    drifted = go(host, settings)
+    drifted = converge_hugepages(host, settings)
     assert drifted.changed
     assert drifted.state == "converged"
     assert host.calls[calls:] == [
@@ -378,10 +380,10 @@ def test_a_pool_that_was_shrunk_by_hand_is_repaired_and_nothing_else() -> None:
 def test_a_short_pool_that_was_shrunk_further_is_restored() -> None:
     host = HugeHost()
     host.finds(at_runtime=2)
-    go(host, {"pages1g": 8})
+    converge_hugepages(host, {"pages1g": 8})
     assert host.count(LARGE) == 4
     host.set(f"/sys/kernel/mm/hugepages/{LARGE}/nr_hugepages", "1")
-    assert go(host, {"pages1g": 8}).changed
+    assert converge_hugepages(host, {"pages1g": 8}).changed
     assert host.count(LARGE) == 4
     quiet(host, {"pages1g": 8})
 
@@ -392,7 +394,7 @@ def test_a_deleted_file_is_restored(path: str) -> None:
     passes(host, {"pages1g": 2})
     kept = dict(host.files)
     del host.files[path]
-    assert go(host, {"pages1g": 2}).changed
+    assert converge_hugepages(host, {"pages1g": 2}).changed
     assert host.files == kept
 
 
@@ -402,7 +404,7 @@ def test_a_local_edit_is_replaced_and_systemd_reloaded(path: str) -> None:
     passes(host, {"pages1g": 2})
     kept = host.text(path)
     host.put(path, f"{kept}# mine\n")
-    assert go(host, {"pages1g": 2}).changed
+    assert converge_hugepages(host, {"pages1g": 2}).changed
     assert host.text(path) == kept
     assert host.calls[-2:] != []
     assert "systemctl daemon-reload" in host.calls[-3:]
@@ -423,14 +425,14 @@ def test_a_missing_mount_is_started_without_a_reload() -> None:
     passes(host, {"pages1g": 2})
     host.put("/proc/mounts", "")
     calls = len(host.calls)
-    assert go(host, {"pages1g": 2}).changed
+    assert converge_hugepages(host, {"pages1g": 2}).changed
     assert host.calls[calls:] == [f"systemctl start {MOUNT}"]
 
 
 def test_another_mount_at_the_mount_point_is_reported() -> None:
     host = HugeHost()
     host.put("/proc/mounts", f"hugetlbfs {POINT} hugetlbfs rw,relatime,pagesize=2M 0 0\n")
-    [(reason, message)] = waits(go(host, {"pages1g": 2}))
+    [(reason, message)] = waits(converge_hugepages(host, {"pages1g": 2}))
     assert reason == "NotReady"
     assert "pagesize=2M" in message
     assert "Unmount" in message
@@ -441,8 +443,8 @@ def test_pages_in_use_are_never_released() -> None:
     passes(host, {"pages2m": 400, "pages1g": 4})
     host.use(0, LARGE, 2)
     host.use(1, SMALL, 150)
-    checked = go(host, {"pages2m": 100, "pages1g": 0}, check=True)
-    shrunk = go(host, {"pages2m": 100, "pages1g": 0})
+    checked = converge_hugepages(host, {"pages2m": 100, "pages1g": 0}, check=True)
+    shrunk = converge_hugepages(host, {"pages2m": 100, "pages1g": 0})
     assert sorted(waits(shrunk)) == sorted(waits(checked))
     assert [reason for reason, _message in waits(shrunk)] == ["Busy", "Busy"]
     said = " ".join(message for _reason, message in waits(shrunk))
@@ -463,9 +465,9 @@ def test_pages_in_use_are_never_released() -> None:
 def test_removal_undoes_nothing_and_reports_it() -> None:
     host = HugeHost()
     host.finds(at_runtime=1)
-    go(host, {"pages2m": 8, "pages1g": 4})
+    converge_hugepages(host, {"pages2m": 8, "pages1g": 4})
     before = {path: file for path, file in host.files.items() if not path.startswith(f"{STATE}/")}
-    gone = go(host, None)
+    gone = converge_hugepages(host, None)
     assert not gone.changed
     assert gone.state == "converged"
     for path, file in before.items():
@@ -495,7 +497,7 @@ def test_an_impossible_request_is_refused_before_any_write(settings: dict[str, A
     host = HugeHost()
     for path in [path for path in host.files if gone and path.startswith(gone)]:
         del host.files[path]
-    refused = go(host, settings)
+    refused = converge_hugepages(host, settings)
     assert refused.failure is not None
     assert refused.failure.reason == "Refused"
     assert not refused.failure.retryable
@@ -528,11 +530,11 @@ def test_without_systemd_the_pass_mounts_the_pages_after_each_boot() -> None:
 def test_a_daemon_reload_is_held_back_while_holds_exist() -> None:
     host = HugeHost()
     host.put("/etc/cdi/bcd-a1.json", "{}")
-    held = go(host, {"pages1g": 2}, ceiling="none")
+    held = converge_hugepages(host, {"pages1g": 2}, ceiling="none")
     assert [wait.reason for wait in held.pending] == ["HeldBack"]
     assert host.count(LARGE) == 2
     assert "systemctl daemon-reload" not in host.calls
-    assert go(host, {"pages1g": 2}, ceiling="service").state == "converged"
+    assert converge_hugepages(host, {"pages1g": 2}, ceiling="service").state == "converged"
     assert host.calls.count("systemctl daemon-reload") == 1
     quiet(host, {"pages1g": 2})
 
@@ -540,7 +542,7 @@ def test_a_daemon_reload_is_held_back_while_holds_exist() -> None:
 def test_without_holds_a_daemon_reload_disturbs_nothing() -> None:
     host = HugeHost()
     host.put("/etc/cdi/nvidia.json", "{}")
-    assert go(host, {"pages1g": 2}, ceiling="none").state == "converged"
+    assert converge_hugepages(host, {"pages1g": 2}, ceiling="none").state == "converged"
 
 
 SCENES: list[dict[str, Any]] = [
@@ -554,13 +556,13 @@ SCENES: list[dict[str, Any]] = [
 def test_check_mode_predicts_the_steps_and_changes_nothing(settings: dict[str, Any]) -> None:
     host = HugeHost()
     before = dict(host.files)
-    checked = go(host, settings, check=True)
+    checked = converge_hugepages(host, settings, check=True)
     assert host.files == before
     assert host.calls == []
     assert checked.changed
-    done = go(host, settings)
+    done = converge_hugepages(host, settings)
     assert [line.action for line in checked.steps] == [line.action for line in done.steps]
-    after = go(host, settings, check=True)
+    after = converge_hugepages(host, settings, check=True)
     assert after.changed is False
     assert after.steps == ()
     assert after.state == "converged"
@@ -575,11 +577,11 @@ def test_a_predicted_module_load_leaves_nothing_unknown() -> None:
     seen.apply(run(("modprobe", "--", "tun"), "Load kernel module tun", effects=brings))
     settings = {"pages2m": 8, "pages1g": 2, "perNuma": True, "transparent": "never"}
     after = converge(Goal(UNIT, settings), seen, StateFiles(seen))
-    assert [line.action for line in after.steps] == [line.action for line in go(host, settings).steps]
+    assert [line.action for line in after.steps] == [line.action for line in converge_hugepages(host, settings).steps]
 
 
 def test_check_mode_reports_the_fallback_for_missing_1_gib_pages() -> None:
-    checked = go(HugeHost(), {"pages1g": 4}, check=True)
+    checked = converge_hugepages(HugeHost(), {"pages1g": 4}, check=True)
     assert "any shortfall is reserved at boot" in checked.steps[0].action
 
 
@@ -599,20 +601,20 @@ def test_a_pass_killed_anywhere_is_finished_by_the_next(
         host = HugeHost()
         host.finds(at_runtime=runtime)
         if before is not None:
-            go(host, before)
+            converge_hugepages(host, before)
         host.calls.clear()
         return host
 
     whole = fresh()
-    expected = go(whole, settings)
+    expected = converge_hugepages(whole, settings)
     assert len(whole.calls) > 3
     for at in range(1, len(whole.calls) + 1):
         host = fresh()
         host.kill_at = at
         with pytest.raises(Killed):
-            go(host, settings)
+            converge_hugepages(host, settings)
         host.kill_at = 0
-        again = go(host, settings)
+        again = converge_hugepages(host, settings)
         assert again.failure is None, at
         assert waits(again) == waits(expected), at
         assert host_files(host) == host_files(whole), at
@@ -627,13 +629,13 @@ def test_the_unit_waits_while_tuned_sets_another_policy_at_boot(section, state):
     host.put(f"{SYSTEM}/multi-user.target.wants/tuned.service", "")
     host.put("/etc/tuned/active_profile", "site\n")
     host.put("/etc/tuned/profiles/site/tuned.conf", f"[{section}]\ntransparent_hugepages=never\n")
-    assert go(host, {"transparent": "madvise"}).state == state
+    assert converge_hugepages(host, {"transparent": "madvise"}).state == state
 
 
 def test_a_pool_of_another_size_counts_against_the_memory():
     host = HugeHost()
     passes(host, {"pages1g": 24})
-    assert "24576 MiB is in pools of other sizes" in go(host, {"pages2m": 8192}).failure.message
+    assert "24576 MiB is in pools of other sizes" in converge_hugepages(host, {"pages2m": 8192}).failure.message
     passes(host, {"pages2m": 1024})
     assert host.count(LARGE) == 24
 
@@ -658,10 +660,10 @@ def test_the_sites_own_mount_keeps_its_options(files):
 def test_pools_that_would_starve_running_work_grow_at_the_next_boot(settings, reason):
     host = HugeHost()
     host.put("/proc/meminfo", host.text("/proc/meminfo") + "MemAvailable: 2100000 kB\n")
-    assert [wait.reason for wait in go(host, settings).pending] == [reason]
+    assert [wait.reason for wait in converge_hugepages(host, settings).pending] == [reason]
     assert host.count(SMALL) == host.count(LARGE) == 0
     host.boot()
-    assert go(host, settings).state == "converged"
+    assert converge_hugepages(host, settings).state == "converged"
 
 
 @pytest.mark.parametrize(
@@ -672,4 +674,4 @@ def test_a_sysctl_file_that_wins_at_boot_is_named(pages, has_tuned, is_overridde
     host.put("/etc/sysctl.d/10-db.conf", "vm.nr_hugepages = 64\n")
     if has_tuned:
         host.put(f"{SYSTEM}/multi-user.target.wants/tuned.service", "")
-    assert ("10-db.conf" in str(waits(go(host, {"pages2m": pages})))) is is_overridden
+    assert ("10-db.conf" in str(waits(converge_hugepages(host, {"pages2m": pages})))) is is_overridden

@@ -10,7 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.machine import hugepages
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.hugepages.unit import UNIT
 from tests.unit.fakes.huge_host import DROP_IN, GIANT, HALF, SMALL, HugeHost, Node, update_grub
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, second_pass_is_quiet
+from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, converge_unit, second_pass_is_quiet
 
 STATE = "/var/lib/bcd-hostconfig"
 ALL = {"pages2m": 64, "pages512m": [6, 2], "pages16g": 2}
@@ -36,7 +36,7 @@ def reasons(outcome):
 def test_all_three_sizes_are_allocated_mounted_reported_and_restored_at_boot():
     check_is_truthful(UNIT, arm, ALL)
     host = arm()
-    assert not reasons(go(UNIT, host, ALL))
+    assert not reasons(converge_unit(UNIT, host, ALL))
     assert host.text(DROP_IN) is None
     for _boot in range(2):
         assert host.count(SMALL) == 64
@@ -55,7 +55,7 @@ def test_the_report_shows_each_size():
     from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page_devices import render_hugepages
 
     host = arm()
-    go(UNIT, host, ALL)
+    converge_unit(UNIT, host, ALL)
     page = render_hugepages([{"id": 0, "hugepages": hugepages(host)}])
     assert "512Mi" in page
     assert "16Gi" in page
@@ -63,17 +63,17 @@ def test_the_report_shows_each_size():
 
 def test_a_shortfall_is_reserved_at_boot_and_each_size_is_released_by_itself():
     host = arm(at_runtime=0)
-    assert reasons(go(UNIT, host, ALL)) == {"RebootRequired"}
+    assert reasons(converge_unit(UNIT, host, ALL)) == {"RebootRequired"}
     assert 'hugepagesz=16G hugepages=2 hugepagesz=512M hugepages=0:6,1:2"' in host.text(DROP_IN)
     host.boot()
-    assert not reasons(go(UNIT, host, ALL))
+    assert not reasons(converge_unit(UNIT, host, ALL))
     second_pass_is_quiet(UNIT, host, ALL)
-    go(UNIT, host, {"pages16g": 0})
+    converge_unit(UNIT, host, {"pages16g": 0})
     assert 'LINUX hugepagesz=512M hugepages=0:6,1:2"' in host.text(DROP_IN)
     assert host.count(GIANT) == 0
     assert host.count(HALF) == 8
     assert "hugepages16G" not in host.text("/proc/mounts")
-    go(UNIT, host, {"pages512m": 0, "pages2m": 0})
+    converge_unit(UNIT, host, {"pages512m": 0, "pages2m": 0})
     assert [path for path in host.files if "hugepages" in path and path.startswith(("/etc", STATE))] == []
 
 
@@ -83,20 +83,20 @@ def test_an_interrupted_reservation_is_resumed():
 
 def test_a_count_without_a_size_keeps_its_512_mib_pages():
     host = arm(at_runtime=0, default="hugepages=10")
-    go(UNIT, host, {"pages16g": 2})
+    converge_unit(UNIT, host, {"pages16g": 2})
     host.boot()
     assert host.count(SMALL) == 0
     assert host.count(HALF) == 10
     assert host.count(GIANT) == 2
-    assert go(UNIT, host, {"pages16g": 2}).changed is False
-    go(UNIT, host, {"pages16g": 0})
+    assert converge_unit(UNIT, host, {"pages16g": 2}).changed is False
+    converge_unit(UNIT, host, {"pages16g": 0})
     assert host.text(DROP_IN) is None
 
 
 def test_removal_names_the_sizes_of_this_kernel():
     host = arm(at_runtime=0)
-    go(UNIT, host, ALL)
-    notes = " ".join(go(UNIT, host, None).notes)
+    converge_unit(UNIT, host, ALL)
+    notes = " ".join(converge_unit(UNIT, host, None).notes)
     assert "pages512m and pages16g to 0" in notes
     assert "dev-hugepages16G.mount stays" in notes
     assert "reserves 16 GiB and 512 MiB pages" in notes
@@ -104,10 +104,10 @@ def test_removal_names_the_sizes_of_this_kernel():
 
 @pytest.mark.parametrize(("machine", "setting"), [(HugeHost, "pages512m"), (HugeHost, "pages16g"), (arm, "pages1g")])
 def test_a_size_that_the_kernel_lacks_is_refused_unless_the_count_is_zero(machine, setting):
-    failure = go(UNIT, machine(), {setting: 1}).failure
+    failure = converge_unit(UNIT, machine(), {setting: 1}).failure
     assert failure.reason == "Refused"
     assert f"{setting} requests 1 pages" in failure.message
-    assert not reasons(go(UNIT, machine(), {setting: 0}))
+    assert not reasons(converge_unit(UNIT, machine(), {setting: 0}))
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ from tests.unit.fakes.huge_host import DROP_IN, LARGE, SMALL, HugeHost, update_g
 OURS = 'GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX hugepagesz=1G hugepages=4"\n'
 
 
-def go(host, settings):
+def converge_hugepages(host, settings):
     return converge(Goal(UNIT, settings), host, StateFiles(host))
 
 
@@ -56,15 +56,15 @@ def test_arguments_are_read_as_the_kernel_reads_them(line, expected):
 
 def test_a_later_count_without_a_size_keeps_its_pages():
     host = fragmented(default="quiet hugepages=256")
-    go(host, {"pages1g": 4})
+    converge_hugepages(host, {"pages1g": 4})
     assert host.calls.count("update-grub") == 1
     for count in (256, 512, 0):
         configure(host, default=f"quiet hugepages={count}" if count else "quiet")
-        assert go(host, {"pages1g": 4}).failure is None
+        assert converge_hugepages(host, {"pages1g": 4}).failure is None
         host.boot()
         assert host.count(LARGE) == 4
         assert host.count(SMALL) == count
-        outcome = go(host, {"pages1g": 4})
+        outcome = converge_hugepages(host, {"pages1g": 4})
         assert outcome.state == "converged"
         assert outcome.steps == ()
         assert outcome.notes == ()
@@ -82,7 +82,7 @@ def test_a_later_count_without_a_size_keeps_its_pages():
 )
 def test_other_pages_that_are_safe_need_no_extra_argument(arguments):
     host = fragmented(**arguments)
-    assert go(host, {"pages1g": 4}).notes == ()
+    assert converge_hugepages(host, {"pages1g": 4}).notes == ()
     assert host.text(DROP_IN).endswith(OURS)
     host.boot()
     assert host.count(LARGE) == 4
@@ -90,16 +90,16 @@ def test_other_pages_that_are_safe_need_no_extra_argument(arguments):
 
 
 def test_a_count_that_the_reservation_hides_is_reported():
-    (note,) = go(fragmented(default="default_hugepagesz=1G hugepages=2"), {"pages1g": 4}).notes
+    (note,) = converge_hugepages(fragmented(default="default_hugepagesz=1G hugepages=2"), {"pages1g": 4}).notes
     assert "The kernel ignores hugepages=2" in note
 
 
 def test_a_count_that_hides_the_reservation_is_reported_instead_of_a_lack_of_memory():
     host = fragmented(linux="default_hugepagesz=1G hugepages=2")
-    (note,) = go(host, {"pages1g": 4}).notes
+    (note,) = converge_hugepages(host, {"pages1g": 4}).notes
     assert "The kernel ignores hugepagesz=1G hugepages=4" in note
     host.boot()
-    (wait,) = go(host, {"pages1g": 4}).pending
+    (wait,) = converge_hugepages(host, {"pages1g": 4}).pending
     assert wait.reason == "NotReady"
     assert "The kernel ignores hugepagesz=1G hugepages=4" in wait.message
 
@@ -108,11 +108,11 @@ def test_a_count_that_hides_the_reservation_is_reported_instead_of_a_lack_of_mem
 @pytest.mark.parametrize("variable", ["linux", "default"])
 def test_two_sizes_converge_whatever_the_default_size(default, variable):
     host, settings = fragmented(**{variable: default}), {"pages1g": 4, "pages2m": 64}
-    go(host, settings)
+    converge_hugepages(host, settings)
     host.boot()
     assert host.count(LARGE) == 4
     assert host.count(SMALL) == 64
-    assert go(host, settings).steps == ()
+    assert converge_hugepages(host, settings).steps == ()
     assert host.text(DROP_IN).endswith(OURS)
 
 
@@ -122,9 +122,9 @@ def test_a_kernel_that_hides_2_mib_pages_beside_a_larger_default_gets_their_argu
     host, settings = fragmented(linux="default_hugepagesz=1G"), {"pages2m": 64, **large}
     for path in [path for path in host.files if SMALL in path]:
         del host.files[path]
-    assert {wait.reason for wait in go(host, settings).pending} == {"RebootRequired"}
+    assert {wait.reason for wait in converge_hugepages(host, settings).pending} == {"RebootRequired"}
     host.boot()
-    outcome = go(host, settings)
+    outcome = converge_hugepages(host, settings)
     assert outcome.state == "converged"
     assert outcome.steps == ()
     assert host.count(LARGE) == large.get("pages1g", 0)
@@ -133,7 +133,7 @@ def test_a_kernel_that_hides_2_mib_pages_beside_a_larger_default_gets_their_argu
     written = host.text(DROP_IN)
     assert "hugepagesz=2M hugepages=64" in written
     for unmanaged in ({"pages2m": 64}, large):
-        go(host, unmanaged)
+        converge_hugepages(host, unmanaged)
         assert host.text(DROP_IN) == written
-    go(host, {"pages1g": 0, "pages2m": 0})
+    converge_hugepages(host, {"pages1g": 0, "pages2m": 0})
     assert host.text(DROP_IN) is None

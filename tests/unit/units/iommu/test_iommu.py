@@ -28,7 +28,7 @@ WAIT = (
 )
 
 
-def go(host: FakeHost, settings: dict[str, Any] | None) -> Outcome:
+def converge_iommu(host: FakeHost, settings: dict[str, Any] | None) -> Outcome:
     return converge(Goal(UNIT, settings), host, StateFiles(host))
 
 
@@ -56,7 +56,7 @@ def test_the_arguments_depend_on_the_vendor(name: str, passthrough: bool, expect
 def test_an_unknown_vendor_is_refused() -> None:
     host = machine("grub")
     host.put("/proc/cpuinfo", "processor\t: 0\nvendor_id\t: CentaurHauls\n")
-    outcome = go(host, {})
+    outcome = converge_iommu(host, {})
     assert outcome.failure is not None
     assert outcome.failure.reason == "Refused"
     assert outcome.failure.retryable is False
@@ -83,16 +83,16 @@ def test_passthrough_is_a_boolean_that_defaults_to_true() -> None:
 
 def test_a_disabled_iommu_waits_for_a_reboot() -> None:
     host = machine("grub")
-    first = go(host, {})
+    first = converge_iommu(host, {})
     assert first.changed
     assert [wait.message for wait in first.pending] == [WAIT]
-    again = go(host, {})
+    again = converge_iommu(host, {})
     assert again.changed is False
     assert again.steps == ()
     assert again.pending == first.pending
     reboot(host)
     turn_on(host)
-    after = go(host, {})
+    after = converge_iommu(host, {})
     assert after.state == "converged"
     assert after.notes == ()
     assert after.steps == ()
@@ -100,9 +100,9 @@ def test_a_disabled_iommu_waits_for_a_reboot() -> None:
 
 def test_an_iommu_disabled_in_firmware_keeps_being_reported() -> None:
     host = machine("grub")
-    go(host, {})
+    converge_iommu(host, {})
     reboot(host)
-    outcome = go(host, {})
+    outcome = converge_iommu(host, {})
     (wait,) = outcome.pending
     assert wait.reason == "RebootRequired"
     assert wait.message.startswith(WAIT)
@@ -114,10 +114,10 @@ def test_an_iommu_disabled_in_firmware_keeps_being_reported() -> None:
 def test_a_boot_without_the_argument_is_reported() -> None:
     host = machine("grub")
     line = next_line(host)
-    go(host, {})
+    converge_iommu(host, {})
     assert StateFiles(host).ineffective_reboots() == []
     reboot(host, line=line)
-    (wait,) = go(host, {}).pending
+    (wait,) = converge_iommu(host, {}).pending
     assert wait.message.startswith(WAIT)
     assert "booted without the argument" in wait.message
     assert "GRUB" in wait.message
@@ -127,32 +127,32 @@ def test_a_boot_without_the_argument_is_reported() -> None:
 def test_an_enabled_iommu_gets_the_arguments_without_a_reboot() -> None:
     host = machine("grub")
     turn_on(host)
-    first = go(host, {})
+    first = converge_iommu(host, {})
     assert first.state == "converged"
     assert first.pending == ()
     assert first.changed is True
     assert "iommu: The IOMMU is enabled. amd_iommu=on iommu=pt takes effect at the next boot." in first.notes
     assert "amd_iommu=on iommu=pt" in (host.text(DROP_IN) or "")
-    again = go(host, {})
+    again = converge_iommu(host, {})
     assert again.state == "converged"
     assert again.changed is False
     assert again.notes == first.notes
     line = (host.text("/proc/cmdline") or "").strip()
     reboot(host, line=line)
-    assert any("booted without the argument" in note for note in go(host, {}).notes)
+    assert any("booted without the argument" in note for note in converge_iommu(host, {}).notes)
 
 
 def test_an_iommu_without_groups_is_not_enabled() -> None:
     host = machine("grub")
     host.put("/sys/class/iommu/ivhd0/uevent", "")
-    assert [wait.message for wait in go(host, {}).pending] == [WAIT]
+    assert [wait.message for wait in converge_iommu(host, {}).pending] == [WAIT]
 
 
 def test_an_arm_host_without_passthrough_needs_no_argument() -> None:
     host = machine("grub")
     host.put("/proc/cpuinfo", "processor\t: 0\nCPU implementer\t: 0x41\n")
     turn_on(host)
-    outcome = go(host, {"passthrough": False})
+    outcome = converge_iommu(host, {"passthrough": False})
     assert outcome.state == "converged"
     assert outcome.changed is False
     assert outcome.notes == ()
@@ -165,46 +165,46 @@ def test_arm_replaces_the_x86_argument_of_the_first_release_without_asking_for_a
     turn_on(host)
     with monkeypatch.context() as released:
         released.setattr(iommu, "iommu_arguments", lambda _settings, _vendor: ("iommu=pt",))
-        go(host, {})
+        converge_iommu(host, {})
     reboot(host)
-    outcome = go(host, {})
+    outcome = converge_iommu(host, {})
     assert outcome.state == "converged"
     assert outcome.pending == ()
     assert outcome.notes == ("iommu: The IOMMU is enabled. iommu.passthrough=1 takes effect at the next boot.",)
     assert [word for word in next_line(host).split() if "iommu" in word] == ["iommu.passthrough=1"]
     reboot(host, "third-boot")
-    assert go(host, {}).notes == ()
-    assert go(host, None).notes == ("iommu: The IOMMU is unchanged at least until the next boot.",)
+    assert converge_iommu(host, {}).notes == ()
+    assert converge_iommu(host, None).notes == ("iommu: The IOMMU is unchanged at least until the next boot.",)
     assert "iommu" not in next_line(host)
 
 
 def test_disabling_passthrough_removes_its_argument() -> None:
     host = machine("grubby")
     turn_on(host)
-    go(host, {})
-    go(host, {"passthrough": False})
+    converge_iommu(host, {})
+    converge_iommu(host, {"passthrough": False})
     assert "amd_iommu=on" in next_line(host).split()
     assert "iommu=pt" not in next_line(host).split()
 
 
 def test_removal_deletes_the_arguments_and_reports_what_stays() -> None:
     host = machine("grub")
-    go(host, {})
+    converge_iommu(host, {})
     reboot(host)
     turn_on(host)
-    outcome = go(host, None)
+    outcome = converge_iommu(host, None)
     assert host.text(DROP_IN) is None
     assert "iommu" not in next_line(host)
     assert outcome.notes == ("iommu: The IOMMU is unchanged at least until the next boot.",)
     assert outcome.state == "converged"
-    assert go(host, None).changed is False
+    assert converge_iommu(host, None).changed is False
 
 
 def with_guest(loader, vendor):
     host = machine(loader)
     host.put("/proc/cpuinfo", f"vendor_id\t: {vendor}\n")
     turn_on(host)
-    go(host, {})
+    converge_iommu(host, {})
     address = "<address domain='0x0000' bus='0x17' slot='0x00' function='0x0'/>"
     host.put("/etc/libvirt/qemu/router.xml", f"<hostdev managed='yes'><source>{address}</source></hostdev>")
     return host
@@ -213,13 +213,13 @@ def with_guest(loader, vendor):
 @pytest.mark.parametrize("loader", LOADERS)
 def test_guests_keep_intels_argument_while_they_have_pci_devices(loader):
     host = with_guest(loader, "GenuineIntel")
-    [wait] = go(host, None).pending
+    [wait] = converge_iommu(host, None).pending
     assert "router" in wait.message
     assert "intel_iommu=on" in next_line(host)
     host.put("/etc/libvirt/qemu/router.xml", "<domain/>")
-    assert go(host, None).state == "converged"
+    assert converge_iommu(host, None).state == "converged"
     assert "intel_iommu=on" not in next_line(host)
 
 
 def test_guests_do_not_need_amds_argument():
-    assert go(with_guest("grub", "AuthenticAMD"), None).state == "converged"
+    assert converge_iommu(with_guest("grub", "AuthenticAMD"), None).state == "converged"

@@ -34,7 +34,13 @@ from tests.unit.fakes.container_host import (
     of,
 )
 from tests.unit.fakes.fake_host import Killed
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 from tests.unit.fakes.sweeps import sweep
 
 ONLY = {"runtimes": ["containerd"]}  # of container-toolkit
@@ -187,7 +193,7 @@ def killed_before(change: str, unit: Unit, machine: Callable[[], ContainerHost],
         host = machine()
         host.kill_at = at
         try:
-            go(unit, host, settings)
+            converge_unit(unit, host, settings)
         except Killed as call:
             host.kill_at = 0
             if change in str(call):
@@ -202,7 +208,7 @@ def killed_before(change: str, unit: Unit, machine: Callable[[], ContainerHost],
 def test_the_kubelet_is_configured_and_other_settings_are_kept(version: str, layout: str) -> None:
     host = host_with(version, LAYOUTS[layout])
     before = host.dump()
-    done = go(KUBE, host, {})
+    done = converge_unit(KUBE, host, {})
     assert done.state == "converged"
     assert done.failure is None
     assert lost(before, host.dump(), of_kube) == []
@@ -230,10 +236,10 @@ def test_a_kill_anywhere_loses_nothing(version: str, layout: str) -> None:
 
 def test_a_restart_is_a_disruption_of_services() -> None:
     host = host_with("1.7.24", {CONFIG: FOREIGN})
-    held = go(KUBE, host, {}, max_disruption="none")
+    held = converge_unit(KUBE, host, {}, max_disruption="none")
     assert [wait.reason for wait in held.pending] == ["HeldBack"]
     assert host.restarts == []
-    done = go(KUBE, host, {})
+    done = converge_unit(KUBE, host, {})
     assert done.state == "converged"
     assert host.restarts == ["containerd"]
     assert host.text(BEFORE) is None
@@ -241,7 +247,7 @@ def test_a_restart_is_a_disruption_of_services() -> None:
 
 def test_the_2_x_drop_in_has_only_the_differences() -> None:
     host = host_with("2.1.9", {CONFIG: FOREIGN.replace(NVIDIA, "")})
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     assert (
         host.text(DROP_IN)
         == f'''# Managed by bettercompute.bcd: local edits are replaced.
@@ -264,7 +270,7 @@ version = 2
 '''
     )
     modern = host_with("2.1.9", LAYOUTS["version 3"])
-    go(KUBE, modern, {})
+    converge_unit(KUBE, modern, {})
     text = modern.text(DROP_IN) or ""
     assert "version = 3\n" in text
     assert f'plugins."{NEW}".containerd.runtimes.runc.options' in text
@@ -273,7 +279,7 @@ version = 2
 
 def test_containerd_2_3_gets_a_version_3_drop_in_beside_a_version_4_main_file() -> None:
     host = host_with("2.3.0", {CONFIG: f"version = 4\n{IMPORTS}"})
-    done = go(KUBE, host, {})
+    done = converge_unit(KUBE, host, {})
     assert done.state == "converged"
     assert is_for_kube(host) is True
     assert "version = 3\n" in (host.text(DROP_IN) or "")
@@ -287,7 +293,7 @@ def test_an_already_suitable_configuration_is_left_alone(version: str) -> None:
 '''
     cdi = f'[plugins."{OLD}"]\nenable_cdi = true\ncdi_spec_dirs = ["/etc/cdi", "/run/cdi"]\n'
     host = host_with(version, {CONFIG: f"version = 2\n{cdi}{RUNC}{options}"})
-    done = go(KUBE, host, {})
+    done = converge_unit(KUBE, host, {})
     assert done.state == "converged"
     assert done.changed is False
     assert host.restarts == []
@@ -296,7 +302,7 @@ def test_an_already_suitable_configuration_is_left_alone(version: str) -> None:
 
 def test_missing_cdi_is_noted_and_the_rest_is_done() -> None:
     host = host_with(OLDER, {CONFIG: FOREIGN})
-    done = go(KUBE, host, {})
+    done = converge_unit(KUBE, host, {})
     assert done.state == "converged"
     assert is_for_kube(host) is True
     assert "does not support CDI (added in 1.7)" in " ".join(done.notes)
@@ -306,7 +312,7 @@ def test_missing_cdi_is_noted_and_the_rest_is_done() -> None:
 def test_a_table_from_a_private_file_stays_private() -> None:
     host = host_with("1.7.24", {CONFIG: FOREIGN})
     host.files[CONFIG] = host.files[CONFIG]._replace(mode=0o600)
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     assert host.files[DROP_IN].mode == 0o600
     assert host.files[CONFIG].mode == 0o600
     second_pass_is_quiet(KUBE, host, {})
@@ -315,11 +321,11 @@ def test_a_table_from_a_private_file_stays_private() -> None:
 @pytest.mark.parametrize("version", VERSIONS)
 def test_a_removed_import_is_restored(version: str) -> None:
     host = host_with(version, {CONFIG: FOREIGN})
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     host.put(CONFIG, FOREIGN.replace(IMPORTS, ""))  # a template, written once more
     assert not is_for_kube(host)
     before = host.dump()
-    assert go(KUBE, host, {}).state == "converged"
+    assert converge_unit(KUBE, host, {}).state == "converged"
     assert is_for_kube(host)
     assert lost(before, host.dump(), of_kube) == []
 
@@ -328,7 +334,7 @@ def test_a_removed_import_is_restored(version: str) -> None:
 def test_the_gpu_runtime_gets_systemd_cgroups_too(version: str) -> None:
     host = host_with(version, {CONFIG: FOREIGN})
     assert host.cri()["containerd"]["default_runtime_name"] == "nvidia"
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     runtimes = host.cri()["containerd"]["runtimes"]
     assert runtimes["nvidia"]["options"]["SystemdCgroup"] is True
     assert "SystemdCgroup" not in runtimes["kata"].get("options", {})  # no runtime of runc's kind
@@ -351,11 +357,11 @@ def test_both_units_take_effect_in_either_order(version: str, config: str, ctk: 
     for at, name in enumerate(order):
         if at and ctk == "between":
             host.put(CTK, by_ctk(config, written(host)))
-        assert go(BOTH[name][0], host, BOTH[name][1]).failure is None
+        assert converge_unit(BOTH[name][0], host, BOTH[name][1]).failure is None
     if ctk == "after":
         host.put(CTK, by_ctk(config, written(host)))
     for name in order:  # one more round settles what came in between
-        assert go(BOTH[name][0], host, BOTH[name][1]).failure is None
+        assert converge_unit(BOTH[name][0], host, BOTH[name][1]).failure is None
     assert is_for_kube(host) is True
     assert is_for_toolkit(host) is True
     ours = host.files.pop(DROP_IN)
@@ -370,11 +376,11 @@ def test_both_units_take_effect_in_either_order(version: str, config: str, ctk: 
 
 def test_the_drop_in_header_names_its_units() -> None:
     host = host_with("1.7.24", {CONFIG: DEBIAN})
-    go(TOOLKIT, host, {**ONLY, "cdi": False})
+    converge_unit(TOOLKIT, host, {**ONLY, "cdi": False})
     assert (host.text(DROP_IN) or "").splitlines()[1] == "# For container-toolkit (without CDI)."
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     assert (host.text(DROP_IN) or "").splitlines()[1] == "# For container-toolkit (without CDI) and k8s-join."
-    go(TOOLKIT, host, ONLY)
+    converge_unit(TOOLKIT, host, ONLY)
     assert (host.text(DROP_IN) or "").splitlines()[1] == "# For container-toolkit and k8s-join."
 
 
@@ -382,11 +388,11 @@ def test_the_drop_in_header_names_its_units() -> None:
 @pytest.mark.parametrize("layout", ["none", "debian", "foreign"])
 def test_each_unit_can_be_removed_separately(version: str, layout: str) -> None:
     host = host_with(version, LAYOUTS[layout])
-    go(TOOLKIT, host, ONLY)
+    converge_unit(TOOLKIT, host, ONLY)
     with_toolkit = host.text(DROP_IN), leaves(host.dump())
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     assert is_for_kube(host)
-    gone = go(KUBE, host, None)
+    gone = converge_unit(KUBE, host, None)
     assert gone.failure is None
     assert (host.text(DROP_IN), leaves(host.dump())) == with_toolkit
     second_pass_is_quiet(KUBE, host, None)
@@ -397,8 +403,8 @@ def test_each_unit_can_be_removed_separately(version: str, layout: str) -> None:
 def test_removing_the_last_unit_deletes_the_drop_in(version: str) -> None:
     host = host_with(version, {CONFIG: FOREIGN})
     before = leaves(host.dump())
-    go(KUBE, host, {})
-    done = go(KUBE, host, None)
+    converge_unit(KUBE, host, {})
+    done = converge_unit(KUBE, host, None)
     assert done.failure is None
     assert host.text(DROP_IN) is None
     assert host.text(CONFIG) == FOREIGN
@@ -413,14 +419,14 @@ def test_removing_the_last_unit_deletes_the_drop_in(version: str) -> None:
 def test_check_mode_predicts_a_removal_and_it_survives_a_kill(layout: str) -> None:
     def machine() -> ContainerHost:
         host = host_with("1.7.24", LAYOUTS[layout])
-        go(TOOLKIT, host, ONLY)
-        go(KUBE, host, {})
+        converge_unit(TOOLKIT, host, ONLY)
+        converge_unit(KUBE, host, {})
         host.calls.clear()
         return host
 
     def alone() -> ContainerHost:
         host = host_with("1.7.24", LAYOUTS[layout])
-        go(KUBE, host, {})
+        converge_unit(KUBE, host, {})
         host.calls.clear()
         return host
 
@@ -431,10 +437,10 @@ def test_check_mode_predicts_a_removal_and_it_survives_a_kill(layout: str) -> No
 
 def test_the_toolkits_removal_leaves_its_part() -> None:
     host = host_with("1.7.24", {CONFIG: DEBIAN})
-    go(TOOLKIT, host, ONLY)
-    go(KUBE, host, {})
+    converge_unit(TOOLKIT, host, ONLY)
+    converge_unit(KUBE, host, {})
     text = host.text(DROP_IN)
-    go(TOOLKIT, host, None)
+    converge_unit(TOOLKIT, host, None)
     assert host.text(DROP_IN) == text
     second_pass_is_quiet(KUBE, host, {})
 
@@ -445,7 +451,7 @@ def test_the_toolkits_removal_leaves_its_part() -> None:
 @pytest.mark.parametrize("version", VERSIONS)
 def test_containerd_is_pointed_at_the_cni_plugins(version: str) -> None:
     host = host_with(version, {CONFIG: DEBIAN})
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     assert '"/opt/cni/bin"' in (host.text(DROP_IN) or "")
     cni = host.cri()["cni"]
     assert (cni["bin_dir"] or cni["bin_dirs"]) in ("/opt/cni/bin", ["/opt/cni/bin"])
@@ -455,11 +461,11 @@ def test_containerd_is_pointed_at_the_cni_plugins(version: str) -> None:
 
 def test_plugins_in_both_directories_are_left_to_the_operator() -> None:
     host = host_with("1.7.24", {CONFIG: DEBIAN}, cni=(CNI, DEBIAN_CNI))
-    done = go(KUBE, host, {})
+    done = converge_unit(KUBE, host, {})
     assert host.cri()["cni"]["bin_dir"] == "/usr/lib/cni"
     assert "makes containerd search only /usr/lib/cni for CNI plugins" in " ".join(done.notes)
     nowhere = host_with("1.7.24", {CONFIG: DEBIAN}, cni=())
-    go(KUBE, nowhere, {})
+    converge_unit(KUBE, nowhere, {})
     assert nowhere.cri()["cni"]["bin_dir"] == "/usr/lib/cni"
 
 
@@ -467,7 +473,7 @@ def test_plugins_in_both_directories_are_left_to_the_operator() -> None:
 def test_the_cni_directory_is_appended_to_bin_dirs(spelled: str) -> None:
     text = f'version = 3\n{IMPORTS}[plugins."{NEW}".cni]\nbin_dirs = ["{spelled}"]\n'
     host = host_with("2.1.9", {CONFIG: text})
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     assert host.cri()["cni"]["bin_dirs"] == ["/usr/lib/cni", "/opt/cni/bin"]
     second_pass_is_quiet(KUBE, host, {})
 
@@ -491,7 +497,7 @@ def test_a_file_that_imports_the_drop_in_twice_is_refused(version: str, text: st
         host = host_with(version, {CONFIG: config, A_TOML: text})
         before = etc(host)
         for unit, settings in BOTH.values():
-            said = failure(go(unit, host, settings))
+            said = failure(converge_unit(unit, host, settings))
             assert f"{A_TOML} itself imports {CONFIG} or /etc/containerd/conf.d. Remove that import" in said
         assert etc(host) == before
         assert host.restarts == []
@@ -500,7 +506,7 @@ def test_a_file_that_imports_the_drop_in_twice_is_refused(version: str, text: st
 @pytest.mark.parametrize("version", VERSIONS)
 def test_an_import_that_matches_config_toml_itself_is_accepted(version: str) -> None:
     host = host_with(version, {CONFIG: 'version = 2\nimports = ["/etc/containerd/*.toml"]\n'})
-    done = go(KUBE, host, {})
+    done = converge_unit(KUBE, host, {})
     assert done.state == "converged"
     assert done.failure is None
     assert "SystemdCgroup = true" in (host.text("/etc/containerd/99-zz-bcd.toml") or "")
@@ -511,12 +517,12 @@ def test_an_import_that_matches_config_toml_itself_is_accepted(version: str) -> 
 def test_a_missing_import_that_hides_the_drop_in_is_reported() -> None:
     config = f'version = 2\nimports = ["{A_TOML}"]\n'
     host = host_with("2.1.9", {CONFIG: config})
-    said = failure(go(KUBE, host, {}))
+    said = failure(converge_unit(KUBE, host, {}))
     assert f"{CONFIG} first imports {A_TOML}, which does not exist" in said
     assert said.endswith("Remove it from imports.")
     assert etc(host) == {CONFIG: (config, 0o644)}
     behind = host_with("2.1.9", {CONFIG: config.replace("[", f"[{IMPORTS[11:-2]}, ")})
-    assert go(KUBE, behind, {}).state == "converged"
+    assert converge_unit(KUBE, behind, {}).state == "converged"
     assert is_for_kube(behind)
 
 
@@ -544,21 +550,21 @@ def test_a_missing_import_that_hides_the_drop_in_is_reported() -> None:
 def test_a_configuration_that_the_kubelet_cannot_use_is_refused(version: str, text: str, said: str) -> None:
     host = host_with(version, {CONFIG: text})
     seen = {path: file for path, file in host.files.items() if path.startswith("/etc")}
-    assert said in failure(go(KUBE, host, {}))
+    assert said in failure(converge_unit(KUBE, host, {}))
     assert {path: file for path, file in host.files.items() if path.startswith("/etc")} == seen
     assert host.restarts == []
 
 
 def test_dockers_file_without_disabled_plugins_is_accepted() -> None:
     host = host_with("1.7.27", {CONFIG: DOCKERS.replace('disabled_plugins = ["cri"]\n', "")})
-    assert go(KUBE, host, {}).state == "converged"
+    assert converge_unit(KUBE, host, {}).state == "converged"
     assert is_for_kube(host)
 
 
 def test_a_drop_in_that_turns_the_plugin_off_is_named() -> None:
     off = "/etc/containerd/conf.d/10-off.toml"
     host = host_with("2.1.9", {CONFIG: "version = 2\n" + IMPORTS, off: f'version = 2\ndisabled_plugins = ["{OLD}"]\n'})
-    assert f"{off} line 2 disables containerd's CRI plugin" in failure(go(KUBE, host, {}))
+    assert f"{off} line 2 disables containerd's CRI plugin" in failure(converge_unit(KUBE, host, {}))
 
 
 @pytest.mark.parametrize("versions", [(2, 3), (3, 2)])
@@ -570,11 +576,11 @@ def test_files_of_two_versions_are_refused_before_containerd_2_3(versions: tuple
     late = "/etc/containerd/conf.d/10-site.toml"
     given = {CONFIG: files(versions[0]), late: files(versions[1])}
     host = host_with("2.1.9", given)
-    said = failure(go(KUBE, host, {}))
+    said = failure(converge_unit(KUBE, host, {}))
     assert f"{late} is version {versions[1]} but {CONFIG} is version {versions[0]}" in said
     assert {path: host.text(path) for path in given} == given
     newer = host_with("2.3.0", given)
-    assert go(KUBE, newer, {}).state == "converged"
+    assert converge_unit(KUBE, newer, {}).state == "converged"
     assert is_for_kube(newer)
 
 
@@ -585,7 +591,7 @@ def test_changing_an_unmanaged_key_is_refused_before_any_write() -> None:
         {CONFIG: FOREIGN.replace(IMPORTS, ""), "/etc/containerd/conf.d/old.toml": "version = 2\n" + NVIDIA},
     ):
         host = host_with("1.7.24", files)
-        failure(go(KUBE, host, {}))
+        failure(converge_unit(KUBE, host, {}))
         assert {path: host.text(path) for path in files} == files
         assert host.text(DROP_IN) is None
         assert host.text(BEFORE) is None
@@ -608,7 +614,7 @@ def test_an_import_that_would_activate_an_unused_file_is_refused(
     for unit, settings in ((KUBE, {}), (TOOLKIT, {**ONLY, "cdi": False})):
         host = host_with(version, {**config, site: f"version = 2\n{text}"})
         seen = etc(host)
-        said = failure(go(unit, host, settings))
+        said = failure(converge_unit(unit, host, settings))
         assert f"with the newly imported {site} would change {names} in containerd's configuration" in said
         assert etc(host) == seen
         assert host.restarts == []
@@ -619,7 +625,7 @@ def test_a_runtime_with_a_lost_import_is_restored_and_reported(version: str) -> 
     bare = FOREIGN.replace(IMPORTS, "").replace('  default_runtime_name = "nvidia"\n', "")
     table = bare[bare.index("[plugins.") :]
     host = host_with(version, {CONFIG: bare.replace(NVIDIA, ""), CTK: f"version = 2\n{table}"})
-    done = go(KUBE, host, {})
+    done = converge_unit(KUBE, host, {})
     assert done.state == "converged"
     assert is_for_kube(host) is True
     assert "nvidia" in host.cri()["containerd"]["runtimes"]
@@ -640,19 +646,19 @@ def test_a_stopped_containerd_is_started_and_enabled() -> None:
     done = check_is_truthful(KUBE, stopped, {})
     assert done.state == "converged"
     host = stopped()
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     assert host.running == {"containerd"}
     assert host.enabled["containerd"] == "enabled"
     assert host.restarts == ["containerd"]
     host.running.discard("containerd")
-    assert lines(go(KUBE, host, {})) == ["Start containerd"]
+    assert lines(converge_unit(KUBE, host, {})) == ["Start containerd"]
     check_is_truthful(KUBE, _stopped_later, {})
     a_kill_loses_nothing(KUBE, stopped, {}, lambda host: (etc(host), of(host).running, of(host).enabled))
 
 
 def _stopped_later() -> ContainerHost:
     host = host_with("1.7.24", {CONFIG: DEBIAN})
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     host.running.discard("containerd")
     host.calls.clear()
     return host
@@ -662,22 +668,22 @@ def test_a_missing_cri_plugin_is_reported() -> None:
     both = f'[plugins."{OLD}".registry.mirrors."docker.io"]\nendpoint = ["https://mirror.example"]\n'
     host = host_with("1.7.24", {CONFIG: FOREIGN + both})
     assert host.silent == "mute"  # containerd loads no CRI plugin with both kinds of mirrors
-    done = go(KUBE, host, {})
+    done = converge_unit(KUBE, host, {})
     said = failure(done, "StepFailed", retryable=True)
     assert "containerd is running, but its CRI, which the kubelet needs, does not respond" in said
     assert "unknown service runtime.v1.RuntimeService" in said
-    assert go(KUBE, host, {}).changed is False
+    assert converge_unit(KUBE, host, {}).changed is False
     host.put(CONFIG, FOREIGN)
-    assert go(KUBE, host, {}).state == "converged"
+    assert converge_unit(KUBE, host, {}).state == "converged"
 
 
 def test_a_masked_or_missing_service_is_reported() -> None:
     host = host_with("1.7.24", {CONFIG: DEBIAN})
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     host.enabled["containerd"] = "masked"
-    assert "is masked. Run systemctl unmask" in failure(go(KUBE, host, {}), "StepFailed")
+    assert "is masked. Run systemctl unmask" in failure(converge_unit(KUBE, host, {}), "StepFailed")
     del host.files["/usr/lib/systemd/system/containerd.service"]
-    assert "containerd.service does not exist" in failure(go(KUBE, host, {}), "StepFailed")
+    assert "containerd.service does not exist" in failure(converge_unit(KUBE, host, {}), "StepFailed")
 
 
 def test_a_slow_containerd_is_waited_for() -> None:
@@ -694,7 +700,7 @@ def test_a_slow_containerd_is_waited_for() -> None:
         return serve(method, message)
 
     host.servers[SOCKET] = slow
-    assert go(KUBE, host, {}).state == "converged"
+    assert converge_unit(KUBE, host, {}).state == "converged"
     assert len(calls) > 4
 
 
@@ -720,7 +726,7 @@ def test_a_failed_restart_restores_the_previous_files(name: str, how: str, layou
     unit, settings = BOTH[name]
     host = broken(how, layout)
     before = etc(host)
-    done = go(unit, host, settings)
+    done = converge_unit(unit, host, settings)
     said = failure(done, "StepFailed")
     assert "containerd did not respond with the configuration" in said
     assert ("no such device" if how == "dies" else "unknown service runtime.v1.RuntimeService") in said
@@ -728,16 +734,16 @@ def test_a_failed_restart_restores_the_previous_files(name: str, how: str, layou
     assert host.running == {"containerd"}
     assert host.silent == ""
     assert host.restarts == ["containerd"] * 2
-    again = go(unit, host, settings)  # this boot does not try it again
+    again = converge_unit(unit, host, settings)  # this boot does not try it again
     assert again.changed is False
     assert host.restarts == ["containerd"] * 2
     assert failure(again, "StepFailed") == said
     host.put(CONFIG, FOREIGN.replace("-500", "-600"))
-    go(unit, host, settings)  # what somebody corrects is tried
+    converge_unit(unit, host, settings)  # what somebody corrects is tried
     assert host.restarts == ["containerd"] * 4
     host.breaks = lambda _machine: ""
     host.reboot()
-    assert go(unit, host, settings).state == "converged"
+    assert converge_unit(unit, host, settings).state == "converged"
     assert host.text(BEFORE) is None
     second_pass_is_quiet(unit, host, settings)
 
@@ -763,14 +769,14 @@ def test_a_crash_after_the_restart_restores_the_previous_files(name: str, again:
     host = Brief(Machine.from_products(["H100-80GB"]), {"containerd": "1.7.24"}, LAYOUTS["foreign"])
     host.again = again
     before = etc(host)
-    said = failure(go(unit, host, settings), "StepFailed")
+    said = failure(converge_unit(unit, host, settings), "StepFailed")
     assert "containerd did not respond with the configuration" in said
     assert f"its service is {host.state['containerd']}" in said
     assert etc(host) == before
     assert host.running == {"containerd"}
     assert host.restarts == ["containerd"] * 2
     assert host.now < 60
-    assert go(unit, host, settings).changed is False
+    assert converge_unit(unit, host, settings).changed is False
 
 
 @pytest.mark.slow
@@ -795,20 +801,20 @@ def test_one_unit_finishes_the_killed_change_of_the_other(name: str) -> None:
         before = etc(host)
         host.kill_at = at
         try:
-            go(BOTH[name][0], host, BOTH[name][1])
+            converge_unit(BOTH[name][0], host, BOTH[name][1])
         except Killed:
             host.kill_at = 0
         else:
             assert at > 6
             break
-        go(BOTH[other][0], host, BOTH[other][1])
+        converge_unit(BOTH[other][0], host, BOTH[other][1])
         assert etc(host) == before, at
         assert host.running == {"containerd"}, at
         assert host.silent == "", at
         host.breaks = lambda _machine: ""
         host.reboot()
         for one in (name, other):
-            assert go(BOTH[one][0], host, BOTH[one][1]).state == "converged", at
+            assert converge_unit(BOTH[one][0], host, BOTH[one][1]).state == "converged", at
         assert is_for_kube(host) is True
         assert is_for_toolkit(host) is True
         assert host.text(BEFORE) is None
@@ -819,14 +825,14 @@ def test_a_refusal_of_another_unit_does_not_block() -> None:
     host.breaks = lambda machine: "mute" if "container-toolkit" in (machine.text(DROP_IN) or "") else ""
     nvidia_missing = FOREIGN.replace(NVIDIA, "").replace('default_runtime_name = "nvidia"', "")
     host.put(CONFIG, nvidia_missing)
-    failure(go(TOOLKIT, host, ONLY), "StepFailed")
-    assert go(KUBE, host, {}).state == "converged"
+    failure(converge_unit(TOOLKIT, host, ONLY), "StepFailed")
+    assert converge_unit(KUBE, host, {}).state == "converged"
     assert is_for_kube(host)
-    failure(go(TOOLKIT, host, ONLY), "StepFailed")
+    failure(converge_unit(TOOLKIT, host, ONLY), "StepFailed")
     assert is_for_kube(host)
     restarts = list(host.restarts)
     second_pass_is_quiet(KUBE, host, {})
-    assert go(TOOLKIT, host, ONLY).changed is False
+    assert converge_unit(TOOLKIT, host, ONLY).changed is False
     assert host.restarts == restarts
 
 
@@ -834,7 +840,7 @@ def test_a_refusal_of_another_unit_does_not_block() -> None:
 def test_a_removed_unit_finishes_its_pending_change(change: str) -> None:
     before = etc(broken("dies"))
     host = killed_before(change, TOOLKIT, lambda: broken("dies"), ONLY)
-    go(TOOLKIT, host, None)
+    converge_unit(TOOLKIT, host, None)
     assert etc(host) == before
     assert host.running == {"containerd"}
     assert host.silent == ""
@@ -843,10 +849,10 @@ def test_a_removed_unit_finishes_its_pending_change(change: str) -> None:
 def test_a_containerd_stopped_meanwhile_does_not_cause_a_rollback() -> None:
     host = killed_before(f"remove {BEFORE}", TOOLKIT, lambda: host_with("1.7.24", {CONFIG: DEBIAN}), ONLY)
     host.running.discard("containerd")
-    assert go(TOOLKIT, host, ONLY).failure is None
+    assert converge_unit(TOOLKIT, host, ONLY).failure is None
     assert host.text(DROP_IN) is not None
     assert host.text(BEFORE) is not None
-    assert go(KUBE, host, {}).state == "converged"
+    assert converge_unit(KUBE, host, {}).state == "converged"
     assert host.text(BEFORE) is None
 
 
@@ -860,20 +866,20 @@ def test_the_saved_files_are_exact_and_private() -> None:
     host = killed_before("restart containerd", KUBE, machine, {})
     assert host.files[CONFIG] != machine().files[CONFIG]
     assert host.files[BEFORE].mode == 0o600
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     assert host.files[CONFIG] == machine().files[CONFIG]
 
 
 def test_a_damaged_record_is_named() -> None:
     host = host_with("1.7.24", {CONFIG: DEBIAN, BEFORE: "{}"})
-    assert f"{BEFORE} is not a valid state file" in failure(go(KUBE, host, {}), "StepFailed")
+    assert f"{BEFORE} is not a valid state file" in failure(converge_unit(KUBE, host, {}), "StepFailed")
 
 
 def test_an_unreadable_record_is_deferred_to_root() -> None:
     host = host_with("1.7.24", {CONFIG: DEBIAN, BEFORE: "{}"})
     host.user = 1000
     host.unreadable |= {BEFORE, SOCKET}
-    planned = go(TOOLKIT, host, ONLY, check=True)
+    planned = converge_unit(TOOLKIT, host, ONLY, check=True)
     assert planned.failure is None
     assert [step.action for step in planned.steps if "containerd" in step.action] == [
         "containerd: known after it is read as root"
@@ -889,5 +895,5 @@ def test_the_health_call_works_with_any_cri() -> None:
         return b""
 
     host.servers[SOCKET] = serve
-    go(KUBE, host, {})
+    converge_unit(KUBE, host, {})
     assert {*seen} == {VERSION}

@@ -24,7 +24,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_mod
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import joins, passed
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 
 RELEASE = "6.12.48+deb13-amd64"
 LOAD, SYSCTL = "/etc/modules-load.d/90-bcd-k8s.conf", "/etc/sysctl.d/90-bcd-k8s.conf"
@@ -93,7 +99,7 @@ def with_files(files: dict[str, str]) -> FakeHost:
 
 def test_a_bare_machine_gets_both_files_its_modules_then_its_values() -> None:
     host = machine()
-    first = go(UNIT, host, {})
+    first = converge_unit(UNIT, host, {})
     assert first.state == "converged"
     assert first.changed is True
     assert first.failure is None
@@ -107,7 +113,7 @@ def test_a_bare_machine_gets_both_files_its_modules_then_its_values() -> None:
 
 def test_values_that_a_rule_sets_to_0_when_the_module_comes_are_set_to_1_after_it() -> None:
     host = with_files({"/etc/udev/set-to-0": ""})  # as rules of Red Hat's packages do for bridges
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert f"Set {IPTABLES} to 1 (now: 0)" in lines(outcome)
     assert [host.text(path) for path in IN_BRIDGE] == ["1\n", "1\n"]
     second_pass_is_quiet(UNIT, host, {})
@@ -125,7 +131,7 @@ def test_values_are_set_even_if_later_steps_are_deferred_or_fail(held: bool) -> 
         return todo.plan()
 
     host = with_files({"/etc/udev/set-to-0": ""})
-    outcome = go(UNIT._replace(plan=more), host, {}, max_disruption="none" if held else "gpu")
+    outcome = converge_unit(UNIT._replace(plan=more), host, {}, max_disruption="none" if held else "gpu")
     assert [wait.reason for wait in outcome.pending] == (["HeldBack"] if held else [])
     assert (outcome.failure is None) is held
     assert [host.text(path) for path in (*IN_BRIDGE, FORWARD)] == ["1\n"] * 3
@@ -135,7 +141,7 @@ def test_values_are_set_even_if_later_steps_are_deferred_or_fail(held: bool) -> 
 @pytest.mark.parametrize("files", [{}, {"/etc/udev/set-to-0": ""}, {"/sys/module/tun/refcnt": "0\n"}])
 def test_check_mode_predicts_the_steps(files: dict[str, str]) -> None:
     check_is_truthful(UNIT, lambda: with_files(files), {})
-    planned_ = go(UNIT, with_files(files), {}, check=True)
+    planned_ = converge_unit(UNIT, with_files(files), {}, check=True)
     later = [line.action for line in planned_.steps if line.later]
     assert later == [f"{name}: known after kernel module br_netfilter is loaded" for name in (IP6TABLES, IPTABLES)]
     assert lines(planned_) == [
@@ -158,7 +164,7 @@ def test_a_kill_anywhere_loses_nothing() -> None:
 
 def joined() -> FakeHost:
     host = machine()
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     host.calls.clear()
     return host
 
@@ -166,7 +172,7 @@ def joined() -> FakeHost:
 def test_built_in_modules_are_not_loaded() -> None:
     host = with_files({"/proc/filesystems": FILESYSTEMS + "nodev\toverlay\n", **dict.fromkeys(IN_BRIDGE, "1\n")})
     host.put(DEP, "")
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert outcome.state == "converged"
     assert outcome.failure is None
     assert not [call for call in host.calls if call.startswith("modprobe")]
@@ -183,7 +189,7 @@ def test_built_in_modules_are_not_loaded() -> None:
 def test_a_kernel_without_the_module_says_which_package_has_it(release: str, means: str) -> None:
     """Cloud images of Red Hat's family, from 10 on, come without br_netfilter."""
     host = with_files({DEP: BOTH.splitlines()[0] + "\n", "/etc/os-release": release})
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert outcome.failure is not None
     assert outcome.failure.message == (
         f"k8s-join: The running kernel ({RELEASE}) has no module br_netfilter. Install {means}, and run again."
@@ -191,12 +197,12 @@ def test_a_kernel_without_the_module_says_which_package_has_it(release: str, mea
     assert outcome.failure.retryable
     assert host.text(FORWARD) == "0\n", "nothing follows a module that is missing"
     host.put(DEP, BOTH)
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
 
 
 def test_other_kernels_without_the_module_get_advice_to_boot_another() -> None:
     host = with_files({DEP: BOTH.splitlines()[0] + "\n", "/etc/os-release": "ID=debian\nVERSION_ID=13\n"})
-    failure = go(UNIT, host, {}).failure
+    failure = converge_unit(UNIT, host, {}).failure
     assert failure is not None
     assert failure.message.endswith("has no module br_netfilter. Boot a kernel that has it, and run again.")
 
@@ -204,7 +210,7 @@ def test_other_kernels_without_the_module_get_advice_to_boot_another() -> None:
 def test_a_kernel_whose_modules_an_upgrade_removed_waits_for_a_reboot() -> None:
     host = machine()
     del host.files[DEP]
-    failure = go(UNIT, host, {}).failure
+    failure = converge_unit(UNIT, host, {}).failure
     assert failure is not None
     assert "are no longer on disk" in failure.message
     assert "reboot the node" in failure.message
@@ -222,7 +228,7 @@ def test_without_ipv6_a_missing_ip6tables_key_is_a_note() -> None:
 def test_with_ipv6_a_missing_ip6tables_key_fails() -> None:
     host = joined()
     del host.files[IN_BRIDGE[0]]
-    failure = go(UNIT, host, {}).failure
+    failure = converge_unit(UNIT, host, {}).failure
     assert failure is not None
     assert failure.message == f"k8s-join: The running kernel ({RELEASE}) has no {IP6TABLES}. Boot a kernel that has it."
 
@@ -327,7 +333,7 @@ def test_a_reverted_value_is_fixed() -> None:
     host = joined()
     host.put(FORWARD, "0\n")
     host.files[LOAD] = File("overlay\n", 0o600)
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert lines(outcome) == [
         f"Update {LOAD} (content, mode or owner differs)",
         "Set net.ipv4.ip_forward to 1 (now: 0)",
@@ -336,7 +342,7 @@ def test_a_reverted_value_is_fixed() -> None:
 
 def test_removal_deletes_the_files_and_keeps_the_live_state() -> None:
     host = joined()
-    outcome = go(UNIT, host, None)
+    outcome = converge_unit(UNIT, host, None)
     assert lines(outcome) == [f"Remove {LOAD}", f"Remove {SYSCTL}"]
     assert host.text(FORWARD) == "1\n"
     assert outcome.notes == (
@@ -345,7 +351,7 @@ def test_removal_deletes_the_files_and_keeps_the_live_state() -> None:
             "the next reboot."
         ),
     )
-    assert go(UNIT, host, None).changed is False
+    assert converge_unit(UNIT, host, None).changed is False
 
 
 def test_filesystems_are_read_by_their_whole_name() -> None:
@@ -380,9 +386,9 @@ def test_bridged_guests_are_not_put_behind_a_drop_policy(unit, settings, rule):
     rules = ["-P FORWARD DROP", "-A FORWARD -i docker0 -o docker0 -j ACCEPT"]
     host.programs["iptables"] = lambda _host, _argv: Answer(0, "\n".join(rules))
     host.programs["modprobe"] = lambda host, argv: Answer(0, "") if "--dry-run" in argv else modprobe(host, argv)
-    outcome = go(unit, host, settings)
+    outcome = converge_unit(unit, host, settings)
     assert not outcome.changed
     assert "iptables -I FORWARD -i br0 -o br0 -j ACCEPT" in outcome.pending[0].message
     rules.append(f"-A FORWARD {rule} -j ACCEPT")
-    assert go(unit, host, settings).state == "converged"
+    assert converge_unit(unit, host, settings).state == "converged"
     assert host.exists("/sys/module/br_netfilter")

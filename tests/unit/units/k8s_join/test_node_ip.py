@@ -34,8 +34,8 @@ def host(cluster):
     return machine
 
 
-def go(host, address, **options):
-    return promises.go(UNIT, host, host.settings(nodeIp=address), given=given(), **options)
+def join_with_address(host, address, **options):
+    return promises.converge_unit(UNIT, host, host.settings(nodeIp=address), given=given(), **options)
 
 
 def test_both_families_are_passed_in_canonical_form():
@@ -54,18 +54,20 @@ def test_invalid_addresses_are_refused(text):
 
 
 def test_a_join_waits_for_the_address(host):
-    [wait] = go(host, "192.0.2.1").pending
+    [wait] = join_with_address(host, "192.0.2.1").pending
     assert wait.message.endswith("192.0.2.10, 10.0.0.5, fd00::5.")
     assert not joins(host)
-    assert go(host, "10.0.0.5").state == "converged"
+    assert join_with_address(host, "10.0.0.5").state == "converged"
     assert "--node-ip=10.0.0.5" in host.text(FLAGS)
     assert "systemctl restart kubelet.service" not in host.calls
 
 
 def test_a_member_gets_a_new_address_with_one_restart(host):
-    go(host, "10.0.0.5")
+    join_with_address(host, "10.0.0.5")
     before = host.text(FLAGS)
-    assert [wait.reason for wait in go(host, "192.0.2.10", max_disruption="none").pending] == ["HeldBack"]
+    assert [wait.reason for wait in join_with_address(host, "192.0.2.10", max_disruption="none").pending] == [
+        "HeldBack"
+    ]
     assert host.text(FLAGS) == before
     settings = host.settings(nodeIp="192.0.2.10")
     assert promises.check_is_truthful(UNIT, lambda: host, settings).state == "converged"
@@ -74,7 +76,7 @@ def test_a_member_gets_a_new_address_with_one_restart(host):
     )
     assert host.calls.count("systemctl restart kubelet.service") == 1
     promises.second_pass_is_quiet(UNIT, host, settings)
-    assert promises.go(UNIT, host, host.settings()).changed is False
+    assert promises.converge_unit(UNIT, host, host.settings()).changed is False
 
 
 @pytest.mark.parametrize(
@@ -87,15 +89,15 @@ def test_a_member_gets_a_new_address_with_one_restart(host):
 )
 def test_the_unit_waits_while_the_sites_flag_wins(host, path, text):
     host.put(path, text)
-    assert go(host, "10.0.0.5").state == "progressing"
+    assert join_with_address(host, "10.0.0.5").state == "progressing"
     assert not joins(host)
-    assert go(host, "192.0.2.10").state == "converged"
+    assert join_with_address(host, "192.0.2.10").state == "converged"
 
-    outcome = go(host, "10.0.0.5")
+    outcome = join_with_address(host, "10.0.0.5")
     assert f"--node-ip=192.0.2.10 in {path}. Remove that flag" in outcome.pending[0].message
     assert not outcome.changed
     host.put(path, f"# {text}")
-    assert go(host, "10.0.0.5").state == "converged"
+    assert join_with_address(host, "10.0.0.5").state == "converged"
 
 
 def run_kubelet(host, *addresses):
@@ -107,21 +109,21 @@ def run_kubelet(host, *addresses):
 
 
 def test_a_kubelet_that_runs_with_another_address_is_restarted_once(host):
-    go(host, "10.0.0.5")
+    join_with_address(host, "10.0.0.5")
     run_kubelet(host, "10.0.0.5", "192.0.2.10")
-    planned = go(host, "10.0.0.5", check=True)
+    planned = join_with_address(host, "10.0.0.5", check=True)
     assert promises.lines(planned) == ["Restart kubelet.service to apply --node-ip=10.0.0.5"]
     assert not planned.pending
     for _pass in range(2):
-        [wait] = go(host, "10.0.0.5").pending
+        [wait] = join_with_address(host, "10.0.0.5").pending
         assert "The kubelet's --node-ip is 192.0.2.10" in wait.message
     assert host.calls.count("systemctl restart kubelet.service") == 1
     run_kubelet(host, "10.0.0.5")
-    assert go(host, "10.0.0.5").state == "converged"
+    assert join_with_address(host, "10.0.0.5").state == "converged"
 
 
 def test_the_flags_file_keeps_its_mode(host):
-    go(host, "10.0.0.5")
+    join_with_address(host, "10.0.0.5")
     host.files[FLAGS] = host.files[FLAGS]._replace(mode=0o600)
-    go(host, "192.0.2.10")
+    join_with_address(host, "192.0.2.10")
     assert host.files[FLAGS].mode == 0o600

@@ -91,12 +91,12 @@ def unit(trunk: bool = False, is_member: bool = False) -> Unit:
     return Unit("t", (), check, partial(probe_software, is_member=is_member), plan, absent)
 
 
-def go(host: PackageHost, asked: dict[str, Any] | None = None, **given: Any) -> Outcome:
-    return promises.go(unit(), host, ASKED if asked is None else asked, **given)
+def converge_packages(host: PackageHost, asked: dict[str, Any] | None = None, **given: Any) -> Outcome:
+    return promises.converge_unit(unit(), host, ASKED if asked is None else asked, **given)
 
 
 def leave(host: PackageHost) -> Outcome:
-    return promises.go(unit(), host, None)
+    return promises.converge_unit(unit(), host, None)
 
 
 def message(outcome: Outcome) -> str:
@@ -107,7 +107,7 @@ def message(outcome: Outcome) -> str:
 def refused(host: PackageHost, asked: dict[str, Any] | None = None) -> str:
     """What is said of a host that is refused: terminal, and nothing is written."""
     host.calls.clear()
-    outcome = go(host, asked)
+    outcome = converge_packages(host, asked)
     assert outcome.failure is not None, outcome.steps
     assert outcome.failure.reason == "Refused"
     assert outcome.failure.retryable is False
@@ -146,7 +146,7 @@ HOSTS = {"ubuntu": DEB_VERSIONS, "debian": DEB_VERSIONS, "rocky9": RPM_VERSIONS,
 @pytest.mark.parametrize("distribution", HOSTS)
 def test_a_bare_host_gets_the_newest_patch_and_the_second_pass_changes_nothing(distribution: str) -> None:
     host = machine(distribution)
-    outcome = go(host)
+    outcome = converge_packages(host)
     assert outcome.state == "converged"
     assert outcome.failure is None
     assert versions(host) == dict.fromkeys(KUBE, HOSTS[distribution][-1])
@@ -156,7 +156,7 @@ def test_a_bare_host_gets_the_newest_patch_and_the_second_pass_changes_nothing(d
 
 def test_apt_reads_the_repository_under_its_own_key() -> None:
     host = machine("debian")
-    go(host)
+    converge_packages(host)
     text = host.text(SOURCE) or ""
     assert text.splitlines()[-1] == f"deb [signed-by={KEY_FILE}] {DEB}/ ./"
     assert host.files[KEY_FILE] == File(KEY, 0o644)
@@ -165,7 +165,7 @@ def test_apt_reads_the_repository_under_its_own_key() -> None:
 
 def test_dnf_gets_the_upstream_repository_file() -> None:
     host = machine("rocky9")
-    go(host)
+    converge_packages(host)
     fields = dict(line.split("=", 1) for line in (host.text(REPO) or "").splitlines() if "=" in line)
     assert "[bcd-kubernetes]" in (host.text(REPO) or "")
     assert fields == {
@@ -187,7 +187,7 @@ def test_dnf_gets_the_upstream_repository_file() -> None:
 )
 def test_each_dnf_version_gets_its_own_option_to_lift_excludes(distribution: str, option: str, other: str) -> None:
     host = machine(distribution)
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     assert ran(host, "install", option)
     asked = [" ".join(argv) for argv in host.asked]
     assert not [call for call in (*host.calls, *asked) if other in call]
@@ -196,14 +196,14 @@ def test_each_dnf_version_gets_its_own_option_to_lift_excludes(distribution: str
 @pytest.mark.parametrize("distribution", HOSTS)
 def test_an_exact_version_is_taken_in_its_newest_build(distribution: str) -> None:
     host = machine(distribution)
-    assert go(host, {"minor": "1.31", "version": "1.31.13"}).state == "converged"
+    assert converge_packages(host, {"minor": "1.31", "version": "1.31.13"}).state == "converged"
     assert versions(host) == dict.fromkeys(KUBE, HOSTS[distribution][1])
 
 
 @pytest.mark.parametrize("distribution", HOSTS)
 def test_an_unavailable_version_is_reported_with_the_available_ones(distribution: str) -> None:
     host = machine(distribution)
-    outcome = go(host, {"minor": "1.31", "version": "1.31.99"})
+    outcome = converge_packages(host, {"minor": "1.31", "version": "1.31.99"})
     assert "1.31.99" in message(outcome)
     assert "1.31.0, 1.31.13, 1.31.14" in message(outcome)
     assert not versions(host)
@@ -218,7 +218,7 @@ def test_check_mode_predicts_the_steps(distribution: str, fresh: bool) -> None:
 
 @pytest.mark.parametrize("distribution", HOSTS)
 def test_check_mode_on_a_bare_host_lists_the_repository_and_defers_the_packages(distribution: str) -> None:
-    planned = go(machine(distribution), check=True)
+    planned = converge_packages(machine(distribution), check=True)
     assert planned.failure is None
     said = [line.action for line in planned.steps]
     assert [line for line in said if "known after" in line] == [
@@ -256,7 +256,7 @@ def test_a_kill_loses_nothing(distribution: str, fresh: bool) -> None:
 
 def test_a_complete_host_needs_one_query() -> None:
     host = machine("debian")
-    go(host)
+    converge_packages(host)
     age(host)
     host.asked.clear()
     promises.second_pass_is_quiet(unit(), host, ASKED)
@@ -269,7 +269,7 @@ def test_a_complete_host_needs_one_query() -> None:
 @pytest.mark.parametrize("distribution", HOSTS)
 def test_a_new_repository_is_refreshed_alone_despite_a_fresh_index(distribution: str) -> None:
     host = machine(distribution)
-    go(host)
+    converge_packages(host)
     whole = [call for call in host.calls if call == "dnf -y makecache --refresh" or call.endswith("=120 update")]
     assert whole == []
     assert len([call for call in host.calls if {"update", "makecache"} & {*call.split()}]) == 1
@@ -278,7 +278,7 @@ def test_a_new_repository_is_refreshed_alone_despite_a_fresh_index(distribution:
 @pytest.mark.parametrize("distribution", HOSTS)
 def test_an_old_index_is_refreshed_for_distribution_packages_too(distribution: str) -> None:
     host = machine(distribution, fresh=False)
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     assert len([call for call in host.calls if {"update", "makecache"} & {*call.split()}]) == 2
     assert host.text(STAMP)
 
@@ -297,7 +297,7 @@ def test_a_bad_signature_is_terminal_and_has_a_fix(wrong: str, why: str, fresh: 
     host = machine("debian", fresh=fresh)
     good = host.shelf.net[DEB]
     host.shelf.net[DEB] = good._replace(wrong=wrong)
-    outcome = promises.go(unit(trunk), host, ASKED)
+    outcome = promises.converge_unit(unit(trunk), host, ASKED)
     assert outcome.failure is not None
     assert outcome.state == "failed"
     assert outcome.failure.retryable is False
@@ -306,7 +306,9 @@ def test_a_bad_signature_is_terminal_and_has_a_fix(wrong: str, why: str, fresh: 
     assert not versions(host)
     assert "trusted" not in (host.text(SOURCE) or "")
     host.shelf.net[DEB] = good
-    assert promises.go(unit(trunk), host, ASKED).state == "converged", "the next pass after the cause is gone"
+    assert promises.converge_unit(unit(trunk), host, ASKED).state == "converged", (
+        "the next pass after the cause is gone"
+    )
     promises.second_pass_is_quiet(unit(trunk), host, ASKED)
 
 
@@ -316,7 +318,7 @@ def test_an_unreachable_repository_is_waited_for(distribution: str, trunk: bool)
     host = machine(distribution)
     for address, there in host.shelf.net.items():
         host.shelf.net[address] = there._replace(wrong=package_sources.UNREACHABLE)
-    outcome = promises.go(unit(trunk), host, ASKED)
+    outcome = promises.converge_unit(unit(trunk), host, ASKED)
     assert outcome.state == "progressing"
     assert outcome.failure is None
     assert outcome.extra_results["work"] == (False, True)
@@ -326,17 +328,17 @@ def test_an_unreachable_repository_is_waited_for(distribution: str, trunk: bool)
     assert not versions(host)
     for address, there in host.shelf.net.items():
         host.shelf.net[address] = there._replace(wrong="")
-    assert promises.go(unit(trunk), host, ASKED).state == "converged"
+    assert promises.converge_unit(unit(trunk), host, ASKED).state == "converged"
 
 
 def test_a_lost_repository_is_detected_despite_the_old_apt_index() -> None:
     """apt itself exits with 0 then, and would install from the old one what is not there any more."""
     host = machine("debian")
-    go(host)
+    converge_packages(host)
     without(host, *KUBE)
     age(host)
     host.shelf.net[DEB] = host.shelf.net[DEB]._replace(wrong=package_sources.EXPIRED)
-    assert "its key has expired" in message(go(host))
+    assert "its key has expired" in message(converge_packages(host))
 
 
 # -- the key
@@ -344,11 +346,11 @@ def test_a_lost_repository_is_detected_despite_the_old_apt_index() -> None:
 
 def test_the_key_is_fetched_again_for_each_installation_and_replaced_when_it_changed() -> None:
     host = machine("debian")
-    go(host)
+    converge_packages(host)
     host.sites[KEY_URL] = Answer(200, OTHER_KEY, "OK")
     host.shelf.net[DEB] = host.shelf.net[DEB]._replace(key=OTHER_KEY)
-    assert go(host).changed is False, "nothing is missing: nothing is fetched"
-    assert go(without(host, "kubectl")).state == "converged"
+    assert converge_packages(host).changed is False, "nothing is missing: nothing is fetched"
+    assert converge_packages(without(host, "kubectl")).state == "converged"
     assert host.text(KEY_FILE) == OTHER_KEY
     assert versions(host) == dict.fromkeys(KUBE, "1.31.14-1.2")
 
@@ -357,7 +359,7 @@ def test_the_key_is_fetched_again_for_each_installation_and_replaced_when_it_cha
 def test_a_key_that_cannot_be_fetched_is_retryable_and_nothing_is_written(check: bool) -> None:
     host = machine("debian")
     del host.sites[KEY_URL]
-    outcome = go(host, check=check)
+    outcome = converge_packages(host, check=check)
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert KEY_URL in message(outcome)
@@ -400,7 +402,7 @@ def with_old_key(distribution: str) -> PackageHost:
 @pytest.mark.parametrize("distribution", ["rocky9", "fedora"])
 def test_rpm_forgets_the_key_so_that_dnf_fetches_it_again(distribution: str) -> None:
     host = with_old_key(distribution)
-    outcome = go(host)
+    outcome = converge_packages(host)
     assert outcome.state == "converged"
     assert outcome.failure is None
     assert versions(host) == dict.fromkeys(KUBE, RPM_VERSIONS[-1])
@@ -431,24 +433,24 @@ def test_a_failed_rpm_key_removal_does_not_block() -> None:
         return rpm(host, argv)
 
     host.programs["rpm"] = keeps
-    assert "GPG check FAILED" in message(go(host))
-    assert go(host).failure is not None
+    assert "GPG check FAILED" in message(converge_packages(host))
+    assert converge_packages(host).failure is not None
     host.programs["rpm"] = rpm
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
 
 
 def test_the_key_of_an_unmanaged_repository_is_left_alone() -> None:
     host = machine("rocky9", fresh=False)
     host.put("/etc/yum.repos.d/k.repo", f"[kubernetes]\nname=K\nbaseurl={RPM}/\nenabled=1\n")
     host.shelf.installed["gpg-pubkey"] = "9a296436-6307a177"
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     assert "gpg-pubkey" in host.shelf.installed
 
 
 def test_a_minor_without_a_repository_is_reported() -> None:
     host = machine("debian")
     host.sites[KEY_URL] = Answer(403, "<Error><Code>AccessDenied</Code></Error>", "Forbidden")
-    outcome = go(host)
+    outcome = converge_packages(host)
     assert "403 Forbidden" in message(outcome)
     assert "a released minor version" in message(outcome)
     assert touched(host) == []
@@ -497,7 +499,7 @@ def test_a_repository_that_another_file_names_is_used_as_it_is(path: str, text: 
     if read:
         host.shelf.read.add(DEB)
         host.shelf.refresh(whole=False)
-    outcome = go(host)
+    outcome = converge_packages(host)
     assert outcome.state == "converged"
     assert outcome.failure is None
     assert host.text(SOURCE) is None
@@ -509,13 +511,13 @@ def test_a_repository_that_another_file_names_is_used_as_it_is(path: str, text: 
 def test_the_managed_source_is_removed_if_another_file_defines_the_repository() -> None:
     """With both, apt answers nothing at all."""
     host = machine("debian")
-    go(host)
+    converge_packages(host)
     without(host, "kubectl")
     host.put(SOURCE, f"deb [signed-by={KEY_FILE}] {DEB}/ /\n")  # as release 1.3.0 wrote it
     host.put("/etc/apt/sources.list.d/kubernetes.list", LIST)
     host.put("/etc/apt/keyrings/kubernetes.gpg", KEY)
     assert "Conflicting values" in host.ask(("apt-cache", "madison", "kubectl")).err
-    outcome = go(host)
+    outcome = converge_packages(host)
     assert outcome.state == "converged"
     assert outcome.failure is None
     assert host.text(SOURCE) is None
@@ -526,7 +528,7 @@ def test_the_file_that_is_used_is_named_and_its_broken_key_too() -> None:
     host = machine("debian")
     host.put("/etc/apt/sources.list.d/kubernetes.list", LIST)
     host.shelf.fresh = False
-    outcome = go(host)  # there is no key at all
+    outcome = converge_packages(host)  # there is no key at all
     assert outcome.failure is not None
     assert not outcome.failure.retryable
     assert "/etc/apt/sources.list.d/kubernetes.list" in message(outcome)
@@ -536,14 +538,16 @@ def test_the_file_that_is_used_is_named_and_its_broken_key_too() -> None:
 def test_another_repository_file_is_used_and_its_excludes_are_lifted(distribution: str) -> None:
     host = machine(distribution, fresh=False)
     host.put("/etc/yum.repos.d/k.repo", f"[kubernetes]\nname=K\nbaseurl={RPM}/\nenabled=1\nexclude={' '.join(KUBE)}\n")
-    outcome = go(host)
+    outcome = converge_packages(host)
     assert outcome.state == "converged"
     assert host.text(REPO) is None
     assert versions(host) == dict.fromkeys(KUBE, RPM_VERSIONS[-1])
     assert any("Refresh the index of /etc/yum.repos.d/k.repo" in line.action for line in outcome.steps)
     del host.shelf.net[RPM]
     age(without(host, "kubectl"))
-    assert any("/etc/yum.repos.d/k.repo" in note for note in go(host).notes)  # of what is being installed
+    assert any(
+        "/etc/yum.repos.d/k.repo" in note for note in converge_packages(host).notes
+    )  # of what is being installed
 
 
 @pytest.mark.parametrize("distribution", HOSTS)
@@ -551,7 +555,7 @@ def test_a_mirror_among_the_hosts_own_sources_is_enough(distribution: str) -> No
     host = machine(distribution, net=False)
     host.shelf.carried.update(of_kube(HOSTS[distribution]))
     host.shelf.refresh(whole=True)
-    outcome = go(host)
+    outcome = converge_packages(host)
     assert outcome.state == "converged"
     assert outcome.failure is None
     assert [path for path in (SOURCE, KEY_FILE, REPO) if host.text(path)] == []
@@ -562,7 +566,7 @@ def test_the_repository_of_another_minor_is_replaced() -> None:
     host = machine("debian")
     host.put(SOURCE, f"deb [signed-by={KEY_FILE}] https://pkgs.k8s.io/core:/stable:/v1.30/deb/ /\n")
     host.put(KEY_FILE, KEY)
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     assert f"{DEB}/ ./" in (host.text(SOURCE) or "")
 
 
@@ -573,7 +577,7 @@ def test_the_repository_of_another_minor_is_replaced() -> None:
 def test_missing_packages_match_the_installed_version(distribution: str) -> None:
     host = machine(distribution)
     host.come("kubelet", HOSTS[distribution][1])
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     assert versions(host) == dict.fromkeys(KUBE, HOSTS[distribution][1])
 
 
@@ -582,7 +586,7 @@ def test_a_different_installed_patch_stays_and_is_noted() -> None:
     for name in KUBE:
         host.come(name, "1.31.13-1.1")
     host.come("containerd", "1.6.20~ds1-1+b1")
-    outcome = go(host, {"minor": "1.31", "version": "1.31.14"})
+    outcome = converge_packages(host, {"minor": "1.31", "version": "1.31.14"})
     assert outcome.state == "converged"
     assert outcome.changed is False
     assert touched(host) == []
@@ -618,7 +622,7 @@ def test_programs_without_packages_count() -> None:
     host = machine("debian")
     by_hand(host, "1.31.14")
     host.programs["containerd"] = silent
-    outcome = go(host, {})
+    outcome = converge_packages(host, {})
     assert outcome.state == "converged"
     assert outcome.changed is False
     assert touched(host) == []
@@ -629,10 +633,10 @@ def test_programs_without_packages_count() -> None:
 
 def test_only_packages_left_by_a_killed_dpkg_are_finished() -> None:
     host = machine("debian")
-    go(host)
+    converge_packages(host)
     host.shelf.broken.add("kubelet")
     host.calls.clear()
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     assert host.shelf.broken == set()
     assert [call for call in host.calls if "configure" not in call] == []
 
@@ -651,7 +655,7 @@ def test_a_minor_that_no_repository_has_is_refused() -> None:
     address = "https://pkgs.k8s.io/core:/stable:/v1.24/deb"
     host.sites[f"{address}/Release.key"] = Answer(200, KEY, "OK")
     host.shelf.net[address] = Repository(of_kube(["1.24.17-1.1"]))
-    assert go(host, {"minor": "1.24"}).state == "converged"
+    assert converge_packages(host, {"minor": "1.24"}).state == "converged"
 
 
 def test_suse_is_refused_with_a_fix() -> None:
@@ -664,7 +668,7 @@ def test_suse_with_manually_installed_programs_is_accepted() -> None:
     host = zypper_host(Shelf({}))
     by_hand(host, "1.31.14")
     host.programs["containerd"] = silent
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
 
 
 def test_an_unknown_distribution_is_refused_only_if_packages_are_missing() -> None:
@@ -673,7 +677,7 @@ def test_an_unknown_distribution_is_refused_only_if_packages_are_missing() -> No
     assert "'gentoo' (ID in /etc/os-release)" in refused(host)
     by_hand(host, "1.31.14")
     host.programs["containerd"] = silent
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     assert leave(host).state == "converged"
 
 
@@ -682,7 +686,7 @@ def test_an_older_amazon_linux_is_refused() -> None:
     host.put("/etc/os-release", 'ID="amzn"\nID_LIKE="centos rhel fedora"\nVERSION_ID="2"\n')
     assert "cannot install Kubernetes packages on amzn 2" in refused(host)
     host.put("/etc/os-release", 'ID="amzn"\nID_LIKE="fedora"\nVERSION_ID="2023"\n')
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
 
 
 def test_packages_of_an_image_are_not_installed() -> None:
@@ -699,7 +703,7 @@ def test_a_containerd_of_another_package_stays_the_only_one(package: str) -> Non
     host = machine("ubuntu")
     host.come(package, "1.7.27-1")
     host.come("docker-ce", "5:28.3.0-1")
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     there = {name for name in host.shelf.installed if "containerd" in name}
     assert there == {package}
     assert host.shelf.installed[package] == "1.7.27-1"
@@ -708,7 +712,7 @@ def test_a_containerd_of_another_package_stays_the_only_one(package: str) -> Non
 def test_a_manually_installed_containerd_is_enough() -> None:
     host = machine("ubuntu")
     host.programs["containerd"] = silent
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     assert "containerd" not in host.shelf.installed
 
 
@@ -728,7 +732,7 @@ def test_a_manually_installed_crio_is_refused_too() -> None:
 def test_a_host_without_a_containerd_source_gets_a_suggestion() -> None:
     host = machine("rocky9")
     del host.shelf.carried["containerd.io"], host.shelf.index["containerd.io"]
-    outcome = go(host)
+    outcome = converge_packages(host)
     assert outcome.failure is not None
     assert not outcome.failure.retryable
     assert "rocky 9.4" in message(outcome)
@@ -739,7 +743,7 @@ def test_a_host_without_a_containerd_source_gets_a_suggestion() -> None:
 def test_only_containerd_may_be_missing() -> None:
     host = machine("debian")
     by_hand(host, "1.31.14")
-    assert go(host, {}).state == "converged"
+    assert converge_packages(host, {}).state == "converged"
     assert host.shelf.installed == {"containerd": "1.6.20~ds1-1+b1"}
     assert host.text(SOURCE) is None
 
@@ -748,7 +752,7 @@ def test_apt_removes_no_package() -> None:
     host = machine("debian")
     host.come("runc-of-others", "1.0-1")
     host.shelf.conflicts["containerd"] = ("runc-of-others",)
-    assert "would remove runc-of-others" in message(go(host))
+    assert "would remove runc-of-others" in message(converge_packages(host))
     assert "runc-of-others" in host.shelf.installed
     assert not [path for path in host.files if path.endswith("k8s-packages.json")], "nothing is held"
 
@@ -763,14 +767,14 @@ def test_apt_removes_no_package() -> None:
 def test_conntrack_is_installed_for_releases_that_need_it(distribution: str, package: str) -> None:
     """The package of kubelet 1.31.14 does not depend on it, and kubeadm 1.31 fails without."""
     host = machine(distribution)
-    go(host)
+    converge_packages(host)
     assert package in host.shelf.installed
     newer = machine(distribution)
     for kind in ("deb", "rpm"):
         address = f"https://pkgs.k8s.io/core:/stable:/v1.32/{kind}"
         newer.shelf.net[address] = Repository(of_kube(["1.32.10-1.1"]))
     newer.sites["https://pkgs.k8s.io/core:/stable:/v1.32/deb/Release.key"] = Answer(200, KEY, "OK")
-    assert go(newer, {"minor": "1.32"}).state == "converged"
+    assert converge_packages(newer, {"minor": "1.32"}).state == "converged"
     assert package not in newer.shelf.installed
 
 
@@ -779,7 +783,7 @@ def test_conntrack_is_installed_for_releases_that_need_it(distribution: str, pac
 )
 def test_iptables_is_installed_although_kubelet_only_recommends_it(distribution: str, package: str) -> None:
     host = machine(distribution, iptables=False)
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     assert package in host.shelf.installed
     promises.second_pass_is_quiet(unit(), host, ASKED)
 
@@ -799,8 +803,8 @@ def test_the_next_pass_completes_a_killed_transaction() -> None:
         return inner(host, argv)
 
     host.programs["apt-get"] = half
-    assert go(host).state == "progressing"
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "progressing"
+    assert converge_packages(host).state == "converged"
     assert "conntrack" in host.shelf.installed
     assert host.shelf.held == set(KUBE)
 
@@ -812,7 +816,7 @@ def test_only_packages_installed_by_bcd_are_held() -> None:
     host = machine("debian")
     host.come("foreign", "1.0-1")
     host.shelf.held = {"foreign"}
-    go(host)
+    converge_packages(host)
     assert host.shelf.held == {*KUBE, "foreign"}
 
 
@@ -820,7 +824,7 @@ def test_packages_installed_by_others_are_not_held() -> None:
     host = machine("debian")
     host.come("kubelet", "1.31.14-1.1")
     host.come("kubeadm", "1.31.14-1.1")
-    go(host)
+    converge_packages(host)
     assert host.shelf.held == {"kubectl"}
     assert "--allow-change-held-packages" not in " ".join(host.calls)
 
@@ -829,7 +833,7 @@ def test_a_hold_by_others_stays_and_does_not_block() -> None:
     host = machine("debian")
     host.come("kubelet", "1.31.14-1.1")
     host.shelf.held = {"kubelet"}
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     assert host.shelf.held == set(KUBE)
     leave(host)
     assert host.shelf.held == {"kubelet"}, "that one was not ours"
@@ -837,7 +841,7 @@ def test_a_hold_by_others_stays_and_does_not_block() -> None:
 
 def test_dnf_holds_by_the_excludes_of_the_repository() -> None:
     host = machine("rocky9")
-    go(host)
+    converge_packages(host)
     assert ran(host, "versionlock") == []
     assert "python3-dnf-plugin-versionlock" not in host.shelf.installed
 
@@ -848,7 +852,7 @@ def test_dnf_holds_by_the_excludes_of_the_repository() -> None:
 @pytest.mark.parametrize("distribution", HOSTS)
 def test_removal_deletes_the_files_and_holds_and_keeps_the_packages(distribution: str) -> None:
     host = machine(distribution)
-    go(host)
+    converge_packages(host)
     outcome = leave(host)
     assert outcome.state == "converged"
     assert [path for path in host.files if "kubernetes" in path or "k8s" in path] == []
@@ -862,7 +866,7 @@ def test_removal_deletes_the_files_and_holds_and_keeps_the_packages(distribution
 def test_a_killed_removal_is_finished_by_the_next(distribution: str) -> None:
     def installed() -> PackageHost:
         host = machine(distribution)
-        go(host)
+        converge_packages(host)
         host.calls.clear()
         return host
 

@@ -14,7 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.p
 from tests.unit.fakes import promises
 from tests.unit.fakes.package_sources import FINGERPRINT, KEY
 
-from .test_packages import DEB, KEY_URL, RPM, go, machine, refused, unit, versions
+from .test_packages import DEB, KEY_URL, RPM, converge_packages, machine, refused, unit, versions
 
 URL = "https://mirror.example/kubernetes"
 MIRRORED = {"minor": "1.31", "repository": Repository(URL, KEY, FINGERPRINT)}
@@ -38,8 +38,8 @@ def test_a_mirror_is_added_and_removed_again(distribution, trunk, afterwards):
     assert promises.check_is_truthful(unit(trunk), lambda: host, MIRRORED).state == "converged"
     assert len(versions(host)) == 3
     assert URL in (host.text(SOURCE) or host.text(REPO))
-    assert not go(host, MIRRORED).changed
-    assert promises.go(unit(), host, afterwards).state == "converged"
+    assert not converge_packages(host, MIRRORED).changed
+    assert promises.converge_unit(unit(), host, afterwards).state == "converged"
     assert not bcd_files(host)
 
 
@@ -49,7 +49,7 @@ def test_vendor_pins_the_key_and_the_default_does_not():
     )
     host = machine("debian")
     host.sites[KEY_URL] = Answer(200, KEY + "\n", "OK")
-    go(host)
+    converge_packages(host)
     header = "# Managed by bettercompute.bcd: local edits are replaced.\n"
     assert host.text(KEY_FILE) == KEY + "\n"
     assert host.text(SOURCE) == f"{header}deb [signed-by={KEY_FILE}] {DEB}/ ./\n"
@@ -57,18 +57,18 @@ def test_vendor_pins_the_key_and_the_default_does_not():
 
 def test_an_installed_worker_gives_way_to_the_sites_list_and_leaves_it_the_key():
     host = machine("debian")
-    go(host)
+    converge_packages(host)
     host.put("/etc/apt/sources.list.d/kubernetes.list", f"deb [signed-by={KEY_FILE}] {DEB}/ /\n")
-    assert go(host).state == "converged"
+    assert converge_packages(host).state == "converged"
     assert bcd_files(host) == [KEY_FILE]
-    assert not go(host).changed
-    assert promises.go(unit(), host, None).state == "converged"
+    assert not converge_packages(host).changed
+    assert promises.converge_unit(unit(), host, None).state == "converged"
     assert bcd_files(host) == [KEY_FILE]
 
 
 def test_a_worker_moves_from_the_default_to_a_mirror():
     host = machine("debian")
-    go(host)
+    converge_packages(host)
     host.shelf.net[URL] = host.shelf.net[DEB]
-    assert go(host, MIRRORED).state == "converged"
+    assert converge_packages(host, MIRRORED).state == "converged"
     assert URL in host.text(SOURCE)

@@ -38,15 +38,15 @@ def following(url):
     return url.replace("v1.31", "v1.32")
 
 
-def go(host, asked):
+def upgrade_packages(host, asked):
     host.calls.clear()
-    return promises.go(MEMBER, host, asked)
+    return promises.converge_unit(MEMBER, host, asked)
 
 
 def worker(distribution="debian", upgraded=()):
     """Return a host on which bcd installed 1.31, and the site then upgraded some packages."""
     host = machine(distribution)
-    assert go(host, OLD).state == "converged"
+    assert upgrade_packages(host, OLD).state == "converged"
     for url in (DEB, RPM):
         host.shelf.net[following(url)] = Repository(of_kube([BUILD]))
     host.sites[following(KEY_URL)] = Answer(200, KEY, "OK")
@@ -74,11 +74,11 @@ def test_the_source_follows_an_upgrade_and_the_packages_stay(distribution, asked
     host = worker(distribution, upgraded)
     before = (versions(host), set(host.shelf.held), source(host).replace("1.31", "1.32"))
 
-    outcome = go(host, asked)
+    outcome = upgrade_packages(host, asked)
 
     assert outcome.state == "converged"
     assert (versions(host), host.shelf.held, source(host)) == before
-    again = go(host, asked)
+    again = upgrade_packages(host, asked)
     assert touched(host) == []
     assert [warning in text for text in again.warnings] == [True]
 
@@ -90,7 +90,7 @@ def test_moving_the_source_is_predicted_and_survives_a_kill(distribution):
 
 
 def test_a_finished_upgrade_gives_no_warning():
-    outcome = go(worker(upgraded=KUBE), NEXT)
+    outcome = upgrade_packages(worker(upgraded=KUBE), NEXT)
     assert outcome.state == "converged"
     assert outcome.warnings == ()
 
@@ -98,14 +98,14 @@ def test_a_finished_upgrade_gives_no_warning():
 def test_the_next_release_brings_its_key():
     host = worker()
     host.sites[following(KEY_URL)] = Answer(200, OTHER_KEY, "OK")
-    go(host, NEXT)
+    upgrade_packages(host, NEXT)
     assert host.text(KEY_FILE) == OTHER_KEY
 
 
 def test_a_release_that_does_not_exist_leaves_the_source():
     host = worker()
     host.sites[following(KEY_URL)] = Answer(403, "", "Forbidden")
-    assert "released minor version" in message(go(host, NEXT))
+    assert "released minor version" in message(upgrade_packages(host, NEXT))
     assert DEB in source(host)
 
 
@@ -114,32 +114,35 @@ def test_an_unreachable_repository_is_waited_for(distribution):
     host = worker(distribution)
     net = host.shelf.net
     host.shelf.net = {url: repository._replace(wrong=UNREACHABLE) for url, repository in net.items()}
-    assert go(host, NEXT).state == "progressing"
+    assert upgrade_packages(host, NEXT).state == "progressing"
     host.shelf.net = net
-    assert go(host, NEXT).state == "converged"
+    assert upgrade_packages(host, NEXT).state == "converged"
 
 
 def test_a_source_that_the_site_moved_ahead_stays():
     host = worker()
     host.put(SOURCE, following(source(host)))
-    assert go(host, OLD).state == "converged"
+    assert upgrade_packages(host, OLD).state == "converged"
     assert touched(host) == []
 
 
 def test_the_sites_own_source_replaces_the_old_one_and_keeps_the_key():
     host = worker(upgraded=KUBE)
     host.put("/etc/apt/sources.list.d/kubernetes.list", following(source(host)))
-    assert go(host, OLD).state == "converged"
+    assert upgrade_packages(host, OLD).state == "converged"
     assert SOURCE not in host.files
     assert host.text(KEY_FILE) == KEY
 
 
 def test_a_mirror_moves_with_its_url():
     host = mirrored("debian")
-    go(host, MIRRORED)
+    upgrade_packages(host, MIRRORED)
     before = versions(host)
     host.shelf.net[f"{URL}/next"] = Repository(of_kube([BUILD]))
-    assert go(host, {**NEXT, "repository": MIRRORED["repository"]._replace(url=f"{URL}/next")}).state == "converged"
+    assert (
+        upgrade_packages(host, {**NEXT, "repository": MIRRORED["repository"]._replace(url=f"{URL}/next")}).state
+        == "converged"
+    )
     assert f"{URL}/next" in source(host)
     assert versions(host) == before
 
@@ -148,14 +151,14 @@ def test_a_mirror_moves_with_its_url():
 def test_the_vendors_pinned_source_does_not_return_to_the_old_release(distribution):
     host = worker(distribution, KUBE)
     vendor = {**OLD, "repository": MIRRORED["repository"]._replace(url="")}
-    assert go(host, vendor).state == "converged"
+    assert upgrade_packages(host, vendor).state == "converged"
     assert "/v1.32/" in source(host)
     assert vendor["repository"].fingerprint in source(host)
 
 
 def test_a_removed_package_returns_at_the_upgraded_version():
     host = without(worker(upgraded=KUBE), "kubectl")
-    assert go(host, OLD).state == "converged"
+    assert upgrade_packages(host, OLD).state == "converged"
     assert versions(host) == dict.fromkeys(KUBE, BUILD)
     assert host.shelf.held == set(KUBE)
 
@@ -163,13 +166,13 @@ def test_a_removed_package_returns_at_the_upgraded_version():
 def test_the_source_does_not_move_ahead_of_an_unlocked_package():
     host = worker()
     host.shelf.held.discard("kubelet")
-    assert "Run apt-mark hold kubelet first" in message(go(host, NEXT))
+    assert "Run apt-mark hold kubelet first" in message(upgrade_packages(host, NEXT))
     assert host.calls == []
     host.shelf.held.add("kubelet")
-    assert go(host, NEXT).state == "converged"
+    assert upgrade_packages(host, NEXT).state == "converged"
 
 
 def test_a_minor_release_cannot_be_skipped():
     host = worker()
-    assert "one minor release at a time" in message(go(host, {"minor": "1.33"}))
+    assert "one minor release at a time" in message(upgrade_packages(host, {"minor": "1.33"}))
     assert host.calls == []

@@ -24,7 +24,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.s
     probe_swap,
 )
 from tests.unit.fakes.fake_host import FakeHost
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 from tests.unit.fakes.swap_host import ETC, FSTAB, GENERATOR, LATE, OVERRIDE, USR, WANTS, SwapHost, with_mode
 
 RECORD = "/var/lib/bcd-hostconfig/k8s-swap.json"
@@ -134,7 +140,7 @@ every_machine = pytest.mark.parametrize("machine", MACHINES.values(), ids=MACHIN
 def worker(machine: Callable[[], SwapHost]) -> SwapHost:
     """The machine with its swap off."""
     host = machine()
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     host.calls.clear()
     return host
 
@@ -156,7 +162,7 @@ def own_calls(host: SwapHost) -> list[str]:
 def test_swap_stays_off_after_a_boot_and_a_second_pass_changes_nothing(machine: Callable[[], SwapHost]) -> None:
     host = machine()
     assert host.on()
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert outcome.state == "converged"
     assert outcome.changed is True
     assert outcome.failure is None
@@ -173,7 +179,7 @@ def test_swap_stays_off_after_a_boot_and_a_second_pass_changes_nothing(machine: 
 def test_systemd_reloads_the_masks_before_swap_is_turned_off(machine: Callable[[], SwapHost]) -> None:
     """Otherwise the next start of any service could turn it on again, since that wants swap.target."""
     host = machine()
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     calls = own_calls(host)
     assert calls.index("systemctl daemon-reload") < calls.index("swapoff -a")
     assert calls.index("systemctl mask --no-reload swap.target") < calls.index("systemctl daemon-reload")
@@ -199,7 +205,7 @@ def test_a_kill_anywhere_loses_nothing(machine: Callable[[], SwapHost]) -> None:
 def test_everything_is_recorded_before_it_is_changed(machine: Callable[[], SwapHost]) -> None:
     host = machine()
     areas = sorted(host.on())
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     changes = [call for call in host.calls if "applied" not in call and "owed" not in call]
     assert changes[0] == f"write {RECORD}"
     record = json.loads(host.text(RECORD) or "")
@@ -209,7 +215,7 @@ def test_everything_is_recorded_before_it_is_changed(machine: Callable[[], SwapH
 
 def test_the_lines_of_fstab_are_commented_and_its_mode_is_kept() -> None:
     host = with_fstab()
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert host.files[FSTAB] == File(OFF, 0o664)
     assert lines(outcome) == [
         f"Write {RECORD}",
@@ -223,7 +229,7 @@ def test_the_lines_of_fstab_are_commented_and_its_mode_is_kept() -> None:
 
 def test_units_are_masked_and_an_administrators_own_is_disabled() -> None:
     host = with_units()
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.links[f"{ETC}/dev-sda3.swap"] == "/dev/null"
     assert f"{ETC}/var-swap.swap" in host.files
     assert f"{WANTS}/var-swap.swap" not in host.links
@@ -236,7 +242,7 @@ def test_units_are_masked_and_an_administrators_own_is_disabled() -> None:
 
 def test_the_zram_generator_device_is_disabled() -> None:
     host = with_zram()
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert host.text(OVERRIDE) == (
         "# Managed by bettercompute.bcd: local edits are replaced.\n[zram0]\nhost-memory-limit = 1\n"
     )
@@ -247,7 +253,7 @@ def test_the_zram_generator_device_is_disabled() -> None:
 
 def test_a_service_is_stopped_before_it_is_masked() -> None:
     host = with_service()
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     calls = own_calls(host)
     assert calls.index("systemctl stop zramswap.service") < calls.index("systemctl mask --no-reload zramswap.service")
     assert "zramswap.service" not in host.active
@@ -255,7 +261,7 @@ def test_a_service_is_stopped_before_it_is_masked() -> None:
 
 def test_a_machine_without_any_swap_is_left_as_it_is() -> None:
     host = SwapHost({}, {FSTAB: "UUID=0b0f / ext4 defaults 0 1\n/old none swap noauto 0 0\n"})
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert lines(outcome) == ["join"]
     assert host.links == {}
     assert RECORD not in host.files
@@ -265,11 +271,11 @@ def test_inactive_swap_is_disabled_for_the_next_boot() -> None:
     """As a machine is after `swapoff -a` by hand."""
     host = with_fstab()
     host.turn_off("/swapfile")
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert "swapoff -a" not in host.calls
     host.boot()
     assert host.on() == []
-    go(UNIT, host, None)
+    converge_unit(UNIT, host, None)
     assert host.on() == [], "what was off is not turned on"
     host.boot()
     assert host.on() == ["/swapfile"]
@@ -278,7 +284,7 @@ def test_inactive_swap_is_disabled_for_the_next_boot() -> None:
 def test_without_systemd_only_fstab_and_the_kernel_are_read() -> None:
     host = with_fstab()
     del host.files["/run/systemd/system/x"]
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert outcome.state == "converged"
     assert own_calls(host) == [f"write {FSTAB}", "swapoff -a", f"write {JOINED}"]
     second_pass_is_quiet(UNIT, host, {})
@@ -287,13 +293,13 @@ def test_without_systemd_only_fstab_and_the_kernel_are_read() -> None:
 def test_swap_enabled_by_hand_is_recorded_and_noted() -> None:
     host = SwapHost({"/mnt/extra": GIB})
     host.turn_on("/mnt/extra", 7)
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     note = (
         "Swap on /mnt/extra was enabled manually, not by the boot configuration. It stays off until this machine "
         "leaves its cluster."
     )
     assert second_pass_is_quiet(UNIT, host, {}).notes == (note,)
-    go(UNIT, host, None)
+    converge_unit(UNIT, host, None)
     assert "/mnt/extra\t\tfile\t\t1048576\t\t0\t\t7\n" in (host.text("/proc/swaps") or "")
 
 
@@ -303,13 +309,13 @@ def test_reenabled_swap_is_turned_off_again_and_recorded() -> None:
     host.put("/more", "")
     host.put(FSTAB, OFF + "\n/more none swap sw 0 0\n")
     host.turn_on("/more")
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert lines(outcome)[:2] == [
         f"Update {RECORD} (records more swap to disable)",
         f"Comment out the swap lines in {FSTAB}",
     ]
     assert host.on() == []
-    go(UNIT, host, None)
+    converge_unit(UNIT, host, None)
     assert sorted(host.on()) == ["/more", "/swapfile"]
 
 
@@ -321,7 +327,7 @@ def test_too_little_memory_fails_before_swapoff() -> None:
     host.used["/swapfile"] = 5 * GIB
     host.turn_off("/swapfile")
     host.turn_on("/swapfile")
-    failure = go(UNIT, host, {}).failure
+    failure = converge_unit(UNIT, host, {}).failure
     assert failure is not None
     assert failure.message == (
         "k8s-join: Cannot disable swap: 5120 MiB of swap is in use, but only 4096 MiB of memory is available "
@@ -331,7 +337,7 @@ def test_too_little_memory_fails_before_swapoff() -> None:
     assert "swapoff -a" not in host.calls
     assert JOINED not in host.files
     host.put("/proc/meminfo", "MemAvailable: 6291456 kB\n")
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
     assert host.on() == []
 
 
@@ -340,7 +346,7 @@ def test_a_kernel_out_of_memory_error_is_quoted() -> None:
     said = "swapoff: /swapfile: swapoff failed: Cannot allocate memory"
     whole = host.programs["swapoff"]
     host.programs["swapoff"] = lambda _host, _argv: Answer(1, "", said)
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     [wait] = outcome.pending
     assert wait.reason == "NotReady"
     assert outcome.state == "progressing"
@@ -349,24 +355,24 @@ def test_a_kernel_out_of_memory_error_is_quoted() -> None:
     assert wait.message.endswith(". 0 MiB of swap is in use. Free or add memory, and run again.")
     assert JOINED not in host.files
     host.programs["swapoff"] = whole
-    assert go(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, {}).state == "converged"
 
 
 def test_an_ineffective_swapoff_fails() -> None:
     host = with_fstab()
     host.programs["swapoff"] = lambda _host, _argv: Answer(0, "")
-    [wait] = go(UNIT, host, {}).pending
+    [wait] = converge_unit(UNIT, host, {}).pending
     assert "swapoff -a succeeded, but /proc/swaps still lists /swapfile" in wait.message
     assert JOINED not in host.files
 
 
 def test_swapoff_is_a_service_disruption() -> None:
     host = with_fstab()
-    outcome = go(UNIT, host, {}, max_disruption="none")
+    outcome = converge_unit(UNIT, host, {}, max_disruption="none")
     assert [wait.reason for wait in outcome.pending] == ["HeldBack"]
     assert host.on() == ["/swapfile"]
     assert JOINED not in host.files
-    assert go(UNIT, host, {}, max_disruption="service").state == "converged"
+    assert converge_unit(UNIT, host, {}, max_disruption="service").state == "converged"
 
 
 @pytest.mark.parametrize(
@@ -386,7 +392,7 @@ def test_an_fstab_that_cannot_be_restored_exactly_is_not_edited(spoil: Callable[
     host = with_fstab()
     spoil(host)
     before = dict(host.files)
-    failure = go(UNIT, host, {}).failure
+    failure = converge_unit(UNIT, host, {}).failure
     assert failure is not None
     assert failure.message == f"k8s-join: {FSTAB} {why}, and run again."
     assert host.text(FSTAB) == before[FSTAB].text
@@ -399,7 +405,7 @@ def test_a_damaged_record_stops_every_step() -> None:
     host.put(RECORD, "{")
     both: tuple[dict[str, Any] | None, ...] = ({}, None)
     for settings in both:
-        failure = go(UNIT, host, settings).failure
+        failure = converge_unit(UNIT, host, settings).failure
         assert failure is not None
         assert failure.message.startswith(f"{RECORD} is not a valid state file of version 1")
         assert failure.retryable is False
@@ -412,7 +418,7 @@ def test_a_damaged_record_stops_every_step() -> None:
 def test_a_machine_whose_swap_is_off_starts_no_program(machine: Callable[[], SwapHost]) -> None:
     host = worker(machine)
     host.asked.clear()
-    assert go(UNIT, host, {}).changed is False
+    assert converge_unit(UNIT, host, {}).changed is False
     assert [line for line in host.asked if line[0] == "grep"] == []
 
 
@@ -433,7 +439,7 @@ def test_usage_matters_only_when_turning_swap_off() -> None:
 def test_swap_is_left_alone_if_the_cluster_allows_it() -> None:
     host = with_fstab()
     host.put(CONFIG, "failSwapOn: false\nmemorySwap:\n  swapBehavior: LimitedSwap\n")
-    assert lines(go(UNIT, host, {})) == ["join"]
+    assert lines(converge_unit(UNIT, host, {})) == ["join"]
     assert host.text(FSTAB) == TABLE
     assert host.on() == ["/swapfile"]
     second_pass_is_quiet(UNIT, host, {})
@@ -443,7 +449,7 @@ def test_swap_is_left_alone_if_the_cluster_allows_it() -> None:
 def test_swap_is_restored_once_the_kubelet_allows_it(machine: Callable[[], SwapHost]) -> None:
     host, before = worker(machine), of_boot(machine())
     host.put(CONFIG, "failSwapOn: false\n")
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert outcome.state == "converged"
     assert outcome.failure is None
     assert of_boot(host) == before
@@ -461,7 +467,7 @@ def test_the_swap_policy_of_the_cluster_is_read_during_the_joining_pass() -> Non
             todo.add(write(CONFIG, "failSwapOn: false\n", "join"), write(JOINED, "", "joined"))
         return todo.plan()
 
-    outcome = go(UNIT._replace(plan=planned_with_join), host, {})
+    outcome = converge_unit(UNIT._replace(plan=planned_with_join), host, {})
     assert outcome.state == "converged"
     assert outcome.failure is None
     assert host.text(FSTAB) == TABLE
@@ -475,12 +481,12 @@ def test_the_swap_policy_of_the_cluster_is_read_during_the_joining_pass() -> Non
 @every_machine
 def test_removal_restores_everything_exactly(machine: Callable[[], SwapHost]) -> None:
     host, before = worker(machine), machine()
-    outcome = go(UNIT, host, None)
+    outcome = converge_unit(UNIT, host, None)
     assert outcome.failure is None
     assert outcome.pending == ()
     assert of_boot(host) == of_boot(before)
     assert RECORD not in host.files
-    assert go(UNIT, host, None).changed is False
+    assert converge_unit(UNIT, host, None).changed is False
     host.boot()
     before.boot()
     assert of_boot(host) == of_boot(before)
@@ -490,7 +496,7 @@ def test_removal_restores_everything_exactly(machine: Callable[[], SwapHost]) ->
 def test_removal_after_a_reboot_restores_everything(machine: Callable[[], SwapHost]) -> None:
     host, before = worker(machine), machine()
     host.boot()
-    assert go(UNIT, host, None).failure is None
+    assert converge_unit(UNIT, host, None).failure is None
     assert of_boot(host) == of_boot(before)
 
 
@@ -498,7 +504,7 @@ def test_changes_by_others_are_kept() -> None:
     host = worker(with_fstab)
     host.put(FSTAB, OFF.replace("sw 0 0", "sw,pri=9 0 0") + "\n/new /mnt ext4 defaults 0 0\n")
     host.links.pop(f"{ETC}/swap.target")
-    outcome = go(UNIT, host, None)
+    outcome = converge_unit(UNIT, host, None)
     assert outcome.failure is None
     assert (host.text(FSTAB) or "").count(MARK) == 1
     assert "systemctl unmask --no-reload swap.target" not in host.calls
@@ -525,13 +531,13 @@ def test_an_uneditable_fstab_keeps_the_record_until_it_is_fixed(
 ) -> None:
     host = worker(with_fstab)
     spoil(host)
-    failure = go(UNIT, host, None).failure
+    failure = converge_unit(UNIT, host, None).failure
     assert failure is not None
     assert failure.message == (f"k8s-join: {FSTAB} {why}, or uncomment its swap lines manually, and run again.")
     assert host.on() == ["/swapfile"], "what else is to be given back does not wait for it"
     assert RECORD in host.files
     mend(host)
-    assert go(UNIT, host, None).state == "converged"
+    assert converge_unit(UNIT, host, None).state == "converged"
     assert host.text(FSTAB) == TABLE
     assert RECORD not in host.files
 
@@ -542,17 +548,17 @@ def test_a_remaining_comment_marker_is_noted(changed: str) -> None:
     host.put(FSTAB, changed)
     left = f"In {FSTAB}, 1 line has bcd's comment marker but no match in the state file."
     for _pass in range(2):
-        outcome = go(UNIT, host, None)
+        outcome = converge_unit(UNIT, host, None)
         assert outcome.state == "converged"
         assert outcome.notes == (f"{left} To enable that swap, remove the marker.",)
     host.put(FSTAB, TABLE)
-    assert go(UNIT, host, None).notes == ()
+    assert converge_unit(UNIT, host, None).notes == ()
 
 
 def test_leftovers_of_a_lost_record_are_noted() -> None:
     host = worker(with_fstab)
     del host.files[RECORD]
-    outcome = go(UNIT, host, None)
+    outcome = converge_unit(UNIT, host, None)
     assert outcome.changed is False
     assert len(outcome.notes) == 1
     assert "run systemctl unmask swap.target" in outcome.notes[0]
@@ -561,7 +567,7 @@ def test_leftovers_of_a_lost_record_are_noted() -> None:
 def test_a_path_with_a_space_matches_its_fstab_entry() -> None:
     host = SwapHost({}, {FSTAB: "/swap\\040file none swap sw 0 0\n"})
     host.put("/proc/swaps", "Filename Type Size Used Priority\n/swap\\040file\tfile\t1048576\t0\t-2\n")
-    outcome = go(UNIT, host, {})
+    outcome = converge_unit(UNIT, host, {})
     assert outcome.state == "converged"
     assert outcome.notes == ()
     assert [area["path"] for area in json.loads(host.text(RECORD) or "")["areas"]] == ["/swap file"]
@@ -579,10 +585,10 @@ def test_a_device_renumbered_by_a_boot_is_found(source: str, link: str, target: 
     host = SwapHost({"/dev/dm-0": GIB, "/dev/dm-1": GIB}, {FSTAB: f"{source} none swap sw 0 0\n"})
     host.links[link] = f"{target}dm-0"
     host.turn_on("/dev/dm-0", 5)
-    assert go(UNIT, host, {}).notes == ()
+    assert converge_unit(UNIT, host, {}).notes == ()
     assert json.loads(host.text(RECORD) or "")["areas"] == [{"path": link, "priority": 5, "by": "boot"}]
     host.turn_on("/dev/dm-0")  # somebody does, and it is known for what it is
-    go(UNIT, host, {})
+    converge_unit(UNIT, host, {})
     assert len(json.loads(host.text(RECORD) or "")["areas"]) == 1
     host.reboot()
     host.links[link] = f"{target}dm-1"
@@ -592,8 +598,8 @@ def test_a_device_renumbered_by_a_boot_is_found(source: str, link: str, target: 
         return OK
 
     host.programs["swapon"] = swapon
-    planned = go(UNIT, host, None, check=True)
-    outcome = go(UNIT, host, None)
+    planned = converge_unit(UNIT, host, None, check=True)
+    outcome = converge_unit(UNIT, host, None)
     assert outcome.state == "converged"
     assert lines(outcome) == lines(planned)
     assert lines(outcome)[-1] == f"Remove {RECORD}"
@@ -604,15 +610,15 @@ def test_units_that_were_already_masked_stay_masked() -> None:
     host = with_units()
     host.links[f"{ETC}/swap.target"] = host.links[f"{ETC}/dev-sda3.swap"] = "/dev/null"
     before = {path: target for path, target in host.links.items() if target == "/dev/null"}
-    go(UNIT, host, {})
-    go(UNIT, host, None)
+    converge_unit(UNIT, host, {})
+    converge_unit(UNIT, host, None)
     assert {path: target for path, target in host.links.items() if target == "/dev/null"} == before
 
 
 def test_a_missing_swap_file_is_reported_and_the_rest_restored() -> None:
     host = worker(with_everything)
     del host.files["/swapfile"]
-    outcome = go(UNIT, host, None)
+    outcome = converge_unit(UNIT, host, None)
     assert outcome.failure is None
     assert lines(outcome)[-1] == (f"Remove {RECORD} (swap stays off on /swapfile: missing or failed to start)")
     assert sorted(host.on()) == ["/dev/sda3", "/dev/sdb1", "/dev/zram0", "/var/swap"]
@@ -622,7 +628,7 @@ def test_a_missing_swap_file_is_reported_and_the_rest_restored() -> None:
 def test_an_area_that_cannot_be_enabled_does_not_block_the_removal() -> None:
     host = worker(with_fstab)
     host.programs["swapon"] = lambda _host, _argv: Answer(255, "", "swapon: /swapfile: read swap header failed")
-    outcome = go(UNIT, host, None)
+    outcome = converge_unit(UNIT, host, None)
     assert outcome.failure is None
     assert lines(outcome)[-1].startswith(f"Remove {RECORD} (swap stays off on /swapfile:")
     assert host.text(FSTAB) == TABLE
@@ -631,7 +637,7 @@ def test_an_area_that_cannot_be_enabled_does_not_block_the_removal() -> None:
 def test_a_service_that_was_removed_is_named() -> None:
     host = worker(with_service)
     del host.files[f"{USR}/zramswap.service"], host.links[f"{ETC}/zramswap.service"]
-    outcome = go(UNIT, host, None)
+    outcome = converge_unit(UNIT, host, None)
     assert outcome.failure is None
     assert lines(outcome)[-1].startswith(f"Remove {RECORD} (swap stays off on zramswap.service:")
 
@@ -639,7 +645,7 @@ def test_a_service_that_was_removed_is_named() -> None:
 def test_an_unrecorded_override_is_removed_too() -> None:
     host = worker(with_zram)
     del host.files[RECORD]
-    go(UNIT, host, None)
+    converge_unit(UNIT, host, None)
     assert OVERRIDE not in host.files
     host.boot()
     assert "swap.target" in host.known, "nothing says any more who masked it"
@@ -647,5 +653,5 @@ def test_an_unrecorded_override_is_removed_too() -> None:
 
 def test_a_machine_that_never_had_swap_restores_nothing() -> None:
     host = SwapHost({}, {FSTAB: "UUID=0b0f / ext4 defaults 0 1\n"})
-    assert go(UNIT, host, None).changed is False
+    assert converge_unit(UNIT, host, None).changed is False
     assert own_calls(host) == []

@@ -26,7 +26,7 @@ from tests.cluster.control_plane import TOKEN, Cluster
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import NODE, REFERENCE, actions, given, joins, message, passed, shows, waits
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, second_pass_is_quiet
+from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, converge_unit, second_pass_is_quiet
 from tests.unit.fakes.sweeps import sweep
 
 SECRET = TOKEN.partition(".")[2]
@@ -378,7 +378,7 @@ def test_a_member_joined_by_hand_is_maintained_but_never_reset(cluster: Cluster)
     assert cluster.labels(NODE) == OURS
     assert host.text(RECORD) is None
     assert passed(host, "", labels={"tier": "gpu"}).changed is False
-    gone = go(UNIT, host, None)
+    gone = converge_unit(UNIT, host, None)
     assert gone.failure is None
     assert host.text(KUBELET_CONF) is not None
     assert ("kubeadm", "reset") not in {argv[:2] for argv in host.typed}
@@ -446,17 +446,17 @@ def test_an_unreadable_containerd_does_not_block_the_removal(cluster: Cluster) -
     assert passed(host, **ALL).state == "converged"
     config = host.text("/etc/containerd/config.toml") or ""
     host.put("/etc/containerd/config.toml", "version = = 2\n")
-    gone = go(UNIT, host, None)
+    gone = converge_unit(UNIT, host, None)
     assert gone.failure is not None
     assert "/etc/containerd/config.toml" in gone.failure.message
     assert [path for path in (KUBELET_CONF, RECORD, "/etc/sysctl.d/90-bcd-k8s.conf") if path in host.files] == []
     assert "/swap.img" in (host.text("/proc/swaps") or "")
     host.put("/etc/containerd/config.toml", config)
-    after = go(UNIT, host, None)
+    after = converge_unit(UNIT, host, None)
     assert after.failure is None
     assert after.state == "converged"
     assert after.changed is True
-    assert go(UNIT, host, None).changed is False
+    assert converge_unit(UNIT, host, None).changed is False
 
 
 def test_an_account_that_cannot_read_the_membership_defers_to_root(cluster: Cluster) -> None:

@@ -40,7 +40,7 @@ def host():
 
 
 def leave(host, force=False):
-    return promises.go(k8s_join.UNIT, host, None, given=RunContext(force_leave=force))
+    return promises.converge_unit(k8s_join.UNIT, host, None, given=RunContext(force_leave=force))
 
 
 def is_intact(host):
@@ -160,7 +160,7 @@ def test_force_does_not_override_a_mounted_volume(host):
 def test_settings_for_another_cluster_never_reset_the_worker(host):
     settings = host.settings(apiServer="https://other.example.com:6443", caCertSha256="f" * 64)
     host.put(helped.CONFIG, f'[kubernetes]\nallowed_clusters = "https://other.example.com:6443#sha256:{"f" * 64}"\n')
-    outcome = promises.go(k8s_join.UNIT, host, settings, given=RunContext(force_leave=True))
+    outcome = promises.converge_unit(k8s_join.UNIT, host, settings, given=RunContext(force_leave=True))
     assert outcome.failure.reason == "Refused"
     assert is_intact(host) is True
 

@@ -29,7 +29,7 @@ from tests.cluster.kubeadm import kubeadm
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import NODE, given, joins, message, passed, waits
-from tests.unit.fakes.promises import check_is_truthful, go
+from tests.unit.fakes.promises import check_is_truthful, converge_unit
 
 SECRET = TOKEN.partition(".")[2]
 OWN_FAULT = "This is a bug"
@@ -71,7 +71,7 @@ def test_a_file_left_by_a_killed_join_is_in_no_diff(cluster: Cluster, path: str,
     host = KubeHost(cluster)
     StateFiles(host).add_follow_ups(UNIT.name, (CLEAN_JOIN,))
     host.put(path, f"token: {TOKEN}\n")
-    done = go(UNIT, host, host.settings() if wanted else None, check=check)
+    done = converge_unit(UNIT, host, host.settings() if wanted else None, check=check)
     assert any(path in line.action for line in done.steps)
     assert (path in host.files) is check
     assert SECRET not in repr(done)
@@ -122,7 +122,7 @@ def test_a_malformed_node_response_is_waited_out(cluster: Cluster, text: str) ->
         assert done.failure is None
         assert changes(host, calls) == []
         assert any("did not return this machine's Node" in wait for wait in waits(done))
-    assert OWN_FAULT not in repr(go(UNIT, host, None))
+    assert OWN_FAULT not in repr(converge_unit(UNIT, host, None))
 
 
 @pytest.mark.parametrize(
@@ -147,7 +147,9 @@ def test_only_the_api_server_can_confirm_that_a_node_is_gone(cluster: Cluster, a
     assert done.failure is None
     assert host.calls[calls:] == []
     assert any(f"returned {answer.rc}" in wait for wait in waits(done))
-    leaves = go(UNIT, host, None)  # no pod has a process, so the reset goes ahead and says why it did not evict
+    leaves = converge_unit(
+        UNIT, host, None
+    )  # no pod has a process, so the reset goes ahead and says why it did not evict
     assert any("could not be evicted" in line.action for line in leaves.steps)
 
 
@@ -168,7 +170,7 @@ def test_a_malformed_pod_list_delays_a_removal_only_if_it_lists_a_pod(cluster, m
     monkeypatch.setitem(leave.GRACE, leave.DRAIN, 10)  # the drain polls the API server until then
     host = member(cluster)
     host.sites[f"{cluster.url}/api/v1/pods?fieldSelector=spec.nodeName%3D{NODE}&limit=100"] = Answer(200, text, "OK")
-    done = go(UNIT, host, None)
+    done = converge_unit(UNIT, host, None)
     assert OWN_FAULT not in repr(done)
     assert [wait.reason for wait in done.pending] == (["Busy"] if lists_a_pod else [])
     assert (KUBELET_CONF in host.files) == lists_a_pod
@@ -186,7 +188,7 @@ def test_a_manual_membership_is_not_mistaken_for_a_killed_join(cluster: Cluster)
         kubeadm(host.worker, ("kubeadm", "reset", "--force"))
         assert host.join_by_hand(other).rc == 0
         before = host.text(KUBELET_CONF)
-        done = go(UNIT, host, None)
+        done = converge_unit(UNIT, host, None)
         assert done.failure is not None
         assert done.failure.retryable is False
         assert host.text(KUBELET_CONF) == before
@@ -200,12 +202,12 @@ def test_a_manual_membership_is_not_mistaken_for_a_killed_join(cluster: Cluster)
 def test_the_remaining_node_is_named_as_it_joined(cluster: Cluster) -> None:
     host = KubeHost(cluster, name="GPU_01")
     assert passed(host).state == "converged"
-    said = " ".join(go(UNIT, host, None).notes)
+    said = " ".join(converge_unit(UNIT, host, None).notes)
     assert f"kubectl delete node {NODE} (or the name that this machine had" in said
     cluster.nodes.clear()
     assert passed(host).state == "converged"
     host.put("/proc/sys/kernel/hostname", "gpu-77\n")
-    assert any(f"is no longer node {NODE}" in line.action for line in go(UNIT, host, None).steps)
+    assert any(f"is no longer node {NODE}" in line.action for line in converge_unit(UNIT, host, None).steps)
 
 
 @pytest.mark.parametrize("stage", ["preflight", "kubelet-start", "kubelet-wait-bootstrap", "done"])

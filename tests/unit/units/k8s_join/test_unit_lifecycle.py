@@ -37,7 +37,7 @@ def worker(cluster: Cluster) -> KubeHost:
     host = KubeHost(cluster)
     host.swap_on()
     given = RunContext({"join-token": Secret(cluster.token())})
-    outcome = promises.go(UNIT, host, host.settings(labels={"pool": "a"}), given=given)
+    outcome = promises.converge_unit(UNIT, host, host.settings(labels={"pool": "a"}), given=given)
     assert outcome.state == "converged", outcome
     cluster.pod("db", "gpu-01")
     host.calls.clear()
@@ -65,13 +65,13 @@ def test_check_mode_predicts_upkeep_and_removal(cluster: Cluster) -> None:
 def test_the_next_pass_finishes_a_killed_removal(cluster: Cluster, stride: int) -> None:
     assert promises.a_kill_loses_nothing(UNIT, lambda: worker(cluster), None, shown, stride=stride) > 10
     host = worker(cluster)
-    promises.go(UNIT, host, None)
+    promises.converge_unit(UNIT, host, None)
     assert "/swap.img" in (host.text("/proc/swaps") or "")
     assert promises.second_pass_is_quiet(UNIT, host, None).changed is False
     # and it may come back, once an admin has done what was told
     given = RunContext({"join-token": Secret(cluster.token())})
     cluster.delete_node("gpu-01")
-    assert promises.go(UNIT, host, host.settings(), given=given).state == "converged"
+    assert promises.converge_unit(UNIT, host, host.settings(), given=given).state == "converged"
     assert "gpu-01" in cluster.nodes
 
 
@@ -90,13 +90,13 @@ def test_an_interrupted_reset_does_not_block_a_new_join(cluster: Cluster, gone: 
 
     host.programs["kubeadm"] = dies
     with pytest.raises(Killed):
-        promises.go(UNIT, host, None)
+        promises.converge_unit(UNIT, host, None)
     host.programs["kubeadm"] = real
     if gone:
         cluster.delete_node("gpu-01")
     settings = host.settings(labels={"pool": "a"})
     given = RunContext({"join-token": Secret(cluster.token())})
-    assert promises.go(UNIT, host, settings, given=given).state == "converged"
+    assert promises.converge_unit(UNIT, host, settings, given=given).state == "converged"
     assert host.kubelet == "active"
     assert cluster.labels("gpu-01") == {"pool": "a"}
     assert "unschedulable" not in cluster.nodes["gpu-01"]["spec"]
@@ -107,13 +107,13 @@ def test_a_member_joined_by_others_keeps_its_prerequisites(cluster: Cluster) -> 
     host = member(cluster, ours=False)
     host.swap_on()
     host.stop_kubelet()
-    assert promises.go(UNIT, host, host.settings()).state == "converged"
+    assert promises.converge_unit(UNIT, host, host.settings()).state == "converged"
     before = shown(host)
-    outcome = promises.go(UNIT, host, None)
+    outcome = promises.converge_unit(UNIT, host, None)
     assert outcome.state == "converged"
     assert "was not joined by bcd, so it is not reset" in outcome.notes[0]
     assert shown(host) == before
     assert host.kubelet == "active"
     assert host.programs["kubeadm"](host, ("kubeadm", "reset", "--force", "--skip-phases=remove-etcd-member")).rc == 0
-    assert promises.go(UNIT, host, None).state == "converged"
+    assert promises.converge_unit(UNIT, host, None).state == "converged"
     assert "/swap.img" in (host.text("/proc/swaps") or "")

@@ -42,8 +42,8 @@ def cluster(served: Cluster) -> Cluster:
     return served
 
 
-def go(host: KubeHost, **given: Any) -> Outcome:
-    return promises.go(MEMBER, host, host.settings(**given))
+def converge_member(host: KubeHost, **given: Any) -> Outcome:
+    return promises.converge_unit(MEMBER, host, host.settings(**given))
 
 
 def quiet(host: KubeHost, **given: Any) -> Outcome:
@@ -61,10 +61,10 @@ def said(outcome: Outcome) -> str:
 
 def test_labels_are_maintained_with_the_kubelet_credentials(cluster: Cluster) -> None:
     host = member(cluster, labels={"pool": "a"})
-    assert go(host, labels={"pool": "a"}).changed is False
+    assert converge_member(host, labels={"pool": "a"}).changed is False
     cluster.admin("kubectl label node gpu-01 pool=b admins=x bcd.dev/stale=y")
     cluster.requests.clear()
-    after = go(host, labels={"pool": "a"})
+    after = converge_member(host, labels={"pool": "a"})
     assert after.state == "converged"
     assert after.changed is True
     assert cluster.labels("gpu-01") == {"pool": "a", "admins": "x"}
@@ -75,7 +75,7 @@ def test_labels_are_maintained_with_the_kubelet_credentials(cluster: Cluster) ->
 def test_only_managed_labels_are_removed(cluster: Cluster) -> None:
     host = member(cluster, labels={"pool": "a", "rack": "7"})
     cluster.admin("kubectl label node gpu-01 admins=x")
-    assert go(host, labels={"pool": "b"}).state == "converged"
+    assert converge_member(host, labels={"pool": "b"}).state == "converged"
     assert cluster.labels("gpu-01") == {"pool": "b", "admins": "x"}
     assert record(host).labels == {"pool": "b"}
     quiet(host, labels={"pool": "b"})
@@ -103,10 +103,10 @@ def test_a_label_set_by_a_killed_pass_is_removed_when_unwanted(cluster: Cluster)
     host = member(cluster)
     host.kill_at = 3  # the record of applied units, our record; then the request
     with pytest.raises(BaseException, match="PATCH"):
-        go(host, labels={"pool": "a"})
+        converge_member(host, labels={"pool": "a"})
     host.kill_at = 0
     cluster.admin("kubectl label node gpu-01 pool=a")  # as the request that went on without us
-    assert go(host).state == "converged"
+    assert converge_member(host).state == "converged"
     assert cluster.labels("gpu-01") == {}
     assert record(host).labels == {}
 
@@ -135,8 +135,8 @@ def test_machine_labels_are_set_and_kept_while_unknown(cluster: Cluster) -> None
 def test_taint_drift_is_reported_and_the_printed_command_fixes_it(cluster: Cluster) -> None:
     host = member(cluster, taints=(OLD,))
     wanted = ["nvidia.com/gpu=present:NoSchedule"]
-    assert go(host, taints=["old:NoExecute"]).conditions == ()
-    outcome = go(host, taints=wanted)
+    assert converge_member(host, taints=["old:NoExecute"]).conditions == ()
+    outcome = converge_member(host, taints=wanted)
     assert outcome.state == "converged"
     assert outcome.changed is False
     assert outcome.pending == ()
@@ -147,7 +147,7 @@ def test_taint_drift_is_reported_and_the_printed_command_fixes_it(cluster: Clust
     assert quiet(host, taints=wanted).conditions == (condition,)
     assert cluster.admin(condition.message.partition(" run: ")[2]) == "node/gpu-01 tainted"
     assert cluster.taints("gpu-01") == wanted
-    after = go(host, taints=wanted)
+    after = converge_member(host, taints=wanted)
     assert after.conditions == ()
     assert record(host).taints == (GPU,)
     quiet(host, taints=wanted)
@@ -155,22 +155,22 @@ def test_taint_drift_is_reported_and_the_printed_command_fixes_it(cluster: Clust
 
 def test_a_taint_removed_from_the_settings_is_reported(cluster: Cluster) -> None:
     host = member(cluster, taints=(GPU, OLD))
-    outcome = go(host, taints=["nvidia.com/gpu=present:NoSchedule"])
+    outcome = converge_member(host, taints=["nvidia.com/gpu=present:NoSchedule"])
     (condition,) = outcome.conditions
     command = "kubectl taint node gpu-01 nvidia.com/gpu=present:NoSchedule old:NoExecute- --overwrite"
     assert condition.message.endswith(f" run: {command}")
-    (last,) = go(host).conditions
+    (last,) = converge_member(host).conditions
     command = "kubectl taint node gpu-01 nvidia.com/gpu:NoSchedule- old:NoExecute- --overwrite"
     assert last.message.endswith(f" run: {command}")
     assert cluster.admin(command) == "node/gpu-01 untainted"
-    assert go(host).conditions == ()
+    assert converge_member(host).conditions == ()
     assert cluster.taints("gpu-01") == []
 
 
 def test_taints_of_the_controllers_are_no_drift(cluster: Cluster) -> None:
     cluster.faults.not_ready = True
     host = member(cluster)
-    outcome = go(host)
+    outcome = converge_member(host)
     assert outcome.state == "converged"
     assert outcome.changed is False
     assert outcome.conditions == ()
@@ -184,7 +184,7 @@ def test_a_kubelet_that_was_stopped_or_disabled_runs_again_and_at_boot(cluster: 
     host = member(cluster)
     host.stop_kubelet()
     host.programs["systemctl"](host, ("systemctl", "disable", "kubelet.service"))
-    outcome = go(host)
+    outcome = converge_member(host)
     assert outcome.state == "converged"
     assert outcome.changed is True
     assert promises.lines(outcome) == ["Enable kubelet.service", "Start kubelet.service"]
@@ -210,7 +210,7 @@ def test_a_crashing_kubelet_is_reported_with_its_last_error(cluster: Cluster) ->
     host.put(FLAGS, 'KUBELET_KUBEADM_ARGS="--node-labels=node-role.kubernetes.io/gpu="\n')
     host.stop_kubelet()
     for _pass in range(2):
-        outcome = go(host, labels={"pool": "a"})
+        outcome = converge_member(host, labels={"pool": "a"})
         assert outcome.state == "progressing"
         assert outcome.failure is None
         assert "unknown 'kubernetes.io' or 'k8s.io' labels specified" in said(outcome)
@@ -218,7 +218,7 @@ def test_a_crashing_kubelet_is_reported_with_its_last_error(cluster: Cluster) ->
     quiet(host, labels={"pool": "a"})
     host.put(FLAGS, flags)
     host.tick()  # systemd starts it again and again
-    assert go(host, labels={"pool": "a"}).state == "converged"
+    assert converge_member(host, labels={"pool": "a"}).state == "converged"
 
 
 # -- its certificate
@@ -233,7 +233,7 @@ def test_an_expired_or_missing_certificate_is_reported_without_rejoining(cluster
     host.stop_kubelet()
     calls = len(host.calls)
     asked = len(host.asked)
-    outcome = go(host, labels={"pool": "a"})
+    outcome = converge_member(host, labels={"pool": "a"})
     assert outcome.state == "failed"
     assert outcome.changed is False
     assert outcome.failure is not None
@@ -244,14 +244,14 @@ def test_an_expired_or_missing_certificate_is_reported_without_rejoining(cluster
     assert not any(argv[0] == "GET" for argv in host.asked[asked:])
     assert host.kubelet == "inactive"
     host.put(CERTIFICATE, cluster.issue("gpu-01"))  # an admin has put another one there
-    assert go(host, labels={"pool": "a"}).state == "converged"
+    assert converge_member(host, labels={"pool": "a"}).state == "converged"
 
 
 def test_a_certificate_that_is_not_renewed_is_a_note(cluster: Cluster) -> None:
     host = member(cluster)
     host.links.pop(CERTIFICATE)
     host.put(CERTIFICATE, cluster.issue("gpu-01", host.unix + 3 * DAY + 60))
-    outcome = go(host)
+    outcome = converge_member(host)
     assert outcome.state == "converged"
     assert outcome.changed is False
     assert "expires in 3 days and has not been renewed" in outcome.notes[0]
@@ -268,12 +268,12 @@ def test_a_removed_label_is_removed_again_after_the_kubelet_sets_it_at_startup(c
         found: dict[str, str] = cluster.nodes["gpu-01"]["metadata"]["labels"]
         return found
 
-    assert go(host).state == "converged"
+    assert converge_member(host).state == "converged"
     assert zone not in labels()
     labels()[region] = "theirs"
     host.boot()
     assert labels()[zone] == "a"
-    again = go(host)
+    again = converge_member(host)
     assert again.state == "converged"
     assert again.changed is True
     assert zone not in labels()
@@ -285,14 +285,14 @@ def test_a_removed_label_is_removed_again_after_the_kubelet_sets_it_at_startup(c
 
 def test_a_zone_label_from_a_foreign_join_stays(cluster: Cluster) -> None:
     host = member(cluster, ours=False, labels={"topology.kubernetes.io/zone": "a"})
-    assert go(host).changed is False
+    assert converge_member(host).changed is False
     assert cluster.nodes["gpu-01"]["metadata"]["labels"]["topology.kubernetes.io/zone"] == "a"
 
 
 def test_a_node_that_an_admin_deleted_is_registered_again(cluster: Cluster) -> None:
     host = member(cluster, labels={"pool": "a"})
     cluster.delete_node("gpu-01")
-    outcome = go(host, labels={"pool": "b"})
+    outcome = converge_member(host, labels={"pool": "b"})
     assert outcome.state == "converged"
     assert outcome.changed is True
     assert cluster.labels("gpu-01") == {"pool": "b"}
@@ -318,13 +318,13 @@ def test_an_unregistered_node_is_awaited_and_the_kubelet_restarted_once_per_boot
     cluster.faults.no_registration = True
     restarts = "systemctl restart kubelet.service"
     for _pass in range(3):
-        outcome = go(host, labels={"pool": "a"})
+        outcome = converge_member(host, labels={"pool": "a"})
         assert outcome.state == "progressing"
         assert "has no Node gpu-01, although kubelet.service was restarted" in said(outcome)
     assert host.calls.count(restarts) == 1
     cluster.faults.no_registration = False
     host.tick()
-    assert go(host, labels={"pool": "a"}).state == "converged"
+    assert converge_member(host, labels={"pool": "a"}).state == "converged"
     assert cluster.labels("gpu-01") == {"pool": "a"}
 
 
@@ -338,7 +338,7 @@ def test_an_unresponsive_api_server_blocks_only_the_labels(cluster: Cluster, fau
         cluster.faults.status = 500
     else:
         cluster.faults.status = 403
-    outcome = go(host, labels={"pool": "a"})
+    outcome = converge_member(host, labels={"pool": "a"})
     assert outcome.state == "progressing"
     assert outcome.failure is None
     assert [wait.reason for wait in outcome.pending] == ["NotReady"]
@@ -347,12 +347,12 @@ def test_an_unresponsive_api_server_blocks_only_the_labels(cluster: Cluster, fau
     assert verbs(host) == []
     cluster.faults.status = 0
     cluster.start()
-    assert go(host, labels={"pool": "a"}).state == "converged"
+    assert converge_member(host, labels={"pool": "a"}).state == "converged"
 
 
 def test_a_member_joined_by_others_is_maintained_without_a_record(cluster: Cluster) -> None:
     host = member(cluster, ours=False)
-    outcome = go(host, labels={"pool": "a"})
+    outcome = converge_member(host, labels={"pool": "a"})
     assert outcome.state == "converged"
     assert host.text("/var/lib/bcd-hostconfig/k8s-join.json") is None
     quiet(host, labels={"pool": "a"})

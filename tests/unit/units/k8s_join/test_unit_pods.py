@@ -42,7 +42,7 @@ def host(cluster):
 
 
 def leave(host):
-    return promises.go(k8s_join.UNIT, host, None)
+    return promises.converge_unit(k8s_join.UNIT, host, None)
 
 
 def is_cordoned(cluster):
@@ -70,7 +70,7 @@ def test_a_pod_in_a_terminal_phase_holds_no_device(host, cluster, is_listed, pha
 def test_leaving_starts_containerd_to_stop_the_pods(host):
     host.run_pod("agent", owner="DaemonSet")
     host.running.discard("containerd")
-    planned = promises.go(k8s_join.UNIT, host, None, check=True)
+    planned = promises.converge_unit(k8s_join.UNIT, host, None, check=True)
     outcome = leave(host)
     assert outcome.state == "converged"
     assert host.runs_pods() is False
@@ -117,7 +117,7 @@ def test_a_pass_that_drained_and_was_then_refused_has_changed_something(host):
 @pytest.mark.parametrize(("cordoned_by", "stays"), [("leaving", False), ("kube_node", False), ("admin", True)])
 def test_joining_again_lifts_only_the_cordon_by_bcd(host, cluster, cordoned_by, stays):
     if cordoned_by == "kube_node":
-        promises.go(cordon.UNIT, host, {"state": "drained", "timeout": 30})
+        promises.converge_unit(cordon.UNIT, host, {"state": "drained", "timeout": 30})
     elif cordoned_by == "admin":
         cluster.admin(f"kubectl cordon {NODE}")
     leave(host)
@@ -131,7 +131,7 @@ def test_joining_again_lifts_only_the_cordon_by_bcd(host, cluster, cordoned_by, 
 @pytest.mark.parametrize("cordoned_by", ["leaving", "kube_node"])
 def test_an_administrators_cordon_in_the_place_of_ours_outlasts_joining_again(host, cluster, cordoned_by):
     if cordoned_by == "kube_node":
-        promises.go(cordon.UNIT, host, {"state": "cordoned", "timeout": 30})
+        promises.converge_unit(cordon.UNIT, host, {"state": "cordoned", "timeout": 30})
     leave(host)
     cluster.admin(f"kubectl uncordon {NODE}")
     cluster.admin(f"kubectl cordon {NODE}")
@@ -141,13 +141,13 @@ def test_an_administrators_cordon_in_the_place_of_ours_outlasts_joining_again(ho
 
 
 def test_a_sick_node_stays_cordoned_after_joining_again_until_it_is_healthy(host, cluster):
-    promises.go(cordon.UNIT, host, {"state": "cordoned", "timeout": 30})
-    promises.go(health_cordon.UNIT, host, {"sick": True})
+    promises.converge_unit(cordon.UNIT, host, {"state": "cordoned", "timeout": 30})
+    promises.converge_unit(health_cordon.UNIT, host, {"sick": True})
     leave(host)
     miss_heartbeats(cluster)
     assert passed(host).state == "converged"
     assert is_cordoned(cluster) is True
-    promises.go(health_cordon.UNIT, host, {"sick": False})
+    promises.converge_unit(health_cordon.UNIT, host, {"sick": False})
     assert not is_cordoned(cluster)
 
 
@@ -189,14 +189,14 @@ def with_ipv6_address(host):
 
 def test_a_join_over_ipv6_gets_ipv6_forwarding(cluster):
     host = KubeHost(cluster)
-    promises.go(k8s_join.UNIT, host, with_ipv6_address(host), given=given(""))
+    promises.converge_unit(k8s_join.UNIT, host, with_ipv6_address(host), given=given(""))
     assert host.text(FORWARD_IPV6).strip() == "1"
     assert "net.ipv6.conf.default.forwarding = 1" in host.text(SYSCTL_FILE)
 
 
 def test_an_ipv6_member_without_forwarding_keeps_its_file(host):
     before = host.text(SYSCTL_FILE)
-    assert promises.go(k8s_join.UNIT, host, with_ipv6_address(host)).state == "converged"
+    assert promises.converge_unit(k8s_join.UNIT, host, with_ipv6_address(host)).state == "converged"
     assert host.text(SYSCTL_FILE) == before
     assert host.text(FORWARD_IPV6) == "0\n"
 

@@ -45,7 +45,7 @@ def cluster(served: Cluster) -> Cluster:
 
 
 def leave(host: KubeHost) -> Outcome:
-    return promises.go(MEMBER, host, None)
+    return promises.converge_unit(MEMBER, host, None)
 
 
 def shown(host: FakeHost) -> tuple[object, ...]:
@@ -68,7 +68,7 @@ GONE = (list(STAYS), "inactive", False, True)
 
 def test_only_the_join_by_bcd_is_undone(cluster: Cluster) -> None:
     host = member(cluster)
-    promises.go(MEMBER, host, host.settings())
+    promises.converge_unit(MEMBER, host, host.settings())
     cluster.pod("db", "gpu-01", owner="StatefulSet")
     cluster.pod("bare", "gpu-01", owner="")
     cluster.pod("proxy", "gpu-01", "kube-system", "DaemonSet")
@@ -303,6 +303,6 @@ def test_an_unfinished_removal_is_reverted_if_the_unit_returns(cluster: Cluster)
     host.kill_at = 0
     if not cluster.nodes["gpu-01"]["spec"].get("unschedulable"):
         raise AssertionError(host.calls)
-    assert promises.go(MEMBER, host, host.settings()).state == "converged"
+    assert promises.converge_unit(MEMBER, host, host.settings()).state == "converged"
     assert not cluster.nodes["gpu-01"]["spec"].get("unschedulable")
     promises.second_pass_is_quiet(MEMBER, host, host.settings())

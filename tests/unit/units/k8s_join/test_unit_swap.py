@@ -14,7 +14,7 @@ from tests.cluster.control_plane import Cluster
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import actions, joins, passed
-from tests.unit.fakes.promises import go, second_pass_is_quiet
+from tests.unit.fakes.promises import converge_unit, second_pass_is_quiet
 
 SWAP = "/swap.img"
 
@@ -45,7 +45,7 @@ def test_swap_is_off_for_a_strict_cluster_and_restored_on_removal(cluster: Clust
     assert done.state == "converged"
     assert joins(host) == 1
     assert state(host) == (False, False, True)
-    assert go(UNIT, host, None).failure is None
+    assert converge_unit(UNIT, host, None).failure is None
     assert state(host) == (True, True, False)
 
 
@@ -58,7 +58,7 @@ def test_the_joining_pass_restores_swap_if_the_cluster_allows_it(lenient: Cluste
     assert state(host) == (True, True, False)
     assert host.kubelet == "active"
     second_pass_is_quiet(UNIT, host, host.settings())
-    assert go(UNIT, host, None).failure is None
+    assert converge_unit(UNIT, host, None).failure is None
     assert state(host) == (True, True, False)
 
 

@@ -48,7 +48,7 @@ def units(host: KubeHost) -> dict[str, Any]:
     return {"container-toolkit": {}, "k8s-join": host.settings(labels={"tier": "gpu"})}
 
 
-def go(host: Host, given: dict[str, Any], token: str = "") -> dict[str, Any]:
+def run_pass(host: Host, given: dict[str, Any], token: str = "") -> dict[str, Any]:
     """A pass over the section."""
     secrets = {REFERENCE: token} if token else None
     params = {
@@ -76,10 +76,10 @@ def states(result: dict[str, Any]) -> dict[str, str]:
 def test_one_pass_makes_a_worker_as_check_mode_predicts(cluster: Cluster) -> None:
     host = machine(cluster)
     given = units(host)
-    planned = go(PredictedHost(host), given)
+    planned = run_pass(PredictedHost(host), given)
     assert host.calls == []
     assert planned["secrets_needed"] == [REFERENCE]
-    done = go(host, given, TOKEN)
+    done = run_pass(host, given, TOKEN)
     assert states(done) == {"container-toolkit": "converged", "k8s-join": "converged"}, done
     taken = iter(lines(done))
     assert [line for line in lines(planned) if line not in taken] == []
@@ -96,7 +96,7 @@ def test_one_pass_makes_a_worker_as_check_mode_predicts(cluster: Cluster) -> Non
     }
     assert host.holds(TOKEN.partition(".")[2]) == []
     calls = len(host.calls)
-    again = go(host, given)
+    again = run_pass(host, given)
     assert again["changed"] is False
     assert again["unconverged"] == []
     assert again["secrets_needed"] == []
@@ -106,17 +106,17 @@ def test_one_pass_makes_a_worker_as_check_mode_predicts(cluster: Cluster) -> Non
 def test_omitting_the_unit_removes_the_worker_and_keeps_the_toolkit(cluster: Cluster) -> None:
     host = machine(cluster)
     given = units(host)
-    go(host, given, TOKEN)
+    run_pass(host, given, TOKEN)
     host.put(PODS, "")
     host.servers[PODS] = lambda _method, _message: b""  # no pod has a device
     del given["k8s-join"]
-    done = go(host, given)
+    done = run_pass(host, given)
     assert states(done) == {"container-toolkit": "converged", "k8s-join": "converged"}, done
     assert "/swap.img" in (host.text("/proc/swaps") or "")
     assert "nvidia" in host.cri()["containerd"]["runtimes"]
     assert [path for path in host.files if "k8s" in path or path.startswith("/etc/kubernetes")] == [
         "/var/lib/bcd-hostconfig/k8s-left.json"
     ]
-    again = go(host, given)
+    again = run_pass(host, given)
     assert again["changed"] is False
     assert states(again) == {"container-toolkit": "converged"}

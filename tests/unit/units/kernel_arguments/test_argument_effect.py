@@ -15,8 +15,8 @@ from tests.unit.units.kernel_arguments.test_kernel_arguments import (
     UNIT,
     boot_files,
     booted,
+    converge_arguments,
     every_loader,
-    go,
     in_place,
     waits,
     with_administrators,
@@ -46,12 +46,12 @@ def test_the_argument_follows_the_images_value(ours, site):
     host = image(*site)
     before = boot_files(host)
     assert waits(promises.check_is_truthful(UNIT, lambda: image(*site), {"arguments": [ours]}))
-    go(host, [ours])
+    converge_arguments(host, [ours])
     assert booted(host, (ours, site[0]))[-2:] == [site[0], ours]
     reboot(host)
-    assert go(host, [ours]).state == "converged"
+    assert converge_arguments(host, [ours]).state == "converged"
     promises.second_pass_is_quiet(UNIT, host, {"arguments": [ours]})
-    assert waits(go(host, None))
+    assert waits(converge_arguments(host, None))
     assert boot_files(host) == before
 
 
@@ -59,7 +59,7 @@ def test_the_argument_follows_the_images_value(ours, site):
 def test_a_repeated_argument_is_changed_and_removed(arguments):
     def applied():
         host = image(AUTO)
-        go(host, [OFF])
+        converge_arguments(host, [OFF])
         host.calls.clear()
         return host
 
@@ -71,9 +71,9 @@ def test_a_repeated_argument_is_changed_and_removed(arguments):
 def test_a_kernel_that_booted_with_the_images_value_last_needs_a_reboot():
     host = image(AUTO)
     reboot(host, line=f"BOOT_IMAGE=/vmlinuz {OFF} {AUTO}")
-    assert [wait.ineffective for wait in go(host, [OFF]).pending] == [False]
+    assert [wait.ineffective for wait in converge_arguments(host, [OFF]).pending] == [False]
     reboot(host, "third", line=f"BOOT_IMAGE=/vmlinuz {OFF} {AUTO}")
-    assert [wait.ineffective for wait in go(host, [OFF]).pending] == [True]
+    assert [wait.ineffective for wait in converge_arguments(host, [OFF]).pending] == [True]
 
 
 def test_a_value_that_still_wins_fails_the_unit_until_it_is_removed():
@@ -82,31 +82,31 @@ def test_a_value_that_still_wins_fails_the_unit_until_it_is_removed():
     host.put("/etc/default/grub", f'GRUB_CMDLINE_LINUX_DEFAULT="quiet {AUTO}"\n')
     host.ask(regenerate)
     for check in (True, False):
-        outcome = promises.go(UNIT, host, {"arguments": [OFF]}, check=check)
+        outcome = promises.converge_unit(UNIT, host, {"arguments": [OFF]}, check=check)
         assert f"Remove {AUTO} from /etc/default/grub, and run {' '.join(regenerate)}" in outcome.failure.message
         assert outcome.pending == ()
     host.put("/etc/default/grub", host.text("/etc/default/grub").replace(AUTO, ""))
     host.ask(regenerate)
-    assert waits(go(host, [OFF]))
+    assert waits(converge_arguments(host, [OFF]))
 
 
 @in_place
 def test_a_later_value_of_an_unknown_name_fails_without_advice_to_remove_it(loader):
     host = with_administrators(loader, ["site.x=1", "site.x=2"])
-    message = go(host, ["site.x=1"]).failure.message
+    message = converge_arguments(host, ["site.x=1"]).failure.message
     assert "list both" in message
     assert "remove" not in message.lower()
-    assert go(host, ["site.x=1", "site.x=2"]).state == "converged"
+    assert converge_arguments(host, ["site.x=1", "site.x=2"]).state == "converged"
 
 
 @every_loader
 def test_a_volume_is_added_beside_the_root_volume(loader):
     site = ["rd.lvm.lv=rl/root", "site.x=1", "crashkernel=72M,low", "intel_iommu=sm_on"]
     host = with_administrators(loader, site)
-    outcome = go(host, ["rd.lvm.lv=rl/data", "site.x=2", "crashkernel=2G,high", "intel_iommu=on"])
+    outcome = converge_arguments(host, ["rd.lvm.lv=rl/data", "site.x=2", "crashkernel=2G,high", "intel_iommu=on"])
     assert waits(outcome)
     assert outcome.notes == ()
-    go(host, None)
+    converge_arguments(host, None)
     assert sorted(booted(host, site)) == sorted(site)
 
 
@@ -115,8 +115,8 @@ def test_the_sites_argument_outlives_the_unit_although_an_older_entry_lacked_it(
     host = with_administrators(loader, [OFF])
     [older] = [path for path in host.files if path.endswith(f"{boot_machines.FIRST}.conf")]
     host.put(older, host.text(older).replace(f" {OFF}", ""))
-    go(host, [OFF])
-    go(host, None)
+    converge_arguments(host, [OFF])
+    converge_arguments(host, None)
     assert OFF in next_line(host)
 
 
@@ -126,7 +126,7 @@ def test_the_sites_argument_outlives_the_unit_although_an_older_entry_lacked_it(
 )
 def test_the_arguments_of_other_units_follow_the_images_too(unit, settings, site, ours):
     host = image(site)
-    assert waits(promises.go(registry.unit(unit), host, settings))
+    assert waits(promises.converge_unit(registry.unit(unit), host, settings))
     assert next_line(host).endswith(f"{site} {ours}")
 
 
@@ -135,13 +135,15 @@ def test_the_arguments_of_other_units_follow_the_images_too(unit, settings, site
     ("unit", "settings", "site"), [("iommu", {}, "amd_iommu=off"), ("cpu", {"isolate": "2-3"}, "isolcpus=7")]
 )
 def test_an_earlier_argument_that_wins_fails_the_unit_without_a_reboot(loader, unit, settings, site):
-    outcome = promises.go(registry.unit(unit), with_administrators(loader, [site]), settings)
+    outcome = promises.converge_unit(registry.unit(unit), with_administrators(loader, [site]), settings)
     assert f"Remove {site}" in outcome.failure.message
     assert outcome.pending == ()
 
 
 def test_another_spelling_of_the_same_cpus_is_no_conflict():
-    assert waits(promises.go(registry.unit("cpu"), with_administrators("grub", ["isolcpus=2,3"]), {"isolate": "2-3"}))
+    assert waits(
+        promises.converge_unit(registry.unit("cpu"), with_administrators("grub", ["isolcpus=2,3"]), {"isolate": "2-3"})
+    )
 
 
 @pytest.mark.parametrize(
@@ -168,10 +170,10 @@ def test_another_spelling_of_the_same_cpus_is_no_conflict():
     ],
 )
 def test_only_a_conflict_with_an_applied_unit_is_refused(line, unit, settings, conflicts):
-    assert waits(go(machine("systemd-boot"), line.split()))
+    assert waits(converge_arguments(machine("systemd-boot"), line.split()))
     host = machine("systemd-boot")
     StateFiles(host).apply(unit, settings)
-    outcome = go(host, line.split())
+    outcome = converge_arguments(host, line.split())
     if conflicts:
         assert outcome.failure.reason == "Refused"
         assert f"conflicts with the unit {unit}" in outcome.failure.message
@@ -180,5 +182,5 @@ def test_only_a_conflict_with_an_applied_unit_is_refused(line, unit, settings, c
 
 
 def test_a_new_default_page_size_does_not_multiply_the_sites_pages():
-    assert go(image("hugepages=1024"), ["default_hugepagesz=1G"]).failure.reason == "Refused"
-    assert waits(go(image("hugepagesz=2M hugepages=1024"), ["default_hugepagesz=1G"]))
+    assert converge_arguments(image("hugepages=1024"), ["default_hugepagesz=1G"]).failure.reason == "Refused"
+    assert waits(converge_arguments(image("hugepagesz=2M hugepages=1024"), ["default_hugepagesz=1G"]))

@@ -20,8 +20,8 @@ every_loader = pytest.mark.parametrize("loader", LOADERS)
 in_place = pytest.mark.parametrize("loader", LOADERS[1:])  # update-grub has a drop-in
 
 
-def go(host, arguments):
-    return promises.go(UNIT, host, None if arguments is None else {"arguments": arguments})
+def converge_arguments(host, arguments):
+    return promises.converge_unit(UNIT, host, None if arguments is None else {"arguments": arguments})
 
 
 def waits(outcome):
@@ -44,7 +44,7 @@ def with_administrators(loader, arguments):
         host.put("/etc/default/grub", f'GRUB_CMDLINE_LINUX="{" ".join(arguments)}"\n'.replace(";", r"\;"))
         boot_machines.update_grub(host, ())
     else:
-        go(host, arguments)
+        converge_arguments(host, arguments)
         host.files = {path: file for path, file in host.files.items() if not path.startswith("/var/lib/")}
     reboot(host, "administrator")
     host.calls.clear()
@@ -55,24 +55,28 @@ def with_administrators(loader, arguments):
 def test_arguments_wait_for_a_reboot_and_so_does_their_removal(loader):
     host = machine(loader)
     before = boot_files(host)
-    assert waits(go(host, WANTED)) == [f"kernel-arguments: The next boot adds {' '.join(WANTED)}: reboot the node"]
+    assert waits(converge_arguments(host, WANTED)) == [
+        f"kernel-arguments: The next boot adds {' '.join(WANTED)}: reboot the node"
+    ]
     assert waits(promises.second_pass_is_quiet(UNIT, host, {"arguments": WANTED}))
     reboot(host)
     assert booted(host, WANTED) == WANTED
-    converged = go(host, WANTED)
+    converged = converge_arguments(host, WANTED)
     assert converged.state == "converged"
     assert converged.notes == ()
 
-    assert waits(go(host, WANTED[1:])) == ["kernel-arguments: The next boot removes pci=realloc=off: reboot the node"]
+    assert waits(converge_arguments(host, WANTED[1:])) == [
+        "kernel-arguments: The next boot removes pci=realloc=off: reboot the node"
+    ]
     assert sorted(booted(host, WANTED)) == sorted(WANTED[1:])
     assert waits(promises.second_pass_is_quiet(UNIT, host, {"arguments": WANTED[1:]}))
-    assert waits(go(host, WANTED)) == []
+    assert waits(converge_arguments(host, WANTED)) == []
     assert booted(host, (WANTED[0], ACS)) == [WANTED[0], ACS]
 
-    assert waits(go(host, None))
+    assert waits(converge_arguments(host, None))
     assert boot_files(host) == before
     reboot(host, "third")
-    last = go(host, None)
+    last = converge_arguments(host, None)
     assert last.state == "converged"
     assert last.changed is False
 
@@ -82,7 +86,7 @@ def test_arguments_wait_for_a_reboot_and_so_does_their_removal(loader):
 def test_check_mode_is_truthful_and_a_kill_loses_nothing(loader, arguments):
     def running():
         host = machine(loader)
-        go(host, [TTY, ACS, SERIAL])
+        converge_arguments(host, [TTY, ACS, SERIAL])
         reboot(host)
         host.calls.clear()
         return host
@@ -95,31 +99,31 @@ def test_check_mode_is_truthful_and_a_kill_loses_nothing(loader, arguments):
 @every_loader
 def test_a_new_order_of_one_name_needs_a_reboot_and_of_different_names_does_not(loader):
     host = machine(loader)
-    go(host, [TTY, SERIAL, "tsc=reliable"])
+    converge_arguments(host, [TTY, SERIAL, "tsc=reliable"])
     reboot(host)
-    assert waits(go(host, ["tsc=reliable", TTY, SERIAL])) == []
-    assert "order" in waits(go(host, [SERIAL, TTY, "tsc=reliable"]))[0]
+    assert waits(converge_arguments(host, ["tsc=reliable", TTY, SERIAL])) == []
+    assert "order" in waits(converge_arguments(host, [SERIAL, TTY, "tsc=reliable"]))[0]
     assert {line.index(SERIAL) < line.index(TTY) for line in entries(host)} == {True}
     reboot(host, "third")
-    assert go(host, [SERIAL, TTY, "tsc=reliable"]).state == "converged"
+    assert converge_arguments(host, [SERIAL, TTY, "tsc=reliable"]).state == "converged"
 
 
 @every_loader
 def test_the_administrators_argument_is_kept_and_takes_its_place_in_the_order(loader):
     host = with_administrators(loader, [SERIAL])
     before = boot_files(host)
-    assert waits(go(host, [SERIAL])) == []
-    assert waits(go(host, [TTY, SERIAL]))
+    assert waits(converge_arguments(host, [SERIAL])) == []
+    assert waits(converge_arguments(host, [TTY, SERIAL]))
     assert booted(host, (TTY, SERIAL))[-2:] == [TTY, SERIAL]
     promises.second_pass_is_quiet(UNIT, host, {"arguments": [TTY, SERIAL]})
-    assert waits(go(host, None)) == []
+    assert waits(converge_arguments(host, None)) == []
     assert boot_files(host) == before
 
 
 @in_place
 def test_the_administrators_arguments_are_not_reordered(loader):
     host = with_administrators(loader, [SERIAL, TTY])
-    failure = go(host, [TTY, SERIAL]).failure
+    failure = converge_arguments(host, [TTY, SERIAL]).failure
     assert failure.reason == "Refused"
     assert "in another order" in failure.message
     assert host.calls == []
@@ -135,14 +139,14 @@ def test_the_administrators_arguments_are_not_reordered(loader):
 def test_the_order_holds_across_assignments(text):
     host = machine("suse")
     host.put("/etc/default/grub", text)
-    go(host, [TTY, SERIAL, ACS])
+    converge_arguments(host, [TTY, SERIAL, ACS])
     assert booted(host, (TTY, SERIAL, ACS)) == [TTY, SERIAL, ACS]
-    go(host, None)
+    converge_arguments(host, None)
     assert host.text("/etc/default/grub") == text
 
 
 def test_a_later_console_of_a_cloud_image_is_reported():
-    [note] = go(machine("grub"), [SERIAL]).notes
+    [note] = converge_arguments(machine("grub"), [SERIAL]).notes
     assert f"console=ttyS0, which bcd does not manage, follows {SERIAL}" in note
 
 
@@ -155,26 +159,26 @@ def test_an_argument_that_recovery_entries_have_is_removed():
         return answer
 
     host.programs["update-grub"] = update_grub
-    go(host, ["nomodeset"])
+    converge_arguments(host, ["nomodeset"])
     reboot(host)
-    assert "removes nomodeset" in waits(go(host, None))[0]
+    assert "removes nomodeset" in waits(converge_arguments(host, None))[0]
 
 
 def test_a_reboot_without_effect_is_marked():
     host = machine("grub")
-    go(host, WANTED)
+    converge_arguments(host, WANTED)
     reboot(host, line="ro")
-    assert [wait.ineffective for wait in go(host, WANTED).pending] == [True]
+    assert [wait.ineffective for wait in converge_arguments(host, WANTED).pending] == [True]
 
 
 def test_a_change_of_interface_names_is_pointed_out():
-    assert "the interface that ssh uses" in go(machine("grub"), ["net.ifnames=0"]).notes[0]
+    assert "the interface that ssh uses" in converge_arguments(machine("grub"), ["net.ifnames=0"]).notes[0]
 
 
 def test_a_host_without_a_boot_loader_fails_without_asking_for_a_reboot():
     host = machine("grub")
     del host.programs["update-grub"]
-    outcome = go(host, WANTED)
+    outcome = converge_arguments(host, WANTED)
     assert "Cannot set boot arguments" in outcome.failure.message
     assert outcome.pending == ()
 
@@ -182,7 +186,7 @@ def test_a_host_without_a_boot_loader_fails_without_asking_for_a_reboot():
 @pytest.mark.parametrize(("line", "message"), [("-- single", "go to init"), ("x" * 1880, "may drop its end")])
 def test_a_line_that_would_hide_the_arguments_is_refused(line, message):
     host = with_administrators("grub", [line])
-    assert message in go(host, WANTED).failure.message
+    assert message in converge_arguments(host, WANTED).failure.message
     assert host.calls == []
 
 
@@ -204,7 +208,7 @@ INVALID = ["a b", 'a="b c"', "a='b'", "a=$b", "a=`b`", "a=b\n", "a\nb", "a=b\\",
 )
 def test_invalid_arguments_change_nothing(arguments, message):
     host = machine("systemd-boot")
-    failure = go(host, arguments).failure
+    failure = converge_arguments(host, arguments).failure
     assert failure.reason == "Refused"
     assert message in failure.message
     assert host.calls == []
@@ -225,5 +229,5 @@ def test_adopted_arguments_need_no_reboot_and_outlive_the_unit(loader):
     assert [note.partition(". ")[0] for note in notes][-2:] == ["Left out site.token", "Left out once=1"]
     assert "hunter2" not in str(notes)
     before = next_line(host)
-    assert waits(go(host, public)) == waits(go(host, None)) == []
+    assert waits(converge_arguments(host, public)) == waits(converge_arguments(host, None)) == []
     assert next_line(host) == before

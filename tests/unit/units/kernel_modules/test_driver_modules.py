@@ -16,7 +16,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units import reg
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_modules.unit import UNIT
 from tests.unit.fakes.driver_hosts import NEW, bare, reasons, running
 from tests.unit.fakes.driver_machine import modprobe
-from tests.unit.fakes.promises import go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import converge_unit, lines, second_pass_is_quiet
 
 PEERMEM = "nvidia_peermem"
 LOAD = f"Load kernel module {PEERMEM}"
@@ -91,7 +91,10 @@ def test_peermem_says_why_it_is_an_invalid_argument():
 
 @pytest.mark.parametrize("check", [True, False])
 def test_a_module_without_its_driver_says_so(check):
-    assert "Add the nvidia-driver unit" in go(UNIT, with_kmod(bare()), {"load": [PEERMEM]}, check=check).failure.message
+    assert (
+        "Add the nvidia-driver unit"
+        in converge_unit(UNIT, with_kmod(bare()), {"load": [PEERMEM]}, check=check).failure.message
+    )
     assert "has no GPU" in run(with_kmod(bare(gpus=())), check=check).failure.message
 
 
@@ -99,9 +102,9 @@ def test_a_module_without_its_driver_says_so(check):
 def test_the_profiling_option_is_read_under_the_name_that_the_driver_reports(reported, waits):
     host, settings = with_kmod(running(NEW)), {"options": {"nvidia": "NVreg_RestrictProfilingToAdminUsers=0"}}
     host.put("/proc/driver/nvidia/params", f"NvLinkDisable: 0\nRmProfilingAdminOnly: {reported}\n")
-    assert reasons(go(UNIT, host, settings)) == waits
+    assert reasons(converge_unit(UNIT, host, settings)) == waits
     host.reboot()  # the driver may come from an initramfs without the option
-    assert reasons(go(UNIT, host, settings)) == waits
+    assert reasons(converge_unit(UNIT, host, settings)) == waits
     second_pass_is_quiet(UNIT, host, settings)
 
 

@@ -112,7 +112,9 @@ def debian(**files: str) -> FakeHost:
     return host
 
 
-def go(host: FakeHost, settings: dict[str, Any] | None, *, check: bool = False, max_disruption: str = "gpu") -> Outcome:
+def converge_modules(
+    host: FakeHost, settings: dict[str, Any] | None, *, check: bool = False, max_disruption: str = "gpu"
+) -> Outcome:
     seen = PredictedHost(host) if check else host
     return converge(Goal(UNIT, settings), seen, StateFiles(seen), max_disruption)
 
@@ -128,21 +130,21 @@ def test_debians_name_for_the_selected_driver_means_the_nvidia_module(name: str,
     host = debian(**{"/etc/modprobe.d/nvidia.conf": "install nvidia modprobe -i nvidia-current-open $CMDLINE_OPTS\n"})
     host.programs["lsinitramfs"] = lambda _host, _argv: Answer(0, "updates/dkms/nvidia-current-open.ko.xz\n")
     stand_on(host, "tun", "nvidia")
-    outcome = go(host, {"options": {name: "NVreg_EnableMSI=0"}})
+    outcome = converge_modules(host, {"options": {name: "NVreg_EnableMSI=0"}})
     assert [wait.reason for wait in outcome.pending] == ["RebootRequired"] * waits
     assert "NVreg_EnableMSI=0" in (host.text("/boot/initrd.img-6.12.0") or "")
 
 
 def test_the_sandbox_host_gets_both_files_and_its_modules() -> None:
     host = debian()
-    first = go(host, SANDBOX)
+    first = converge_modules(host, SANDBOX)
     assert first.state == "converged"
     assert first.changed is True
     assert first.failure is None
     assert host.text(LOAD) == HEADER + "br_netfilter\nkvm_intel\ntun\nvhost_net\n"
     assert host.text(PROBE) == HEADER + "options kvm_intel nested=1\n"
     assert host.text("/sys/module/kvm_intel/parameters/nested") == "Y\n"
-    second = go(host, SANDBOX)
+    second = converge_modules(host, SANDBOX)
     assert second.state == "converged"
     assert second.changed is False
     assert second.steps == ()
@@ -150,9 +152,9 @@ def test_the_sandbox_host_gets_both_files_and_its_modules() -> None:
 
 def test_an_alias_is_satisfied_by_its_module() -> None:
     host, settings = debian(), {"load": ["ip_conntrack"]}
-    assert go(host, settings).state == "converged"
+    assert converge_modules(host, settings).state == "converged"
     assert host.text(LOAD) == HEADER + "ip_conntrack\n"
-    assert go(host, settings).steps == ()
+    assert converge_modules(host, settings).steps == ()
     check_is_truthful(UNIT, debian, settings)
 
 
@@ -163,7 +165,7 @@ def test_check_mode_predicts_the_steps() -> None:
 def test_a_module_is_reloaded_for_its_options_only_while_unused() -> None:
     host = debian()
     modprobe(host, ("modprobe", "kvm_intel"))
-    free = go(host, SANDBOX)
+    free = converge_modules(host, SANDBOX)
     assert "Unload kernel module kvm_intel to reload it with nested=1" in lines(free)
     assert [step.disruption for step in free.steps if "kvm_intel" in step.action] == ["service", "service"]
     assert free.state == "converged"
@@ -172,7 +174,7 @@ def test_a_module_is_reloaded_for_its_options_only_while_unused() -> None:
     modprobe(host, ("modprobe", "kvm_intel"))
     host.put("/sys/module/kvm_intel/refcnt", "3\n")
     host.put("/sys/module/kvm_intel/holders/vmm", "")
-    passes = [go(host, SANDBOX), go(host, SANDBOX)]
+    passes = [converge_modules(host, SANDBOX), converge_modules(host, SANDBOX)]
     for busy in passes:
         assert busy.state == "progressing"
         assert [wait.reason for wait in busy.pending] == ["RebootRequired"]
@@ -185,7 +187,7 @@ def test_a_module_is_reloaded_for_its_options_only_while_unused() -> None:
 def test_a_reload_is_held_back_if_no_disruption_is_allowed() -> None:
     host = debian()
     modprobe(host, ("modprobe", "kvm_intel"))
-    held = go(host, SANDBOX, max_disruption="none")
+    held = converge_modules(host, SANDBOX, max_disruption="none")
     assert [wait.reason for wait in held.pending] == ["HeldBack"]
     assert host.text("/sys/module/kvm_intel/parameters/nested") == "N\n"
     assert host.text("/sys/module/tun/refcnt") == "0\n"
@@ -212,7 +214,7 @@ def test_a_pass_killed_anywhere_is_finished_by_the_next() -> None:
 def test_a_removal_killed_anywhere_is_finished_by_the_next() -> None:
     def machine() -> FakeHost:
         host = debian()
-        assert go(host, {"load": ["tun"], "blacklist": ["nouveau"]}).state == "converged"
+        assert converge_modules(host, {"load": ["tun"], "blacklist": ["nouveau"]}).state == "converged"
         host.calls.clear()
         return host
 
@@ -224,19 +226,19 @@ def test_a_removal_killed_anywhere_is_finished_by_the_next() -> None:
     assert "nouveau" in str(machine().text("/boot/initrd.img-6.12.0"))
     assert a_kill_loses_nothing(UNIT, machine, None, shown) > 2
     host = machine()
-    go(host, None)
+    converge_modules(host, None)
     assert "nouveau" not in str(host.text("/boot/initrd.img-6.12.0"))
 
 
 def test_a_blacklisted_module_is_unloaded_and_the_initramfs_rebuilt() -> None:
     host = debian()
     modprobe(host, ("modprobe", "nouveau"))
-    first = go(host, {"blacklist": ["nouveau"]})
+    first = converge_modules(host, {"blacklist": ["nouveau"]})
     assert host.text(PROBE) == HEADER + "blacklist nouveau\ninstall nouveau /bin/false\n"
     assert host.text("/boot/initrd.img-6.12.0") == host.text(PROBE)
     assert lines(first)[-1] == "Unload blacklisted kernel module nouveau"
     assert first.state == "converged"
-    removed = go(host, None)
+    removed = converge_modules(host, None)
     assert lines(removed) == [f"Remove {PROBE}", "Rebuild the initramfs with update-initramfs"]
     assert host.text("/boot/initrd.img-6.12.0") == ""
 
@@ -245,13 +247,13 @@ def test_only_named_modules_are_unloaded() -> None:
     settings = {"load": ["tun"], "blacklist": ["vhost_net"]}
     host = debian()
     stand_on(host, "vhost_net", "tun")
-    planned = go(host, settings, check=True)
-    done = go(host, settings)
+    planned = converge_modules(host, settings, check=True)
+    done = converge_modules(host, settings)
     assert lines(planned) == lines(done)
     assert [line for line in lines(done) if "module " in line] == ["Unload blacklisted kernel module vhost_net"]
     assert host.text("/sys/module/vhost_net/refcnt") is None
     assert host.text("/sys/module/tun/refcnt") == "0\n"
-    assert go(host, settings).changed is False
+    assert converge_modules(host, settings).changed is False
 
 
 def test_two_dependents_and_their_dependency_are_all_blacklisted() -> None:
@@ -259,8 +261,8 @@ def test_two_dependents_and_their_dependency_are_all_blacklisted() -> None:
     host = debian()
     stand_on(host, "vhost_net", "tun")
     stand_on(host, "br_netfilter", "tun")
-    planned = go(host, settings, check=True)
-    done = go(host, settings)
+    planned = converge_modules(host, settings, check=True)
+    done = converge_modules(host, settings)
     assert lines(planned) == lines(done)
     assert lines(done)[-1] == "Unload blacklisted kernel module tun"
     assert planned.pending == ()
@@ -272,14 +274,14 @@ def test_a_module_is_reloaded_before_a_dependent_is_loaded() -> None:
     settings = {"load": ["br_netfilter"], "options": {"kvm_intel": "nested=1"}}
     host = debian()
     modprobe(host, ("modprobe", "kvm_intel"))
-    found = [line for line in lines(go(host, settings)) if "module " in line]
+    found = [line for line in lines(converge_modules(host, settings)) if "module " in line]
     assert found[-1] == "Load kernel module br_netfilter"
 
 
 def test_a_blacklisted_module_is_not_reloaded_for_its_options() -> None:
     host = debian()
     modprobe(host, ("modprobe", "nouveau"))
-    done = go(host, {"options": {"nouveau": "modeset=1"}, "blacklist": ["nouveau"]})
+    done = converge_modules(host, {"options": {"nouveau": "modeset=1"}, "blacklist": ["nouveau"]})
     assert [line for line in lines(done) if "module " in line] == ["Unload blacklisted kernel module nouveau"]
     assert done.state == "converged"
 
@@ -293,13 +295,13 @@ def test_nvidia_options_are_read_from_proc() -> None:
     modprobe(host, ("modprobe", "nvidia"))
     host.put("/sys/module/nvidia/refcnt", "3\n")
     host.put("/sys/module/nvidia/holders/nvidia_uvm", "")
-    waiting = go(host, settings)
+    waiting = converge_modules(host, settings)
     assert [wait.reason for wait in waiting.pending] == ["RebootRequired"]
     for words in ("nvidia must be reloaded", "refcnt 3, held by nvidia_uvm", "NVreg_DeviceFileMode=0660", "reboot the"):
         assert words in waiting.pending[0].message
-    assert go(host, settings).changed is False
+    assert converge_modules(host, settings).changed is False
     boot(host, "nvidia")
-    after = go(host, settings)
+    after = converge_modules(host, settings)
     assert after.state == "converged"
     assert after.changed is False
     assert after.pending == ()
@@ -317,8 +319,8 @@ def boot(host: FakeHost, *modules: str) -> None:
 def test_a_hidden_option_is_recorded_and_its_module_reloaded() -> None:
     host = debian()
     modprobe(host, ("modprobe", "softdog"))
-    planned = go(host, SOFTDOG, check=True)
-    done = go(host, SOFTDOG)
+    planned = converge_modules(host, SOFTDOG, check=True)
+    done = converge_modules(host, SOFTDOG)
     assert lines(done) == lines(planned)
     assert lines(done) == [
         f"Write {RECORD}",
@@ -329,7 +331,7 @@ def test_a_hidden_option_is_recorded_and_its_module_reloaded() -> None:
     ]
     assert [step.disruption for step in done.steps] == ["none", "none", "service", "none", "service"]
     assert host.text(RECORD) is None
-    again = go(host, SOFTDOG)
+    again = converge_modules(host, SOFTDOG)
     assert again.state == "converged"
     assert again.changed is False
     assert again.steps == ()
@@ -339,26 +341,26 @@ def test_a_module_in_use_waits_until_it_is_free_or_the_host_reboots() -> None:
     host = debian()
     modprobe(host, ("modprobe", "softdog"))
     host.put("/sys/module/softdog/refcnt", "1\n")
-    planned = go(host, SOFTDOG, check=True)
-    first = go(host, SOFTDOG)
+    planned = converge_modules(host, SOFTDOG, check=True)
+    first = converge_modules(host, SOFTDOG)
     assert lines(first) == lines(planned) == [f"Write {RECORD}", f"Write {PROBE}"]
-    for waiting in (planned, first, go(host, SOFTDOG), go(host, SOFTDOG, check=True)):
+    for waiting in (planned, first, converge_modules(host, SOFTDOG), converge_modules(host, SOFTDOG, check=True)):
         assert [wait.reason for wait in waiting.pending] == ["RebootRequired"]
         assert "softdog must be reloaded to apply soft_noboot=1, but is in use (refcnt 1)" in waiting.pending[0].message
-    assert go(host, SOFTDOG).changed is False
+    assert converge_modules(host, SOFTDOG).changed is False
 
     rebooted = debian()
     rebooted.files = dict(host.files)
     boot(rebooted, "softdog")
-    after = go(rebooted, SOFTDOG)
+    after = converge_modules(rebooted, SOFTDOG)
     assert after.state == "converged"
     assert after.changed is False
     assert after.pending == ()
     assert after.steps == ()
 
     host.put("/sys/module/softdog/refcnt", "0\n")
-    assert "Load kernel module softdog" in lines(go(host, SOFTDOG))
-    assert go(host, SOFTDOG).changed is False
+    assert "Load kernel module softdog" in lines(converge_modules(host, SOFTDOG))
+    assert converge_modules(host, SOFTDOG).changed is False
 
 
 @pytest.mark.parametrize("in_use", [False, True])
@@ -371,12 +373,12 @@ def test_a_killed_pass_does_not_lose_a_pending_reload(at: int, in_use: bool, reb
         host.put("/sys/module/softdog/refcnt", "1\n")
     host.kill_at = at
     with contextlib.suppress(Killed):
-        go(host, SOFTDOG)
+        converge_modules(host, SOFTDOG)
     host.kill_at = 0
     written = host.text(PROBE) is not None
     if reboots:
         boot(host, "softdog")
-    outcome = go(host, SOFTDOG)
+    outcome = converge_modules(host, SOFTDOG)
     loaded = [call for call in host.calls if call == "modprobe -- softdog"]
     if reboots:
         assert outcome.state == "converged"
@@ -389,17 +391,17 @@ def test_a_killed_pass_does_not_lose_a_pending_reload(at: int, in_use: bool, reb
         assert host.calls.count("rmmod -- softdog") >= 1
         assert loaded
     calls = len(host.calls)
-    assert go(host, SOFTDOG).changed is False
+    assert converge_modules(host, SOFTDOG).changed is False
     assert len(host.calls) == calls
 
 
 def test_reverted_options_need_no_reload() -> None:
     host = debian()
-    go(host, {"load": ["softdog"], **SOFTDOG})
+    converge_modules(host, {"load": ["softdog"], **SOFTDOG})
     host.put("/sys/module/softdog/refcnt", "1\n")
     other = {"load": ["softdog"], "options": {"softdog": "soft_noboot=0"}}
-    assert [wait.reason for wait in go(host, other).pending] == ["RebootRequired"]
-    back = go(host, {"load": ["softdog"], **SOFTDOG})
+    assert [wait.reason for wait in converge_modules(host, other).pending] == ["RebootRequired"]
+    back = converge_modules(host, {"load": ["softdog"], **SOFTDOG})
     assert back.state == "converged"
     assert back.pending == ()
     assert host.text(RECORD) is None
@@ -410,16 +412,16 @@ def test_the_state_file_is_removed_with_the_options(left: dict[str, Any] | None)
     host = debian()
     modprobe(host, ("modprobe", "softdog"))
     host.put("/sys/module/softdog/refcnt", "1\n")
-    go(host, SOFTDOG)
+    converge_modules(host, SOFTDOG)
     assert host.text(RECORD) is not None
-    gone = go(host, left)
+    gone = converge_modules(host, left)
     assert gone.state == "converged"
     assert host.text(RECORD) is None
-    assert go(host, left).changed is False
+    assert converge_modules(host, left).changed is False
 
 
 def test_a_hidden_option_of_a_built_in_module_is_noted() -> None:
-    notes = go(debian(), {"options": {"ext4": "unseen=1"}}).notes
+    notes = converge_modules(debian(), {"options": {"ext4": "unseen=1"}}).notes
     assert len(notes) == 1
     assert "ext4 is built into this kernel and does not expose unseen" in notes[0]
 
@@ -452,19 +454,19 @@ def ostree() -> FakeHost:
 @pytest.mark.parametrize("at", range(6))
 def test_ostree_tracks_the_drop_in_while_it_exists(at: int) -> None:
     host = ostree()
-    assert go(host, {"blacklist": ["nouveau"]}).state == "converged"
+    assert converge_modules(host, {"blacklist": ["nouveau"]}).state == "converged"
     assert host.text("/tracked") == PROBE + "\n"
     host.calls.clear()
     host.kill_at = at
     with contextlib.suppress(Killed):
-        go(host, None)
+        converge_modules(host, None)
     host.kill_at = 0
-    removed = go(host, None)
+    removed = converge_modules(host, None)
     assert removed.failure is None
     assert removed.state == "converged"
     assert host.text(PROBE) is None
     assert host.text("/tracked") == ""
-    assert go(host, None).changed is False
+    assert converge_modules(host, None).changed is False
 
 
 @pytest.mark.parametrize("booted", [{}, {"/run/ostree-booted": ""}])
@@ -472,13 +474,17 @@ def test_a_missing_initramfs_tool_is_reported(booted: dict[str, str]) -> None:
     host = debian(**booted)
     del host.programs["update-initramfs"]
     for settings in ({"blacklist": ["nouveau"]}, {"options": {"kvm_intel": "nested=1"}}):
-        for outcome in (go(host, settings, check=True), go(host, settings), go(host, settings)):
+        for outcome in (
+            converge_modules(host, settings, check=True),
+            converge_modules(host, settings),
+            converge_modules(host, settings),
+        ):
             assert outcome.failure is None
             [note] = [note for note in outcome.notes if "initramfs" in note]
             assert "dracut, rpm-ostree, update-initramfs" in note
             assert "rebuild it manually" in note
-    assert any("initramfs" in note for note in go(host, {"load": ["tun"]}).notes)  # the file leaves
-    assert go(host, {"load": ["tun"]}).notes == ()
+    assert any("initramfs" in note for note in converge_modules(host, {"load": ["tun"]}).notes)  # the file leaves
+    assert converge_modules(host, {"load": ["tun"]}).notes == ()
 
 
 def test_a_root_only_image_is_read_as_root() -> None:
@@ -486,18 +492,18 @@ def test_a_root_only_image_is_read_as_root() -> None:
     host.programs["lsinitramfs"] = lambda _host, _argv: Answer(1, "", "could not be read")
     settings = {"options": {"kvm_intel": "nested=1"}}
     host.user = 1000
-    planned = go(host, settings, check=True)
+    planned = converge_modules(host, settings, check=True)
     assert lines(planned) == [f"Write {PROBE}", "initramfs: known after it is read as root"]
     assert planned.failure is None
     host.user = 0
-    assert "Rebuild the initramfs with update-initramfs" in lines(go(host, settings, check=True))
+    assert "Rebuild the initramfs with update-initramfs" in lines(converge_modules(host, settings, check=True))
 
 
 def test_a_blacklisted_module_in_use_waits_for_a_reboot() -> None:
     host = debian()
     modprobe(host, ("modprobe", "nouveau"))
     host.put("/sys/module/nouveau/refcnt", "1\n")
-    busy = go(host, {"blacklist": ["nouveau"]})
+    busy = converge_modules(host, {"blacklist": ["nouveau"]})
     assert [wait.reason for wait in busy.pending] == ["RebootRequired"]
     assert "reboot the node" in busy.pending[0].message
 
@@ -505,15 +511,15 @@ def test_a_blacklisted_module_in_use_waits_for_a_reboot() -> None:
 @pytest.mark.parametrize(("module", "rebuilt"), [("nouveau", True), ("kvm_intel", False)])
 def test_options_rebuild_the_initramfs_only_for_a_module_that_is_in_it(module: str, rebuilt: bool) -> None:
     host = debian()
-    outcome = go(host, {"options": {module: "modeset=1"}})
+    outcome = converge_modules(host, {"options": {module: "modeset=1"}})
     assert ("Rebuild the initramfs with update-initramfs" in lines(outcome)) is rebuilt
-    outcome = go(host, None)
+    outcome = converge_modules(host, None)
     assert ("Rebuild the initramfs with update-initramfs" in lines(outcome)) is rebuilt
 
 
 def test_an_unknown_module_fails_only_its_own_group() -> None:
     host = debian()
-    outcome = go(host, {"load": ["tun", "no_such_module"]})
+    outcome = converge_modules(host, {"load": ["tun", "no_such_module"]})
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert "no_such_module not found" in outcome.failure.message
@@ -522,7 +528,7 @@ def test_an_unknown_module_fails_only_its_own_group() -> None:
 
 def test_a_built_in_module_counts_as_loaded() -> None:
     host = debian()
-    assert go(host, {"load": ["loopback", "ext4"]}).state == "converged"
+    assert converge_modules(host, {"load": ["loopback", "ext4"]}).state == "converged"
     assert not any(call.startswith("modprobe") for call in host.calls)
 
 
@@ -533,7 +539,7 @@ def test_settings_that_modprobe_d_cannot_apply_are_refused() -> None:
         ({"blacklist": ["ext4"]}, "cannot be blacklisted"),
         ({"options": {"ext4": "debug=1"}}, "ext4.debug=1"),
     ):
-        outcome = go(host, settings)
+        outcome = converge_modules(host, settings)
         assert outcome.failure is not None
         assert outcome.failure.reason == "Refused"
         assert outcome.failure.retryable is False
@@ -547,13 +553,13 @@ def test_settings_that_modprobe_d_cannot_apply_are_refused() -> None:
 )
 def test_only_the_edited_file_is_restored(path: str, edited: str | None) -> None:
     host = debian()
-    go(host, SANDBOX)
+    converge_modules(host, SANDBOX)
     ours = host.text(path)
     if edited is None:
         del host.files[path]
     else:
         host.put(path, edited)
-    repaired = go(host, SANDBOX)
+    repaired = converge_modules(host, SANDBOX)
     assert [line for line in lines(repaired) if path not in line] == []
     assert host.text(path) == ours
     assert repaired.diff[0]["before"] == (edited or "")
@@ -561,9 +567,9 @@ def test_only_the_edited_file_is_restored(path: str, edited: str | None) -> None
 
 def test_a_file_writable_by_others_is_corrected() -> None:
     host = debian()
-    go(host, SANDBOX)
+    converge_modules(host, SANDBOX)
     host.files[LOAD] = File(host.text(LOAD) or "", mode=0o666)
-    assert go(host, SANDBOX).changed
+    assert converge_modules(host, SANDBOX).changed
     assert host.files[LOAD].mode == 0o644
 
 
@@ -579,11 +585,11 @@ def test_a_value_that_the_kernel_reformats_is_loaded_once_and_noted() -> None:
     rounding(host, ("modprobe", "kvm_intel"))
     host.programs["modprobe"] = rounding
     settings = {"options": {"kvm_intel": "nested=100000"}}
-    first = go(host, settings)
+    first = converge_modules(host, settings)
     assert first.state == "converged"
     assert first.failure is None
     loads = sum(call.startswith("modprobe") for call in host.calls)
-    again = go(host, settings)
+    again = converge_modules(host, settings)
     assert again.state == "converged"
     assert again.changed is False
     assert any("reports a different value" in note for note in again.notes)
@@ -592,13 +598,13 @@ def test_a_value_that_the_kernel_reformats_is_loaded_once_and_noted() -> None:
 
 def test_removal_keeps_the_modules_and_reports_it() -> None:
     host = debian()
-    go(host, SANDBOX)
-    removed = go(host, None)
+    converge_modules(host, SANDBOX)
+    removed = converge_modules(host, None)
     assert host.text(LOAD) is None
     assert host.text(PROBE) is None
     assert host.text("/sys/module/tun/refcnt") == "0\n"
     assert removed.notes == ("Loaded modules stay loaded until the next reboot.",)
-    assert go(host, None).changed is False
+    assert converge_modules(host, None).changed is False
 
 
 def test_conflicting_modprobe_files_are_reported() -> None:
@@ -607,13 +613,13 @@ def test_conflicting_modprobe_files_are_reported() -> None:
     host.put("/usr/lib/modprobe.d/net.conf", "blacklist tun\n")
     host.put("/usr/lib/modprobe.d/fine.conf", "options kvm_intel nested=Y\n")
     host.put("/etc/modprobe.d/10-early.conf", "options kvm_intel nested=0\n")
-    outcome = go(host, SANDBOX)
+    outcome = converge_modules(host, SANDBOX)
     assert [note.split()[0] for note in outcome.notes] == ["/etc/modprobe.d/10-early.conf"]
     files = [wait.message.split()[0] for wait in outcome.pending]
     assert files == ["/etc/modprobe.d/kvm.conf", "/usr/lib/modprobe.d/net.conf"]
     for path in files:
         host.put(path, "")
-    assert go(host, SANDBOX).state == "converged"
+    assert converge_modules(host, SANDBOX).state == "converged"
     assert host.text("/sys/module/kvm_intel/parameters/nested") == "Y\n"
 
 
@@ -704,6 +710,6 @@ def test_values_are_compared_in_the_kernels_format(wanted: str, shown: str, same
 def test_an_option_that_the_kernel_command_line_overrides_waits():
     host = debian()
     host.put("/proc/cmdline", "ro kvm-intel.nested=0\n")
-    [wait] = go(host, {"options": {"kvm_intel": "nested=1"}}).pending
+    [wait] = converge_modules(host, {"options": {"kvm_intel": "nested=1"}}).pending
     assert "Remove kvm_intel.nested from the boot loader's arguments" in wait.message
-    assert go(host, {"options": {"kvm_intel": "nested=N"}}).state == "converged"
+    assert converge_modules(host, {"options": {"kvm_intel": "nested=N"}}).state == "converged"

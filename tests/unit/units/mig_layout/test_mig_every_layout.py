@@ -46,11 +46,11 @@ def test_every_layout_that_fits_is_created_and_read_back(key: str, driver: str, 
     assert len(tried) > 5
     for names in sample(tried, stride, MIG.index(key)):
         wanted = {"layout": dict(Counter(names))}
-        done = promises.go(UNIT, host, wanted)
+        done = promises.converge_unit(UNIT, host, wanted)
         assert done.state == "converged", names
         assert done.failure is None, names
         assert sorted(host.machine.instances(0)) == sorted(names)
-        assert promises.go(UNIT, host, wanted).steps == ()
+        assert promises.converge_unit(UNIT, host, wanted).steps == ()
 
 
 @sweep(13)
@@ -58,13 +58,13 @@ def test_every_layout_that_fits_is_created_and_read_back(key: str, driver: str, 
 def test_a_layout_with_one_instance_too_many_is_refused_before_anything_is_destroyed(key: str, stride: int) -> None:
     host = gpu_host(Machine.from_products([key]))
     largest = products()[key].profiles[-1].name
-    promises.go(UNIT, host, {"layout": largest})
+    promises.converge_unit(UNIT, host, {"layout": largest})
     before, calls = host.machine.instances(0), list(host.calls)
     assert before == [largest]
     too_large = one_too_many(key, fitting(key, "550.163.01"))
     assert len(too_large) > 5
     for names in sample(too_large, stride):
-        refused = promises.go(UNIT, host, {"layout": dict(Counter(names))})
+        refused = promises.converge_unit(UNIT, host, {"layout": dict(Counter(names))})
         assert refused.failure is not None
         assert refused.failure.reason == "Refused", names
         assert refused.state == "failed", names
@@ -124,13 +124,13 @@ def test_random_layouts_converge_in_sequence(layouts: list[tuple[str, ...]]) -> 
     for devices in layouts:
         before = host.machine.instances(0)
         given_settings = {"layout": dict(Counter(devices))}
-        done = promises.go(UNIT, host, given_settings)
+        done = promises.converge_unit(UNIT, host, given_settings)
         if fewest_instances(devices) in feasible("H100-80GB"):
             assert done.state == "converged", (before, devices)
             assert done.failure is None, (before, devices)
             assert devices_shown(host) == Counter(devices)
             assert all(gi.cis for gi in host.machine.cards[0].instances)
-            assert promises.go(UNIT, host, given_settings).steps == ()
+            assert promises.converge_unit(UNIT, host, given_settings).steps == ()
         else:
             assert done.failure is not None
             assert done.failure.reason == "Refused"

@@ -120,8 +120,8 @@ SAID = (
 )
 
 
-def go(host: GpuHost, settings: dict[str, Any]) -> Outcome:
-    return promises.go(UNIT, host, settings)
+def converge_layout(host: GpuHost, settings: dict[str, Any]) -> Outcome:
+    return promises.converge_unit(UNIT, host, settings)
 
 
 def has_expected_layout(case: Case, host: GpuHost) -> bool:
@@ -133,7 +133,7 @@ def has_expected_layout(case: Case, host: GpuHost) -> bool:
 def calls_of(case: Case) -> list[tuple[str, int]]:
     """Return the arguments of each nvidia-smi call in a pass, with the number of earlier identical calls."""
     host = case.host()
-    assert go(host, case.settings).state == "converged"
+    assert converge_layout(host, case.settings).state == "converged"
     assert has_expected_layout(case, host)
     seen: Counter[str] = Counter()
     found = []
@@ -148,20 +148,20 @@ def inject_and_recover(case: Case, fault: Fault) -> None:
     """A pass with the fault, then one without it."""
     host = case.host()
     host.machine.faults.append(fault)
-    struck = go(host, case.settings)
+    struck = converge_layout(host, case.settings)
     where = f"{case.name}: {fault}"
     assert struck.state != "converged" or has_expected_layout(case, host), where
     if struck.failure is not None:
         assert struck.failure.reason == "StepFailed", f"{where}: {struck.failure}"
         assert "This is a bug" not in struck.failure.message, f"{where}: {struck.failure}"
     host.machine.faults.clear()
-    after = go(host, case.settings)
+    after = converge_layout(host, case.settings)
     if any(wait.reason == "RebootRequired" for wait in after.pending) and "--gpu-reset" in fault.match:
         host.boot()
-        after = go(host, case.settings)
+        after = converge_layout(host, case.settings)
     assert after.state == "converged", f"{where}: {after.failure} {after.pending}"
     assert has_expected_layout(case, host) is True, f"{where}: {after.failure} {after.pending}"
-    assert go(host, case.settings).changed is False, where
+    assert converge_layout(host, case.settings).changed is False, where
     assert {"nvidia-persistenced"} & set(case.host().machine.clients) <= set(host.machine.clients) or _booted(host)
 
 
@@ -229,14 +229,14 @@ def test_a_partial_creation_is_completed() -> None:
         return made(*given)
 
     host.machine.create_gi = two_only  # type: ignore[method-assign,assignment]
-    failed = go(host, {"layout": "1g.10gb:5"})
+    failed = converge_layout(host, {"layout": "1g.10gb:5"})
     assert failed.failure is not None
     assert "Insufficient Resources" in failed.failure.message
     assert len(card.instances) == 2
     first = list(card.instances)
     host.machine.create_gi = made  # type: ignore[method-assign]
     host.machine.nvml.clear()
-    assert go(host, {"layout": "1g.10gb:5"}).state == "converged"
+    assert converge_layout(host, {"layout": "1g.10gb:5"}).state == "converged"
     assert card.instances[:2] == first
     assert len(card.instances) == 5
 
@@ -244,10 +244,10 @@ def test_a_partial_creation_is_completed() -> None:
 def test_an_instance_without_its_compute_instance_is_completed() -> None:
     host = _host("H100-80GB")()
     host.machine.nvml["cci"] = 23
-    assert go(host, {"layout": "3g.40gb"}).failure is not None
+    assert converge_layout(host, {"layout": "3g.40gb"}).failure is not None
     assert host.machine.instances(0) == ["3g.40gb: none"]
     host.machine.nvml.clear()
-    assert go(host, {"layout": "3g.40gb"}).state == "converged"
+    assert converge_layout(host, {"layout": "3g.40gb"}).state == "converged"
     assert host.machine.instances(0) == ["3g.40gb"]
     assert not [call for call in host.calls if "-dgi" in call]
 
@@ -256,7 +256,7 @@ def test_one_dead_gpu_does_not_stop_the_others() -> None:
     for dead in ("fields", "handle"):
         host = _host("H100-80GB", "H100-80GB", "H100-80GB")()
         host.machine.cards[1].dead = dead
-        done = go(host, {"layout": "7g.80gb"})
+        done = converge_layout(host, {"layout": "7g.80gb"})
         assert done.failure is not None
         assert done.state == "progressing"
         assert done.failure.reason == "StepFailed"
@@ -267,7 +267,7 @@ def test_one_dead_gpu_does_not_stop_the_others() -> None:
 def test_a_gpu_that_shows_no_mode_until_it_is_reset_waits_for_a_reboot() -> None:
     host = _host("A100-40GB")()
     host.machine.nvml["nvmlDeviceGetMigMode"] = 16
-    done = go(host, {"layout": "7g.40gb"})
+    done = converge_layout(host, {"layout": "7g.40gb"})
     assert [wait.reason for wait in done.pending] == ["RebootRequired"]
     assert "[GPU requires reset]" in done.pending[0].message
     assert "reboot the node" in done.pending[0].message
@@ -291,16 +291,16 @@ def test_a_truncated_listing_refuses_and_destroys_nothing(listing: str, layout: 
     for text in cuts(whole):
         host = fresh()
         host.machine.faults.append(Fault(f"mig {listing}", text=text, times=1))
-        done = go(host, {"layout": layout})
+        done = converge_layout(host, {"layout": layout})
         assert done.failure is not None, text
         assert done.failure.reason == "StepFailed", text
         assert done.failure.retryable is True, text
         assert done.state == "progressing", text
         assert host.machine.instances(0) == ["1g.10gb"] * 3
-        assert go(host, {"layout": layout}).state == "converged"
+        assert converge_layout(host, {"layout": layout}).state == "converged"
 
 
 def test_a_profile_missing_from_both_listings_is_refused() -> None:
-    done = go(_host("H100-80GB")(), {"layout": "1g.5gb"})
+    done = converge_layout(_host("H100-80GB")(), {"layout": "1g.5gb"})
     assert done.failure is not None
     assert done.failure.reason == "Refused"

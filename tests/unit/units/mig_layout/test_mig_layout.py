@@ -21,7 +21,19 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout
 from tests.gpu import cards
 from tests.gpu.model import Fault
 from tests.unit.fakes import promises
-from tests.unit.fakes.mig_hosts import A30, ALL, H100, L40S, RTX, SERVICE, commands, go, host_of, made, with_parts
+from tests.unit.fakes.mig_hosts import (
+    A30,
+    ALL,
+    H100,
+    L40S,
+    RTX,
+    SERVICE,
+    commands,
+    converge_layout,
+    host_of,
+    made,
+    with_parts,
+)
 
 
 def test_two_gpus_get_seven_instances_each() -> None:
@@ -40,7 +52,7 @@ def test_a_gpu_that_has_its_layout_is_untouched() -> None:
     host = host_of(H100, H100)
     made(host, 0, "3g.40gb", "2g.20gb", "1g.10gb", "1g.10gb")
     before = host.machine.cards[0].instances
-    done = go(host, {"layout": "2g.20gb,1g.10gb:2,3g.40gb"})
+    done = converge_layout(host, {"layout": "2g.20gb,1g.10gb:2,3g.40gb"})
     assert done.state == "converged"
     assert host.machine.cards[0].instances == before
     assert host.machine.instances(1) == ["1g.10gb", "1g.10gb", "2g.20gb", "3g.40gb"]
@@ -52,7 +64,7 @@ def test_instances_in_both_layouts_are_kept() -> None:
     host = host_of(H100)
     made(host, 0, "3g.40gb", "2g.20gb", "1g.10gb", "1g.10gb")
     kept = {gi.id: gi.profile for gi in host.machine.cards[0].instances if gi.profile == 9}
-    done = go(host, {"layout": "3g.40gb,1g.10gb:4"})
+    done = converge_layout(host, {"layout": "3g.40gb,1g.10gb:4"})
     assert done.state == "converged"
     assert host.machine.instances(0) == ["1g.10gb"] * 4 + ["3g.40gb"]
     assert {gi.id: gi.profile for gi in host.machine.cards[0].instances if gi.profile == 9} == kept
@@ -68,7 +80,7 @@ def test_blocking_instances_are_cleared_and_reported() -> None:
     card.mig = card.mig_pending = True
     for start in (0, 1, 5):
         assert host.machine.smi(("nvidia-smi", "mig", "-i", "0", "-cgi", f"1g.10gb:{start}", "-C"))[0] == 0
-    done = go(host, {"layout": "3g.40gb,1g.10gb:3"})
+    done = converge_layout(host, {"layout": "3g.40gb,1g.10gb:3"})
     assert done.state == "converged"
     assert any("fits only after destroying 12" in step.action for step in done.steps)
     assert {gi.start for gi in card.instances} >= {0, 1, 4}
@@ -91,7 +103,7 @@ def test_blocking_instances_are_cleared_and_reported() -> None:
 def test_a_layout_that_does_not_fit_one_gpu_is_refused_before_any_change(layout: str, why: str) -> None:
     host = host_of(A30, H100)
     made(host, 1, "7g.80gb")
-    done = go(host, {"gpus": [{"select": {"index": 0}, "layout": "all-1g.6gb"}], "layout": layout})
+    done = converge_layout(host, {"gpus": [{"select": {"index": 0}, "layout": "all-1g.6gb"}], "layout": layout})
     assert done.state == "failed"
     assert host.calls == []
     assert done.failure is not None
@@ -132,21 +144,21 @@ def test_a_selector_without_a_gpu_is_refused_once_nvidia_smi_answers() -> None:
         ),
         ({"model": "*L40S*"}, "matches only GPUs that do not support MIG: GPU 1 (NVIDIA L40S"),
     ):
-        done = go(host, {"gpus": [{"select": select, "layout": "all-1g.10gb"}]})
+        done = converge_layout(host, {"gpus": [{"select": select, "layout": "all-1g.10gb"}]})
         assert done.failure is not None
         assert done.failure.reason == "Refused"
         assert done.failure.retryable is False
         assert why in done.failure.message
     assert host.calls == []
     host.machine.unload()
-    waits = go(host, {"gpus": [{"select": {"index": 7}, "layout": "all-1g.10gb"}]})
+    waits = converge_layout(host, {"gpus": [{"select": {"index": 7}, "layout": "all-1g.10gb"}]})
     assert waits.state == "progressing"
     assert [wait.reason for wait in waits.pending] == ["NotReady"]
 
 
 def test_gpus_without_mig_are_skipped_with_a_note() -> None:
     host = host_of(L40S, H100)
-    done = go(host, ALL)
+    done = converge_layout(host, ALL)
     assert done.state == "converged"
     assert any("NVIDIA L40S" in note and "does not support MIG" in note for note in done.notes)
     assert host.machine.instances(1) == ["1g.10gb"] * 7
@@ -155,9 +167,9 @@ def test_gpus_without_mig_are_skipped_with_a_note() -> None:
 def test_profile_attributes_and_a_twelve_unit_grid_are_supported() -> None:
     host = host_of(RTX)
     settings = {"layout": "2g.48gb,1g.24gb+me,1g.24gb-me"}
-    assert go(host, settings).state == "converged"
+    assert converge_layout(host, settings).state == "converged"
     assert sorted(host.machine.instances(0)) == ["1g.24gb+me", "1g.24gb-me", "2g.48gb"]
-    assert go(host, {"layout": {"1g.24gb+gfx": 4}}).state == "converged"
+    assert converge_layout(host, {"layout": {"1g.24gb+gfx": 4}}).state == "converged"
     assert host.machine.instances(0) == ["1g.24gb+gfx"] * 4
 
 
@@ -168,11 +180,11 @@ def test_compute_slices_share_an_instance() -> None:
     assert done.state == "converged"
     assert host.machine.instances(0) == ["1g.10gb", "1g.10gb", "3g.40gb: 2c 1c"]
     promises.second_pass_is_quiet(UNIT, host, settings)
-    fewer = go(host, {"layout": "1c.3g.40gb,1g.10gb:2"})
+    fewer = converge_layout(host, {"layout": "1c.3g.40gb,1g.10gb:2"})
     assert fewer.state == "converged"
     assert host.machine.instances(0) == ["1g.10gb", "1g.10gb", "3g.40gb: 1c"]
     assert not [call for call in commands(host)[-1:] if "-dgi" in call]
-    whole = go(host, {"layout": "3g.40gb,1g.10gb:2"})
+    whole = converge_layout(host, {"layout": "3g.40gb,1g.10gb:2"})
     assert whole.state == "converged"
     assert host.machine.instances(0) == ["1g.10gb", "1g.10gb", "3g.40gb"]
 
@@ -190,7 +202,7 @@ def test_off_clears_the_gpu_and_turns_the_mode_off() -> None:
 
 def test_steps_on_gpus_are_held_back_by_max_disruption() -> None:
     host = host_of(H100)
-    held = go(host, ALL, max_disruption="service")
+    held = converge_layout(host, ALL, max_disruption="service")
     assert held.state == "progressing"
     assert {wait.reason for wait in held.pending} == {"HeldBack"}
     assert commands(host) == []
@@ -199,9 +211,9 @@ def test_steps_on_gpus_are_held_back_by_max_disruption() -> None:
 @pytest.mark.parametrize(("old", "new"), [("off", "7g.80gb"), ("7g.80gb", "3g.40gb"), ("7g.80gb", "off")])
 def test_a_boot_does_not_apply_a_layout_that_was_held_back(old, new) -> None:
     host = host_of(H100)
-    go(host, {"layout": old})
+    converge_layout(host, {"layout": old})
     before = host.machine.instances(0)
-    go(host, {"layout": new}, max_disruption="service")
+    converge_layout(host, {"layout": new}, max_disruption="service")
     host.boot()
     assert host.machine.instances(0) == before
 
@@ -215,8 +227,8 @@ def test_a_busy_gpu_is_left_alone_and_the_others_are_partitioned() -> None:
     host.machine.occupy(1, pid=4242, name="python3", gi=host.machine.cards[1].instances[0].id)
     hold = {"kind": "bcd.dev/gpu", "devices": [{"name": host.machine.cards[2].uuid}]}
     host.put("/etc/cdi/bcd-alloc7.json", json.dumps(hold))
-    planned = go(host, {"layout": "7g.80gb"}, check=True)
-    done = go(host, {"layout": "7g.80gb"})
+    planned = converge_layout(host, {"layout": "7g.80gb"}, check=True)
+    done = converge_layout(host, {"layout": "7g.80gb"})
     assert [wait.message for wait in planned.pending] == [wait.message for wait in done.pending]
     assert [host.machine.instances(gpu) for gpu in range(3)] == [["7g.80gb"], ["1g.10gb"], []]
     (wait,) = done.pending
@@ -229,10 +241,10 @@ def test_a_busy_gpu_is_left_alone_and_the_others_are_partitioned() -> None:
     assert "process 4242 (python3)" in wait.message
     assert "alloc7" in wait.message
     assert done.extra_results["blocked_by"] == {"holds": ["alloc7"], "others": True}
-    assert go(host, {"layout": "7g.80gb"}).changed is False
+    assert converge_layout(host, {"layout": "7g.80gb"}).changed is False
     host.machine.free(1)
     host.files.pop("/etc/cdi/bcd-alloc7.json")
-    after = go(host, {"layout": "7g.80gb"})
+    after = converge_layout(host, {"layout": "7g.80gb"})
     assert after.state == "converged"
     assert [host.machine.instances(gpu) for gpu in range(3)] == [["7g.80gb"]] * 3
 
@@ -240,7 +252,7 @@ def test_a_busy_gpu_is_left_alone_and_the_others_are_partitioned() -> None:
 def test_a_gpu_used_only_by_a_process_reports_no_allocation() -> None:
     host = host_of(H100)
     host.machine.occupy(0, pid=4242, name="python3")
-    (wait,) = go(host, {"layout": "7g.80gb"}).pending
+    (wait,) = converge_layout(host, {"layout": "7g.80gb"}).pending
     uuid = host.machine.cards[0].uuid
     assert wait.message.startswith(f"mig-layout: workloads use {uuid}; it is repartitioned once those end. GPU 0 (")
     assert "allocation" not in wait.message
@@ -250,7 +262,7 @@ def test_a_gpu_used_only_by_a_process_reports_no_allocation() -> None:
 def test_gpus_used_only_by_allocations_report_them() -> None:
     host = host_of(H100, H100)
     host.put("/etc/cdi/bcd-alloc7.json", "{")
-    (wait,) = go(host, {"layout": "7g.80gb"}).pending
+    (wait,) = converge_layout(host, {"layout": "7g.80gb"}).pending
     uuids = ", ".join(card.uuid for card in host.machine.cards)
     assert wait.message.startswith(f"mig-layout: {uuids} hold allocations; they are repartitioned once those end")
     assert "workloads use" not in wait.message
@@ -260,20 +272,23 @@ def test_a_layout_that_only_a_hold_blocks_says_so() -> None:
     host = host_of(H100)
     hold = {"kind": "bcd.dev/gpu", "devices": [{"name": host.machine.cards[0].uuid}]}
     host.put("/etc/cdi/bcd-alloc7.json", json.dumps(hold))
-    assert go(host, {"layout": "7g.80gb"}).extra_results["blocked_by"] == {"holds": ["alloc7"], "others": False}
+    assert converge_layout(host, {"layout": "7g.80gb"}).extra_results["blocked_by"] == {
+        "holds": ["alloc7"],
+        "others": False,
+    }
 
 
 def test_a_busy_gpu_that_has_its_layout_does_not_wait() -> None:
     host = host_of(H100)
     made(host, 0, "7g.80gb")
     host.machine.occupy(0, gi=0)
-    assert go(host, {"layout": "7g.80gb"}).pending == ()
+    assert converge_layout(host, {"layout": "7g.80gb"}).pending == ()
 
 
 def test_an_impossible_layout_is_refused_on_a_busy_gpu_too() -> None:
     host = host_of(H100)
     host.machine.occupy(0)
-    done = go(host, {"layout": "3g.40gb:3"})
+    done = converge_layout(host, {"layout": "3g.40gb:3"})
     assert done.failure is not None
     assert done.failure.reason == "Refused"
 
@@ -295,7 +310,7 @@ def test_an_impossible_layout_is_refused_on_a_busy_gpu_too() -> None:
 )
 def test_a_gathered_layout_can_be_applied(product: str, layout: str) -> None:
     host = host_of(product)
-    assert go(host, {"layout": layout}).state == "converged"
+    assert converge_layout(host, {"layout": layout}).state == "converged"
     assert UNIT.gather is not None
     seen = UNIT.gather(host, None)
     found = seen.extra_results["gpus"]
@@ -304,7 +319,7 @@ def test_a_gathered_layout_can_be_applied(product: str, layout: str) -> None:
     card = host.machine.cards[0]
     assert [(gpu["uuid"], gpu["index"], gpu["name"]) for gpu in found] == [(card.uuid, 0, card.kind.name)]
     given = {"gpus": [{"select": {"uuid": gpu["uuid"]}, "layout": gpu["layout"]} for gpu in found]}
-    assert go(host, given).steps == ()
+    assert converge_layout(host, given).steps == ()
 
 
 def test_two_single_slice_instances_round_trip() -> None:
@@ -320,7 +335,7 @@ def test_two_single_slice_instances_round_trip() -> None:
     (found,) = UNIT.gather(host, None).extra_results["gpus"]
     assert found["layout"] == "1c.3g.40gb:2"
     calls = len(commands(host))
-    assert go(host, {"layout": found["layout"]}).state == "converged"
+    assert converge_layout(host, {"layout": found["layout"]}).state == "converged"
     assert len(commands(host)) == calls
 
 
@@ -362,9 +377,9 @@ def test_a_converged_host_needs_few_queries(layout: str, listings: list[str]) ->
     """Each listing is queried once for all GPUs."""
     host = host_of(*[H100] * 8)
     settings = {"layout": layout}
-    go(host, settings)
+    converge_layout(host, settings)
     host.asked.clear()
-    assert go(host, settings).steps == ()
+    assert converge_layout(host, settings).steps == ()
     assert [" ".join(argv).partition(" --")[0] for argv in host.asked] == [
         "nvidia-smi",
         *(f"nvidia-smi {listing}" for listing in listings),
@@ -383,7 +398,7 @@ def test_placement_is_searched_once_for_identical_gpus(monkeypatch: pytest.Monke
     monkeypatch.setattr(goal, "place", search)
     goal._search.cache_clear()
     host = host_of(*[H100] * 4)
-    assert go(host, {"layout": "3g.40gb,2g.20gb,1g.10gb:2"}).state == "converged"
+    assert converge_layout(host, {"layout": "3g.40gb,2g.20gb,1g.10gb:2"}).state == "converged"
     assert [host.machine.instances(gpu) for gpu in range(4)] == [["1g.10gb", "1g.10gb", "2g.20gb", "3g.40gb"]] * 4
     assert len(searches) == 1
 
@@ -395,7 +410,7 @@ def test_a_firmware_with_other_memory_names_converges(layout: str) -> None:
     named = [one._replace(name="7g.79gb") if one.name == "7g.80gb" else one for one in kind.profiles]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(cards, "product", lambda _key: kind._replace(profiles=tuple(named)))
-        assert go(host, {"layout": layout}).state == "converged"
+        assert converge_layout(host, {"layout": layout}).state == "converged"
         assert host.machine.instances(0) == ["7g.79gb"]
         promises.second_pass_is_quiet(UNIT, host, {"layout": layout})
 
@@ -409,8 +424,8 @@ def test_all_is_limited_to_the_instances_that_fit() -> None:
     for settings in ({"layout": "all-3g.40gb"}, {"layout": "all-1c.3g.40gb"}):
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(cards, "product", lambda _key: changed)
-            assert go(host, settings).state == "converged"
-            assert go(host, settings).steps == ()
+            assert converge_layout(host, settings).state == "converged"
+            assert converge_layout(host, settings).steps == ()
             assert len(host.machine.instances(0)) == 2
 
 
@@ -418,7 +433,7 @@ def test_an_unprivileged_account_reports_that_root_is_needed() -> None:
     host = host_of(H100)
     made(host, 0, "7g.80gb")
     host.machine.root, host.user = False, 1000
-    planned = go(host, ALL, check=True)
+    planned = converge_layout(host, ALL, check=True)
     assert planned.failure is None
     assert any("known after it is read as root" in step.action for step in planned.steps)
 
@@ -426,7 +441,7 @@ def test_an_unprivileged_account_reports_that_root_is_needed() -> None:
 def test_gpus_that_no_layout_names_are_not_touched() -> None:
     host = host_of(H100, H100)
     made(host, 1, "1g.10gb")
-    done = go(host, {"gpus": [{"select": {"index": 0}, "layout": "7g.80gb"}]})
+    done = converge_layout(host, {"gpus": [{"select": {"index": 0}, "layout": "7g.80gb"}]})
     assert done.state == "converged"
     assert host.machine.instances(1) == ["1g.10gb"]
     assert host.machine.cards[1].uuid not in (host.text(SERVICE) or "")
@@ -434,7 +449,7 @@ def test_gpus_that_no_layout_names_are_not_touched() -> None:
 
 def test_a_host_without_a_gpu_waits() -> None:
     host = host_of()
-    waits = go(host, ALL)
+    waits = converge_layout(host, ALL)
     assert waits.state == "progressing"
     assert [wait.reason for wait in waits.pending] == ["NotReady"]
     assert "nvidia-smi lists no GPU" in waits.pending[0].message
@@ -450,7 +465,7 @@ def test_the_instance_with_the_wanted_compute_instances_is_kept(layout: str, sta
     host = host_of(H100)
     with_parts(host, "3g.40gb", "1c.3g.40gb,1c.3g.40gb")
     kept = host.machine.cards[0].instances[stays].id
-    assert go(host, {"layout": layout}).state == "converged"
+    assert converge_layout(host, {"layout": layout}).state == "converged"
     assert [gi.id for gi in host.machine.cards[0].instances] == [kept]
     assert not [call for call in commands(host) if "-cgi" in call]
 
@@ -463,7 +478,7 @@ def test_a_wider_compute_instance_is_not_squeezed_in_beside_others() -> None:
     assert host.machine.smi(("nvidia-smi", "mig", "-i", "0", "-dci", "-gi", str(gi.id), "-ci", "0"))[0] == 0
     assert host.machine.smi(("nvidia-smi", "mig", "-i", "0", "-dci", "-gi", str(gi.id), "-ci", "2"))[0] == 0
     host.sync()  # the middle slice is left
-    assert go(host, {"layout": "2c.3g.40gb,1c.3g.40gb"}).state == "converged"
+    assert converge_layout(host, {"layout": "2c.3g.40gb,1c.3g.40gb"}).state == "converged"
     assert host.machine.instances(0) == ["3g.40gb: 2c 1c"]
     assert host.machine.cards[0].instances[0] is gi
 
@@ -472,7 +487,7 @@ def test_nothing_is_created_while_a_destroyed_instance_remains() -> None:
     host = host_of(H100)
     made(host, 0, "7g.80gb")
     host.machine.faults.append(Fault("-dgi", do="lie"))
-    done = go(host, {"layout": "3g.40gb:2"})
+    done = converge_layout(host, {"layout": "3g.40gb:2"})
     assert done.failure is not None
     assert done.failure.message.startswith("Step 'Destroy GPU instance(s) 0")
     assert "had no effect" in done.failure.message

@@ -18,7 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout
 from tests.gpu.fake import GpuHost
 from tests.gpu.model import Fault
 from tests.unit.fakes import promises
-from tests.unit.fakes.mig_hosts import A100, ALL, H100, RTX, SERVICE, go, host_of, made
+from tests.unit.fakes.mig_hosts import A100, ALL, H100, RTX, SERVICE, converge_layout, host_of, made
 
 # -- modes
 
@@ -33,7 +33,7 @@ def test_an_unused_ampere_gpu_is_reset_by_the_driver() -> None:
 
 def test_services_that_hold_an_ampere_gpu_are_stopped_for_its_reset_and_restarted() -> None:
     host = host_of(A100, A100, clients=["nvidia-persistenced", "nv-hostengine"])
-    done = go(host, {"gpus": [{"select": {"index": 1}, "layout": "7g.40gb"}]})
+    done = converge_layout(host, {"gpus": [{"select": {"index": 1}, "layout": "7g.40gb"}]})
     assert done.state == "converged"
     assert done.pending == ()
     assert host.machine.instances(1) == ["7g.40gb"]
@@ -59,7 +59,7 @@ SECOND = {"select": {"index": 1}, "layout": "empty"}
 )
 def test_check_mode_predicts_the_power_limit_after_a_reset(product: str, pending: bool, after: str) -> None:
     host = host_of(product, product)
-    promises.go(registry.unit("gpu-settings"), host, {"powerLimitWatts": 300})
+    promises.converge_unit(registry.unit("gpu-settings"), host, {"powerLimitWatts": 300})
     host.machine.cards[1].mig_pending = pending
     planned = [line.action for line in run_pass(host, check=True)["gpu-settings"].steps]
     assert planned == ([f"gpu-settings: known after {after}"] if after else [])
@@ -88,7 +88,7 @@ def test_a_pending_mode_is_gathered_with_the_current_layout(current: bool, layou
 
 def test_an_unused_nvidia_drm_is_unloaded_for_the_reset() -> None:
     host = host_of(A100, drm=True)
-    done = go(host, {"layout": "7g.40gb"})
+    done = converge_layout(host, {"layout": "7g.40gb"})
     assert done.state == "converged"
     assert host.machine.instances(0) == ["7g.40gb"]
     assert host.machine.drm is True
@@ -98,7 +98,7 @@ def test_a_used_nvidia_drm_waits_for_a_reboot_and_stops_nothing() -> None:
     host = host_of(A100, drm=True, clients=["nvidia-persistenced"])
     read = host.read
     host.read = lambda path: "2\n" if path == "/sys/module/nvidia_drm/refcnt" else read(path)  # type: ignore[method-assign]
-    done = go(host, {"layout": "7g.40gb"})
+    done = converge_layout(host, {"layout": "7g.40gb"})
     (wait,) = done.pending
     assert done.state == "progressing"
     assert wait.reason == "RebootRequired"
@@ -115,7 +115,7 @@ def test_an_impossible_reset_waits_for_a_reboot_and_is_not_repeated(passthrough:
     host = host_of(A100, passthrough=passthrough)
     settings = {"layout": "7g.40gb"}
     host.machine.nvml.update({} if passthrough else {"migact": code, "reset": code})
-    done = go(host, settings)
+    done = converge_layout(host, settings)
     (wait,) = done.pending
     assert done.state == "progressing"
     assert wait.reason == "RebootRequired"
@@ -123,7 +123,7 @@ def test_an_impossible_reset_waits_for_a_reboot_and_is_not_repeated(passthrough:
     assert why in wait.message
     assert "reboot the node" in wait.message
     calls = len(host.calls)
-    again = go(host, settings)
+    again = converge_layout(host, settings)
     assert again.changed is False
     assert again.pending == done.pending
     assert host.calls[calls:] == []
@@ -132,17 +132,17 @@ def test_an_impossible_reset_waits_for_a_reboot_and_is_not_repeated(passthrough:
 def test_the_boot_service_creates_the_layout_after_the_reboot() -> None:
     host = host_of(A100, passthrough=True)
     host.machine.nvml["reset"] = 3
-    go(host, {"layout": "4g.20gb,3g.20gb"})
+    converge_layout(host, {"layout": "4g.20gb,3g.20gb"})
     host.boot()
     assert host.machine.instances(0) == ["3g.20gb", "4g.20gb"]
-    done = go(host, {"layout": "4g.20gb,3g.20gb"})
+    done = converge_layout(host, {"layout": "4g.20gb,3g.20gb"})
     assert done.state == "converged"
     assert done.pending == ()
 
 
 def test_fabric_manager_is_named_and_not_stopped() -> None:
     host = host_of(A100, clients=["nv-fabricmanager"])
-    done = go(host, {"layout": "7g.40gb"})
+    done = converge_layout(host, {"layout": "7g.40gb"})
     (wait,) = done.pending
     assert wait.reason == "RebootRequired"
     assert "nv-fabricmanager" in wait.message
@@ -151,16 +151,16 @@ def test_fabric_manager_is_named_and_not_stopped() -> None:
 
 def test_a_reset_is_tried_again_when_something_else_holds_the_gpu() -> None:
     host = host_of(A100, clients=["nv-fabricmanager"])
-    go(host, {"layout": "7g.40gb"})
+    converge_layout(host, {"layout": "7g.40gb"})
     host.machine.clients.clear()
-    assert go(host, {"layout": "7g.40gb"}).state == "converged"
+    assert converge_layout(host, {"layout": "7g.40gb"}).state == "converged"
 
 
 @pytest.mark.parametrize("product", [H100, "GH200-96GB", "B200-180GB", "GB300", RTX])
 def test_a_pending_mode_on_hopper_or_later_waits_without_a_reset(product: str) -> None:
     host = host_of(product, clients=["nvidia-persistenced"], drm=True)
     host.machine.nvml["migact"] = 19
-    done = go(host, {"layout": "empty"})
+    done = converge_layout(host, {"layout": "empty"})
     assert [wait.reason for wait in done.pending] == ["RebootRequired"]
     assert "is still pending" in done.pending[0].message
     assert not [call for call in host.calls if "reset" in call or "systemctl st" in call or "mod" in call.split()[0]]
@@ -171,14 +171,14 @@ def test_a_process_on_another_gpu_does_not_block_a_reset() -> None:
     host = host_of(A100, A100, clients=["nv-fabricmanager"])
     host.machine.occupy(0, pid=4242, name="python3")
     settings = {"gpus": [{"select": {"index": 1}, "layout": "7g.40gb"}]}
-    done = go(host, settings)
+    done = converge_layout(host, settings)
     (wait,) = done.pending
     assert wait.reason == "RebootRequired"
     assert "Stop the programs that have the GPUs open (nv-fabricmanager)" in wait.message
     assert "python3" not in wait.message
     host.machine.free(0)
     calls = len(host.calls)
-    assert go(host, settings).pending == done.pending
+    assert converge_layout(host, settings).pending == done.pending
     assert host.calls[calls:] == []
 
 
@@ -189,7 +189,7 @@ def test_every_change_names_its_gpu_by_the_uuid(product: str) -> None:
     small, half = ("1g.5gb", "3g.20gb") if product == A100 else ("1g.10gb", "3g.40gb")
     last = host.machine.cards[1].uuid
     for layout in (f"1c.{half}:2,{small}", f"{small}:2,2c.{half}", "off"):
-        assert go(host, {"gpus": [{"select": {"index": 1}, "layout": layout}]}).state == "converged"
+        assert converge_layout(host, {"gpus": [{"select": {"index": 1}, "layout": layout}]}).state == "converged"
     changes = [call.split() for call in host.calls if call.startswith("nvidia-smi")]
     kinds = {"-mig", "-cgi", "-cci", "-dci", "-dgi"} | ({"--gpu-reset"} if product == A100 else set())
     assert {word for words in changes for word in words} >= kinds
@@ -208,7 +208,7 @@ def test_a_gpu_that_disappears_during_a_pass_does_not_pass_on_its_index() -> Non
         apply(step)
 
     host.apply = vanish  # type: ignore[method-assign]
-    go(host, {"gpus": [{"select": {"uuid": gone.uuid}, "layout": "7g.80gb"}]})
+    converge_layout(host, {"gpus": [{"select": {"uuid": gone.uuid}, "layout": "7g.80gb"}]})
     assert host.machine.cards == [other]
     assert other.instances == []
 
@@ -224,7 +224,7 @@ def test_a_hopper_host_has_its_layout_again_after_a_reboot() -> None:
             {"select": {"index": 1}, "layout": "all-1g.5gb"},
         ]
     }
-    assert go(host, settings).state == "converged"
+    assert converge_layout(host, settings).state == "converged"
     shown = [host.machine.instances(gpu) for gpu in (0, 1)]
     host.boot()
     assert [host.machine.instances(gpu) for gpu in (0, 1)] == shown
@@ -244,8 +244,8 @@ def test_a_hopper_host_has_its_layout_again_after_a_reboot() -> None:
 def test_the_boot_service_creates_nothing_twice(product: str, layout: str, more: dict[str, str]) -> None:
     host = host_of(product, product, **more)
     settings = {"gpus": [{"select": {"index": 0}, "layout": layout}]}
-    go(host, settings)
-    go(host, settings)  # by now the ids of all instances are known
+    converge_layout(host, settings)
+    converge_layout(host, settings)  # by now the ids of all instances are known
     shown, card = host.machine.instances(0), host.machine.cards[0]
     instances = list(card.instances)
     for _again in range(2):
@@ -265,7 +265,7 @@ def test_an_old_driver_gets_no_placements_in_the_boot_service() -> None:
     host = host_of(A100, driver="460.106.00")
     made(host, 0, "1g.5gb", "3g.20gb", "2g.10gb")
     settings = {"layout": "1g.5gb,3g.20gb,2g.10gb"}
-    go(host, settings)
+    converge_layout(host, settings)
     lines = [line.split(" -cgi ")[1] for line in (host.text(SERVICE) or "").splitlines() if " -cgi " in line]
     assert lines == ["3g.20gb -C", "2g.10gb -C", "1g.5gb -C"]
     host.boot()
@@ -277,21 +277,21 @@ def test_the_boot_service_leaves_a_host_alone_that_has_some_of_its_instances() -
     """The next pass creates the missing instances beside the existing ones."""
     host = host_of(H100)
     settings = {"layout": "1c.3g.40gb:2,1g.10gb:2"}
-    go(host, settings)
+    converge_layout(host, settings)
     shown, card = host.machine.instances(0), host.machine.cards[0]
     del card.instances[0], card.instances[-1].cis[0]
     left = list(card.instances)
     host.play(("systemctl", "restart", "bcd-mig.service"))
     assert card.instances == left
-    assert go(host, settings).state == "converged"
+    assert converge_layout(host, settings).state == "converged"
     assert host.machine.instances(0) == shown
     assert all(one in card.instances for one in left)
 
 
 def test_the_boot_service_restores_instances_after_a_driver_reload() -> None:
     host = host_of(H100)
-    go(host, {"layout": "1c.3g.40gb:2"})
-    go(host, {"layout": "1c.3g.40gb:2"})
+    converge_layout(host, {"layout": "1c.3g.40gb:2"})
+    converge_layout(host, {"layout": "1c.3g.40gb:2"})
     host.machine.reload()
     assert host.machine.instances(0) == []
     host.play(("systemctl", "restart", "bcd-mig.service"))
@@ -301,16 +301,16 @@ def test_the_boot_service_restores_instances_after_a_driver_reload() -> None:
 @pytest.mark.parametrize("service", ["rke2-agent.service", "k0sworker.service"])
 def test_the_boot_service_precedes_the_kubelet_of_the_hosts_distribution(service):
     host = host_of(H100)
-    go(host, ALL)
+    converge_layout(host, ALL)
     assert service not in host.text(SERVICE)  # other hosts keep their file
     host.put(f"/etc/systemd/system/multi-user.target.wants/{service}", "")
-    go(host, ALL)
+    converge_layout(host, ALL)
     assert f" {service}\n" in host.text(SERVICE).partition("Before=")[2]
 
 
 def test_the_boot_service_runs_only_nvidia_smi_and_before_gpu_users() -> None:
     host = host_of(H100)
-    go(host, ALL)
+    converge_layout(host, ALL)
     text = host.text(SERVICE) or ""
     lines = text.splitlines()
     assert lines[0].startswith("# Managed by bettercompute.bcd")
@@ -325,20 +325,20 @@ def test_the_boot_service_runs_only_nvidia_smi_and_before_gpu_users() -> None:
 
 def test_the_service_keeps_the_commands_of_missing_gpus() -> None:
     host = host_of(H100, H100)
-    go(host, ALL)
+    converge_layout(host, ALL)
     gone = host.machine.cards[1].uuid
     had = [line for line in (host.text(SERVICE) or "").splitlines() if gone in line]
     host.machine.cards.pop()
-    go(host, {"layout": "7g.80gb"})
+    converge_layout(host, {"layout": "7g.80gb"})
     text = (host.text(SERVICE) or "").splitlines()
     assert [line for line in text if gone in line] == had != []
 
 
 def test_the_layout_stays_when_the_unit_is_removed() -> None:
     host = host_of(H100)
-    go(host, ALL)
+    converge_layout(host, ALL)
     text = host.text(SERVICE)
-    done = go(host, None)
+    done = converge_layout(host, None)
     assert done.state == "converged"
     assert done.changed is False
     assert host.text(SERVICE) == text
@@ -349,9 +349,9 @@ def test_the_layout_stays_when_the_unit_is_removed() -> None:
 def test_a_busy_gpu_keeps_its_current_layout_over_a_boot() -> None:
     """Its allocation restarts on the current layout. The new one is applied after the allocation ends."""
     host = host_of(H100)
-    go(host, {"layout": "3g.40gb:2"})
+    converge_layout(host, {"layout": "3g.40gb:2"})
     host.machine.occupy(0, gi=host.machine.cards[0].instances[0].id)
-    go(host, {"layout": "all-1g.10gb"})
+    converge_layout(host, {"layout": "all-1g.10gb"})
     host.boot()
     assert host.machine.instances(0) == ["3g.40gb", "3g.40gb"]
 
@@ -359,7 +359,7 @@ def test_a_busy_gpu_keeps_its_current_layout_over_a_boot() -> None:
 def test_nothing_is_stopped_for_a_reset_that_is_held_back() -> None:
     host = host_of(A100, clients=["nvidia-persistenced"], drm=True)
     host.machine.cards[0].mig_pending = True
-    held = go(host, {"layout": "7g.40gb"}, max_disruption="service")
+    held = converge_layout(host, {"layout": "7g.40gb"}, max_disruption="service")
     assert {wait.reason for wait in held.pending} == {"HeldBack"}
     assert not [call for call in host.calls if call.startswith(("nvidia-smi", "systemctl st", "rmmod", "modprobe"))]
     assert host.machine.clients == ["nvidia-persistenced"]
@@ -370,9 +370,9 @@ def test_a_pending_mode_set_by_others_is_reverted() -> None:
     """The GPU shows its layout, and would lose it at the next reset."""
     host = host_of(A100)
     settings = {"layout": "7g.40gb"}
-    go(host, settings)
+    converge_layout(host, settings)
     host.machine.cards[0].mig_pending = False
-    done = go(host, settings)
+    done = converge_layout(host, settings)
     assert done.state == "converged"
     assert done.changed is True
     assert host.machine.cards[0].mig_pending is True
@@ -390,7 +390,7 @@ def test_stopped_services_stay_stopped_across_two_resets_and_are_restarted(refus
         host.machine.faults.append(
             Fault(f"{host.machine.cards[1].uuid} -mig 1", rc=19, text="Unable to enable MIG Mode: In use\n")
         )
-    done = go(host, {"layout": "7g.40gb"})
+    done = converge_layout(host, {"layout": "7g.40gb"})
     assert (done.state == "converged") is not refused
     assert host.machine.instances(0) == ["7g.40gb"]
     assert host.machine.instances(1) == ([] if refused else ["7g.40gb"])

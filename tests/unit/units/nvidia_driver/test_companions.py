@@ -14,7 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_fil
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.unit.fakes import promises
-from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, go, reasons, running, shown
+from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, converge_driver, reasons, running, shown
 from tests.unit.fakes.driver_machine import DriverMachine
 from tests.unit.fakes.promises import lines
 
@@ -66,7 +66,7 @@ def test_nothing_changes_under_a_job(service):
     host = site(service)
     host.open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
     before = shown(host)
-    (wait,) = go(host, TO_580).pending
+    (wait,) = converge_driver(host, TO_580).pending
     assert wait.reason == "Busy"
     assert "process 4242" in wait.message
     assert shown(host) == before
@@ -86,7 +86,7 @@ def test_under_a_job_fabric_manager_is_left_to_its_unit_and_the_reboot():
 def test_a_companion_starts_at_the_boot_that_a_busy_driver_needs(service):
     host = site(service).load("nvidia_drm")
     host.open_nodes(1, "kernel console", "/dev/dri/card0")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert reasons(done) == ["RebootRequired"]
     assert done.failure is None
     assert f"Start {service}" not in lines(done)
@@ -94,7 +94,7 @@ def test_a_companion_starts_at_the_boot_that_a_busy_driver_needs(service):
     host.boot()
     assert host.running == f"{NEWER} open"
     assert service in host.active
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
 
 
 @pytest.mark.parametrize(("state", "runs"), [("masked", False), ("masked", True), ("disabled", False)])
@@ -103,7 +103,7 @@ def test_imex_that_something_else_starts_gets_the_version_and_stays_off(state, r
     host.enabled[IMEX] = state
     if not runs:
         host.stop(IMEX)
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert companions(host) == {f"{IMEX}-580": NEWER}
     assert host.enabled[IMEX] == state
     assert IMEX not in host.active
@@ -113,17 +113,17 @@ def test_the_driver_stays_if_a_running_companion_cannot_follow():
     host = site(IMEX)
     host.repo[f"{IMEX}-580"] = (NEW + BUILD,)
     packages = dict(host.packages)
-    assert f"Available versions: {NEW}. Set version" in go(host, TO_580).failure.message
+    assert f"Available versions: {NEW}. Set version" in converge_driver(host, TO_580).failure.message
     assert host.packages == packages
     assert host.running == f"{OLD} proprietary"
-    assert go(host, {"version": NEW}).state == "converged"
+    assert converge_driver(host, {"version": NEW}).state == "converged"
 
 
 def test_an_unused_companion_without_a_match_is_only_reported():
     host = site(FABRIC)
     host.stop(FABRIC)
     del host.repo[f"{FABRIC}-580"]
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert host.running == f"{NEWER} open"
     assert "must match driver" in " ".join(promises.second_pass_is_quiet(UNIT, host, TO_580).notes)
 
@@ -131,10 +131,10 @@ def test_an_unused_companion_without_a_match_is_only_reported():
 def test_a_companion_that_was_left_behind_catches_up_once_the_job_ends():
     host = site(IMEX, driver=NEW, at=NEWER)
     host.open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
-    assert reasons(go(host, TO_580)) == ["Busy"]
+    assert reasons(converge_driver(host, TO_580)) == ["Busy"]
     assert companions(host) == {f"{IMEX}-580": NEWER}
     host.end(4242)
-    assert reasons(go(host, TO_580, max_disruption="service")) == ["HeldBack"]
+    assert reasons(converge_driver(host, TO_580, max_disruption="service")) == ["HeldBack"]
     assert promises.check_is_truthful(UNIT, lambda: host, TO_580).state == "converged"
     assert companions(host) == {f"{IMEX}-580": NEW}
     assert IMEX in host.active
@@ -145,19 +145,19 @@ def test_a_companion_that_was_left_behind_catches_up_once_the_job_ends():
 def test_nvlsm_is_upgraded_with_fabric_manager_and_never_goes_back(held, expected):
     host = site(FABRIC).install("nvlsm=2025.03.1-1")
     host.repo["nvlsm"], host.held = ("2025.03.1-1", "2025.10.12-1"), set(held)
-    go(host, {"branch": "550"})
+    converge_driver(host, {"branch": "550"})
     assert host.packages["nvlsm"] == "2025.03.1-1"
     for settings in (TO_580, {"branch": "550"}):
-        assert go(host, settings).state == "converged"
+        assert converge_driver(host, settings).state == "converged"
         assert host.packages["nvlsm"] == expected
 
 
 def test_companions_cost_a_converged_pass_no_program():
     counts = []
     for host in (site(), site(*COMPANIONS)):
-        go(host, TO_580)
+        converge_driver(host, TO_580)
         host.asked.clear()
-        go(host, TO_580)
+        converge_driver(host, TO_580)
         counts.append(len(host.asked))
     assert counts[0] == counts[1]
 
@@ -165,8 +165,8 @@ def test_companions_cost_a_converged_pass_no_program():
 def test_the_unit_can_be_removed_before_the_reboot():
     host = site(IMEX).load("nvidia_drm")
     host.open_nodes(1, "kernel console", "/dev/dri/card0")
-    go(host, TO_580)
-    assert go(host, None).state == "converged"
+    converge_driver(host, TO_580)
+    assert converge_driver(host, None).state == "converged"
 
 
 @pytest.mark.slow
@@ -181,7 +181,9 @@ def test_the_libraries_and_the_metapackage_of_the_fabric_follow_too():
     stems = ("libnvidia-nscq", "libnvsdm", "nvlink5")
     host = site(FABRIC).install(*(f"{stem}-550={OLD}-1" for stem in stems))
     host.repo.update(dict.fromkeys(stems, (f"{NEWER}-1", "590.44.01-1")))
-    (step,) = (line for line in lines(go(host, TO_580, check=True)) if line.startswith("Install nvidia-headless"))
+    (step,) = (
+        line for line in lines(converge_driver(host, TO_580, check=True)) if line.startswith("Install nvidia-headless")
+    )
     installs, _comma, removes = step.partition(", replacing ")
     assert all(f"{stem} {NEWER}-1" in installs and f"{stem}-550" in removes for stem in stems)
 

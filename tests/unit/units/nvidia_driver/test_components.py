@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.fakes.driver_archives import R580, R580_UPDATE
-from tests.unit.fakes.driver_hosts import go
+from tests.unit.fakes.driver_hosts import converge_driver
 from tests.unit.units.nvidia_driver import test_successors
 from tests.unit.units.nvidia_driver.test_successors import HEADLESS, NVIDIAS, converge, refusal
 
@@ -37,7 +37,7 @@ def add_desktop(host, monitor="connected", console="", target="graphical", manag
 @pytest.mark.parametrize("desktop", [{}, {"monitor": ""}, {"console": "0x8086"}], ids=["kms", "no kms", "hybrid"])
 def test_a_desktop_gets_the_x_driver(site, desktop):
     host = add_desktop(site(()), **desktop)
-    assert X_DRIVER in str(go(host, EXAMPLE, check=True).steps)
+    assert X_DRIVER in str(converge_driver(host, EXAMPLE, check=True).steps)
     converge(host, EXAMPLE)
     assert {X_DRIVER, "libnvidia-gl-580-server"} <= host.packages.keys()
 

@@ -38,7 +38,7 @@ from tests.unit.fakes.driver_620 import (
     ubuntu_debs,
 )
 from tests.unit.fakes.driver_archives import DGX_OS_7, R580
-from tests.unit.fakes.driver_hosts import go, reasons
+from tests.unit.fakes.driver_hosts import converge_driver, reasons
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.units.nvidia_driver.test_successors import converge, refusal
 
@@ -78,7 +78,7 @@ def site():
 
 
 def converge_fabric(host):
-    outcome = promises.go(FABRIC_UNIT, host, {})
+    outcome = promises.converge_unit(FABRIC_UNIT, host, {})
     assert outcome.state == "converged", outcome.failure or outcome.pending
     promises.second_pass_is_quiet(FABRIC_UNIT, host, {})
     assert FABRIC in host.active
@@ -114,7 +114,9 @@ def test_the_services_move_from_580_and_back(site, variant):
     for version in (R620, R620_UPDATE, R620, R580):
         converge(host, {"version": version})
         assert_serves(host, version)
-        assert all("fabric-manager." in step.action for step in promises.go(FABRIC_UNIT, host, {}).steps)  # the repair
+        assert all(
+            "fabric-manager." in step.action for step in promises.converge_unit(FABRIC_UNIT, host, {}).steps
+        )  # the repair
     assert companions(host) == before
 
 
@@ -184,7 +186,7 @@ def test_a_transaction_that_is_killed_after_its_removals_loses_no_service(site, 
     host.apt.left.clear()
     host.apt.dies = True
     with pytest.raises(Killed):
-        go(host, {"version": version})
+        converge_driver(host, {"version": version})
     converge(host, {"version": version})
     assert_serves(host, version)
 
@@ -213,7 +215,7 @@ def test_a_job_keeps_its_daemons(site, version):
     host = site(AT_620)
     before = dict(host.packages)
     host.start_job()
-    assert reasons(go(host, {"version": version})) == ["Busy"]
+    assert reasons(converge_driver(host, {"version": version})) == ["Busy"]
     assert host.packages == before
 
 
@@ -221,7 +223,7 @@ def test_under_a_job_fabric_manager_follows_after_the_reboot(site, variant):
     host = site((*AT_580, [f"{IMEX}-"]), variant)
     converge_fabric(host)
     host.start_job()
-    assert reasons(go(host, {"version": R620})) == ["RebootRequired"]
+    assert reasons(converge_driver(host, {"version": R620})) == ["RebootRequired"]
     assert companions(host) == {FABRIC: f"{R580}-1"}
     host.boot()
     converge(host, {"version": R620})
@@ -248,7 +250,7 @@ def test_a_mirror_needs_both_packages(site, missing):
 def test_the_proprietary_module_is_refused_before_any_change(site):
     host = site(WITH_CUDA)
     settings = {"branch": "620", "open": False}
-    outcome = go(host, settings)
+    outcome = converge_driver(host, settings)
     assert not outcome.changed
     assert "has no proprietary kernel modules" in outcome.failure.message
     with pytest.raises(StepFailed, match="has no proprietary kernel modules"):

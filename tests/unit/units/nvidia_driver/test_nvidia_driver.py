@@ -11,7 +11,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.unit.fakes import promises
-from tests.unit.fakes.driver_hosts import BLACKLIST, NEW, NEWER, OLD, bare, go, running
+from tests.unit.fakes.driver_hosts import BLACKLIST, NEW, NEWER, OLD, bare, converge_driver, running
 from tests.unit.fakes.driver_machine import DriverMachine
 from tests.unit.fakes.promises import lines
 
@@ -43,7 +43,7 @@ def test_a_bare_host_gets_the_driver_of_the_branch(
     distribution: str, branch: str, expected: str, packages: set[str]
 ) -> None:
     host = bare(distribution)
-    done = go(host, {"branch": branch})
+    done = converge_driver(host, {"branch": branch})
     assert done.state == "converged"
     assert done.changed is True
     assert done.failure is None
@@ -60,7 +60,7 @@ def test_a_bare_host_gets_the_driver_of_the_branch(
 @pytest.mark.parametrize("distribution", ["ubuntu", "rocky9", "rocky10", "sles"])
 def test_check_mode_predicts_the_installation(distribution: str) -> None:
     host = bare(distribution)
-    planned = go(host, {"branch": "580"}, check=True)
+    planned = converge_driver(host, {"branch": "580"}, check=True)
     assert planned.failure is None
     said = [line.action for line in planned.steps]
     assert f"Write {BLACKLIST}" in said
@@ -82,27 +82,27 @@ def test_a_stale_index_is_refreshed_first() -> None:
 
 def test_an_exact_version_is_installed_and_held() -> None:
     host = bare()
-    done = go(host, {"version": NEW})
+    done = converge_driver(host, {"version": NEW})
     assert done.state == "converged"
     assert host.running == f"{NEW} open"
     assert {"nvidia-headless-580-server-open", "nvidia-utils-580-server"} <= host.held
     promises.second_pass_is_quiet(UNIT, host, {"version": NEW})
     host.held.clear()
-    again = go(host, {"version": NEW})
+    again = converge_driver(host, {"version": NEW})
     assert again.changed is True
     assert {"nvidia-headless-580-server-open", "nvidia-utils-580-server"} <= host.held
 
 
 def test_a_newer_driver_of_the_branch_causes_no_upgrade() -> None:
     host = running(NEW, "-open")
-    assert go(host, {"branch": "580"}).changed is True  # nouveau's file
+    assert converge_driver(host, {"branch": "580"}).changed is True  # nouveau's file
     assert host.running == f"{NEW} open"
     promises.second_pass_is_quiet(UNIT, host, {"branch": "580"})
 
 
 def test_hosts_without_a_gpu_have_nothing_to_do() -> None:
     host = bare(gpus=())
-    done = go(host, {"branch": "580"})
+    done = converge_driver(host, {"branch": "580"})
     assert done.state == "converged"
     assert done.changed is False
     assert done.steps == ()
@@ -111,7 +111,7 @@ def test_hosts_without_a_gpu_have_nothing_to_do() -> None:
     )
     host = bare()
     host.links["/sys/bus/pci/devices/0000:01:00.0/driver"] = "../../../bus/pci/drivers/vfio-pci"
-    done = go(host, {"branch": "580"})
+    done = converge_driver(host, {"branch": "580"})
     assert done.state == "converged"
     assert done.changed is False
     assert "vfio-pci" in done.notes[0]
@@ -141,7 +141,7 @@ def test_impossible_settings_are_refused_before_any_change(
     settings: dict[str, Any], gpus: tuple[str, ...], said: str
 ) -> None:
     host = bare(gpus=gpus)
-    done = go(host, settings)
+    done = converge_driver(host, settings)
     assert done.failure is not None
     assert done.failure.reason == "Refused"
     assert done.failure.retryable is False
@@ -152,7 +152,7 @@ def test_impossible_settings_are_refused_before_any_change(
 
 def test_a_distribution_without_a_known_manager_is_refused() -> None:
     host = DriverMachine("arch", {})
-    done = go(host, {"branch": "580"})
+    done = converge_driver(host, {"branch": "580"})
     assert done.failure is not None
     assert done.failure.reason == "Refused"
     assert "'arch'" in done.failure.message
@@ -161,7 +161,7 @@ def test_a_distribution_without_a_known_manager_is_refused() -> None:
 
 def test_an_unavailable_driver_is_reported_and_retried() -> None:
     host = bare()
-    done = go(host, {"branch": "555"})
+    done = converge_driver(host, {"branch": "555"})
     assert done.failure is not None
     assert done.failure.reason == "StepFailed"
     assert done.failure.retryable is True

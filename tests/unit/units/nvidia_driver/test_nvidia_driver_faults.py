@@ -12,7 +12,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.unit.fakes import promises
-from tests.unit.fakes.driver_hosts import BLACKLIST, NEW, NEWER, OLD, bare, go, reasons, running, shown
+from tests.unit.fakes.driver_hosts import BLACKLIST, NEW, NEWER, OLD, bare, converge_driver, reasons, running, shown
 from tests.unit.fakes.driver_machine import DriverMachine, debian, nvidia_debian, red_hat, ubuntu
 from tests.unit.fakes.fake_host import FakeHost, Killed
 from tests.unit.fakes.promises import lines
@@ -37,13 +37,13 @@ def test_with_nouveau_bound_the_driver_is_installed_and_a_reboot_is_required() -
         return host
 
     done = promises.check_is_truthful(UNIT, machine, TO_580)
-    assert reasons(go(machine(), TO_580, check=True)) == ["RebootRequired"]
+    assert reasons(converge_driver(machine(), TO_580, check=True)) == ["RebootRequired"]
     assert done.state == "progressing"
     assert reasons(done) == ["RebootRequired"]
     assert done.failure is None
     assert "The GPUs are bound to nouveau; reboot the node to load branch 580" in done.pending[0].message
     host = machine()
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     assert host.text(BLACKLIST) == (
         "# Managed by bettercompute.bcd: local edits are replaced.\n"
         "blacklist nouveau\nblacklist nova_core\noptions nouveau modeset=0\n"
@@ -52,15 +52,15 @@ def test_with_nouveau_bound_the_driver_is_installed_and_a_reboot_is_required() -
     assert host.loaded == {}
     assert reasons(promises.second_pass_is_quiet(UNIT, host, TO_580)) == ["RebootRequired"]
     host.boot()
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert host.running == f"{NEWER} open"
 
 
 def test_an_edited_blacklist_is_written_again_and_reaches_the_initramfs() -> None:
     host = running(NEW, "-open")
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     host.put(BLACKLIST, "")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert lines(done) == [
         f"Update {BLACKLIST} (content, mode or owner differs)",
         "Rebuild the initramfs with update-initramfs",
@@ -71,7 +71,7 @@ def test_an_edited_blacklist_is_written_again_and_reaches_the_initramfs() -> Non
 def test_a_missing_initramfs_tool_is_reported() -> None:
     host = running(NEW, "-open")
     del host.programs["update-initramfs"]
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "converged"
     assert any("rebuild it manually" in note and BLACKLIST in note for note in done.notes)
 
@@ -89,7 +89,7 @@ def secure(value: str = ON, lockdown: str = "none [integrity] confidentiality\n"
 
 def test_an_unsigned_module_under_secure_boot_is_reported() -> None:
     host = secure()
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "progressing"
     assert reasons(done) == ["NotReady"]
     assert done.failure is None
@@ -103,7 +103,7 @@ def test_a_loaded_driver_is_not_unloaded_for_one_that_the_kernel_rejects() -> No
     host = running()
     host.put(SECURE_BOOT, ON)
     before = dict(host.packages)
-    assert "would reject the one that DKMS builds" in go(host, TO_580).failure.message
+    assert "would reject the one that DKMS builds" in converge_driver(host, TO_580).failure.message
     assert host.running == f"{OLD} proprietary"
     assert host.packages == before
 
@@ -113,7 +113,7 @@ def test_a_loaded_driver_is_not_unloaded_for_an_unsigned_one_that_is_already_ins
     for name in ("nvidia-headless-580-server-open", "nvidia-utils-580-server", "nvidia-compute-utils-580-server"):
         host.unpack(name, host.repo[name][-1])
     host.put(SECURE_BOOT, ON)
-    assert reasons(go(host, TO_580)) == ["NotReady"]
+    assert reasons(converge_driver(host, TO_580)) == ["NotReady"]
     assert host.running == f"{OLD} proprietary"
 
 
@@ -123,17 +123,17 @@ def test_a_loaded_driver_is_not_unloaded_for_an_unsigned_one_that_is_already_ins
 )
 def test_the_module_is_loaded_if_the_kernel_accepts_unsigned_modules(value: str, lockdown: str) -> None:
     host = secure(value, lockdown)
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert host.running == f"{NEWER} open"
 
 
 def test_a_signed_module_is_loaded_and_a_rejected_one_says_why() -> None:
     host = secure()
     host.signs = True
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     host = secure()
     host.signs = host.rejects = True
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert "Key was rejected by service" in failure_message(done)
     assert done.state == "failed"
     assert "mokutil --import" in failure_message(done)
@@ -145,7 +145,7 @@ def test_modules_that_the_distribution_signs_come_first_under_secure_boot() -> N
     version = f"{NEWER}-0ubuntu0.24.04.1"
     host.repo["nvidia-headless-no-dkms-580-server-open"] = (version,)
     host.repo[f"linux-modules-nvidia-580-server-open-{host.release}"] = ("6.8.0-88.89+1",)
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     assert f"linux-modules-nvidia-580-server-open-{host.release}" in host.packages
 
 
@@ -164,7 +164,7 @@ def test_secure_boot_is_read_from_efivars_or_mokutil(files: dict[str, str], out:
     for path, text in files.items():
         host.put(path, text)
     host.programs["mokutil"] = lambda _host, _argv: Answer(0, out)
-    assert reasons(go(host, TO_580)) == ([expected] if expected else [])
+    assert reasons(converge_driver(host, TO_580)) == ([expected] if expected else [])
 
 
 # -- the module file
@@ -173,7 +173,7 @@ def test_secure_boot_is_read_from_efivars_or_mokutil(files: dict[str, str], out:
 def test_headers_are_installed_if_dkms_needs_them() -> None:
     host = bare()
     del host.files[f"/lib/modules/{host.release}/build/Makefile"]
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert f"linux-headers-{host.release}" in host.packages
 
 
@@ -182,7 +182,7 @@ def test_without_available_headers_nothing_changes() -> None:
     del host.files[f"/lib/modules/{host.release}/build/Makefile"]
     del host.repo[f"linux-headers-{host.release}"]
     before = dict(host.packages)
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert f"linux-headers-{host.release}" in failure_message(done)
     assert done.state == "progressing"
     assert host.packages == before
@@ -194,23 +194,23 @@ def test_a_module_missing_for_the_running_kernel_is_reported_and_nothing_is_unlo
     host = running()
     host.breaks_dkms = True
     host.module_files.clear()
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert f"the running kernel {host.release} has no nvidia module" in failure_message(done)
     assert f"linux-headers-{host.release}" in failure_message(done)
     assert host.running == f"{OLD} proprietary"
     assert "nvidia-persistenced" in host.active
     host.breaks_dkms = False
     host.module_files[host.release] = f"{NEWER} open"  # the operator ran dkms
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert host.running == f"{NEWER} open"
 
 
 def test_a_deleted_module_file_is_detected() -> None:
     host = running(NEW, "-open")
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     host.module_files.clear()
     host.breaks_dkms = True
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert "has no nvidia module" in failure_message(done)
 
 
@@ -218,16 +218,16 @@ def test_another_kernel_with_the_module_asks_for_a_reboot() -> None:
     host = running(NEW, "-open")
     host.module_files = {"6.8.0-90-generic": f"{NEW} open"}
     host.put("/lib/modules/6.8.0-90-generic/modules.dep", "")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert reasons(done) == ["RebootRequired"]
     assert "reboot the node into a kernel that has one: 6.8.0-90-generic" in done.pending[0].message
 
 
 def test_a_module_of_another_installer_is_named() -> None:
     host = bare()
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     host.module_files[host.release] = f"{NEW} proprietary"
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert f"is {NEW} (proprietary)" in failure_message(done)
     assert "and dkms status" in failure_message(done)
     assert host.running == f"{NEWER} open"
@@ -235,10 +235,10 @@ def test_a_module_of_another_installer_is_named() -> None:
 
 def test_a_library_of_another_installer_is_named() -> None:
     host = bare()
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     host.links["/usr/lib/x86_64-linux-gnu/libnvidia-ml.so.1"] = f"libnvidia-ml.so.{NEW}"
     host.put(f"/usr/lib/x86_64-linux-gnu/libnvidia-ml.so.{NEW}", "")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert f"The packages of driver {NEWER} (open) are installed" in failure_message(done)
     assert f"the installed library is {NEW}" in failure_message(done)
 
@@ -250,7 +250,7 @@ def test_a_transitional_package_is_not_a_driver_of_its_branch() -> None:
     host = bare()
     names = ("nvidia-headless-570-server-open", "nvidia-utils-570-server", "nvidia-compute-utils-570-server")
     host.repo.update(dict.fromkeys(names, (f"{NEWER}-0ubuntu0.24.04.1",)))
-    done = go(host, {"branch": "570"})
+    done = converge_driver(host, {"branch": "570"})
     assert f"is a transitional package that would install {NEWER}" in failure_message(done)
     assert host.packages == {}
 
@@ -265,7 +265,7 @@ def test_a_package_that_pins_the_branch_comes_first() -> None:
     assert installs[0] == "Install nvidia-driver-pinning-580"
     assert f"nvidia-kernel-open-dkms {NEW}-1" in installs[1]
     host = machine()
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert host.running == f"{NEW} open"
     assert "nvidia-persistenced" in host.active
     promises.second_pass_is_quiet(UNIT, host, TO_580)
@@ -274,7 +274,7 @@ def test_a_package_that_pins_the_branch_comes_first() -> None:
 
 def test_the_single_branch_of_debians_archive_is_reported() -> None:
     host = bare("debian")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert "driver branch 580" in failure_message(done)
     assert OLD in failure_message(done)
     assert host.packages == {}
@@ -283,7 +283,7 @@ def test_the_single_branch_of_debians_archive_is_reported() -> None:
 def test_a_missing_stream_is_reported_with_the_available_ones() -> None:
     host = bare("rocky9")
     host.streams = {"550-dkms": " [d]", "latest-dkms": ""}
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert "has no stream nvidia-driver:580-open" in failure_message(done)
     assert "550-dkms, latest-dkms" in failure_message(done)
     assert host.packages == {}
@@ -292,7 +292,7 @@ def test_a_missing_stream_is_reported_with_the_available_ones() -> None:
 def test_switching_a_stream_shows_the_reset() -> None:
     host = bare("rocky9")
     host.streams["550-dkms"] = " [e]"
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "converged"
     reset = [line for line in lines(done) if line.startswith("Reset the enabled stream nvidia-driver:550-dkms")]
     assert len(reset) == 1
@@ -302,19 +302,19 @@ def test_switching_a_stream_shows_the_reset() -> None:
 
 def test_a_lock_keeps_the_branch_if_there_is_no_stream() -> None:
     host = bare("rocky10")
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     assert f"nvidia-driver-cuda-3:{NEWER}-1.el10.*" in (host.text("/etc/dnf/plugins/versionlock.list") or "")
     host = bare("sles")
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     assert "solvable_name: nvidia-compute-utils-G06" in (host.text("/etc/zypp/locks") or "")
 
 
 def test_the_driver_is_downgraded_to_an_exact_version() -> None:
     host = running(NEWER, "-open")
-    done = go(host, {"version": NEW})
+    done = converge_driver(host, {"version": NEW})
     assert done.state == "converged"
     assert host.running == f"{NEW} open"
-    done = go(host, {"version": NEWER})
+    done = converge_driver(host, {"version": NEWER})
     # our own hold was no obstacle
     assert done.state == "converged"
     assert host.running == f"{NEWER} open"
@@ -323,7 +323,7 @@ def test_the_driver_is_downgraded_to_an_exact_version() -> None:
 
 def test_a_missing_version_is_reported_with_the_available_ones() -> None:
     host = bare()
-    done = go(host, {"version": "580.1.2"})
+    done = converge_driver(host, {"version": "580.1.2"})
     assert "580.1.2" in failure_message(done)
     assert NEWER in failure_message(done)
     assert done.state == "progressing"
@@ -332,10 +332,10 @@ def test_a_missing_version_is_reported_with_the_available_ones() -> None:
 
 def test_rhel_8_and_9_take_a_stream_and_rhel_10_none() -> None:
     host = DriverMachine("rocky9", red_hat(NEWER))
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert "has no stream nvidia-driver:580-open" in failure_message(done)
     assert "(it has no module nvidia-driver)" in failure_message(done)
-    assert go(DriverMachine("rocky10", red_hat(NEWER, release="el10")), TO_580).state == "converged"
+    assert converge_driver(DriverMachine("rocky10", red_hat(NEWER, release="el10")), TO_580).state == "converged"
 
 
 # -- device nodes and persistenced
@@ -359,7 +359,7 @@ def test_missing_device_nodes_are_created(by_program: bool) -> None:
         return Answer(0, "")
 
     host.programs["nvidia-modprobe" if by_program else "mknod"] = program
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "converged"
     made = [call for call in host.calls if "nvidia-modprobe" in call or call.startswith("mknod")]
     if by_program:
@@ -385,7 +385,7 @@ def test_the_modeset_node_is_created_if_its_module_is_loaded(command: str) -> No
         return Answer(0, "")
 
     host.programs[command.partition(" ")[0]] = create
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert command in host.calls
     promises.second_pass_is_quiet(UNIT, host, TO_580)
 
@@ -404,7 +404,7 @@ def test_nodes_get_the_owner_and_mode_of_the_driver_parameters() -> None:
     host.put(
         "/proc/driver/nvidia/params", "ModifyDeviceFiles: 1\nDeviceFileUID: 0\nDeviceFileGID: 44\nDeviceFileMode: 432\n"
     )
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     assert "mknod -m 0660 /dev/nvidia0 c 195 0" in host.calls
     assert "chown 0:44 /dev/nvidia0" in host.calls
 
@@ -414,7 +414,7 @@ def test_nodes_that_the_driver_leaves_to_others_are_not_created() -> None:
     host.makes_nodes = False
     del host.files["/dev/nvidia0"]
     host.put("/proc/driver/nvidia/params", "ModifyDeviceFiles: 0\n")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "progressing"
     assert reasons(done) == ["NotReady"]
     assert "/dev/nvidia0. With NVreg_ModifyDeviceFiles=0" in done.pending[0].message
@@ -426,7 +426,7 @@ def test_a_node_that_does_not_appear_is_a_failure() -> None:
     host.makes_nodes = False
     del host.files["/dev/nvidia-uvm"]
     host.programs["nvidia-modprobe"] = lambda _host, _argv: Answer(0, "")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert "'Create device node /dev/nvidia-uvm' succeeded but had no effect" in failure_message(done)
 
 
@@ -435,7 +435,7 @@ def test_unified_memory_is_loaded_beside_a_correct_driver() -> None:
         f"nvidia-headless-580-server-open={NEW}-0ubuntu0.24.04.1", f"nvidia-utils-580-server={NEW}-0ubuntu0.24.04.1"
     )
     host.load("nvidia")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert "Load kernel module nvidia_uvm" in lines(done)
     assert done.state == "converged"
     assert "/dev/nvidia-uvm" in host.files
@@ -445,7 +445,7 @@ def test_persistenced_is_enabled_and_started() -> None:
     host = running(NEW, "-open")
     host.stop("nvidia-persistenced")
     host.enabled["nvidia-persistenced"] = "disabled"
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert [line for line in lines(done) if "persistenced" in line] == [
         "Enable nvidia-persistenced",
         "Start nvidia-persistenced",
@@ -453,7 +453,7 @@ def test_persistenced_is_enabled_and_started() -> None:
     assert host.enabled["nvidia-persistenced"] == "enabled"
     host.stop("nvidia-persistenced")
     host.enabled["nvidia-persistenced"] = "masked"
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "converged"
     assert done.steps == ()
     assert any("is masked, so it was not started" in note for note in done.notes)
@@ -463,7 +463,7 @@ def test_without_systemd_services_are_not_reported() -> None:
     host = running(NEW, "-open")
     host.stop("nvidia-persistenced")
     del host.files["/run/systemd/system/.d"]
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert "nvidia-persistenced" not in host.active
 
 
@@ -472,10 +472,10 @@ def test_without_systemd_services_are_not_reported() -> None:
 
 def test_a_gpu_that_fell_off_the_bus_swaps_no_flavour() -> None:
     host = running(NEW, gpus=("1db1",))
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     for path in [path for path in host.files if path.startswith("/sys/bus/pci")]:
         del host.files[path]
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert host.running == f"{NEW} proprietary"
 
 
@@ -489,16 +489,16 @@ def test_debians_module_name_is_recognized() -> None:
         if argv[-1] == "nvidia-current"
         else Answer(1, "", "modinfo: ERROR: Module nvidia not found.\n")
     )
-    done = go(host, {"branch": "550"})
+    done = converge_driver(host, {"branch": "550"})
     assert done.state == "converged"
     assert lines(done) == [f"Write {BLACKLIST}", "Rebuild the initramfs with update-initramfs"]
 
 
 def test_removal_keeps_the_driver_and_reports_it() -> None:
     host = running(NEW, "-open")
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     calls = len(host.calls)
-    done = go(host, None)
+    done = converge_driver(host, None)
     assert done.state == "converged"
     assert done.steps == ()
     assert done.changed is False
@@ -513,7 +513,7 @@ def test_removal_finishes_a_killed_pass() -> None:
         host = running().load("nvidia_drm").serve("nvidia-dcgm")
         host.kill_at = at
         try:
-            go(host, TO_580)
+            converge_driver(host, TO_580)
         except Killed:
             pass
         else:
@@ -521,7 +521,7 @@ def test_removal_finishes_a_killed_pass() -> None:
             break
         host.kill_at = 0
         running_then = host.running
-        done = go(host, None)
+        done = converge_driver(host, None)
         assert (host.text("/initramfs") or None) == host.text(BLACKLIST)
         # What was taken out of the kernel on the way comes back: by then it is the driver on the disk.
         assert host.running in (running_then, f"{NEWER} open")
@@ -529,11 +529,11 @@ def test_removal_finishes_a_killed_pass() -> None:
         if done.state != "converged":  # services of the former driver do not start on the new library
             assert "Cannot start nvidia-" in failure_message(done)
             host.boot()
-            assert go(host, None).state == "converged", at
+            assert converge_driver(host, None).state == "converged", at
         else:
             assert {"nvidia", "nvidia_uvm", "nvidia_modeset", "nvidia_drm"} == set(host.loaded), at
         assert host.active == {"nvidia-dcgm", "nvidia-persistenced"}
-        assert go(host, None).changed is False
+        assert converge_driver(host, None).changed is False
     assert total > 20
 
 
@@ -542,7 +542,7 @@ def test_an_unprivileged_account_reports_what_needs_root() -> None:
     host.user = 1000
     host.unreadable.add("/proc/700/fd")
     host.open_nodes(700, "python3", "/dev/nvidia0")
-    planned = go(host, TO_580, check=True)
+    planned = converge_driver(host, TO_580, check=True)
     assert planned.failure is None
     assert any("it is read as root" in step.action for step in planned.steps)
 
@@ -563,7 +563,7 @@ def commands(name: str) -> list[str]:
     """The programs that an undisturbed pass runs."""
     host = machines()[name]()
     before = len(host.calls)
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     return [call for call in host.calls[before:] if not call.startswith(("write ", "remove ", "set "))]
 
 
@@ -571,22 +571,22 @@ def commands(name: str) -> list[str]:
 @pytest.mark.parametrize("answer", [Answer(1, "", "E: broken\n"), Answer(0, "")], ids=["fails", "lies"])
 def test_a_failed_or_ineffective_step_never_counts_as_done(name: str, answer: Answer) -> None:
     whole = machines()[name]()
-    assert go(whole, TO_580).state == "converged"
+    assert converge_driver(whole, TO_580).state == "converged"
     ran = commands(name)
     assert len(ran) > 4
     for command in dict.fromkeys(ran):
         host = machines()[name]()
         host.fails = {command + " ": answer}
-        done = go(host, TO_580)
+        done = converge_driver(host, TO_580)
         unseen = ("update-initramfs", "dracut")  # what is in an initramfs is not looked at: the exit status is all
         if answer.rc or not command.startswith(unseen):
             assert done.state != "converged" or shown(host) == shown(whole), f"{command}: said to be converged"
         host.fails = {}
-        after = go(host, TO_580)
+        after = converge_driver(host, TO_580)
         boots = "RebootRequired" in reasons(after)
         if boots:
             host.boot()
-            after = go(host, TO_580)
+            after = converge_driver(host, TO_580)
         assert after.state == "converged", f"{command}: {after.failure} {after.pending}"
         assert host.running == whole.running
         assert boots or sorted(host.loaded) == sorted(whole.loaded), command

@@ -67,8 +67,8 @@ def _is_installed_at(names: tuple[str, ...], now: Packages, branch: str, version
     return all(one.startswith(f"{branch}.") and version in ("", one) for one in found)
 
 
-def go(host: PackageHost, unit: Unit, **given: Any) -> Outcome:
-    return promises.go(unit, host, {}, **given)
+def run_installer(host: PackageHost, unit: Unit, **given: Any) -> Outcome:
+    return promises.converge_unit(unit, host, {}, **given)
 
 
 def step_actions(outcome: Outcome) -> list[str]:
@@ -90,7 +90,7 @@ def rocky9(streams: dict[str, str] | None = None) -> PackageHost:
 
 def test_a_branch_is_a_stream_whatever_the_default_is() -> None:
     host = rocky9()
-    outcome = go(host, driver("580"))
+    outcome = run_installer(host, driver("580"))
     assert step_actions(outcome)[0] == "Enable module stream nvidia-driver:580-open"
     assert outcome.state == "converged"
     assert host.shelf.installed == dict.fromkeys(("nvidia-driver-cuda", OPEN, "nvidia-persistenced"), RPMS[2])
@@ -100,7 +100,7 @@ def test_a_branch_is_a_stream_whatever_the_default_is() -> None:
 def test_a_rerun_upgrades_nothing_although_the_stream_has_moved_on() -> None:
     host = rocky9({"latest-dkms": "[e]", "580-open": "", "580-dkms": ""})
     host.shelf.installed.update(dict.fromkeys(("nvidia-driver-cuda", CLOSED), "3:580.82.07-1.el9"))
-    outcome = go(host, driver("580", is_open=False))
+    outcome = run_installer(host, driver("580", is_open=False))
     assert outcome.state == "converged"
     assert outcome.changed is False
     assert outcome.steps == ()
@@ -109,7 +109,7 @@ def test_a_rerun_upgrades_nothing_although_the_stream_has_moved_on() -> None:
 def test_switching_the_flavour_resets_the_stream_and_swaps_the_module() -> None:
     def machine() -> PackageHost:
         host = rocky9()
-        go(host, driver("580"))
+        run_installer(host, driver("580"))
         return host
 
     real = promises.check_is_truthful(driver("580", is_open=False), machine, {})
@@ -125,17 +125,17 @@ def test_switching_the_flavour_resets_the_stream_and_swaps_the_module() -> None:
 def test_a_version_comes_from_the_stream_of_its_branch() -> None:
     """The stream is 525-dkms, not 525.125.06."""
     host = rocky9()
-    assert go(host, driver("580", version="580.82.07")).state == "converged"
+    assert run_installer(host, driver("580", version="580.82.07")).state == "converged"
     assert host.shelf.installed[OPEN] == "3:580.82.07-1.el9"
     assert f"{OPEN}-3:580.82.07-1.el9.*" in (host.text("/etc/dnf/plugins/versionlock.list") or "")
     age(host)
-    assert go(host, driver("580", version="580.95.05")).state == "converged"
+    assert run_installer(host, driver("580", version="580.95.05")).state == "converged"
     assert host.shelf.installed[OPEN] == "3:580.95.05-1.el9"
 
 
 def test_a_missing_stream_is_reported_and_retried() -> None:
     host = rocky9({"latest-dkms": "[d]", "570-open": ""})
-    outcome = go(host, driver("580"))
+    outcome = run_installer(host, driver("580"))
     assert outcome.failure is not None
     assert outcome.failure.retryable
     assert "no stream nvidia-driver:580-open" in outcome.failure.message
@@ -147,7 +147,7 @@ def test_without_streams_a_hold_keeps_the_branch(distribution: str) -> None:
     names = ("nvidia-driver-cuda", OPEN)
     shelf = Shelf(dict.fromkeys(names, RPMS) | {"python3-dnf-plugin-versionlock": ["4.7.0-1.el10"]})
     host = dnf_host(shelf, distribution)
-    outcome = go(host, driver("580"))
+    outcome = run_installer(host, driver("580"))
     assert outcome.state == "converged"
     assert not any("stream" in action for action in step_actions(outcome))
     seen = packages_with_locks(host, ("nvidia-*", "kmod-*"), "d").installed
@@ -163,10 +163,10 @@ def test_suse_removes_the_other_flavour_in_the_same_transaction_and_locks_the_br
     shelf.index = dict(shelf.carried)
     shelf.conflicts = {opened: (closed,), closed: (opened,)}
     host = zypper_host(shelf)
-    assert go(host, driver("580")).state == "converged"
+    assert run_installer(host, driver("580")).state == "converged"
     assert upstream(shelf.installed[opened]) == "580.95.05"
     assert f"solvable_name: {opened}\n" in (host.text("/etc/zypp/locks") or "")
-    outcome = go(host, driver("580", is_open=False))
+    outcome = run_installer(host, driver("580", is_open=False))
     assert outcome.state == "converged"
     assert opened not in shelf.installed
     assert upstream(shelf.installed[closed]) == "580.95.05"
@@ -195,7 +195,7 @@ PINS = {"nvidia-driver-pinning-580", "nvidia-driver-pinning-590"}
 
 def test_the_pin_of_a_branch_comes_before_its_driver() -> None:
     host = debian()
-    outcome = go(host, driver("580"))
+    outcome = run_installer(host, driver("580"))
     assert outcome.state == "converged"
     download, pin, _driver = (call for call in host.calls if " install " in call)
     assert "--download-only" in download
@@ -206,8 +206,8 @@ def test_the_pin_of_a_branch_comes_before_its_driver() -> None:
 
 def test_a_new_branch_replaces_the_pin() -> None:
     host = debian()
-    go(host, driver("580"))
-    assert go(host, driver("590")).state == "converged"
+    run_installer(host, driver("580"))
+    assert run_installer(host, driver("590")).state == "converged"
     assert "nvidia-driver-pinning-580" not in host.shelf.installed
     assert host.names(PREFERENCES) == ("nvidia-driver-pinning-590",)
     assert upstream(host.shelf.installed["nvidia-driver-cuda"]) == "590.44.01"
@@ -215,7 +215,7 @@ def test_a_new_branch_replaces_the_pin() -> None:
 
 def after_580() -> PackageHost:
     host = debian()
-    go(host, driver("580"))
+    run_installer(host, driver("580"))
     host.calls.clear()
     return host
 
@@ -237,7 +237,7 @@ def test_a_leftover_pin_is_purged_before_the_driver_is_installed(machine: Any) -
     assert step_actions(real)[-2] == purge
     assert step_actions(real)[-1].startswith("Install nvidia-driver-cuda 590.44.01-1")
     host = machine()
-    go(host, driver("590"))
+    run_installer(host, driver("590"))
     assert host.names(PREFERENCES) == ("nvidia-driver-pinning-590",)
     assert host.shelf.left == {}
     promises.second_pass_is_quiet(driver("590"), host, {})
@@ -273,7 +273,7 @@ def test_apt_is_simulated_with_the_pin_that_is_to_come() -> None:
         host.programs["apt-get"] = apt_get
         return host
 
-    planned = go(machine(), driver("580"), check=True)
+    planned = run_installer(machine(), driver("580"), check=True)
     assert planned.failure is None
     assert step_actions(planned)[-1].startswith("Install nvidia-driver-cuda 580.95.05-1")
     assert promises.check_is_truthful(driver("580"), machine, {}).state == "converged"

@@ -9,7 +9,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.unit.fakes import promises
-from tests.unit.fakes.driver_hosts import NEW, NEWER, bare, go, running
+from tests.unit.fakes.driver_hosts import NEW, NEWER, bare, converge_driver, running
 from tests.unit.fakes.driver_machine import DriverMachine, ubuntu
 
 MODULES = "linux-modules-nvidia-580-server-open"
@@ -20,7 +20,7 @@ UTILS = "nvidia-compute-utils-580-server"
 def host_with_mixed_packages(version: str = NEWER, have: str = NEW) -> DriverMachine:
     """Return a host with the right module and library, but another version of the persistenced and MPS package."""
     host = running(have, "-open")
-    go(host, {"branch": "580"})
+    converge_driver(host, {"branch": "580"})
     host.packages[UTILS] = f"{version}-0ubuntu0.24.04.1"
     host.calls.clear()
     return host
@@ -36,7 +36,7 @@ def test_packages_of_mixed_versions_are_upgraded_to_the_newest() -> None:
     assert done.state == "converged"
     assert done.changed is True
     host = host_with_mixed_packages()
-    go(host, {"branch": "580"})
+    converge_driver(host, {"branch": "580"})
     assert host.running == f"{NEWER} open"
     assert versions(host) == {NEWER}
     promises.second_pass_is_quiet(UNIT, host, {"branch": "580"})
@@ -44,7 +44,7 @@ def test_packages_of_mixed_versions_are_upgraded_to_the_newest() -> None:
 
 def test_an_older_package_is_upgraded_without_an_unload() -> None:
     host = host_with_mixed_packages(NEW, NEWER)
-    done = go(host, {"branch": "580"})
+    done = converge_driver(host, {"branch": "580"})
     assert done.state == "converged"
     assert host.running == f"{NEWER} open"
     assert versions(host) == {NEWER}
@@ -61,10 +61,10 @@ def test_an_older_package_is_upgraded_without_an_unload() -> None:
 )
 def test_mismatched_rpm_packages_are_upgraded_too(distribution: str, name: str, older: str) -> None:
     host = bare(distribution)
-    assert go(host, {"branch": "580"}).state == "converged"
+    assert converge_driver(host, {"branch": "580"}).state == "converged"
     whole = host.packages[name]
     host.packages[name] = older
-    done = go(host, {"branch": "580"})
+    done = converge_driver(host, {"branch": "580"})
     assert done.state == "converged"
     assert done.changed is True
     assert host.packages[name] == whole
@@ -73,7 +73,7 @@ def test_mismatched_rpm_packages_are_upgraded_too(distribution: str, name: str, 
 
 def test_all_packages_get_the_exact_version() -> None:
     host = host_with_mixed_packages()
-    done = go(host, {"version": NEW})
+    done = converge_driver(host, {"version": NEW})
     assert done.state == "converged"
     assert host.running == f"{NEW} open"
     assert versions(host) == {NEW}
@@ -84,7 +84,7 @@ def test_all_packages_get_the_exact_version() -> None:
 def test_a_held_package_decides_the_version() -> None:
     host = host_with_mixed_packages()
     host.held.add("nvidia-headless-580-server-open")
-    done = go(host, {"branch": "580"})
+    done = converge_driver(host, {"branch": "580"})
     assert done.state == "converged"
     assert host.running == f"{NEW} open"
     assert versions(host) == {NEW}
@@ -94,22 +94,22 @@ def test_a_held_package_decides_the_version() -> None:
 def test_mismatched_packages_wait_for_holds_and_processes() -> None:
     host = host_with_mixed_packages()
     host.put("/etc/cdi/bcd-a.json", "{")
-    done = go(host, {"branch": "580"})
+    done = converge_driver(host, {"branch": "580"})
     assert [wait.reason for wait in done.pending] == ["Busy"]
     assert done.changed is False
     assert host.calls == []
     del host.files["/etc/cdi/bcd-a.json"]
     host.open_nodes(4242, "python3", "/dev/nvidia0")
-    done = go(host, {"branch": "580"})
+    done = converge_driver(host, {"branch": "580"})
     assert [wait.reason for wait in done.pending] == ["RebootRequired"]
     assert versions(host) == {NEWER}
 
 
 def test_a_half_configured_package_of_the_driver_is_finished() -> None:
     host = running(NEW, "-open")
-    go(host, {"branch": "580"})
+    converge_driver(host, {"branch": "580"})
     host.broken.add(UTILS)
-    done = go(host, {"branch": "580"})
+    done = converge_driver(host, {"branch": "580"})
     assert done.state == "converged"
     assert host.broken == set()
 
@@ -117,9 +117,9 @@ def test_a_half_configured_package_of_the_driver_is_finished() -> None:
 def test_a_leftover_metapackage_of_another_repository_is_removed() -> None:
     """The driver's own packages are correct, and the mismatched one is not among them."""
     host = running(NEW, "-open")
-    go(host, {"branch": "580"})
+    converge_driver(host, {"branch": "580"})
     host.packages["nvidia-open-580"] = "580.82.07-1"
-    done = go(host, {"branch": "580"})
+    done = converge_driver(host, {"branch": "580"})
     assert done.state == "converged"
     assert "nvidia-open-580" not in host.packages
     assert host.running == f"{NEW} open"
@@ -127,9 +127,9 @@ def test_a_leftover_metapackage_of_another_repository_is_removed() -> None:
 
 def test_a_converged_host_needs_one_package_query() -> None:
     host = running(NEW, "-open")
-    go(host, {"branch": "580"})
+    converge_driver(host, {"branch": "580"})
     host.asked.clear()
-    go(host, {"branch": "580"})
+    converge_driver(host, {"branch": "580"})
     assert [argv[0] for argv in host.asked if argv[0] in ("dpkg-query", "apt-cache", "apt-get", "find")] == [
         "dpkg-query"
     ]
@@ -139,7 +139,7 @@ def test_an_unpackaged_driver_is_left_alone() -> None:
     """For example, a driver from NVIDIA's installer or from unrecognized packages."""
     host = running(NEW, "-open")
     host.packages.clear()
-    assert go(host, {"branch": "580"}).state == "converged"
+    assert converge_driver(host, {"branch": "580"}).state == "converged"
     promises.second_pass_is_quiet(UNIT, host, {"branch": "580"})
     host.put("/etc/os-release", "ID=arch\n")
     promises.second_pass_is_quiet(UNIT, host, {"branch": "580"})
@@ -167,7 +167,7 @@ def signed(image: str = "", modules: str = "6.8.0-88.89+1") -> DriverMachine:
 
 def test_no_modules_metapackage_is_installed_without_a_kernel_metapackage() -> None:
     host = signed()
-    assert go(host, {"branch": "580"}).state == "converged"
+    assert converge_driver(host, {"branch": "580"}).state == "converged"
     assert [name for name in host.packages if name.startswith(MODULES)] == [f"{MODULES}-{host.release}"]
 
 
@@ -181,7 +181,7 @@ def test_modules_for_future_kernels_follow_the_kernel_metapackage() -> None:
     assert done.state == "converged"
     assert done.failure is None
     host = machine()
-    go(host, {"branch": "580"})
+    converge_driver(host, {"branch": "580"})
     assert [name for name in sorted(host.packages) if name.startswith(MODULES)] == [
         f"{MODULES}-6.8.0-88-generic",
         f"{MODULES}-generic",
@@ -191,7 +191,7 @@ def test_modules_for_future_kernels_follow_the_kernel_metapackage() -> None:
 
 def test_packages_that_follow_the_kernel_are_held_with_it() -> None:
     host = signed("linux-image-generic=6.8.0-88.89")
-    assert go(host, {"version": NEWER}).state == "converged"
+    assert converge_driver(host, {"version": NEWER}).state == "converged"
     assert f"{MODULES}-generic" in host.packages
     assert "nvidia-headless-no-dkms-580-server-open" in host.held
     assert {name for name in host.held if name.startswith("linux-")} == {"linux-image-generic", f"{MODULES}-generic"}
@@ -201,9 +201,9 @@ def test_packages_that_follow_the_kernel_are_held_with_it() -> None:
 def test_a_newer_kernel_is_not_installed_for_its_module() -> None:
     """The module metapackage depends on the newest kernel image only, so the host would boot an incomplete kernel."""
     host = signed("linux-image-generic=6.8.0-88.89", modules="6.8.0-90.91")
-    assert go(host, {"branch": "580"}).state == "converged"
+    assert converge_driver(host, {"branch": "580"}).state == "converged"
     assert f"{MODULES}-generic" not in host.packages
     host = signed("linux-image-generic=6.8.0-88.89")
     host.held.add("linux-image-generic")
-    assert go(host, {"branch": "580"}).state == "converged"
+    assert converge_driver(host, {"branch": "580"}).state == "converged"
     assert f"{MODULES}-generic" not in host.packages

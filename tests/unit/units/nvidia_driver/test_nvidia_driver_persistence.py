@@ -19,7 +19,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_dri
 from tests.gpu.model import Fault
 from tests.gpu.persistenced import DEBIAN, UBUNTU
 from tests.unit.app.helper import helped
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
+from tests.unit.fakes.promises import (
+    a_kill_loses_nothing,
+    check_is_truthful,
+    converge_unit,
+    lines,
+    second_pass_is_quiet,
+)
 from tests.unit.fakes.sick_host import KMSG, reset
 from tests.unit.fakes.whole_host import WholeHost
 
@@ -36,7 +42,7 @@ OWN_COMMAND = "[Service]\nExecStart=\nExecStart=/usr/bin/nvidia-persistenced \\\
 @cache
 def _installed():
     host = WholeHost(switched=False)
-    assert go(UNIT, host, DRIVER).state == "converged"
+    assert converge_unit(UNIT, host, DRIVER).state == "converged"
     assert modes(host) == [True, True]
     return host
 
@@ -75,7 +81,7 @@ def test_the_mode_is_set_and_survives_a_boot(unit, on):
     settings = DRIVER if on is None else {**DRIVER, "persistenceMode": on}
     check_is_truthful(UNIT, lambda: packaged(unit), settings)
     host = packaged(unit)
-    assert go(UNIT, host, settings).state == "converged"
+    assert converge_unit(UNIT, host, settings).state == "converged"
     assert modes(host) == [on is not False] * 2
     second_pass_is_quiet(UNIT, host, settings)
     host.boot()
@@ -84,10 +90,10 @@ def test_the_mode_is_set_and_survives_a_boot(unit, on):
 
 def test_the_drop_in_follows_the_package():
     host = packaged()
-    go(UNIT, host, DRIVER)
+    converge_unit(UNIT, host, DRIVER)
     assert "\nExecStart=/usr/bin/nvidia-persistenced --user nvidia-persistenced --verbose\n" in host.text(DROP_IN)
     host.put(PACKAGED, DEBIAN)
-    assert go(UNIT, host, DRIVER).state == "converged"
+    assert converge_unit(UNIT, host, DRIVER).state == "converged"
     assert written(host) == [LINK]
 
 
@@ -123,9 +129,9 @@ def test_a_busy_host_is_neither_reloaded_nor_restarted(work):
 def test_systemd_is_reloaded_once_the_host_is_idle():
     host = packaged()
     process(host)
-    go(UNIT, host, DRIVER)
+    converge_unit(UNIT, host, DRIVER)
     host.machine.free(0)
-    assert lines(go(UNIT, host, DRIVER)) == ["Reload systemd's unit files (daemon-reload)"]
+    assert lines(converge_unit(UNIT, host, DRIVER)) == ["Reload systemd's unit files (daemon-reload)"]
     host.play(("systemctl", "restart", DAEMON))
     assert modes(host) == [True, True]
 
@@ -152,8 +158,8 @@ def test_a_mig_change_that_stops_the_daemon_keeps_the_mode():
     for card in host.machine.cards:
         card.product = "A100-80GB"
     container(host)
-    go(UNIT, host, DRIVER)
-    assert go(registry.unit("mig-layout"), host, {"layout": "all-1g.10gb"}).state == "converged"
+    converge_unit(UNIT, host, DRIVER)
+    assert converge_unit(registry.unit("mig-layout"), host, {"layout": "all-1g.10gb"}).state == "converged"
     assert f"systemctl stop {DAEMON}" in host.calls
     assert modes(host) == [True, True]
 
@@ -190,23 +196,23 @@ def test_the_decision_of_a_site_stands_unless_a_setting_overrides_it(decision):
     host = packaged()
     decision(host)
     before = written(host)
-    outcome = go(UNIT, host, DRIVER)
+    outcome = converge_unit(UNIT, host, DRIVER)
     assert outcome.state == "converged"
     assert outcome.steps == ()
     assert len(outcome.notes) == 1
     assert modes(host) == [False, False]
-    assert go(UNIT, host, {**DRIVER, "persistenceMode": True}).state == "converged"
+    assert converge_unit(UNIT, host, {**DRIVER, "persistenceMode": True}).state == "converged"
     host.boot()
     assert modes(host) == [True, True]
     assert host.text(DROP_IN) is None
-    go(UNIT, host, DRIVER)
+    converge_unit(UNIT, host, DRIVER)
     assert written(host) == before
 
 
 def test_a_site_that_has_corrected_the_command_keeps_it():
     host = packaged()
     host.put(f"{ETC}/{DAEMON}.d/05-site.conf", OWN_COMMAND.replace("--no-persistence-mode", "--user site"))
-    assert go(UNIT, host, DRIVER).state == "converged"
+    assert converge_unit(UNIT, host, DRIVER).state == "converged"
     assert modes(host) == [True, True]
     assert "ExecStart" not in host.text(DROP_IN)
 
@@ -225,13 +231,13 @@ def test_turning_the_mode_off_is_a_disruption_that_a_limit_does_not_undo():
 def test_the_mode_is_read_back():
     host = packaged()
     host.machine.faults.append(Fault("-pm 1", do="lie"))
-    assert "had no effect" in go(UNIT, host, DRIVER).failure.message
+    assert "had no effect" in converge_unit(UNIT, host, DRIVER).failure.message
 
 
 def test_a_lost_gpu_does_not_fail_the_driver():
     host = packaged()
     host.machine.cards[0].dead = "handle"
-    assert go(UNIT, host, DRIVER).state == "converged"
+    assert converge_unit(UNIT, host, DRIVER).state == "converged"
     assert modes(host) == [False, True]
 
 
@@ -239,14 +245,14 @@ def test_a_lost_gpu_does_not_fail_the_driver():
 def test_kills_and_removal(unit):
     def converged():
         host = packaged(unit)
-        go(UNIT, host, DRIVER)
+        converge_unit(UNIT, host, DRIVER)
         host.calls.clear()
         return host
 
     a_kill_loses_nothing(UNIT, lambda: packaged(unit), DRIVER, lambda host: (modes(host), written(host)))
     a_kill_loses_nothing(UNIT, converged, None, written)
     host = converged()
-    assert go(UNIT, host, None).state == "converged"
+    assert converge_unit(UNIT, host, None).state == "converged"
     assert written(host) == []
     assert modes(host) == [True, True]
     assert not [call for call in host.calls if call.startswith("systemctl")]
@@ -255,8 +261,8 @@ def test_kills_and_removal(unit):
 def test_a_link_of_the_site_outlives_the_unit():
     host = packaged()
     host.links[LINK] = PACKAGED
-    go(UNIT, host, DRIVER)
-    go(UNIT, host, None)
+    converge_unit(UNIT, host, DRIVER)
+    converge_unit(UNIT, host, None)
     assert written(host) == [LINK]
 
 

@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_fil
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.unit.fakes import promises
-from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, bare, go, reasons, running, shown
+from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, bare, converge_driver, reasons, running, shown
 from tests.unit.fakes.driver_machine import DriverMachine
 from tests.unit.fakes.fake_host import FakeHost, Killed
 from tests.unit.fakes.promises import lines
@@ -45,7 +45,7 @@ def test_a_free_driver_is_swapped_in_one_pass() -> None:
         "Load kernel module nvidia_uvm",
     ]
     host = running()
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     assert host.running == f"{NEWER} open"
     assert host.active == {"nvidia-persistenced"}
     promises.second_pass_is_quiet(UNIT, host, TO_580)
@@ -54,7 +54,7 @@ def test_a_free_driver_is_swapped_in_one_pass() -> None:
 def test_unified_memory_nodes_get_the_new_major_number() -> None:
     host = running()
     assert host.text("/dev/nvidia-uvm") == "511"
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     assert "510 nvidia-uvm\n" in (host.text("/proc/devices") or "")
     assert host.text("/dev/nvidia-uvm") == "510"
     assert host.text("/dev/nvidia-uvm-tools") == "510"
@@ -62,24 +62,24 @@ def test_unified_memory_nodes_get_the_new_major_number() -> None:
 
 def test_a_flavour_is_swapped_too() -> None:
     host = running(NEWER)
-    done = go(host, {"branch": "580", "open": True})
+    done = converge_driver(host, {"branch": "580", "open": True})
     assert done.state == "converged"
     assert host.running == f"{NEWER} open"
-    done = go(host, {"branch": "580", "open": False})
+    done = converge_driver(host, {"branch": "580", "open": False})
     assert done.state == "converged"
     assert host.running == f"{NEWER} proprietary"
 
 
 def test_the_same_version_is_kept_when_only_the_flavour_differs() -> None:
     host = running(NEW)
-    done = go(host, {"branch": "580", "open": True})
+    done = converge_driver(host, {"branch": "580", "open": True})
     assert done.state == "converged"
     assert host.running == f"{NEW} open"
 
 
 def test_modules_are_unloaded_leaf_first_and_then_reloaded() -> None:
     host = running().load("nvidia_drm", "nvidia_peermem")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "converged"
     order = unloaded(done)
     assert order[0] == "nvidia_peermem"
@@ -92,7 +92,7 @@ def test_modules_are_unloaded_leaf_first_and_then_reloaded() -> None:
 def test_a_reload_names_the_boot_script_whose_settings_it_loses():
     host = running()
     host.put("/etc/rc.local", "nvidia-smi -pl 300\n")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "converged"
     assert "/etc/rc.local" in " ".join(done.warnings)
 
@@ -102,7 +102,7 @@ def test_a_module_that_does_not_fit_the_new_driver_is_reported() -> None:
     host.put(f"/lib/modules/{host.release}/gdrdrv.ko", "")
     host.load("gdrdrv")
     del host.files[f"/lib/modules/{host.release}/gdrdrv.ko"]
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.failure is None
     assert done.pending == ()
     assert host.running == f"{NEWER} open"
@@ -117,7 +117,7 @@ def test_a_module_that_does_not_fit_the_new_driver_is_reported() -> None:
 
 def test_services_are_stopped_and_started_again() -> None:
     host = running().serve("nvidia-dcgm", "nvidia-fabricmanager")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "converged"
     assert host.active == {"nvidia-persistenced", "nvidia-dcgm", "nvidia-fabricmanager"}
     assert [line for line in lines(done) if line.startswith("Start ")] == [
@@ -132,7 +132,7 @@ def test_the_mps_daemon_does_not_block_and_is_restarted_by_its_owner(unit: str) 
     host = running().serve("bcd-mps")
     if unit:
         StateFiles(host).apply(unit, {"mode": "mps"})
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "converged"
     assert host.running == f"{NEWER} open"
     assert done.pending == ()
@@ -142,7 +142,7 @@ def test_the_mps_daemon_does_not_block_and_is_restarted_by_its_owner(unit: str) 
 def test_fabric_manager_is_left_to_its_own_unit() -> None:
     host = running().serve("nvidia-fabricmanager")
     StateFiles(host).apply("fabric-manager", {})
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "converged"
     assert host.running == f"{NEWER} open"
     assert "nvidia-fabricmanager" not in host.active
@@ -150,7 +150,7 @@ def test_fabric_manager_is_left_to_its_own_unit() -> None:
 
 def test_nothing_is_installed_for_a_disallowed_swap() -> None:
     host = running()
-    done = go(host, TO_580, max_disruption="service")
+    done = converge_driver(host, TO_580, max_disruption="service")
     assert reasons(done) == ["HeldBack"]
     assert done.state == "progressing"
     assert host.running == f"{OLD} proprietary"
@@ -176,21 +176,21 @@ def test_the_default_flavour_alone_replaces_no_busy_driver():
     host = busy_proprietary_580()
     packages = dict(host.packages)
 
-    [wait] = go(host, {**TO_580, "hold": True}).pending
+    [wait] = converge_driver(host, {**TO_580, "hold": True}).pending
 
     assert wait.reason == "Busy"
     assert host.held
     assert "process 4242 (python3)" in wait.message
     assert "Set open: false to keep the driver" in wait.message
     assert host.packages == packages
-    assert go(host, {**TO_580, "open": False}).state == "converged"
+    assert converge_driver(host, {**TO_580, "open": False}).state == "converged"
     assert host.packages == packages
 
 
 def test_the_flavour_changes_on_request_or_on_an_idle_host():
-    assert reasons(go(busy_proprietary_580(), {**TO_580, "open": True})) == ["RebootRequired"]
+    assert reasons(converge_driver(busy_proprietary_580(), {**TO_580, "open": True})) == ["RebootRequired"]
     idle = running(NEW)
-    assert go(idle, TO_580).state == "converged"
+    assert converge_driver(idle, TO_580).state == "converged"
     assert idle.running == f"{NEW} open"
 
 
@@ -200,12 +200,12 @@ def test_where_a_process_uses_the_driver_the_packages_are_installed_and_a_reboot
     assert reasons(done) == ["RebootRequired"]
     assert done.failure is None
     host = with_client()
-    first = go(host, TO_580)
+    first = converge_driver(host, TO_580)
     (wait,) = first.pending
     assert f"driver {OLD} is in use; reboot the node to load branch 580" in wait.message
     assert "process 4242 (python3)" in wait.message
     assert "nvidia-persistenced" not in wait.message
-    (exact,) = go(with_client(), {"version": NEWER}).pending
+    (exact,) = converge_driver(with_client(), {"version": NEWER}).pending
     assert f"driver {OLD} is in use; reboot the node to load version {NEWER}. Loaded: " in exact.message
     assert "branch" not in exact.message
     assert host.packages["nvidia-headless-580-server-open"].startswith(NEWER)
@@ -215,7 +215,7 @@ def test_where_a_process_uses_the_driver_the_packages_are_installed_and_a_reboot
     assert reasons(again) == ["RebootRequired"]
     assert NEWER in again.pending[0].message
     host.boot()
-    after = go(host, TO_580)
+    after = converge_driver(host, TO_580)
     assert after.state == "converged"
     assert after.pending == ()
     assert host.running == f"{NEWER} open"
@@ -224,15 +224,15 @@ def test_where_a_process_uses_the_driver_the_packages_are_installed_and_a_reboot
 
 def test_once_the_process_ends_the_driver_is_swapped_without_a_reboot() -> None:
     host = with_client()
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     host.end(4242)
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "converged"
     assert host.running == f"{NEWER} open"
 
 
 def test_check_mode_predicts_the_reboot() -> None:
-    planned = go(with_client(), TO_580, check=True)
+    planned = converge_driver(with_client(), TO_580, check=True)
     assert reasons(planned) == ["RebootRequired"]
     assert f"driver {OLD} is in use; reboot the node to load branch 580" in planned.pending[0].message
     assert "process 4242 (python3)" in planned.pending[0].message
@@ -242,10 +242,10 @@ def test_check_mode_predicts_the_reboot() -> None:
 @pytest.mark.parametrize("check", [True, False])
 def test_no_reboot_is_requested_if_nothing_was_installed(check: bool) -> None:
     host = with_client()
-    assert reasons(go(host, TO_580, max_disruption="service", check=check)) == ["HeldBack"]
+    assert reasons(converge_driver(host, TO_580, max_disruption="service", check=check)) == ["HeldBack"]
     host.fails["apt-get -y"] = Answer(100, "", "E: Unable to fetch some archives\n")
     if not check:
-        done = go(host, TO_580)
+        done = converge_driver(host, TO_580)
         assert done.pending == ()
         assert done.state == "progressing"
         assert done.failure is not None
@@ -255,7 +255,7 @@ def test_no_reboot_is_requested_if_nothing_was_installed(check: bool) -> None:
 def test_a_module_with_an_unknown_user_is_reported() -> None:
     host = running().load("nvidia_drm")
     host.open_nodes(1, "kernel console", "/dev/dri/card0")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert reasons(done) == ["RebootRequired"]
     assert "kernel module nvidia_drm (refcnt 1)" in done.pending[0].message
     assert host.running == f"{OLD} proprietary"
@@ -273,7 +273,7 @@ def test_the_driver_stays_when_open_files_cannot_be_read():
         return names(path)
 
     host.names = denied
-    [wait] = go(host, TO_580).pending
+    [wait] = converge_driver(host, TO_580).pending
     assert wait.reason == "Busy"
     assert "/proc/900/fd" in wait.message
     assert not [call for call in host.calls[len(calls) :] if call.startswith(("rmmod", "systemctl stop", "apt-get -y"))]
@@ -282,7 +282,7 @@ def test_the_driver_stays_when_open_files_cannot_be_read():
 def test_imex_that_systemd_does_not_run_blocks_the_reload() -> None:
     host = running()
     host.open_nodes(900, "nvidia-imex", "/dev/nvidia0")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert "process 900 (nvidia-imex)" in done.pending[0].message
 
 
@@ -312,7 +312,7 @@ def test_under_a_live_hold_or_a_pending_release_nothing_is_installed(path: str, 
     host = running()
     host.put(path, text)
     calls = len(host.calls)
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "progressing"
     assert reasons(done) == ["Busy"]
     assert done.changed is False
@@ -320,7 +320,7 @@ def test_under_a_live_hold_or_a_pending_release_nothing_is_installed(path: str, 
     assert not [call for call in host.calls[calls:] if not call.startswith("write /var/lib/bcd-hostconfig")]
     assert "nvidia-headless-580-server-open" not in host.packages
     del host.files[path]
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
 
 
 def test_an_external_upgrade_within_the_branch_is_a_mismatch() -> None:
@@ -329,15 +329,15 @@ def test_an_external_upgrade_within_the_branch_is_a_mismatch() -> None:
     host.open_nodes(4242, "python3", "/dev/nvidia0")
     for name in ("nvidia-headless-580-server-open", "nvidia-utils-580-server", "nvidia-compute-utils-580-server"):
         host.unpack(name, f"{NEWER}-0ubuntu0.24.04.1")
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert reasons(done) == ["RebootRequired"]
     assert NEW in done.pending[0].message
     assert NEWER in done.pending[0].message
     host.put("/etc/cdi/bcd-a.json", "{")
-    assert reasons(go(host, TO_580)) == ["RebootRequired"]  # nothing is to be installed here
+    assert reasons(converge_driver(host, TO_580)) == ["RebootRequired"]  # nothing is to be installed here
     del host.files["/etc/cdi/bcd-a.json"]
     host.end(4242)
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert done.state == "converged"
     assert host.running == f"{NEWER} open"
 
@@ -354,9 +354,9 @@ def test_missing_files_are_installed_beside_the_loaded_driver() -> None:
     assert done.state == "converged"
     assert done.pending == ()
     assert {step.disruption for step in done.steps} == {"none"}
-    assert go(machine(), TO_580, check=True).pending == ()
+    assert converge_driver(machine(), TO_580, check=True).pending == ()
     host = machine()
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     assert host.running == f"{NEW} open"
     assert host.packages["nvidia-utils-580-server"] == f"{NEW}-0ubuntu0.24.04.1"
 
@@ -364,27 +364,27 @@ def test_missing_files_are_installed_beside_the_loaded_driver() -> None:
 def test_a_failed_unload_asks_for_a_reboot_and_is_not_repeated() -> None:
     host = running()
     host.fails = {"rmmod nvidia_uvm": Answer(1, "", "rmmod: ERROR: Module nvidia_uvm is in use\n")}
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert reasons(done) == ["RebootRequired"]
     assert "nvidia_uvm is in use" in done.pending[0].message
     assert f"driver {OLD} is in use; reboot the node to load branch 580" in done.pending[0].message
-    again = go(host, TO_580)
+    again = converge_driver(host, TO_580)
     assert not [line for line in lines(again) if line.startswith(("Unload", "Stop"))]
     host.fails.clear()
     host.boot()
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert host.running == f"{NEWER} open"
 
 
 def test_an_unchanged_driver_after_a_reload_asks_for_a_reboot() -> None:
     host = running()
     host.loads_instead = f"{OLD} proprietary"  # from the initramfs, say
-    done = go(host, TO_580)
+    done = converge_driver(host, TO_580)
     assert reasons(done) == ["RebootRequired"]
     assert f"driver {OLD} (proprietary) was loaded again" in done.pending[0].message
     host.loads_instead = ""
     host.boot()
-    assert go(host, TO_580).state == "converged"
+    assert converge_driver(host, TO_580).state == "converged"
     assert host.running == f"{NEWER} open"
 
 
@@ -427,12 +427,12 @@ def test_a_pass_killed_anywhere_is_finished_after_a_reboot() -> None:
 @pytest.mark.parametrize("machine", [bare, running, with_client], ids=["bare", "swap", "in use"])
 def test_a_pass_killed_inside_the_package_manager_is_finished_by_the_next(machine: Any, count: int) -> None:
     whole = machine()
-    end = go(whole, TO_580)
+    end = converge_driver(whole, TO_580)
     host = machine()
     host.killed_after = count
     with pytest.raises(Killed):
-        go(host, TO_580)
-    after = go(host, TO_580)
+        converge_driver(host, TO_580)
+    after = converge_driver(host, TO_580)
     assert after.state == end.state
     assert reasons(after) == reasons(end)
     assert shown(host) == shown(whole)

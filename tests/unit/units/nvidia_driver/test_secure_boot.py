@@ -23,7 +23,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.signed_mo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.shown_output import assert_shown
 from tests.unit.fakes import promises
-from tests.unit.fakes.driver_hosts import NEWER, OLD, bare, go, reasons, running
+from tests.unit.fakes.driver_hosts import NEWER, OLD, bare, converge_driver, reasons, running
 
 SECURE_BOOT = "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c"
 ON = "\x06\x00\x00\x00\x01"
@@ -89,8 +89,8 @@ def test_a_first_install_prints_each_remaining_step(has_nouveau):
     settings = {"branch": "550"}
     if has_nouveau:
         host.put("/sys/module/nouveau/refcnt", "2\n")
-    assert "steps to enroll" in " ".join(go(host, settings, check=True).notes)
-    first = go(host, settings)
+    assert "steps to enroll" in " ".join(converge_driver(host, settings, check=True).notes)
+    first = converge_driver(host, settings)
     assert first.pending[0].by_site
     assert reasons(first) == ["NotReady"]
     assert_shown("secure-boot", textwrap.fill(first.pending[0].message, 120, break_on_hyphens=False))
@@ -102,11 +102,11 @@ def test_a_first_install_prints_each_remaining_step(has_nouveau):
     assert "not confirmed. Open the host's console" in pending.message
 
     mokutil_says(host, "is not enrolled")  # nobody answered the prompt
-    assert "run `mokutil --import /var/lib/dkms/mok.pub`" in go(host, settings).pending[0].message
+    assert "run `mokutil --import /var/lib/dkms/mok.pub`" in converge_driver(host, settings).pending[0].message
 
     host.boot()
     OWN.enroll(host)
-    assert go(host, settings).state == "converged"
+    assert converge_driver(host, settings).state == "converged"
     assert problem(host) == ""
 
 
@@ -205,7 +205,7 @@ def test_a_working_driver_stays_while_dkms_has_no_trusted_key(case):
         OWN.enroll(host)
         del host.files[PRIVATE_KEY]
     before = dict(host.packages)
-    refused = go(host, TO_580)
+    refused = converge_driver(host, TO_580)
     assert refused.state == "failed"
     assert "Enroll MOK" in refused.failure.message
     assert host.packages == before
@@ -233,21 +233,21 @@ def test_the_kernel_judges_an_unknown_signer_before_an_unload_or_a_reboot(is_bus
     if is_busy:
         host.open_nodes(4242, "python", "/dev/nvidia0")
     for _run in range(2):
-        rejected = go(host, TO_580)
+        rejected = converge_driver(host, TO_580)
         assert reasons(rejected) == ["NotReady"]
         assert "'Example Corp'" in problem(host)
         assert problem(host) in rejected.pending[0].message
         assert host.running == f"{OLD} proprietary"
 
     insmod_says(host, "File exists")  # signed again
-    assert reasons(go(host, TO_580)) == (["RebootRequired"] if is_busy else [])
+    assert reasons(converge_driver(host, TO_580)) == (["RebootRequired"] if is_busy else [])
     assert problem(host) == ""
 
 
 def test_a_return_to_the_loaded_driver_ends_the_rejection():
     host = with_unknown_signer(running())
-    go(host, TO_580)
-    assert go(host, {"version": OLD, "open": False}).state == "converged"
+    converge_driver(host, TO_580)
+    assert converge_driver(host, {"version": OLD, "open": False}).state == "converged"
     assert problem(host) == ""
 
 
@@ -255,8 +255,8 @@ def test_doctor_doubts_an_unknown_signer_until_the_module_loads():
     host = secure(bare())
     Key("Example Corp").sign(host)
     host.rejects = True
-    assert go(host, TO_580).state == "failed"
+    assert converge_driver(host, TO_580).state == "failed"
     assert "no key of its signer, 'Example Corp'" in probe_gpus(host).signature_warning
     host.rejects = False
-    go(host, TO_580)
+    converge_driver(host, TO_580)
     assert probe_gpus(host).signature_warning == ""

@@ -51,7 +51,7 @@ def apt_files(host):
 
 def converged(settings=None):
     host = StockHost()
-    assert promises.go(UNIT, host, settings or SETTINGS).state == "converged"
+    assert promises.converge_unit(UNIT, host, settings or SETTINGS).state == "converged"
     host.calls.clear()
     return host
 
@@ -97,7 +97,9 @@ def test_the_files_follow_the_setting():
 @pytest.mark.parametrize("check", [False, True])
 def test_a_wrong_fingerprint_is_refused_before_anything_is_written(check):
     host = StockHost()
-    outcome = promises.go(UNIT, host, {**SETTINGS, "repository": {**MIRROR, "fingerprint": "A" * 40}}, check=check)
+    outcome = promises.converge_unit(
+        UNIT, host, {**SETTINGS, "repository": {**MIRROR, "fingerprint": "A" * 40}}, check=check
+    )
     assert outcome.failure.reason == "Refused"
     assert host.calls == []
 
@@ -118,7 +120,7 @@ def test_nothing_is_added_where_the_refreshed_archive_offers_the_driver():
 def test_a_definition_that_appears_later_replaces_the_managed_one(line):
     host = converged()
     host.put("/etc/apt/sources.list.d/cuda.list", line)
-    assert promises.go(UNIT, host, SETTINGS).state == "converged"
+    assert promises.converge_unit(UNIT, host, SETTINGS).state == "converged"
     assert set(apt_files(host)) == {
         "/etc/apt/sources.list.d/cuda.list",
         "/etc/apt/preferences.d/bcd-nvidia-driver.pref",
@@ -135,31 +137,31 @@ def test_another_suite_of_the_same_server_is_not_the_same_repository():
 def test_a_source_that_cannot_be_read_installs_nothing_and_is_tried_again(error, state):
     host = StockHost()
     host.refresh_error = error
-    assert promises.go(UNIT, host, SETTINGS).state == state
+    assert promises.converge_unit(UNIT, host, SETTINGS).state == state
     assert host.packages == {}
     host.refresh_error = ""
-    assert promises.go(UNIT, host, SETTINGS).state == "converged"
+    assert promises.converge_unit(UNIT, host, SETTINGS).state == "converged"
 
 
 def test_a_key_server_that_is_down_stops_only_a_first_installation():
     host = StockHost()
     host.sites.clear()
-    assert "Cannot download the repository key" in promises.go(UNIT, host, SETTINGS).failure.message
+    assert "Cannot download the repository key" in promises.converge_unit(UNIT, host, SETTINGS).failure.message
     host = converged()
     host.sites.clear()
     host.repo = nvidia_debian(VERSION, "590.44.01")
-    assert promises.go(UNIT, host, {**SETTINGS, "branch": "590"}).state == "converged"
+    assert promises.converge_unit(UNIT, host, {**SETTINGS, "branch": "590"}).state == "converged"
 
 
 def test_a_vendor_fingerprint_that_is_not_known_must_be_given():
     host = DriverMachine("rocky10", {})
     host.put(STAMP, "")
-    outcome = promises.go(UNIT, host, {"branch": "580", "repository": "vendor"})
+    outcome = promises.converge_unit(UNIT, host, {"branch": "580", "repository": "vendor"})
     assert outcome.failure.reason == "Refused"
     assert host.calls == []
     assert outcome.failure.message.endswith("set repository.fingerprint.")
     host.sites[f"{CUDA}/rhel10/x86_64/CDF6BA43.pub"] = Answer(200, KEY, "OK")
-    promises.go(UNIT, host, {"branch": "580", "repository": {"fingerprint": FINGERPRINT}})
+    promises.converge_unit(UNIT, host, {"branch": "580", "repository": {"fingerprint": FINGERPRINT}})
     assert f"baseurl={CUDA}/rhel10/x86_64/\n" in host.text("/etc/yum.repos.d/bcd-nvidia-driver.repo")
 
 
@@ -189,7 +191,7 @@ def test_a_dependency_that_apt_lacks_names_contrib():
     host = DriverMachine("debian", nvidia_debian(VERSION)).install("nvidia-driver-pinning-580=1")
     unmet = "The following packages have unmet dependencies:\n a : Depends: nvidia-support but it is not installable\n"
     host.fails["apt-get -s"] = Answer(100, unmet)
-    assert "components contrib, non-free" in promises.go(UNIT, host, {"branch": "580"}).failure.message
+    assert "components contrib, non-free" in promises.converge_unit(UNIT, host, {"branch": "580"}).failure.message
 
 
 @pytest.mark.parametrize(
@@ -229,7 +231,7 @@ def test_holds_stay_without_the_setting_and_go_with_false():
     host = converged({**SETTINGS, "hold": True})
     held = {name for name, version in host.packages.items() if VERSION in version}
     assert host.held == held
-    assert promises.go(UNIT, host, SETTINGS).changed is False
+    assert promises.converge_unit(UNIT, host, SETTINGS).changed is False
     host.install("nvidia-settings=1").held.add("nvidia-settings")  # an administrator's
     assert promises.check_is_truthful(UNIT, lambda: host, {**SETTINGS, "hold": False}).state == "converged"
     assert host.held == {"nvidia-settings"}
@@ -246,4 +248,4 @@ def test_a_newer_kernel_whose_headers_are_not_offered_fails_but_a_removed_one_do
     host.put(f"/lib/modules/{newer}/modules.dep", "")
     promises.second_pass_is_quiet(UNIT, host, settings)
     host.put(f"/lib/modules/{newer}/modules.order", "")
-    assert f"Cannot install the headers for {newer}" in promises.go(UNIT, host, settings).failure.message
+    assert f"Cannot install the headers for {newer}" in promises.converge_unit(UNIT, host, settings).failure.message

@@ -32,7 +32,7 @@ from tests.unit.fakes.driver_archives import (
     site_packages,
     ubuntu_archive,
 )
-from tests.unit.fakes.driver_hosts import go, reasons
+from tests.unit.fakes.driver_hosts import converge_driver, reasons
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.packaged_host import PackagedHost
 
@@ -61,7 +61,7 @@ def at_branch(commands, branch):
 
 
 def converge(host, settings):
-    outcome = go(host, settings)
+    outcome = converge_driver(host, settings)
     assert outcome.state == "converged", outcome.failure or outcome.pending
     promises.second_pass_is_quiet(UNIT, host, settings)
     assert not StateFiles(host).history(UNIT.name).follow_ups
@@ -70,7 +70,7 @@ def converge(host, settings):
 
 def refusal(host, settings):
     before = dict(host.packages)
-    message = go(host, settings).failure.message
+    message = converge_driver(host, settings).failure.message
     assert host.packages == before
     return message
 
@@ -144,7 +144,7 @@ def test_a_job_on_dgx_os_postpones_the_pin_too(site):
     StateFiles(host).apply("fabric-manager", {})
     host.open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
     before = dict(host.packages)
-    assert reasons(go(host, {"branch": "595"})) == ["Busy"]
+    assert reasons(converge_driver(host, {"branch": "595"})) == ["Busy"]
     assert host.packages == before
 
 
@@ -160,7 +160,7 @@ def test_packages_that_nvidia_split_or_merged_are_no_loss(site):
 
 def test_the_default_flavour_is_announced_and_open_keeps_the_installed_one(site):
     host = site((("nvidia-driver-580",),), NVIDIAS)
-    assert "set open: false" in go(host, {"branch": "580"}, check=True).warnings[0]
+    assert "set open: false" in converge_driver(host, {"branch": "580"}, check=True).warnings[0]
     assert not converge(host, {"branch": "595", "open": False}).warnings
     assert host.driver_packages() == site((("nvidia-driver-595",),)).driver_packages()
     assert "from proprietary to open" in converge(host, {"branch": "595"}).warnings[0]
@@ -171,7 +171,7 @@ def test_the_wait_for_a_reboot_says_that_new_programs_fail(site):
     host = site(HEADLESS)
     host.open_nodes(4242, "python3", "/dev/nvidia0")
     for check in (True, False):
-        [wait] = go(host, {"branch": "595"}, check=check).pending
+        [wait] = converge_driver(host, {"branch": "595"}, check=check).pending
         assert wait.message.endswith("Until the reboot, nvidia-smi and new GPU programs fail.")
 
 
@@ -206,7 +206,7 @@ def test_future_kernels_do_not_lose_their_signed_module(site):
 
 def test_the_pin_stays_while_the_driver_cannot_change(site):
     host = site(DGX_OS_7)
-    assert reasons(go(host, {"branch": "595"}, max_disruption="service")) == ["HeldBack"]
+    assert reasons(converge_driver(host, {"branch": "595"}, max_disruption="service")) == ["HeldBack"]
     for name in ("xserver-xorg-video-nvidia-580", "nvidia-driver-pinning-580"):
         host.shell(f"apt-mark hold {name}")
         assert f"apt-mark unhold {name}" in refusal(host, {"branch": "595"})
@@ -253,7 +253,7 @@ def test_components_come_with_a_new_driver_and_are_added_under_a_job(site):
 
     host.open_nodes(4242, "python3", "/dev/nvidia0")
     settings = {"branch": "580", "hold": True, "components": ["display"]}
-    assert go(host, settings, check=True).changed
+    assert converge_driver(host, settings, check=True).changed
     assert {step.disruption for step in converge(host, settings).steps} == {"none"}
     for name in ("libnvidia-encode", "libnvidia-gl", "xserver-xorg-video-nvidia"):
         assert host.packages[f"{name}-580-server"].startswith(R580)
@@ -282,7 +282,7 @@ def test_packages_that_a_killed_transaction_removed_come_back(site, commands, br
     host = site(commands, NVIDIAS)
     host.apt.dies = True
     with pytest.raises(Killed):
-        go(host, {"branch": "595"})
+        converge_driver(host, {"branch": "595"})
     assert "libnvidia-gl-580" not in host.packages
     converge(host, {"branch": branch})
     assert host.driver_packages() == site(at_branch(commands, branch), NVIDIAS).driver_packages()
@@ -311,7 +311,7 @@ def test_an_abandoned_change_takes_its_pin_back(site):
         return apt_get(host, argv)
 
     host.programs["apt-get"] = locked_by_another
-    assert go(host, {"branch": "595"}).failure
+    assert converge_driver(host, {"branch": "595"}).failure
     converge(host, {"branch": "580"})
     assert host.packages == before
 

@@ -39,7 +39,7 @@ INIT_SCRIPT = {**PROGRAM, "/etc/rc3.d/S01apport": "", "/etc/default/apport": "en
 )
 def test_the_unit_waits_for_a_service_that_resets_its_value(files, advice, path):
     host = FakeHost({**LIVE, **files})
-    [wait] = promises.go(UNIT, host, SETTINGS).pending
+    [wait] = promises.converge_unit(UNIT, host, SETTINGS).pending
     assert wait.by_site
     assert advice in wait.message
 
@@ -48,7 +48,7 @@ def test_the_unit_waits_for_a_service_that_resets_its_value(files, advice, path)
     assert find_overrides(TapeHost(redact(tape, {}, ())[0]), LIVE, FILE) == recorded
 
     del host.files[path]
-    assert promises.go(UNIT, host, SETTINGS).state == "converged"
+    assert promises.converge_unit(UNIT, host, SETTINGS).state == "converged"
 
 
 @pytest.mark.parametrize(
@@ -62,11 +62,11 @@ def test_the_unit_waits_for_a_service_that_resets_its_value(files, advice, path)
     ],
 )
 def test_a_service_that_is_off_or_agrees_is_no_obstacle(files):
-    assert promises.go(UNIT, FakeHost({**LIVE, **files}), SETTINGS).state == "converged"
+    assert promises.converge_unit(UNIT, FakeHost({**LIVE, **files}), SETTINGS).state == "converged"
 
 
 def test_masked_services_are_no_obstacle():
     host = FakeHost({**LIVE, **UFW, **APPORT})
     for name in ("ufw", "apport"):
         host.links[f"/etc/systemd/system/{name}.service"] = "/dev/null"
-    assert promises.go(UNIT, host, SETTINGS).state == "converged"
+    assert promises.converge_unit(UNIT, host, SETTINGS).state == "converged"

@@ -35,7 +35,7 @@ def machine(files: Mapping[str, str] | None = None, kernel: Mapping[str, Kernel]
     return FakeHost({SWAP: "60\n", FORWARD: "0\n", **(files or {})}, kernel=kernel)
 
 
-def go(host: Host, settings: Mapping[str, Any] | None) -> Outcome:
+def converge_sysctl(host: Host, settings: Mapping[str, Any] | None) -> Outcome:
     return converge(Goal(UNIT, settings), host, StateFiles(host))
 
 
@@ -56,7 +56,7 @@ def own_changes(host: FakeHost) -> list[str]:
 
 def test_values_are_set_and_written_and_a_second_pass_changes_nothing() -> None:
     host = machine()
-    first = go(host, WANTED)
+    first = converge_sysctl(host, WANTED)
     assert first.changed is True
     assert first.state == "converged"
     assert first.failure is None
@@ -70,7 +70,7 @@ def test_values_are_set_and_written_and_a_second_pass_changes_nothing() -> None:
     assert host.text(FILE) == WRITTEN
     assert host.files[FILE].mode == 0o644
     host.calls.clear()
-    second = go(host, WANTED)
+    second = converge_sysctl(host, WANTED)
     assert second.changed is False
     assert second.state == "converged"
     assert second.steps == ()
@@ -80,24 +80,24 @@ def test_values_are_set_and_written_and_a_second_pass_changes_nothing() -> None:
 
 def test_check_mode_takes_the_same_steps_and_changes_nothing() -> None:
     host = machine()
-    predicted = go(PredictedHost(host), WANTED)
+    predicted = converge_sysctl(PredictedHost(host), WANTED)
     assert host.calls == []
     assert predicted.changed
-    real = go(host, WANTED)
+    real = converge_sysctl(host, WANTED)
     assert actions(predicted) == actions(real)
     assert predicted.diff == real.diff
 
 
 def test_drift_is_repaired_and_nothing_else() -> None:
     host = machine()
-    go(host, WANTED)
+    converge_sysctl(host, WANTED)
     host.calls.clear()
     host.put(SWAP, "61\n")
-    drifted = go(host, WANTED)
+    drifted = converge_sysctl(host, WANTED)
     assert actions(drifted) == ["Set vm.swappiness to 10 (now: 61)"]
     assert own_changes(host) == [f"set {SWAP} 10"]
     host.put(FILE, WRITTEN + "kernel.panic = 1\n")
-    assert actions(go(host, WANTED)) == [f"Update {FILE} (content, mode or owner differs)"]
+    assert actions(converge_sysctl(host, WANTED)) == [f"Update {FILE} (content, mode or owner differs)"]
     assert host.text(FILE) == WRITTEN
 
 
@@ -105,27 +105,27 @@ def test_an_empty_mapping_or_removal_deletes_the_file_and_keeps_live_values() ->
     both: tuple[dict[str, Any] | None, ...] = ({}, None)
     for settings in both:
         host = machine()
-        go(host, WANTED)
-        outcome = go(host, settings)
+        converge_sysctl(host, WANTED)
+        outcome = converge_sysctl(host, settings)
         assert actions(outcome) == [f"Remove {FILE}"]
         assert outcome.state == "converged"
         assert outcome.changed is True
         assert outcome.notes == ("Live values are unchanged until the next reboot.",)
         assert host.text(FILE) is None
         assert host.text(SWAP) == "10\n"
-        assert not go(host, settings).changed
+        assert not converge_sysctl(host, settings).changed
 
 
 def test_a_removed_key_is_removed_from_the_file() -> None:
     host = machine()
-    go(host, WANTED)
-    go(host, {"vm.swappiness": 10})
+    converge_sysctl(host, WANTED)
+    converge_sysctl(host, {"vm.swappiness": 10})
     assert host.text(FILE) == HEADER + "vm.swappiness = 10\n"
 
 
 def test_one_refused_key_stops_the_unit_before_anything_is_written() -> None:
     host = machine()
-    outcome = go(host, {**WANTED, "kernel.core_pattern": "core"})
+    outcome = converge_sysctl(host, {**WANTED, "kernel.core_pattern": "core"})
     assert outcome.failure is not None
     assert outcome.failure.reason == "Refused"
     assert outcome.failure.retryable is False
@@ -140,7 +140,7 @@ def test_one_refused_key_stops_the_unit_before_anything_is_written() -> None:
 def test_a_value_that_the_kernel_refuses_is_not_persisted_and_the_others_are_set() -> None:
     bits = "/proc/sys/vm/mmap_rnd_bits"
     host = machine({bits: "28\n"}, {bits: refuses(errno.EINVAL)})
-    outcome = go(host, {**WANTED, "vm.mmap_rnd_bits": 1024})
+    outcome = converge_sysctl(host, {**WANTED, "vm.mmap_rnd_bits": 1024})
     assert outcome.failure is not None
     assert outcome.failure.reason == "StepFailed"
     assert (
@@ -151,47 +151,47 @@ def test_a_value_that_the_kernel_refuses_is_not_persisted_and_the_others_are_set
     assert host.text(SWAP) == "10\n"
     assert host.text(FORWARD) == "1\n"
     host.calls.clear()
-    again = go(host, {**WANTED, "vm.mmap_rnd_bits": 1024})
+    again = converge_sysctl(host, {**WANTED, "vm.mmap_rnd_bits": 1024})
     assert again.failure == outcome.failure
     assert not again.changed
     assert own_changes(host) == [f"set {bits} 1024"]  # tried once a pass
-    assert go(host, {**WANTED, "vm.mmap_rnd_bits": 28}).state == "converged"
+    assert converge_sysctl(host, {**WANTED, "vm.mmap_rnd_bits": 28}).state == "converged"
     assert host.text(FILE) == HEADER + "net.ipv4.ip_forward = 1\nvm.mmap_rnd_bits = 28\nvm.swappiness = 10\n"
 
 
 def test_a_rejected_value_is_removed_from_the_existing_file() -> None:
     host = machine({FILE: HEADER + "vm.swappiness = 1024\n"}, {SWAP: refuses(errno.EINVAL)})
-    outcome = go(host, {"vm.swappiness": 1024})
+    outcome = converge_sysctl(host, {"vm.swappiness": 1024})
     assert outcome.failure is not None
     assert host.text(FILE) is None
 
 
 def test_a_transient_error_removes_nothing_from_the_file() -> None:
     host = machine()
-    assert go(host, {"vm.swappiness": 10}).state == "converged"
+    assert converge_sysctl(host, {"vm.swappiness": 10}).state == "converged"
     ours = host.text(FILE)
     host.put(SWAP, "60\n")
     host.kernel[SWAP] = refuses(errno.EIO)
-    assert go(host, {"vm.swappiness": 10}).state == "progressing"
+    assert converge_sysctl(host, {"vm.swappiness": 10}).state == "progressing"
     assert host.text(FILE) == ours
     del host.kernel[SWAP]
-    assert go(host, {"vm.swappiness": 10}).state == "converged"
+    assert converge_sysctl(host, {"vm.swappiness": 10}).state == "converged"
 
 
 def test_a_read_only_parameter_fails_alone() -> None:
     groups = "/proc/sys/kernel/ngroups_max"
     host = machine({groups: "65536\n"}, {groups: refuses(errno.EACCES)})
-    outcome = go(host, {**WANTED, "kernel.ngroups_max": 1})
+    outcome = converge_sysctl(host, {**WANTED, "kernel.ngroups_max": 1})
     assert outcome.failure is not None
     assert "Cannot set kernel.ngroups_max to 1 (now: 65536): Permission denied" in outcome.failure.message
     assert host.text(FILE) == WRITTEN
-    assert go(host, {**WANTED, "kernel.ngroups_max": 65536}).failure is None
+    assert converge_sysctl(host, {**WANTED, "kernel.ngroups_max": 65536}).failure is None
 
 
 def test_a_rounded_value_is_reported_with_the_kernels_value() -> None:
     buckets = "/proc/sys/net/netfilter/nf_conntrack_buckets"
     host = machine({buckets: "1024\n"}, {buckets: lambda _host, _path, _value: "4096\n"})
-    outcome = go(host, {**WANTED, "net.netfilter.nf_conntrack_buckets": 4100})
+    outcome = converge_sysctl(host, {**WANTED, "net.netfilter.nf_conntrack_buckets": 4100})
     assert outcome.failure is not None
     assert outcome.failure.message == (
         "Step 'Set net.netfilter.nf_conntrack_buckets to 4100 (now: 4096)' succeeded but had no effect: the "
@@ -199,7 +199,7 @@ def test_a_rounded_value_is_reported_with_the_kernels_value() -> None:
     )
     assert outcome.changed
     assert host.text(FILE) == WRITTEN
-    again = go(host, {**WANTED, "net.netfilter.nf_conntrack_buckets": 4100})
+    again = converge_sysctl(host, {**WANTED, "net.netfilter.nf_conntrack_buckets": 4100})
     assert again.failure == outcome.failure
     assert again.changed is False
 
@@ -208,18 +208,18 @@ def test_a_list_in_the_kernels_own_format_is_converged() -> None:
     ports = "/proc/sys/net/ipv4/ip_local_reserved_ports"
     host = machine({ports: "\n"}, {ports: lambda _host, _path, value: {"8080,8081": "8080-8081\n"}[value]})
     settings = {"net.ipv4.ip_local_reserved_ports": "8080,8081"}
-    assert go(host, settings).state == "converged"
-    assert go(host, settings).steps == ()
+    assert converge_sysctl(host, settings).state == "converged"
+    assert converge_sysctl(host, settings).steps == ()
 
 
 def test_an_empty_string_clears_a_parameter() -> None:
     ports = "/proc/sys/net/ipv4/ip_local_reserved_ports"
     host = machine({ports: "8080\n"}, {ports: lambda _host, _path, value: value})
-    assert actions(go(PredictedHost(host), {"net.ipv4.ip_local_reserved_ports": ""})) == [
+    assert actions(converge_sysctl(PredictedHost(host), {"net.ipv4.ip_local_reserved_ports": ""})) == [
         "Set net.ipv4.ip_local_reserved_ports to an empty value (now: 8080)",
         f"Write {FILE}",
     ]
-    assert go(host, {"net.ipv4.ip_local_reserved_ports": ""}).state == "converged"
+    assert converge_sysctl(host, {"net.ipv4.ip_local_reserved_ports": ""}).state == "converged"
     assert own_changes(host)[0] == f"set {ports} \n"  # a write of no bytes would do nothing
     assert host.text(FILE) == HEADER + "net.ipv4.ip_local_reserved_ports =\n"
 
@@ -229,7 +229,7 @@ def test_a_parameter_that_root_cannot_read_is_an_action_and_refused(make: Any) -
     flush = "/proc/sys/net/ipv4/route/flush"
     host = machine({flush: ""})
     host.unreadable.add(flush)
-    outcome = go(make(host), {**WANTED, "net.ipv4.route.flush": 1})
+    outcome = converge_sysctl(make(host), {**WANTED, "net.ipv4.route.flush": 1})
     assert outcome.failure is not None
     assert outcome.failure.reason == "Refused"
     assert outcome.state == "failed"
@@ -242,7 +242,7 @@ def test_an_unprivileged_probe_reports_unreadable_keys_and_plans_the_rest() -> N
     host = machine({harden: "0\n"})
     host.unreadable.add(harden)
     host.user = 1000
-    outcome = go(PredictedHost(host), {**WANTED, "net.core.bpf_jit_harden": 2})
+    outcome = converge_sysctl(PredictedHost(host), {**WANTED, "net.core.bpf_jit_harden": 2})
     assert "net.core.bpf_jit_harden: known after it is read as root" in actions(outcome)
     assert "Set vm.swappiness to 10 (now: 60)" in actions(outcome)
     assert outcome.diff[-1]["after"] == HEADER + "net.core.bpf_jit_harden = 2\n" + WRITTEN[len(HEADER) :]
@@ -257,7 +257,7 @@ def test_forwarding_is_set_before_the_values_that_it_changes() -> None:
 
     host = machine({FORWARD: "1\n", redirects: "1\n"}, {FORWARD: forward})
     settings = {"net.ipv4.ip_forward": 0, "net.ipv4.conf.all.accept_redirects": 0}
-    assert go(host, settings).state == "converged"
+    assert converge_sysctl(host, settings).state == "converged"
     assert host.text(FORWARD) == "0\n"
     assert host.text(redirects) == "0\n"
 
@@ -276,7 +276,7 @@ def test_forwarding_is_set_before_the_values_that_it_changes() -> None:
 )
 def test_the_file_is_sorted_unless_a_boot_would_lose_a_value(lines):
     host = machine()
-    go(host, dict(line.split(" = ") for line in sorted(lines)))
+    converge_sysctl(host, dict(line.split(" = ") for line in sorted(lines)))
     assert host.text(FILE).splitlines()[1:] == lines
 
 
@@ -288,16 +288,16 @@ def test_zero_stays_zero_and_three_numbers_stay_three() -> None:
     host = machine({sysrq: "16\n", rmem: "4096\t131072\t6291456\n"})
     host.kernel[rmem] = lambda _host, _path, value: "\t".join(value.split()) + "\n"
     settings = {"kernel.sysrq": 0, "net.ipv4.tcp_rmem": "4096 65536 16777216"}
-    assert go(host, settings).state == "converged"
+    assert converge_sysctl(host, settings).state == "converged"
     assert host.text(sysrq) == "0\n"
     assert host.text(rmem) == "4096\t65536\t16777216\n"
     assert host.text(FILE) == HEADER + "kernel.sysrq = 0\nnet.ipv4.tcp_rmem = 4096 65536 16777216\n"
-    assert go(host, settings).steps == ()
+    assert converge_sysctl(host, settings).steps == ()
 
 
 def test_a_string_is_never_read_as_a_boolean() -> None:
     host = machine(kernel={FORWARD: refuses(errno.EINVAL)})
-    outcome = go(host, {"net.ipv4.ip_forward": "yes"})
+    outcome = converge_sysctl(host, {"net.ipv4.ip_forward": "yes"})
     assert outcome.failure is not None
     assert own_changes(host) == [f"set {FORWARD} yes"]
 
@@ -311,7 +311,7 @@ TABLES = ("/proc/sys/net/bridge/bridge-nf-call-ip6tables", "/proc/sys/net/bridge
 
 def test_missing_keys_are_reported_and_persisted_and_the_others_are_set() -> None:
     host = machine()
-    outcome = go(host, {**WANTED, **BRIDGE})
+    outcome = converge_sysctl(host, {**WANTED, **BRIDGE})
     assert outcome.state == "progressing"
     assert outcome.failure is None
     assert [wait.reason for wait in outcome.pending] == ["NotReady"]
@@ -324,10 +324,10 @@ def test_missing_keys_are_reported_and_persisted_and_the_others_are_set() -> Non
         "net.bridge.bridge-nf-call-ip6tables = 1\nnet.bridge.bridge-nf-call-iptables = 1\n"
         "net.ipv4.ip_forward = 1\nvm.swappiness = 10\n"
     )
-    assert not go(host, {**WANTED, **BRIDGE}).changed
+    assert not converge_sysctl(host, {**WANTED, **BRIDGE}).changed
     for path in TABLES:
         host.put(path, "0\n")
-    assert go(host, {**WANTED, **BRIDGE}).state == "converged"
+    assert converge_sysctl(host, {**WANTED, **BRIDGE}).state == "converged"
     assert [host.text(path) for path in TABLES] == ["1\n", "1\n"]
 
 
@@ -377,10 +377,10 @@ def test_a_pass_killed_at_any_change_is_completed_by_the_next() -> None:
         host = machine({bits: "28\n"}, {bits: refuses(errno.EINVAL)})
         host.kill_at = at
         try:
-            go(host, wanted)
+            converge_sysctl(host, wanted)
         except Killed:
             host.kill_at = 0
-            go(host, wanted)
+            converge_sysctl(host, wanted)
             assert host.text(SWAP) == "10\n"
             assert host.text(FORWARD) == "1\n"
             assert host.text(FILE) == WRITTEN
@@ -396,7 +396,7 @@ def test_a_pass_killed_at_any_change_is_completed_by_the_next() -> None:
 
 def notes(host: FakeHost) -> tuple[str, ...]:
     before = dict(host.files)
-    outcome = go(host, {"vm.swappiness": 10})
+    outcome = converge_sysctl(host, {"vm.swappiness": 10})
     foreign = {path: file for path, file in before.items() if path.startswith("/") and "/90-bcd" not in path}
     assert all(host.files[path] == file for path, file in foreign.items() if "sysctl" in path)
     return (*outcome.notes, *(wait.message for wait in outcome.pending))
@@ -424,11 +424,11 @@ def test_the_name_decides_the_order_and_not_the_directory(directory: str) -> Non
 
 def test_a_value_that_the_boot_would_lose_is_set_but_not_converged():
     host = machine({"/etc/sysctl.d/99-site.conf": "vm.swappiness = 30\n", "/etc/sysctl.conf": "vm.swappiness = 10\n"})
-    assert [wait.reason for wait in go(host, {"vm.swappiness": 10}).pending] == ["NotReady"]
+    assert [wait.reason for wait in converge_sysctl(host, {"vm.swappiness": 10}).pending] == ["NotReady"]
     assert host.text(SWAP).strip() == "10"
     host.put("/etc/sysctl.d/99-site.conf", "")
     host.put("/etc/sysctl.conf", "vm.swappiness = 30\n")
-    assert go(host, {"vm.swappiness": 10}).state == "converged"
+    assert converge_sysctl(host, {"vm.swappiness": 10}).state == "converged"
 
 
 def test_the_last_file_decides() -> None:

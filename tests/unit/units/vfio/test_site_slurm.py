@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT
 from tests.unit.fakes.gres_host import CONF, Node
-from tests.unit.fakes.promises import go
+from tests.unit.fakes.promises import converge_unit
 from tests.unit.fakes.vfio_host import VfioHost
 
 
@@ -17,9 +17,9 @@ def test_a_gpu_of_a_drained_node_moves_only_after_it_has_left_gres_conf(tmp_path
     settings = {"gpus": [{"select": {"pci": address}}]}
     Node(host, tmp_path, gres="gpu:2", drain=True, reason="passthrough")
     host.put(CONF, "Name=gpu File=/dev/nvidia[0-1]\n")
-    assert "list only the other GPUs" in go(UNIT, host, settings).pending[0].message
+    assert "list only the other GPUs" in converge_unit(UNIT, host, settings).pending[0].message
     assert host.driver(address) == "nvidia"
 
     host.put(CONF, "Name=gpu File=/dev/nvidia1\n")
-    assert go(UNIT, host, settings).state == "converged"
+    assert converge_unit(UNIT, host, settings).state == "converged"
     assert host.driver(address) == "vfio-pci"

@@ -25,7 +25,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units import reg
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.fake_host import Killed
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, second_pass_is_quiet
+from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, converge_unit, second_pass_is_quiet
 from tests.unit.fakes.vfio_host import BUS, VfioHost
 from tests.unit.fakes.whole_host import UNITS
 
@@ -64,7 +64,7 @@ def shown(host):
 
 def taken(**options):
     host = VfioHost(**options)
-    assert go(UNIT, host, ONE).state == "converged"
+    assert converge_unit(UNIT, host, ONE).state == "converged"
     host.calls.clear()
     return host
 
@@ -79,7 +79,7 @@ def section(host, units):
 @pytest.mark.parametrize("select", [{"pci": "00000000:17:00.0"}, {"uuid": UUID}, {"index": 0}])
 def test_a_gpu_moves_with_its_audio_and_stays_selected(select):
     host = VfioHost()
-    assert go(UNIT, host, selecting(**select)).state == "converged"
+    assert converge_unit(UNIT, host, selecting(**select)).state == "converged"
     assert drivers(host) == ["vfio-pci", "vfio-pci", "nvidia"]
     assert host.driver("0000:00:0a.0") == "pcieport"
     assert f"bind {FIRST} vfio-pci || status=1\n    bind {AUDIO} vfio-pci" in host.text(SCRIPT)
@@ -89,19 +89,21 @@ def test_a_gpu_moves_with_its_audio_and_stays_selected(select):
 @pytest.mark.parametrize("select", [{"pci": FIRST}, {"index": 0}, {"model": "*H100*"}])
 def test_no_driver_is_needed(select):
     host = VfioHost(driver=False)
-    assert go(UNIT, host, selecting(**select)).state == "converged"
+    assert converge_unit(UNIT, host, selecting(**select)).state == "converged"
     assert host.driver(FIRST) == "vfio-pci"
-    assert go(UNIT, host, None).state == "converged"
+    assert converge_unit(UNIT, host, None).state == "converged"
     assert shown(host) == (["", "snd_hda_intel", ""], "(null)\n", None, None)
 
 
 def test_a_uuid_waits_for_the_driver():
-    assert [wait.reason for wait in go(UNIT, VfioHost(driver=False), selecting(uuid=UUID)).pending] == ["NotReady"]
+    assert [wait.reason for wait in converge_unit(UNIT, VfioHost(driver=False), selecting(uuid=UUID)).pending] == [
+        "NotReady"
+    ]
 
 
 @pytest.mark.parametrize(("machine", "settings"), [(VfioHost, ONE), (taken, None), (taken, selecting(index=1))])
 def test_check_mode_and_kills(machine, settings):
-    planned = go(UNIT, machine(), settings, check=True)
+    planned = converge_unit(UNIT, machine(), settings, check=True)
     assert planned.changed is True
     assert planned.failure is None
     if settings == ONE:
@@ -115,7 +117,7 @@ def test_services_are_stopped_for_the_move_and_started_again():
     host.bring("nvidia-compute-utils")
     section(host, {"nvidia-driver": {"branch": "550"}})
     assert host.machine.clients == ["nvidia-persistenced"]
-    assert go(UNIT, host, ONE).state == "converged"
+    assert converge_unit(UNIT, host, ONE).state == "converged"
     assert host.driver(FIRST) == "vfio-pci"
     assert host.machine.clients == ["nvidia-persistenced"]
 
@@ -125,7 +127,7 @@ def test_services_are_stopped_for_the_move_and_started_again():
 def test_a_claimed_gpu_stays_now_and_at_boot(claim, driver):
     host, (path, record, reason) = VfioHost(driver=driver), CLAIMS[claim]
     host.put(path, json.dumps(record))
-    (wait,) = go(UNIT, host, ONE).pending
+    (wait,) = converge_unit(UNIT, host, ONE).pending
     assert wait.reason == "Busy"
     assert reason in wait.message
     assert host.driver(AUDIO) == "snd_hda_intel"
@@ -138,7 +140,7 @@ def test_an_open_gpu_stays_and_another_moves(node):
     host.put(f"{BUS}/{FIRST}/drm/card1/dev", "")
     host.put(f"{BUS}/{AUDIO}/sound/card2/id", "")
     host.open_node(77, "app", node)
-    (wait,) = go(UNIT, host, selecting(model="*")).pending
+    (wait,) = converge_unit(UNIT, host, selecting(model="*")).pending
     assert f"process 77 (app) has {node} open" in wait.message
     assert drivers(host) == ["nvidia", "snd_hda_intel", "vfio-pci"]
 
@@ -146,7 +148,7 @@ def test_an_open_gpu_stays_and_another_moves(node):
 def test_a_gpu_with_vgpus_stays():
     host = VfioHost()
     host.put(f"{BUS}/{FIRST}/mdev_supported_types/nvidia-222/devices/{UUID[4:]}/remove", "")
-    assert "vGPU" in go(UNIT, host, ONE).pending[0].message
+    assert "vGPU" in converge_unit(UNIT, host, ONE).pending[0].message
     assert host.driver(FIRST) == "nvidia"
     assert host.text(SCRIPT) is None
 
@@ -156,10 +158,10 @@ def test_a_gpu_that_is_held_after_a_killed_pass_stays_at_boot(after):
     host = VfioHost()
     host.kill_at = len(host.calls) + after
     with pytest.raises(Killed):
-        go(UNIT, host, ONE)
+        converge_unit(UNIT, host, ONE)
     hold_host.describe(host)
-    is_held = bool(hold_host.go(host, hold_host.assign("job", UUID)).extra_results["held"])
-    go(UNIT, host, ONE)
+    is_held = bool(hold_host.converge_holds(host, hold_host.assign("job", UUID)).extra_results["held"])
+    converge_unit(UNIT, host, ONE)
     assert (FIRST in (host.text(SCRIPT) or "")) != is_held
 
 
@@ -168,7 +170,7 @@ def test_the_boot_script_never_has_a_gpu_that_the_state_file_lacks():
         host = taken()
         host.kill_at = len(host.calls) + after
         with suppress(Killed):
-            go(UNIT, host, selecting(pci=SECOND))
+            converge_unit(UNIT, host, selecting(pci=SECOND))
         for address in (FIRST, SECOND):
             assert address not in host.text(SCRIPT) or address in host.text(f"{STATE}/vfio.json")
     assert drivers(host) == ["nvidia", "snd_hda_intel", "vfio-pci"]
@@ -179,21 +181,21 @@ def test_the_console_stays():
     host.put(f"{BUS}/{FIRST}/boot_vga", "1\n")
     host.put("/sys/class/vtconsole/vtcon1/name", "(M) frame buffer device\n")
     host.put("/sys/class/vtconsole/vtcon1/bind", "1\n")
-    assert "console" in go(UNIT, host, ONE).pending[0].message
+    assert "console" in converge_unit(UNIT, host, ONE).pending[0].message
     assert host.driver(FIRST) == "nvidia"
 
 
 def test_a_service_that_cannot_be_stopped_leaves_the_move_to_the_boot():
     host = VfioHost()
     host.open_node(77, "nv-fabricmanager", "/dev/nvidia0")
-    assert [wait.reason for wait in go(UNIT, host, ONE).pending] == ["RebootRequired"]
+    assert [wait.reason for wait in converge_unit(UNIT, host, ONE).pending] == ["RebootRequired"]
     assert host.driver(FIRST) == "nvidia"
     assert f"bind {FIRST}" in host.text(SCRIPT)
 
 
 def test_a_lower_max_disruption_changes_neither_the_driver_nor_the_boot():
     host = VfioHost()
-    assert go(UNIT, host, ONE, max_disruption="service").pending[0].reason == "HeldBack"
+    assert converge_unit(UNIT, host, ONE, max_disruption="service").pending[0].reason == "HeldBack"
     assert shown(host) == shown(VfioHost())
 
 
@@ -205,10 +207,10 @@ def test_a_running_machine_keeps_its_gpu(node, settings):
     host.put(f"{BUS}/{FIRST}/vfio-dev/vfio0/dev", "")
     host.links["/sys/class/vfio-dev/vfio0/device"] = f"../../../{FIRST}"
     host.open_node(77, "cloud-hypervisor", node)
-    assert go(UNIT, host, settings).pending[0].reason == "Busy"
+    assert converge_unit(UNIT, host, settings).pending[0].reason == "Busy"
     assert shown(host) == before
     del host.links["/proc/77/fd/3"]
-    assert go(UNIT, host, settings).state == "converged"
+    assert converge_unit(UNIT, host, settings).state == "converged"
     assert shown(host) == shown(VfioHost())
 
 
@@ -216,7 +218,7 @@ def test_a_shared_group_and_an_unknown_gpu_are_refused():
     host = VfioHost()
     host.add_device("0000:18:00.0", 10, "0x144d", "0x010802", "nvme")
     for settings, text in ((ONE, "shares IOMMU group 10 with 0000:18:00.0"), (selecting(index=3), "indexes 0, 1, 2")):
-        failure = go(UNIT, host, settings).failure
+        failure = converge_unit(UNIT, host, settings).failure
         assert failure.reason == "Refused"
         assert text in failure.message
         assert host.calls == []
@@ -226,9 +228,9 @@ def test_without_an_iommu_it_is_refused_unless_that_unit_waits():
     host = VfioHost()
     host.links = {path: target for path, target in host.links.items() if "iommu_group" not in path}
     del host.files["/sys/kernel/iommu_groups/0/x"]
-    assert go(UNIT, host, ONE).failure.reason == "Refused"
-    assert go(registry.unit("iommu"), host, {}).pending[0].reason == "RebootRequired"
-    assert [wait.reason for wait in go(UNIT, host, ONE).pending] == ["RebootRequired"]
+    assert converge_unit(UNIT, host, ONE).failure.reason == "Refused"
+    assert converge_unit(registry.unit("iommu"), host, {}).pending[0].reason == "RebootRequired"
+    assert [wait.reason for wait in converge_unit(UNIT, host, ONE).pending] == ["RebootRequired"]
 
 
 def test_a_variant_driver_is_preferred():
@@ -239,7 +241,7 @@ def test_a_variant_driver_is_preferred():
         "alias vfio_pci:v*d*sv*sd*bc*sc*i* vfio_pci\n"
         "alias vfio_pci:v000010DEd00002342sv*sd*bc*sc*i* nvgrace_gpu_vfio_pci\n",
     )
-    assert go(UNIT, host, ONE).state == "converged"
+    assert converge_unit(UNIT, host, ONE).state == "converged"
     assert drivers(host) == ["nvgrace_gpu_vfio_pci", "vfio-pci", "nvidia"]
 
 
@@ -272,10 +274,10 @@ def test_the_other_units_stay_converged_and_keep_their_gpus(select):
 def test_a_hold_gets_no_gpu_that_has_moved_or_moves_at_the_boot():
     waiting = VfioHost()
     waiting.open_node(77, "nv-fabricmanager", "/dev/nvidia0")
-    go(UNIT, waiting, ONE)
+    converge_unit(UNIT, waiting, ONE)
     for host, reason in ((taken(), "device-missing"), (waiting, "overlap")):
         hold_host.describe(host)
-        assert hold_host.reasons(hold_host.go(host, hold_host.assign("job", UUID)))["job"][0] == reason
+        assert hold_host.reasons(hold_host.converge_holds(host, hold_host.assign("job", UUID)))["job"][0] == reason
 
 
 def test_gathering_returns_the_units_gpus():
@@ -288,11 +290,11 @@ def test_gathering_returns_the_units_gpus():
 def test_the_hook_waits_for_the_program_and_leaves_other_hooks():
     host, other = VfioHost(), "/etc/libvirt/hooks/qemu.d/own"
     host.put(other, "mine")
-    assert "bcd_program" in go(UNIT, host, {"libvirtHook": True}).pending[0].message
+    assert "bcd_program" in converge_unit(UNIT, host, {"libvirtHook": True}).pending[0].message
     host.put("/usr/local/sbin/bcd", "")
-    assert "Restart libvirtd" in go(UNIT, host, {"libvirtHook": True}).notes[0]
+    assert "Restart libvirtd" in converge_unit(UNIT, host, {"libvirtHook": True}).notes[0]
     assert host.files[HOOK].mode == 0o755
-    go(UNIT, host, None)
+    converge_unit(UNIT, host, None)
     assert host.text(HOOK) is None
     assert host.text(other) == "mine"
 
@@ -307,7 +309,7 @@ def test_the_hook_waits_for_the_program_and_leaves_other_hooks():
 def test_the_hook_allows_a_guest_if_the_program_is_missing_or_fails(tmp_path, program, is_allowed):
     host, launcher = VfioHost(), tmp_path / "bcd"
     host.put("/usr/local/sbin/bcd", "")
-    go(UNIT, host, {"libvirtHook": True})
+    converge_unit(UNIT, host, {"libvirtHook": True})
     if program:
         launcher.write_text(f"#!/bin/sh\n{program}\n")
         launcher.chmod(0o755)

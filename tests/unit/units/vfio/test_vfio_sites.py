@@ -13,7 +13,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose, propose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT
-from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, second_pass_is_quiet
+from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, converge_unit, second_pass_is_quiet
 from tests.unit.fakes.vfio_host import BUS, VfioHost
 
 FIRST, AUDIO, SECOND, THIRD = "0000:17:00.0", "0000:17:00.1", "0000:28:00.0", "0000:39:00.0"
@@ -39,7 +39,7 @@ def gpus(*addresses):
 
 def taken(*addresses, host=None):
     host = host or VfioHost()
-    assert go(UNIT, host, gpus(*addresses)).state == "converged"
+    assert converge_unit(UNIT, host, gpus(*addresses)).state == "converged"
     host.calls.clear()
     return host
 
@@ -73,7 +73,7 @@ def test_a_group_follows_the_kernels_rule_and_fails_alone(kind, driver, kernel, 
     host = VfioHost()
     host.put("/proc/sys/kernel/osrelease", f"{kernel}-88-generic\n")
     host.add_device(OTHER, 10, "0x1022", kind, driver)
-    failure = go(UNIT, host, gpus(FIRST, SECOND)).failure
+    failure = converge_unit(UNIT, host, gpus(FIRST, SECOND)).failure
     assert drivers(host) == ["vfio-pci" if moves else "nvidia", "vfio-pci", "nvidia"]
     assert host.driver(OTHER) == driver
     assert (FIRST in host.text(SCRIPT)) == moves
@@ -85,20 +85,20 @@ def test_a_group_follows_the_kernels_rule_and_fails_alone(kind, driver, kernel, 
 def test_a_member_of_another_bus_counts():
     host = VfioHost()
     host.links["/sys/kernel/iommu_groups/10/devices/AMDI0020:00/driver"] = "../../../bus/platform/drivers/dw-apb-uart"
-    assert "AMDI0020:00 (dw-apb-uart)" in go(UNIT, host, gpus(FIRST)).failure.message
+    assert "AMDI0020:00 (dw-apb-uart)" in converge_unit(UNIT, host, gpus(FIRST)).failure.message
 
 
 @pytest.mark.slow
 def test_the_gpus_of_one_group_move_and_return_together():
     host = paired()
-    assert f"{SECOND} (nvidia)" in go(UNIT, host, gpus(FIRST)).failure.message
+    assert f"{SECOND} (nvidia)" in converge_unit(UNIT, host, gpus(FIRST)).failure.message
     host.open_node(77, "app", "/dev/nvidia1")
-    waits = go(UNIT, host, gpus(FIRST, SECOND, THIRD)).pending
+    waits = converge_unit(UNIT, host, gpus(FIRST, SECOND, THIRD)).pending
     assert [wait.reason for wait in waits] == ["Busy"] * 2
     assert drivers(host) == ["nvidia", "nvidia", "vfio-pci"]
     del host.links["/proc/77/fd/3"]
     taken(FIRST, SECOND, THIRD, host=host)
-    assert f"with the selected GPU {FIRST}" in go(UNIT, host, gpus(FIRST)).failure.message
+    assert f"with the selected GPU {FIRST}" in converge_unit(UNIT, host, gpus(FIRST)).failure.message
     assert drivers(host) == ["vfio-pci", "vfio-pci", "nvidia"]
     check_is_truthful(UNIT, paired, gpus(FIRST, SECOND))
     a_kill_loses_nothing(UNIT, lambda: taken(FIRST, SECOND, host=paired()), None, drivers)
@@ -117,7 +117,7 @@ def test_the_gpus_of_one_group_move_and_return_together():
 def test_a_gpu_of_another_owner_is_left_alone_and_the_owner_is_named(path, text, owner):
     host = taken(FIRST)
     host.put(path, text)
-    failure = go(UNIT, host, None).failure
+    failure = converge_unit(UNIT, host, None).failure
     assert owner in failure.message
     assert failure.retryable is False
     assert host.calls == []
@@ -125,7 +125,7 @@ def test_a_gpu_of_another_owner_is_left_alone_and_the_owner_is_named(path, text,
     assert owner in str(choose(UNIT, host, propose(UNIT, host, None), None)[1])
     host.files[RECORD] = record
     host.put(path, "")
-    assert go(UNIT, host, None).state == "converged"
+    assert converge_unit(UNIT, host, None).state == "converged"
     assert host.driver(FIRST) == "nvidia"
 
 
@@ -133,26 +133,26 @@ def test_an_owner_of_one_gpu_does_not_keep_the_others():
     host = taken(FIRST, SECOND)
     host.put(f"/etc/driverctl.d/pci-{AUDIO}", "vfio-pci\n")
     host.put("/proc/cmdline", "vfio-pci.ids=10de:20b0,10de:2330:1028,junk,10de -- vfio-pci.ids=10de:2330")
-    assert AUDIO in go(UNIT, host, gpus(THIRD)).failure.message
+    assert AUDIO in converge_unit(UNIT, host, gpus(THIRD)).failure.message
     assert drivers(host) == ["vfio-pci", "nvidia", "vfio-pci"]
 
 
 def test_an_id_that_only_the_loaded_driver_remembers_is_named():
     host = taken(FIRST)
     host.dynamic_ids.add(FIRST)
-    [wait] = go(UNIT, host, None).pending
+    [wait] = converge_unit(UNIT, host, None).pending
     assert wait.reason == "NotReady"
     assert "remove_id" in wait.message
     assert FIRST in host.text(RECORD)
     host.dynamic_ids.clear()
-    assert go(UNIT, host, None).state == "converged"
+    assert converge_unit(UNIT, host, None).state == "converged"
     assert host.driver(FIRST) == "nvidia"
 
 
 def test_a_gpu_that_driverctl_gives_another_driver_is_not_taken():
     host = VfioHost()
     host.put(f"/etc/driverctl.d/pci-{FIRST}", "nvidia\n")
-    assert "driverctl unset-override" in go(UNIT, host, gpus(FIRST, SECOND)).failure.message
+    assert "driverctl unset-override" in converge_unit(UNIT, host, gpus(FIRST, SECOND)).failure.message
     assert drivers(host) == ["nvidia", "vfio-pci", "nvidia"]
 
 
@@ -160,9 +160,9 @@ def test_a_gpu_that_driverctl_gives_another_driver_is_not_taken():
 def test_libvirts_guests_that_are_shut_off_are_named(managed):
     host = VfioHost()
     host.put("/etc/libvirt/qemu/train.xml", DOMAIN.format(managed))
-    moved = go(UNIT, host, gpus(FIRST, SECOND))
+    moved = converge_unit(UNIT, host, gpus(FIRST, SECOND))
     assert ["train" in note and FIRST in note for note in moved.notes] == [True] * (managed == "yes")
-    returned = go(UNIT, host, None)
+    returned = converge_unit(UNIT, host, None)
     assert returned.state == "converged"
     assert ["train" in note and FIRST in note for note in returned.notes] == [True]
 
@@ -171,7 +171,7 @@ def test_a_guest_that_starts_after_the_probe_loses_nothing(monkeypatch):
     host = taken(FIRST, SECOND)
     apply = host.apply
     monkeypatch.setattr(host, "apply", lambda step: (host.open_node(77, "firecracker", "/dev/vfio/10"), apply(step)))
-    outcome = go(UNIT, host, None)
+    outcome = converge_unit(UNIT, host, None)
     assert outcome.failure is None
     assert [wait.reason for wait in outcome.pending] == ["Busy"]
     assert drivers(host) == ["vfio-pci", "nvidia", "nvidia"]
@@ -229,7 +229,7 @@ def test_another_gpu_at_the_address_does_not_inherit_the_uuid():
     for address in (FIRST, AUDIO):  # as the boot script leaves them
         host.put(f"{BUS}/{address}/driver_override", "(null)\n")
     host.sync()
-    assert [wait.reason for wait in go(UNIT, host, by_uuid).pending] == ["NotReady"]
+    assert [wait.reason for wait in converge_unit(UNIT, host, by_uuid).pending] == ["NotReady"]
     assert host.driver(FIRST) == ""
     assert "0x2330-02" in taken(FIRST, host=host).text(SCRIPT)
 
@@ -242,7 +242,7 @@ def test_the_files_of_release_1_0_0_are_upgraded_beside_a_guest():
     host.put(RECORD, json.dumps(record))
     host.put(SCRIPT, f"bind {FIRST} vfio-pci || status=1\n")
     host.open_node(77, "firecracker", "/dev/vfio/10")
-    assert go(UNIT, host, gpus(FIRST, SECOND), max_disruption="none").state == "converged"
+    assert converge_unit(UNIT, host, gpus(FIRST, SECOND), max_disruption="none").state == "converged"
     assert host.calls == [f"write {RECORD}", f"write {SCRIPT}"]
     assert host.text(SCRIPT) == current
     host.asked.clear()

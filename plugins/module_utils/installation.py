@@ -10,6 +10,7 @@ TASK_SETS_PROXY = "BCD_TASK_SETS_PROXY"  # in a module's environment if its prox
 TASK_HOST = "BCD_TASK_HOST"  # in a module's environment: the inventory name with which its warnings begin
 TASK_IS_ASYNC = "BCD_TASK_IS_ASYNC"  # likewise, if no action will see the module's result
 CONFIG = "/etc/bcd/config.toml"  # root's policy: trusted signers, allowed clusters, whether bcd may manage units
+
 SCRIPT = "/usr/local/sbin/bcd"  # the launcher of the bcd program
 # The launcher's second line. A file at that path without it belongs to another program.
 SCRIPT_MARKER = "# Made by bcd install: local edits are replaced."
@@ -18,8 +19,10 @@ DIGEST_FILE = "program.sha256"  # in each of those directories: the digest of th
 REQUEST = "request"  # the subcommand with which Ansible runs a pass
 EXIT_WRONG_VERSION = 69  # the exit status of a program whose code is not the requested version
 EXIT_START_REFUSED = 77  # the exit status with which `bcd libvirt-hook` refuses a virtual machine
+
 SOCKET = "/run/bcd/helper.sock"  # of the helper, the privileged service for non-root accounts
 GROUP = "bcd"  # its members may use the helper and read config.toml
+
 HELPER_SOCKET = "bcd-helper.socket"
 HELPER_SERVICE = "bcd-helper.service"
 AGENT_TIMER = "bcd-agent.timer"

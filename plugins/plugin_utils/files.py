@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-# modes
+# File modes.
 PRIVATE = 0o600
 PUBLIC = 0o644
 

@@ -20,8 +20,12 @@ from ..errors import StepFailed, Unreadable
 LIMIT = 64 * 1024 * 1024  # bytes of a response: about 100 times the size of a list of 20,000 pods
 MAX_FRAME_BYTES = 16_384  # the protocol's default, which the client's settings do not raise
 STREAM_ID_MASK = 2**31 - 1
-DEFAULT_WINDOW = 65_535  # for flow control, in bytes
+
+# Flow control, in bytes.
+DEFAULT_WINDOW = 65_535
 MAX_WINDOW = 2**31 - 1
+
+# Frame types.
 DATA = 0
 HEADERS = 1
 RESET = 3
@@ -30,17 +34,22 @@ PING = 6
 GOAWAY = 7
 WINDOW_UPDATE = 8
 CONTINUATION = 9
+
+# Frame flags.
 END_STREAM = 0x1
 ACK = 0x1
 END_HEADERS = 0x4
 PADDED = 0x8
 PRIORITY = 0x20
+
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 # SETTINGS_HEADER_TABLE_SIZE 0, ENABLE_PUSH 0, INITIAL_WINDOW_SIZE
 CLIENT_SETTINGS = b"\x00\x01\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x04" + MAX_WINDOW.to_bytes(4, "big")
-# of the static table: ":method: POST", ":scheme: http"
-POST = b"\x83"
-HTTP = b"\x86"
+
+# Entries of the static table.
+POST = b"\x83"  # :method: POST
+HTTP = b"\x86"  # :scheme: http
+
 # The :status entries of the static table, by index. grpc-status and grpc-message are not in that table.
 STATUSES = {8: "200", 9: "204", 10: "206", 11: "304", 12: "400", 13: "404", 14: "500"}
 # HPACK's Huffman code is canonical, so the symbols for each code length in bits define it. Printable ASCII is enough

@@ -13,10 +13,12 @@ from ..engine.state_format import HEALTH_RECORD, Fields, StateFile
 from .verdicts import IGNORE, VERDICTS, Verdict
 
 RECORD = HEALTH_RECORD
-# sources
+
+# The sources of findings.
 LOG = "kernel-log"
 SMI = "nvidia-smi"
 RDMA = "rdma"
+
 IF_REMOVED = "cleared findings of this boot then return, and those of earlier boots are lost"
 
 

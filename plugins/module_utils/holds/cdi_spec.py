@@ -39,12 +39,14 @@ from .state import Held, Vendor
 
 ENV_FILES = "/run/bcd/allocations"
 RELEASING_SPEC = re.compile(r"bcd\.releasing\.(\w+)\.json")
+
 # Annotations.
 ALLOCATION_ID = "bcd.dev/allocation-id"
 RESERVATION_ID = "bcd.dev/reservation-id"
 GENERATION = "bcd.dev/generation"
 CGROUP_PARENT = "bcd.dev/cgroup-parent"
 BINDING = "bcd.dev/binding"
+
 VISIBLE_DEVICES = "NVIDIA_VISIBLE_DEVICES"
 NO_DEVICES = "void"  # means no device to the NVIDIA runtime, and overrides an image's "all"
 DEVICE_ID_VARIABLE = "BCD_DEVICE_ID"

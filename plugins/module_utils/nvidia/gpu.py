@@ -45,9 +45,10 @@ SELECTOR_FORMATS = {
     "model": 'a product name pattern such as "*H100*"',
 }
 
-# device classes
+# Device classes.
 GPU = "gpu"
 MIG = "gpu.mig"
+
 ATOM = re.compile(r"GPU-[^/\s]+(?:/gi\d+/ci\d+|/s\d+)?|MIG-\S+")
 SLOT = re.compile(r"[^/]+/s\d+")
 

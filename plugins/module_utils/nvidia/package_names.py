@@ -24,6 +24,7 @@ DEBIAN = "Debian's packages"
 UBUNTU_SERVER = "Ubuntu's server packages"
 UBUNTU_DESKTOP = "Ubuntu's desktop packages"
 ALMALINUX = "AlmaLinux's packages"
+
 # Its signed module and that one's metapackage. A kernel that is not locked needs their rebuilds.
 ALMALINUX_MODULE, ALMALINUX_METAPACKAGE = LOCKED_WITH_KERNEL = ("kmod-nvidia-open", "nvidia-open-kmod")
 

@@ -13,9 +13,11 @@ from .chips import PciGpu
 
 BUS = "/sys/bus/pci/devices"
 VFIO_SCRIPT = "/etc/bcd-vfio.sh"  # exists while the vfio unit has a GPU, and any account can see it
-# vendors
+
+# Vendor IDs.
 NVIDIA = "0x10de"
 MELLANOX = "0x15b3"
+
 DISPLAY = "0x03"  # the base class of display and 3D controllers; NVSwitches are bridges, a GPU's sound is multimedia
 BRIDGE = "0x0680"  # the class of NVSwitches
 NETWORK = "0x02"  # the base class of network and InfiniBand controllers

@@ -23,9 +23,11 @@ from .smi.per_gpu import Row
 
 SERVICE = "nvidia-persistenced.service"
 SETTING = "persistenceMode"  # of the nvidia-driver unit
-# the daemon's options; the last one counts
+
+# The daemon's options. The last one on its command line wins.
 ON = "--persistence-mode"
 OFF = "--no-persistence-mode"
+
 FIELDS = (*smi.IDENTITY_FIELDS, "persistence_mode")
 GROUP = "persistence mode"
 ENABLE = (smi.SMI, "-pm", "1")

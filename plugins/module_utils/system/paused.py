@@ -13,19 +13,23 @@ from ..engine.state_format import STATE, Fields, StateFile
 from ..engine.step import remove
 
 PATH = f"{STATE}/paused.json"
+
 SERVICE = "service"
 CONTAINER = "container"
 LABEL = "label"
 POD = "pod"
 HOLD = "hold"
 BYSTANDER = "bystander"  # a container that keeps running, and is started again if a reboot ends it
-# what a site may declare a workload to be
+
+# A site may declare a workload to be one of these.
 SERVER = "server"
 JOB = "job"
+
 BY_HAND = "which someone started by hand"
 INTERRUPTED = "whose unsaved progress is lost"
 OF_USER = "which a boot starts only if it is enabled and its user lingers"
 NO_AUTOSTART = "for which libvirt has no autostart"
+
 ENTRY_SHAPE = {
     "kind": str,
     "name": str,

@@ -36,7 +36,8 @@ SIGNATURE_ALGORITHMS = {
     "1.3.101.112": ("ed25519", ""),
 }
 CA_CURVES = ("secp256r1", "secp384r1", "secp521r1")  # accepted for CAs
-# Extensions and key purposes (RFC 5280, section 4.2.1).
+
+# Extensions (RFC 5280, section 4.2.1).
 SUBJECT_KEY_ID = "2.5.29.14"
 KEY_USAGE = "2.5.29.15"
 ALTERNATIVE_NAMES = "2.5.29.17"
@@ -45,8 +46,11 @@ NAME_CONSTRAINTS = "2.5.29.30"
 POLICIES = "2.5.29.32"
 AUTHORITY_KEY_ID = "2.5.29.35"
 EXTENDED_KEY_USAGE = "2.5.29.37"
+
+# Key purposes.
 CODE_SIGNING = "1.3.6.1.5.5.7.3.3"
 ANY_PURPOSE = "2.5.29.37.0"
+
 # No particular policy is required, so every policy is acceptable.
 MAY_BE_CRITICAL = {BASIC_CONSTRAINTS, KEY_USAGE, ALTERNATIVE_NAMES, NAME_CONSTRAINTS, POLICIES, EXTENDED_KEY_USAGE}
 # IP address blocks, AS numbers and proxy certificates: OpenSSL enforces them even when they are not critical.

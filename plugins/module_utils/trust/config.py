@@ -21,10 +21,11 @@ MANAGED_OUTSIDE = (
     "host.unit: this host's configuration is managed outside bcd ([host] units = false in root's config.toml)"
 )
 
-# health/policy.py validates both
+# health/policy.py validates both tables.
 HEALTH_TABLE = "health"
 VERDICTS_TABLE = "health.verdicts"
 HEALTH_KEYS = ("monitor", "cordon", "allow_holds", "max_cordons")
+
 EVENTS_TABLE = "events"
 CONDITIONS_KEY = "conditions"
 

@@ -19,9 +19,12 @@ HASHES = {
     bytes.fromhex("608648016503040202"): "SHA384",
     bytes.fromhex("608648016503040203"): "SHA512",
 }
-# Context-specific tags (RFC 5280, section 4.1; RFC 4055, section 3.1).
+
+# Context-specific tags of a certificate (RFC 5280, section 4.1).
 VERSION = 0xA0
 EXTENSIONS = 0xA3
+
+# Context-specific tags of the RSA-PSS parameters (RFC 4055, section 3.1).
 HASH = 0xA0
 MASK = 0xA1
 SALT = 0xA2

@@ -32,6 +32,7 @@ ISSUED_FIX = "Pass it exactly as the control plane issued it."  # sign_spec does
 DESIRED_STATE = "desired-state"
 TRUST_BUNDLE = "trust-bundle"
 JOIN_RESPONSE = "join-response"
+
 WORKER_ROLE = "bcd://role/worker"  # the URI that a signer of desired states must have as a subject alternative name
 
 SHA256 = re.compile(r"[0-9a-f]{64}")

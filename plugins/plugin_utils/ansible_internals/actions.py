@@ -46,8 +46,8 @@ def without_traces(action: Any) -> Iterator[None]:
     """Log nothing, and pipeline a module: a copy of it holds its options, and remains if the run is killed."""
     with suppress(AnsibleError, KeyError):  # the connection has no such option
         action._connection.set_option("pipelining", True)
-    # The ssh plugin asks its own play context whether -vvv may show a command's output.
     task = action._task
+    # The ssh plugin asks its own play context whether -vvv may show a command's output.
     context = action._connection._play_context
     before = task.no_log, context.no_log
     try:

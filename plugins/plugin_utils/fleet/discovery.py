@@ -31,9 +31,11 @@ DISCOVERY = "bcd_discovery"
 # Marks the fact DISCOVERY, which the role bcd_converge sets, as one of this run. Ansible makes the directory anew.
 RUN = "run"
 THIS_RUN = os.path.basename(constants.DEFAULT_LOCAL_TMP)
+
 PLANNING = "bcd_planning"  # true while the units are read for a plan
 SWITCH = "bcd_fleet_discovery"
 SWITCH_HINT = f"Set {SWITCH} to true to follow discovered labels, or to false to ignore them. Run plan first."
+
 GPU_COUNT = "gpu.count"
 GPU_NAMES = ("gpu.device", "gpu.product")
 COUNTS = frozenset(("cpu.count", "cpu.isolated", "numa.nodes", GPU_COUNT))

@@ -91,9 +91,9 @@ def _exported_hosts(export: Mapping[str, Any]) -> set[str]:
 
 
 def _mistyped_terms(terms: list[str], play: Mapping[str, Any], export: Mapping[str, Any]) -> list[str]:
-    # An AWX slice has every group, but only some of the hosts. It runs as a node of a workflow job.
     exported = _exported_hosts(export)
     present = set(play["groups"]["all"])
+    # An AWX slice has every group, but only some of the hosts. It runs as a node of a workflow job.
     may_hide_hosts = "awx_workflow_job_id" in play and not (exported and present <= exported)
     names = {*play["groups"], *present, *exported, *ALWAYS_VALID}
     unknown = [term for term in terms if not _matches(term.lstrip("!&"), names)]

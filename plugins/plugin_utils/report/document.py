@@ -79,9 +79,11 @@ from .shapes import NUMBER, maybe, text
 
 KIND = "FleetReport"
 VERSION = 2
-# sources
+
+# The sources of a report.
 PLAN = "plan"
 STATUS = "status"
+
 KILLED_CODES = (137, -9)  # the return code after SIGKILL, from a shell and from Python
 UNIT_STATES: tuple[UnitState, ...] = get_args(UnitState)
 STATES = (*UNIT_STATES, "unreachable", "unknown")

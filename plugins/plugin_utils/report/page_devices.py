@@ -25,11 +25,12 @@ from ...module_utils.formats.text import join_first
 from ...module_utils.tenants.model import HOLDS
 from .templating import render
 
-# of a diagram, in SVG units
+# A diagram's dimensions, in SVG units.
 WIDTH = 640
 HEIGHT = 44
 CHARACTER_WIDTH = 6.8
 MIN_FREE_LABEL_WIDTH = 70
+
 MAX_NAMES = 6  # named for each GPU
 MAX_SLOTS = 48  # if a GPU reports more, only the held slots are drawn
 HOLD_KINDS = [kind.value for kind in HOLDS]

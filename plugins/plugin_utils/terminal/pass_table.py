@@ -32,18 +32,20 @@ from .waits import IS_LOCAL, Caller, Remedy, planned_remedy_of, remedy_of
 
 KIND = "PassReport"
 VERSION = 1
+
 HEADER = ("host", "state", "changed", "waits for", "failed")
 PLAN_HEADER = ("host", "state", "would change", "would wait for", "failed")
 MAX_HOST_NAMES = 5  # named for a shared message
+
 RETRYABLE = "A retry may help."
 NOT_RETRYABLE = "Fix this before retrying."
 IGNORED = "The play ignored or rescued this error."
+
 GPU_UUID = re.compile(r"\b(GPU|MIG)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 WAIT_HINTS = ("blocked", "by_hold", "by_site", "way_back")
 MAX_NOTE_LENGTH = 300  # characters; the result has the full note
-# columns of a cell of the table, and of a message below it
-MAX_CELL_WIDTH = 120
-MAX_LINE_WIDTH = 4000
+MAX_CELL_WIDTH = 120  # columns of a cell of the table
+MAX_LINE_WIDTH = 4000  # columns of a message below the table
 
 
 class _Unit(UnitResult):

@@ -23,9 +23,11 @@ from ..terminal.text import sanitize, truncate
 
 INTERVAL_SECONDS = 5.0
 MAX_COLUMNS = 300
+
 # Each command of these plugins is a process of its own. Others, such as paramiko and Mitogen, share a channel.
 SSH = "ansible.plugins.connection.ssh"
 LOCAL = "ansible.plugins.connection.local"
+
 SSH_ARGUMENTS = ("ssh_args", "ssh_common_args", "ssh_extra_args")
 MARKER = "bcd-step:"  # a login script may print too
 QUERY = "/bin/sh -c " + quote(f"printf {MARKER}; (flock -sn 0 || cat) < {PATH}; echo")

@@ -148,8 +148,8 @@ class Inventory:
         if is_changed or age >= (WAITING_POLL if is_waiting or self._is_unsettled else SLOW_POLL):
             self._pods = read_pods(self._host, self._resources)
             self._pods_at = self._host.clock()
-            # A pod counts once it has a directory, a moment after it appears in the checkpoint.
             self._checkpoint = checkpoint
+            # A pod counts once it has a directory, a moment after it appears in the checkpoint.
             self._is_unsettled = is_changed
 
     def _ask_runtime(self) -> str:

@@ -84,8 +84,9 @@ def _site_spec_warnings(host: Host, awaits_reboot: bool) -> list[str]:
     paths = [spec.path for spec in specs if spec.spec]
     event = "change"
     if awaits_reboot:
+        # A reboot empties /run.
         paths = [path for path in paths if path.startswith(FOLDER)]
-        event = "reboot"  # which empties /run
+        event = "reboot"
     return [
         f"Containers cannot start from the CDI spec {path} with another driver or MIG layout. After the {event}, run "
         f"nvidia-ctk cdi generate --output={path}, or let {CONTAINER_TOOLKIT} keep the spec current with cdi: true and "

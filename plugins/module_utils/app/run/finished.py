@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from ...errors import BcdError
 
-# what a pass applied: a section, or one unit by its module
+# A pass applies the host section, the devices section, or one unit by its module.
 HOST = "host"
 DEVICES = "devices"
 UNIT = "unit"

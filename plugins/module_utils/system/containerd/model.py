@@ -19,14 +19,16 @@ DROP_IN_DIR = "/etc/containerd/conf.d"
 IMPORT_GLOB = f"{DROP_IN_DIR}/*.toml"
 DROP_IN_NAME = "99-zz-bcd.toml"  # sorts after the files of nvidia-ctk and other tools
 NVIDIA_CTK_DROP_IN = "99-nvidia.toml"
+
 SERVICE = "containerd"
 UNIT_FILE = f"{SERVICE}.service"
 RESTART_FOLLOW_UP = follow_up("restart", SERVICE)  # scheduled by a configuration change
 SOCKET = "/run/containerd/containerd.sock"
 CHANGE_RECORD = f"{STATE}/containerd-before.json"  # exists while a change is unfinished or rejected
-# where Debian's packages and those of Kubernetes put plugins
-DEBIAN_CNI = "/usr/lib/cni"
-CNI = "/opt/cni/bin"
+
+DEBIAN_CNI = "/usr/lib/cni"  # where Debian's packages put plugins
+CNI = "/opt/cni/bin"  # where the packages of Kubernetes put them
+
 PARTS_HEADER = re.compile(r"^# For (?:(container-toolkit)( \(without CDI\))?)?(?: and )?(k8s-join)?\.$", re.MULTILINE)
 DEFAULT_HEADER = "# With defaultRuntime.\n"  # a line of its own, so that earlier releases still read the parts
 

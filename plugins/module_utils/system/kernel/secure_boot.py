@@ -20,8 +20,10 @@ SIG_ENFORCE = "/sys/module/module/parameters/sig_enforce"
 LOCKDOWN = "/sys/kernel/security/lockdown"
 KEYS = "/proc/keys"
 KEY_LINE = r" asymmetri (.*): ((?:[0-9a-f]{2}){1,127}): X509"
+
 BY_SECURE_BOOT = "Secure Boot is on"
 BY_PARAMETER = "Module signatures are enforced (module.sig_enforce)"
+
 PEM_CERTIFICATE = rb"-----BEGIN CERTIFICATE-----([^-]*)"
 MAX_CERTIFICATE_BYTES = 1 << 15
 DER_INTEGER = 2

@@ -31,13 +31,17 @@ from .probe import find_cluster, own_node, pods, require_idle
 NAME = "kube-node"
 RECORD = f"{STATE}/kube-node.json"
 HEALTH_RECORD = HEALTH_CORDON
+
 DRAINED = "drained"
 SCHEDULABLE = "schedulable"
+
 DRAIN = "drain the node for a reboot"  # the key under which a failed drain is remembered
 PODS_GROUP = "pods"  # the step group
+
 US = "us"
 HEALTH = "health"
 OTHERS = "others"
+
 IF_RECORD_REMOVED = "bcd then no longer knows that it cordoned the Node: run kubectl uncordon"
 
 

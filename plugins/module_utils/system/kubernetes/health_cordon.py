@@ -23,9 +23,10 @@ from .cordon import HEALTH, HEALTH_FILE, HEALTH_RECORD, OTHERS, US, State
 from .model import Joined
 from .node import parse_node, require_object
 
-# the step groups
+# Step groups.
 CORDON_GROUP = "cordon"
 LABEL_GROUP = "label"
+
 LABEL = "bcd.bettercompute/health-cordon"
 
 

@@ -15,9 +15,11 @@ from ...system.systemd.model import ACTIVE_STATES, Systemd, UnitFile
 from ...tenants.model import Tenant
 
 QUERIED = (*IDENTITY_FIELDS, "memory.total", "persistence_mode", "compute_mode", "mig.mode.current")
-# as nvidia-smi prints them
+
+# Compute modes, as nvidia-smi prints them.
 EXCLUSIVE = "Exclusive_Process"
 DEFAULT = "Default"
+
 STOPPED_STATES = ("", "inactive", "failed", "unknown")  # systemd's states of a stopped service
 
 

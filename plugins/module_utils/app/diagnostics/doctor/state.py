@@ -49,7 +49,7 @@ class Config(NamedTuple):
     is_unsafe: bool = False  # it is not a regular file that only root can write
 
 
-# a host is bound to its node by the join record or by the first accepted spec
+# A host is bound to its node by the join record or by the first accepted spec.
 RECORD = "record"
 FIRST = "first"
 

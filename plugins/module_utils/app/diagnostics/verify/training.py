@@ -28,6 +28,7 @@ from .memlock import check_memlock
 IMEX_CONFIG = "/etc/nvidia-imex/config.cfg"
 IMEX_QUERY = ("nvidia-imex-ctl", "-q")
 IMEX_SECONDS = 10.0
+
 BOOT_SECONDS = 600  # links and IMEX may still be coming up for this long after a boot
 POLL_SECONDS = 2
 

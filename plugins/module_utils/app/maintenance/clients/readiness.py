@@ -17,9 +17,11 @@ from .model import Selection, WorkloadStatus, read_processes
 from .trees import ContainerTree, Tree
 
 LISTENER = re.compile(r"^ *\d+: \w+:(?P<port>\w+) \S+ 0A(?: +\S+){5} +(?P<inode>\d+)", re.MULTILINE)
+
 # A server's workers find each other on these before they load the model.
 RENDEZVOUS_PORT = 29500
 FIRST_RANDOM_PORT = 32768
+
 LOAD_SECONDS = 900
 
 

@@ -10,7 +10,9 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.cdi_specs import static_cdi_specs
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import STATE
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide import decision
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.checks.change import hidden_conflict
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.checks.change import (
+    mismatch_prevents_device_check,
+)
 from tests.unit.lived_in.maintenance import assert_done, driver_change
 from tests.unit.lived_in.sections import (
     CONTAINERS,
@@ -201,7 +203,7 @@ def test_mps_that_a_layout_takes_behind_a_mismatch_fails_the_host(host, site, ad
     apply(admin, MPS)
     host.resume()
     system_update(host)
-    rules = [rule for rule in decision.RULES if rule.check is not hidden_conflict]
+    rules = [rule for rule in decision.RULES if rule.check is not mismatch_prevents_device_check]
     monkeypatch.setattr(decision, "RULES", rules)  # as while the next boot is broken
     section = {"nvidia-driver": {"branch": "570"}, "mig-layout": {"layout": "all-2g.20gb"}}
     run = site.run("rollout", section=section)

@@ -23,21 +23,21 @@ from ..situation import Situation
 from ..work.plans import may_repair_boot
 
 
-def broken_boot(situation: Situation) -> str:
+def next_boot_is_broken(situation: Situation) -> str:
     """The default boot entry would not work."""
     return describe_boot("The next boot is broken", situation.facts.boot.next.problems, situation.options.boot)
 
 
-def unrepaired_boot(situation: Situation) -> str:
+def next_boot_would_stay_broken(situation: Situation) -> str:
     """The default boot entry would not work, and the work before the reboot cannot repair it."""
     if WorkKind.PATCH in situation.work.kinds or may_repair_boot(
         situation.facts.boot.next.problems, situation.work.change.units
     ):
         return ""
-    return broken_boot(situation)
+    return next_boot_is_broken(situation)
 
 
-def unknown_boot(situation: Situation) -> str:
+def next_boot_is_unreadable(situation: Situation) -> str:
     """The default boot entry cannot be read."""
     error = situation.facts.error("next_kernel")
     if not error or situation.options.boot.without_driver or situation.options.boot.ignore_next_boot:
@@ -45,12 +45,12 @@ def unknown_boot(situation: Situation) -> str:
     return f"Cannot check the next kernel: {error} Fix that, or reboot anyway with -e bcd_reboot_without_driver=true."
 
 
-def unknown_unpatched_boot(situation: Situation) -> str:
+def next_boot_is_unreadable_without_patch(situation: Situation) -> str:
     """The default boot entry cannot be read, and no patch comes first."""
-    return "" if WorkKind.PATCH in situation.work.kinds else unknown_boot(situation)
+    return "" if WorkKind.PATCH in situation.work.kinds else next_boot_is_unreadable(situation)
 
 
-def unlisted_kernel(situation: Situation) -> str:
+def menu_lacks_newest_kernel(situation: Situation) -> str:
     """A patch has left its kernel out of the menu, so the old one would boot."""
     if not situation.work.reboot.request.is_given:  # the operator gives the patch up
         return ""
@@ -70,7 +70,7 @@ def describe_boot(summary: str, problems: Mapping[str, str], overrides: BootOpti
     )
 
 
-def lost_mig_devices(situation: Situation) -> str:
+def mig_would_not_return(situation: Situation) -> str:
     """Nothing would recreate the MIG devices."""
     options = situation.options
     if (
@@ -87,14 +87,14 @@ def lost_mig_devices(situation: Situation) -> str:
     )
 
 
-def local_reboot(situation: Situation) -> str:
+def host_is_controller(situation: Situation) -> str:
     """The host is the controller."""
     if not situation.options.is_local:
         return ""
     return "Ansible cannot reboot its own machine. Run the playbook from another one, or reboot the host yourself."
 
 
-def local_change(situation: Situation) -> str | Reason:
+def change_would_reboot_controller(situation: Situation) -> str | Reason:
     """The host is the controller, and its change needs a reboot."""
     if not situation.options.is_local:
         return ""

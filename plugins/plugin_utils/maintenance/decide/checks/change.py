@@ -28,7 +28,7 @@ from ..situation import Moment, Situation
 from .boot import describe_mismatch
 
 
-def hidden_conflict(situation: Situation) -> str | Reason:
+def mismatch_prevents_device_check(situation: Situation) -> str | Reason:
     """A mismatch of the driver hides whether the change takes devices from a tenant, and a reboot would show it."""
     facts = situation.facts
     if facts.maintenance.begun_by not in ("", REBOOT) or facts.boot.next.problems:
@@ -42,12 +42,12 @@ def hidden_conflict(situation: Situation) -> str | Reason:
     return describe_mismatch(facts) if may_break_holds or (may_need_whole_gpus and is_first_layout) else ""
 
 
-def mismatch(situation: Situation) -> str | Reason:
+def mismatch_would_remain(situation: Situation) -> str | Reason:
     """The driver does not match its library, and the change would leave it so."""
     return "" if WorkKind.DRIVER_RESTART in situation.work.kinds else describe_mismatch(situation.facts)
 
 
-def lost_mps(situation: Situation) -> str:
+def layout_leaves_no_gpu_for_mps(situation: Situation) -> str:
     """The layout leaves no GPU for an MPS daemon that the rollout would keep."""
     section = situation.options.section
     if not (_keeps_sharing(situation) and section.applies(MIG_LAYOUT)):
@@ -69,7 +69,7 @@ def _keeps_sharing(situation: Situation) -> bool:
     return is_left_out and UNITS not in situation.options.verification.ignore_lost
 
 
-def lost_holds(situation: Situation) -> str:
+def hold_would_lose_devices(situation: Situation) -> str:
     """A hold would lose its devices for good."""
     facts = situation.facts
     lost = [hold for hold in situation.plain_holds if situation.work.change.needs.takes_from(hold)]
@@ -83,7 +83,7 @@ def lost_holds(situation: Situation) -> str:
     )
 
 
-def docker_restart(situation: Situation) -> str | Reason:
+def docker_restart_would_stop_containers(situation: Situation) -> str | Reason:
     """Docker must restart, and nothing will stop its containers first."""
     may_stop_them = situation.options.drain.drain_tasks or situation.facts.node or situation.facts.slurm_node
     if CONTAINER_TOOLKIT not in situation.work.change.needs.waiting or may_stop_them:
@@ -95,7 +95,7 @@ def docker_restart(situation: Situation) -> str | Reason:
     return join_reasons(f"Docker must restart, but {describe(containers)}", advice, RESTART_DOCKER_ADVICE)
 
 
-def slurm_reservation(situation: Situation) -> str:
+def unit_needs_gpu_reserved_for_slurm(situation: Situation) -> str:
     """A unit needs one of Slurm's GPUs for good."""
     reservations = [tenant for tenant in situation.tenants if tenant.kind is Kind.SLURM]
     taken = [
@@ -108,13 +108,13 @@ def slurm_reservation(situation: Situation) -> str:
     return f"The change needs a GPU that no drain frees: {describe(taken)}."
 
 
-def lasting_owners(situation: Situation) -> str:
+def hold_or_vm_would_survive_drain(situation: Situation) -> str:
     """A hold or a virtual machine will outlast the drain."""
     owners = blockers(situation.remaining, Action.ROLLOUT, waivers=_waivers(situation))
     return describe_owners(owner for owner in owners if not situation.may_be_moved(owner))
 
 
-def whole_gpu_containers(situation: Situation) -> str:
+def container_would_lose_gpu_to_mig(situation: Situation) -> str:
     """A container that returns after the change would get no GPU in MIG mode."""
     remaining = situation.remaining
     paused = [tenant for tenant in situation.tenants if tenant not in remaining]
@@ -129,7 +129,7 @@ def whole_gpu_containers(situation: Situation) -> str:
     )
 
 
-def lasting_users(situation: Situation) -> Reason:
+def gpu_process_would_survive_drain(situation: Situation) -> Reason:
     """A program with a GPU will outlast the drain."""
     return _describe(
         "The host is in use",
@@ -139,7 +139,7 @@ def lasting_users(situation: Situation) -> Reason:
     )
 
 
-def unlisted_users(situation: Situation) -> str:
+def gpu_processes_cannot_be_listed(situation: Situation) -> str:
     """nvidia-smi cannot list the processes of a GPU, although its driver is whole."""
     facts = situation.facts
     unlisted = [tenant for tenant in situation.tenants if tenant.kind is Kind.UNLISTED]
@@ -149,12 +149,12 @@ def unlisted_users(situation: Situation) -> str:
     return f"The host may be in use: {describe(unlisted)}. Go ahead with -e bcd_rollout_ignore_processes=true."
 
 
-def remaining_owners(situation: Situation) -> str:
+def hold_or_vm_remains_after_drain(situation: Situation) -> str:
     """The drained host still has a hold or a virtual machine."""
     return describe_owners(blockers(situation.remaining, Action.ROLLOUT, waivers=_waivers(situation)))
 
 
-def remaining_users(situation: Situation) -> Reason:
+def gpu_in_use_after_drain(situation: Situation) -> Reason:
     """The drained host still has a program in the way."""
     tenants = situation.remaining
     waiting = _needs(situation).waiting

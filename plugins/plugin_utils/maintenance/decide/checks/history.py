@@ -19,17 +19,17 @@ PATCH_FAILED = "The host's patch failed or was interrupted."
 GIVE_UP = "To give the patch up, name an empty task file, and leave out bcd_reboot_request and bcd_reboot_if_needed."
 
 
-def unreachable(situation: Situation) -> str:
+def host_is_unreachable(situation: Situation) -> str:
     """The host does not answer."""
     return situation.facts.probe_error
 
 
-def tolerated_outage(situation: Situation) -> str:
+def host_is_unreachable_and_skippable(situation: Situation) -> str:
     """The host does not answer, and the run goes on past such hosts. pool/outages.py has the exceptions."""
     return situation.facts.probe_error if situation.options.pool.skip_unreachable else ""
 
 
-def lost_to_earlier_run(situation: Situation) -> str:
+def earlier_run_may_have_caused_outage(situation: Situation) -> str:
     """The host does not answer, and an earlier run of the same change or patch may be the cause."""
     request = situation.work.reboot.request
     changes_host = WorkKind.CHANGE in situation.work.kinds or (request.is_given and request.has_patch)
@@ -39,7 +39,7 @@ def lost_to_earlier_run(situation: Situation) -> str:
     return sentences(situation.facts.probe_error, advice)
 
 
-def unreadable_state(situation: Situation) -> str:
+def state_file_is_unreadable(situation: Situation) -> str:
     """A state file that maintenance depends on cannot be read."""
     facts = situation.facts
     if facts.boot.is_required is not None:
@@ -49,7 +49,7 @@ def unreadable_state(situation: Situation) -> str:
     return sentences(problem, "Only root can read it: set become." if "reboot_required" in facts.denied else "")
 
 
-def failed_rollout(situation: Situation) -> str:
+def earlier_rollout_failed(situation: Situation) -> str:
     """An earlier rollout has failed here, or its record cannot be read."""
     record = situation.facts.stored.rollout
     if not has_uncleared_failure(record, situation.options.change):
@@ -60,7 +60,7 @@ def failed_rollout(situation: Situation) -> str:
     return sentences(f"{summary}: {record.reason}", f"To clear the failure and try again, run with -e {RETRY}.")
 
 
-def other_patch(situation: Situation) -> str:
+def run_differs_from_unfinished_patch(situation: Situation) -> str:
     """The host's patch has failed, and this run has another one."""
     record = situation.facts.stored.patch
     if record.phase != PATCHING or situation.options.gives_up_patch:
@@ -75,14 +75,14 @@ def other_patch(situation: Situation) -> str:
     return sentences(PATCH_FAILED, f"This run would not finish it. First repeat its own request: {settings}.", GIVE_UP)
 
 
-def missing_patch(situation: Situation) -> str:
+def run_omits_unfinished_patch(situation: Situation) -> str:
     """The host's patch has failed, and this run has none."""
     if situation.facts.stored.patch.phase != PATCHING or WorkKind.PATCH in situation.work.kinds:
         return ""
     return sentences(PATCH_FAILED, "Run again with bcd_reboot_patch_tasks or bcd_reboot_update_driver.", GIVE_UP)
 
 
-def ineffective_reboot(situation: Situation) -> str:
+def last_reboot_had_no_effect(situation: Situation) -> str:
     """Every unit that waits for a reboot has had one already."""
     boot = situation.facts.boot
     is_forced = situation.options.boot.again or situation.options.change.retry
@@ -95,12 +95,12 @@ def ineffective_reboot(situation: Situation) -> str:
     )
 
 
-def given_up(situation: Situation) -> str:
+def reset_and_reboot_both_failed(situation: Situation) -> str:
     """Neither a reset nor a reboot has recovered the host's GPU."""
     return GIVEN_UP if situation.facts.maintenance.is_given_up and not situation.options.boot.again else ""
 
 
-def needs_other_run(situation: Situation) -> str:
+def unfinished_work_needs_other_run(situation: Situation) -> str:
     """Only another run can continue the host's unfinished maintenance."""
     if not situation.work.leftovers.needs_other_run:
         return ""
@@ -110,17 +110,17 @@ def needs_other_run(situation: Situation) -> str:
     return sentences(run.reason, f"Run the {run.playbook} playbook.") if run else ""
 
 
-def stuck_reset(situation: Situation) -> str:
+def unfinished_reset_needs_other_run(situation: Situation) -> str:
     """An earlier reset has left a host that only another run can continue."""
-    return needs_other_run(situation) if situation.work.reset.is_begun else ""
+    return unfinished_work_needs_other_run(situation) if situation.work.reset.is_begun else ""
 
 
-def unhealthy_while_draining(situation: Situation) -> str:
+def gpu_became_unhealthy_during_drain(situation: Situation) -> str:
     """A GPU has become unhealthy while the host waited for its jobs."""
     state = situation.availability.state
     return state.describe() if state.waiting and state.recovery_action else ""
 
 
-def unknown_work(situation: Situation) -> str:
+def work_cannot_be_determined(situation: Situation) -> str:
     """The facts do not show whether the host needs a reboot, or which GPUs a reset."""
     return situation.work.reboot.error or situation.work.reset.error

@@ -15,7 +15,7 @@ from ..remedies import describe_owners, describe_users
 from ..situation import Moment, Situation
 
 
-def owners(situation: Situation) -> str:
+def host_has_hold_or_vm(situation: Situation) -> str:
     """A hold or a virtual machine keeps the host up. A Kubernetes hold does while it has pods that will stay."""
     if situation.options.workloads.with_holds:
         return ""
@@ -28,7 +28,7 @@ def owners(situation: Situation) -> str:
     return describe_owners(found, "reboot anyway with -e bcd_reboot_with_holds=true")
 
 
-def lasting_users(situation: Situation) -> str | Reason:
+def workload_would_survive_drain(situation: Situation) -> str | Reason:
     """A workload that the reboot must not end will outlast the drain."""
     workloads = _workloads(situation)
     lasting = situation.outlasting(workloads)
@@ -38,7 +38,7 @@ def lasting_users(situation: Situation) -> str | Reason:
     return describe_users("The host is in use", named, situation, "ignore_processes")
 
 
-def remaining_users(situation: Situation) -> Reason:
+def workload_remains_after_drain(situation: Situation) -> Reason:
     """The drained host still has a workload that the reboot must not end."""
     return describe_users("The host is in use", _workloads(situation), situation, "ignore_processes")
 
@@ -56,7 +56,7 @@ def _workloads(situation: Situation) -> Sequence[Tenant]:
     return [tenant for tenant in workloads if tenant.has_any(held)]
 
 
-def fragile_cdi_spec(situation: Situation) -> str:
+def driver_update_would_break_cdi_spec(situation: Situation) -> str:
     """Containers would get no GPU if the patch brought a new driver."""
     nvidia = situation.facts.nvidia
     if not nvidia.fragile_cdi_specs or situation.options.workloads.ignore_cdi_specs:
@@ -70,7 +70,7 @@ def fragile_cdi_spec(situation: Situation) -> str:
     )
 
 
-def nothing_to_do(situation: Situation) -> str:
+def is_no_longer_needed(situation: Situation) -> str:
     """The host has lost its reasons for a reboot since the preview."""
     boot = situation.facts.boot
     reboot = situation.work.reboot

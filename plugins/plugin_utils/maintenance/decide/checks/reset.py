@@ -16,37 +16,37 @@ from ..work.reset import idle_clients, reset_users
 from .boot import describe_mismatch
 
 
-def mismatch(situation: Situation) -> str | Reason:
+def mismatch_prevents_reset(situation: Situation) -> str | Reason:
     """nvidia-smi cannot reset a GPU, because the driver does not match its library."""
     if not situation.work.reset.gpus or WorkKind.RESET_BY_REBOOT in situation.work.kinds:
         return ""
     return describe_mismatch(situation.facts)
 
 
-def lasting_owners(situation: Situation) -> str:
+def hold_or_vm_would_survive_drain(situation: Situation) -> str:
     """A hold or a virtual machine will outlast the drain."""
     owners = [user for user in _users(situation) if user.kind in (*HOLDS, Kind.VFIO, Kind.GUEST)]
     return describe_owners(owner for owner in owners if not situation.may_be_moved(owner))
 
 
-def lasting_users(situation: Situation) -> Reason:
+def gpu_process_would_survive_drain(situation: Situation) -> Reason:
     """A program with one of the GPUs will outlast the drain."""
     return _describe("The host is in use", situation.outlasting(_users(situation)), situation)
 
 
-def remaining_users(situation: Situation) -> Reason:
+def gpu_in_use_after_drain(situation: Situation) -> Reason:
     """The drained host still has a tenant in the way."""
     return _describe("The GPUs are still in use", _users(situation), situation)
 
 
-def held_back(situation: Situation) -> str:
+def max_disruption_forbids_reset(situation: Situation) -> str:
     """The site allows no disruption of GPUs."""
     if situation.work.reset.gpus and situation.options.max_disruption != "gpu":
         return "max_disruption holds the reset back. Set bcd_converge_max_disruption=gpu."
     return ""
 
 
-def nothing_to_do(situation: Situation) -> str:
+def is_no_longer_needed(situation: Situation) -> str:
     """The GPUs have recovered since the preview."""
     return "" if situation.work.reset.gpus or situation.work.reset.is_begun else "No GPU needs a reset any more."
 

@@ -16,14 +16,14 @@ from ..remedies import advise
 from ..situation import Situation
 
 
-def tolerated_outage(situation: Situation) -> str:
+def node_is_unreadable_and_skippable(situation: Situation) -> str:
     """A scheduler cannot be queried, and the run goes on past such hosts."""
     if not situation.options.pool.skip_unreachable:
         return ""
-    return unknown_node(situation) or unknown_slurm_node(situation)
+    return kubernetes_node_is_unreadable(situation) or slurm_node_is_unreadable(situation)
 
 
-def cannot_drain(situation: Situation) -> str:
+def node_to_drain_is_unreadable(situation: Situation) -> str:
     """A scheduler that a rollout would need cannot be queried."""
     schedulers = situation.availability.schedulers
     if error := schedulers.node_error:
@@ -33,7 +33,7 @@ def cannot_drain(situation: Situation) -> str:
     return ""
 
 
-def unknown_node(situation: Situation) -> str:
+def kubernetes_node_is_unreadable(situation: Situation) -> str:
     """The Node cannot be queried."""
     error = situation.availability.schedulers.node_error
     if not error:
@@ -44,19 +44,19 @@ def unknown_node(situation: Situation) -> str:
     return sentences(f"Cannot determine whether the Node is cordoned: {error}", advice)
 
 
-def unknown_slurm_node(situation: Situation) -> str:
+def slurm_node_is_unreadable(situation: Situation) -> str:
     """The Slurm node cannot be queried."""
     error = situation.availability.schedulers.slurm_error
     return f"Cannot determine whether the host runs Slurm jobs: {error}" if error else ""
 
 
-def shutting_down(situation: Situation) -> str:
+def host_is_shutting_down(situation: Situation) -> str:
     """Someone has begun a shutdown."""
     going_down = situation.facts.boot.going_down
     return f"The host is already shutting down: {going_down}" if going_down else ""
 
 
-def foreign_drain(situation: Situation) -> str | Reason:
+def node_was_drained_by_others(situation: Situation) -> str | Reason:
     """Someone else has taken the Slurm node out of service."""
     node = situation.facts.slurm_node
     if not (node and situation.availability.has_foreign_drain):
@@ -74,7 +74,7 @@ def foreign_drain(situation: Situation) -> str | Reason:
     return message
 
 
-def foreign_cordon(situation: Situation) -> str:
+def node_was_cordoned_by_others(situation: Situation) -> str:
     """Someone else has cordoned the Node."""
     node = situation.facts.node
     if not (node and situation.availability.schedulers.has_foreign_cordon):
@@ -85,7 +85,7 @@ def foreign_cordon(situation: Situation) -> str:
     )
 
 
-def out_of_service(situation: Situation) -> str:
+def host_would_stay_out_of_service(situation: Situation) -> str:
     """The host is out of service for a reason that no change would end."""
     facts = situation.facts
     availability = situation.availability
@@ -98,7 +98,7 @@ def out_of_service(situation: Situation) -> str:
     return f"The host is out of service: {availability.outage}. Restore it, then run the playbook again."
 
 
-def lost_node(situation: Situation) -> str:
+def drained_node_is_unreadable(situation: Situation) -> str:
     """A node that the run has drained can no longer be queried."""
     facts = situation.facts
     drain = situation.options.drain
@@ -109,7 +109,7 @@ def lost_node(situation: Situation) -> str:
     return ""
 
 
-def back_in_service(situation: Situation) -> str:
+def drain_was_undone(situation: Situation) -> str:
     """Someone has undone the run's drain, so new work may have reached the host."""
     drain = situation.options.drain
     node = situation.facts.node
@@ -121,7 +121,7 @@ def back_in_service(situation: Situation) -> str:
     return ""
 
 
-def new_slurm_jobs(situation: Situation) -> str:
+def slurm_node_has_jobs(situation: Situation) -> str:
     """The host has Slurm jobs although it had no node to drain."""
     node = situation.availability.schedulers.slurm_node
     if not (node and node.jobs):
@@ -129,7 +129,7 @@ def new_slurm_jobs(situation: Situation) -> str:
     return f"The Slurm node has jobs again: {first_names(node.jobs)}. Check who resumed it."
 
 
-def refilled_slurm_node(situation: Situation) -> str:
+def slurm_drain_by_others_has_ended(situation: Situation) -> str:
     """The site's own drain, on which the run relies, has ended."""
     before = situation.start.slurm_node or SlurmNode()
     now = situation.facts.slurm_node or SlurmNode()
@@ -138,7 +138,7 @@ def refilled_slurm_node(situation: Situation) -> str:
     return ""
 
 
-def closed_window(situation: Situation) -> str:
+def window_is_closed(situation: Situation) -> str:
     """The host may not begin a disruption at this time."""
     windows = situation.options.pool.window
     if not windows or any(window.is_open(situation.now) for window in windows) or _is_disrupted(situation.facts):

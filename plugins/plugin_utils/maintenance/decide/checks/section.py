@@ -18,13 +18,13 @@ from ..situation import Situation
 from ..work.plans import may_repair_boot
 
 
-def broken_host(situation: Situation) -> str:
+def plan_failed_because_of_host(situation: Situation) -> str:
     """The plan has failed for a cause in the host."""
     problem, is_in_host = _plan_error(situation)
     return problem if is_in_host else ""
 
 
-def refused(situation: Situation) -> str:
+def plan_failed_because_of_input(situation: Situation) -> str:
     """The plan has failed for a cause in the input."""
     problem, is_in_host = _plan_error(situation)
     return "" if is_in_host else problem
@@ -55,7 +55,7 @@ def _may_fail_for_now(unit: UnitResult, situation: Situation) -> bool:
     return awaits_menu and may_repair_boot(situation.facts.boot.next.menu_problems, situation.work.change.units)
 
 
-def out_of_scope(situation: Situation) -> str:
+def needs_join_or_unselected_units(situation: Situation) -> str:
     """The section needs more than a rollout does."""
     change = situation.work.change
     if change.plan["secrets_needed"]:
@@ -70,7 +70,7 @@ def out_of_scope(situation: Situation) -> str:
     )
 
 
-def unsigned_rollback(situation: Situation) -> str:
+def pending_rollback_lacks_spec(situation: Situation) -> str:
     """The host is to be rolled back now, and the run lacks a signed spec for that."""
     if not situation.work.leftovers.needs_rollback:
         return ""
@@ -78,7 +78,7 @@ def unsigned_rollback(situation: Situation) -> str:
     return _rollback_spec_error(situation.options, driver)
 
 
-def unsigned_way_back(situation: Situation) -> str:
+def change_lacks_rollback_spec(situation: Situation) -> str:
     """The run lacks a signed spec for rolling this change back."""
     if not situation.options.change.rollback:
         return ""
@@ -115,18 +115,18 @@ def _rollback_spec_error(options: Options, driver: Result | None) -> str:
     return ""
 
 
-def held_back(situation: Situation) -> str:
+def unit_waits_for_operator(situation: Situation) -> str:
     """A unit has a wait that only the operator or the site can end."""
     waits = [wait for unit in situation.work.change.units for wait in unit["pending"]]
     return sentences(*(wait["message"] for wait in waits if wait["reason"] == "HeldBack" or wait.get("by_site")))
 
 
-def missing_packages(situation: Situation) -> str:
+def repositories_lack_packages(situation: Situation) -> str:
     """The sources lack the packages of the change, or of its rollback."""
     return situation.work.change.packages.problem
 
 
-def outdated_cdi_spec(situation: Situation) -> str:
+def new_driver_would_break_cdi_spec(situation: Situation) -> str:
     """Containers would not start on the new driver."""
     packages = situation.work.change.packages
     options = situation.options
@@ -150,6 +150,6 @@ def outdated_cdi_spec(situation: Situation) -> str:
     )
 
 
-def nothing_to_do(situation: Situation) -> str:
+def is_already_converged(situation: Situation) -> str:
     """The host has been converged since the preview."""
     return "" if situation.work.is_due else "The host no longer needs a change."

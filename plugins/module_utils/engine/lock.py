@@ -63,7 +63,8 @@ def _acquire(host: Host, lock: int, wait: float, path: str) -> None:
             if error.errno not in (errno.EAGAIN, errno.EACCES):
                 raise
         waited = host.clock() - started
-        if wait == WAIT_SECONDS and waited >= wait:
+        default_has_expired = wait == WAIT_SECONDS and waited >= wait
+        if default_has_expired:
             lease = read_lease(host)
             if lease:  # the agent's pass after a reboot must not fail a host in maintenance
                 wait = max(wait, lease.patience)

@@ -86,12 +86,12 @@ class Outcome(NamedTuple):
     unit: str
     changed: bool
     state: UnitState
-    pending: tuple[Pending, ...]
-    conditions: tuple[Condition, ...]
-    steps: tuple[StepResult, ...]
-    notes: tuple[str, ...]
-    diff: tuple[Mapping[str, str], ...]
-    failure: Failure | None
+    pending: tuple[Pending, ...] = ()
+    conditions: tuple[Condition, ...] = ()
+    steps: tuple[StepResult, ...] = ()
+    notes: tuple[str, ...] = ()
+    diff: tuple[Mapping[str, str], ...] = ()
+    failure: Failure | None = None
     extra_results: Mapping[str, Any] = {}
     needs: tuple[str, ...] = ()  # the references of missing secrets that a planned step needs
     absent: bool = False  # the goal is removal

@@ -98,7 +98,8 @@ def _failure(row: Row) -> Problems:
 
 def _selections(responding: list[Gpu], total: int) -> list[tuple[str, ...]]:
     """Query all GPUs at once, unless a failed one would fail that query."""
-    return [()] if 0 < len(responding) == total else [("-i", gpu.pci) for gpu in responding]
+    all_respond = len(responding) == total
+    return [()] if responding and all_respond else [("-i", gpu.pci) for gpu in responding]
 
 
 def parse_report(text: str) -> dict[str, Problems]:

@@ -56,8 +56,8 @@ def _replay(plan: Mapping[str, Any], outcomes: Mapping[str, Outcome]) -> Iterato
         for host, turn in actions.items():
             pool = plan["pool_of"][host]
             before = plan["pools"][plan["pool_of"][host]]["unavailable"].get(host, "")
-            idle = Outcome(LEFT_OUT, before, bool(before))
-            outcome = outcomes.get(host, Outcome(FAILED, NO_ANSWER, True)) if turn.turn else idle
+            idle = Outcome(LEFT_OUT, before, is_unavailable=bool(before))
+            outcome = outcomes.get(host, Outcome(FAILED, NO_ANSWER, is_unavailable=True)) if turn.turn else idle
             if outcome.state == FAILED:
                 ended.setdefault(pool, (host, outcome.reason))
             if outcome.state == DONE and turn.turn == CHANGE:
@@ -116,7 +116,7 @@ def rollout_result(plan: Mapping[str, Any], outcomes: Mapping[str, Outcome]) -> 
                 left_out[host] = why
             if not turn:
                 continue
-            outcome = outcomes.get(host, Outcome(FAILED, NO_ANSWER, True))
+            outcome = outcomes.get(host, Outcome(FAILED, NO_ANSWER, is_unavailable=True))
             if outcome.state == LEFT_OUT:
                 left_out[host] = outcome.reason
             elif outcome.state != DONE:
@@ -136,5 +136,6 @@ def outcomes(hosts: Iterable[str], variables: Mapping[str, Any]) -> dict[str, Ou
     for host in hosts:
         fact = variables[host].get("bcd_reboot_outcome")
         if isinstance(fact, Mapping) and fact:
-            by_host[host] = Outcome(fact["state"], " ".join(str(fact["reason"]).split()), bool(fact["away"]))
+            reason = " ".join(str(fact["reason"]).split())
+            by_host[host] = Outcome(fact["state"], reason, is_unavailable=bool(fact["away"]))
     return by_host

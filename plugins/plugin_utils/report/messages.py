@@ -110,7 +110,8 @@ def host_lines(hosts: Mapping[str, Mapping[str, Any]]) -> list[str]:
 
 def name_units(names: list[str], all_units: list[str]) -> str:
     """Join unit names, or return "all units" if they are all of the host's units."""
-    return ALL_UNITS if len(names) == len(all_units) > 1 else ", ".join(names)
+    is_every_unit = len(names) == len(all_units)
+    return ALL_UNITS if is_every_unit and len(names) > 1 else ", ".join(names)
 
 
 def mask_host_name(host: str, text: str) -> str:

@@ -34,7 +34,7 @@ def planned(hosts: list[HostState], most: Limit) -> dict[str, Any]:
 def test_a_failure_ends_the_pools_rollout_and_the_others_go_on() -> None:
     hosts = [due("a1", pool="a"), due("a2", pool="a"), due("b1", pool="b"), due("b2", pool="b")]
     plan = planned(hosts, Limit(1))
-    came = {"a1": Outcome(FAILED, "still required after the reboot: cpu: x", True), "b1": Outcome(DONE)}
+    came = {"a1": Outcome(FAILED, "still required after the reboot: cpu: x", is_unavailable=True), "b1": Outcome(DONE)}
     second = wave_turns(plan, came, 1)
     assert second["b2"] == ("reboot", "")
     assert second["a2"] == ("", "The rollout of pool a stopped at a1: still required after the reboot: cpu: x")
@@ -50,7 +50,7 @@ def test_a_failure_ends_the_pools_rollout_and_the_others_go_on() -> None:
 def test_a_node_that_stays_cordoned_uses_the_budget_and_does_not_end_the_rollout() -> None:
     plan = planned([due(name) for name in ("one", "two", "three", "four")], Limit(2))
     assert plan["waves"] == [["one", "two"], ["three", "four"]]
-    came = {"one": Outcome(STUCK, "its Node is not back", True), "two": Outcome(DONE)}
+    came = {"one": Outcome(STUCK, "its Node is not back", is_unavailable=True), "two": Outcome(DONE)}
     taken = wave_turns(plan, came, 1)
     assert taken["three"] == ("reboot", "")
     assert taken["four"].turn == ""
@@ -59,7 +59,11 @@ def test_a_node_that_stays_cordoned_uses_the_budget_and_does_not_end_the_rollout
 
 def test_a_host_skipped_for_lack_of_budget_does_not_end_the_rollout() -> None:
     plan = planned([due(name) for name in ("one", "two", "three", "four", "five", "six")], Limit(2))
-    came = {"one": Outcome(STUCK, "its Node is not back", True), "two": Outcome(DONE), "three": Outcome(DONE)}
+    came = {
+        "one": Outcome(STUCK, "its Node is not back", is_unavailable=True),
+        "two": Outcome(DONE),
+        "three": Outcome(DONE),
+    }
     last = wave_turns(plan, came, 2)
     assert last["five"] == ("reboot", "")
     assert last["six"].reason == wave_turns(plan, came, 1)["four"].reason
@@ -73,7 +77,11 @@ def test_a_skipped_host_that_was_already_unavailable_still_uses_the_budget() -> 
     unready = [due(name, unavailable="its Node is not ready") for name in ("one", "two", "three", "four")]
     plan = planned([*unready, *(due(name) for name in ("five", "six", "seven"))], Limit(2))
     assert plan["waves"][:3] == [["one", "two"], ["three", "four"], ["five", "six"]]
-    came = {"one": Outcome(STUCK, "its Node is not back", True), "two": Outcome(DONE), "three": Outcome(DONE)}
+    came = {
+        "one": Outcome(STUCK, "its Node is not back", is_unavailable=True),
+        "two": Outcome(DONE),
+        "three": Outcome(DONE),
+    }
     assert [turn.turn for turn in wave_turns(plan, came, 1).values()] == ["reboot", ""]
     assert [turn.turn for turn in wave_turns(plan, came, 2).values()] == ["", ""]  # away are one and four
     assert (
@@ -87,7 +95,7 @@ def test_a_host_that_bcd_cordoned_is_uncordoned_if_the_rollout_stops_early() -> 
         due(name, cordoned=True, unavailable="its Node was cordoned by an earlier run") for name in ("one", "two")
     ]
     plan = planned(closed, Limit(1))
-    assert wave_turns(plan, {"one": Outcome(FAILED, "no return", True)}, 1)["two"] == (
+    assert wave_turns(plan, {"one": Outcome(FAILED, "no return", is_unavailable=True)}, 1)["two"] == (
         "release",
         "The rollout of pool p stopped at one: no return",
     )
@@ -100,7 +108,7 @@ def test_the_summary_reports_the_outcome_of_each_host() -> None:
     )
     came = {
         "one": Outcome(LEFT_OUT, "its pods do not go"),
-        "two": Outcome(STUCK, "its Node is not back", True),
+        "two": Outcome(STUCK, "its Node is not back", is_unavailable=True),
         "three": Outcome(DONE),
         "four": Outcome(DONE),
     }

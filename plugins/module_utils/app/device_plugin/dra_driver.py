@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from enum import Enum, auto
 
 from ...engine.host import Host
 from ...engine.outcome import Condition
@@ -36,48 +37,57 @@ AFTER_REGISTRATION = 60.0
 REGISTRATION_TIMEOUT = 10.0
 
 
+class Registration(Enum):
+    """The kubelet's answer to the driver's registration."""
+
+    PENDING = auto()
+    ACCEPTED = auto()
+    REFUSED = auto()
+
+
 class DraDriver:
     """Another thread sets `offers`. `problem` is why they are not published, or ""."""
 
-    def __init__(self, host: Host, inventory: Inventory, is_chosen: bool) -> None:
+    def __init__(self, host: Host, inventory: Inventory, uses_dra: bool) -> None:
         self.offers: tuple[Offer, ...] = ()
         self.problem = ""
         self._host = host
         self._inventory = inventory
-        self._is_chosen = is_chosen
+        self._uses_dra = uses_dra
         self._stops: list[Callable[[], None]] = []
         self._started_at = self._registered_at = self._due = -math.inf
-        self._refusal: str | None = None  # the kubelet's answer to the registration
+        self._registration = Registration.PENDING
+        self._registration_error = ""
         self._published: list[Json] | None = None
         self._stranded: dict[str, bool] = {}  # by pod UID, whether its device is sick
 
     def is_in_the_way(self) -> bool:
         """Return whether the device plugin must wait, because the slices may still offer its devices."""
-        return not self._is_chosen and self._published is None and self._is_needed(self._inventory.kubelet)
+        return not self._uses_dra and self._published is None and self._is_needed(self._inventory.kubelet)
 
     def conditions(self) -> tuple[Condition, ...]:
         return (Condition(UNAVAILABLE, "true", "DraUnavailable", self.problem),) if self.problem else ()
 
     def _is_needed(self, kubelet: Kubelet | None) -> bool:
-        return kubelet is not None and (self._is_chosen or self._host.exists(dra.driver_folder(kubelet)))
+        return kubelet is not None and (self._uses_dra or self._host.exists(dra.driver_folder(kubelet)))
 
     def update(self) -> list[str]:
         """Bring the kubelet and the API server up to date, and return a message for each change. Raises BcdError."""
         kubelet = self._inventory.kubelet
         if not (kubelet and self._is_needed(kubelet)):
             self.close()
-            self.problem = "This host has no kubelet." if self._is_chosen else ""
+            self.problem = "This host has no kubelet." if self._uses_dra else ""
             return []
         try:
             self._serve(kubelet)
             messages = self._publish(kubelet)
         except BcdError as error:
-            if self._is_chosen:
+            if self._uses_dra:
                 self.problem = error.message
             else:
                 self.problem = f"No device is offered until its slices are deleted. {error.message}"
             return []
-        if not (self._is_chosen or self._published is None or dra.has_claims(self._host, kubelet)):
+        if not (self._uses_dra or self._published is None or dra.has_claims(self._host, kubelet)):
             self.close()
             self._host.apply(run(("rmdir", "--", dra.driver_folder(kubelet)), "Remove the DRA driver's folder"))
         return [*messages, *self._evict_stranded(kubelet)]
@@ -105,7 +115,7 @@ class DraDriver:
         self._host.apply(
             run(("mkdir", "-p", "-m", "0750", "--", dra.driver_folder(kubelet)), "Create the DRA driver's folder")
         )
-        self._refusal = None
+        self._registration = Registration.PENDING
         self._started_at = self._host.clock()
         calls = {"NodePrepareResources": self.prepare, "NodeUnprepareResources": _unprepare}
         self._stops.append(serve_calls(endpoint, protocol.SERVICE, calls))
@@ -118,7 +128,8 @@ class DraDriver:
         )
 
     def _notify(self, request: bytes) -> bytes:
-        self._refusal = protocol.registration_error(request)
+        self._registration_error = protocol.registration_error(request)
+        self._registration = Registration.REFUSED if self._registration_error else Registration.ACCEPTED
         self._registered_at = self._host.clock()
         self._due = -math.inf
         return b""
@@ -126,15 +137,19 @@ class DraDriver:
     def _publish(self, kubelet: Kubelet) -> list[str]:
         now = self._host.clock()
         devices = describe_devices(self.offers, self._inventory.holds.allocations)
-        if self._is_chosen and self._refusal is None and now - self._started_at < REGISTRATION_TIMEOUT:
+        has_timed_out = now - self._started_at >= REGISTRATION_TIMEOUT
+        if self._uses_dra and self._registration is Registration.PENDING and not has_timed_out:
             return []
         if now < self._due and (self.problem or devices == self._published):
             return []
         self._due = now + (FAST_POLL if now - self._registered_at < AFTER_REGISTRATION else SLOW_POLL)
         joined = _cluster(self._host, kubelet)
-        if self._is_chosen and self._refusal != "":
+        if self._uses_dra and self._registration is not Registration.ACCEPTED:
             publish(self._host, joined, [])
-            answer = f"refused the driver: {self._refusal}" if self._refusal else "has not registered the driver"
+            is_refused = self._registration is Registration.REFUSED
+            answer = (
+                f"refused the driver: {self._registration_error}" if is_refused else "has not registered the driver"
+            )
             raise StepFailed(f"The kubelet {answer}. Check journalctl -u kubelet. {dra.NEEDS}")
         try:
             has_changed = publish(self._host, joined, devices)
@@ -176,7 +191,7 @@ class DraDriver:
                 prepared[allocated] = given[allocated.device]
                 continue
             # A hold that cannot be read, or is withheld for now, may be offered again.
-            is_gone = not self._is_chosen or not (atom in holds.allocations or holds.errors)
+            is_gone = not self._uses_dra or not (atom in holds.allocations or holds.errors)
             if is_gone or (atom in offers and offers[atom].is_sick):
                 self._stranded.update(dict.fromkeys(claim.pods, atom in offers))
             prepared[allocated] = grant([atom], offers.values(), holds).cdi_devices

@@ -20,13 +20,13 @@ from ...system.slurm import drain
 from ...system.slurm.model import HEALTH, OTHERS
 from ...system.slurm.probe import read_nodes
 
-CONTEST_SECONDS = 10.0  # for the other hosts to withdraw
+RACE_SECONDS = 10.0  # for the other hosts to uncordon
 POLL_SECONDS = 1.0
 CLUSTER = "the cluster's GPU Nodes"
 IN_INVENTORY = "as many hosts of its inventory pool as they may"
 
 
-class Standing(NamedTuple):
+class SchedulerState(NamedTuple):
     """The host's place in each scheduler that answers, and in which nobody else took it out of service."""
 
     kubernetes: cordon.State | None = None
@@ -57,12 +57,12 @@ class Pool(NamedTuple):
     size: int
     cordoned: frozenset[str]
 
-    def is_full(self, cap: str) -> bool:
+    def is_full(self, max_cordons: str) -> bool:
         """Return whether the others have used up the cap."""
-        return len(self.cordoned) >= allowed_cordons(cap, self.size)
+        return len(self.cordoned) >= allowed_cordons(max_cordons, self.size)
 
 
-def read_standing(host: Host) -> Standing:
+def read_schedulers(host: Host) -> SchedulerState:
     """Ask both schedulers. Errors are left to the units that cordon and drain."""
     kubernetes = slurm = None
     with suppress(BcdError):
@@ -72,23 +72,23 @@ def read_standing(host: Host) -> Standing:
     with suppress(BcdError):
         found = drain.probe(host)
         slurm = found if found.node and found.node.drained_by != OTHERS else None
-    return Standing(kubernetes, slurm)
+    return SchedulerState(kubernetes, slurm)
 
 
-def read_pools(host: Host, standing: Standing) -> tuple[list[Pool], list[str]]:
+def read_pools(host: Host, schedulers: SchedulerState) -> tuple[list[Pool], list[str]]:
     """Return the pools that the host can see, and a note for each scheduler that does not show them."""
     pools = []
     notes = []
     for scheduler, read in (("Kubernetes", _cluster), ("Slurm", _partitions)):
         try:
-            pools += read(host, standing)
+            pools += read(host, schedulers)
         except BcdError:
             notes.append(f"This host cannot list the other {scheduler} nodes, so it cannot check max_cordons there.")
     return pools, notes
 
 
-def _cluster(host: Host, standing: Standing) -> list[Pool]:
-    joined = standing.kubernetes and standing.kubernetes.joined
+def _cluster(host: Host, schedulers: SchedulerState) -> list[Pool]:
+    joined = schedulers.kubernetes and schedulers.kubernetes.joined
     if not joined:
         return []
     members = health_cordon.list_members(host, joined)
@@ -96,12 +96,12 @@ def _cluster(host: Host, standing: Standing) -> list[Pool]:
     return [Pool(CLUSTER, joined.node, len(members), sick - {joined.node})]
 
 
-def _partitions(host: Host, standing: Standing) -> list[Pool]:
+def _partitions(host: Host, schedulers: SchedulerState) -> list[Pool]:
     """Nodes without GPUs are no substitute for one that has them, so they do not count."""
-    if standing.slurm is None or standing.slurm.node is None:
+    if schedulers.slurm is None or schedulers.slurm.node is None:
         return []
-    own = standing.slurm.node
-    nodes = [node for node in read_nodes(host, standing.slurm.clients) if node.has_gpus or not own.has_gpus]
+    own = schedulers.slurm.node
+    nodes = [node for node in read_nodes(host, schedulers.slurm.clients) if node.has_gpus or not own.has_gpus]
     pools = []
     for partition in own.partitions:
         members = [node for node in nodes if partition in node.partitions]
@@ -110,36 +110,40 @@ def _partitions(host: Host, standing: Standing) -> list[Pool]:
     return pools
 
 
-def describe_full(pools: list[Pool], cap: str) -> str:
+def describe_full(pools: list[Pool], max_cordons: str) -> str:
     """Return why the host must stay in service, or "" if each pool has room."""
-    pool = next((pool for pool in pools if pool.is_full(cap)), None)
+    pool = next((pool for pool in pools if pool.is_full(max_cordons)), None)
     if pool is None:
         return ""
     names = ", ".join(sorted(pool.cordoned)[:5]) + (" and others" if len(pool.cordoned) > 5 else "")
-    return describe_capped(f"{len(pool.cordoned)} of {pool.size} in {pool.name} ({names})", cap)
+    return describe_capped(f"{len(pool.cordoned)} of {pool.size} in {pool.name} ({names})", max_cordons)
 
 
-def describe_capped(cordoned: str, cap: str) -> str:
+def describe_capped(cordoned: str, max_cordons: str) -> str:
     """Return the message of a sick host that the cap leaves in service."""
     return (
-        f"This sick host stays in service, because health checks have cordoned {cordoned}, and max_cordons is {cap}. "
-        "Repair a cordoned host, take this one out of service by hand, or raise max_cordons."
+        f"This sick host stays in service, because health checks have cordoned {cordoned}, and max_cordons is "
+        f"{max_cordons}. Repair a cordoned host, take this one out of service by hand, or raise max_cordons."
     )
 
 
-def contest(host: Host, standing: Standing, before: list[Pool], cap: str) -> str:
-    """After a new cordon, return why it must be withdrawn, or "". The first names wait for the others to withdraw."""
+def resolve_cordon_race(host: Host, schedulers: SchedulerState, before: list[Pool], max_cordons: str) -> str:
+    """Return why this host must undo its new cordon, or "".
+
+    Hosts that cordon themselves at the same time can exceed max_cordons. Those whose names sort last uncordon at
+    once, and the others wait up to ten seconds for that.
+    """
     earlier = {pool.name: pool.cordoned for pool in before}
-    deadline = host.clock() + CONTEST_SECONDS
+    deadline = host.clock() + RACE_SECONDS
     while True:
-        pools, _notes = read_pools(host, standing)
-        full = describe_full(pools, cap)
+        pools, _notes = read_pools(host, schedulers)
+        full = describe_full(pools, max_cordons)
         ahead = (
             pool._replace(
                 cordoned=frozenset(it for it in pool.cordoned if it < pool.own or it in earlier.get(pool.name, ()))
             )
             for pool in pools
         )
-        if not full or any(pool.is_full(cap) for pool in ahead) or host.clock() >= deadline:
+        if not full or any(pool.is_full(max_cordons) for pool in ahead) or host.clock() >= deadline:
             return full
         host.sleep(POLL_SECONDS)

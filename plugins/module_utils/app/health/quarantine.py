@@ -26,7 +26,15 @@ from ...system.slurm import drain
 from ...system.slurm.model import HEALTH
 from ...units.fabric_manager.unit import UNIT as FABRIC_MANAGER
 from ...units.gpu_sharing.unit import UNIT as GPU_SHARING
-from .pools import CLUSTER, IN_INVENTORY, contest, describe_capped, describe_full, read_pools, read_standing
+from .pools import (
+    CLUSTER,
+    IN_INVENTORY,
+    describe_capped,
+    describe_full,
+    read_pools,
+    read_schedulers,
+    resolve_cordon_race,
+)
 
 MARKER = QUARANTINE  # without it, a healthy host queries no scheduler
 CordonState = Literal["none", "due", "cordoned", "capped"]
@@ -86,32 +94,32 @@ def _keep_until_readable(subject: str, host: Host) -> Quarantine:
 
 
 def _read_cordon_state(host: Host) -> CordonState:
-    return "cordoned" if read_standing(host).is_cordoned else "none"
+    return "cordoned" if read_schedulers(host).is_cordoned else "none"
 
 
 def _cordon_within_cap(
-    reasons: tuple[str, ...], cap: str, may_cordon: bool | None, host: Host, records: StateFiles
+    reasons: tuple[str, ...], max_cordons: str, may_cordon: bool | None, host: Host, records: StateFiles
 ) -> Quarantine:
     """Cordon the host unless one of its pools has reached the cap. A cordon that exists stays."""
-    standing = read_standing(host)
+    schedulers = read_schedulers(host)
     is_denied = read_marker(host).by_controller if may_cordon is None else not may_cordon
-    if is_denied and not standing.is_cordoned:
-        marker = Marker(describe_capped(IN_INVENTORY, cap), by_controller=True)
+    if is_denied and not schedulers.is_cordoned:
+        marker = Marker(describe_capped(IN_INVENTORY, max_cordons), by_controller=True)
         return _stay_in_service(reasons, marker, host, records)
-    is_counted = standing.is_cordoned and (standing.is_labelled or standing.kubernetes is None)
-    pools, notes = ([], []) if is_counted else read_pools(host, standing)
-    if not standing.is_cordoned and (full := describe_full(pools, cap)):
+    is_counted = schedulers.is_cordoned and (schedulers.is_labelled or schedulers.kubernetes is None)
+    pools, notes = ([], []) if is_counted else read_pools(host, schedulers)
+    if not schedulers.is_cordoned and (full := describe_full(pools, max_cordons)):
         return _stay_in_service(reasons, Marker(full), host, records)
     MARKER_FILE.update(host, Marker())
     done = _apply(reasons, host, records, label=any(pool.name == CLUSTER for pool in pools))
-    if standing.is_cordoned:
+    if schedulers.is_cordoned:
         return done._replace(state="cordoned")
-    if not standing.is_scheduled:
+    if not schedulers.is_scheduled:
         return done._replace(state="none")
     done = done._replace(notes=(*done.notes, *notes))
     if host.predicted:
         return done._replace(state="due")
-    if pools and (full := contest(host, standing, pools, cap)):
+    if pools and (full := resolve_cordon_race(host, schedulers, pools, max_cordons)):
         undone = _stay_in_service(reasons, Marker(full), host, records)
         return undone._replace(changed=True, steps=(*done.steps, *undone.steps))
     return done._replace(state=_read_cordon_state(host))

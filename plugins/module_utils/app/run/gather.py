@@ -51,7 +51,8 @@ def gathered_result(unit: Unit) -> dict[str, Any]:
         return failed_unit(unit.name, error)
     found = {**findings.extra_results, "gathered": None if settings is None else _as_options(unit.fields, settings)}
     state: UnitState = "progressing" if findings.pending else "converged"
-    return dict(render_unit(Outcome(unit.name, False, state, findings.pending, (), (), notes, (), None, found)))
+    outcome = Outcome(unit.name, changed=False, state=state, pending=findings.pending, notes=notes, extra_results=found)
+    return dict(render_unit(outcome))
 
 
 def managed_units(host: machine.Host) -> dict[str, Any]:

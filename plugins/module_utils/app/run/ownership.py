@@ -91,7 +91,7 @@ class Ownership:
             if is_needed or self._may_disturb(request, host):
                 wait = Pending("HeldBack", self._wait_message(unit))
                 waiting[unit] = Outcome(
-                    unit, False, "progressing", (wait,), (), (), (), (), None, absent=True, removal="waiting"
+                    unit, changed=False, state="progressing", pending=(wait,), absent=True, removal="waiting"
                 )
         return waiting
 

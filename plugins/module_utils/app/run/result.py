@@ -127,11 +127,6 @@ def failed_outcome(unit: str, error: BcdError) -> Outcome:
         unit=unit,
         changed=False,
         state="progressing" if retryable else "failed",
-        pending=(),
-        conditions=(),
-        steps=(),
-        notes=(),
-        diff=(),
         failure=Failure(reason, error.message, retryable, isinstance(error, RefusedByConfig)),
     )
 

@@ -397,7 +397,7 @@ def test_waiting_for_a_reboot_or_a_workload_causes_no_early_retry(
 
 
 def test_an_unfinished_unit_causes_an_early_retry() -> None:
-    outcome = Outcome("iommu", False, "progressing", (), (), (), (), (), None)
+    outcome = Outcome("iommu", changed=False, state="progressing")
     result: dict[str, Any] = {"state": "progressing", "pending": []}
     assert agent._status([outcome], [result]) == 2
     assert agent._status([outcome._replace(needs=("token",))], [result]) == 0

@@ -46,7 +46,7 @@ def test_the_host_fails_and_its_pool_continues():
 
 def test_the_check_is_repeated_just_before_the_reboot():
     recheck = reboot_stays_up(due(LACKING))
-    outcomes = {"a": Outcome(recheck["state"], recheck["reason"], recheck["away"]), "b": Outcome("done")}
+    outcomes = {"a": Outcome(recheck["state"], recheck["reason"], is_unavailable=recheck["away"]), "b": Outcome("done")}
     result = rollout_result(plan(due({})), outcomes)
     assert list(result.failed) == ["a"]
     assert result.rebooted == ["b"]

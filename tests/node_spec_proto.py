@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""NodeSpecs as the protobuf library writes them. The messages are inferred from the specification's field names."""
+"""NodeSpecs as the protobuf library writes them. No .proto is at hand, so messages are inferred from field names."""
 
 from __future__ import annotations
 

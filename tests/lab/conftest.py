@@ -53,7 +53,7 @@ def address(guest):
 
 @pytest.fixture(scope="session")
 def section(guest, address):
-    """The specification's sandbox host, with GPUs. A test that changes the section leaves it changed."""
+    """A host for sandbox VMs, with GPUs. A test that changes the section leaves it changed."""
     return {
         **kernel_settings.section(guest),
         "nvidia-driver": {"branch": "590"},

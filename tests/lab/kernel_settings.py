@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The kernel units of the specification's sandbox host, and ways to disturb them."""
+"""The kernel units of a host for sandbox VMs, and ways to disturb them."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ from tests.sim.machine import Machine
 from tests.sim.tree import PROFILES, machine
 
 newest_core = pytest.mark.newest_core
-# The document of the specification's first example, byte for byte.
+# A fleet document in the control plane's format. Do not edit it: such documents must load unchanged.
 SPECIFIED = """\
 {
   "version": 1,

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The specification's GPU host converges from no driver to CDI devices on a simulated host, and survives a reboot."""
+"""A typical GPU host converges from no driver to CDI devices on a simulated host, and survives a reboot."""
 
 from __future__ import annotations
 

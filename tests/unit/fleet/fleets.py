@@ -13,7 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.errors imp
 
 CLUSTER = {"apiServer": "https://10.0.0.1:6443", "caCertSha256": "a" * 64, "joinTokenRef": "k8s/join"}
 POOL = {"name": "one", "site": "fra", "class": "vps-host"}
-# The specification's.
+# A typical pool of hosts for sandbox VMs.
 SANDBOX = {
     "name": "sandbox-fra",
     "site": "fra",

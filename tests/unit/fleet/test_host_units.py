@@ -31,7 +31,7 @@ def of_profile(config: dict[str, Any], labels: dict[str, Any] | None = None, **p
     return render({**POOL, **pool}, {"name": "deploy", "hostConfig": config}, labels)
 
 
-# -- the specification's two hosts
+# -- two typical hosts: one for sandboxes, and one with GPUs
 
 
 def test_a_sandbox_host_is_rendered() -> None:

@@ -43,7 +43,7 @@ from tests.unit.holds.hold_samples import (
     written,
 )
 
-# The specification's example, and the vendor's file that it is made of.
+# An example hold, and the vendor's file that its CDI spec is made from.
 CUDA = "/usr/lib/x86_64-linux-gnu/libcuda.so.580.65.06"
 MOUNT = {"hostPath": CUDA, "containerPath": CUDA, "options": ["ro", "nosuid", "nodev", "bind"]}
 HOOK = {
@@ -153,7 +153,7 @@ def refused(hold: Any, *vendors: Vendor, wsl: bool = False, ceiling: str | None 
     return raised.value
 
 
-# -- the specification's example
+# -- the example's exact bytes, because other programs read these files
 
 
 def test_the_example_spec_matches_byte_for_byte() -> None:

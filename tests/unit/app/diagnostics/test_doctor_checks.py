@@ -117,7 +117,7 @@ def test_a_healthy_enrolled_host_has_no_problems() -> None:
     ]  # fmt: skip
 
 
-# -- signatures: the specification's words, and decision 7.22
+# -- signatures: only root's join record is ok, because a compromised node can choose its first spec
 
 
 UNSIGNED = "bcd helper applies host units unsigned unless the node itself presents a trust bundle"
@@ -452,7 +452,7 @@ def test_only_a_failed_rollout_is_a_failure(state: str, level: str) -> None:
 
 
 def test_an_active_iommu_without_vfio_is_a_warning() -> None:
-    """As the specification has it: bcd doctor warns when a host with an active IOMMU has no vfio-pci driver loaded."""
+    """An IOMMU alone cannot pass a GPU to a virtual machine: that also needs the vfio-pci driver."""
     ((level, message),) = of("iommu", iommu=Iommu(True))
     assert level == WARNING
     assert "the vfio-pci driver is not loaded" in message

@@ -198,7 +198,7 @@ CASES = [
 
 
 def left(host: KubeHost) -> list[str]:
-    """What a join that came to nothing must not leave."""
+    """Return the files that a failed join has left behind."""
     return [path for path in (*LEFTOVERS, KUBELET_CONF, JOIN_FILE, RECORD) if path in host.files]
 
 

@@ -23,7 +23,7 @@ from ....trust.config import intended_key
 from ....trust.pins import ROOTS
 from .state import FAILURE, FIRST, OK, RECORD, WARNING, CheckResult, Snapshot
 
-# The specification fixes this wording.
+# Keep this wording: it is a public text, which a site's monitoring may match.
 UNSIGNED = "bcd helper applies host units unsigned unless the node itself presents a trust bundle"
 AGENT_OVERDUE_SECONDS = 3600  # seconds: the agent's timer is due every ten minutes
 

@@ -22,7 +22,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.lock impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from tests.unit.fakes import hold_host
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.hold_host import (
     KUBERNETES,
@@ -37,6 +36,7 @@ from tests.unit.fakes.hold_host import (
     spec,
     uuids,
 )
+from tests.unit.fakes.hold_host import converge_holds as converge_holds_unit
 from tests.unit.fakes.slice_host import reboot_slices, slice_folder
 
 SERVICE = "bcd-holds.service"
@@ -83,7 +83,7 @@ def test_the_first_hold_installs_the_service_as_predicted_and_the_last_release_r
 
 
 def test_a_hold_of_an_earlier_release_gets_the_service(host):
-    hold_host.converge_holds(host, HOLD)
+    converge_holds_unit(host, HOLD)
     assert run(host, HOLD, max_disruption="none")["kept"] == ["a"]
     power_off(host)
     host.services.boot()

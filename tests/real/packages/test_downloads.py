@@ -202,12 +202,14 @@ def test_a_failed_download_changes_nothing(manager, serve):
     mirror, host = serve(manager), GpuHost(manager)
     share_cache(host, manager)
     converge(host, {"version": OLD})
-    before = manager.installed(), manager.locked()
+    installed_before = manager.installed()
+    locked_before = manager.locked()
     for version in (NEW, OLD):
         mirror.refuses = lambda path, version=version: version in path and "common" in path
         with pytest.raises(StepFailed, match=f"Cannot download driver {version}"):
             prepare(host, {"version": NEW})
-        assert (manager.installed(), manager.locked()) == before
+        assert manager.installed() == installed_before
+        assert manager.locked() == locked_before
         assert not cached(manager)
 
 

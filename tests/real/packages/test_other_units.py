@@ -65,11 +65,13 @@ def test_apt_does_not_remove_fabric_manager_under_a_job(host, manager):
     converge(host, {"version": OLD})
     administer(host, f"apt-get -y install nvidia-fabricmanager-{OLD[:3]}")
     host.serve("nvidia-fabricmanager").open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
-    before = manager.installed(), manager.locked()
+    installed_before = manager.installed()
+    locked_before = manager.locked()
     [wait] = promises.converge_unit(DRIVER, host, {"version": NEW}).pending
     assert wait.reason == "Busy"
     assert "process 4242" in wait.message
-    assert (manager.installed(), manager.locked()) == before
+    assert manager.installed() == installed_before
+    assert manager.locked() == locked_before
     host.end(4242)
     promises.converge_unit(DRIVER, host, {"version": NEW})
     assert driver_versions(manager.installed()) == {NEW}

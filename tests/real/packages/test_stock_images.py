@@ -61,7 +61,9 @@ def assert_example_converges(host, units, version):
     assert states(again) == states(partitioned)
     assert host.calls[calls:] == []
     machine = host.machine
-    assert (machine.loaded, machine.library, host.modules[host.kernels()[-1]][0]) == (version,) * 3
+    assert machine.loaded == version
+    assert machine.library == version
+    assert host.modules[host.kernels()[-1]][0] == version
     assert [(card.power, card.persistence) for card in machine.cards] == [(500, True)] * 2
     assert [machine.instances(index) for index in (0, 1)] == [["1g.10gb"] * 7] * 2
     assert "nv-fabricmanager" in machine.clients

@@ -68,7 +68,8 @@ def test_an_account_outside_the_group_cannot_connect(host, bcd):
 
 
 def test_an_unsigned_or_altered_spec_changes_nothing(host, bcd, plane):
-    before = file_listing(host, "/etc"), host.read(PATH)
+    etc_before = file_listing(host, "/etc")
+    value_before = host.read(PATH)
     unsigned = bcd.converge(SECTION)
     assert unsigned.rc != 0
     assert "signed spec" in unsigned.message
@@ -78,7 +79,8 @@ def test_an_unsigned_or_altered_spec_changes_nothing(host, bcd, plane):
     altered = apply(bcd, {**spec, "body": base64.b64encode(body.replace(b'timeout\\":7', b'timeout\\":9')).decode()})
     assert altered.rc != 0
     assert "signature" in altered.message
-    assert (file_listing(host, "/etc"), host.read(PATH)) == before
+    assert file_listing(host, "/etc") == etc_before
+    assert host.read(PATH) == value_before
     assert not host.exists(f"{STATE}/helper-intent.json")
 
 

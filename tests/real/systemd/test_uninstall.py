@@ -41,9 +41,11 @@ def test_an_enrolled_host_works_without_bcd(host):  # noqa: F811
     assert host.exists(f"/etc/systemd/system/{REPAIR}.service")
     assert "Only root" in Login(host, "bcd").play("uninstall", "--limit=all").messages
 
-    before = file_listing(host, "/etc"), file_listing(host, STATE)
+    etc_before = file_listing(host, "/etc")
+    state_before = file_listing(host, STATE)
     preview = uninstall(root, "--check")
-    assert (file_listing(host, "/etc"), file_listing(host, STATE)) == before
+    assert file_listing(host, "/etc") == etc_before
+    assert file_listing(host, STATE) == state_before
 
     host.run(f"systemd-run --unit=pass flock {STATE}/lock sh -c 'touch /run/held; sleep 8; ls /etc/bcd >/run/seen'")
     wait_until(lambda: host.exists("/run/held"), "another pass to take the lock")

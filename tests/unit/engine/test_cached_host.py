@@ -63,9 +63,11 @@ def test_each_query_reaches_the_wrapped_host_once(name: str) -> None:
     want = QUESTIONS[name](real)
     host = CachedHost(real)
     assert QUESTIONS[name](host) == want
-    before = real.reads, len(real.asked)
+    reads_before = real.reads
+    queries_before = len(real.asked)
     assert QUESTIONS[name](host) == want
-    assert (real.reads, len(real.asked)) == before
+    assert real.reads == reads_before
+    assert len(real.asked) == queries_before
 
 
 CHANGES: dict[str, Callable[[Host], Any]] = {

@@ -69,10 +69,11 @@ def test_secrets_are_in_no_result_and_no_log(module: str, secret: Any) -> None:
     result, shown = run(module, {"units": {}, "secrets": {"vault:gpu-pool": secret}, "fail_on": "never"})
     assert TOKEN not in shown
     assert "0123456789abcdef" not in shown
-    state = result["section"]["state"]
-    assert (state, "vault:gpu-pool" in result["section"]["message"]) == (
-        ("FAILED", True) if secret != TOKEN else (state, False)
-    )
+    if secret == TOKEN:
+        assert "vault:gpu-pool" not in result["section"]["message"]
+    else:
+        assert result["section"]["state"] == "FAILED"
+        assert "vault:gpu-pool" in result["section"]["message"]
 
 
 def test_a_token_given_as_its_reference_is_in_no_result_and_no_log():

@@ -94,7 +94,8 @@ def a_kill_loses_nothing(
     """
     whole = machine()
     end = converge_unit(unit, whole, settings, given=given)
-    changes, want = len(whole.calls), (end.state, shown(whole))
+    changes = len(whole.calls)
+    expected = shown(whole)
     for at in range(1, MOST_CHANGES, stride):
         host = machine()
         host.kill_at = at
@@ -107,7 +108,9 @@ def a_kill_loses_nothing(
             return min(at - 1, changes)
         meanwhile(host)
         after = converge_unit(unit, host, settings, given=given)
-        assert (after.state, shown(host)) == want, f"killed before change {at}: {host.calls[at - 1 :]}"
+        case = f"killed before change {at}: {host.calls[at - 1 :]}"
+        assert after.state == end.state, case
+        assert shown(host) == expected, case
         assert converge_unit(unit, host, settings).changed is False, (
             f"killed before change {at}: not settled by the next pass"
         )

@@ -600,7 +600,8 @@ def test_a_missing_mig_instance_keeps_its_hold() -> None:
     mig = part(host, 0, "3g.40gb")[0]
     wanted = assign("a1", mig)
     converge_holds(host, wanted)
-    before = (env(host, "a1"), spec(host, "a1"))
+    env_before = env(host, "a1")
+    spec_before = spec(host, "a1")
     card = host.machine.cards[0]
     instances, card.instances, card.mig = card.instances, [], False
     host.reboot()
@@ -609,7 +610,8 @@ def test_a_missing_mig_instance_keeps_its_hold() -> None:
     done = converge_holds(host, wanted, assign("a2", uuids(host)[0]))
     assert done.state == "progressing"
     assert done.failure is None
-    assert (env(host, "a1"), spec(host, "a1")) == before
+    assert env(host, "a1") == env_before
+    assert spec(host, "a1") == spec_before
     assert ["has no MIG instance" in wait.message for wait in done.pending] == [True]
     assert reasons(done)["a2"][0] == "overlap"
     card.instances, card.mig = instances, True

@@ -77,7 +77,7 @@ def pod(*devices: str, kind: str = "app") -> Pod:
     return Pod(UID, "train", (Container("main", devices, kind),))
 
 
-def pending(host: FakeHost) -> dict[str, Any]:
+def pending_releases(host: FakeHost) -> dict[str, Any]:
     text = host.text(RELEASING)
     return {} if text is None else json.loads(text)["releases"]
 
@@ -86,7 +86,7 @@ def conditions(outcome: Outcome) -> list[tuple[str, str]]:
     return [(condition.type, condition.reason) for condition in outcome.conditions]
 
 
-def released(host: GpuHost) -> list[str]:
+def release_events(host: GpuHost) -> list[str]:
     return [name for name in events(host) if name.startswith("released-")]
 
 
@@ -96,7 +96,7 @@ def released(host: GpuHost) -> list[str]:
 def test_a_release_is_recorded_withdrawn_and_reported_once_the_pod_is_gone(kubelet: Kubelet) -> None:
     host, one, _two = holding(kubelet, pod(ONE))
     waiting = converge_holds(host, generation=2)
-    assert pending(host) == {
+    assert pending_releases(host) == {
         "alloc_1": {
             "devices": [{"id": one, "device_class": "gpu"}],
             "generation": 1,
@@ -109,7 +109,7 @@ def test_a_release_is_recorded_withdrawn_and_reported_once_the_pod_is_gone(kubel
     assert f"{STATE}/holds/alloc_1.json" not in host.files
     assert waiting.extra_results["held"] == []
     assert waiting.extra_results["releasing"] == ["alloc_1"]
-    assert released(host) == []
+    assert release_events(host) == []
     assert read_pending_releases(host)[0].devices == (one,)
     assert not converge_holds(host, generation=2).changed
     kubelet.end(UID)
@@ -117,8 +117,8 @@ def test_a_release_is_recorded_withdrawn_and_reported_once_the_pod_is_gone(kubel
     done = converge_holds(host, generation=2)
     assert done.changed
     assert done.extra_results["releasing"] == []
-    assert pending(host) == {}
-    assert released(host) == ["released-alloc_1-1"]
+    assert pending_releases(host) == {}
+    assert release_events(host) == ["released-alloc_1-1"]
     assert not converge_holds(host, generation=2).changed
 
 
@@ -148,8 +148,8 @@ def test_a_pods_cdi_device_resolves_until_its_release_ends(kubelet: Kubelet, end
 def test_a_release_without_pods_is_reported_in_the_same_pass(kubelet: Kubelet) -> None:
     host, _one, _two = holding(kubelet)
     converge_holds(host, generation=2)
-    assert pending(host) == {}
-    assert released(host) == ["released-alloc_1-1"]
+    assert pending_releases(host) == {}
+    assert release_events(host) == ["released-alloc_1-1"]
 
 
 def test_a_release_is_recorded_before_anything_is_removed(kubelet: Kubelet) -> None:
@@ -170,7 +170,7 @@ def test_many_releases_are_recorded_in_one_write(kubelet: Kubelet) -> None:
     before = len(host.calls)
     converge_holds(host, generation=2)
     assert host.calls[before:].count(f"write {RELEASING}") == 1
-    assert len(pending(host)) == 8
+    assert len(pending_releases(host)) == 8
 
 
 @pytest.mark.parametrize("kind", ["app", "init", "sidecar"])
@@ -188,18 +188,18 @@ def test_devices_stay_claimed_while_the_release_is_pending(kubelet: Kubelet, kin
     join(host, kubelet)
     outcome = converge_holds(host, assign("alloc_2", one), assign("alloc_4", two), generation=3)
     assert outcome.extra_results["held"] == ["alloc_2", "alloc_4"]
-    assert released(host) == ["released-alloc_1-1"]
+    assert release_events(host) == ["released-alloc_1-1"]
 
 
 def test_a_reassigned_hold_cancels_its_release_without_a_report(kubelet: Kubelet) -> None:
     host, one, _two = holding(kubelet, pod(ONE))
     converge_holds(host, generation=2)
-    assert list(pending(host)) == ["alloc_1"]
+    assert list(pending_releases(host)) == ["alloc_1"]
     outcome = converge_holds(host, assign("alloc_1", one, binding=KUBERNETES), generation=3)
     assert outcome.extra_results["held"] == ["alloc_1"]
     assert outcome.extra_results["releasing"] == []
-    assert pending(host) == {}
-    assert released(host) == []
+    assert pending_releases(host) == {}
+    assert release_events(host) == []
     assert not converge_holds(host, assign("alloc_1", one, binding=KUBERNETES), generation=3).changed
 
 
@@ -208,7 +208,7 @@ def test_a_cancelled_release_gives_no_earlier_assignment_the_gpu_of_its_pods(kub
     converge_holds(host, assign("alloc_2", one), generation=2)
     outcome = converge_holds(host, assign("alloc_2", one), assign("alloc_1", one, binding=KUBERNETES), generation=3)
     assert outcome.extra_results["held"] == ["alloc_1"]
-    assert pending(host) == {}
+    assert pending_releases(host) == {}
     assert reasons(outcome) == {"alloc_2": ("overlap", f"{one} is assigned to alloc_1")}
 
 
@@ -221,11 +221,11 @@ def test_a_release_stays_for_its_pods_if_the_hold_cannot_be_bound_again(kubelet:
     again = assign("alloc_1", one, *(() if is_slurms else (two,)), binding=KUBERNETES)
     outcome = converge_holds(host, assign("alloc_2", two), again, generation=3)
     assert reasons(outcome)["alloc_1"][0] == "overlap"
-    assert list(pending(host)) == ["alloc_1"]
+    assert list(pending_releases(host)) == ["alloc_1"]
     kubelet.end(UID)
     join(host, kubelet)
     converge_holds(host, assign("alloc_2", two), again, generation=3)
-    assert pending(host) == {}
+    assert pending_releases(host) == {}
 
 
 @pytest.mark.parametrize("after", range(1, 7))
@@ -236,10 +236,10 @@ def test_a_killed_cancellation_keeps_the_gpu_claimed(kubelet: Kubelet, after: in
     host.kill_at = len(host.calls) + after
     with pytest.raises(Killed):
         converge_holds(host, again, generation=3)
-    assert pending(host) or host.exists(f"{STATE}/holds/alloc_1.json")
+    assert pending_releases(host) or host.exists(f"{STATE}/holds/alloc_1.json")
     assert converge_holds(host, again, generation=3).extra_results["held"] == ["alloc_1"]
-    assert pending(host) == {}
-    assert released(host) == []
+    assert pending_releases(host) == {}
+    assert release_events(host) == []
 
 
 def test_a_hold_reassigned_with_other_devices_is_bound_once_its_pods_are_gone(kubelet: Kubelet) -> None:
@@ -258,7 +258,7 @@ def test_a_hold_reassigned_with_other_devices_is_bound_once_its_pods_are_gone(ku
     outcome = converge_holds(host, other, generation=3)
     assert outcome.extra_results["held"] == ["alloc_1"]
     assert outcome.extra_results["releasing"] == []
-    assert released(host) == ["released-alloc_1-1"]
+    assert release_events(host) == ["released-alloc_1-1"]
 
 
 def test_a_release_is_stuck_after_five_minutes(kubelet: Kubelet) -> None:
@@ -296,7 +296,7 @@ def test_an_unresponsive_kubelet_keeps_the_claim(kubelet: Kubelet, fault: str) -
         host.put(f"{KUBELET}/{name}", "{")
     outcome = converge_holds(host, generation=2)
     assert outcome.extra_results["releasing"] == ["alloc_1"]
-    assert released(host) == []
+    assert release_events(host) == []
     if fault == "stop":
         kubelet.start()
         assert converge_holds(host, generation=2).extra_results["releasing"] == []
@@ -307,8 +307,8 @@ def test_a_host_without_a_kubelet_reports_at_once() -> None:
     one = ONE
     converge_holds(host, assign("alloc_1", one, binding=KUBERNETES))
     converge_holds(host, generation=2)
-    assert pending(host) == {}
-    assert released(host) == ["released-alloc_1-1"]
+    assert pending_releases(host) == {}
+    assert release_events(host) == ["released-alloc_1-1"]
 
 
 # -- a releases file that cannot be read
@@ -394,7 +394,7 @@ def test_new_releases_are_recorded_beside_lost_ones(kubelet: Kubelet) -> None:
     converge_holds(host, assign("alloc_1", one, binding=KUBERNETES))
     host.put(RELEASING, "{")
     outcome = converge_holds(host, generation=2)
-    assert list(pending(host)) == ["alloc_1"]
+    assert list(pending_releases(host)) == ["alloc_1"]
     assert MARKER in host.files, "the other pod's GPU is of an allocation that nobody knows"
     assert outcome.extra_results["releasing"] == ["alloc_1"]
 
@@ -414,7 +414,7 @@ def test_an_interrupted_withdrawal_finishes_before_the_report(kubelet: Kubelet) 
     with pytest.raises(Killed):
         converge_holds(host, generation=2)
     host.kill_at = 0
-    assert list(pending(host)) == ["alloc_1"]
+    assert list(pending_releases(host)) == ["alloc_1"]
     assert "/etc/cdi/bcd-alloc_1.json" in host.files
     before = len(host.calls)
     converge_holds(host, generation=2)
@@ -470,7 +470,7 @@ def test_a_release_is_reported_once_despite_a_kill(kubelet: Kubelet) -> None:
             converge_holds(host, generation=2)
         host.kill_at = 0
         converge_holds(host, generation=2)
-        assert released(host) == ["released-alloc_1-1"]
+        assert release_events(host) == ["released-alloc_1-1"]
         assert files(host) == files(whole), f"killed at {at}"
 
 

@@ -243,7 +243,9 @@ def test_a_kill_at_any_step_leaves_a_host_that_works_and_a_second_run_finishes(h
     converge(admin, {**FABRIC, **TOOLKIT})
     start = dict(host.files), dict(host.links), set(host.apt.held)
     steps = uninstall(host)["steps"]
-    end = dict(host.files), dict(host.links), set(host.apt.held)
+    final_files = dict(host.files)
+    final_links = dict(host.links)
+    final_locks = set(host.apt.held)
     for number in range(1, len(steps) + 1):
         host.files, host.links = dict(start[0]), dict(start[1])
         host.apt.held.update(start[2])
@@ -254,7 +256,9 @@ def test_a_kill_at_any_step_leaves_a_host_that_works_and_a_second_run_finishes(h
         host.kill_at = 0
         assert FABRIC_PACKAGE not in host.apt.held or host.services.enabled("bcd-fabric-manager.service")
         uninstall(host)
-        assert (host.files, host.links, set(host.apt.held)) == end
+        assert host.files == final_files
+        assert host.links == final_links
+        assert set(host.apt.held) == final_locks
 
 
 @on("docker")

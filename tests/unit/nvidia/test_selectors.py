@@ -146,7 +146,8 @@ def take_first_gpu(host, first_minor):
 
 def test_an_index_waits_while_libvirt_has_an_earlier_gpu():
     host, limit = VfioHost(4), {"gpus": {"select": 2, "powerLimitWatts": 400}}
-    assert (converge(VFIO, host, {"gpus": [1]}).state, converge(SETTINGS, host, limit).state) == ("converged",) * 2
+    assert converge(VFIO, host, {"gpus": [1]}).state == "converged"
+    assert converge(SETTINGS, host, limit).state == "converged"
     take_first_gpu(host, 2)
     host.calls.clear()
     for outcome in (converge(VFIO, host, {"gpus": [1]}), converge(SETTINGS, host, limit)):

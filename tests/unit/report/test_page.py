@@ -118,7 +118,9 @@ def test_the_page_loads_no_external_resource() -> None:
 def test_nothing_but_the_pages_own_style_and_script_is_allowed() -> None:
     page = page_of(host=everything(HOSTILE))
     policy = dict(part.split(" ", 1) for part in page.all("meta", "content")[0].split("; "))
-    assert (policy["default-src"], policy["base-uri"], policy["form-action"]) == ("'none'",) * 3
+    assert policy["default-src"] == "'none'"
+    assert policy["base-uri"] == "'none'"
+    assert policy["form-action"] == "'none'"
     allowed: dict[str, list[str]] = {"style": [], "script": []}
     for kind, text in page.embedded:
         digest = base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()

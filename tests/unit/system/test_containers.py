@@ -180,10 +180,16 @@ def test_specifications_of_holds_pods_and_other_devices_are_ignored() -> None:
     host = FakeHost(
         {"/etc/cdi/nvidia.json": spec, "/dev/nvidia0": "", "/proc/devices": majors_then}, links={"/var/run": "/run"}
     )
-    before = (vendor_texts(host), broken_spec_files(host, ()), device_nodes(host), majors(host))
-    assert before == ([("/etc/cdi/nvidia.json", spec)], (), ["/dev/nvidia0"], "195 nvidia\n235 nvidia-caps\n")
+
+    def assert_reads_only_nvidia() -> None:
+        assert vendor_texts(host) == [("/etc/cdi/nvidia.json", spec)]
+        assert broken_spec_files(host, ()) == ()
+        assert device_nodes(host) == ["/dev/nvidia0"]
+        assert majors(host) == "195 nvidia\n235 nvidia-caps\n"
+
+    assert_reads_only_nvidia()
     host.put("/etc/cdi/bcd-alloc_1.json", spec)
     host.put("/run/cdi/k8s.gpu.nvidia.com-claim_7.json", claim)
     host.put("/dev/loop0", "")
     host.put("/proc/devices", majors_then.replace("  8 sd", "  7 loop\n  8 sd").replace("195", " 10 misc\n195"))
-    assert (vendor_texts(host), broken_spec_files(host, ()), device_nodes(host), majors(host)) == before
+    assert_reads_only_nvidia()

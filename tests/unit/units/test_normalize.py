@@ -144,7 +144,8 @@ def test_overrides_merge_mappings_replace_lists_and_remove_nulls():
         "cpu": {"isolate": 4},
         "k8s_join": {"labels": {"a": None, "c": 3}},
     }
-    before = copy.deepcopy((units, overrides))
+    units_before = copy.deepcopy(units)
+    overrides_before = copy.deepcopy(overrides)
 
     assert merge_units(units, overrides) == {
         "sysctl": {"vm.swappiness": 5},
@@ -153,7 +154,8 @@ def test_overrides_merge_mappings_replace_lists_and_remove_nulls():
         "cpu": {"isolate": "4"},
         "k8s-join": {"labels": {"b": "2", "c": "3"}},
     }
-    assert (units, overrides) == before
+    assert units == units_before
+    assert overrides == overrides_before
 
 
 def test_a_mistyped_removal_is_kept_for_the_check_to_refuse():

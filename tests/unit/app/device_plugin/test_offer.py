@@ -222,7 +222,8 @@ def test_devices_that_no_container_could_use_are_unhealthy(node, missing):
 )
 def test_a_permissive_toolkit_withdraws_every_device(node, config, is_exposed):
     node.host.put(TOOLKIT, config)
-    assert (len(node.offers()), node.reasons()) == ((0, ["PermissiveToolkit"]) if is_exposed else (4, []))
+    assert len(node.offers()) == (0 if is_exposed else 4)
+    assert node.reasons() == (["PermissiveToolkit"] if is_exposed else [])
 
 
 def test_an_unreadable_toolkit_configuration_withdraws_every_device(node):
@@ -350,7 +351,8 @@ def test_no_device_is_offered_while_the_pods_cannot_be_read(node, source):
 )
 def test_a_runtime_without_cdi_makes_every_device_unhealthy_and_starts_no_container(node, answer, problem):
     node.run_pods(runtime=answer)
-    assert (len(node.healthy()), node.reasons()) == ((0, ["RuntimeWithoutCdi"]) if problem else (4, []))
+    assert len(node.healthy()) == (0 if problem else 4)
+    assert node.reasons() == (["RuntimeWithoutCdi"] if problem else [])
     error = node.inventory.start_error()
     assert problem in error
     assert bool(error) == bool(problem)

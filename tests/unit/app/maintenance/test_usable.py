@@ -118,7 +118,8 @@ def test_a_reload_puts_held_mig_devices_back_in_their_places(tenants, host):
     atoms = hold_host.part(host, 0, *PLACES)
     unit_pass(host, "mig-layout", LAYOUT)
     hold_for_pods(tenants, *atoms)
-    before = places(host), host.text("/etc/cdi/bcd-pods.json")
+    places_before = places(host)
+    spec_before = host.text("/etc/cdi/bcd-pods.json")
     reload(host)
     assert list(unusable(host)) == atoms
     changed = {"gpus": [{"select": {"index": 0}, "layout": "3g.40gb:2"}]}
@@ -128,7 +129,9 @@ def test_a_reload_puts_held_mig_devices_back_in_their_places(tenants, host):
     tenants.kube_node["spec"]["unschedulable"] = True
     assert unit_pass(host, "mig-layout", LAYOUT).state == "converged"
     hold_host.generate(host)
-    assert (places(host), host.text("/etc/cdi/bcd-pods.json"), unusable(host)) == (*before, {})
+    assert places(host) == places_before
+    assert host.text("/etc/cdi/bcd-pods.json") == spec_before
+    assert unusable(host) == {}
 
 
 def test_a_lost_layout_does_not_return_under_a_hold_of_the_whole_gpu(tenants, host):

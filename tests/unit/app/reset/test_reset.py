@@ -71,8 +71,9 @@ def test_everything_is_restored(host):
 def test_check_mode_and_a_disruption_limit_change_nothing(host, options):
     result = reset("0", **options)
     assert host.calls == []
-    expected = (uuids(host)[:1], []) if "check_mode" in options else ([], ["HeldBack"])
-    assert (result["reset"], [wait["reason"] for wait in result["pending"]]) == expected
+    is_check_mode = "check_mode" in options
+    assert result["reset"] == (uuids(host)[:1] if is_check_mode else [])
+    assert [wait["reason"] for wait in result["pending"]] == ([] if is_check_mode else ["HeldBack"])
 
 
 def state_file(path, **fields):

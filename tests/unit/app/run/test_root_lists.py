@@ -82,11 +82,13 @@ def host(monkeypatch):
 )
 def test_no_replay_uses_a_revoked_source_or_removes_anything(host, replay, config):
     host.put(CONFIG, config)
-    before = apt_files(host), StateFiles(host).applied()
+    files_before = apt_files(host)
+    applied_before = StateFiles(host).applied()
     host.calls.clear()
     assert REVOKED in json.dumps(replay(host))
     assert changes(host) == []
-    assert (apt_files(host), StateFiles(host).applied()) == before
+    assert apt_files(host) == files_before
+    assert StateFiles(host).applied() == applied_before
     lose_source(host)
     replay(host)
     assert changes(host) == []

@@ -157,9 +157,13 @@ def test_a_second_pass_changes_nothing() -> None:
 @pytest.mark.parametrize("fresh", [False, True], ids=["index to refresh", "index there"])
 def test_check_mode_predicts_the_pass(fresh: bool) -> None:
     host = WholeHost(fresh)
-    before = dict(host.files), dict(host.links), host.machine.dump()
+    files_before = dict(host.files)
+    links_before = dict(host.links)
+    gpus_before = host.machine.dump()
     planned = run_pass(PredictedHost(host))
-    assert (dict(host.files), dict(host.links), host.machine.dump()) == before
+    assert dict(host.files) == files_before
+    assert dict(host.links) == links_before
+    assert host.machine.dump() == gpus_before
     assert host.calls == []
     assert planned["changed"] is True
     real = run_pass(host)

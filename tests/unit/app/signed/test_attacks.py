@@ -262,14 +262,16 @@ def test_an_invalid_signed_spec_changes_nothing(host: FakeHost, attack: Attack) 
 
 def refused(host: FakeHost, told: str, asks: Callable[[bool], Outcome]) -> None:
     """Assert that the request is refused with this text, in check mode too, and changes no file."""
-    before = (dict(host.files), dict(host.links))
+    files_before = dict(host.files)
+    links_before = dict(host.links)
     for check in (True, False):
         result = asks(check)
         assert told in result["msg"], result["msg"]
         assert result["changed"] is False
         assert result.get("reason", "Refused") == "Refused"
         assert host.calls == []
-        assert (host.files, host.links) == before
+        assert host.files == files_before
+        assert host.links == links_before
 
 
 # -- unsigned requests, and options beside a spec

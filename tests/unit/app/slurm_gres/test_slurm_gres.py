@@ -185,13 +185,15 @@ def test_outdated_scripts_are_replaced_beside_a_job(node):
     host = node.host
     node.give()
     node.change(jobs={"7": None})
-    current = host.text(PROLOG), host.text(files.DROP_IN)
+    current_prolog = host.text(PROLOG)
+    current_drop_in = host.text(files.DROP_IN)
     host.put(PROLOG, "#!/bin/sh\n")
     host.put(files.DROP_IN, "[Service]\n")
     done = unit_pass(host, "mig-layout", {"layout": "off"}, max_disruption="none")
     assert waits(done) == []
     assert node["drain"] is False
-    assert (host.text(PROLOG), host.text(files.DROP_IN)) == current
+    assert host.text(PROLOG) == current_prolog
+    assert host.text(files.DROP_IN) == current_drop_in
 
 
 def test_a_new_gpu_waits_for_a_pod_and_a_process_is_noted(node):

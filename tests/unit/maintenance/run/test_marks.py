@@ -97,8 +97,8 @@ def test_a_canary_with_drift_is_probed_before_the_resumed_run_changes_any_host(t
     del fleet["a0"].applied["sysctl"]
     fleet["a0"].findings = findings
     run = fleet.run(section=section, max_unavailable="2", forks=forks)
-    expected = (["a0"], []) if findings else ([], ["a0", "a1", "a2"])
-    assert (list(run.stats["failed"]), sorted(run.stats["changed"])) == expected
+    assert list(run.stats["failed"]) == (["a0"] if findings else [])
+    assert sorted(run.stats["changed"]) == ([] if findings else ["a0", "a1", "a2"])
 
 
 def test_a_run_beside_a_canary_that_no_longer_answers_removes_no_mark(tmp_path):

@@ -62,9 +62,11 @@ def test_locks_return_when_a_killed_branch_change_is_abandoned():
 @pytest.mark.parametrize("distribution", DISTRIBUTIONS)
 def test_held_back_change_leaves_locks_and_streams(distribution):
     host = pinned(distribution)
-    before = locks(host), dict(host.streams)
+    locks_before = locks(host)
+    streams_before = dict(host.streams)
     assert reasons(converge_driver(host, {"version": OLD}, max_disruption="none")) == ["HeldBack"]
-    assert (locks(host), host.streams) == before
+    assert locks(host) == locks_before
+    assert host.streams == streams_before
 
 
 @pytest.mark.parametrize("distribution", DISTRIBUTIONS)

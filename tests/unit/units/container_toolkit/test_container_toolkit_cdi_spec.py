@@ -360,7 +360,8 @@ WRONG = {
 @pytest.mark.parametrize("kind", sorted(WRONG))
 def test_an_invalid_spec_is_never_installed(kind: str) -> None:
     host = converged_host()
-    before = host.text(SPEC), host.text(STAMP)
+    spec_before = host.text(SPEC)
+    stamp_before = host.text(STAMP)
     new_node(host)
     answer, words = WRONG[kind]
     good = host.programs["nvidia-ctk"]
@@ -368,7 +369,8 @@ def test_an_invalid_spec_is_never_installed(kind: str) -> None:
     failed = converge_unit(UNIT, host, {})
     assert words in failure_message(failed)
     assert failed.state == "progressing"
-    assert (host.text(SPEC), host.text(STAMP)) == before
+    assert host.text(SPEC) == spec_before
+    assert host.text(STAMP) == stamp_before
     host.programs["nvidia-ctk"] = good
     assert converge_unit(UNIT, host, {}).state == "converged"
 

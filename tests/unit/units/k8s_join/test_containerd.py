@@ -389,12 +389,14 @@ def test_the_drop_in_header_names_its_units() -> None:
 def test_each_unit_can_be_removed_separately(version: str, layout: str) -> None:
     host = host_with(version, LAYOUTS[layout])
     converge_unit(TOOLKIT, host, ONLY)
-    with_toolkit = host.text(DROP_IN), leaves(host.dump())
+    toolkit_drop_in = host.text(DROP_IN)
+    toolkit_settings = leaves(host.dump())
     converge_unit(KUBE, host, {})
     assert is_for_kube(host)
     gone = converge_unit(KUBE, host, None)
     assert gone.failure is None
-    assert (host.text(DROP_IN), leaves(host.dump())) == with_toolkit
+    assert host.text(DROP_IN) == toolkit_drop_in
+    assert leaves(host.dump()) == toolkit_settings
     second_pass_is_quiet(KUBE, host, None)
     second_pass_is_quiet(TOOLKIT, host, ONLY)
 

@@ -72,12 +72,16 @@ def source(host):
 )
 def test_the_source_follows_an_upgrade_and_the_packages_stay(distribution, asked, upgraded, warning):
     host = worker(distribution, upgraded)
-    before = (versions(host), set(host.shelf.held), source(host).replace("1.31", "1.32"))
+    versions_before = versions(host)
+    held_before = set(host.shelf.held)
+    expected_source = source(host).replace("1.31", "1.32")
 
     outcome = upgrade_packages(host, asked)
 
     assert outcome.state == "converged"
-    assert (versions(host), host.shelf.held, source(host)) == before
+    assert versions(host) == versions_before
+    assert host.shelf.held == held_before
+    assert source(host) == expected_source
     again = upgrade_packages(host, asked)
     assert touched(host) == []
     assert [warning in text for text in again.warnings] == [True]

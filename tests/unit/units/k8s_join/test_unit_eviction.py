@@ -136,9 +136,10 @@ def test_the_worker_leaves_once_the_eviction_is_allowed(host):
 
 def test_later_drains_are_shorter_than_the_wait_for_the_lock_and_change_nothing(host):
     refuse_eviction(host)
-    for expected in ((True, 300), (False, 60), (False, 60)):
+    for is_changed, seconds in ((True, 300), (False, 60), (False, 60)):
         before = host.clock()
-        assert (leave(host).changed, host.clock() - before) == expected
+        assert leave(host).changed == is_changed
+        assert host.clock() - before == seconds
 
 
 def test_a_blocked_worker_that_is_wanted_again_is_uncordoned(host):

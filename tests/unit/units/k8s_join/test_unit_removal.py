@@ -26,8 +26,8 @@ from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.member_host import MEMBER, member, verbs
 
 VOLUME = "/var/lib/kubelet/pods/1f2e/volumes/kubernetes.io~nfs/data"
-EMPTIED = (KUBELET_CONF, CA, "/var/lib/kubelet/config.yaml", "/var/lib/kubelet/kubeadm-flags.env", RECORD)
-STAYS = ("/var/lib/etcd/somebody-elses", "/etc/cni/net.d/87-podman.conflist")
+FILES_OF_THE_JOIN = (KUBELET_CONF, CA, "/var/lib/kubelet/config.yaml", "/var/lib/kubelet/kubeadm-flags.env", RECORD)
+FILES_OF_OTHER_SOFTWARE = ["/var/lib/etcd/somebody-elses", "/etc/cni/net.d/87-podman.conflist"]
 
 
 @pytest.fixture(scope="module")
@@ -48,19 +48,29 @@ def leave(host: KubeHost) -> Outcome:
     return promises.converge_unit(MEMBER, host, None)
 
 
-def shown(host: FakeHost) -> tuple[object, ...]:
-    """What a machine shows that is handed back, or is not."""
+def existing_files(host: KubeHost) -> list[str]:
+    return [path for path in (*FILES_OF_THE_JOIN, *FILES_OF_OTHER_SOFTWARE) if host.exists(path)]
+
+
+def is_cordoned(host: KubeHost) -> bool:
+    return bool(host.cluster.nodes["gpu-01"]["spec"].get("unschedulable"))
+
+
+def snapshot(host: FakeHost) -> dict[str, object]:
+    """Return the state that a removal changes."""
     assert isinstance(host, KubeHost)
-    files = [path for path in (*EMPTIED, *STAYS) if host.exists(path)]
-    return (
-        files,
-        host.kubelet,
-        host.worker.is_enabled(),
-        bool(host.cluster.nodes["gpu-01"]["spec"].get("unschedulable")),
-    )
+    return {
+        "files": existing_files(host),
+        "kubelet": host.kubelet,
+        "is_enabled": host.worker.is_enabled(),
+        "is_cordoned": is_cordoned(host),
+    }
 
 
-GONE = (list(STAYS), "inactive", False, True)
+def assert_left_cluster(host: KubeHost) -> None:
+    assert existing_files(host) == FILES_OF_OTHER_SOFTWARE
+    assert host.kubelet == "inactive"
+    assert not host.worker.is_enabled()
 
 
 # -- all goes well
@@ -77,7 +87,8 @@ def test_only_the_join_by_bcd_is_undone(cluster: Cluster) -> None:
     assert outcome.changed is True
     assert outcome.failure is None
     assert outcome.pending == ()
-    assert shown(host) == GONE
+    assert_left_cluster(host)
+    assert is_cordoned(host)
     assert verbs(host) == ["API cordon", "API evict", "API evict", "kubeadm reset"]
     assert list(cluster.pods) == [("kube-system", "proxy")]
     assert "gpu-01" in cluster.nodes  # which no node may delete
@@ -106,11 +117,12 @@ def test_the_next_pass_finishes_a_killed_removal(cluster: Cluster) -> None:
         cluster.pod("db", "gpu-01")
         return host
 
-    changes = promises.a_kill_loses_nothing(MEMBER, machine, None, shown)
+    changes = promises.a_kill_loses_nothing(MEMBER, machine, None, snapshot)
     assert changes >= 4  # evicted, reset, disabled, forgotten
     host = machine()
     leave(host)
-    assert shown(host) == GONE
+    assert_left_cluster(host)
+    assert is_cordoned(host)
 
 
 def half_reset(host: KubeHost) -> None:
@@ -132,7 +144,7 @@ def test_a_partial_removal_is_completed(cluster: Cluster, before: Callable[[Kube
     before(host)
     assert leave(host).state == "converged"
     assert verbs(host) == ran
-    assert shown(host)[:3] == GONE[:3]
+    assert_left_cluster(host)
 
 
 def test_a_reset_that_changes_nothing_is_no_success(cluster: Cluster) -> None:
@@ -149,12 +161,12 @@ def test_a_reset_that_changes_nothing_is_no_success(cluster: Cluster) -> None:
 
 def test_a_membership_made_by_others_stays(cluster: Cluster) -> None:
     host = member(cluster, ours=False)
-    before = shown(host)
+    before = snapshot(host)
     outcome = leave(host)
     assert outcome.state == "converged"
     assert outcome.changed is False
     assert "was not joined by bcd, so it is not reset" in outcome.notes[0]
-    assert shown(host) == before
+    assert snapshot(host) == before
     assert verbs(host) == []
 
 
@@ -206,17 +218,18 @@ def test_allocations_block_the_removal_until_they_are_released(
 ) -> None:
     host = member(cluster)
     host.put(path, json.dumps(content))
-    before = shown(host)
+    before = snapshot(host)
     outcome = leave(host)
     assert outcome.state == "progressing"
     assert outcome.changed is False
     assert [wait.reason for wait in outcome.pending] == ["Busy"]
     assert who in outcome.pending[0].message
-    assert shown(host) == before
+    assert snapshot(host) == before
     assert verbs(host) == []
     del host.files[path]
     assert leave(host).state == "converged"
-    assert shown(host) == GONE
+    assert_left_cluster(host)
+    assert is_cordoned(host)
 
 
 def test_a_data_mount_blocks_the_reset(cluster: Cluster) -> None:
@@ -235,7 +248,8 @@ def test_a_data_mount_blocks_the_reset(cluster: Cluster) -> None:
     host.stuck.clear()
     assert host.worker.unmount(VOLUME)
     assert leave(host).state == "converged"
-    assert shown(host) == GONE
+    assert_left_cluster(host)
+    assert is_cordoned(host)
 
 
 def test_a_mount_that_ends_with_its_pod_does_not_block(cluster: Cluster) -> None:
@@ -255,7 +269,8 @@ def test_a_mount_that_ends_with_its_pod_does_not_block(cluster: Cluster) -> None
 
     host = machine()
     assert leave(host).state == "converged"
-    assert shown(host) == GONE
+    assert_left_cluster(host)
+    assert is_cordoned(host)
     promises.check_is_truthful(MEMBER, machine, None)
 
 
@@ -264,7 +279,7 @@ def test_a_failed_drain_does_not_block_a_worker_without_pods(cluster: Cluster) -
     host.send = lambda *_request, **_options: Answer(403, "", "Forbidden")
     assert leave(host).failure is None
     assert verbs(host) == ["kubeadm reset"]
-    assert shown(host)[:3] == GONE[:3]
+    assert_left_cluster(host)
     assert leave(host).state == "converged"
 
 
@@ -278,7 +293,7 @@ def test_an_unreachable_cluster_does_not_block_a_worker_without_pods(cluster: Cl
     assert outcome.state == "converged"
     assert outcome.failure is None
     assert verbs(host) == ["kubeadm reset"]
-    assert shown(host)[:3] == GONE[:3]
+    assert_left_cluster(host)
     assert "Connection refused" in promises.lines(outcome)[0]
 
 
@@ -289,7 +304,7 @@ def test_a_member_with_an_expired_certificate_is_removed(cluster: Cluster) -> No
     host.stop_kubelet()
     assert leave(host).state == "converged"
     assert verbs(host) == ["kubeadm reset"]
-    assert shown(host)[:3] == GONE[:3]
+    assert_left_cluster(host)
 
 
 # -- and back

@@ -292,7 +292,7 @@ class _Pass:
         return "" in self.ended or group in self.ended or "" in paused or group in paused
 
     def _end_as_unknown(self, step: Step) -> None:
-        result = StepResult(step.action, step.disruption, False, known_after=step.text)
+        result = StepResult(step.action, step.disruption, done=False, known_after=step.text)
         if result not in self.results:
             self.results.append(result)
         self.ended[step.group] = None
@@ -342,7 +342,7 @@ class _Pass:
 
     def _postpone(self, step: Step, reason: WaitReason, message: str) -> None:
         self.held_follow_ups |= set(step.schedules)
-        self.results.append(StepResult(step.action, step.disruption, False))
+        self.results.append(StepResult(step.action, step.disruption, done=False))
         self.held_back.setdefault(step.group, Pending(reason, message, step.group))
         self.ended[step.group] = None
 
@@ -354,7 +354,7 @@ class _Pass:
         self.missing_secrets.setdefault(step.secret, Pending("NotReady", message, step.group))
         if self.host.predicted:
             return False
-        self.results.append(StepResult(step.action, step.disruption, False))
+        self.results.append(StepResult(step.action, step.disruption, done=False))
         self.ended[step.group] = None
         return True
 
@@ -398,7 +398,7 @@ class _Pass:
         self.records.record_try(self.name, step.tries, self.goal.given.masked(error))
         self.failed_attempts.add(step.tries)
         if error and not step.optional:
-            self.results.append(StepResult(step.action, step.disruption, False))
+            self.results.append(StepResult(step.action, step.disruption, done=False))
         self.ended[step.group] = None
         return True
 
@@ -470,7 +470,7 @@ class _Pass:
         return not waiting and step.key not in {planned.key for planned in plan.steps}
 
     def _fail(self, step: Step, error: BcdError) -> None:
-        self.results.append(StepResult(step.action, step.disruption, False))
+        self.results.append(StepResult(step.action, step.disruption, done=False))
         retryable = error.retryable if isinstance(error, StepFailed) else False
         if isinstance(error, StepFailed) and error.declined:
             self.declined.add(step.group)
@@ -488,8 +488,8 @@ class _Pass:
         """Return the failure for a Refused error. It is StepFailed once a step has changed the host."""
         done = bool(self.applied or self.applied_this_round) and not self.host.predicted
         if done:
-            return Failure("StepFailed", error.message, False)
-        return Failure("Refused", error.message, False, isinstance(error, RefusedByConfig))
+            return Failure("StepFailed", error.message, retryable=False)
+        return Failure("Refused", error.message, retryable=False, by_config=isinstance(error, RefusedByConfig))
 
     def _save_state(self) -> None:
         """Update the state files, even if the unit needed no change.

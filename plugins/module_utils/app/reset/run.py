@@ -35,7 +35,9 @@ from .probe import State, probe
 from .restore import finish_reset
 
 NEEDS_ROOT = "Only root can reset a GPU; the helper cannot. Set become: true for this task."
-RESTORE_LATER = StepResult("Restore the layout and power limit: known after the reset", "gpu", False, "the reset")
+RESTORE_LATER = StepResult(
+    "Restore the layout and power limit: known after the reset", "gpu", done=False, known_after="the reset"
+)
 
 
 def reset_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:

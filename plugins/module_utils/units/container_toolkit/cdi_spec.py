@@ -71,17 +71,17 @@ class SpecFile(NamedTuple):
 class SpecState(NamedTuple):
     """The CDI spec files on the host and the inputs that the spec depends on."""
 
-    driver: Loaded | None
-    listing: str  # the output of nvidia-smi -L
-    gpus: tuple[ListedGpu, ...]
-    toolkit: str  # the output of nvidia-ctk --version
-    nodes: tuple[str, ...]  # device nodes and sockets
-    mig_modes: tuple[str, ...]  # a GPU in MIG mode without instances is listed, but is not a CDI device
-    file: File | None
-    stamp: File | None
-    spec_files: tuple[SpecFile, ...]
-    refresh: bool  # whether nvidia-cdi-refresh is installed
-    environment: str  # the text of its environment file
+    driver: Loaded | None = None
+    listing: str = ""  # the output of nvidia-smi -L
+    gpus: tuple[ListedGpu, ...] = ()
+    toolkit: str = ""  # the output of nvidia-ctk --version
+    nodes: tuple[str, ...] = ()  # device nodes and sockets
+    mig_modes: tuple[str, ...] = ()  # a GPU in MIG mode without instances is listed, but is not a CDI device
+    file: File | None = None
+    stamp: File | None = None
+    spec_files: tuple[SpecFile, ...] = ()
+    refresh: bool = False  # whether nvidia-cdi-refresh is installed
+    environment: str = ""  # the text of its environment file
     runtime_folder: str = "/run/cdi"  # where it writes by default
     broken: tuple[tuple[str, str], ...] = ()  # (path, error) of other files that are not CDI specs
     config: str = ""  # the text of the toolkit's config.toml

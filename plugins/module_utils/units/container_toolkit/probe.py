@@ -242,7 +242,7 @@ def read_spec_state(host: Host) -> SpecState:
     file = host.file(path)
     all_taken = has_taken_all(host)
     if driver is None or all_taken:
-        return SpecState(None, "", (), "", (), (), file, None, (), False, "", all_taken=all_taken, path=path)
+        return SpecState(file=file, all_taken=all_taken, path=path)
     text = _list_gpus(host, path)
     specs = vendor_specs(host)
     return SpecState(

@@ -185,8 +185,8 @@ def _find_kubeadm(settings: Settings, history: History) -> Kubeadm:
             )
         if version < (1, OLDEST_MINOR):
             raise Refused(f"{UNIT}: kubeadm {answer.out.strip()} is too old. Install 1.{OLDEST_MINOR} or later.")
-        return Kubeadm(version[1], True)
-    return Kubeadm(int(settings.minor.partition(".")[2] or OLDEST_MINOR), False)
+        return Kubeadm(version[1], installed=True)
+    return Kubeadm(int(settings.minor.partition(".")[2] or OLDEST_MINOR), installed=False)
 
 
 def _validate(text: str, kubeadm: Kubeadm, history: History) -> None:

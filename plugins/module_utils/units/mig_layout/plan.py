@@ -298,7 +298,7 @@ def _plan_change(
         results.busy[gpu] = BusyGpu(users, describe_busy_gpu(observed_gpu, users, layout, changes))
         return
     if has_containers:
-        results.targets[gpu.uuid] = Target(gpu, False, ())
+        results.targets[gpu.uuid] = Target(gpu, on=False)
         return
     if restoring is None:
         results.targets[gpu.uuid] = Target(gpu, on, planned_instances(changes, explicit_starts) if on else ())

@@ -7,7 +7,7 @@
 - name: Plan the waves
   hosts: >-
     {{ query('bettercompute.bcd._launch_hosts', among=bcd_hosts | default('all'))
-       if lookup('bettercompute.bcd._check_hosts', bcd_playbook) }}
+       if lookup('bettercompute.bcd._check_hosts', bcd_playbook | default('')) }}
   gather_facts: false
   strategy: linear # under its full name, ansible.posix.json overwrites the preview with the next task
   any_errors_fatal: true # no host has been changed yet

@@ -1,0 +1,60 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The shipped system update installs nothing that would break the GPUs, even if the mirror changes during the drain."""
+
+from __future__ import annotations
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from tests.unit.lived_in.maintenance import snapshot
+from tests.unit.lived_in.system_update import publish_updates
+from tests.unit.lived_in.workstation import Workstation
+
+PATCH_DAY = {"request": "2026-12", "update_system": True}
+REMOVES_CUDA = Answer(0, "Remv libnvidia-compute-580 [580.95.05-0ubuntu1]\n")
+UNRESOLVABLE = Answer(100, "", "E: Unable to correct problems, you have held broken packages.\n")
+
+
+@pytest.fixture
+def host():
+    host = Workstation()
+    publish_updates(host)
+    return host
+
+
+def simulate_update_as(host, simulation):
+    def apt_get(_host, argv):
+        if "-s" in argv and "dist-upgrade" in argv:
+            return simulation
+        return host.apt.get(host, argv)
+
+    host.programs["apt-get"] = apt_get
+
+
+@pytest.mark.parametrize(
+    ("simulation", "reason"),
+    [(REMOVES_CUDA, "would remove libnvidia-compute-580"), (UNRESOLVABLE, "held broken packages")],
+)
+def test_an_unsafe_update_is_refused_before_the_drain(host, site, simulation, reason):
+    simulate_update_as(host, simulation)
+    before = snapshot(host)
+    drains = []
+
+    run = site.run("reboot", **PATCH_DAY, drain_tasks=site.task_file("drain.yml", lambda: drains.append(host)))
+
+    assert reason in run.summary
+    assert drains == []
+    assert snapshot(host) == before
+
+
+def test_an_update_that_becomes_unsafe_during_the_drain_is_not_installed(host, site):
+    before = host.apt.versions()
+    change_mirror = site.task_file("drain.yml", lambda: simulate_update_as(host, REMOVES_CUDA))
+
+    run = site.run("reboot", **PATCH_DAY, drain_tasks=change_mirror)
+
+    assert host.apt.versions() == before
+    assert run.has_failed
+    assert "would remove libnvidia-compute-580" in run.summary

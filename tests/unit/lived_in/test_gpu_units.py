@@ -152,6 +152,7 @@ def test_a_plugin_that_returns_with_the_wrong_strategy_is_reported(host, admin):
 
 
 @on("docker")
+@pytest.mark.quick
 def test_mig_mode_waits_for_stopped_containers_that_name_a_whole_gpu(host, admin):
     host.pause("docker.service")
     host.pause(MONITOR)
@@ -331,6 +332,7 @@ def test_mps_does_not_start_beside_the_sites_daemon(host, admin):
 
 
 @on("kubernetes")
+@pytest.mark.quick
 def test_mps_does_not_take_gpus_that_the_plugin_shares(host, admin):
     host.replicas = 4
     host.restart_plugin()

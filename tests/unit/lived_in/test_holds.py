@@ -137,7 +137,7 @@ def test_the_printed_rollback_keeps_the_hold(host, site, admin, source):
 @pytest.mark.parametrize(
     ("kind", "change"),
     [
-        ("mig", SEVENTHS),
+        pytest.param("mig", SEVENTHS, marks=pytest.mark.quick),
         ("gpu", {**HALVES, **DRIVER}),
         ("gpu", {**MPS, **DRIVER}),
         ("slot", {"gpu-sharing": {"mode": "mps", "replicas": 2}, **DRIVER}),

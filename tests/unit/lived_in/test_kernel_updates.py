@@ -149,7 +149,6 @@ def test_the_update_repairs_a_host_whose_next_kernel_has_no_module(host, admin, 
     assert_updated(host, admin)
 
 
-@pytest.mark.slow
 def test_a_failed_update_restores_the_locks_and_can_be_repeated(host, admin, site):
     converge(admin, hold=True)
     publish_updates(host)

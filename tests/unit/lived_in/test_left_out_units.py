@@ -138,6 +138,7 @@ def test_a_refused_new_limit_leaves_the_old_one_to_restore(host, site, admin):
 
 
 @on("slurm")
+@pytest.mark.quick
 def test_settings_that_no_longer_fit_skip_the_host_until_they_are_corrected(host, site, admin):
     gpu, loaded = host.machine.cards[0], host.machine.loaded
     own_limit = {"select": gpu.uuid, "powerLimitWatts": 400}

@@ -96,6 +96,7 @@ def test_mig_change_under_containers(host, site):
 
 
 @on("docker")
+@pytest.mark.quick
 def test_mig_change_of_a_gpu_that_containers_name_is_skipped(host, site):
     untouched = snapshot(host)
     run = site.run("rollout", section=HALVES, pause_containers=["notebook", "llm-serve-1", "transcoder"])

@@ -283,6 +283,7 @@ def local_connection(monkeypatch):
 
 
 @on("operator")
+@pytest.mark.quick
 def test_a_host_on_a_local_connection_is_not_patched(host, site, local_connection):
     untouched = snapshot(host)
     run = patch(site)()
@@ -303,6 +304,7 @@ def test_a_host_on_a_local_connection_is_rebooted_by_hand_before_the_printed_com
 
 
 @on("operator")
+@pytest.mark.quick
 def test_a_tuned_host_on_a_local_connection_is_skipped(host, site, local_connection):
     add_site_service(host, "/usr/bin/nvidia-smi -pl 300")
     untouched = snapshot(host)

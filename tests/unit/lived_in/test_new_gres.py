@@ -107,6 +107,7 @@ def test_a_patient_run_waits_for_the_edit(host, site):
     assert_done(run)
 
 
+@pytest.mark.quick
 def test_a_layout_that_fails_the_gpu_test_stops_the_pool(site):
     def fail_test(name, perform):
         return {"failed": True, "msg": "CUDA failed."} if name == "gpu_verify" else perform()
@@ -114,6 +115,7 @@ def test_a_layout_that_fails_the_gpu_test_stops_the_pool(site):
     assert site.run("rollout", section=HALVES, hook=fail_test).has_failed
 
 
+@pytest.mark.quick
 def test_a_unit_that_needs_one_of_slurms_gpus_drains_nothing(host, site):
     run = site.run("rollout", section={"gpu-sharing": {"mode": "mps", "replicas": 2}})
     assert not run.has_failed, run.summary

@@ -204,6 +204,7 @@ def test_a_signed_host_keeps_the_settings_of_a_left_out_unit(host, site, plane):
 
 
 @on("slurm")
+@pytest.mark.quick
 def test_a_spec_that_is_no_longer_trusted_restores_nothing(host, site, plane):
     lose_power_limits_at_boot(host)
     host.put(JOIN_RECORD_FILE, json.dumps(plane.join_response("node-2", 2, [plane.root])))

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The shipped system update installs nothing that would break the GPUs, even if the mirror changes during the drain."""
+"""Patch day installs nothing that would break the GPUs, even if the mirror changes during the drain."""
 
 from __future__ import annotations
 
@@ -58,3 +58,12 @@ def test_an_update_that_becomes_unsafe_during_the_drain_is_not_installed(host, s
     assert host.apt.versions() == before
     assert run.has_failed
     assert "would remove libnvidia-compute-580" in run.summary
+
+
+def test_the_update_of_an_unmanaged_driver_is_not_reported_as_done(host, site):
+    before = snapshot(host)
+
+    run = site.run("reboot", request="2026-12", update_driver=True)
+
+    assert snapshot(host) == before
+    assert "bcd does not manage driver" in run.summary

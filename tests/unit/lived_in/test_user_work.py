@@ -134,6 +134,7 @@ def test_a_run_says_if_it_cannot_read_the_users_programs(host, site, monkeypatch
     assert "cannot be listed" in line(job(), "Did not come back")
 
 
+@pytest.mark.quick
 def test_docker_is_not_restarted_under_a_users_work(host, site):
     host.put(DAEMON, "{}")  # without CDI
     host.containers.pop(2)
@@ -147,6 +148,7 @@ def test_docker_is_not_restarted_under_a_users_work(host, site):
 
 
 @pytest.mark.parametrize(("jobs", "finishes"), [(1, True), (99, False)])
+@pytest.mark.quick
 def test_the_driver_never_changes_under_a_container_that_the_pause_has_spared(host, site, monkeypatch, jobs, finishes):
     notebook, run_module, left = host.containers[0], site.run_module, iter(range(jobs, -1, -1))
 

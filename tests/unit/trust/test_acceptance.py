@@ -397,3 +397,11 @@ def test_a_forged_join_record_does_not_allow_unsigned_input() -> None:
     forged = PLANE.join_response("node-1", 1, [], signer=pki.root("join"))
     with pytest.raises(Refused, match="The join record is signed with the key"):
         why_signature_required(BY_KEY, json.dumps(forged), AcceptedState())
+
+
+def test_an_earlier_spec_is_not_replayed_once_its_root_is_unpinned() -> None:
+    earlier = spec(1)
+    state = take(spec(2, signer=NEW_WORKER), Pins(BOTH.roots))._replace(earlier=take(earlier).envelope)
+    assert accept(parse_envelope(earlier), Pins(BOTH.roots), None, state, NOW, is_replay=True).spec.generation == 1
+    with pytest.raises(Refused, match="root"):
+        accept(parse_envelope(earlier), Pins(frozenset({NEW.digest})), None, state, NOW, is_replay=True)

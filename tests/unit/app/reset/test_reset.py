@@ -14,7 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.servic
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.reset_record import RECORD
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds import passthrough
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia import claims
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia import blockers, claims
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_settings.unit import UNIT as SETTINGS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout.unit import UNIT as LAYOUT
 from tests.gpu.model import Fault
@@ -213,3 +213,17 @@ def test_a_neighbour_of_an_unfinished_reset_keeps_everything_in_its_own(host):
     host.machine.faults[-1] = Fault("-pl", rc=255, text="Unknown Error", times=2)  # the attempt before the reset
     assert reset("0")["state"] == "converged"
     assert shown(host) == before
+
+
+def test_a_display_server_on_nvidia_drm_prevents_the_reset(host, monkeypatch):
+    monkeypatch.setattr(blockers, "refcnt", lambda _host, _module: 1)
+    result = reset("0")
+    assert host.calls == []
+    assert "Stop the display server" in result["msg"]
+
+
+def test_a_gpu_on_vfio_is_refused_by_its_address(host):
+    bind_to_vfio(host, None)
+    result = reset(host.machine.cards[1].pci)
+    assert host.calls == []
+    assert "Take it from that machine" in result["msg"]

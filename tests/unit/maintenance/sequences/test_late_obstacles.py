@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.maintenance.support.fleet import Fleet, at, change
-from tests.unit.maintenance.support.machine import GUEST, POD, PROCESS, REBOOT_REASON, XID
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system import paused
+from tests.unit.maintenance.support.fleet import FAILURE, SYSCTL, Fleet, at, both, change, kill
+from tests.unit.maintenance.support.machine import GUEST, NEW, POD, PROCESS, REBOOT_REASON, XID
 
 DUE = {"reboot_reasons": {"cpu": REBOOT_REASON}}
 PATCH = {"request": "2026-12", "patch_tasks": "patch.yml"}
@@ -75,3 +76,142 @@ def test_a_failed_reset_is_not_followed_by_a_reboot_that_would_do_harm(tmp_path,
 
     assert fleet["a0"].boots == 0
     assert reason in run.stats["failed"]["a0"]
+
+
+def test_a_host_whose_next_boot_breaks_during_its_drain_is_not_rebooted_for_a_reset(tmp_path):
+    fleet = Fleet(tmp_path, 1, findings=[{**XID, "verdict": "reboot"}])
+
+    run = fleet.run("reset", unattended=True, allow_reboot=True, hook=at("kube_node drained", change(facts=NO_MODULE)))
+
+    assert fleet["a0"].boots == 0
+    assert fleet["a0"].takes_work
+    assert run.stats["reasons"] == {"a0": "NextBootBroken"}
+
+
+def test_the_next_boot_is_checked_again_after_the_wait_that_follows_a_patch(tmp_path):
+    fleet = Fleet(tmp_path, 1)
+
+    run = fleet.run("reboot", **PATCH, hook=at("save_patch", change(facts=NO_MODULE), nth=2))
+
+    assert fleet["a0"].boots == 0
+    assert run.stats["reasons"] == {"a0": "NextBootBroken"}
+
+
+def test_no_drain_begins_if_the_window_closes_while_the_update_is_checked(tmp_path):
+    fleet = Fleet(tmp_path, 1)
+    fleet.clock.now = 595
+
+    def slow_mirror(_machine):
+        fleet.clock.sleep(10)
+        return {"changed": False, "update": ""}
+
+    hook = at("update_system", slow_mirror)
+    run = fleet.run("reboot", request="2026-12", update_system=True, window=TEN_MINUTES, hook=hook)
+
+    assert fleet.most_unavailable == 0
+    assert run.stats["reasons"] == {"a0": "WindowClosed"}
+
+
+def test_a_drain_that_the_plan_did_not_foresee_waits_for_the_window(tmp_path):
+    fleet = Fleet(tmp_path, 1, hides_a_restart=True, tenants=[POD])
+    fleet.clock.now = 3600
+
+    run = fleet.run(section=SYSCTL, window=TEN_MINUTES)
+
+    assert fleet["a0"].tenants == [POD]
+    assert run.stats["reasons"] == {"a0": "WindowClosed"}
+
+
+def test_the_rollback_of_a_change_in_service_evicts_nothing_outside_the_window(tmp_path):
+    fleet = Fleet(tmp_path, 1, tenants=[POD])
+    fleet.clock.now = 3600
+
+    run = fleet.run(section=SYSCTL, window=TEN_MINUTES, rollback=True, hook=at("pass", lambda _machine: FAILURE))
+
+    assert fleet["a0"].tenants == [POD]
+    assert "window is closed" in run.stats["failed"]["a0"]
+
+
+@pytest.mark.parametrize("operation", ["gpu_reset", "restore"])
+def test_a_host_stays_out_if_a_step_of_its_reset_fails(tmp_path, operation):
+    fleet = Fleet(tmp_path, 1, **DUE)
+    fleet.run("reboot", hook=at("restore", kill))
+
+    run = fleet.run("reset", gpus="0", hook=at(operation, lambda _machine: {**FAILURE, "not_ready": []}))
+
+    assert FAILURE["msg"] in run.stats["failed"]["a0"]
+    assert not fleet["a0"].takes_work
+
+
+@pytest.mark.parametrize(
+    ("playbook", "given", "traits", "operation"),
+    [
+        ("rollout", {"retry": True}, {}, "gpu_verify"),
+        ("reboot", PATCH, {}, "patch.yml"),
+        ("reboot", {"again": True}, {**DUE, "ignores_reboots": True, "applied": {"cpu": {}}}, "plan"),
+        ("reset", {"gpus": "0"}, {}, "gpu_verify"),
+    ],
+)
+def test_an_unverified_host_that_someone_uncordons_during_a_retry_is_cordoned_again(
+    tmp_path, playbook, given, traits, operation
+):
+    fleet = Fleet(tmp_path, 1, **traits)
+    fleet.run(playbook, **given, hook=at(operation, lambda _machine: FAILURE))
+    fleet.reopened.add("a0")
+
+    run = fleet.run(playbook, **given, hook=at("kube_node drained", change(cordoned_by=None), after=True))
+
+    assert not fleet["a0"].takes_work
+    assert "Someone uncordoned" in run.text
+
+
+def test_a_host_that_someone_uncordons_before_its_change_fails_is_cordoned_again(tmp_path):
+    fleet = Fleet(tmp_path, 1, bad_driver=NEW)
+    fleet.reopened.add("a0")
+
+    fleet.run(hook=at("gpu_verify", change(cordoned_by=None)))
+
+    assert not fleet["a0"].takes_work
+
+
+def test_no_pod_is_evicted_while_a_job_outside_kubernetes_keeps_the_host(tmp_path):
+    fleet = Fleet(tmp_path, 1, tenants=[POD, PROCESS])
+
+    run = fleet.run()
+
+    assert fleet["a0"].tenants == [POD, PROCESS]
+    assert run.stats["reasons"] == {"a0": "GpuInUse"}
+
+
+def test_no_client_is_paused_for_a_patch_that_a_job_prevents(tmp_path):
+    fleet = Fleet(tmp_path, 1, has_clients=True, tenants=[PROCESS])
+
+    run = fleet.run("reboot", **PATCH)
+
+    assert "pause_clients" not in run.by_host["a0"]
+    assert run.stats["reasons"] == {"a0": "GpuInUse"}
+
+
+@pytest.mark.parametrize(("playbook", "given"), [("rollout", {}), ("reboot", PATCH)])
+def test_a_host_whose_clients_cannot_be_paused_returns_unchanged(tmp_path, playbook, given):
+    fleet = Fleet(tmp_path, 1, has_clients=True)
+
+    run = fleet.run(playbook, **given, hook=at("pause_clients", lambda _machine: {**FAILURE, "retryable": False}))
+
+    assert not fleet["a0"].is_changed
+    assert fleet["a0"].takes_work
+    assert run.stats["reasons"] == {"a0": "PauseFailed"}
+
+
+@pytest.mark.parametrize(("started_by", "next_step"), [("patch.yml", "reboot"), ("reboot", "gpu_verify")])
+def test_a_client_that_starts_during_the_work_is_paused_again(tmp_path, started_by, next_step):
+    running = []
+
+    def start_client(machine):
+        del machine.disk.files[paused.PATH]
+
+    hook = both(at(started_by, start_client, after=True), at(next_step, lambda it: running.extend(it.find_clients())))
+    run = Fleet(tmp_path, 1, has_clients=True).run("reboot", **PATCH, hook=hook)
+
+    assert running == []
+    assert run.stats["rebooted"] == ["a0"]

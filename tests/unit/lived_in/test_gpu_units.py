@@ -250,6 +250,7 @@ def test_a_rollout_skips_the_node_and_a_reboot_does_not_replace_the_new_gres_con
 
 
 @on("slurm")
+@pytest.mark.quick
 def test_a_layout_that_a_service_of_the_site_would_undo_is_refused(host, admin):
     free_gpus(host)
     add_site_service(host, "/usr/bin/nvidia-smi mig -cgi 9,9 -C")

@@ -13,3 +13,4 @@ bugfixes:
     ``pending`` may have the new keys ``by_hold`` and ``way_back``.
   - pass_report - no longer advises a reboot while the next boot is broken, or a rollout for a wait that only the site
     can end.
+  - rollout - name a unit that cannot be planned yet, as after an update of the driver, instead of reporting no work.

@@ -37,3 +37,13 @@ def test_a_layout_must_leave_a_gpu_for_mps(site, mps):
 def test_a_mismatch_does_not_hide_that_mps_would_be_lost(host, site, mps):
     system_update(host)
     assert_refused(site, {"nvidia-driver": {"branch": "570"}, **LAYOUT}, "bcd_reboot_if_needed=true first")
+
+
+def test_a_layout_that_a_mismatch_hides_is_not_called_finished(host, site):
+    system_update(host)
+
+    run = site.run("rollout", section=LAYOUT)
+
+    assert "Not ready (1)" in run.summary
+    assert "reboot the node" in run.summary
+    assert "nothing is left to do" not in run.summary

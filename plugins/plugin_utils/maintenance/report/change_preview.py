@@ -18,7 +18,7 @@ from ..model.results import Result, problem_of
 from ..model.work import Change, Work
 from ..sequences.rollout import TOO_EARLY
 from ..stages.change import describe_change
-from .lines import HostPreview, Line
+from .lines import NOT_READY, HostPreview, Line
 from .units import MAY_REBOOT, MAY_REBOOT_AGAIN, pending_line, reboot_conditions, restore_line
 from .workloads import job_line, label_warning, workload_lines
 
@@ -51,7 +51,15 @@ def preview_change(occupancy: Occupancy, decision: Decision, rollback_note: str,
         lines.append(restore_line(restored, HOW_TO_REMOVE if kept else ""))
         lines.append(pending_line(facts.boot, named=change.changing))
         kept = [unit for unit in kept if unit not in restored]
-    return HostPreview(lines, label_warning(facts), _describe_kept(kept, waiting))
+    return HostPreview(lines, label_warning(facts), _describe_kept(kept, waiting), notes=_notes(decision))
+
+
+def _notes(decision: Decision) -> dict[str, str]:
+    """Return why a host without work is not converged: a unit cannot plan its steps yet, and no drain would help."""
+    if decision.work.is_due or decision.blocker:
+        return {}
+    waits = [wait for unit in decision.work.change.units for wait in unit["pending"] if wait["reason"] == "NotReady"]
+    return {NOT_READY: sentences(*(wait["message"] for wait in waits))} if waits else {}
 
 
 def _change_lines(occupancy: Occupancy, work: Work) -> list[Line]:

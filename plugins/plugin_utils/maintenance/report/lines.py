@@ -17,6 +17,7 @@ IN_SUMMARY = "The summary has the reason."
 # The labels of the notes from which a next command follows.
 NEEDS_REQUEST = "Reboot needed"
 KERNEL_WAITS = "Kernel kept back"
+NOT_READY = "Not ready"
 NOT_PATCHED = "Not patched"
 BROKEN_BOOT = "Broken next boot"
 NEEDS_SPEC = "Needs its NodeSpec"

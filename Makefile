@@ -40,6 +40,9 @@ SUBJECTS ?= $(ALL_SUBJECTS)
 OLDEST_CORE_TESTS := oldest_core
 OLDEST_PYTHON_TESTS := quick and first_case and not hypothesis
 OLDEST_PYTHON_PATHS := $(addprefix tests/unit/,formats engine trust health hosts app/cli app/helper app/run)
+# The tests of `make test-latest-core`: Ansible's private interfaces, and the playbooks that depend on them most.
+LATEST_CORE_TESTS := $(patsubst %,tests/sim/test_%.py,ansible_internals fleet_units output rollout secrets)
+LATEST_CORE := $(BUILD)/latest-core
 # Tests of the code that runs on managed hosts, where Ansible is not installed.
 HOST_TESTS := $(addprefix tests/unit/,formats engine system nvidia tenants trust units health holds app hosts)
 # These also drive the controller's code, which imports Ansible.
@@ -91,6 +94,10 @@ $(BUILD)/host-oldest/.ready: $(REQUIREMENTS)/host.txt | $(COLLECTION)
 	@python="$$($(PYTHON) $(TOOLS)/pythons.py $(notdir $(@D)))"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
 	@touch $@
 
+$(LATEST_CORE)/.ready: $(REQUIREMENTS)/quick.txt | $(COLLECTION)
+	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
+	@touch $@
+
 # --- demo -----------------------------------------------------------------------------------------------------------
 
 .PHONY: demo
@@ -128,6 +135,14 @@ test-real: venv $(OLDEST)  ## As root: test with real Docker, Kubernetes, system
 .PHONY: test-matrix
 test-matrix: venv  ## As root: run every version, distribution and variant, or only those of SUBJECTS="docker slurm"
 	@$(MAKE) --no-print-directory --keep-going $(call timed,$(addprefix matrix-,$(SUBJECTS)))
+
+# If the newest release needs a newer Python, the run must fail. By default, pip would take an older release.
+.PHONY: test-latest-core
+test-latest-core: $(LATEST_CORE)/.ready  ## Run a few playbook tests on the newest ansible-core in the package index
+	@$(LATEST_CORE)/bin/pip install --quiet --disable-pip-version-check --upgrade --ignore-requires-python ansible-core
+	@$(LATEST_CORE)/bin/pip freeze | grep ^ansible-core
+	@$(LATEST_CORE)/bin/python -m $(COMPILE_SIMULATOR)
+	@$(LATEST_CORE)/bin/python -m $(PYTEST) --dist loadfile -m "not matrix" $(LATEST_CORE_TESTS)
 
 timed-%:
 	@trap 'echo "make $* took $$SECONDS s"' EXIT; $(MAKE) --no-print-directory $*

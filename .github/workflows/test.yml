@@ -8,6 +8,9 @@ on:
   pull_request:
   push:
     branches: [main]
+  schedule:
+    - cron: "17 5 * * 3"
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -28,5 +31,24 @@ jobs:
       - name: Allow user namespaces, so that no test is skipped
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: make test
+        env:
+          BCD_FAIL_ON_SKIP: "1"
+
+  latest-core:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+          cache: pip
+          cache-dependency-path: tests/requirements/*.txt
+      - name: Allow user namespaces, so that no test is skipped
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: make test-latest-core
         env:
           BCD_FAIL_ON_SKIP: "1"

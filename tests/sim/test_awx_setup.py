@@ -332,7 +332,6 @@ def test_credentials_are_not_sent_in_clear_text(awx: Awx, tmp_path: Path) -> Non
     assert f"to {awx.url} in clear text" in shown(played)
 
 
-@pytest.mark.matrix
 def test_the_playbook_creates_the_template_for_node_specs(awx: Awx, tmp_path: Path) -> None:
     played = setup(filled(awx), tmp_path, bcd_awx_node_specs="true")
     assert played.rc == 0, played.out

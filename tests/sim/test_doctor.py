@@ -7,8 +7,6 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
-
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import replay
 from tests.sim.few_hosts import build, of_task
 
@@ -25,7 +23,6 @@ HOSTS = {
 }
 
 
-@pytest.mark.matrix
 def test_hosts_fail_by_their_threshold_after_all_were_checked(tmp_path: Path) -> None:
     variables = {name: {"bcd_doctor_fail_on": level} for name, (level, _file) in HOSTS.items()}
     variables["warning"]["bcd_doctor_capture_dir"] = str(tmp_path / "captures")

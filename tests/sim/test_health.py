@@ -69,7 +69,6 @@ def test_a_sick_gpu_fails_the_playbook_until_it_is_reset_or_cleared(tmp_path):
         assert gpus.cards[0].power == 400
 
 
-@pytest.mark.matrix
 def test_the_playbook_cordons_only_a_part_of_a_pool(tmp_path):
     """Each host is a Slurm cluster of its own, so only the inventory shows the pool."""
     scratch = str(tmp_path / "fleet")

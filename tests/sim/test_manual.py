@@ -19,6 +19,7 @@ from tests.cluster.control_plane import Cluster
 from tests.manual import FILES, commands, texts
 from tests.shown_output import assert_shown, excerpt
 from tests.sim import controller, fleet
+from tests.sim.few_hosts import build
 from tests.sim.host import SimulatedHost
 from tests.sim.kube_site import Site
 from tests.sim.marks import in_namespace, with_accounts
@@ -192,7 +193,14 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     assert devices == {"all", "0", "1:0", "1:1", "1:2", "1:3", *uuids}
 
 
-@pytest.mark.matrix
+def test_a_gpu_is_shared_through_mps(tmp_path: Path) -> None:
+    section = {"gpu-sharing": {"mode": "mps", "replicas": 8}}
+    hosts = build(tmp_path, {"gpu": section}, {"gpu": PROFILES["h100"]})
+    played = hosts.play("converge")
+    assert played.rc == 0, played.out
+    assert hosts.host("gpu").run("systemctl", "is-active", "bcd-mps.service").stdout == "active\n"
+
+
 def test_a_training_host_converges_and_is_then_left_alone(reader: Reader) -> None:
     host = reader.simulate("gpu")
     host.write("/etc/security/limits.d/README", "")  # the directory comes with PAM
@@ -215,7 +223,6 @@ def test_a_training_host_converges_and_is_then_left_alone(reader: Reader) -> Non
     assert host.changes() == ["write /var/lib/bcd-hostconfig/reboot.json"]  # the reboot is no longer due
 
 
-@pytest.mark.matrix
 def test_a_fleet_converges_and_previews_its_reboots(reader: Reader) -> None:
     """The other tests install a driver and run the reboot itself, so this one does neither."""
     kinds = [fleet.Hosts("sandbox", LARGE), fleet.Hosts("gpu", PROFILES["h100"])]

@@ -57,6 +57,18 @@ def test_an_idle_container_keeps_its_host_unchanged_unless_it_is_ignored(tmp_pat
 
 
 @newest_core
+def test_a_good_driver_reaches_the_canary_and_then_the_second_wave(tmp_path, seed):
+    pool = Pool(tmp_path, 2, seed=seed)
+
+    played = pool.roll_out(GOOD, bcd_rollout_max_unavailable=2)
+
+    assert played.rc == 0, errors(played)
+    assert stats(played)["changed"] == ["gpu-01", "gpu-02"]
+    assert pool.drivers() == [GOOD, GOOD]
+    assert pool.out_of_service() == [set(), {"gpu-01"}, set(), {"gpu-02"}, set()]
+
+
+@newest_core
 def test_a_bad_driver_stops_at_the_canary_and_is_rolled_back(tmp_path, seed):
     driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back(Pool(tmp_path, 2, seed=seed), 2)
 

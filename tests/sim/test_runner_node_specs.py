@@ -24,7 +24,7 @@ from tests.sim.host import SimulatedHost
 from tests.sim.test_runner import CHECKOUT, Awx, Job
 from tests.sim.tree import PROFILES
 
-pytestmark = [pytest.mark.matrix, pytest.mark.newest_core]
+pytestmark = pytest.mark.newest_core
 SCHEMA = Draft202012Validator(json.loads((CHECKOUT / "docs/node-status.schema.json").read_bytes()))
 SPECS = "bcd_node_specs_base64"
 SWAPPINESS = "/proc/sys/vm/swappiness"
@@ -92,6 +92,7 @@ def test_a_hold_is_planned_bound_and_released_and_its_env_is_in_no_event(awx):
         assert encode_specs(specs)[:60] not in json.dumps(job.events)
 
 
+@pytest.mark.matrix
 def test_a_complete_spec_releases_the_last_hold_and_a_late_one_does_not_bind_it_again(awx):
     awx.inventory["all"]["vars"]["bcd_node_spec_complete"] = True
     holding, without = {**SPEC, "devices": [HOLD]}, {**SPEC, "generation": 2}
@@ -103,12 +104,14 @@ def test_a_complete_spec_releases_the_last_hold_and_a_late_one_does_not_bind_it_
     ]
 
 
+@pytest.mark.matrix
 def test_a_control_plane_on_protobuf_empties_a_node(awx, tmp_path):
     awx.inventory["all"]["vars"]["bcd_node_spec_complete"] = True
     plane = WrittenFor13(lambda spec: statuses_of(launch(awx, {"gpu-01": json.loads(spec)}))["gpu-01"])
     assert_fills_and_empties(plane, tmp_path / "trees/gpu-01")
 
 
+@pytest.mark.matrix
 def test_each_host_of_the_launch_gets_a_status_whatever_happens_to_the_others(awx):
     awx.hosts["gpu-02"].write(DOWN, "inf")
     awx.hosts["gpu-03"].write("/etc/bcd/config.toml", "[host]\nunits = false\n")
@@ -133,6 +136,7 @@ def test_each_host_of_the_launch_gets_a_status_whatever_happens_to_the_others(aw
     assert "5ecret" not in json.dumps(job.events)
 
 
+@pytest.mark.matrix
 def test_a_signed_spec_that_the_host_refuses_is_in_no_event(awx):
     envelope = pki.ControlPlane().desired_state(host={}, devices=[HOLD])
     job = launch(awx, {"gpu-01": envelope}, "-vvv")
@@ -142,6 +146,7 @@ def test_a_signed_spec_that_the_host_refuses_is_in_no_event(awx):
     assert "5ecret" not in json.dumps(job.events)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("name", "state"), [("gpu-02", "UNREACHABLE"), ("gpu-99", "FAILED")])
 def test_a_job_fails_with_a_status_if_its_only_host_is_lost(awx, name, state):
     awx.hosts["gpu-02"].write(DOWN, "inf")
@@ -160,6 +165,7 @@ def test_a_job_fails_with_a_status_if_its_only_host_is_lost(awx, name, state):
     ],
     ids=["none", "too large", "a template", "another host's"],
 )
+@pytest.mark.matrix
 def test_a_launch_without_a_usable_spec_changes_no_host(awx, playbook, variables, message):
     job = awx.run(playbook, **variables)
     assert job.status == "failed"

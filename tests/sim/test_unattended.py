@@ -24,7 +24,7 @@ from tests.sim.few_hosts import build
 from tests.sim.marks import in_namespace
 from tests.unattended import project_files
 
-pytestmark = [pytest.mark.newest_core, pytest.mark.matrix, in_namespace]
+pytestmark = [pytest.mark.newest_core, in_namespace]
 
 [SCHEDULE] = map(json.loads, texts("awx: Patch every month", "json"))
 REQUEST = "group_vars/all/patch-day.yml"
@@ -80,6 +80,7 @@ def test_the_schedule_patches_once_in_the_window_and_other_jobs_do_not(tmp_path)
     assert reboots(hosts.host("gpu")) == 1
 
 
+@pytest.mark.matrix
 def test_a_failed_reset_gets_one_reboot_outside_patch_days_window(tmp_path):
     """No GPU can be reset. The boot cures one, and CUDA keeps failing on the other until it is repaired."""
     names = ("cured", "broken")

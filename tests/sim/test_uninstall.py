@@ -10,13 +10,10 @@ import re
 import shlex
 from pathlib import Path
 
-import pytest
-
 from tests.sim import controller, fleet
 from tests.sim.host import SimulatedHost
 from tests.sim.tree import PROFILES
 
-pytestmark = pytest.mark.matrix
 UNINSTALL = "bettercompute.bcd.uninstall"
 
 

@@ -15,7 +15,6 @@ from tests.real.docker.test_compose_projects import PROXIES
 from tests.real.docker.test_restart_workloads import GPU, NEW, NEWEST, converged_host, maintain, units
 from tests.real.install import debian_root
 
-pytestmark = pytest.mark.matrix
 # A plain file stands in for CUDA's device node, which opens only with a driver.
 CUDA = "rm -f /dev/nvidia-uvm; exec 3>/dev/nvidia-uvm"
 MAIN = """
@@ -91,6 +90,7 @@ def replicas(host, service):
     return host.run(f"docker ps --quiet --filter=label=com.docker.swarm.service.name={service}").stdout.split()
 
 
+@pytest.mark.matrix
 def test_a_swarm_service_keeps_its_replicas(host, tmp_path):
     host.run("docker ps --quiet | xargs -r docker rm --force; docker swarm init --advertise-addr=127.0.0.1")
     create = ("docker", "service", "create", "--detach", "--no-resolve-image", "--network=host", "--stop-signal=KILL")

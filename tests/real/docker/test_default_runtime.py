@@ -7,17 +7,16 @@ from __future__ import annotations
 
 import pytest
 
+from tests.real.docker.host import VERSIONS
 from tests.real.systemd.host_state import unit_property
 from tests.real.systemd.playbooks import Login
-
-pytestmark = pytest.mark.matrix
 
 
 def toolkit(**settings):
     return {"container-toolkit": {"cdiOnly": False, "runtimes": ["docker"], "cdi": False, **settings}}
 
 
-@pytest.mark.parametrize("host", [20, 26, 28], indirect=True)
+@pytest.mark.parametrize("host", [pytest.param(20, marks=pytest.mark.matrix), *VERSIONS], indirect=True)
 def test_new_containers_follow_the_setting(host):
     assert Login(host).converge(toolkit()).state == "CONVERGED"
     daemon = unit_property(host, "docker", "InvocationID")

@@ -39,7 +39,6 @@ from tests.real.systemd.driver_state import assert_installed
 from tests.real.systemd.host_state import file_listing, unit_property
 from tests.real.systemd.nvidia_packages import MODULES, OPEN, Contents, Driver
 
-pytestmark = pytest.mark.matrix
 EXAMPLE = "docs/examples/gpu_server.yml"
 PREVIEW, SET_UP = commands("getting-started: Set up a GPU server", "ansible-playbook")
 PLAN, CONVERGE, ROLLOUT = commands("README", "ansible-playbook")
@@ -222,6 +221,7 @@ def test_the_first_hour_downgrades_and_ends_nothing(host, project):
     assert_serves(host, NEXT_BRANCH)
 
 
+@pytest.mark.matrix
 def test_a_preview_and_wrong_input_change_nothing(host, project):
     before = file_listing(host, "/etc", "/var/lib/dpkg")
     assert "changed: [gpu-01]" in project.run(PREVIEW)
@@ -230,6 +230,7 @@ def test_a_preview_and_wrong_input_change_nothing(host, project):
     assert file_listing(host, "/etc", "/var/lib/dpkg") == before
 
 
+@pytest.mark.matrix
 def test_one_run_replaces_nouveau_and_a_second_changes_nothing(host, project):
     host.run(NOUVEAU)
     first_boot = boot_id(host)
@@ -243,6 +244,7 @@ def test_one_run_replaces_nouveau_and_a_second_changes_nothing(host, project):
     assert_serves(host, DRIVER)
 
 
+@pytest.mark.matrix
 def test_a_run_that_is_interrupted_before_and_during_the_reboot_is_finished(host, project):
     host.run(NOUVEAU)
     with project.start(SET_UP):
@@ -264,6 +266,7 @@ def test_a_run_that_is_interrupted_before_and_during_the_reboot_is_finished(host
     assert "bcd.reboot" not in project.run(["ansible-playbook", "-i", "gpus.yml", "bettercompute.bcd.status"])
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("task", ["Install Docker", "Add NVIDIA's repository"])
 def test_a_locked_apt_is_waited_for(host, project, task):
     if task != "Install Docker":
@@ -276,6 +279,7 @@ def test_a_locked_apt_is_waited_for(host, project, task):
     assert_serves(host, DRIVER)
 
 
+@pytest.mark.matrix
 def test_a_copy_from_release_1_4_0_still_works(host, project):
     released = subprocess.check_output(["git", "show", f"2eac9325:{EXAMPLE}"], cwd=CHECKOUT)
     (project.folder / "gpu_server.yml").write_bytes(released)

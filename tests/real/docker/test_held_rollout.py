@@ -20,7 +20,6 @@ from tests.real.systemd.host_state import unit_property
 from tests.real.systemd.nvidia_packages import LIBRARIES
 from tests.real.systemd.playbooks import Login
 
-pytestmark = pytest.mark.matrix
 OLD, NEW, NEWEST = "580.95.05", "580.105.08", "590.44.01"
 DEVICE = f"--device=bcd.dev/gpu={gpu_container.UUID}"
 HOLD = {"allocation_id": "serve", "binding": "BINDING_HOLD", "devices": [gpu_container.UUID], "limits": {}}
@@ -70,6 +69,7 @@ def test_the_next_command_gives_a_held_container_the_new_driver(host):
     assert_has_gpu(host, "held", NEW)
 
 
+@pytest.mark.matrix
 def test_a_rollback_gives_it_the_earlier_driver(host, tmp_path):
     tasks = tmp_path / "verify.yml"
     library = f"{LIBRARIES}/libnvidia-ml.so.{NEW}"  # an earlier mount leaves an empty file
@@ -88,6 +88,7 @@ def test_a_rollback_gives_it_the_earlier_driver(host, tmp_path):
     assert host.run("docker inspect --format={{.HostConfig.RestartPolicy.Name}} held").stdout == "always\n"
 
 
+@pytest.mark.matrix
 def test_a_service_whose_hold_was_released_gets_it_back_on_the_failed_host(host):
     host.write("/opt/serve", f"#!/bin/sh\nexec docker run --rm --network=none --name wrapped {DEVICE} {IMAGE}\n", 0o755)
     host.write("/etc/systemd/system/serve.service", SERVICE)

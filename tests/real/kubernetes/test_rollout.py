@@ -18,8 +18,6 @@ from tests.real.kubernetes import gpus
 from tests.real.kubernetes.worker import FILES, KUBELET_CONF, Worker
 from tests.real.packages.repositories import NEW, OLD
 
-pytestmark = pytest.mark.matrix
-
 CONTAINERD = "/etc/containerd/config.toml"
 HOLD_FILES = "cat /etc/cdi/bcd-training.json /var/lib/bcd-hostconfig/holds/training.json"
 SHOW_DRIVER = "echo $NVIDIA_VISIBLE_DEVICES $(ls /dev/nvidia0 /driver/*); trap exit TERM; sleep 999999 & wait"

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 
 import pytest
@@ -14,11 +15,14 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.backends import backend_for
-from tests.manual import FILES
+from tests.manual import FILES, commands
 from tests.real.packages.hosts import administer, converge
 from tests.real.packages.managers import driver_versions, on
 from tests.real.packages.repositories import NEW, NEWER, RpmBuilder, write_debs
+from tests.real.packages.test_playbook import forwarding
 from tests.real.packages.tools import Chroot, stable_tools
+from tests.sim.few_hosts import BOOT_ID, build
+from tests.sim.tree import PROFILES
 from tests.unit.fakes.driver_archives import Deb
 
 on_each = on(matrix=["ubuntu", "el10", "fedora", "sles"])
@@ -64,6 +68,33 @@ def install(host, name):
 
 def drivers(manager):
     return driver_versions(pair for pair in manager.installed() if "-kmp-" not in pair[0])
+
+
+@on("ubuntu", "el10")
+def test_the_manuals_patch_day_leaves_a_held_driver(tmp_path, host, manager):
+    publish(manager, "editor", "1-1")
+    install(host, "editor")
+    publish(manager, "editor", "2-1")
+    profile = PROFILES["h100-bare" if manager.name == "apt" else "h100-el9"]
+    machine = profile._replace(gpus=("L40S",), kernel=manager.distribution.kernel)
+    hosts = build(tmp_path / "fleet", {"gpu": None}, {"gpu": machine})
+    units = {"bcd_converge_units": {"nvidia-driver": {"version": NEW, "open": True}}}
+    [words] = commands("maintenance: Patch the operating system", "ansible-playbook")
+
+    with forwarding(tmp_path / "fleet/trees/gpu-01", manager) as simulated:
+        simulated.write(f"/usr/lib/modules/{machine.kernel}/build/Makefile", "")
+        converged = hosts.play("converge", "-e", json.dumps(units))
+        assert converged.rc == 0, converged.out
+        locked = manager.locked()
+        first_boot = simulated.read(BOOT_ID)
+        patched = hosts.play("reboot", *words[words.index("bettercompute.bcd.reboot") + 1 :])
+
+    assert patched.rc == 0, patched.out
+    assert "Rebooted and verified (1)" in patched.out
+    assert simulated.read(BOOT_ID) != first_boot
+    assert ("editor", "2-1") in manager.installed()
+    assert drivers(manager) == {NEW}  # the repository also has NEWER
+    assert manager.locked() == locked
 
 
 @on_each

@@ -15,8 +15,6 @@ from tests.real.driver import host
 from tests.real.packages.repositories import NEW, OLD
 from tests.real.slurm.cluster import Cluster
 
-pytestmark = pytest.mark.matrix
-
 GIVE_GPUS = {"hosts": "all", "gather_facts": False, "tasks": [{"bettercompute.bcd.slurm_gres": {}}]}
 CONF = "/etc/slurm/gres.conf"
 WHOLE = "gpu:a100_sxm4_40gb:1"
@@ -50,6 +48,7 @@ def advised_gres(end):
     return {node: found[1] for node, found in advice.items() if found}
 
 
+@pytest.mark.matrix
 def test_a_long_job_delays_no_other_node(cluster):
     with ThreadPoolExecutor(1) as pool:
         busy, idle = cluster.nodes
@@ -101,6 +100,7 @@ def test_a_job_outlasts_the_first_run_and_the_second_finishes_the_node(cluster):
     wait_until(lambda: cluster.job_state(queued) == "COMPLETED", "the queued job to run")
 
 
+@pytest.mark.matrix
 def test_a_mig_change_of_the_pool_takes_two_runs(cluster):
     given = {**MIG, "bcd_rollout_max_unavailable": "100%"}
     first = host.roll_out(*cluster.nodes, **given)
@@ -113,6 +113,7 @@ def test_a_mig_change_of_the_pool_takes_two_runs(cluster):
         node.finish(node.submit("--gres=gpu:3g.20gb:2"))
 
 
+@pytest.mark.matrix
 def test_only_a_gres_that_is_set_too_early_ends_a_job(cluster):
     busy, idle = cluster.nodes
     job = busy.submit("--gres=gpu:1")

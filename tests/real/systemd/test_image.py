@@ -5,13 +5,10 @@
 
 from __future__ import annotations
 
-import pytest
-
 from tests.real.container import Container
 from tests.real.systemd.playbooks import Login
 
 
-@pytest.mark.matrix
 def test_a_service_is_enabled_and_not_started():
     variables = {"bcd_converge_target": "image", "bcd_converge_units": {"hugepages": {"pages1g": 1}, "iommu": {}}}
     with Container() as container:

@@ -84,20 +84,24 @@ def test_the_dra_driver_outlasts_the_pods_whose_claims_it_releases(host):
 
 @on("operator")
 @pytest.mark.slow
-@pytest.mark.parametrize("job", [driver_change, patch])
+@pytest.mark.parametrize("job", [pytest.param(driver_change, marks=pytest.mark.quick), patch])
 def test_the_mig_manager_is_paused_and_restores_its_layout_before_the_gpu_test(host, site, job):
     deploy(host, "mig-manager")
     host.put("/usr/local/nvidia/mig-manager/nvidia-mig-parted", "")
     settle = host.settle
+    starts_at = 0
 
     def run_manager():
+        nonlocal starts_at
         if host.labels[f"{DEPLOY}mig-manager"] != "true":
             host.end("nvidia-mig-manager")
-        elif "nvidia-mig-manager" not in host.pids:
+            starts_at = site.clock.now + 8
+        elif "nvidia-mig-manager" not in host.pids and site.clock.now >= starts_at:
             for card in host.machine.cards:
                 card.mig = card.mig_pending = True
             host.machine.smi(("nvidia-smi", "mig", "-cgi", "3g.40gb,3g.40gb", "-C"))
             host.open_gpus("nvidia-mig-manager", cgroup=host.cgroup_of("mig-manager"))
+            host.restart_plugin()  # as the manager does after each change
         settle()
 
     host.settle = run_manager

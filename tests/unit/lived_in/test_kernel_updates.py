@@ -329,3 +329,12 @@ def test_an_exact_version_without_a_module_for_the_next_kernel_is_sent_to_a_roll
     host.boot()
     assert host.kernels.running == NEW_KERNEL
     assert host.faults() == []
+
+
+def test_an_update_that_leaves_the_next_kernel_without_a_module_fails_its_check(host, admin, site):
+    converge(admin, version="580.105.08", holdKernel=False)
+    system_update(host)
+
+    result = site.run_module("_maintenance", False, {"request": "update_driver", "arguments": {"only_checks": True}})
+
+    assert f"kernel {NEW_KERNEL}, which boots next" in result["msg"]

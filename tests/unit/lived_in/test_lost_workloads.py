@@ -214,6 +214,7 @@ def test_a_training_run_that_starts_over_is_named(host, site, place):
     assert line(job(), "Did not come back").endswith(lost)
 
 
+@pytest.mark.quick
 def test_a_guest_without_a_gpu_is_named_unless_it_starts_again(host, site):
     for pid, name in enumerate(("build", "router"), 90000):
         start_guest(host, pid, name, "")

@@ -13,10 +13,12 @@ from ansible_collections.bettercompute.bcd.plugins.action._uninstall import Acti
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import dra
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.slurm import drain
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.gres_host import CONF
 from tests.unit.fakes.params import HOLDS_OPTIONS
+from tests.unit.fakes.promises import converge_unit
 from tests.unit.life.advice import run_slurm_gres
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.system_update import DRIVER_UPDATES, system_update, use_prebuilt_modules
@@ -305,3 +307,9 @@ def test_the_device_plugin_stays_while_pods_have_its_claims(host, admin):
 def test_only_root_may(host, admin):
     host.user = 1000
     assert "--become" in uninstall(host)["msg"]
+
+
+@on("slurm")
+def test_a_drain_for_a_new_layout_has_to_end(host, admin):
+    assert converge_unit(drain.UNIT, host, {"state": "draining", "purpose": "layout"}).changed
+    assert "drained with the reason 'bcd: layout'" in uninstall(host)["msg"]

@@ -12,8 +12,13 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.reset.run import RESTORE_LATER
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import ownership
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.desired import accepted_config
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result import failed_outcome
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome, Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.modules import rollout_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import describe_progress
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
@@ -51,6 +56,7 @@ def forget_owners(host):
 
 
 @pytest.mark.slow
+@pytest.mark.quick
 def test_a_worker_that_a_task_joined_leaves_only_by_name(monkeypatch, cluster):
     host = stand_in(monkeypatch, KubeHost(cluster))
     host.put("/proc/sys/vm/swappiness", "60\n")
@@ -108,6 +114,7 @@ def test_a_section_takes_over_a_unit_by_listing_it(host):
 @pytest.mark.parametrize(
     ("had_section", "units", "stays"), [(False, {}, True), (True, SYSCTL, True), (True, {}, False)]
 )
+@pytest.mark.quick
 def test_a_unit_of_an_earlier_release_may_be_a_tasks(host, had_section, units, stays):
     if had_section:
         role(SYSCTL)
@@ -206,3 +213,27 @@ def test_an_older_helper_is_named_as_the_cause_of_a_refusal(host, monkeypatch):
     monkeypatch.setattr(single_unit, "needs_helper", lambda: True)
     monkeypatch.setattr(client, "_call", lambda *_request: {"reason": "Refused", "msg": released})
     assert "helper is too old" in pass_through(exclusive=False)["msg"]
+
+
+@pytest.mark.parametrize("consent", [{"known": ["cpu"]}, {"force_leave": True}], ids=str)
+def test_consent_for_another_unit_does_not_count(host, consent):
+    pass_through()
+    assert role(SYSCTL, **consent)["removing"] == ["vfio"]
+    assert is_passed_through(host)
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    "prediction",
+    [
+        {"failure": failed_outcome("cpu", StepFailed("Cannot read the governor.")).failure},
+        {"pending": (Pending("Busy", "A job runs."),)},
+        {"steps": (RESTORE_LATER._replace(disruption="none"),)},
+    ],
+    ids=["fails", "waits", "has later steps"],
+)
+def test_a_removal_whose_steps_are_not_all_known_needs_consent(host, monkeypatch, prediction):
+    task("cpu", governor="performance", exclusive=True)
+    predicted = Outcome("cpu", changed=False, state="progressing", **prediction)
+    monkeypatch.setattr(ownership, "reconcile_unit", lambda *_args: predicted)
+    assert role(SYSCTL)["removing"] == ["cpu"]

@@ -15,7 +15,8 @@ from cryptography.hazmat.primitives import hashes
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.acceptance import verify_chain, verify_pinned
-from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.certificates import load, pin_of
+from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.certificates import load, pin_of, validate_chain
+from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.der import PssKey
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.envelope import WORKER_ROLE, parse_envelope
 from tests import pki
 from tests.pki import Certified
@@ -432,3 +433,22 @@ def test_a_chain_with_critical_policies_must_identify_its_issuer(issuer: str | N
         name = x509.DirectoryName(x509.Name.from_rfc4514_string(issuer))
         extensions.append((x509.AuthorityKeyIdentifier(b"key", [name], 7), False))
     assert reason in refused(ROOT.issues("worker", extensions=extensions))
+
+
+def test_a_name_constraint_with_a_maximum_is_refused() -> None:
+    role_up_to_depth_1 = bytes.fromhex("300da00b30098604726f6c65810101")
+    constraints = x509.UnrecognizedExtension(x509.NameConstraints.oid, role_up_to_depth_1)
+    middle = ROOT.issues("narrow", extensions=[*pki.authority_extensions(), (constraints, True)])
+    assert "minimum or maximum" in refused(middle.worker())
+
+
+def test_a_key_for_rsa_pss_only_may_not_sign_with_pkcs1() -> None:
+    """cryptography cannot issue such a key, so the parsed CA gets it. tests/real/certificates has OpenSSL's."""
+    root = pki.root(key=pki.private_key("rsa2048"))
+    worker = load(pki.pem(root.worker().certificate), "worker")
+    ca = load(pki.pem(root.certificate), "root")
+    numbers = root.key.public_key().public_numbers()
+    pss_key = PssKey(modulus=numbers.n, exponent=numbers.e, limits=None)
+    ca = ca._replace(details=ca.details._replace(pss_key=pss_key))
+    with pytest.raises(Refused, match="RSA-PSS key"):
+        validate_chain([worker, ca], frozenset({root.digest}), NOW)

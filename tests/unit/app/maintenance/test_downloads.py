@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.downloads import download
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_source import require_target
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollout_state import set_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
@@ -17,7 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_for
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.downloads import PATH
 from ansible_collections.bettercompute.bcd.plugins.modules.rollout_state import OPTIONS
-from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, converge_driver, running, shown
+from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, bare, converge_driver, running, shown
 from tests.unit.fakes.driver_machine import STAMP
 
 TARGET = {"version": NEW}
@@ -133,3 +134,12 @@ def test_the_end_of_a_rollout_deletes_the_downloads(host, state):
 def test_a_damaged_record_only_costs_a_download(drained):
     drained.put(PATH, "{")
     assert converge_driver(drained, TARGET).state == "converged"
+
+
+def test_a_package_that_zypper_silently_leaves_out_fails_the_download():
+    host = bare("sles")
+    left_out = Answer(0, f"Not downloading package 'nvidia-compute-G06-{NEW}-1.x86_64 (cuda)'\n")
+    host.programs["zypper"] = lambda _host, argv: left_out if "--dry-run" in argv else Answer(0, "")
+
+    with pytest.raises(StepFailed, match="zypper did not get nvidia-compute-G06"):
+        download(host, "first", [("zypper", "download", "nvidia-compute-G06")], "the driver")

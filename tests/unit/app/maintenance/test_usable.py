@@ -13,6 +13,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugi
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.reapply import reapply
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.usable import SITE_GPUS, unusable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.restore import describe_problems, restore_holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.pod_resources import ALLOCATABLE_METHOD
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.slurm import drain
 from tests.kubelet.pods import field
@@ -240,3 +242,16 @@ def test_the_gpus_of_a_site_need_slurmd(tenants, host):
     host.play(("systemctl", "stop", SLURMD))
     end_process(host, 60)
     assert list(unusable(host)) == [SITE_GPUS]
+
+
+def test_a_damaged_record_of_slurms_devices_does_not_make_them_usable(host):
+    host.put("/var/lib/bcd-hostconfig/slurm-gres.json", "{")
+    with pytest.raises(StepFailed, match=r"slurm-gres\.json"):
+        unusable(host)
+
+
+def test_a_hold_with_a_damaged_record_is_not_reported_as_restored(host):
+    hold_host.converge_holds(host, hold_host.assign("job", hold_host.uuids(host)[0]))
+    host.put("/var/lib/bcd-hostconfig/holds/job.json", "{")
+    [problem] = describe_problems(restore_holds(host, StateFiles(host)))
+    assert "job.json is missing or damaged" in problem

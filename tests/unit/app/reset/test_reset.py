@@ -227,3 +227,19 @@ def test_a_gpu_on_vfio_is_refused_by_its_address(host):
     result = reset(host.machine.cards[1].pci)
     assert host.calls == []
     assert "Take it from that machine" in result["msg"]
+
+
+def test_a_gpu_that_does_not_return_fails_the_reset(host):
+    lost = uuids(host)[1]
+    nvidia_smi = host.programs["nvidia-smi"]
+
+    def lose_gpu(_host, argv):
+        answer = nvidia_smi(host, argv)
+        if "--gpu-reset" in argv:
+            del host.machine.cards[1]
+        return answer
+
+    host.programs["nvidia-smi"] = lose_gpu
+
+    assert f"does not list {lost} after the reset" in reset("1")["msg"]
+    assert lost in host.text(RECORD)

@@ -14,8 +14,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollout_state import set_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SingleUnitRequest
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.root_lists import allowed_signing_key
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import Origin, SingleUnitRequest
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.root_lists import (
+    RefuseRevoked,
+    allowed_signing_key,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
@@ -24,10 +27,11 @@ from tests.unit.app.helper.helped import CONFIG, DEVICES, SECTION, UNIT, ask, st
 from tests.unit.app.helper.test_sources import DRIVER, allow
 from tests.unit.app.run.test_holds import PEM
 from tests.unit.fakes.hold_host import assign, hold_host, uuids
-from tests.unit.fakes.package_sources import FINGERPRINT
+from tests.unit.fakes.package_sources import FINGERPRINT, UNREACHABLE
+from tests.unit.fakes.promises import converge_unit
 from tests.unit.fakes.sick_host import KMSG, reset
 from tests.unit.fakes.whole_host import UNITS, WholeHost
-from tests.unit.units.nvidia_driver.test_source import SETTINGS, SOURCE, URL, StockHost, apt_files
+from tests.unit.units.nvidia_driver.test_source import MIRROR, SETTINGS, SOURCE, URL, StockHost, apt_files
 
 ENTRY, REVOKED = f"{URL}#{FINGERPRINT}", "is no longer in [packages] allowed_sources"
 TOOLKIT = "container-toolkit"
@@ -166,3 +170,20 @@ def test_the_agent_follows_the_configured_signing_key(monkeypatch, key):
     host.put(CONFIG, f'signing_key = "{key}"\n' if key else "")
     records = StateFiles(host)
     assert allowed_signing_key(records.accepted_input()["devices"]["signing_key"], host, records) == key
+
+
+@pytest.mark.parametrize(("unit", "settings"), [(DRIVER, SETTINGS), (TOOLKIT, {"repository": MIRROR})])
+def test_a_replay_that_tolerates_a_revoked_source_installs_nothing_from_it(monkeypatch, unit, settings):
+    host = stand_in(monkeypatch, StockHost())
+    allow(host, ENTRY)
+    host.refresh_error = UNREACHABLE
+    assert ask(SECTION, units={unit: settings})["section"]["state"] == "PROGRESSING"
+    allow(host)
+    host.refresh_error = ""
+    host.calls.clear()
+    hook = RefuseRevoked(registry.unit(unit), host, StateFiles(host), Origin.ROLLOUT, fails=False)
+
+    outcome = converge_unit(registry.unit(unit).with_hook(hook), host, settings)
+
+    assert changes(host) == []
+    assert REVOKED in outcome.failure.message

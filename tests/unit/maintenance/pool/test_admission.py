@@ -112,3 +112,26 @@ def test_a_pool_that_another_run_has_taken_admits_not_even_a_rollback():
     pool = pools_of(a07={"leftovers": Leftovers(needs_rollback=True)})[0]
     pool.is_displaced = True
     assert pool.admit("a07", 0).verdict == "leave"
+
+
+def test_the_soak_counts_from_the_end_of_the_canarys_change():
+    pool = pools_of()[0]
+    pool.soak = 600
+    pool.admit("a00", 1000)
+    pool.end("a00", Outcome(), 2000)
+    assert pool.admit("a01", 2599).verdict == "wait"
+    assert pool.admit("a01", 2600).hosts == ("a00",)
+
+
+def test_a_resumed_rollout_soaks_and_probes_the_hosts_of_the_interrupted_run():
+    pool = pools_of(a00={"is_due": False})[0]
+    pool.soak = 600
+    pool.earlier = ["a00"]
+    assert pool.admit("a01", 1000).verdict == "wait"
+    assert pool.admit("a01", 1600).hosts == ("a00",)
+
+
+def test_a_canary_above_the_budget_still_passes_as_a_whole_wave():
+    pool = pools_of(20)[0]
+    pool.end(admitted(pool)[0], Outcome(), 0)
+    assert admitted(pool) == []

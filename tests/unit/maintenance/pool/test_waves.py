@@ -7,16 +7,20 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.blocker import Blocker, Effect
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.budget import Limit
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.outcome import UNCORDON, VERIFY, WORK
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.work import Leftovers
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool.member import Member
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool.outages import end_long_drains
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool.plan import Plan
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool.waves import plan_waves
 
 CORDONED = Leftovers(needs_release=True)
 REBOOTED = Leftovers(needs_verification=True)
+DAMAGED = Blocker("StateUnreadable", Effect.STOP_POOL, "The record is damaged.")
 
 
 def due(name: str, **more: Any) -> Member:
@@ -161,3 +165,46 @@ def test_a_host_that_is_shutting_down_is_not_uncordoned() -> None:
     plan = planned([going, held], Limit(3))
     assert plan.turns == {"two": UNCORDON}
     assert list(plan.messages(Effect.SKIP)) == ["one", "two"]
+
+
+def test_a_pool_uses_the_smallest_canary_of_its_hosts() -> None:
+    assert planned([due("one", canary=2), due("two", canary=1)], Limit(2)).waves == [["one"], ["two"]]
+
+
+def test_a_host_whose_work_proves_little_is_not_the_canary() -> None:
+    assert planned([due("one", is_harmless=True), due("two")], Limit(1)).queue == ["two", "one"]
+
+
+def test_a_host_with_an_error_is_not_uncordoned() -> None:
+    assert planned([due("one", blocker=DAMAGED, leftovers=CORDONED)], Limit(1)).turns == {}
+
+
+def test_an_error_also_stops_the_hosts_that_are_exempt_from_the_budget() -> None:
+    assert planned([due("one", blocker=DAMAGED), due("two", is_exempt_from_budget=True)], Limit(2)).queue == []
+
+
+def test_exempt_hosts_go_one_at_a_time_once_the_budget_is_used_up() -> None:
+    down = [Member(name, "p", unavailable="not ready") for name in ("one", "two")]
+    exempt = [due(name, is_exempt_from_budget=True) for name in ("three", "four")]
+    assert planned([*down, *exempt], Limit(2)).waves == [["three"], ["four"]]
+
+
+def test_a_cordoned_host_that_only_another_run_would_return_uses_the_budget() -> None:
+    outside = Member("two", "p", is_target=False, unavailable="cordoned", leftovers=CORDONED)
+    assert planned([due("one"), outside], Limit(1)).queue == []
+
+
+def test_a_host_without_work_can_abort_the_run() -> None:
+    host = Member("one", "p", blocker=DAMAGED.with_effect(Effect.ABORT))
+    assert planned([host], Limit(1)).messages(Effect.ABORT) == {"one": DAMAGED.message}
+
+
+@pytest.mark.parametrize(("budget", "giving_way"), [(2, ["older"]), (3, [])])
+def test_long_drains_give_way_only_for_the_places_that_others_need(budget: int, giving_way: list[str]) -> None:
+    hosts = [
+        due("newer", unavailable="draining", has_jobs=True, gives_way_at=20),
+        due("older", unavailable="draining", has_jobs=True, gives_way_at=10),
+        due("queued"),
+    ]
+    judged = end_long_drains([host._replace(max_unavailable=Limit(budget)) for host in hosts], "reboot", now=30)
+    assert [member.host for member in judged if member.blocker] == giving_way

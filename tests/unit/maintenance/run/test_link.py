@@ -102,3 +102,13 @@ def test_a_worker_ends_when_its_playbook_has_been_killed(tmp_path, monkeypatch):
     monkeypatch.setattr(link.os, "_exit", kill)
     orphan = at("kube_node drained", lambda _machine: monkeypatch.setattr(os, "getppid", lambda: -1))
     assert Fleet(tmp_path, 1).run(hook=orphan).by_host["a0"][-1] == "kube_node drained"
+
+
+def test_an_orphaned_worker_does_not_begin_its_next_operation(tmp_path, monkeypatch):
+    monkeypatch.setattr(link.os, "_exit", kill)
+    orphan = at("rollout_state applying", lambda _machine: monkeypatch.setattr(os, "getppid", lambda: -1))
+    fleet = Fleet(tmp_path, 1)
+
+    run = fleet.run(hook=orphan)
+
+    assert run.by_host["a0"][-1] == "rollout_state applying"

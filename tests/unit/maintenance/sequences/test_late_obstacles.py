@@ -10,6 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system import paused
 from tests.unit.maintenance.support.fleet import FAILURE, SYSCTL, Fleet, at, both, change, kill
 from tests.unit.maintenance.support.machine import GUEST, NEW, POD, PROCESS, REBOOT_REASON, XID
+from tests.unit.maintenance.support.timer import DAY, Timer
 
 DUE = {"reboot_reasons": {"cpu": REBOOT_REASON}}
 PATCH = {"request": "2026-12", "patch_tasks": "patch.yml"}
@@ -215,3 +216,52 @@ def test_a_client_that_starts_during_the_work_is_paused_again(tmp_path, started_
 
     assert running == []
     assert run.stats["rebooted"] == ["a0"]
+
+
+def test_a_node_that_an_administrator_cordons_during_the_drain_is_not_rebooted(tmp_path):
+    fleet = Fleet(tmp_path, 1, **DUE)
+
+    run = fleet.run("reboot", cordon=False, drain=False, hook=at("slurm_node drained", change(cordoned_by="others")))
+
+    assert fleet["a0"].boots == 0
+    assert run.stats["reasons"] == {"a0": "TakenOutByOthers"}
+
+
+def test_a_mirror_that_is_down_does_not_end_a_timers_drain(tmp_path):
+    pool = Timer(tmp_path, 1)
+    pool.book("a0")
+    pool.patch()
+    pool.free("a0")
+
+    run = pool.patch(update_system=True, hook=at("update_system", lambda _machine: FAILURE))
+
+    assert FAILURE["msg"] in run.text
+    assert pool.out_of_service == ["a0"]
+
+
+def test_a_window_that_closes_before_the_turn_does_not_end_a_kept_drain(tmp_path):
+    pool = Timer(tmp_path, 1)
+    pool.book("a0")
+    pool.patch()
+    pool.free("a0")
+    slow_probe = at("probe", lambda _machine: pool.clock.sleep(10), nth=2)
+    pool.clock.now = 2 * DAY + 595
+
+    run = pool.run("reboot", request="2027-01", patch_tasks="patch.yml", window=TEN_MINUTES, hook=slow_probe)
+
+    assert run.stats["reasons"] == {"a0": "WindowClosed"}
+    assert pool.out_of_service == ["a0"]
+
+
+def test_a_rollout_stops_if_it_cannot_withdraw_settings_that_the_agent_would_apply(tmp_path):
+    def hook(operation, perform):
+        if operation.name == "plan":
+            return {**perform(), "superseded": ["mig-layout"]}
+        return FAILURE if operation.name == "omit_units" else perform()
+
+    fleet = Fleet(tmp_path, 1)
+
+    run = fleet.run(hook=hook)
+
+    assert not fleet["a0"].is_changed
+    assert "Cannot replace the host's earlier settings" in run.text

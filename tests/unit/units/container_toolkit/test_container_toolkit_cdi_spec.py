@@ -314,6 +314,7 @@ FAILURES = {
 
 
 @pytest.mark.parametrize("name", sorted(FAILURES))
+@pytest.mark.quick
 def test_each_recorded_failure_has_a_message(name: str) -> None:
     host = converged_host()
     before = host.text(SPEC)

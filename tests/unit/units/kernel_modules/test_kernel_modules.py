@@ -713,3 +713,12 @@ def test_an_option_that_the_kernel_command_line_overrides_waits():
     [wait] = converge_modules(host, {"options": {"kvm_intel": "nested=1"}}).pending
     assert "Remove kvm_intel.nested from the boot loader's arguments" in wait.message
     assert converge_modules(host, {"options": {"kvm_intel": "nested=N"}}).state == "converged"
+
+
+def test_a_reload_that_the_kernel_refuses_waits_for_a_reboot() -> None:
+    host = debian()
+    modprobe(host, ("modprobe", "kvm_intel"))
+    host.programs["rmmod"] = lambda _host, _argv: Answer(1, "", "rmmod: ERROR: Module kvm_intel is in use")
+    outcome = converge_modules(host, SANDBOX)
+    assert [wait.reason for wait in outcome.pending] == ["RebootRequired"]
+    assert "Stop the users of kvm_intel" in outcome.pending[0].message

@@ -264,6 +264,7 @@ def test_one_dead_gpu_does_not_stop_the_others() -> None:
         assert [host.machine.instances(at) for at in (0, 2)] == [["7g.80gb"]] * 2, dead
 
 
+@pytest.mark.quick
 def test_a_gpu_that_shows_no_mode_until_it_is_reset_waits_for_a_reboot() -> None:
     host = _host("A100-40GB")()
     host.machine.nvml["nvmlDeviceGetMigMode"] = 16

@@ -424,13 +424,13 @@ def test_a_long_name_is_cut_in_messages() -> None:
     assert found.label == f"it ('CN={name}')"
 
 
-@pytest.mark.parametrize(("issuer", "reason"), [("CN=another", "does not match"), (None, "RFC 5280")])
+@pytest.mark.parametrize(("issuer", "reason"), [("another", "does not match"), (None, "RFC 5280")])
 def test_a_chain_with_critical_policies_must_identify_its_issuer(issuer: str | None, reason: str) -> None:
     role = x509.SubjectAlternativeName([x509.UniformResourceIdentifier(WORKER_ROLE)])
     policies = x509.CertificatePolicies([x509.PolicyInformation(x509.ObjectIdentifier("2.5.29.32.0"), None)])
     extensions: list[Any] = [(role, False), (policies, True)]
     if issuer:
-        name = x509.DirectoryName(x509.Name.from_rfc4514_string(issuer))
+        name = x509.DirectoryName(x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, issuer)]))
         extensions.append((x509.AuthorityKeyIdentifier(b"key", [name], 7), False))
     assert reason in refused(ROOT.issues("worker", extensions=extensions))
 

@@ -139,7 +139,7 @@ class ModuleAction(ActionBase):
 
 def _repeat_wrapped_commands(host: str, warnings: list[str]) -> None:
     """Before 2.19, Ansible breaks a warning into lines. A command's first line alone could run without its limit."""
-    if HAS_TRUST_TAGS:
+    if HAS_TRUST_TAGS or not is_for_people():
         return
     commands = (command for warning in warnings for command in find_playbook_commands(warning))
     for command in dict.fromkeys(commands):

@@ -23,7 +23,7 @@ from tests.sim.tree import PROFILES, machine
 
 newest_core = pytest.mark.newest_core
 # A fleet document in the control plane's format. Do not edit it: such documents must load unchanged.
-SPECIFIED = """\
+CONTROL_PLANE_DOCUMENT = """\
 {
   "version": 1,
   "pools": [
@@ -154,8 +154,8 @@ def site(tmp_path: Path) -> Fleet:
 # -- what ansible-inventory shows
 
 
-def test_the_example_of_the_specification_loads_unchanged(site: Fleet) -> None:
-    site.write("fleet.json", SPECIFIED)
+def test_a_control_planes_document_loads_unchanged(site: Fleet) -> None:
+    site.write("fleet.json", CONTROL_PLANE_DOCUMENT)
     site.write("hosts.yml", {"all": {"hosts": {"node-1": {"bcd_pool": "sandbox-fra"}}}})
     graph = site.inventory("--graph", sources=("hosts.yml", "fleet.json"))
     assert graph.rc == 0

@@ -159,7 +159,7 @@ GOOD: dict[str, Any] = {
     "everything": WHOLE,
     "the version alone": {"version": 1},
     "no pools": {"version": 1, "profiles": [], "pools": []},
-    "the specification's sandbox pool": {
+    "a sandbox pool": {
         "version": 1,
         "pools": [
             SANDBOX,

@@ -37,10 +37,10 @@ WAITS = waiting("hugepages", "hugepages: reboot the node")
 # -- turns
 
 
-def test_the_unit_order_matches_the_specification() -> None:
-    specified = """kernel-modules sysctl hugepages cpu iommu nvidia-driver fabric-manager gpu-settings mig-layout
+def test_the_original_twelve_units_keep_their_order() -> None:
+    original = """kernel-modules sysctl hugepages cpu iommu nvidia-driver fabric-manager gpu-settings mig-layout
         gpu-sharing container-toolkit k8s-join"""
-    assert [unit for unit in ORDER if unit in specified.split()] == specified.split()
+    assert [unit for unit in ORDER if unit in original.split()] == original.split()
     assert ORDER[-1] == "k8s-join"
 
 

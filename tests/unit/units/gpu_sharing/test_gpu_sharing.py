@@ -144,7 +144,7 @@ def test_mps_is_a_service_that_answers_with_its_limits() -> None:
     second_pass_is_quiet(UNIT, host, MPS)
 
 
-def test_the_unit_file_matches_the_specification() -> None:
+def test_the_unit_file_configures_the_mps_daemon() -> None:
     host = two()
     converge_unit(UNIT, host, MPS)
     first, second = uuids(host)

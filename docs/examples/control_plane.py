@@ -34,7 +34,8 @@ GPU = {
 def send(inventory: Path, specs: dict[str, Any], playbook: str = "converge") -> dict[str, Any]:
     """Run converge or plan with each host's whole desired state, and return each host's NodeStatus."""
     with tempfile.TemporaryDirectory() as folder:  # it is private, and has no status of an earlier run
-        requests, replies = Path(folder, "specs"), Path(folder, "status")
+        requests = Path(folder, "specs")
+        replies = Path(folder, "status")
         requests.mkdir()
         for host, spec in specs.items():
             (requests / f"{host}.json").write_text(json.dumps(spec), encoding="utf-8")
@@ -77,7 +78,8 @@ def wire(units: dict[str, Any]) -> list[dict[str, str]]:
 
 def main(inventory: Path) -> None:
     """Send four requests. Each has all of the units, because a unit that a spec lacks is removed."""
-    sandbox, gpu = {"generation": 1, "host": wire(SANDBOX)}, {"generation": 1, "host": wire(GPU)}
+    sandbox = {"generation": 1, "host": wire(SANDBOX)}
+    gpu = {"generation": 1, "host": wire(GPU)}
     status = send(inventory, {"sandbox-01": sandbox, "gpu-01": gpu})["gpu-01"]
     if status["state"] != "CONVERGED":
         sys.exit(status["message"])

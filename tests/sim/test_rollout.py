@@ -69,8 +69,14 @@ def test_a_good_driver_reaches_the_canary_and_then_the_second_wave(tmp_path, see
 
 
 @newest_core
-def test_a_bad_driver_stops_at_the_canary_and_is_rolled_back(tmp_path, seed):
-    driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back(Pool(tmp_path, 2, seed=seed), 2)
+def test_a_bad_driver_stops_at_the_canary_and_a_retry_brings_a_good_one(tmp_path, seed):
+    pool = Pool(tmp_path, 2, seed=seed)
+    driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back(pool, 2)
+
+    played = pool.roll_out(GOOD, bcd_rollout_retry=True)
+
+    assert played.rc == 0, errors(played)
+    assert pool.drivers() == [GOOD, GOOD]
 
 
 @pytest.mark.matrix

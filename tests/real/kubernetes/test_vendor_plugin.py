@@ -13,7 +13,6 @@ from tests.real.container import CHECKOUT, Container, wait_until
 from tests.real.driver import host
 from tests.real.kubernetes.worker import Worker
 
-pytestmark = pytest.mark.matrix
 PROGRAM, BROKEN = "/usr/bin/nvidia-device-plugin", "/opt/plugin-is-broken"
 OPERATOR_LABEL = "nvidia.com/gpu.deploy.device-plugin"
 PLUGIN = {
@@ -23,7 +22,7 @@ PLUGIN = {
 }
 
 
-@pytest.fixture(scope="module", params=["operator", "standalone"])
+@pytest.fixture(scope="module", params=["operator", pytest.param("standalone", marks=pytest.mark.matrix)])
 def worker(control_plane, request):
     member = Worker(f"worker-{secrets.token_hex(3)}", control_plane)
     member.binds.update({**host.binds(), "/opt/bcd/module_utils": str(CHECKOUT / "plugins/module_utils")})
@@ -64,6 +63,7 @@ def test_a_mig_change_completes_and_a_pod_gets_a_new_device(worker):
     worker.wait_for_pod("train")
 
 
+@pytest.mark.matrix
 def test_a_plugin_that_stays_down_stops_the_canary(worker):
     worker.write(BROKEN, "")
     with Container(f"{worker.name}-next", host.binds()) as following:

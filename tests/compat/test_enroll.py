@@ -1,0 +1,21 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The playbook enroll upgrades the program of an earlier release."""
+
+from __future__ import annotations
+
+from tests.compat.hosts import INSTALL_PROGRAM
+from tests.compat.versions import simulated
+
+HOST = "gpu-01"
+
+
+def test_enroll_replaces_the_released_program(release, current, tmp_path):
+    fleet = simulated(release.build_fleet(tmp_path, gpu="h100"), {HOST: INSTALL_PROGRAM["vars"]})
+    release.play([INSTALL_PROGRAM], fleet)
+    assert current.play([INSTALL_PROGRAM], fleet, "--check").stats[HOST]["changed"]
+
+    current.play("enroll", fleet)
+
+    assert not current.play([INSTALL_PROGRAM], fleet, "--check").stats[HOST]["changed"]

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 Answer = tuple[int, str, str]
 STATE = "/var/lib/sim/gpus.json"
 SHOWN = "/var/lib/sim/gpu-files.json"
+SIGNATURE = "/var/lib/sim/module-signature"  # modinfo's lines for a signed driver; the kernel does not check them
 REAL_SMI = "/var/lib/sim/real-smi"  # a folder for tests.gpu.real_smi
 REAL_CUDA = "/var/lib/sim/real-cuda"  # marks a tree whose libcuda.so.1 is a real library
 # /usr is the machine's own: the driver's library lies here, and /usr/lib has a link to it.
@@ -215,6 +216,9 @@ def modinfo(root: str, name: str) -> list[tuple[str, str]]:
     open_one = machine.disk_flavour == "open" or name == "nvidia_uvm"
     path = f"/lib/modules/{release(root)}/updates/dkms/{name.replace('_', '-')}.ko.zst"
     fields = [("filename", path), ("version", str(machine.disk)), ("supported", "external")]
+    for line in (read(root, SIGNATURE) or "").splitlines():
+        key, _colon, value = line.partition(":")
+        fields.append((key, value.strip()))
     return [*fields, ("license", "Dual MIT/GPL" if open_one else "NVIDIA"), ("name", name)]
 
 

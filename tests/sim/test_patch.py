@@ -65,3 +65,18 @@ def test_a_failed_upgrade_stops_the_pool_and_the_same_command_finishes_once(tmp_
     patch(hosts)
     assert "Already finished (2)" in patch(hosts)
     assert [reboots(hosts.host(name)) for name in "ab"] == [1, 1]
+
+
+def test_a_pool_is_patched_rack_by_rack(tmp_path):
+    hosts = outdated_fleet(tmp_path, "a", "b")
+    (tmp_path / "racks.ini").write_text("[rack1]\na-01\n[rack2]\nb-01\n", encoding="utf-8")
+    [words] = commands("maintenance: Work rack by rack", "ansible-playbook")
+
+    for rack, expected_reboots in (("rack1", [1, 0]), ("rack2", [1, 1])):
+        played = hosts.play("reboot", "-i", "racks.ini", *(word.replace("rack1", rack) for word in words[4:]))
+        assert played.rc == 0, played.out + played.err
+        assert "Rebooted and verified (1)" in played.out
+        assert [reboots(hosts.host(name)) for name in "ab"] == expected_reboots
+
+    for name in "ab":
+        assert NEW in hosts.host(name).read("/proc/driver/nvidia/version")

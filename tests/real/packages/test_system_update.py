@@ -9,7 +9,6 @@ import json
 import shutil
 
 import pytest
-import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.system_update import update_system
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
@@ -153,16 +152,24 @@ def test_another_removal_is_reported(host, manager):
     assert update_system(host, only_checks=False)["update"] == "Updated or installed 1 package, and removed plugin"
 
 
-@on(matrix=["ubuntu"])
-def test_the_manuals_task_removes_what_the_update_left_unused(host, manager):
+@on("ubuntu")
+def test_the_manuals_task_removes_what_the_update_left_unused(host, manager, tmp_path):
     publish_debs(manager, Deb("editor", "1", "spelling"), Deb("spelling", "1"))
     install(host, "editor")
     publish_debs(manager, Deb("editor", "2"))
     update_system(host, only_checks=False)
     assert ("spelling", "1") in manager.installed()
 
-    [task] = yaml.safe_load(FILES["tasks/patch.yml"])
-    administer(host, task["ansible.builtin.command"])
+    hosts = build(tmp_path, {"node": None}, {"node": PROFILES["ubuntu-efi"]})
+    (tmp_path / "tasks").mkdir()
+    (tmp_path / "tasks/patch.yml").write_text(FILES["tasks/patch.yml"], encoding="utf-8")
+    with forwarding(tmp_path / "trees/node-01", manager):
+        played = hosts.play(
+            "reboot", "-e", "bcd_reboot_request=2026-12", "-e", "bcd_reboot_patch_tasks=tasks/patch.yml"
+        )
+
+    assert played.rc == 0, played.out + played.err
+    assert "Rebooted and verified (1)" in played.out
     assert manager.installed() == [("editor", "2")]
 
 

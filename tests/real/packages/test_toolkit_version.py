@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import shutil
+from pathlib import Path
 
 import pytest
 
@@ -17,10 +18,14 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_fil
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import Record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.gpu.model import Machine
+from tests.manual import texts
 from tests.real.packages.hosts import administer, attach, converge
 from tests.real.packages.managers import on
 from tests.real.packages.repositories import RpmBuilder, repositories, write_debs
+from tests.real.packages.test_playbook import forwarding
 from tests.real.packages.tools import Chroot, stable_tools
+from tests.sim.driver_rollout import MACHINE
+from tests.sim.few_hosts import build as build_fleet
 from tests.unit.fakes.container_host import RUNTIME, STAMP, ContainerHost
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.fakes.promises import converge_unit, lines
@@ -69,6 +74,22 @@ def assert_at(manager, version, locked=DEPENDS):
     installed = {name: build for name, build in manager.installed() if "nvidia" in name}
     assert installed == dict.fromkeys(DEPENDS, f"{version}-1")
     assert manager.locked() == set(locked)
+
+
+@on("ubuntu")
+def test_the_manuals_override_changes_the_version_through_the_playbook(host, manager, tmp_path):
+    converge(host, {}, UNIT)
+    assert_at(manager, CANDIDATE, locked=())
+    hosts = build_fleet(tmp_path, {"gpu": {"container-toolkit": {}}}, {"gpu": MACHINE})
+    [override] = [text for text in texts("gpus", "yaml") if f"version: {NEW}" in text]
+    (tmp_path / "override.yml").write_text(override, encoding="utf-8")
+
+    with forwarding(Path(hosts.host("gpu").tree), manager) as simulated:
+        played = hosts.play("converge", "-e", "@override.yml")
+
+    assert played.rc == 0, played.out + played.err
+    assert_at(manager, NEW)
+    assert "nvidia.com/gpu" in simulated.read("/etc/cdi/nvidia.json")
 
 
 @EVERYWHERE

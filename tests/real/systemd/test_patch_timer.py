@@ -15,8 +15,6 @@ from tests.manual import commands
 from tests.real.container import CHECKOUT, Container, wait_until
 from tests.unattended import project_files
 
-pytestmark = pytest.mark.matrix
-
 EXAMPLES = CHECKOUT / "docs/examples/systemd"
 SERVICE, TIMER = "bcd-patch.service", "bcd-patch.timer"
 UNITS, PROJECT, PYTHON = "/etc/systemd/system", "/srv/fleet", "/opt/venv/bin/python"
@@ -82,6 +80,7 @@ def test_systemd_accepts_the_units(host):
     assert verified.stdout + verified.stderr == ""
 
 
+@pytest.mark.matrix
 def test_outside_the_window_the_hosts_wait_and_the_service_succeeds(host):
     set_window(host, is_open=False)
     result, journal = start(host)
@@ -90,6 +89,7 @@ def test_outside_the_window_the_hosts_wait_and_the_service_succeeds(host):
     assert reboots(host) == [0, 0]
 
 
+@pytest.mark.matrix
 def test_a_failed_patch_fails_the_service(host):
     set_window(host, is_open=True)
     host.write(f"{PROJECT}/tasks/patch.yml", "- ansible.builtin.command: /bin/false\n")
@@ -100,13 +100,13 @@ def test_a_failed_patch_fails_the_service(host):
     assert reboots(host) == [0, 0]
 
 
-def test_the_timer_then_patches_each_host_once_in_the_month(host):
+def test_the_timer_patches_each_host_once_in_the_month(host):
     set_window(host, is_open=True)
     host.write(f"{PROJECT}/tasks/patch.yml", "- ansible.builtin.command: apt-get clean\n")
-    failed_run = show(host, "InvocationID")
+    previous_run = show(host, "InvocationID")
     host.write(f"{UNITS}/{TIMER}.d/now.conf", "[Timer]\nOnCalendar=\nOnActiveSec=1\nAccuracySec=1\n")
     host.run(*ENABLE)
-    wait_until(lambda: show(host, "InvocationID") != failed_run, "the timer")
+    wait_until(lambda: show(host, "InvocationID") != previous_run, "the timer")
     wait_until(lambda: show(host, "ActiveState") != "activating", "the run", 600)
 
     result, journal = last_run(host)

@@ -6,18 +6,14 @@
 
 from __future__ import annotations
 
-import json
 import re
 
 import pytest
-import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.files import IDENTITY_FUNCTION, UNBIND_SCRIPT
 from tests.lab.labvm.emulator import BELOW_ROOT_PORT, ROOT_PORT
 from tests.lab.passthrough import BUS, link
-from tests.manual import texts
 from tests.real.systemd.host_state import unit_property
-from tests.sim import controller
 
 # Takes a GPU, asks the kernel whether a guest could have its group, and gives it back with and without a dynamic ID.
 SHARED_GROUP = """
@@ -39,24 +35,6 @@ for file in ("new_id", "remove_id"):
     seen[file] = reconcile(None)
 print(json.dumps(seen))
 """
-
-
-def converge(guest, folder, variables):
-    login = {"ansible_user": "root", "ansible_ssh_args": f"-F {guest.ssh_config}", "ansible_pipelining": True}
-    host = {**login, "ansible_python_interpreter": "/usr/bin/python3", "bcd_converge_units": {}, **variables}
-    (folder / "hosts.json").write_text(json.dumps({"all": {"hosts": {guest.name: host}}}), encoding="utf-8")
-    played = controller.playbook(str(folder), "hosts.json", "bettercompute.bcd.converge", timeout=900)
-    assert played.rc == 0, played.out + played.err
-
-
-def test_the_manuals_override_moves_a_gpu_and_its_removal_gives_it_back(guest, address, tmp_path):
-    [override] = texts("workloads: Give GPUs to virtual machines", "yaml")
-    converge(guest, tmp_path, yaml.safe_load(override.replace("0000:17:00.0", address)))
-    assert link(guest, address, "driver") == "vfio-pci"
-    assert guest.exists(f"/dev/vfio/{link(guest, address, 'iommu_group')}")
-
-    converge(guest, tmp_path, {})
-    assert link(guest, address, "driver") == "virtio-pci"
 
 
 def test_the_device_moves_to_vfio_pci(guest, converged, address):

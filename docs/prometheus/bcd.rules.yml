@@ -144,7 +144,7 @@ groups:
           severity: warning
         annotations:
           summary: "The patch of {{ $labels.instance }} is overdue."
-          description: The status playbook shows what the host waits for. Also check the timer of the reboot playbook.
+          description: The status playbook shows what the host waits for, or which updates it lacks. Also check the timer.
 
       # Match the 7 to bcd_maintenance_max_drain_days. The two hours let an hourly run give the host's place away first.
       - alert: BcdLongDrain

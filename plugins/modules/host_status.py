@@ -116,7 +116,10 @@ patch:
   description:
     - The patch state, or null if it cannot be read. Times are Unix times, or null if there is none.
     - C(last_request) is the last finished C(bcd_reboot_request), and C(finished_at) is its time, which release 1.3.0
-      did not store. C(finished) lists the latest requests, oldest first. C(patched_at) is the time of the last patch.
+      did not store. C(finished) lists the latest requests, oldest first. C(reboots) lists those since the last patch.
+    - C(patched_at) is the time of the last complete patch. C(left_out) lists the updates that the last patch did not
+      install, each with a C(cause), its C(packages) and a C(message). The patch is complete if every cause is V(Site),
+      V(UnitLock) or V(Phasing). The others are V(Conflict), V(KernelLock), V(OldRelease) and V(KernelNotBooted).
     - C(overdue) is true from C(overdue_at) on, which follows from C(bcd_reboot_overdue_days). It does not affect
       RV(state).
     - C(pending) lists the requests that a run has found the host to lack.
@@ -135,6 +138,8 @@ patch:
     overdue_at: 1797559200
     overdue: false
     finished: [2026-10, 2026-11]
+    reboots: []
+    left_out: []
     pending: [2026-12]
     wait: null
     leased: false

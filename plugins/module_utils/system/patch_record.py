@@ -7,10 +7,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from ..engine.host import Host
 from ..engine.state_format import STATE, Fields, StateFile, is_unix_time
+
+if TYPE_CHECKING:
+    from .updates import LeftOut, Versions
 
 PATH = f"{STATE}/patch.json"
 IDLE = "idle"
@@ -20,7 +23,14 @@ PATCHED = "patched"
 PHASES = (IDLE, UNPATCHED, PATCHING, PATCHED)
 SHAPE = {"phase": str, "request": str, "boot_id": str, "driver": str, "causes": [str], "finished": [str]}
 TASKS_SHAPE = {"tasks": (str, None), "updates_driver": (bool, None), "updates_system": (bool, None)}
-DATES_SHAPE = {"finished_at": (int, None), "patched_at": (int, None)}
+DATES_SHAPE = {"finished_at": (int, None), "patched_at": (int, None), "updated_at": (int, None)}
+VERSIONS_SHAPE = ({"kernel": str, "driver": str}, None)
+RESULT_SHAPE = {
+    "reboots": ([str], None),
+    "left_out": ([{"cause": str, "packages": [str], "message": str}], None),
+    "before": VERSIONS_SHAPE,
+    "after": VERSIONS_SHAPE,
+}
 PLAIN = re.compile(r"[\w./:+-]+", re.ASCII)  # Ansible would evaluate or split other values of -e
 IF_REMOVED = "the host then repeats a finished bcd_reboot_request, and may return to service half patched"
 
@@ -42,7 +52,18 @@ class PatchRecord(NamedTuple):
     updates_system: bool = False
     # Unix times, or 0 if unknown, as in a record of release 1.3.0
     finished_at: int = 0  # of the last request in `finished`
-    patched_at: int = 0  # of the last verified update or patch tasks
+    patched_at: int = 0  # of the last verified patch that was complete
+    updated_at: int = 0  # of the last verified patch, complete or not
+    reboots: Sequence[str] = ()  # the requests in `finished` since the last patch, none of which had one
+    # Of the last patch
+    left_out: Sequence[LeftOut] = ()
+    before: Versions | None = None  # running
+    after: Versions | None = None  # installed
+
+    @property
+    def has_installed(self) -> bool:
+        """Whether the request in progress has run its update or its tasks."""
+        return self.phase == PATCHED and bool(self.tasks or self.updates_system or self.updates_driver)
 
     @property
     def last_request(self) -> str:
@@ -51,7 +72,16 @@ class PatchRecord(NamedTuple):
 
     def history(self) -> PatchRecord:
         """Return the record without its request in progress."""
-        return PatchRecord(finished=self.finished, finished_at=self.finished_at, patched_at=self.patched_at)
+        return self._replace(
+            phase=IDLE,
+            request="",
+            boot_id="",
+            driver="",
+            causes=(),
+            tasks="",
+            updates_driver=False,
+            updates_system=False,
+        )
 
     def settings(self) -> list[str]:
         """Return NAME=VALUE for each variable that the reboot playbook needs to finish this patch."""
@@ -77,14 +107,12 @@ class PatchRecord(NamedTuple):
 
 
 def _decode(fields: Fields) -> PatchRecord:
-    record = PatchRecord(**{name: fields[name] for name in SHAPE})
-    return record._replace(
-        tasks=fields.get("tasks") or "",
-        updates_driver=bool(fields.get("updates_driver")),
-        updates_system=bool(fields.get("updates_system")),
-        finished_at=fields.get("finished_at") or 0,
-        patched_at=fields.get("patched_at") or 0,
-    )
+    record = PatchRecord(**{name: fields[name] for name in PatchRecord._fields if fields.get(name) is not None})
+    # In a record of release 1.4.0, only the dates show that the last request had no patch.
+    was_reboot = record.finished_at > max(record.patched_at, record.updated_at)
+    if was_reboot and record.last_request not in record.reboots:
+        return record._replace(reboots=[*record.reboots, record.last_request])
+    return record
 
 
 def _is_valid(fields: Fields) -> bool:
@@ -97,7 +125,7 @@ def _encode(record: PatchRecord) -> Fields:
 
 FILE = StateFile(
     PATH,
-    shape={**SHAPE, **TASKS_SHAPE, **DATES_SHAPE},
+    shape={**SHAPE, **TASKS_SHAPE, **DATES_SHAPE, **RESULT_SHAPE},
     is_valid=_is_valid,
     decode=_decode,
     encode=_encode,

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from typing import TypedDict
+from typing import TYPE_CHECKING, TypedDict
 
 from ..engine.host import Host
 from ..engine.lease import read_lease
@@ -13,6 +13,9 @@ from . import kept_drain, patch_watch, pool_notes
 from .kept_drain import KeptDrain
 from .patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord, read_record
 from .unverified import read_unverified
+
+if TYPE_CHECKING:
+    from .updates import LeftOut
 
 IN_PROGRESS = "InProgress"
 UNFINISHED = "PatchUnfinished"
@@ -46,6 +49,8 @@ class PatchStatus(TypedDict):
     overdue_at: int | None
     overdue: bool
     finished: list[str]
+    reboots: list[str]
+    left_out: list[LeftOut]
     pending: list[str]
     wait: Wait | None
     leased: bool
@@ -66,6 +71,8 @@ def read_patch_status(host: Host) -> PatchStatus:
         "overdue_at": overdue_at,
         "overdue": overdue_at is not None and host.time() >= overdue_at,
         "finished": list(record.finished),
+        "reboots": list(record.reboots),
+        "left_out": list(record.left_out),
         "pending": sorted(requests - {"", *record.finished}),
         "wait": _wait(host, record, drain, watch),
         "leased": read_lease(host) is not None,

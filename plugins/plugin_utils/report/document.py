@@ -43,8 +43,9 @@ the ``kind`` of an agent's repair, a monitored host's ``health`` (its findings: 
 ``pci``, ``message``, ``count``), a host's unfinished or failed ``rollout`` (as host_status has it; it counts in
 ``state``), a wait's ``by_rollout``, the counts ``unmanaged``, ``sick``, ``overdue`` and ``removals`` (hosts with a
 removal or a release), and ``patching``: for each ``pool`` with a patch state its newest ``request``, the number of its
-``hosts`` and of those that have ``finished`` it, the ``overdue`` hosts, and the others' ``waits`` (a ``code``, and a
-message for each of its ``hosts``). An unreachable host may have a ``pool_note`` from the others' ``patch.pool_notes``.
+``hosts`` and of those that have ``finished`` it, were ``patched`` or ``only_rebooted`` by it, the ``overdue``
+hosts, and the others' ``waits`` (a ``code``, and a message for each of its ``hosts``).
+An unreachable host may have a ``pool_note`` from the others' ``patch.pool_notes``.
 
 The document does not say when it was made, so two reports of the same fleet are identical.
 """

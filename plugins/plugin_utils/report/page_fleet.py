@@ -15,7 +15,7 @@ from ...module_utils.app.diagnostics.owners import all_gpus, owners_of
 from .document import UNMANAGED, removals_of
 from .messages import CATEGORY_TITLES, host_messages, mask_host_name, unmask_host_name
 from .page_labels import host_state
-from .patching_text import HOST_COLUMNS, host_rows, wait_groups
+from .patching_text import HOST_COLUMNS, count_patched, describe_progress, host_groups, host_rows
 from .templating import render
 
 Hosts = Mapping[str, Mapping[str, Any]]
@@ -69,7 +69,10 @@ def _owned_gpus(gpus: Sequence[Mapping[str, Any]]) -> str:
 
 def render_patching(document: Mapping[str, Any], anchors: Mapping[str, str]) -> Markup:
     """Render the patch state of each pool and its hosts, or nothing if the fleet has none."""
-    pools = [(pool, list(wait_groups(pool)), host_rows(document, pool)) for pool in document.get("patching", ())]
+    pools = []
+    for pool in document.get("patching", ()):
+        shown = {**pool, "patched": count_patched(pool), "progress": describe_progress(pool)}
+        pools.append((shown, host_groups(document, pool), host_rows(document, pool)))
     return render("patching", pools=pools, columns=HOST_COLUMNS, anchors=anchors) if pools else Markup()
 
 

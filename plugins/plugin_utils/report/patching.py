@@ -11,6 +11,7 @@ from typing import Any
 
 from ...module_utils.app.diagnostics.text import abbreviate, has_patch_state, is_overdue
 from ...module_utils.system.patch_status import IN_PROGRESS, KEPT_DRAIN, TAKEN_OUT, UNFINISHED
+from ...module_utils.system.updates import missing
 
 Host = Mapping[str, Any]
 Hosts = Mapping[str, Host]
@@ -41,6 +42,8 @@ def _summarize(hosts: Hosts) -> dict[str, Any]:
     patches = {name: host["patch"] for name, host in hosts.items() if host["patch"]}
     request = _newest_request(list(patches.values()))
     finished = {name for name, patch in patches.items() if request in patch["finished"]}
+    rebooted = {name for name in finished if request in (patches[name]["reboots"] or ())}
+    patched = {name for name in finished - rebooted if not missing(patches[name]["left_out"] or ())}
     has_live_run = any(patch["leased"] for patch in patches.values())
     own_waits = {name: _own_wait(host, request, has_live_run=has_live_run) for name, host in hosts.items()}
     pool_wait = _pool_wait({name: wait[0] for name, wait in own_waits.items() if wait})
@@ -56,6 +59,8 @@ def _summarize(hosts: Hosts) -> dict[str, Any]:
         "request": request,
         "hosts": len(hosts),
         "finished": len(finished),
+        "patched": len(patched),
+        "only_rebooted": len(rebooted),
         "overdue": [name for name, host in hosts.items() if is_overdue(host)],
         "waits": [{"code": code, "hosts": waits[code]} for code in codes],
     }

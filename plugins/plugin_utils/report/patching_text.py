@@ -8,7 +8,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from ...module_utils.app.diagnostics.text import abbreviate, format_date, is_overdue, table, wrapped
+from ...module_utils.app.diagnostics.text import (
+    abbreviate,
+    format_date,
+    is_overdue,
+    left_out_facts,
+    name_last_request,
+    table,
+    wrapped,
+)
 from ...module_utils.system.patch_status import IN_PROGRESS, KEPT_DRAIN, UNFINISHED
 from .messages import mask_host_name, unmask_host_name
 from .patching import LOST, POOL_STOPPED, TURN, UNKNOWN, UNREACHABLE
@@ -27,22 +35,37 @@ TITLES = {
 }
 
 
-class WaitGroup(NamedTuple):
-    """The hosts of a pool that wait for the same kind of reason. `lines` has each distinct message with its hosts."""
+class HostGroup(NamedTuple):
+    """The hosts of a pool with the same kind of wait or omission. `lines` has each distinct message with its hosts."""
 
     title: str
     size: int
     lines: list[tuple[str, list[str]]]
 
 
-def wait_groups(pool: Mapping[str, Any]) -> Iterator[WaitGroup]:
-    """Yield the waits of an entry of `patching`."""
+def host_groups(document: Mapping[str, Any], pool: Mapping[str, Any]) -> list[HostGroup]:
+    """Return the waits of an entry of `patching`, and the updates that its hosts lack."""
+    return [*_wait_groups(pool), *_left_out_groups(document, pool)]
+
+
+def _left_out_groups(document: Mapping[str, Any], pool: Mapping[str, Any]) -> Iterator[HostGroup]:
+    by_title: dict[str, dict[str, list[str]]] = {}
+    for name, host in document["hosts"].items():
+        if host["pool"] == pool["pool"]:
+            for title, message in left_out_facts(host["patch"] or {}):
+                by_title.setdefault(title, {}).setdefault(message, []).append(name)
+    for title, by_message in by_title.items():
+        hosts = {name for names in by_message.values() for name in names}
+        yield HostGroup(title, len(hosts), list(by_message.items()))
+
+
+def _wait_groups(pool: Mapping[str, Any]) -> Iterator[HostGroup]:
     for wait in pool["waits"]:
         by_message: dict[str, list[str]] = {}
         for name, message in wait["hosts"].items():
             by_message.setdefault(mask_host_name(name, message), []).append(name)
         lines = [(unmask_host_name(names, message), names) for message, names in by_message.items()]
-        yield WaitGroup(TITLES.get(wait["code"], wait["code"]), len(wait["hosts"]), lines)
+        yield HostGroup(TITLES.get(wait["code"], wait["code"]), len(wait["hosts"]), lines)
 
 
 def host_rows(document: Mapping[str, Any], pool: Mapping[str, Any]) -> list[tuple[str, ...]]:
@@ -59,7 +82,7 @@ def _last_request(patch: Mapping[str, Any] | None) -> tuple[str, str]:
         return "unknown", "-"
     if not patch["last_request"]:
         return "none", "-"
-    return patch["last_request"], format_date(patch["finished_at"]) or "unknown"
+    return name_last_request(patch), format_date(patch["finished_at"]) or "unknown"
 
 
 def _next_patch(host: Mapping[str, Any]) -> str:
@@ -75,7 +98,7 @@ def patching_lines(document: Mapping[str, Any]) -> list[str]:
     for pool in document.get("patching", ()):
         lines += wrapped("", _headline(pool))
         lines += table([HOST_COLUMNS, *host_rows(document, pool)])
-        for group in wait_groups(pool):
+        for group in host_groups(document, pool):
             lines += wrapped("  ", f"{group.title} ({group.size}):")
             for message, names in group.lines:
                 lines += wrapped("    ", f"{abbreviate(names)}: {message}" if message else abbreviate(names))
@@ -84,8 +107,19 @@ def patching_lines(document: Mapping[str, Any]) -> list[str]:
 
 def _headline(pool: Mapping[str, Any]) -> str:
     name = f"pool {pool['pool']}" if pool["pool"] else "the default pool"
-    progress = "no request"
-    if pool["request"]:
-        progress = f"{pool['finished']} of {pool['hosts']} hosts have {pool['request']}"
     overdue = f", {len(pool['overdue'])} overdue" if pool["overdue"] else ""
-    return f"Patches in {name}: {progress}{overdue}"
+    return f"Patches in {name}: {describe_progress(pool)}{overdue}"
+
+
+def count_patched(pool: Mapping[str, Any]) -> int:
+    """Return how many hosts the newest request has patched. A report of release 1.4.0 has only `finished`."""
+    return int(pool.get("patched", pool["finished"]))
+
+
+def describe_progress(pool: Mapping[str, Any]) -> str:
+    """Say how far the newest request of an entry of `patching` has come."""
+    if not pool["request"]:
+        return "no request"
+    if 0 < pool.get("only_rebooted", 0) == pool["finished"]:
+        return f"{pool['request']} installed no updates, and rebooted {pool['finished']:,} of {pool['hosts']:,} hosts"
+    return f"{count_patched(pool):,} of {pool['hosts']:,} hosts have {pool['request']}"

@@ -181,7 +181,7 @@ def test_an_exact_version_stays_and_gets_the_kernel_that_fits(host, admin, site,
     assert_done(run)
     assert host.machine.loaded == "580.105.08"
     assert host.kernels.running == kernel
-    assert ("Kernel kept back" in run.summary) == has_new_driver
+    assert ("Not fully patched" in run.summary) == has_new_driver
 
 
 @pytest.mark.slow

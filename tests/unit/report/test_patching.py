@@ -139,3 +139,28 @@ def test_a_hosts_text_and_dates_cannot_break_the_output():
 def test_the_takeover_of_a_finished_request_hides_no_later_drain():
     document = report(host(finished("2026-11"), watch(code="TakenOutByOthers", message="Firmware."), drain()))
     assert document["hosts"]["gpu-01"]["patch"]["wait"]["code"] == "KeptDrain"
+
+
+def test_a_reboot_of_release_1_4_is_not_shown_as_a_patch():
+    rebooted = record("2026-10", "2026-11", finished_at=at("2026-11-24"), patched_at=at("2026-10-24"))
+    document = report(host(rebooted))
+    assert document["patching"][0]["patched"] == 0
+    for text in ("\n".join(patching_lines(document)), render_page(document)):
+        assert "2026-11 installed no updates, and rebooted 1 of 1 hosts" in text
+        assert "2026-11 (reboot only)" in text
+
+
+def test_every_output_names_the_missing_updates():
+    conflict = {"cause": "Conflict", "packages": ["openssl-libs"], "message": "vendor-agent needs the old one."}
+    locked = {"cause": "Site", "packages": ["<img>"], "message": "It is locked."}
+    incomplete = record("2026-11", finished_at=at("2026-11-24"), updated_at=at("2026-11-24"), left_out=[conflict])
+    document = report(host(incomplete, watch()), host(finished("2026-11", left_out=[locked]), watch()))
+
+    assert document["hosts"]["gpu-01"]["patch"]["left_out"] == [conflict]
+    assert document["patching"][0]["overdue"] == ["gpu-01"]
+    for text in ("\n".join(patching_lines(document)), render_page(document)):
+        assert "1 of 2 hosts have 2026-11" in text
+        assert "not fully patched" in text
+        assert "openssl-libs: vendor-agent needs the old one." in text
+        assert "left out on purpose" in text
+    assert "<img" not in render_page(document)

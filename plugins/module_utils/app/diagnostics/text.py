@@ -22,6 +22,7 @@ from ...formats.text import join_first, printable_line
 from ...nvidia.gpu import mig_atom
 from ...nvidia.gpu_users import is_service_program
 from ...system.rollout_status import rollout_label
+from ...system.updates import INTENDED, describe_left_out
 from ..health.text import format_health
 from ..run import summary
 from ..run.summary import describe_agent_action, describe_releases, with_removal
@@ -147,7 +148,7 @@ def is_overdue(host: Result) -> bool:
 def has_patch_state(host: Result) -> bool:
     """Return whether a host is known to have had a request or a patch, or to expect one."""
     patch = host.get("patch") or {}
-    return any(patch.get(key) for key in ("last_request", "pending", "patched_at", "overdue_at"))
+    return any(patch.get(key) for key in ("last_request", "pending", "patched_at", "overdue_at", "left_out"))
 
 
 def format_date(seconds: int | None) -> str:
@@ -160,17 +161,31 @@ def patch_facts(patch: Result) -> Iterator[tuple[str, str]]:
     finished = format_date(patch["finished_at"])
     patched = format_date(patch["patched_at"])
     if patch["last_request"]:
-        yield "last request", f"{patch['last_request']}, finished {finished or 'on an unknown date'}"
+        yield "last request", f"{name_last_request(patch)}, finished {finished or 'on an unknown date'}"
     else:
         yield "last request", "none"
     if patched and patched != finished:
         yield "last patch", patched
+    yield from left_out_facts(patch)
     if patch["overdue_at"]:
         yield "overdue since" if patch["overdue"] else "next patch due by", format_date(patch["overdue_at"])
     if patch["pending"]:
         yield "pending request", abbreviate(patch["pending"])
     if wait := patch["wait"]:
         yield "waiting", f"{wait['code']}: {wait['message']}"
+
+
+def name_last_request(patch: Result) -> str:
+    """Return the name of the last request, with a mark if it was no patch."""
+    name: str = patch["last_request"]
+    return f"{name} (reboot only)" if name in (patch.get("reboots") or ()) else name
+
+
+def left_out_facts(patch: Result) -> Iterator[tuple[str, str]]:
+    """Yield the label and text of each group of updates that the last patch left out."""
+    for group in patch.get("left_out") or ():
+        label = "left out on purpose" if group["cause"] in INTENDED else "not fully patched"
+        yield label, describe_left_out([group])
 
 
 def _format_patch(result: Result) -> Iterator[str]:

@@ -15,7 +15,7 @@ from ...health.assessment import assess, describe
 from ...nvidia.site_commands import find_tuning_files
 from ...nvidia.waiting_kernel import waiting_kernel
 from ...system import kept_drain, patch_record, patch_watch, pool_notes, unverified
-from ...system.boot.reboot_causes import reboot_causes
+from ...system.boot.reboot_causes import newest_kernel, reboot_causes
 from ...system.kubernetes.kubelet import find_kubelet
 from ...system.kubernetes.node import jobs
 from ...system.kubernetes.probe import find_cluster, pods
@@ -68,6 +68,7 @@ def probe_host(
         readers["findings"] = _findings
     if health:
         readers["waiting_kernel"] = lambda context: waiting_kernel(context.host)
+        readers["newest_kernel"] = lambda context: newest_kernel(context.host)
         readers["accepted"] = lambda context: unit_names(accepted_config(context.host).host)
         readers["reboot_causes"] = lambda context: reboot_causes(context.host)
         readers["fragile_cdi_specs"] = lambda context: fragile_cdi_specs(context.host)

@@ -235,11 +235,11 @@ def update_driver(_host: Host, *, only_checks: bool) -> Fields:
         return driver_update.update_driver(opened, records, only_checks=only_checks)
 
 
-def update_system(_host: Host, *, only_checks: bool) -> Fields:
+def update_system(_host: Host, *, only_checks: bool, refreshes: bool = True) -> Fields:
     from . import system_update
 
     with open_host(check_mode=False, what="reboot") as (opened, _records):
-        return system_update.update_system(opened, only_checks=only_checks)
+        return system_update.update_system(opened, only_checks=only_checks, refreshes=refreshes)
 
 
 def restore(_host: Host, units: list[str], rebooted_for: list[str] | None, limit: Limit) -> Fields:

@@ -12,8 +12,10 @@ from ...engine.host import Host
 from ...engine.package_lock import WAIT_SECONDS
 from ...engine.step import run
 from ...errors import StepFailed, sentence
+from ...nvidia.driver import library_version
 from ...nvidia.kernel_lock import DKMS
 from ...nvidia.package_lineage import SIGNED_MODULES
+from ...system.boot.reboot_causes import newest_kernel
 from ...system.distribution import distribution
 from ...system.packages.apt import CONFIGURE
 from ...system.packages.backends import backend_for
@@ -23,6 +25,7 @@ from ...system.packages.probe import probe_packages
 from ...system.packages.repair import DPKG_FAILED
 from ...system.packages.upgrade import upgrade_for
 from ...system.systemd.steps import REEXECUTE, restart_if_active
+from ...system.updates import Updates, Versions
 
 TIMEOUT = 7200.0  # seconds for months of updates, with a DKMS build for each kernel
 # systemctl then ignores the starts and stops of the packages' scripts. Unlike a policy-rc.d, this also covers rpm, and
@@ -39,21 +42,31 @@ PROTECTED = (
 USE_OWN_TASKS = "Turn bcd_reboot_update_system off for this host, and update it in bcd_reboot_patch_tasks."
 
 
-def update_system(host: Host, only_checks: bool) -> dict[str, Any]:
+def update_system(host: Host, only_checks: bool, refreshes: bool = True) -> dict[str, Any]:
     """Return `changed` and a sentence on the `update`. A check only refreshes the index. Raises StepFailed."""
     _require_package_manager(host)
     observed = _probe(host)
-    host.apply(run(upgrade_for(observed.manager).refresh, "Refresh the package index"))
+    if refreshes:
+        host.apply(run(upgrade_for(observed.manager).refresh, "Refresh the package index"))
     if only_checks:
         _require_safe_update(host, observed)
-        return {"changed": False, "update": ""}
+        return {"changed": False, "update": "", "updates": _read_installed(host)}
 
     try:
         _install(host, observed)
     finally:
         updated = _probe(host)
         _restart_essential_services(host, observed, updated)
-    return {"changed": updated.installed != observed.installed, "update": _describe(observed, updated)}
+    return {
+        "changed": updated.installed != observed.installed,
+        "update": _describe(observed, updated),
+        "updates": _read_installed(host),
+    }
+
+
+def _read_installed(host: Host) -> Updates:
+    versions = Versions(kernel=newest_kernel(host), driver=library_version(host) or "")
+    return Updates(changes=[], left_out=[], versions=versions, warnings=[])
 
 
 def _require_package_manager(host: Host) -> None:

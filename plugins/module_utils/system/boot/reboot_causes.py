@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 
 from ...engine.host import Host
 from ...errors import StepFailed
@@ -42,6 +43,19 @@ def reboot_causes(host: Host) -> dict[str, str]:
         if version_key(release) > version_key(running):
             causes[KERNEL] = f"Kernel {release} is installed, and {running} is running."
     return causes
+
+
+def newest_kernel(host: Host) -> str:
+    """Return the newest installed release of the flavour that boots next, even if an older one is the default."""
+    default = next_kernel(host) or running_release(host)
+    installed = [release for release in host.names("/lib/modules") if host.exists(f"/boot/vmlinuz-{release}")]
+    return newest_of_flavour(default, installed)
+
+
+def newest_of_flavour(release: str, others: Iterable[str]) -> str:
+    """Return the newest release that differs from this one only in its numbers."""
+    flavour = re.findall("[a-z]+", release)
+    return max([release, *(other for other in others if re.findall("[a-z]+", other) == flavour)], key=version_key)
 
 
 def _updated_since_boot(host: Host) -> list[str]:

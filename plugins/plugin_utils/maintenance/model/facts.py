@@ -21,6 +21,7 @@ from ....module_utils.system.paused import Work as UserWork
 from ....module_utils.system.pool_notes import Note
 from ....module_utils.system.slurm.model import IN_USE
 from ....module_utils.system.unverified import Unverified
+from ....module_utils.system.updates import Versions
 from ....module_utils.tenants.model import Tenant
 from ....module_utils.units.gpu_sharing.settings import MPS
 from ...sentences import sentences
@@ -166,6 +167,8 @@ class BootFacts(NamedTuple):
     """The present boot, the next one, and why the host needs it."""
 
     id: str = ""
+    kernel: str = ""
+    newest_kernel: str = ""  # that is installed; needs `health`
     going_down: str = ""
     next: NextBoot = NextBoot()
     is_required: bool | None = None
@@ -241,6 +244,15 @@ class Facts(NamedTuple):
             return ""
         cause = " ".join(self.failure.split())
         return sentences(f"Cannot probe the host: {cause or NO_ANSWER}")
+
+    @property
+    def running_versions(self) -> Versions:
+        return Versions(kernel=self.boot.kernel, driver=self.nvidia.driver.loaded or "")
+
+    @property
+    def installed_versions(self) -> Versions:
+        """The probe must include `health`."""
+        return Versions(kernel=self.boot.newest_kernel, driver=self.nvidia.driver.library or "")
 
     @property
     def has_unverified_boot(self) -> bool:

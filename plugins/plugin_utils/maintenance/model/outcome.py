@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
 from ....module_utils.system.maintenance_state import NextRun
+from ....module_utils.system.updates import LeftOut
 from .blocker import HOST_DROPPED, Blocker, Effect
 from .results import Result
 
@@ -28,13 +29,14 @@ class Outcome(NamedTuple):
     is_verified: bool = False  # despite the blocker, which only kept it from its scheduler
     is_partial: bool = False  # the playbook has done its part, and only another run can verify the host
     is_rolled_back: bool = False
-    has_finished_request: bool = False
+    is_patched: bool = False  # so it is no longer overdue
     keeps_drain: bool = False  # for its jobs
     next_run: NextRun | None = None
     condition: Result | None = None  # at its return to service, for the probes before later waves
     # For the summary
     remains: str = ""  # describes how much of the change the host has
-    waiting_kernel: str = ""
+    waiting_kernel: str = ""  # after a request without a patch
+    left_out: Sequence[LeftOut] = ()  # by its patch
     foreign_drain: str = ""  # describes someone else's drain, under which it was rebooted
     not_back: str = ""
     reloaded: Sequence[str] = ()  # the containers of proxies

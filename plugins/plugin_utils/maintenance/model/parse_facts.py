@@ -67,6 +67,8 @@ def parse_facts(probed: Result) -> Facts:
 def _boot(values: Result) -> BootFacts:
     return BootFacts(
         id=values.get("boot_id") or "",
+        kernel=values.get("kernel") or "",
+        newest_kernel=values.get("newest_kernel") or "",
         going_down=values.get("going_down") or "",
         next=_next_boot(values),
         is_required=values.get("reboot_required"),

@@ -13,6 +13,7 @@ from ....module_utils.system.patch_record import PatchRecord
 from ....module_utils.system.patch_watch import PatchWatch
 from ....module_utils.system.pool_notes import Note
 from ....module_utils.system.unverified import Baseline, Unverified
+from ....module_utils.system.updates import Updates
 from ...sentences import sentences
 from ..model.blocker import Effect
 from ..model.options import Options
@@ -177,11 +178,20 @@ class RemoteHost(Journal):
         stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the driver: ")
         return str(result["update"])
 
-    def update_system(self, *, only_checks: bool) -> str:
-        """Update every package that is not locked, and describe what has changed."""
-        result = self._send_leased("update_system", only_checks=only_checks)
+    def read_updates(self, *, refreshes: bool) -> Updates:
+        """Return what the update of the system would do. Raises Stop if it is refused."""
+        result = self._send_leased("update_system", only_checks=True, refreshes=refreshes)
         stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the system: ")
-        return str(result["update"])
+        return cast("Updates", result["updates"])
+
+    def update_system(self) -> Updates:
+        """Update every package that is not locked, and print and return the result."""
+        result = self._send_leased("update_system", only_checks=False, refreshes=True)
+        stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the system: ")
+        self.say(result["update"])
+        for warning in result["updates"]["warnings"]:
+            self.say(f"Warning: {warning}")
+        return cast("Updates", result["updates"])
 
     def restore(self, units: Sequence[str], rebooted_for: Sequence[str] | None, limit: str) -> Result:
         """Apply the units that waited for a reboot, and then those of `units` that the work has undone."""

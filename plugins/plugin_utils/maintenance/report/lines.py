@@ -14,11 +14,13 @@ from ..model.names import MAX_HOSTS, first_names
 Line = tuple[str, str]  # the label, which may be empty, and the text
 
 IN_SUMMARY = "The summary has the reason."
+LEFT_OUT = "Left out on purpose"
 # The labels of the notes from which a next command follows.
 NEEDS_REQUEST = "Reboot needed"
 KERNEL_WAITS = "Kernel kept back"
 NOT_READY = "Not ready"
 NOT_PATCHED = "Not patched"
+NOT_FULLY_PATCHED = "Not fully patched"
 BROKEN_BOOT = "Broken next boot"
 NEEDS_SPEC = "Needs its NodeSpec"
 

@@ -18,7 +18,7 @@ from ..model.blocker import CANNOT_REBOOT_CONTROLLER, FAILED_OUTSIDE_RUN, OTHER_
 from ..model.names import first_names
 from ..model.options import CARRIED
 from ..model.window import ALWAYS
-from .lines import BROKEN_BOOT, KERNEL_WAITS, NEEDS_REQUEST, NEEDS_SPEC, NOT_PATCHED, NOT_READY
+from .lines import BROKEN_BOOT, KERNEL_WAITS, NEEDS_REQUEST, NEEDS_SPEC, NOT_FULLY_PATCHED, NOT_PATCHED, NOT_READY
 from .tally import Tally
 
 RUN_ORDER = (REBOOT, RESET, ROLLOUT, "converge")
@@ -123,7 +123,9 @@ class NextSteps:
             steps.append(f"for {first_names(hosts)}, run the rollout with their NodeSpecs.")
         if hosts := list(tally.notes.get(NOT_READY, ())):
             steps.append(f"for {first_names(hosts)}, resolve the wait above, then run {repeat_command(self.argv)}")
-        handled = {*self.blockers, *self.controllers, *tally.plan.turns}
+        if incomplete := list(tally.notes.get(NOT_FULLY_PATCHED, ())):
+            steps.append(f"for {first_names(incomplete)}, apply the fix above, and give bcd_reboot_request a new name.")
+        handled = {*incomplete, *self.blockers, *self.controllers, *tally.plan.turns}
         if hosts := sorted({*tally.notes.get(NOT_PATCHED, ()), *(tally.overdue.keys() - handled)}):
             steps.append(f"to patch {first_names(hosts)}, give bcd_reboot_request a new name, such as the month.")
         return steps

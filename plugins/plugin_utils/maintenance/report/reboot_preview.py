@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ....module_utils.engine.unit_names import NVIDIA_DRIVER
+from ....module_utils.system.updates import describe_left_out, missing
 from ....module_utils.tenants.model import Kind, Tenant, describe
 from ....module_utils.tenants.table import Action, Verdict, with_verdict
 from ...sentences import sentences
@@ -17,7 +18,7 @@ from ..decide.regressions import subjects_of
 from ..decide.work.reboot import awaited_units, reboot_causes
 from ..model.facts import Facts
 from ..model.work import Reboot, Work, WorkKind
-from .lines import BROKEN_BOOT, KERNEL_WAITS, NEEDS_REQUEST, NOT_PATCHED, HostPreview, Line
+from .lines import BROKEN_BOOT, KERNEL_WAITS, NEEDS_REQUEST, NOT_FULLY_PATCHED, NOT_PATCHED, HostPreview, Line
 from .units import MAY_REBOOT_AGAIN, following_line, following_units, reboot_conditions, restore_line
 from .workloads import job_line, label_warning, workload_lines
 
@@ -86,9 +87,14 @@ def _notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
     request = reboot.request
     if not facts.is_probed or reboot.request_reason or reboot.open_record:
         return notes
-    if request.is_given and facts.boot.waiting_kernel:
+    record = facts.stored.patch
+    if request.has_patch and missing(record.left_out):
+        notes[NOT_FULLY_PATCHED] = describe_left_out(missing(record.left_out))
+    elif request.is_given and facts.boot.waiting_kernel:
         notes[KERNEL_WAITS] = facts.boot.waiting_kernel
-    if request.name:
+    if request.has_patch and request.name in record.reboots:
+        notes[NOT_PATCHED] = f"Request {request.name} has only rebooted the host, and installed no updates."
+    elif request.name:
         notes["Already finished"] = f"Request {request.name} is done. To repeat it, use a new name."
     elif request.has_patch:
         notes[NOT_PATCHED] = "To patch every host, set bcd_reboot_request to a name, such as the month."

@@ -11,11 +11,12 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from ....module_utils.system.maintenance_state import NextRun
+from ....module_utils.system.updates import describe_left_out, intended, missing
 from ..model.blocker import Blocker, Effect
 from ..model.outcome import DROPPED, VERIFY, WORK, Outcome
 from ..pool.admission import Pool
 from ..pool.plan import Plan
-from .lines import KERNEL_WAITS
+from .lines import KERNEL_WAITS, LEFT_OUT, NOT_FULLY_PATCHED, NOT_PATCHED
 
 
 class Briefing(NamedTuple):
@@ -85,7 +86,7 @@ class Tally:
     @cached_property
     def overdue(self) -> dict[str, str]:
         """The hosts that are still overdue, and why."""
-        patched = {host for host, outcome in self.outcomes.items() if outcome.has_finished_request}
+        patched = {host for host, outcome in self.outcomes.items() if outcome.is_patched}
         return {host: why for host, why in self.briefing.overdue.items() if host not in patched}
 
     @cached_property
@@ -96,20 +97,35 @@ class Tally:
         return runs
 
     @cached_property
-    def notes(self) -> dict[str, Mapping[str, str]]:
+    def notes(self) -> dict[str, dict[str, str]]:
         """The texts of the hosts that need another request, or other input, by label."""
-        notes = dict(self.briefing.notes)
-        if kernels := {
-            host: outcome.waiting_kernel for host, outcome in self.outcomes.items() if outcome.waiting_kernel
-        }:
-            notes[KERNEL_WAITS] = {**notes.get(KERNEL_WAITS, {}), **kernels}
+        notes = {label: dict(texts) for label, texts in self.briefing.notes.items()}
+        for host, outcome in self.outcomes.items():
+            own = {
+                LEFT_OUT: describe_left_out(intended(outcome.left_out)),
+                NOT_FULLY_PATCHED: describe_left_out(missing(outcome.left_out)),
+                KERNEL_WAITS: outcome.waiting_kernel,
+            }
+            for label, text in own.items():
+                if text:
+                    notes.setdefault(label, {})[host] = text
         return notes
+
+    @property
+    def not_patched(self) -> dict[str, str]:
+        """The hosts that the run has finished or left alone, and that still lack updates, with the reasons."""
+        return {**self.notes.get(NOT_PATCHED, {}), **self.notes.get(NOT_FULLY_PATCHED, {})}
 
     def statistics(self) -> dict[str, Any]:
         """Return the data for Ansible's statistics, whose keys are public."""
         lists: dict[str, dict[str, Any]] = {
             "rollout": {"changed": self.changed, "rolled_back": self.rolled_back},
-            "reboot": {"rebooted": self.changed, "proved": self.verified, "overdue": self.overdue},
+            "reboot": {
+                "rebooted": self.changed,
+                "proved": self.verified,
+                "overdue": self.overdue,
+                "not_patched": self.not_patched,
+            },
             "reset": {"reset": self.verified},
         }
         return {

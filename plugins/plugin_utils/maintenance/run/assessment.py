@@ -189,7 +189,8 @@ def _with_dates(member: Member, facts: Facts, options: Options) -> Member:
     """Return the host with the dates by which a pool with kept drains takes turns."""
     if options.patch.request:
         record = facts.stored.patch
-        member = member._replace(last_request=record.last_request, patched_at=record.patched_at or record.finished_at)
+        patched_at = max(record.patched_at, record.updated_at) or record.finished_at
+        member = member._replace(last_request=record.last_request, patched_at=patched_at)
     drain = facts.maintenance.waiting
     if drain and member.leftovers.needs_release and options.drain.max_drain_days:
         member = member._replace(gives_way_at=drain.since + options.drain.max_drain_days * DAY)

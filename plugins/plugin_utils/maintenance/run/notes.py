@@ -43,7 +43,7 @@ class PoolNotes:
         has_failed = outcome.has_failed and outcome.is_unavailable
         is_unproven = entry.member.has_unproven_work and outcome.blocker is not None
         self._update(host, now, is_in_maintenance=has_failed or is_unproven)
-        if outcome.has_finished_request and entry.patch_age:
+        if outcome.is_patched and entry.patch_age:
             self._update(host, now, unpatched_since=int(now))
         if blocker and blocker.code in NOT_EMPTIED:
             self._update(host, now, gave_way_at=int(now))

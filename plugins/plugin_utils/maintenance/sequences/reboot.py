@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 from ....module_utils.system.maintenance_state import REBOOT, RESET, Need, NextRun
 from ....module_utils.system.patch_record import PATCHED, PatchRecord
+from ....module_utils.system.updates import missing
 from ..decide.availability import borrowed_drain
 from ..decide.decision import Decision, unfinished_patch
 from ..decide.situation import Moment
@@ -22,9 +23,7 @@ from ..stages.baseline import record_baseline, record_start
 from ..stages.context import Context, raise_blocker
 from ..stages.drain import abort_if_pool_stopped, drain_host, keep_out
 from ..stages.patch import (
-    RequestProgress,
     check_updates,
-    describe_waiting_kernel,
     finish_request,
     patch_host,
     record_request,
@@ -61,17 +60,17 @@ def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
         if context.work.reboot.pauses_clients:
             _await_go_ahead(context)
             pause_clients(context)
-        progress = record_request(context)
+        record = record_request(context)
         facts = _await_go_ahead(context)
     except Stop as stop:
         return _end_drain(context, stop.blocker, stop.jobs)
 
     try:
         if WorkKind.PATCH in context.work.kinds:
-            progress = patch_host(context, facts, driver_update)
+            record = patch_host(context, facts, driver_update)
             facts = await_idle(context)
-        reboot_host(context, facts, _purpose(progress.record, facts))
-        return _verify_and_return(context, turn, progress, rejected_pods)
+        reboot_host(context, facts, _purpose(record, facts))
+        return _verify_and_return(context, turn, record, rejected_pods)
     except Stop as stop:
         keep_out(context)  # someone may have returned it to service meanwhile
         return _failed(context, stop.blocker, is_cordoned=context.cordons, is_drained=context.drains_slurm)
@@ -112,8 +111,7 @@ def _finish_earlier_run(context: Context, decision: Decision, turn: Turn) -> Out
             blocker = decision.blocker.with_effect(Effect.SKIP)
         return _leave_untouched(context, decision, blocker)
     try:
-        progress = RequestProgress(context.work.reboot.open_record, start.boot.waiting_kernel)
-        return _verify_and_return(context, turn, progress, rejected_before=())
+        return _verify_and_return(context, turn, context.work.reboot.open_record, rejected_before=())
     except Stop as stop:
         return _still_unverified(context, stop.blocker)
 
@@ -137,7 +135,7 @@ def _still_unverified(context: Context, blocker: Blocker) -> Outcome:
 
 
 def _verify_and_return(
-    context: Context, turn: Turn, progress: RequestProgress, rejected_before: Sequence[str]
+    context: Context, turn: Turn, record: PatchRecord | None, rejected_before: Sequence[str]
 ) -> Outcome:
     """Return the outcome of a host that has rebooted. Raises Stop unless it passes its verification."""
     start = context.start
@@ -145,7 +143,7 @@ def _verify_and_return(
     if earlier.needs_recovery and earlier.begun_by != REBOOT:
         require_recovery(context, "reboot")
     if earlier.has_partial_change:
-        return _hand_over_to_rollout(context, progress.record)
+        return _hand_over_to_rollout(context, record)
     if turn != WORK and start.has_unverified_boot and context.work.reboot.pauses_clients:
         context.require(Moment.DISRUPTION)
         pause_clients(context)  # a busy GPU would not be tested
@@ -153,34 +151,42 @@ def _verify_and_return(
     after = apply_awaited_units(context, may_reboot=turn == WORK)
     condition = verify_host(context, units=after.units)
     next_run = report_unconverged(context, after.plan)
-    if progress.record:
-        require_causes_gone(context, progress.record)
-        finish_request(context.host, progress.record)
+    finished = None
+    if record:
+        require_causes_gone(context, record)
+        finished = finish_request(context, record)
     returned = return_to_service(context, condition, has_verified_reboot=bool(awaited_units(start)))
 
-    outcome = _outcome_of_return(context, returned, progress, next_run)
+    outcome = _outcome_of_return(context, returned, record, next_run)
+    if record and finished and returned.failure is None:
+        outcome = _with_patch_result(context, outcome, record, finished)
     has_rebooted = turn == WORK or start.boot.rebooted_for or start.has_unverified_boot
     lost_pods = [pod for pod in returned.rejected_pods if pod not in rejected_before]
     return _with_lost_pods(outcome, lost_pods) if has_rebooted and lost_pods else outcome
 
 
 def _outcome_of_return(
-    context: Context, returned: Returned, progress: RequestProgress, next_run: NextRun | None
+    context: Context, returned: Returned, record: PatchRecord | None, next_run: NextRun | None
 ) -> Outcome:
     request = context.work.reboot.request
     if returned.failure is None:
         return Outcome(
             is_unavailable=returned.stays_out,
-            has_finished_request=progress.record is not None,
             foreign_drain=borrowed_drain(context.start, context.options.drain),
             next_run=next_run,
             condition=returned.condition,
-            waiting_kernel=describe_waiting_kernel(progress, request),
         )
     failure = returned.failure.after_run(next_run)
-    if progress.record or request.is_given:  # an update that breaks the kubelet would break the next host's too
+    if record or request.is_given:  # an update that breaks the kubelet would break the next host's too
         return Outcome(failure.with_effect(Effect.STOP_POOL), is_unavailable=True)
     return Outcome(failure.with_effect(Effect.FAIL), is_unavailable=True, is_verified=True)
+
+
+def _with_patch_result(context: Context, outcome: Outcome, begun: PatchRecord, finished: PatchRecord) -> Outcome:
+    if begun.has_installed:
+        return outcome._replace(is_patched=not missing(finished.left_out), left_out=finished.left_out)
+    site_updates_itself = not context.work.reboot.request.has_patch
+    return outcome._replace(is_patched=site_updates_itself, waiting_kernel=context.start.boot.waiting_kernel)
 
 
 def _with_lost_pods(outcome: Outcome, pods: list[str]) -> Outcome:
@@ -196,7 +202,7 @@ def _hand_over_to_rollout(context: Context, record: PatchRecord | None) -> Outco
     if record and record.phase == PATCHED:  # unverified, so the next host must not become a second canary
         return hand_over(context, "It was rebooted.", Effect.STOP_POOL)
     if record:
-        finish_request(context.host, record)
+        finish_request(context, record)
     return hand_over(context, "It was rebooted.")
 
 

@@ -5,38 +5,26 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from contextlib import suppress
 
 from ....module_utils.engine.unit_names import NVIDIA_DRIVER
 from ....module_utils.formats.playbook_commands import IF_NEEDED
 from ....module_utils.system.boot.reboot_causes import KERNEL
 from ....module_utils.system.maintenance_state import REBOOT, ROLLOUT, NextRun
 from ....module_utils.system.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
+from ....module_utils.system.updates import LeftOut
 from ...sentences import sentences
+from ..decide.patch_result import finished_record, still_left_out, with_locked_kernel
 from ..decide.situation import Moment
 from ..decide.work.reboot import DRIVER_CAUSE, HEALTH_CAUSE, reboot_causes
 from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect
 from ..model.facts import Facts
-from ..model.work import Request, WorkKind
-from ..remote.host import RemoteHost
+from ..model.work import WorkKind
 from ..remote.stops import Stop, stop_if
 from .assess import plan_units
 from .context import Context
 from .pause import pause_clients
 from .reboot import REBOOT_AGAIN, STILL_DUE
-
-REMEMBERED_REQUESTS = 20
-NO_MODULE_YET = (
-    "No driver that the settings allow has a prebuilt module for the newest kernel. If version is set, roll out a "
-    "newer one with allowNewKernel: true. Otherwise try again once the repositories have the module."
-)
-
-
-class RequestProgress(NamedTuple):
-    """The record of the request in progress, if any, and the kernel that bcd's lock keeps back."""
-
-    record: PatchRecord | None
-    waiting_kernel: str
 
 
 def check_updates(context: Context) -> str:
@@ -52,7 +40,7 @@ def check_updates(context: Context) -> str:
             raise Stop(stop.blocker.after_run(_run_before_driver_update(context))) from None
     if reboot.request.updates_system:
         try:
-            context.host.update_system(only_checks=True)
+            context.host.read_updates(refreshes=True)
         except Stop as stop:
             if reboot.open_record or not _is_unhealthy(context.start):
                 raise
@@ -75,27 +63,30 @@ def _run_before_driver_update(context: Context) -> NextRun | None:
     return NextRun(ROLLOUT) if NVIDIA_DRIVER in plan.get("unconverged", ()) else None
 
 
-def record_request(context: Context) -> RequestProgress:
+def record_request(context: Context) -> PatchRecord | None:
     """Record a requested reboot without a patch. A patch is recorded only when it begins. Raises Stop."""
     record = context.work.reboot.open_record
     if WorkKind.REQUESTED_REBOOT in context.work.kinds and WorkKind.PATCH not in context.work.kinds:
         record = _new_record(context)
         context.host.save_patch(record)
-    return RequestProgress(record, context.start.boot.waiting_kernel)
+    return record
 
 
-def patch_host(context: Context, facts: Facts, driver_update: str) -> RequestProgress:
+def patch_host(context: Context, facts: Facts, driver_update: str) -> PatchRecord:
     """Run the updates and the site's tasks on a host that is idle by these facts. Raises Stop unless it can boot."""
     host = context.host
     context.losses.expect(job for job in facts.users.work if not job.is_in_login)  # an update may restart its services
-    record = _new_record(context)._replace(phase=PATCHING)
+    record = _new_record(context)
+    if record.phase == UNPATCHED:
+        record = record._replace(before=facts.running_versions, after=None)
+    record = record._replace(phase=PATCHING)
     gives_up = context.start.stored.patch.phase == PATCHING and not context.work.reboot.request.is_given
     if not gives_up:  # which may fail too
         host.save_patch(record)
     if driver_update:  # first, because the old driver may not build for the new kernel
         host.say(driver_update)
         host.update_driver(only_checks=False)
-    _update_system(context)
+    left_out = _update_system(context)
 
     pause_clients(context)  # an upgraded package may have started one
     facts = context.probe(health=True)
@@ -103,23 +94,34 @@ def patch_host(context: Context, facts: Facts, driver_update: str) -> RequestPro
     record = record._replace(phase=PATCHED, boot_id=facts.boot.id, causes=_causes_to_remove(context, facts))
     if context.options.gives_up_patch:  # so that it does not count as the host's last patch
         record = record._replace(tasks="")
+    else:
+        left_out = with_locked_kernel(left_out, facts, context.work.reboot.request)
+        record = record._replace(left_out=left_out, after=facts.installed_versions)
     host.save_patch(record)
-    return RequestProgress(record, facts.boot.waiting_kernel)
+    return record
 
 
-def _update_system(context: Context) -> None:
-    """Run the shipped update and the site's tasks. The Stop of a failure also names the damage to the next boot."""
+def _update_system(context: Context) -> list[LeftOut]:
+    """Run the shipped update and the site's tasks, and return the updates that are left.
+
+    The Stop of a failure also names the damage to the next boot.
+    """
     host = context.host
     request = context.work.reboot.request
+    left_out = [] if request.tasks else still_left_out(context.start.stored.patch)
     try:
         if request.updates_system:
             host.say("Updating the system")
-            host.say(host.update_system(only_checks=False))
+            left_out = host.update_system()["left_out"]
         host.run_tasks("patch", request.tasks, prefix="Your patch tasks failed: ")
     except Stop as stop:
         boot = context.probe().boot.next
         problems = boot.menu_problems or boot.problems  # a kernel that failed to install is not in the menu yet
         raise Stop(stop.blocker.followed_by(*problems.values())) from None
+    if left_out and request.tasks:  # which may have installed them
+        with suppress(Stop):
+            left_out = host.read_updates(refreshes=False)["left_out"]
+    return left_out
 
 
 def _new_record(context: Context) -> PatchRecord:
@@ -157,20 +159,13 @@ def require_causes_gone(context: Context, record: PatchRecord) -> None:
     stop_if(sentences(*left.values()), "RebootIneffective", prefix=STILL_DUE)
 
 
-def finish_request(host: RemoteHost, record: PatchRecord) -> None:
-    """Record that the host has had its request. Raises Stop."""
-    now = int(host.clock())
-    history = record.history()
-    if record.request and record.request not in record.finished:
-        names = [*record.finished, record.request]
-        history = history._replace(finished=names[-REMEMBERED_REQUESTS:], finished_at=now)
-    if record.phase == PATCHED and (record.tasks or record.updates_system or record.updates_driver):
-        history = history._replace(patched_at=now)
-    host.save_patch(history)
-
-
-def describe_waiting_kernel(progress: RequestProgress, request: Request) -> str:
-    """Say why a requested reboot has not brought the newest kernel, or return ""."""
-    if not (progress.record and progress.waiting_kernel):
-        return ""
-    return NO_MODULE_YET if request.updates_driver else progress.waiting_kernel
+def finish_request(context: Context, record: PatchRecord) -> PatchRecord:
+    """Record that the host has had its request, and return the new record. Raises Stop."""
+    kernel = ""
+    if record.has_installed:
+        facts = context.probe()
+        stop_if(facts.probe_error, UNREACHABLE)
+        kernel = facts.boot.kernel
+    finished = finished_record(record, kernel, int(context.host.clock()))
+    context.host.save_patch(finished)
+    return finished

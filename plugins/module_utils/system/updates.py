@@ -1,0 +1,75 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""One reading of a host's updates. It is plain JSON, because the controller and the state files share it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TypedDict
+
+from ..formats.text import join_first
+
+# Why an update is left out. With these causes, the host still counts as patched.
+SITE = "Site"  # its own lock, pin or exclusion
+UNIT_LOCK = "UnitLock"  # a unit's lock or version, as on the driver or the kubelet
+PHASING = "Phasing"
+INTENDED = (SITE, UNIT_LOCK, PHASING)
+# With these, it does not.
+CONFLICT = "Conflict"
+KERNEL_LOCK = "KernelLock"  # bcd's, for a prebuilt module
+OLD_RELEASE = "OldRelease"  # the distribution offers its updates only under a newer release
+KERNEL_NOT_BOOTED = "KernelNotBooted"
+
+MAX_NAMES = 10
+
+
+class LeftOut(TypedDict):
+    """Updates that are offered and not installed. `message` says why, and how to fix an unintended cause."""
+
+    cause: str
+    packages: list[str]
+    message: str
+
+
+class Change(TypedDict):
+    """A package's versions. `old` is "" for a new package, and `new` is "" for a removal."""
+
+    name: str
+    old: str
+    new: str
+
+
+class Versions(TypedDict):
+    """A kernel's release as `uname -r` has it, and NVIDIA's driver or ""."""
+
+    kernel: str
+    driver: str
+
+
+class Updates(TypedDict):
+    """What an update would do, or has done. The host then has `versions` from its next boot on."""
+
+    changes: list[Change]
+    left_out: list[LeftOut]
+    versions: Versions
+    warnings: list[str]
+
+
+def intended(left_out: Iterable[LeftOut]) -> list[LeftOut]:
+    """Return the updates that are left out on purpose."""
+    return [group for group in left_out if group["cause"] in INTENDED]
+
+
+def missing(left_out: Iterable[LeftOut]) -> list[LeftOut]:
+    """Return the updates without which the host does not count as patched."""
+    return [group for group in left_out if group["cause"] not in INTENDED]
+
+
+def describe_left_out(left_out: Iterable[LeftOut]) -> str:
+    """Name the packages of each group, with its message."""
+    parts = []
+    for group in left_out:
+        names = join_first(group["packages"], MAX_NAMES)
+        parts.append(f"{names}: {group['message']}" if names else group["message"])
+    return " ".join(parts)

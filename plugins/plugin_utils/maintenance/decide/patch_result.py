@@ -1,0 +1,62 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a patch has left out, and whether its host counts as patched."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ....module_utils.system.packages.model import version_key
+from ....module_utils.system.patch_record import PatchRecord
+from ....module_utils.system.updates import KERNEL_LOCK, KERNEL_NOT_BOOTED, LeftOut, missing
+from ..model.facts import Facts
+from ..model.work import Request
+
+REMEMBERED_REQUESTS = 20
+NO_MODULE_YET = (
+    "No driver that the settings allow has a prebuilt module for the newest kernel. If version is set, roll out a "
+    "newer one with allowNewKernel: true. Otherwise try again once the repositories have the module."
+)
+
+
+def with_locked_kernel(left_out: Sequence[LeftOut], facts: Facts, request: Request) -> list[LeftOut]:
+    """Add the kernel that bcd's lock keeps back, which also the site's own tasks cannot install."""
+    if not facts.boot.waiting_kernel:
+        return list(left_out)
+    others = [group for group in left_out if group["cause"] != KERNEL_LOCK]
+    packages = [name for group in left_out if group["cause"] == KERNEL_LOCK for name in group["packages"]]
+    message = NO_MODULE_YET if request.updates_driver else facts.boot.waiting_kernel
+    return [LeftOut(cause=KERNEL_LOCK, packages=packages, message=message), *others]
+
+
+def still_left_out(record: PatchRecord) -> list[LeftOut]:
+    """Return the omissions of an earlier patch that an update of only the driver and its kernel cannot end."""
+    return [group for group in record.left_out if group["cause"] not in (KERNEL_LOCK, KERNEL_NOT_BOOTED)]
+
+
+def finished_record(record: PatchRecord, running_kernel: str, now: int) -> PatchRecord:
+    """Return the record of a host that has passed the verification of its request."""
+    history = record.history()
+    if record.request and record.request not in record.finished:
+        finished = [*record.finished, record.request][-REMEMBERED_REQUESTS:]
+        reboots = [name for name in record.reboots if name in finished]
+        if not record.has_installed:
+            reboots.append(record.request)
+        history = history._replace(finished=finished, finished_at=now, reboots=reboots)
+    if not record.has_installed:
+        return history
+    left_out = [*_unbooted_kernel(record, running_kernel), *record.left_out]
+    history = history._replace(left_out=left_out, updated_at=now, reboots=[])
+    return history if missing(left_out) else history._replace(patched_at=now)
+
+
+def _unbooted_kernel(record: PatchRecord, running: str) -> list[LeftOut]:
+    installed = record.after["kernel"] if record.after else ""
+    if not installed or version_key(running) >= version_key(installed):
+        return []
+    message = (
+        f"The patch brought kernel {installed}, but the host booted {running}. Make the newer one the default "
+        "boot entry. Or, to stay on the older one, remove the newer one and lock the kernel's packages."
+    )
+    return [LeftOut(cause=KERNEL_NOT_BOOTED, packages=[], message=message)]

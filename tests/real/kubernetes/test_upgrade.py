@@ -16,8 +16,6 @@ from tests.real.kubernetes.control_plane import VERSION, programs
 from tests.real.kubernetes.package_site import PROGRAMS, minor_of, serve
 from tests.real.kubernetes.worker import Worker
 
-pytestmark = pytest.mark.matrix
-
 PREVIOUS = "1.33.4"
 KUBE = ["kubeadm", "kubectl", "kubelet"]
 SOURCE = "/etc/apt/sources.list.d/bcd-kubernetes.list"
@@ -113,6 +111,7 @@ def test_the_recipe_upgrades_a_worker_after_a_failure_and_its_pod_returns(worker
     assert_upgraded(worker)
 
 
+@pytest.mark.matrix
 def test_an_upgrade_that_the_inventory_does_not_know_fails_nothing(worker, tmp_path):
     worker.run(f"sed -i s/v{minor_of(PREVIOUS)}/v{minor_of(VERSION)}/ {SOURCE}")
     tick(worker)

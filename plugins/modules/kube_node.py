@@ -52,6 +52,20 @@ options:
     type: bool
     default: false
     version_added: 1.1.0
+  servers:
+    description:
+      - The pods that are no jobs, as shell patterns of C(namespace/name). A pattern without a slash matches no pod.
+      - The label C(bcd.dev/workload=server) declares a pod too. With any other value, it makes the pod a job.
+    type: list
+    elements: str
+    default: []
+    version_added: 1.5.0
+  jobs:
+    description: More pods that are jobs, in the same form. It wins over O(servers), and implies O(wait_for_jobs).
+    type: list
+    elements: str
+    default: []
+    version_added: 1.5.0
   keep_cordon:
     description: With O(state=drained), leave the Node cordoned if the drain fails or times out.
     type: bool
@@ -77,7 +91,7 @@ notes:
   - A drain finds the protected pods with a server-side dry run, and repeats their real eviction. Pods that share a
     controller go next, because a dry run does not show that their budget allows only some of them. The rest go last.
   - An evicted pod of a Job counts against its C(backoffLimit). With O(wait_for_jobs), a pod that does not end, such as
-    a notebook without a controller, keeps the Node from being drained.
+    a notebook without a controller, keeps the Node from being drained until it is in O(servers).
 seealso:
   - module: bettercompute.bcd.k8s_join
   - module: bettercompute.bcd.host_info
@@ -135,6 +149,20 @@ jobs:
   elements: str
   sample: [default/train-0]
   version_added: 1.1.0
+declared_jobs:
+  description: Those of RV(jobs) that O(jobs) or their label declares. Null if the pods cannot be listed.
+  returned: always
+  type: list
+  elements: str
+  sample: ["default/queue-0"]
+  version_added: 1.5.0
+possible_servers:
+  description: Patterns for O(servers) of the other RV(jobs), except a Job's pods. Null if the pods cannot be listed.
+  returned: always
+  type: list
+  elements: str
+  sample: ["default/virt-launcher-web-?????"]
+  version_added: 1.5.0
 pods:
   description:
     - The pods that a drain would still evict or wait for. Null if the pods cannot be listed.
@@ -217,6 +245,8 @@ OPTIONS = {
     "keep_cordon": {"type": "bool", "default": False},
     "evict_at_once": {"type": "bool", "default": False},
     "wait_for_jobs": {"type": "bool", "default": False},
+    "servers": {"type": "list", "elements": "str", "default": []},
+    "jobs": {"type": "list", "elements": "str", "default": []},
     **GROUP_OPTIONS,
 }
 

@@ -19,6 +19,7 @@ from .systemd.steps import control
 
 RUNTIMES = ("containerd", "docker", "crio", "podman")
 PROGRAMS = {"containerd": "containerd", "docker": "dockerd", "crio": "crio", "podman": "podman"}
+WORKLOAD_LABEL = "bcd.dev/workload"  # declares a container or a pod to be a server or a job
 NVIDIA = "nvidia"  # the runtime's name
 NVIDIA_RUNTIME_BINARY = "/usr/bin/nvidia-container-runtime"
 CDI_SPEC_DIR = "/etc/cdi"

@@ -17,7 +17,7 @@ from ..engine.host import Host
 from ..engine.observations import Answer
 from ..errors import StepFailed
 from ..formats.version import release_in
-from .container_runtime import CDI_SPEC_DIR, NVIDIA
+from .container_runtime import CDI_SPEC_DIR, NVIDIA, WORKLOAD_LABEL
 from .systemd.probe import is_active
 
 CONFIG = "/etc/docker/daemon.json"
@@ -33,7 +33,6 @@ DEFAULT_RUNTIME_QUERY = ("docker", "info", "--format", "{{.DefaultRuntime}}")
 VERSION_QUERY = ("docker", "info", "--format", "{{.ServerVersion}}")
 GPUS_BY_CDI_SINCE = (29, 2)
 CDI_NAME = r"all|\d+(:\d+)?|(GPU|MIG)-[0-9a-f-]{36}"  # the hook also takes other names, such as a short UUID
-WORKLOAD_LABEL = "bcd.dev/workload"
 SCHEDULERS = {  # by the label that each gives its containers
     "com.docker.swarm.task.id": "Swarm",
     "com.hashicorp.nomad.alloc_id": "Nomad",

@@ -41,6 +41,7 @@ ENTRY_SHAPE = {
     "is_watched": (bool, None),
     "was_healthy": (bool, None),
     "listened": (bool, None),
+    "starts_over": (str, None),
 }
 SHAPE = {
     "playbook": str,
@@ -88,6 +89,8 @@ class Running(NamedTuple):
     job: str = ""  # the program in it that a pause would lose
     scheduler: str = ""  # such as Swarm
     has_invalid_label: bool = False
+    declared: str = ""
+    starts_over: str = ""  # names a program that may be a job, and that a start of the container would repeat
 
 
 class Proxy(NamedTuple):
@@ -106,6 +109,7 @@ class Work(NamedTuple):
     outlasts_pause: bool = False  # only a reboot loses it
     why: str = BY_HAND
     is_in_login: bool = False
+    declared_job: str = ""  # the one that it is a part of: "container backup"
 
 
 class Entry(NamedTuple):
@@ -121,6 +125,7 @@ class Entry(NamedTuple):
     is_watched: bool = False  # it was stable, and must be so again
     was_healthy: bool = False
     listened: bool = False  # on a TCP port, which stands in for a health check
+    starts_over: str | None = None  # as in `Running`
 
 
 class Address(NamedTuple):
@@ -160,7 +165,7 @@ def advise_drain(scheduler: str) -> str:
 
 
 def _decode(fields: Fields) -> Pause:
-    entries = tuple(Entry(*(entry.get(key, False) for key in Entry._fields)) for entry in fields["entries"])
+    entries = tuple(Entry(**{key: entry[key] for key in Entry._fields if key in entry}) for entry in fields["entries"])
     addresses = tuple(Address(it["container"], it["network"], it["ip"]) for it in fields.get("addresses") or ())
     return Pause(fields["playbook"], fields["boot_id"], fields["driver"], tuple(fields["devices"]), entries, addresses)
 

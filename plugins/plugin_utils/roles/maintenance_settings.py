@@ -125,6 +125,11 @@ class WorkloadOptions(Group):
     ignore_processes = Setting("flag", "rollout", "reboot", default=False)
     ignore_containers = Setting("flag", "reset", default=False)
     ignore_cdi_specs = Setting("flag", "rollout", "reboot", default=False)
+    ignore_declared_jobs = Setting("flag", default=False)
+
+    @property
+    def protects_declared_jobs(self) -> bool:
+        return not (self.ignore_declared_jobs or self.ignore_processes)
 
 
 class ChangeOptions(Group):

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 import yaml
 
@@ -84,6 +86,24 @@ def test_a_labelled_server_is_restarted_unless_it_trains_and_no_proxy_is_reloade
     assert "May reload (1): host: container front, if" in messages
     assert fetch(host, "front") == "live"
     assert fetch(host, "shop") == "live"
+
+
+@pytest.mark.matrix
+def test_a_job_without_a_gpu_blocks_the_reboot_and_an_unknown_program_starts_over(host):
+    host.run("docker ps --quiet | xargs -r docker rm --force")
+    host.write("/site/import_invoices.sh", "echo started >> /site/imports\nwhile sleep 1; do :; done\n")
+    start(host, "invoices", "none", "exec /bin/sh import_invoices.sh")
+    start(host, "web", "none", "exec httpd -f -p 8000")
+    start(host, "backup", "none", "sleep 9999", "--label=bcd.dev/workload=job")
+
+    assert "declared jobs: container backup" in maintain(host, "reboot", bcd_reboot_request="jobs").messages
+    assert "sleep" in host.run("docker top backup").stdout
+
+    host.run("docker stop backup")
+    messages = maintain(host, "reboot", bcd_reboot_request="jobs").messages
+    assert host.read("/site/imports") == "started\nstarted\n"
+    assert re.search(r"Started over \(1\): host: \w+ import_invoices.sh in container invoices\.", messages)
+    assert "Start again after a reboot (1): host: container web." in messages
 
 
 def replicas(host, service):

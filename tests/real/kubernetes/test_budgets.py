@@ -84,3 +84,22 @@ def test_the_drain_finishes_once_the_first_replica_is_replaced(worker):
         kubectl(worker, "patch", "pod", replacement["metadata"]["name"], "--type=json", "--patch", json.dumps(patch))
         assert drain.result()["state"] == "converged"
     assert not running(worker, "app")
+
+
+def test_a_declared_server_is_evicted_and_another_endless_pod_stays(worker):
+    worker.task("kube_node", state="schedulable")
+    spec = worker.pod_spec(restartPolicy="Never")
+    for app, labels in (("machine", {}), ("share", {"bcd.dev/workload": "server"})):
+        metadata = {"name": f"{app}-wn5v4", "generateName": f"{app}-", "labels": {"app": app, **labels}}
+        worker.create("v1", "Pod", app, metadata={**metadata, "namespace": worker.name}, spec=spec)
+        worker.wait_for_pod(app)
+    kubectl(worker, "delete", "pdb", "--all")
+
+    result = worker.task("kube_node", state="drained", wait_for_jobs=True, servers=["*"], timeout=2)
+    assert result["possible_servers"] == [f"{worker.name}/machine-?????"]
+    assert running(worker, "machine")
+    assert not running(worker, "share")
+
+    result = worker.task("kube_node", state="drained", wait_for_jobs=True, servers=result["possible_servers"])
+    assert result["state"] == "converged"
+    assert not running(worker, "machine")

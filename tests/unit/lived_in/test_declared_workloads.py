@@ -171,9 +171,9 @@ def test_the_switch_never_stops_a_declared_job(host, site, job, label, lists):
     assert ("container train has an unknown value" in preview.printed) is (label == "Server")
 
 
-def test_a_declared_job_without_a_gpu_is_named_and_not_repeated(host, site):
+def test_an_ignored_job_without_a_gpu_is_named_and_not_repeated(host, site):
     host.run_container("backup", "restic", "", "", labels={LABEL: "job"})
-    run = patch(site, **SWITCH)()
+    run = patch(site, ignore_declared_jobs=True, **SWITCH)()
     assert "container backup" in line(run, "Will not come back after a reboot")
     assert "restic" not in host.pids
 
@@ -185,7 +185,7 @@ def test_a_declared_job_does_not_stop_with_the_server_that_it_requires(host, sit
     assert "would stop index.service too" in skip_reason(host, driver_change(site), jobs="index", **SWITCH)
 
 
-@pytest.mark.parametrize(("labels", "text"), [({LABEL: "job"}, "backup would stop"), (SWARM, "Only Swarm")])
+@pytest.mark.parametrize(("labels", "text"), [({LABEL: "job"}, "backup is declared a job"), (SWARM, "Only Swarm")])
 def test_docker_does_not_restart_under_a_job_or_a_task(host, site, labels, text):
     host.put(DAEMON, "{}")  # without CDI
     host.containers.pop(2)
@@ -195,7 +195,7 @@ def test_docker_does_not_restart_under_a_job_or_a_task(host, site, labels, text)
     assert text in skip_reason(host, job, **SWITCH)
 
 
-@pytest.mark.parametrize("value", [True, {"app": "server"}, ["app["], "org/image"], ids=str)
+@pytest.mark.parametrize("value", [True, {"app": "server"}, ["app["], "registry/org/image"], ids=str)
 def test_a_bad_list_is_refused(site, value):
     run = driver_change(site)(bcd_maintenance_jobs=value)
     assert run.has_failed

@@ -21,6 +21,7 @@ from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_ch
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.workloads import (
     JOBS,
+    LISTENER,
     SWITCH,
     line,
     repair,
@@ -42,7 +43,11 @@ def reboot_for_a_unit(site):
 
 @pytest.fixture
 def database(host):
-    return host.run_container("database", "postgres", "", "")
+    container = host.run_container("database", "postgres", "", "")
+    pid = host.pids["postgres"]
+    host.put(f"/proc/{pid}/net/tcp", LISTENER.format(port=5432))
+    host.links[f"/proc/{pid}/fd/9"] = "socket:[4711]"
+    return container
 
 
 @pytest.mark.parametrize("job", [driver_change, repair, patch, reboot_for_a_unit])

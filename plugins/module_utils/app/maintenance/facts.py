@@ -17,7 +17,7 @@ from ...nvidia.waiting_kernel import waiting_kernel
 from ...system import kept_drain, patch_record, patch_watch, pool_notes, unverified
 from ...system.boot.reboot_causes import newest_kernel, reboot_causes
 from ...system.kubernetes.kubelet import find_kubelet
-from ...system.kubernetes.node import jobs
+from ...system.kubernetes.node import jobs, with_declarations
 from ...system.kubernetes.probe import find_cluster, pods
 from ...system.paused import read_pause
 from ...system.rollout_plan import read_mark
@@ -30,6 +30,7 @@ from .abilities import read_abilities
 from .cdi_specs import fragile_cdi_specs
 from .clients.addresses import find_proxies
 from .clients.bystanders import find_running
+from .clients.declarations import Declarations
 from .clients.model import Selection
 from .clients.pause import find_clients
 from .clients.work import find_work
@@ -63,7 +64,7 @@ def probe_host(
         "paused": lambda context: read_pause(context.host).names(),
     }
     if facts.get("node"):
-        readers["has_job_pods"] = _has_job_pods
+        readers["has_job_pods"] = lambda context: _has_job_pods(context, selection.declarations)
     if diagnoses and (host.exists(unverified.PATH) or _is_quarantined(facts)):
         readers["findings"] = _findings
     if health:
@@ -83,9 +84,10 @@ def _pool_notes(context: FactContext) -> dict[str, list[int]]:
     return {name: list(note) for name, note in (pool_notes.FILE.read(context.host) or {}).items()}
 
 
-def _has_job_pods(context: FactContext) -> bool:
+def _has_job_pods(context: FactContext, declarations: Declarations) -> bool:
     member = find_cluster(context.host, find_kubelet(context.host))
-    return bool(member and jobs(pods(context.host, member)))
+    listed = pods(context.host, member) if member else ()
+    return bool(jobs(with_declarations(listed, declarations.servers, declarations.jobs)))
 
 
 def _is_quarantined(facts: Mapping[str, Any]) -> bool:

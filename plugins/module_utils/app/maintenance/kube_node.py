@@ -26,7 +26,7 @@ from ...system.kubernetes.cordon import (
     read_cordon_record,
 )
 from ...system.kubernetes.kubelet import find_kubelet
-from ...system.kubernetes.node import jobs, names
+from ...system.kubernetes.node import names, possible_servers
 from ...system.kubernetes.probe import find_cluster, pods
 from ..run.result import failed_outcome, render
 from ..run.session import open_host
@@ -46,7 +46,8 @@ def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     except BcdError as error:
         outcome = failed_outcome(NAME, error)
     known: list[str] | None = [] if "node" in outcome.extra_results else None  # without a Node, the host has no pods
-    listed: dict[str, list[str] | None] = {"rejected_pods": [], "jobs": known, "pods": known}
+    listed: dict[str, list[str] | None] = dict.fromkeys(("jobs", "declared_jobs", "possible_servers", "pods"), known)
+    listed["rejected_pods"] = []
     if outcome.extra_results.get("node"):
         try:
             listed, wait = _list_pods(machine.open_machine(), check(settings))
@@ -72,9 +73,13 @@ def _list_pods(host: machine.Host, settings: Settings) -> tuple[dict[str, list[s
     boot = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(int(match[1]) if match else 0))
     unsettled = tuple(pod for pod in listed if pod.admitted_at is not None and pod.admitted_at < boot)
     wait = f"No container of {names(unsettled)} has started since the boot. Check kubectl describe pod."
+    jobs = settings.jobs_among(listed)
     groups = {
         "rejected_pods": tuple(pod for pod in listed if pod.is_rejected),
-        "jobs": jobs(listed),
+        "jobs": jobs,
+        "declared_jobs": tuple(pod for pod in jobs if pod.is_declared_job),
         "pods": awaited_pods(settings, State(record=read_cordon_record(host), pods=listed), History()),
     }
-    return {key: [pod.name for pod in group] for key, group in groups.items()}, wait if unsettled else ""
+    lists: dict[str, list[str] | None] = {key: [pod.name for pod in group] for key, group in groups.items()}
+    lists["possible_servers"] = sorted({pod.pattern for pod in possible_servers(jobs)})
+    return lists, wait if unsettled else ""

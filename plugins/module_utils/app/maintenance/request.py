@@ -218,7 +218,14 @@ def restore_clients(host: Host, timeouts: Fields) -> Fields:
         restored, reloaded = pause.restore_clients(host, ReadinessTimeouts(**timeouts))
     except HoldMissing as error:
         return {**error_result(error), "lacks_hold": True}
-    return {"changed": bool(restored.entries), "clients": restored.names(), "reloaded": reloaded}
+    intact = restored._replace(entries=tuple(entry for entry in restored.entries if not entry.starts_over))
+    started_over = [entry.starts_over for entry in restored.entries if entry.starts_over]
+    return {
+        "changed": bool(restored.entries),
+        "clients": intact.names(),
+        "reloaded": reloaded,
+        "started_over": started_over,
+    }
 
 
 def check_toolkit(_host: Host, settings: Fields) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 from urllib.parse import quote
@@ -19,7 +19,7 @@ from ...errors import Denied, StepFailed, sentence
 from . import api, probe
 from .kubelet import override_hint
 from .model import Joined, Node
-from .node import Pod, evictable, jobs, names, node_url, pods_address, render, uids
+from .node import Pod, evictable, names, node_url, pods_address, render, uids
 
 MAX_POLL_SECONDS = 5.0  # kubectl drain repeats a refused eviction at this interval
 TOO_MANY_REQUESTS = 429  # a disruption budget refuses the eviction for now
@@ -89,18 +89,18 @@ def drain_step(
     timeout: int,
     tries: str,
     error: type[StepFailed] = Denied,
-    wait_for_jobs: bool = False,
+    is_spared: Callable[[Pod], bool] = lambda _pod: False,
     protected_first: bool = False,
 ) -> Step:
     """Return the step that evicts the pods of a cordoned Node and waits up to `timeout` seconds until they are gone.
 
     If a disruption budget or a slow pod outlasts the time-out, the read-back check finds that the try fell short. Any
-    other obstacle raises `error`. With `wait_for_jobs`, jobs are left to finish.
+    other obstacle raises `error`. A pod that `is_spared` is left to finish.
 
     With `protected_first`, the other pods stay while an eviction is refused. If that outlasts the time-out, the try's
     error is a clause that names the protected pods.
     """
-    spared = len(jobs(pods)) if wait_for_jobs else 0
+    spared = sum(map(is_spared, pods))
     waits = f", waits for {_count(spared, 'job')}" if spared else ""
     return run(
         ("DRAIN", joined.node),
@@ -110,7 +110,7 @@ def drain_step(
         tries=tries,
         barrier=True,
         effects=(Effect("answers", f"GET {pods_address(joined.server, joined.node)}", '{"items": []}'),),
-    )._replace(call=partial(_drain, joined, timeout, error, wait_for_jobs, protected_first), targets=uids(pods))
+    )._replace(call=partial(_drain, joined, timeout, error, is_spared, protected_first), targets=uids(pods))
 
 
 def _count(number: int, noun: str) -> str:
@@ -118,13 +118,14 @@ def _count(number: int, noun: str) -> str:
 
 
 def _drain(
-    joined: Joined, timeout: int, error: type[StepFailed], wait_for_jobs: bool, protected_first: bool, host: Host
+    joined: Joined,
+    timeout: int,
+    error: type[StepFailed],
+    is_spared: Callable[[Pod], bool],
+    protected_first: bool,
+    host: Host,
 ) -> None:
     """Pods that start during the drain ignore the cordon, so evicting them would never end."""
-
-    def is_spared(pod: Pod) -> bool:
-        return wait_for_jobs and pod.is_job
-
     deadline = host.clock() + timeout
     delay = 0.5
     try:

@@ -11,7 +11,7 @@ health check still needs (see health_cordon.py).
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from ...engine.host import Host
@@ -53,6 +53,16 @@ class Settings(NamedTuple):
     wait_for_jobs: bool = False
     keep_cordon: bool = False  # after a drain that failed
     evict_at_once: bool = False  # even while a pod is protected
+    servers: tuple[str, ...] = ()  # patterns of pods
+    jobs: tuple[str, ...] = ()
+
+    def jobs_among(self, listed: Iterable[Pod]) -> tuple[Pod, ...]:
+        """Return the unfinished jobs, by the site's declarations."""
+        return node_api.jobs(node_api.with_declarations(listed, self.servers, self.jobs))
+
+    def spares(self, pod: Pod) -> bool:
+        """Return whether a drain lets the pod finish."""
+        return self.wait_for_jobs and bool(self.jobs_among([pod]))
 
 
 class CordonRecord(NamedTuple):
@@ -88,9 +98,11 @@ def check(options: Mapping[str, Any]) -> Settings:
     return Settings(
         options["state"],
         options["timeout"],
-        wait_for_jobs=bool(options.get("wait_for_jobs")),
+        wait_for_jobs=bool(options.get("wait_for_jobs") or options.get("jobs")),
         keep_cordon=bool(options.get("keep_cordon")),
         evict_at_once=bool(options.get("evict_at_once")),
+        servers=tuple(options.get("servers") or ()),
+        jobs=tuple(options.get("jobs") or ()),
     )
 
 
@@ -228,7 +240,7 @@ def _plan_cordon(
                     pods,
                     settings.timeout,
                     DRAIN,
-                    wait_for_jobs=settings.wait_for_jobs,
+                    is_spared=settings.spares,
                     protected_first=not settings.evict_at_once,
                 )
                 builder.add(drain)
@@ -240,8 +252,7 @@ def awaited_pods(settings: Settings, observed: State, history: History) -> tuple
     """Return the pods that a drain evicts or waits for. A job is waited for even if it came despite the cordon."""
     accepted = observed.record.returned if observed.record else ()
     pods = {pod for pod in node_api.awaited(observed.pods, history) if pod.uid not in accepted}
-    if settings.wait_for_jobs:
-        pods.update(node_api.jobs(observed.pods))
+    pods.update(filter(settings.spares, observed.pods))
     return tuple(sorted(pods))
 
 
@@ -282,7 +293,7 @@ def _report_remaining_pods(
     if not pods:
         builder.wait("Busy", f"The pods of node {node.name} terminated after the timeout{undone}. Run again.")
         return
-    if settings.wait_for_jobs and node_api.jobs(pods) == pods:
+    if all(map(settings.spares, pods)):
         builder.wait(
             "Busy",
             f"{remaining} did not finish on node {node.name} within {settings.timeout} seconds{undone}. "

@@ -6,16 +6,19 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
 from ...engine.plan import History
 from ...formats.text import join_first
+from ..container_runtime import WORKLOAD_LABEL
 from .model import Node
 
 TIMEOUT = 10.0  # seconds per API request
 PAGE_SIZE = 100  # objects
 TAINT_FIELDS = ("key", "value", "effect")
+RANDOM_SUFFIX = "?????"  # matches what the API server appends to a generateName
 VOLUME_SERVER = "InstanceManager"  # the kind of Longhorn's controller
 
 
@@ -35,6 +38,14 @@ class Pod(NamedTuple):
     static_uid: str = ""  # of the static pod that it mirrors
     controller: str = ""  # "default/ReplicaSet/web-5d8f7"
     serves_volumes: bool = False  # Longhorn's instance manager, whose budget blocks until the volumes' pods have left
+    workload_label: str | None = None
+    is_declared_job: bool = False
+    has_generated_name: bool = False
+
+    @property
+    def pattern(self) -> str:
+        """The shell pattern of its name and that of its replacement."""
+        return self.name[: -len(RANDOM_SUFFIX)] + RANDOM_SUFFIX if self.has_generated_name else self.name
 
 
 def node_url(server: str, node: str) -> str:
@@ -189,6 +200,8 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
                 inherited_claims=named if owners else (),
                 controller=_controller_name(pod),
                 serves_volumes=VOLUME_SERVER in owners,
+                workload_label=_at(metadata, "labels").get(WORKLOAD_LABEL),
+                has_generated_name=bool(metadata.get("generateName")),
             )
         )
     return tuple(sorted(pods))
@@ -251,6 +264,31 @@ def _at(value: Any, *keys: str) -> dict[str, Any]:
 
 def evictable(pods: Iterable[Pod]) -> tuple[Pod, ...]:
     return tuple(pod for pod in pods if not (pod.is_terminal or pod.belongs_to_node))
+
+
+def with_declarations(
+    pods: Iterable[Pod], server_patterns: Sequence[str], job_patterns: Sequence[str]
+) -> tuple[Pod, ...]:
+    """Return the pods, judged by their labels and the site's lists. A conflict or an unknown label means a job."""
+    judged = []
+    for pod in pods:
+        if _matches(pod, job_patterns) or pod.workload_label not in (None, "server"):
+            judged.append(pod._replace(is_job=True, is_declared_job=True))
+        elif _matches(pod, server_patterns) or pod.workload_label:
+            judged.append(pod._replace(is_job=False))
+        else:
+            judged.append(pod)
+    return tuple(judged)
+
+
+def _matches(pod: Pod, patterns: Sequence[str]) -> bool:
+    """A pattern without a slash is for containers and services."""
+    return any("/" in pattern and fnmatchcase(pod.name, pattern) for pattern in patterns)
+
+
+def possible_servers(pods: Iterable[Pod]) -> tuple[Pod, ...]:
+    """Return the pods that count as jobs, but may never finish."""
+    return tuple(pod for pod in jobs(pods) if not (pod.is_declared_job or "/Job/" in pod.controller))
 
 
 def jobs(pods: Iterable[Pod]) -> tuple[Pod, ...]:

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from ....module_utils.engine.unit_names import MIG_LAYOUT
+from ....module_utils.formats.text import join_first
 from ....module_utils.nvidia import mps
 from ....module_utils.nvidia.clients import Role, is_among, programs_of
 from ....module_utils.nvidia.smi.client import SMI
@@ -17,6 +19,7 @@ from ....module_utils.tenants.table import Action, blockers
 from ....module_utils.tenants.waivers import Waivers, requested_waivers
 from ...roles.maintenance_settings import DrainOptions
 from ..model.facts import Facts
+from ..model.names import MAX_WORKLOADS
 from ..model.options import Options
 from ..model.pause_plan import PausePlan
 
@@ -100,6 +103,29 @@ class Occupancy:
         """Return the tenants that will keep the driver from being unloaded."""
         tenants = [tenant for tenant in self.tenants if not is_stopped_by_units(tenant)]
         return self.outlasting(blockers(tenants, Action.UNLOAD_DRIVER))
+
+    def why_driver_reboots(self) -> str:
+        """Return why a new driver is known to need a reboot, or ""."""
+        nvidia = self.facts.nvidia
+        if not nvidia.driver.loaded:
+            return ""
+        if nvidia.tuning_files:
+            return f"{nvidia.tuning_files[0]} tunes the GPUs at boot"
+        if nvidia.mig_returns and not self.options.section.applies(MIG_LAYOUT):
+            return "only a boot recreates the MIG devices"
+        names = sorted({user.program or user.name for user in self.driver_users()})  # no PIDs, so that hosts share it
+        return f"the driver stays in use by {join_first(names, MAX_WORKLOADS)}" if names else ""
+
+    def declared_jobs(self) -> dict[str, set[int]]:
+        """Return the PIDs of each declared job that no reboot may end. The site may have named one for the pause."""
+        if not self.options.workloads.protects_declared_jobs:
+            return {}
+        paused = {pid for client in self.pause.pausing for pid in client.pids}
+        jobs: dict[str, set[int]] = {}
+        for program in self.facts.users.work:
+            if program.declared_job and paused.isdisjoint(program.pids):
+                jobs.setdefault(program.declared_job, set()).update(program.pids)
+        return jobs
 
     def _awaited_jobs(self) -> list[Tenant]:
         """Return the local jobs that may end during a drain."""

@@ -110,11 +110,27 @@ def _advise_declaration(names: list[str], options: Options) -> str:
     """Return the inventory's line for these servers. Only their owner can tell, so no command includes it."""
     if not names:
         return ""
-    servers = json.dumps(list(dict.fromkeys([*options.workloads.servers, *names])))
-    lines = f"{options.servers_variable}: {servers}"
+    lines = _servers_line(names, options)
     if not options.workloads.restart_workloads:
         lines += f" and {RESTART_SWITCH}: true"
     return f"Let a job end. For a server, set {lines} in this host's variables."
+
+
+def advise_pod_declaration(patterns: Sequence[str], options: Options) -> str:
+    """Return the inventory's line for these pods, or "". Their replacements may run on any host."""
+    if not patterns:
+        return ""
+    return f"Let a job end. For a server, set {_servers_line(patterns, options)} in the pool's variables."
+
+
+def _servers_line(names: Sequence[str], options: Options) -> str:
+    servers = json.dumps(list(dict.fromkeys([*options.workloads.servers, *names])))
+    return f"{options.servers_variable}: {servers}"
+
+
+def advise_ending_jobs(options: Options) -> str:
+    """Name the override for declared jobs. No printed command includes it."""
+    return f"To end declared jobs instead, add -e {options.variable('ignore_declared_jobs')}=true."
 
 
 def _advise_waiting(client: Client, options: Options) -> str:

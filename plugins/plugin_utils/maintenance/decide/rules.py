@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from ..model.blocker import Effect, Reason
 from ..model.work import Work, WorkKind
-from .checks import boot, change, history, reboot, reset, schedulers, section
+from .checks import boot, change, declared_jobs, history, reboot, reset, schedulers, section
 from .situation import Moment, Situation
 
 
@@ -136,6 +136,9 @@ RULES = (
     Rule("GpuInUse", SKIP, reset.gpu_in_use_after_drain, WorkKind.RESET, Moment.DRAINED),
     Rule("NoLongerDue", SKIP, reset.is_no_longer_needed, WorkKind.RESET, Moment.START, always=True),
     Rule("HeldBack", FAIL, reset.max_disruption_forbids_reset, WorkKind.RESET, Moment.START),
+    # Would a reboot end a declared job?
+    Rule("JobsRunning", SKIP, declared_jobs.job_would_survive_drain, DISRUPTION, Moment.BEFORE_EVICTION),
+    Rule("JobsRunning", SKIP, declared_jobs.job_remains_after_drain, ANY_WORK, Moment.AFTER_DRAIN),
     # Will the host come back?
     Rule("NextBootUnknown", STOP_POOL, boot.next_boot_is_unreadable, WorkKind.PATCH, Moment.PATCHED),
     Rule("NextBootBroken", FAIL, boot.next_boot_is_broken, ANY_WORK, Moment.PATCHED | Moment.REBOOT),

@@ -24,6 +24,7 @@ GPU_STILL_UNHEALTHY = "GpuStillUnhealthy"
 GPU_TEST_FAILED = "GpuTestFailed"
 HOST_BROKEN = "HostBroken"
 HOST_DROPPED = "HostDropped"
+JOBS_RUNNING = "JobsRunning"
 NEEDS_OTHER_RUN = "NeedsOtherRun"
 OTHER_PATCH = "OtherPatchUnfinished"
 OUT_OF_SERVICE = "OutOfService"
@@ -73,6 +74,7 @@ class Blocker(NamedTuple):
     effect: Effect
     message: str
     remedy: Remedy = Remedy()
+    advice_if_kept: str = ""  # the part of the message that also applies if the host stays drained
 
     def with_effect(self, effect: Effect) -> Blocker:
         return self._replace(effect=effect)

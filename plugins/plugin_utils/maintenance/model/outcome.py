@@ -40,6 +40,7 @@ class Outcome(NamedTuple):
     foreign_drain: str = ""  # describes someone else's drain, under which it was rebooted
     not_back: str = ""
     reloaded: Sequence[str] = ()  # the containers of proxies
+    started_over: Sequence[str] = ()  # programs
 
     @property
     def effect(self) -> Effect | None:

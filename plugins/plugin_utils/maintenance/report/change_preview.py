@@ -7,13 +7,11 @@ from __future__ import annotations
 
 from ....module_utils.app.run.summary import steps_left
 from ....module_utils.engine.results import UnitResult
-from ....module_utils.engine.unit_names import HUGEPAGES, KERNEL_MODULES, MIG_LAYOUT, NVIDIA_DRIVER, in_order
-from ....module_utils.formats.text import join_first
+from ....module_utils.engine.unit_names import HUGEPAGES, KERNEL_MODULES, NVIDIA_DRIVER, in_order
 from ....module_utils.tenants.model import Kind, describe
 from ...sentences import sentences
 from ..decide.decision import Decision
 from ..decide.occupancy import Occupancy
-from ..model.names import MAX_WORKLOADS
 from ..model.results import Result, problem_of
 from ..model.work import Change, Work
 from ..sequences.rollout import TOO_EARLY
@@ -79,7 +77,7 @@ def _reboot_lines(occupancy: Occupancy, change: Change) -> list[Line]:
     """Return why the rollout will reboot the host and why it may, or [] if it will not."""
     # The driver's own wait may be for clients that the rollout pauses.
     certain = {unit: f"for {unit}" for unit in in_order(change.needs.reboots - {NVIDIA_DRIVER})}
-    if change.changes_driver and (cause := _why_driver_reboots(occupancy)):
+    if change.changes_driver and (cause := occupancy.why_driver_reboots()):
         certain[NVIDIA_DRIVER] = f"for {NVIDIA_DRIVER}, because {cause}"
     doubtful = reboot_conditions(
         unit["unit"] for unit in change.units if _is_open(unit) and unit["unit"] not in certain
@@ -91,18 +89,6 @@ def _reboot_lines(occupancy: Occupancy, change: Change) -> list[Line]:
         (MAY_REBOOT, doubtful),
         (MAY_REBOOT_AGAIN, "for a rollback." if occupancy.options.change.rollback else ""),
     ]
-
-
-def _why_driver_reboots(occupancy: Occupancy) -> str:
-    nvidia = occupancy.facts.nvidia
-    if not nvidia.driver.loaded:
-        return ""
-    if nvidia.tuning_files:
-        return f"{nvidia.tuning_files[0]} tunes the GPUs at boot"
-    if nvidia.mig_returns and not occupancy.options.section.applies(MIG_LAYOUT):
-        return "only a boot recreates the MIG devices"
-    names = sorted({user.program or user.name for user in occupancy.driver_users()})  # no PIDs, so that hosts share it
-    return f"the driver stays in use by {join_first(names, MAX_WORKLOADS)}" if names else ""
 
 
 def _is_open(unit: UnitResult) -> bool:

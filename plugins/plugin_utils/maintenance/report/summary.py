@@ -25,12 +25,14 @@ def summary_lines(tally: Tally) -> list[str]:
     """Return the hosts, grouped by how the run has ended for them."""
     outcomes = tally.outcomes
     reloaded = {host: _name_containers(outcome.reloaded) for host, outcome in outcomes.items() if outcome.reloaded}
+    started_over = {host: sentences(", ".join(it.started_over)) for host, it in outcomes.items() if it.started_over}
     kept_out = dict.fromkeys(tally.kept_out, "Someone else or a health check keeps it out.")
     drained = {host: outcome.foreign_drain for host, outcome in outcomes.items() if outcome.foreign_drain}
     return [
         *_describe_changes(tally),
         *(line for label, texts in tally.notes.items() for line in describe_groups(label, texts)),
         *describe_groups("Reloaded", reloaded),
+        *describe_groups("Started over", started_over),
         *describe_groups(NOT_BACK, {host: outcome.not_back for host, outcome in outcomes.items() if outcome.not_back}),
         *describe_groups("Failed", _texts(tally, tally.failed)),
         *describe_groups("Waiting", _texts(tally, tally.waiting)),

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from ....module_utils.formats.text import join_first
-from ....module_utils.system.docker import WORKLOAD_LABEL
+from ....module_utils.system.container_runtime import WORKLOAD_LABEL
 from ....module_utils.system.paused import HOLD, Client, Proxy, Running
 from ....module_utils.system.paused import Work as UserWork
 from ....module_utils.tenants.model import describe
@@ -39,14 +39,17 @@ def workload_lines(occupancy: Occupancy, *, pauses: bool, reboots: bool, waits: 
     facts = occupancy.facts
     pausing = occupancy.pause.pausing if pauses else []
     names = [f"{client.kind} {client.name}" for client in pausing if client.kind != HOLD]
+    paused_ids = {client.id for client in pausing}
     lines = [
         ("Pause", sentences(join_first(names, MAX_WORKLOADS))),
+        ("Starts over", _describe_repeated(it for it in facts.users.containers if it.id in paused_ids)),
         ("May reload", _describe_proxies(facts.users.proxies, pausing)),
         ("Will not come back", sentences(_describe_jobs(jobs_ended_by_pause(facts, pausing)))),
     ]
     if reboots:
         waits = waits and not occupancy.options.workloads.ignore_processes
-        lines.append(("Start again after a reboot", _describe_restarted(occupancy)))
+        lines.append(("Blocks a reboot", sentences(join_first(sorted(occupancy.declared_jobs()), MAX_WORKLOADS))))
+        lines += _restart_lines(occupancy)
         lines.append(("Will not come back after a reboot", _describe_lost(occupancy, pausing, waits=waits)))
     return lines
 
@@ -80,28 +83,35 @@ def _ended_by_reboot(users: UserFacts, gone: Sequence[Client]) -> list[Running]:
     return [container for container in users.containers if not (container.starts_at_boot or container.id in ids)]
 
 
-def _describe_restarted(occupancy: Occupancy) -> str:
-    """Name the containers that bcd starts after a reboot, or return ""."""
-    names = [
-        container.name
-        for container in _ended_by_reboot(occupancy.facts.users, occupancy.pause.pausing)
-        if not container.obstacle
+def _describe_repeated(containers: Iterable[Running]) -> str:
+    return sentences(join_first([it.starts_over for it in containers if it.starts_over], MAX_WORKLOADS))
+
+
+def _restart_lines(occupancy: Occupancy) -> list[Line]:
+    """Name the containers that bcd starts after a reboot."""
+    if not occupancy.pause.covers_workloads:
+        return []
+    started = [it for it in _ended_by_reboot(occupancy.facts.users, occupancy.pause.pausing) if not it.obstacle]
+    servers = [container.name for container in started if not container.starts_over]
+    return [
+        ("Start again after a reboot", f"{_named(servers)}." if servers else ""),
+        ("Starts over after a reboot", _describe_repeated(started)),
     ]
-    return f"{_named(names)}." if names and occupancy.pause.covers_workloads else ""
 
 
 def _describe_lost(occupancy: Occupancy, pausing: Sequence[Client], *, waits: bool) -> str:
     """Name what nothing starts after a reboot, or return ""."""
     facts = occupancy.facts
     gone = occupancy.pause.clients if waits else pausing
-    ended = _ended_by_reboot(facts.users, gone)
+    blocking = occupancy.declared_jobs()
+    ended = [it for it in _ended_by_reboot(facts.users, gone) if f"container {it.name}" not in blocking]
     texts = [f"container {container.name}, because {container.obstacle}" for container in ended if container.obstacle]
     advice = ""
     startable = [container.name for container in ended if not container.obstacle]
     if startable and not occupancy.pause.covers_workloads:
         texts.insert(0, f"{_named(startable)}, which nothing starts at boot")
         advice = f"With {RESTART_SWITCH}: true, bcd starts {join_first(startable, MAX_WORKLOADS)} again."
-    if jobs := _jobs_ended_by_reboot(facts, gone, waits=waits):
+    if jobs := [job for job in _jobs_ended_by_reboot(facts, gone, waits=waits) if job.declared_job not in blocking]:
         texts.append(_describe_jobs(jobs))
     if error := facts.error("containers"):
         texts.append(f"any container, which cannot be listed: {error}")

@@ -83,4 +83,8 @@ def _with_aftermath(context: Context, outcome: Outcome) -> Outcome:
             outcome = outcome._replace(next_run=unrecorded or next_run_after(context.options.playbook, facts))
         else:  # the blocker may come from the loss of the host
             outcome = outcome._replace(is_unavailable=True)
-    return outcome._replace(not_back=context.losses.describe(), reloaded=sorted(context.pause.reloaded))
+    return outcome._replace(
+        not_back=context.losses.describe(),
+        reloaded=sorted(context.pause.reloaded),
+        started_over=sorted(context.pause.started_over),
+    )

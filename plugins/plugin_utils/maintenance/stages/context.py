@@ -35,6 +35,7 @@ class PauseState:
     is_retryable: bool = True
     endangered: list[UserWork] = field(default_factory=list)  # the jobs in the clients that would be paused now
     reloaded: set[str] = field(default_factory=set)  # the containers of proxies
+    started_over: set[str] = field(default_factory=set)  # programs
 
 
 @dataclass(frozen=True)

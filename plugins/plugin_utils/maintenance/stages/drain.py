@@ -9,8 +9,9 @@ import math
 from functools import partial
 from typing import Any
 
+from ..decide.remedies import advise_ending_jobs, advise_pod_declaration
 from ..decide.situation import Moment
-from ..model.blocker import POOL_STOPPED, Blocker, Effect, Reason, Remedy
+from ..model.blocker import JOBS_RUNNING, POOL_STOPPED, Blocker, Effect, Reason, Remedy
 from ..model.names import first_names
 from ..model.results import Result, problem_of
 from ..model.work import WorkKind
@@ -33,7 +34,7 @@ def drain_host(context: Context) -> list[str]:
         _empty_slurm_node(context, start.slurm_node.jobs)
     if context.cordons and start.node:
         context.host.say(f"Cordoning Node {start.node.name}")
-        cordoned = _change_node(context.host, state="cordoned")
+        cordoned = _change_node(context.host, state="cordoned", **_declarations(context))
         rejected_pods = cordoned.get("rejected_pods") or []
         _empty_node(context, cordoned)
     if context.work.leftovers.owns_drain:
@@ -91,7 +92,10 @@ def _empty_node(context: Context, listed: Result) -> None:
     # A kept drain waits for the jobs, as the run that kept it did.
     waits_for_jobs = drain.wait_for_jobs or context.start.stored.kept_drain is not None
     if waits_for_jobs:
-        listed = _await_jobs(context, name)
+        advice = advise_pod_declaration(listed.get("possible_servers") or (), context.options)
+        listed = _await_jobs(context, name, "jobs", advice)
+    elif listed.get("declared_jobs") and _may_end_pods(context) and context.options.workloads.protects_declared_jobs:
+        listed = _await_jobs(context, name, "declared_jobs", advise_ending_jobs(context.options))
     if drain.evicts:
         _require_useful_eviction(context)
         context.host.say(f"Draining Node {name}" + _named(", and waiting for pod", listed.get("pods") or []))
@@ -103,21 +107,35 @@ def _empty_node(context: Context, listed: Result) -> None:
             timeout=drain.drain_timeout,
             wait_for_jobs=waits_for_jobs,
             evict_at_once=drain.evict_at_once,
+            **(_declarations(context) if waits_for_jobs else {}),
         )
 
 
-def _await_jobs(context: Context, name: str) -> Result:
-    """Return the Node's pods once none of them is a job."""
+def _declarations(context: Context) -> dict[str, Any]:
+    """Return the options of kube_node that declare pods."""
+    return {name: list(patterns) for name, patterns in context.options.subset("servers", "jobs").items()}
+
+
+def _may_end_pods(context: Context) -> bool:
+    rebooting = WorkKind.REBOOT | WorkKind.RESET_BY_REBOOT | WorkKind.DRIVER_RESTART
+    return context.options.drain.evicts or bool(context.work.kinds & rebooting)
+
+
+def _await_jobs(context: Context, name: str, key: str, advice: str) -> Result:
+    """Return the result of kube_node once its list `key` is empty. `advice` names another way than to wait."""
 
     def awaited(listed: Result) -> str:
-        return "" if _pool_stop(context) else _named("job", _jobs(listed))
+        return "" if _pool_stop(context) else _named("job", _jobs(listed, key))
 
     timeout = _job_timeout(context, context.options.drain.job_timeout)
-    list_pods = partial(context.host.module, "kube_node", check=True, state="cordoned")
+    if advice and timeout:
+        context.host.say(f"Waiting for the jobs of Node {name}. {advice}")
+    list_pods = partial(context.host.module, "kube_node", check=True, state="cordoned", **_declarations(context))
     listed = context.host.poll(list_pods, awaited, timeout, pause=10)
     abort_if_pool_stopped(context)
-    if jobs := _jobs(listed):
-        raise Stop(_jobs_remain(context, f"Node {name}", jobs, "job_timeout", timeout), jobs=_named("job", jobs))
+    if jobs := _jobs(listed, key):
+        blocker = _jobs_remain(context, f"Node {name}", jobs, "job_timeout", timeout).followed_by(advice)
+        raise Stop(blocker._replace(advice_if_kept=advice), jobs=_named("job", jobs))
     return listed
 
 
@@ -155,7 +173,7 @@ def _jobs_remain(context: Context, node: str, jobs: list[str], option: str, time
             f"{node} still has jobs after {timeout} seconds ({first_names(jobs)}). Run again when they have ended, or "
             f"raise {options.variable(option)}."
         )
-    blocker = Blocker("JobsRunning", Effect.SKIP, message)
+    blocker = Blocker(JOBS_RUNNING, Effect.SKIP, message)
     if options.drain.keep_draining:
         return blocker
     advice = f"To keep new jobs off it until a later run, set {options.variable('keep_draining')}=true."
@@ -169,5 +187,5 @@ def _named(noun: str, names: list[str]) -> str:
     return f"{noun} {first_names(names)}" if names else ""
 
 
-def _jobs(result: Result) -> list[str]:
-    return ["(the pods cannot be listed)"] if result.get("jobs") is None else list(result["jobs"])
+def _jobs(result: Result, key: str) -> list[str]:
+    return ["(the pods cannot be listed)"] if result.get(key) is None else list(result[key])

@@ -10,7 +10,7 @@ from functools import partial
 from ....module_utils.formats.text import join_first
 from ....module_utils.nvidia.clients import MIG_MANAGER_LABEL
 from ..decide.situation import Moment
-from ..model.blocker import RETURNED_TO_SERVICE, SCHEDULER_UNREACHABLE, Blocker, Effect, Remedy
+from ..model.blocker import JOBS_RUNNING, RETURNED_TO_SERVICE, SCHEDULER_UNREACHABLE, Blocker, Effect, Remedy
 from ..model.facts import Facts
 from ..model.names import MAX_WORKLOADS
 from ..model.outcome import Outcome
@@ -39,7 +39,10 @@ def await_idle(
     missed: list[str] = []
     for _attempt in range(MAX_PAUSES):
         facts = context.poll_facts(awaited, context.options.drain.drain_timeout if waits else 0)
-        raise_blocker(blocker_of(facts))
+        blocker = blocker_of(facts)
+        if blocker and blocker.code == JOBS_RUNNING and context.start.stored.kept_drain:
+            raise Stop(blocker._replace(advice_if_kept=blocker.message), jobs="declared jobs")
+        raise_blocker(blocker)
         note_clients(context, facts)
         # The pause has spared a workload whose job has ended since, or someone has started another.
         missed = [
@@ -108,6 +111,7 @@ def restore_clients(context: Context, *, force: bool = False) -> None:
         raise Stop(state.failure)
     state.must_restore = False
     state.reloaded.update(result["reloaded"])
+    state.started_over.update(result["started_over"])
     if result["clients"]:
         context.host.say(f"Restored {join_first(result['clients'], MAX_WORKLOADS)}")
 

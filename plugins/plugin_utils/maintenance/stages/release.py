@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from ....module_utils.system.kept_drain import KeptDrain
 from ...sentences import sentences
-from ..model.blocker import NEEDS_OTHER_RUN, Blocker, Effect, join_reasons
+from ..model.blocker import JOBS_RUNNING, NEEDS_OTHER_RUN, Blocker, Effect, join_reasons
 from ..model.outcome import Outcome
 from ..model.results import Result, problem_of
 from ..model.work import WorkKind
@@ -99,7 +99,8 @@ def release_unchanged(context: Context, blocker: Blocker | None, jobs: str = "")
         except Stop as stop:
             blocker = stop.blocker
         else:
-            waiting = Blocker("JobsRunning", Effect.WAIT, f"It stays drained for {jobs}.")
+            advice = blocker.advice_if_kept if blocker else ""
+            waiting = Blocker(JOBS_RUNNING, Effect.WAIT, sentences(f"It stays drained for {jobs}.", advice))
             return Outcome(waiting, is_unavailable=True, keeps_drain=True)
     returned = return_to_service(context)
     if failure := returned.failure:

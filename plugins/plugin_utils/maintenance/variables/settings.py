@@ -27,7 +27,8 @@ from ..model.window import parse_windows
 from .task_files import task_file_problem
 
 NAME = re.compile(r"\w[\w.@:\\-]*")  # of a service or a container
-PATTERN = re.compile(r"([\w.@:\\*?-]|\[!?[\w.-]+\])+")
+GLOB = r"([\w.@:\\*?-]|\[!?[\w.-]+\])+"
+PATTERN = re.compile(f"({GLOB}/)?{GLOB}")  # a pod's has its namespace
 REQUEST = re.compile(r"\w[\w.:+-]{0,79}", re.ASCII)
 EMPTY: dict[SettingKind, Any] = {"names": (), "patterns": (), "losses": (), "tasks": "", "request": ""}
 

@@ -295,6 +295,7 @@ class Machine:
         wait_for_jobs: bool = False,
         keep_cordon: bool = False,
         evict_at_once: bool = False,
+        **_declarations: list[str],
     ) -> Result:
         result: Result = {}
         if not self.has_node:

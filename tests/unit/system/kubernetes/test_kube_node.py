@@ -617,3 +617,33 @@ def test_pods_that_cannot_be_listed_are_null(task: Any, cluster: Cluster) -> Non
     result = task("cordoned")
     assert result["jobs"] is None
     assert result["pods"] is None
+
+
+def test_a_declared_server_may_answer_429_until_it_has_migrated(host, cluster, monkeypatch):
+    cluster.pod("virt-launcher-web", NODE, owner="VirtualMachineInstance")
+    pod = cluster.pods["default", "virt-launcher-web"]
+    pod["spec"]["restartPolicy"] = "Never"
+    cluster.faults.eviction = 429
+    settings = {"state": "drained", "timeout": 5, "wait_for_jobs": True, "servers": ["*/virt-launcher-*"]}
+
+    [wait] = promises.converge_unit(UNIT, host, settings).pending
+    assert "virt-launcher-web did not leave" in wait.message
+
+    during_the_wait(host, monkeypatch, lambda: pod["status"].update(phase="Succeeded"))
+    assert promises.converge_unit(UNIT, host, settings).state == "converged"
+
+
+def test_only_undeclared_pods_outside_a_job_may_be_servers(task, cluster):
+    cluster.pod("lab", NODE, owner="Notebook")
+    cluster.pods["default", "lab"]["spec"]["restartPolicy"] = "Never"
+    cluster.pod("nightly", NODE, owner="Job")
+    possible = task("cordoned")["possible_servers"]
+    assert "default/lab" in possible
+    assert "default/nightly" not in possible
+
+    cluster.pods["default", "lab"]["metadata"]["labels"] = {"bcd.dev/workload": "server"}
+    assert "default/lab" not in task("cordoned")["jobs"]
+
+
+def test_a_drain_spares_a_listed_job(task):
+    assert "default/web" in task("drained", jobs=["default/web"])["pods"]

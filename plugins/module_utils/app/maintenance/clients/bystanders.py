@@ -11,13 +11,15 @@ from ....engine.host import Host
 from ....holds.maintenance import unheld_devices
 from ....system import podman
 from ....system.docker import PACKAGE, SNAP, Container
-from ....system.paused import BYSTANDER, CONTAINER, Entry, Pause, Running
+from ....system.paused import BYSTANDER, CONTAINER, SERVER, Entry, Pause, Running
 from ....system.systemd.probe import is_enabled
 from . import containers
 from .declarations import Declarations, has_invalid_label
-from .jobs import ENDLESS, find_command_job, find_job
-from .model import CONMON, Process, read_processes
+from .jobs import ENDLESS, find_command_job, find_job, find_unknown_program
+from .model import CONMON, Process, has_gpu, read_processes
+from .readiness import listens
 from .services import run_by_services
+from .trees import ContainerTree
 
 BOOT_SERVICES = {PACKAGE: "docker.service", podman.PODMAN: podman.BOOT_SERVICE}
 
@@ -36,7 +38,11 @@ def find_running(host: Host, declarations: Declarations) -> list[Running]:
         if any(process.pod for process in members):
             continue
         running = Running(
-            container.name, container.id, scheduler=container.scheduler, has_invalid_label=has_invalid_label(container)
+            container.name,
+            container.id,
+            scheduler=container.scheduler,
+            has_invalid_label=has_invalid_label(container),
+            declared=declared[container.id],
         )
         if container.scheduler or container.name in attached:
             owner = container.scheduler or "its service"
@@ -44,6 +50,8 @@ def find_running(host: Host, declarations: Declarations) -> list[Running]:
             continue
         obstacle = _obstacle(host, container, members, declared[container.id])
         job = find_job(host, container, members, declared[container.id])
+        if running.declared != SERVER:
+            running = running._replace(starts_over=_repeated_program(host, container, members))
         found.append(running._replace(starts_at_boot=_starts_at_boot(host, container), obstacle=obstacle, job=job))
     known = {container.id[:12] for container in of_root}
     rootless = {it.container: it.user for it in processes if it.container and it.user and it.program != CONMON}
@@ -65,6 +73,14 @@ def _obstacle(host: Host, container: Container, members: Sequence[Process], decl
     if container.restart_policy not in ENDLESS and (job := find_command_job(host, container, members, declared)):
         return f"it runs the job {job}"
     return ""
+
+
+def _repeated_program(host: Host, container: Container, members: Sequence[Process]) -> str:
+    """Name the program of a container that has no GPU and shows no sign of a server, or return ""."""
+    if container.restart_policy in ENDLESS or has_gpu(members) or listens(host, [it.pid for it in members]):
+        return ""
+    program = find_unknown_program(ContainerTree(host, container, members))
+    return f"{program} in container {container.name}" if program else ""
 
 
 def _starts_at_boot(host: Host, container: Container) -> bool:

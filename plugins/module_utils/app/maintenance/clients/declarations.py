@@ -23,6 +23,11 @@ class Declarations(NamedTuple):
         """Return SERVER, JOB or ""."""
         return self._of_names(unit, unit.removesuffix(".service"))
 
+    def singles_out_job(self, unit: str) -> bool:
+        """Return whether a service is a job by a pattern that, unlike "*", leaves the system's own services out."""
+        patterns = [pattern for pattern in self.jobs if not fnmatchcase("systemd-journald.service", pattern)]
+        return Declarations(jobs=patterns).of_service(unit) == JOB
+
     def of_container(self, container: Container, service: str = "") -> str:
         """Return SERVER, JOB or "", by the container's name, its label and the service that runs it."""
         declared = {self._of_names(container.name), container.workload_label}

@@ -62,6 +62,12 @@ def find_command_job(host: Host, container: Container, members: Sequence[Process
     return _describe_first(tree, _own_jobs(tree, container.restart_policy in ENDLESS))
 
 
+def find_unknown_program(tree: Tree) -> str:
+    """Return a program of the workload's own command that is no known server, or ""."""
+    programs = [*_scripts(tree), *_batch_programs(tree)]
+    return _describe_first(tree, [process for process in programs if not tree.is_by_hand(process)])
+
+
 def find_service_job(host: Host, members: Sequence[Process], declared: str) -> str:
     """Return a service's program that is someone's job, or ""."""
     tree = Tree(host, members)

@@ -75,9 +75,10 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     compose.await_start(host, earlier)
     clients = find_clients(host, selection)
     found = in_address_order(host, [_entry(client) for client in clients if client.pauses or client.restarts])
-    others: list[Entry] = []
-    if selection.workloads:
-        others = bystanders.new_entries(host, bystanders.find_running(CachedHost(host), selection.declarations), found)
+    running = []
+    if selection.workloads or selection.containers:
+        running = bystanders.find_running(CachedHost(host), selection.declarations)
+    others = bystanders.new_entries(host, running, found) if selection.workloads else []
     if not (found or others or earlier.entries):
         return earlier
     if not earlier.entries:
@@ -85,6 +86,8 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     new = [*found, *others]
     if others or _pauses_workloads(clients, selection):  # monitors alone are not worth a minute on each host
         new = _with_expectations(CachedHost(host), new, clients)
+    repeated = {container.id: container.starts_over for container in running if container.starts_over}
+    new = [entry._replace(starts_over=repeated.get(entry.id)) for entry in new]
     addresses = read_addresses(host, clients).union(pause.addresses)
     pause = pause._replace(entries=_merge_entries(earlier.entries, new), addresses=tuple(sorted(addresses)))
     if pause != earlier:

@@ -32,7 +32,7 @@ def with_expectations(host: Host, entry: Entry, client: Client | None) -> Entry:
         status = _with_health(host, status, client)
     entry = entry._replace(is_watched=entry.was_up and status.is_stable, was_healthy=bool(status.is_healthy))
     if client and (client.uses_cuda or client.declared == SERVER) and not entry.was_healthy:
-        return entry._replace(listened=_listens(host, _returning_pids(host, client)))
+        return entry._replace(listened=listens(host, _returning_pids(host, client)))
     return entry
 
 
@@ -53,7 +53,7 @@ def read_status(host: Host, entry: Entry) -> WorkloadStatus:
     """Return how a workload is doing, with its health by the entry's expectations. Raises BcdError."""
     status = _own_status(host, entry)
     if status.run and entry.listened:
-        return status._replace(is_healthy=_listens(host, _client(host, entry).pids), health_delay=LOAD_SECONDS)
+        return status._replace(is_healthy=listens(host, _client(host, entry).pids), health_delay=LOAD_SECONDS)
     if status.run and entry.was_healthy and entry.kind == SERVICE:
         return _with_health(host, status, _client(host, entry))
     return status
@@ -83,7 +83,8 @@ def _with_health(host: Host, status: WorkloadStatus, service: Client) -> Workloa
     return status._replace(is_healthy=results == {True}, health_delay=max((it.health_delay for it in own), default=0))
 
 
-def _listens(host: Host, pids: Sequence[int]) -> bool:
+def listens(host: Host, pids: Sequence[int]) -> bool:
+    """Return whether one of the processes has a server's TCP port."""
     for pid in pids:
         files = host.links_in(f"/proc/{pid}/fd")
         table = "".join(host.read(f"/proc/{pid}/net/{name}") or "" for name in ("tcp", "tcp6"))

@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection, Sequence
 
 from ....engine.host import Host
-from ....system.paused import BY_HAND, INTERRUPTED, NO_AUTOSTART, OF_USER, Work
+from ....system.paused import BY_HAND, INTERRUPTED, JOB, NO_AUTOSTART, OF_USER, Work
 from ....tenants.container_names import ContainerNames
 from ....tenants.libvirt import DOMAINS
 from ....tenants.origins import LAUNCHERS
@@ -34,12 +34,15 @@ def find_work(host: Host, declarations: Declarations) -> list[Work]:
     declared = declared_containers(host, running, processes, declarations)
     for container in running:
         tree = ContainerTree(host, container, members_of(container, processes))
-        found += _work_in(f"container {container.name}", tree, declared[container.id])
+        place = f"container {container.name}"
+        programs = _work_in(place, tree, declared[container.id])
+        found += _as_declared_job(place, programs) if declared[container.id] == JOB else programs
     for name, members in _logins_and_services(host, processes).items():
         if members[0].login:
             found += _work_in_login(name, LoginTree(host, members))
         else:
-            found += _work_in_service(name, Tree(host, members), declarations.of_service(name))
+            programs = _work_in_service(name, Tree(host, members), declarations.of_service(name))
+            found += _as_declared_job(f"service {name}", programs) if declarations.singles_out_job(name) else programs
     for name, pid in find_guests(host, processes).items():
         if not host.exists(f"{DOMAINS}/autostart/{name}.xml"):
             found.append(Work(f"virtual machine {name}", [pid], outlasts_pause=True, why=NO_AUTOSTART))
@@ -50,6 +53,10 @@ def find_guests(host: Host, processes: Sequence[Process]) -> dict[str, int]:
     """Return the PID of each virtual machine that is no part of a pod, container, service or login."""
     alone = {it.pid for it in processes if not (it.pod or it.container or it.service or it.login)}
     return {domain.names[0]: domain.pid for domain in running_domains(host) if domain.pid in alone}
+
+
+def _as_declared_job(place: str, programs: Sequence[Work]) -> list[Work]:
+    return [program._replace(declared_job=place) for program in programs]
 
 
 def _work_in_login(name: str, tree: Tree) -> list[Work]:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from .....module_utils.system.paused import CONTAINER, SERVICE, Client, advise_drain
+from .....module_utils.system.paused import CONTAINER, JOB, SERVICE, Client, advise_drain
 from .....module_utils.tenants.model import Kind, Tenant
 from ...model.facts import Facts, UserFacts
 from ...model.options import Options
@@ -44,8 +44,15 @@ def with_all_containers(plan: PausePlan, users: UserFacts) -> PausePlan:
         short_id = container.id[:12]
         if short_id not in stopping:
             continue
-        client = Client(CONTAINER, container.name, container.id, containers=[short_id], job=container.job)
-        if not container.obstacle:
+        client = Client(
+            CONTAINER,
+            container.name,
+            container.id,
+            containers=[short_id],
+            job=container.job,
+            declared=container.declared,
+        )
+        if not container.obstacle or (container.declared == JOB and container.job):
             added.append(client._replace(pauses=not container.job))
         elif container.scheduler:
             added.append(client._replace(obstacle=advise_drain(container.scheduler)))

@@ -49,7 +49,8 @@ CONDITION_CHANGED = "node.condition.changed"  # the type of the event
 # With these the host boots, without its GPUs.
 DriverProblem = Literal["ModuleMissing", "ModuleMismatch", "ModuleNotTrusted", "FabricManagerMismatch"]
 DRIVER_PROBLEMS: tuple[DriverProblem, ...] = get_args(DriverProblem)
-BootProblem = Literal["KernelNotConfigured", "KernelMissing", "InitramfsMissing", DriverProblem]
+BootProblem = Literal["KernelNotConfigured", "KernelMissing", "InitramfsMissing", "OtherModuleMissing", DriverProblem]
+OTHER_MODULE_MISSING: BootProblem = "OtherModuleMissing"
 ConditionReason = Literal[
     BootProblem,
     "NotRunning",

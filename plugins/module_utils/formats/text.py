@@ -89,3 +89,8 @@ def _truncate(message: str, limit: int, tail: str) -> str:
 
 def _bytes(text: str) -> bytes:
     return text.encode("utf-8", "replace")
+
+
+def unescape_octal(field: str) -> str:
+    """Decode the octal escapes in a field of fstab, /proc/swaps or mountinfo."""
+    return re.sub(r"\\([0-7]{3})", lambda match: chr(int(match.group(1), 8)), field)

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from ..engine.unit_names import FABRIC_MANAGER, GPU_SETTINGS, K8S_JOIN, MIG_LAYOUT, VFIO
 
-DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS = KINDS = (
+DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS, MOUNTS, RDMA = KINDS = (
     "devices",
     "fabric",
     "resources",
@@ -18,6 +18,8 @@ DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS = KINDS = (
     "holds",
     "clients",
     "units",
+    "mounts",
+    "rdma",
 )
 STOPPED_BY = {
     "service nvidia-persistenced.service": GPU_SETTINGS,
@@ -29,6 +31,9 @@ SHAPE = {
     **{name: {str: int} for name in ("mig", "node", "kubelet", "dra", "slurm")},
     "offered": {str: bool},
     "clients": [str],
+    "mounts": ({str: bool}, None),
+    "active_ports": ({str: str}, None),
+    "inactive_ports": ([str], None),
 }
 
 
@@ -46,6 +51,9 @@ class Abilities(NamedTuple):
     slurm: Mapping[str, int] = {}  # GPUs by GRES name
     clients: Sequence[str] = ()  # those that have a GPU open and start by themselves
     running: Sequence[str] = ()  # those, and all other services and containers: a server may open its GPU on demand
+    mounts: Mapping[str, bool] | None = None  # for each mount point of a boot: whether it is mounted. None if unknown
+    active_ports: Mapping[str, str] = {}  # the names of RDMA ports, by adapter and number
+    inactive_ports: Sequence[str] = ()
     is_worker: bool = True  # false only if the host is known to be in no cluster
     errors: Sequence[str] = ()  # of the sources that could not be read, and count as empty
 
@@ -63,11 +71,13 @@ class Loss(NamedTuple):
 
 def to_abilities(fields: Mapping[str, Any] | None) -> Abilities:
     """Return the abilities in a fact or a record. The records of release 1.1.0 have none."""
-    return Abilities(**{name: value for name, value in (fields or {}).items() if name in Abilities._fields})
+    fields = fields or {}
+    return Abilities(**{name: fields[name] for name in Abilities._fields if fields.get(name) is not None})
 
 
 def find_losses(before: Abilities, after: Abilities, units: Collection[str] = ()) -> Iterator[Loss]:
     """Yield what the host has lost, except what a change of these `units` intends."""
+    yield from lost_mounts_and_ports(before, after)
     has_moved = VFIO in units and after.passed_through != before.passed_through
     has_new_devices = has_moved or (MIG_LAYOUT in units and _layout(after) != _layout(before))
     # libvirt moves a GPU to vfio-pci and back with its guest, so only the sum lasts.
@@ -90,6 +100,31 @@ def find_losses(before: Abilities, after: Abilities, units: Collection[str] = ()
         is_intended = STOPPED_BY.get(client) in units or (has_left and client.startswith("pod "))
         if client not in after.running and not is_intended:
             yield Loss(CLIENTS, f"The {client} ran on the GPUs before, and does not now. Check its log.")
+
+
+def lost_mounts_and_ports(before: Abilities, after: Abilities) -> Iterator[Loss]:
+    """Yield the losses that no unit intends."""
+    if points := lost_mounts(before, after.mounts):
+        advice = "Check journalctl -b, then mount each or remove its fstab line or unit."
+        yield Loss(MOUNTS, f"No longer mounted: {', '.join(points)}. {advice}")
+    if ports := _lost_ports(before, after):
+        advice = "Check their driver, their links and the subnet manager."
+        yield Loss(RDMA, f"RDMA ports are no longer active: {', '.join(ports)}. {advice}")
+
+
+def lost_mounts(before: Abilities, mounts: Mapping[str, bool] | None) -> list[str]:
+    """Return the mount points that were mounted and are not, unless the site has removed them from the boot."""
+    had = [point for point, was_mounted in (before.mounts or {}).items() if was_mounted]
+    return had if mounts is None else [point for point in had if mounts.get(point) is False]
+
+
+def _lost_ports(before: Abilities, after: Abilities) -> list[str]:
+    lost = before.active_ports.keys() - after.active_ports.keys()
+    vanished = lost.difference(after.inactive_ports)
+    appeared = after.active_ports.keys() - {*before.active_ports, *before.inactive_ports}
+    if len(appeared) >= len(vanished):  # a boot can renumber the PCI bus
+        lost -= vanished
+    return sorted(before.active_ports[port] for port in lost)
 
 
 def _layout(abilities: Abilities) -> tuple[Mapping[str, int], int]:

@@ -19,6 +19,7 @@ BASELINE_SHAPE = (
     {
         "abilities": abilities.SHAPE,
         "failed": [str],
+        "met": ([str], None),
         "units": ({str: STANDING_SHAPE}, None),
         "workloads": ({"containers": {str: bool}, "rootless": [str], "services": [str], "guests": [str]}, None),
     },
@@ -57,6 +58,7 @@ class Workloads(TypedDict):
 class _WithUnits(TypedDict, total=False):
     units: dict[str, UnitBaseline]  # those that could be planned before the work
     workloads: Workloads
+    met: list[str]  # the expectations that held: gpu_verify's options `expected_*`, and the checks in its `require`
 
 
 class Baseline(_WithUnits):

@@ -20,6 +20,7 @@ from tests.gpu.model import Machine
 from tests.unit.fakes import container_host
 from tests.unit.fakes.deb_apt import Apt
 from tests.unit.fakes.driver_archives import PIN_FILE, VERSIONS, Deb, canonical_driver, ubuntu_archive
+from tests.unit.fakes.rdma_host import add_port
 from tests.unit.fakes.sick_host import KMSG
 from tests.unit.fakes.tenants import end_process, start_process
 from tests.unit.fakes.whole_host import FRESH, NVSWITCH, WholeHost
@@ -44,6 +45,8 @@ SECRET_FILES = {
         f"/dev/sda1 / ext4 defaults 0 1\n//files.example/data /data cifs user=site,pass=DummyCifs{SECRET} 0 0\n"
     ),
 }
+PORT = ("mlx5_0", "0000:e1:00.0")
+UNPLUGGED_PORT = ("mlx5_1", "0000:e1:00.1")
 UNIT_OF = {program: unit for unit, program in CLIENTS.items()}
 CGROUP_OF = {program: File(f"0::/system.slice/{unit}\n") for program, unit in UNIT_OF.items()}
 SERVICE = "[Service]\nExecStart=/usr/bin/{}\n[Install]\nWantedBy=multi-user.target\n"
@@ -67,6 +70,7 @@ class LivedInHost(WholeHost):
     """
 
     switched = False
+    is_connected = False
     next_branch = "580"
 
     def __init__(self, runtimes, products=("H100-80GB", "H100-80GB")):
@@ -94,6 +98,30 @@ class LivedInHost(WholeHost):
         self.machine.reload()
         self.services.add("nvidia-persistenced.service", persistenced.UBUNTU, active=True)
         self.add_daemon(MONITOR, lambda runs: self.open_gpus("netdata", runs, cgroup=f"/system.slice/{MONITOR}"))
+
+    # -- storage and network
+
+    def connect(self):
+        """Mount /data from fstab, use an automount and a mount by hand, and plug in one of two InfiniBand ports."""
+        self.is_connected = True
+        self.put("/etc/fstab", f"{self.text('/etc/fstab')}files:/home /home nfs4 x-systemd.automount 0 0\n")
+        self._connect_at_boot()
+        self.mount("/home", "nfs4")
+        self.mount("/mnt", "ext4")
+
+    def _connect_at_boot(self):
+        for point in ("/data", "/home", "/mnt"):
+            self.unmount(point)
+        self.mount("/data", "cifs")
+        self.mount("/home", "autofs")
+        add_port(self, *PORT)
+        add_port(self, *UNPLUGGED_PORT, state="DOWN")
+
+    def mount(self, point, kind):
+        self.put("/proc/mounts", f"{self.text('/proc/mounts')}source {point} {kind} rw 0 0\n")
+
+    def unmount(self, point):
+        self.put("/proc/mounts", re.sub(rf"(?m)^\S+ {point} .*\n", "", self.text("/proc/mounts")))
 
     # -- packages
 
@@ -236,6 +264,8 @@ class LivedInHost(WholeHost):
         for path in [path for path in self.files if path.startswith("/run/") and path != "/run/systemd/system"]:
             del self.files[path]
         super().boot()
+        if self.is_connected:
+            self._connect_at_boot()
 
     # -- what works
 

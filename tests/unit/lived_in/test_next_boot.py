@@ -239,3 +239,25 @@ def test_a_patch_that_hides_a_failed_kernel_is_not_verified(host, site):
     site.task_file("patch.yml", lambda: host.ask(("update-grub",)))
     assert_done(site.run("reboot", request="a", patch_tasks=tasks))
     assert host.kernels.running == NEW_KERNEL
+
+
+def install_zfs(host, release):
+    index = f"/lib/modules/{release}/modules.dep"
+    host.put(index, f"{host.text(index)}extra/zfs.ko:\n")
+    host.put(f"/lib/modules/{release}/extra/zfs.ko", "")
+
+
+@pytest.mark.parametrize("way", ["patch", "override"])
+@on("slurm")
+def test_a_kernel_without_zfs_is_not_booted(host, site, way):
+    host.upgrade_kernel()
+    install_zfs(host, RELEASE)
+    host.put("/proc/modules", "zfs 6602752 6 - Live 0x0000000000000000 (POE)\n")
+    before = snapshot(host)
+    run = site.run("reboot", request="kernel", without_driver=True)
+    assert "lacks the loaded module(s) zfs" in run.stats["failed"][NAME]
+    assert snapshot(host) == before
+
+    repair = {"patch_tasks": site.task_file("zfs.yml", lambda: install_zfs(host, NEW_KERNEL))}
+    assert_done(site.run("reboot", request="kernel", **(repair if way == "patch" else run.advice[0])))
+    assert host.kernels.running == NEW_KERNEL

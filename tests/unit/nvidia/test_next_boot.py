@@ -128,3 +128,63 @@ def test_a_newer_kernel_does_not_displace_ubuntus_preferred_flavour():
     assert "6.9.0-1-oem has no initramfs" in guard_boot_menu(host)
     host.put("/etc/default/grub.d/order.cfg", 'GRUB_FLAVOUR_ORDER="generic $GRUB_FLAVOUR_ORDER"')
     assert guard_boot_menu(host) == ""
+
+
+def loaded(name="zfs", taints="(POE)", users="-"):
+    return f"{name} 6602752 6 {users} Live 0x0000000000000000 {taints}\n"
+
+
+def indexed(release, *paths):
+    index = "".join(f"{path}:\n" for path in ("updates/nvidia.ko", *paths))
+    return {f"/lib/modules/{release}/modules.dep": index, **{f"/lib/modules/{release}/{path}": "" for path in paths}}
+
+
+ZFS = {"/proc/modules": loaded(), **indexed(OLD, "extra/zfs/zfs.ko.xz", "extra/zfs/zavl.ko.xz")}
+ZFS_CONF, ZFS_LOG = "/var/lib/dkms/zfs/2.1/source/dkms.conf", "/var/lib/dkms/zfs/2.1/build/make.log"
+ZFS_DKMS = {HEADERS: "", f"{ENABLED}/dkms.service": "", ZFS_CONF: 'AUTOINSTALL="yes"\n'}
+ZFS_FAILED = {**ZFS_DKMS, ZFS_LOG: f"DKMS (dkms-3.2.2) make.log for zfs/2.1 for kernel {NEW} (x86_64)\n"}
+ZFS_AKMODS = {HEADERS: "", f"{ENABLED}/akmods.service": "", "/usr/src/akmods/zfs-kmod.latest": ""}
+OTHER_MISSING = {
+    "a failed build": (ZFS_FAILED, ZFS_LOG),
+    "that has deleted the old module": ({**ZFS_FAILED, **indexed(OLD)}, ZFS_LOG),
+    "no headers": ({**ZFS_DKMS, HEADERS: None}, f"linux-headers-{NEW} && dkms install --force zfs/2.1 -k {NEW}"),
+    "no autoinstall": ({**ZFS_DKMS, ZFS_CONF: ""}, "dkms install"),
+    "too new": ({**ZFS_DKMS, ZFS_CONF: "AUTOINSTALL=yes\nBUILD_EXCLUSIVE_KERNEL_MAX=6.7"}, "dkms install"),
+    "akmods has failed": ({**ZFS_AKMODS, f"/var/cache/akmods/zfs/2.1-for-{NEW}.failed.log": ""}, "build the module"),
+    "a stale index": ({**indexed(NEW, "zfs.ko"), f"/lib/modules/{NEW}/zfs.ko": None}, "vendor's package"),
+    "a similar name": (indexed(NEW, "kernel/xzfs.ko"), "vendor's package"),
+    "no GPU": ({"/proc/driver/nvidia/version": None}, "vendor's package"),
+}
+OTHER_HARMLESS = {
+    "weak-updates": indexed(NEW, "weak-updates/zfs/zfs.ko"),
+    "in-tree and compressed": indexed(NEW, "kernel/fs/zfs.ko.zst"),
+    "built in": {f"/lib/modules/{NEW}/modules.builtin": "kernel/fs/zfs.ko\n"},
+    "a dash": {"/proc/modules": loaded("a_b"), **indexed(OLD, "a_b.ko"), **indexed(NEW, "a-b.ko")},
+    "a merged library": {"/proc/modules": loaded() + loaded("zavl", users="zfs,"), **indexed(NEW, "zfs.ko")},
+    "a live patch": {"/proc/modules": loaded(taints="(OEK)")},
+    "the kernel's own": {"/proc/modules": loaded(taints="")},
+    "uninstalled, or from elsewhere": indexed(OLD),
+    "DKMS at boot": ZFS_DKMS,
+    "akmods at boot": ZFS_AKMODS,
+    "its own service": {
+        "/proc/modules": loaded("beegfs"),
+        **indexed(OLD, "updates/fs/beegfs_autobuild/beegfs.ko"),
+        **dict.fromkeys((HEADERS, f"{ENABLED}/beegfs-client.service"), ""),
+    },
+}
+
+
+@pytest.mark.parametrize("case", OTHER_MISSING)
+def test_a_kernel_needs_the_loaded_modules_of_other_vendors(case):
+    changes, advice = OTHER_MISSING[case]
+    host = updated_host({**ZFS, **changes})
+    host.programs["apt-get"] = pytest.fail  # it only has to exist
+    boot = check_next_boot(host)
+    assert list(boot.problems) == ["OtherModuleMissing"]
+    assert advice in boot.message
+    assert check_next_boot(host, is_quick=True) == boot
+
+
+@pytest.mark.parametrize("case", OTHER_HARMLESS)
+def test_other_modules_that_block_nothing(case):
+    assert check_next_boot(updated_host({**ZFS, **OTHER_HARMLESS[case]})).problems == {}

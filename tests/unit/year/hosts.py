@@ -34,6 +34,7 @@ class PoolHost:
 
     def join(self, name):
         self.name = name
+        self.connect()
         self.apt.offer([release_of(0)])
         self.apt.set_up([[PACKAGE]])
         self.end_job()

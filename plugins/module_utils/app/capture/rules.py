@@ -45,6 +45,7 @@ FILES: Rules = (
     (r"/(etc|usr/lib)/os-release", with_keys("ID|ID_LIKE|\\w*NAME|VERSION\\w*|\\w+_ID")),
     (r"/var/lib/dpkg/(status|updates/\d+)", matching(r"^Package: (linux-image|proxmox-kernel)-.*\nStatus: .*")),
     (r"/var/lib/dkms/.*/make\.log", matching(r" for kernel \S+ ")),
+    (r"/var/lib/dkms/.*/dkms\.conf", with_keys(r"AUTOINSTALL|BUILD_EXCLUSIVE_\w+")),
     (r"/etc/ld\.so\.cache", matching(DRIVER_LIBRARY.pattern)),
     # The first record tells whether earlier ones were overwritten.
     (r"/dev/kmsg", matching(r"^[^;\n]*;(?:NVRM|nvidia|S?Xid).*|\A[^;\n]*;")),

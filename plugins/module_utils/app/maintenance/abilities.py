@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Read what a host can do, whoever provides it: its devices, its schedulers' GPUs and its GPU clients."""
+"""Read what a host can do, whoever provides it: its devices, its schedulers' GPUs, its GPU clients and its mounts."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...engine.predicted_host import is_known
 from ...errors import BcdError
+from ...health.rdma import read_ports
 from ...nvidia import pci
 from ...nvidia.clients import Role, programs_of
 from ...nvidia.driver import driver_gpus
@@ -29,6 +30,7 @@ from ...system.kubernetes import cordon, dra
 from ...system.kubernetes.kubelet import find_kubelet
 from ...system.kubernetes.model import DOMAIN
 from ...system.kubernetes.probe import read_cluster
+from ...system.mounts import read_boot_mounts
 from ...system.slurm.probe import find_clients, read_node
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...tenants.pods import OWN_PLUGIN
@@ -48,13 +50,24 @@ def read_abilities(real: Host) -> Abilities:
     """Return the host's abilities. A source that cannot be read is empty, and is named in `errors`."""
     host = CachedHost(real)
     found = Abilities()
-    for add in (_with_gpus, _with_devices, _with_kubelet, _with_node, _with_dra, _with_slurm, _with_clients):
+    of_gpus = (_with_gpus, _with_devices, _with_kubelet, _with_node, _with_dra, _with_slurm, _with_clients)
+    for add in (*of_gpus, _with_mounts, _with_ports):
         try:
             found = add(host, found)
         except BcdError as error:
             if error.message not in found.errors:
                 found = found._replace(errors=[*found.errors, error.message])
     return found
+
+
+def _with_mounts(host: Host, found: Abilities) -> Abilities:
+    return found._replace(mounts=read_boot_mounts(host))
+
+
+def _with_ports(host: Host, found: Abilities) -> Abilities:
+    ports = {f"{port.adapter}/{port.number}": port for port in read_ports(host)}
+    active = {key: port.name for key, port in ports.items() if port.is_active}
+    return found._replace(active_ports=active, inactive_ports=[key for key in ports if key not in active])
 
 
 def _with_gpus(host: Host, found: Abilities) -> Abilities:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from ...engine.cached_host import CachedHost
@@ -16,7 +16,9 @@ from ...formats.pci_address import normalize_pci_address
 from ...nvidia.driver import library_version, loaded_driver
 from ...system import unverified
 from ...system.unverified import Baseline, failed_tests
+from ..diagnostics.verify.checks import count_gpus, read_bus
 from ..diagnostics.verify.run import Options, verify
+from ..diagnostics.verify.training import Expected, fails
 from .abilities import read_abilities
 from .losses import read_workloads
 from .restore import read_unit_baselines
@@ -39,7 +41,23 @@ def read_baseline(host: Host, tests_gpus: bool, spared: Collection[str]) -> tupl
     return Baseline(abilities=abilities.record(), failed=failed), list(abilities.errors)
 
 
-def add_baseline(host: Host, tests_gpus: bool, spared: list[str], units: list[str]) -> dict[str, Any]:
+def met_expectations(host: Host, options: Options) -> Iterator[str]:
+    """Yield the names of the expectations that the host meets. This needs no working driver."""
+    if options.expected_gpus is not None and options.expected_gpus == count_gpus(read_bus(host), (), None).pci:
+        yield "expected_gpus"
+    expected = options.expected
+    if expected.ports and not fails(host, "rdma", Expected(ports=expected.ports)):
+        yield "expected_rdma_ports"
+    else:  # the rate then applies to every active port
+        expected = expected._replace(ports=0)
+    if expected.rate and not fails(host, "rdma", expected):
+        yield "expected_rdma_rate"
+    yield from (check for check in expected.checks if not fails(host, check, expected))
+
+
+def add_baseline(
+    host: Host, tests_gpus: bool, spared: list[str], units: list[str], gpu_test: Mapping[str, Any]
+) -> dict[str, Any]:
     """Add the baseline to the record of unverified work, unless it has one. Return it with what is unreadable."""
     record = unverified.read_unverified(host)
     if record is None:
@@ -47,6 +65,7 @@ def add_baseline(host: Host, tests_gpus: bool, spared: list[str], units: list[st
     errors: list[str] = []
     if "baseline" not in record:
         record["baseline"], errors = read_baseline(host, tests_gpus, spared)
+        record["baseline"]["met"] = list(met_expectations(CachedHost(host), Options(**gpu_test)))
         record["baseline"]["units"] = read_unit_baselines(units, host)
         try:
             record["baseline"]["workloads"] = read_workloads(CachedHost(host))

@@ -184,10 +184,10 @@ RECORDS = _by_name(
 )
 
 
-def save_baseline(host: Host, *, tests_gpus: bool, spared: list[str], units: list[str]) -> Fields:
+def save_baseline(host: Host, *, tests_gpus: bool, spared: list[str], units: list[str], gpu_test: Fields) -> Fields:
     from .baseline import add_baseline
 
-    return add_baseline(host, tests_gpus=tests_gpus, spared=spared, units=units)
+    return add_baseline(host, tests_gpus=tests_gpus, spared=spared, units=units, gpu_test=gpu_test)
 
 
 def save_ended(host: Host, jobs: dict[str, str]) -> None:

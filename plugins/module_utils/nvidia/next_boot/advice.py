@@ -13,7 +13,7 @@ from ...engine.host import Host
 from ...system.boot.kernel_files import installed_initramfs, lacks_image
 from ...system.boot.menu import GRUB_MENUS, Entry, reads_entry_files
 from ..driver import library_version
-from .builders import dkms_module, failed_build_log, has_headers, uses_akmods
+from .builders import dkms_module, dkms_sources, failed_build_log, failed_dkms_log, has_headers, uses_akmods
 
 MAKE_ROOM = "Free space in /boot if it is full, then run"
 UPDATE_DRIVER = (
@@ -26,8 +26,11 @@ def describe_kernel(host: Host, entry: Entry, release: str, unconfigured: str) -
     """Describe a kernel that lacks a part. Configuring its package also builds the initramfs and the menu."""
     if unconfigured:
         problem = f"Kernel {release} is only partly installed: the package {unconfigured} is not configured."
-        has_failed_build = failed_build_log(host, release, library_version(host) or "")
-        fix = "Its NVIDIA module did not build. Once that is fixed, run" if has_failed_build else MAKE_ROOM
+        fix = MAKE_ROOM
+        if failed_build_log(host, release, library_version(host) or ""):
+            fix = "Its NVIDIA module did not build. Once that is fixed, run"
+        elif failed := [source for source in dkms_sources(host) if failed_dkms_log(host, release, source)]:
+            fix = f"DKMS did not build {', '.join(failed)}. Once that is fixed, run"
         return {"KernelNotConfigured": f"{problem} {fix} `dpkg --configure -a`."}
     if lacks_image(host, entry):
         commands = _menu_commands(host, entry, release) or [f"kernel-install remove {release}"]
@@ -84,6 +87,21 @@ def _module_fix(host: Host, release: str, library: str) -> str:
         return (
             f"Its build failed: see {log}. The kernel may need a newer driver than {library}. {UPDATE_DRIVER} If the "
             f"branch has none, roll out a newer branch. For another cause, fix it and run {_quoted(commands)}."
+        )
+    return f"Run {_quoted(commands)}."
+
+
+def describe_other_fix(host: Host, release: str, source: str, log: str) -> str:
+    """Return how to get another vendor's module. DKMS has its `source` and the `log` of a failure, or they are ""."""
+    if not source:
+        return "Install the vendor's package for that kernel, or build the module for it."
+    commands = [f"dkms install --force {source} -k {release}"]
+    if not has_headers(host, release):
+        commands.insert(0, _install_headers(host, release))
+    if log:
+        return (
+            f"The build failed: see {log}. Install a version that supports this kernel, or fix the cause and run "
+            f"{_quoted(commands)}."
         )
     return f"Run {_quoted(commands)}."
 

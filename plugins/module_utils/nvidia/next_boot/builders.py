@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Find out whether DKMS or akmods builds the NVIDIA module, and whether it will do so during a boot."""
+"""Find out whether DKMS or akmods builds a module, and whether it will do so during a boot."""
 
 from __future__ import annotations
 
@@ -16,6 +16,24 @@ def dkms_module(host: Host, version: str) -> str:
     """Return DKMS's name for this version of the driver, such as "nvidia/580.95.05", or ""."""
     names = (name for name in _nvidia_names(host, DKMS) if version in host.names(f"{DKMS}/{name}"))
     return next((f"{name}/{version}" for name in names), "")
+
+
+def dkms_sources(host: Host) -> list[str]:
+    """Return the newest version of each of DKMS's packages, such as "zfs/2.3.2"."""
+    from ...system.packages.model import version_key  # not for a converged pass
+
+    sources = []
+    for package in host.names(DKMS):
+        folder = f"{DKMS}/{package}"
+        if versions := [name for name in host.names(folder) if host.exists(f"{folder}/{name}/source")]:
+            sources.append(f"{package}/{max(versions, key=version_key)}")
+    return sources
+
+
+def failed_dkms_log(host: Host, release: str, source: str) -> str:
+    """Return the log that DKMS has left of a failed build for this kernel, or ""."""
+    log = f"{DKMS}/{source}/build/make.log"  # a successful build moves it away
+    return log if source and f" for kernel {release} " in (host.read(log) or "") else ""
 
 
 def is_installed_by_dkms(host: Host, release: str, version: str) -> bool:
@@ -40,8 +58,7 @@ def has_headers(host: Host, release: str) -> bool:
 def failed_build_log(host: Host, release: str, version: str) -> str:
     """Return the log that a failed build of this version for this kernel has left, or ""."""
     if module := dkms_module(host, version):
-        log = f"{DKMS}/{module}/build/make.log"  # a successful build moves it away
-        return log if f" for kernel {release} " in (host.read(log) or "") else ""
+        return failed_dkms_log(host, release, module)
     for name in _nvidia_names(host, AKMODS_CACHE):
         for file in host.names(f"{AKMODS_CACHE}/{name}"):
             if file.startswith(version) and file.endswith(f"-for-{release}.failed.log"):

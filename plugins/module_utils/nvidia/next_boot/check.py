@@ -18,10 +18,13 @@ from ...engine.unit_names import KERNEL_MODULES, NVIDIA_DRIVER
 from ...system.boot.kernel_files import lacks_image, lacks_initramfs, unconfigured_package
 from ...system.boot.menu import Entry
 from ...system.boot.next_kernel import booted_grub_entry, default_entry, release_in
+from ...system.kernel import modules
 from ...system.kernel.modules import running_release
 
 LOADED = "/proc/driver/nvidia/version"
 DRIVER_CONTAINER = "/run/nvidia/driver/usr"  # the GPU Operator's container builds the module after each boot
+DRIVER_MODULES = ("nvidia", "nvidia_uvm", "nvidia_modeset", "nvidia_drm", "nvidia_peermem", "nvidia_vgpu_vfio")
+LIVE_PATCHERS = ("kpatch", "ksplice", "kcare")  # prefixes of modules that the kernel may not mark as live patches
 
 
 class NextBoot(NamedTuple):
@@ -80,12 +83,28 @@ def check_entry(host: Host, entry: Entry, is_quick: bool = False) -> NextBoot:
         from .advice import describe_kernel
 
         problems = describe_kernel(host, entry, release, package)
+    if not (is_quick and release == running) and (absent := _absent_modules(host, release, running)):
+        from .other_modules import check_other_modules
+
+        problems.update(check_other_modules(host, release, absent))
     if not needs_module(host):
         return NextBoot(release, problems)
     from .module import check_driver
 
     has_module, module_problems = check_driver(host, release, is_quick)
     return NextBoot(release, {**problems, **module_problems}, has_module)
+
+
+def _absent_modules(host: Host, release: str, running: str) -> dict[str, list[str]]:
+    """Return the installed and loaded modules of other vendors that a kernel lacks, each with its users."""
+    absent = {}
+    for name, users in modules.out_of_tree_modules(host).items():
+        if name in DRIVER_MODULES or name.startswith(LIVE_PATCHERS) or modules.has_module(host, release, name):
+            continue
+        # An update of a DKMS package deletes the running kernel's module before it builds.
+        if modules.module_path(host, running, name) or name in map(modules.kernel_name, host.names("/var/lib/dkms")):
+            absent[name] = users
+    return absent
 
 
 def _check_unknown_kernel(host: Host) -> NextBoot:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ...engine.codes import DRIVER_PROBLEMS
+from ...engine.codes import DRIVER_PROBLEMS, OTHER_MODULE_MISSING
 from ...engine.host import Host
 from .check import NextBoot, check_entry, check_next_boot
 
@@ -20,9 +20,10 @@ def check_new_menu(host: Host) -> NextBoot:
     return NextBoot()
 
 
-def _damage(boot: NextBoot) -> tuple[bool, bool]:
-    """A host that may not come up is worse off than one that comes up without its GPUs."""
-    return any(problem not in DRIVER_PROBLEMS for problem in boot.problems), bool(boot.problems)
+def _damage(boot: NextBoot) -> tuple[bool, bool, bool]:
+    """A host that may not come up is worse off than one that comes up without its storage, or its GPUs."""
+    of_kernel = boot.problems.keys() - {*DRIVER_PROBLEMS, OTHER_MODULE_MISSING}
+    return bool(of_kernel), OTHER_MODULE_MISSING in boot.problems, bool(boot.problems)
 
 
 def guard_boot_menu(host: Host) -> str:

@@ -49,6 +49,35 @@ def is_builtin(host: Host, name: str) -> bool:
     return name in parse_builtin(host.read(f"/lib/modules/{running_release(host)}/modules.builtin") or "")
 
 
+def out_of_tree_modules(host: Host) -> dict[str, list[str]]:
+    """Return the loaded out-of-tree modules, except the kernel's live patches, each with the modules that use it."""
+    modules = {}
+    for fields in map(str.split, (host.read("/proc/modules") or "").splitlines()):
+        taints = "".join(fields[6:])
+        if "O" in taints and "K" not in taints:
+            modules[fields[0]] = [user for user in fields[3].split(",") if user not in ("", "-", "[permanent]")]
+    return modules
+
+
+def module_path(host: Host, release: str, name: str) -> str:
+    """Return the existing file to which depmod's index of a kernel leads, or "". `name` uses underscores."""
+    index = host.read(f"/lib/modules/{release}/modules.dep") or ""
+    file = re.escape(name).replace("_", "[-_]") + r"\.ko[.\w]*(?=:)"
+    for match in re.finditer(file, index):  # far faster than a pattern for the whole line
+        folder = index[index.rfind("\n", 0, match.start()) + 1 : match.start()]
+        path = f"/lib/modules/{release}/{folder}{match[0]}"
+        if path.endswith(f"/{match[0]}") and host.exists(path):
+            return path
+    return ""
+
+
+def has_module(host: Host, release: str, name: str) -> bool:
+    """Return whether a kernel has a module, as a file or built in. `name` uses underscores."""
+    if module_path(host, release, name):
+        return True
+    return name in parse_builtin(host.read(f"/lib/modules/{release}/modules.builtin") or "")
+
+
 def parse_builtin(text: str) -> frozenset[str]:
     """Return the module names in modules.builtin, which has lines like "kernel/drivers/net/tun.ko"."""
     names = (line.strip().rpartition("/")[2] for line in text.splitlines())

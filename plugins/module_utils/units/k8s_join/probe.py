@@ -13,6 +13,7 @@ from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...engine.root_config import read_host_config
 from ...errors import Refused, StepFailed, Unreadable
+from ...formats.text import unescape_octal
 from ...nvidia.driver import DRIVER, driver_gpus, loaded_driver
 from ...nvidia.pci import gpus as pci_gpus
 from ...nvidia.smi.per_gpu import has_driver
@@ -61,7 +62,6 @@ from .node_ip import EXTRA_ARGS, NodeIpState, find_overrides, probe_node_ip
 from .packages.probe import probe_software
 from .plan import Prerequisites, RemovalState, State
 from .swap.probe import kubelet_allows_swap, probe_swap
-from .swap.sources import unescape
 
 HOST_NAME = "/proc/sys/kernel/hostname"
 RESOLV_CONF = re.compile(r"""^resolvConf: *["']?(/[^\s"']*)""", re.MULTILINE)
@@ -312,9 +312,13 @@ def find_data_mounts(host: Host) -> tuple[str, ...]:
         left, _dash, right = line.partition(" - ")
         fields = left.split(" ")
         kind = right.split(" ")[0]
-        path = unescape(fields[4]) if len(fields) > 4 else ""
+        path = unescape_octal(fields[4]) if len(fields) > 4 else ""
         is_below = any(path.startswith(f"{folder}/") for folder in folders)
-        if is_below and kind not in VOLATILE_FILE_SYSTEMS and not _is_ephemeral_subpath(path, unescape(fields[3])):
+        if (
+            is_below
+            and kind not in VOLATILE_FILE_SYSTEMS
+            and not _is_ephemeral_subpath(path, unescape_octal(fields[3]))
+        ):
             data_mounts.append(f"{path} ({kind})")
     return tuple(data_mounts)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
+from ....module_utils.system.abilities import MOUNTS
 from ....module_utils.system.kept_drain import KeptDrain
 from ....module_utils.system.patch_record import PatchRecord
 from ....module_utils.system.patch_watch import PatchWatch
@@ -48,6 +49,7 @@ def readiness_timeouts(options: Options) -> dict[str, Any]:
         "stable_time": options.verification.stable_time,
         "ready_timeout": options.verification.ready_timeout,
         "playbook": options.playbook,
+        "needs_mounts": MOUNTS not in options.verification.ignore_lost,
     }
 
 
@@ -121,9 +123,13 @@ class RemoteHost(Journal):
         """Add the programs that the run ends to that record."""
         stop_if(problem_of(self._send("save_ended", jobs=dict(jobs))), "RecordFailed", Effect.SKIP, NOT_RECORDED)
 
-    def save_baseline(self, *, tests_gpus: bool, spared: Sequence[str], units: Sequence[str]) -> Baseline:
+    def save_baseline(
+        self, *, tests_gpus: bool, spared: Sequence[str], units: Sequence[str], gpu_test: Result
+    ) -> Baseline:
         """Add what the host can do to that record, and return it."""
-        result = self._send_leased("save_baseline", tests_gpus=tests_gpus, spared=spared, units=units)
+        result = self._send_leased(
+            "save_baseline", tests_gpus=tests_gpus, spared=spared, units=units, gpu_test=gpu_test
+        )
         stop_if(problem_of(result), "RecordFailed", prefix="Cannot record what the host can do: ")
         if result["unreadable"]:
             self.say(f"Warning: the verification will not cover all of the host. {sentences(*result['unreadable'])}")

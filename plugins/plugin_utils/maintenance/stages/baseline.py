@@ -54,6 +54,7 @@ def record_baseline(context: Context, units: Collection[str]) -> Baseline:
         tests_gpus=context.options.verification.verify_gpus and is_untouched,
         spared=[*context.work.reset.gpus, *(finding.pci for finding in start.nvidia.findings or ())],
         units=restorable(units) if is_untouched else [],
+        gpu_test=dict(context.options.gpu_test),
     )
 
 

@@ -5,17 +5,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Any
 
 from ....module_utils.engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ....module_utils.formats.option_names import rename_options
 from ....module_utils.system.abilities import to_abilities
+from ....module_utils.system.maintenance_state import REBOOT
 from ....module_utils.system.unverified import Baseline, failed_tests
 from ...sentences import sentences
 from ..decide.regressions import baseline_of, known_symptoms, subjects_of
-from ..model.blocker import GPU_TEST_FAILED
+from ..model.blocker import GPU_TEST_FAILED, UNREACHABLE
 from ..model.facts import Facts
 from ..model.options import VERIFY_VARIABLES, Options
 from ..model.parse_facts import parse_facts
@@ -26,6 +27,7 @@ from .context import Context
 
 VALIDATOR_SECONDS = 15  # the GPU Operator's validator computes for a moment after each boot, even on a drained host
 FABRIC_NOT_READY = 802  # CUDA's error
+EXPECTATIONS = ("expected_gpus", "expected_rdma_ports", "expected_rdma_rate", "require")
 AS_BEFORE = "Warning, as before the change: "
 
 
@@ -37,7 +39,10 @@ def run_gpu_test(context: Context) -> None:
     host.say("Testing the GPUs")
     is_reboot = WorkKind.REBOOT in context.work.kinds  # which lets pods, holds and servers return with the boot
     is_idle = context.work.needs_drain and not is_reboot
-    attempt = partial(_attempt, context, started=host.clock(), is_idle=is_idle)
+    given = _test_options(context.options, is_idle=is_idle)
+    if context.options.playbook == REBOOT and _has_expectations(given):
+        given = _without_unmet_expectations(context, given)
+    attempt = partial(_attempt, context, given, started=host.clock(), is_idle=is_idle)
     timeout = max(VALIDATOR_SECONDS, context.options.verification.ready_timeout)
     result = host.poll(attempt, lambda tested: tested["summary"] if tested.get("is_early") else "", timeout)
 
@@ -52,10 +57,27 @@ def run_gpu_test(context: Context) -> None:
         host.say((AS_BEFORE if "msg" in result else "Warning: ") + result["summary"])
 
 
-def _attempt(context: Context, *, started: float, is_idle: bool) -> Result:
+def _has_expectations(given: Mapping[str, Any]) -> bool:
+    return any(name in given for name in EXPECTATIONS)
+
+
+def _without_unmet_expectations(context: Context, given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options without the expectations that the host is not known to have met before. Raises Stop."""
+    facts = context.probe()
+    stop_if(facts.probe_error, UNREACHABLE)
+    baseline = baseline_of(facts)
+    met = (baseline.get("met") if baseline else None) or ()
+    kept = {name: value for name, value in given.items() if name in met or name not in EXPECTATIONS}
+    if required := [check for check in given.get("require", ()) if check in met]:
+        kept["require"] = required
+    if unmet := [VERIFY_VARIABLES[name] for name in given if kept.get(name) != given[name]]:
+        context.host.say(f"Warning: {', '.join(unmet)}: not seen to hold before the reboot, so not enforced.")
+    return kept
+
+
+def _attempt(context: Context, given: Mapping[str, Any], *, started: float, is_idle: bool) -> Result:
     """Return gpu_verify's result. It has not `failed` for an old failure, and `is_early` on a starting host."""
     host = context.host
-    given = _test_options(context.options, is_idle=is_idle)
     result = host.module("gpu_verify", **given)
     may_have_validator = is_idle and context.cordons and host.clock() < started + VALIDATOR_SECONDS
     if result.get("state") == "untested" and may_have_validator:
@@ -63,7 +85,7 @@ def _attempt(context: Context, *, started: float, is_idle: bool) -> Result:
     if not (problem_of(result) and failed_tests(result)) or given.get("fail_on") == "partial":
         return result
     facts = parse_facts(host.probe(health=True))
-    if _failed_before(context, result, facts):
+    if _failed_before(context, given, result, facts):
         return {**result, "failed": False}
     # A host answers early in its boot.
     may_be_starting = WorkKind.REBOOT in context.work.kinds or _awaits_fabric(result, facts)
@@ -87,7 +109,7 @@ def _test_options(options: Options, *, is_idle: bool) -> dict[str, Any]:
     return given
 
 
-def _failed_before(context: Context, result: Result, facts: Facts) -> bool:
+def _failed_before(context: Context, given: Mapping[str, Any], result: Result, facts: Facts) -> bool:
     """Return whether every failed test is older than the work, and not what the work is for."""
     is_for_driver = not {NVIDIA_DRIVER, FABRIC_MANAGER}.isdisjoint(subjects_of(facts))
     has_working_gpu = any(device["status"] == "passed" for device in result["devices"])
@@ -95,7 +117,7 @@ def _failed_before(context: Context, result: Result, facts: Facts) -> bool:
         return False
     baseline = baseline_of(facts)
     had_driver = baseline is not None and baseline["abilities"]["gpus"]
-    expects_gpus = had_driver or facts.nvidia.driver.library or result["devices"] or context.options.gpu_test
+    expects_gpus = had_driver or facts.nvidia.driver.library or result["devices"] or _has_expectations(given)
     if not expects_gpus:  # such as a host of guests
         return WorkKind.REBOOT in context.work.kinds or baseline is not None
     if baseline is None:  # it was changed by hand or by an earlier release

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from ....module_utils.system.abilities import Loss, to_abilities
+from ....module_utils.system.abilities import MOUNTS, RDMA, Loss, lost_mounts_and_ports, to_abilities
 from ...sentences import sentences
 from ..decide.regressions import (
     baseline_of,
@@ -37,6 +37,7 @@ def verify_host(context: Context, *, units: Collection[str] = (), recovered_gpus
     checks = context.options.verification
     ids = tuple(gpu_ids(start.nvidia, recovered_gpus))
     tolerated = {name for name in known_symptoms(start, start.stored.unverified) if not _concerns(name, ids)}
+    _await_mounts_and_ports(context)
     if context.pause.has_mig_manager and _had_mig_devices(context.probe()):  # only it creates them again
         restore_clients(context)
         _await_devices(context, tolerated, units)
@@ -76,6 +77,28 @@ def _allow_new_holds(context: Context) -> None:
         context.host.save_unverified({**record, "takes_holds": True})
 
 
+def _await_mounts_and_ports(context: Context) -> None:
+    """Wait for the file systems and RDMA ports, which a workload needs when it starts. Raises Stop."""
+    options = context.options
+    earlier = baseline_of(context.start)
+    had = to_abilities(earlier["abilities"]) if earlier else context.start.nvidia.abilities
+    if not (had.active_ports or any((had.mounts or {}).values())):
+        return
+
+    def losses(facts: Facts) -> list[Loss]:
+        if error := facts.probe_error:
+            return [Loss("", error)]
+        baseline = baseline_of(facts)
+        before = to_abilities(baseline["abilities"] if baseline else None)
+        return list(lost_mounts_and_ports(before, facts.nvidia.abilities))
+
+    def awaited(facts: Facts) -> str:
+        return sentences(*(loss.message for loss in losses(facts) if loss.kind not in options.verification.ignore_lost))
+
+    facts = context.poll_facts(awaited, options.verification.ready_timeout, health=True)
+    stop_if(describe_regressions(losses(facts), facts, options), "VerificationFailed")
+
+
 def _await_devices(context: Context, tolerated: Collection[str], units: Collection[str]) -> Facts:
     """Wait until the host has all that it had, and return its facts. Raises Stop."""
     options = context.options
@@ -92,7 +115,8 @@ def _await_devices(context: Context, tolerated: Collection[str], units: Collecti
 
     facts = context.poll_facts(awaited, options.verification.ready_timeout, health=True)
     lost = losses(facts)
-    stop_if(describe_regressions(lost, facts, options), "VerificationFailed", prefix="The GPUs are not usable: ")
+    prefix = "" if all(loss.kind in (MOUNTS, RDMA) for loss in lost) else "The GPUs are not usable: "
+    stop_if(describe_regressions(lost, facts, options), "VerificationFailed", prefix=prefix)
     for loss in lost:
         context.host.say(f"Warning: {loss.message}")
     if remaining := [text for name, text in symptoms(facts).items() if name in tolerated]:

@@ -27,6 +27,7 @@ from ..model.options import ROLLBACK_SPEC, VERIFY_VARIABLES, Options, Section
 from .settings import read_settings
 from .task_files import has_no_tasks
 
+NOT_FOR_REBOOT = ("dcgm_level", "dcgm_timeout", "fail_on")  # workloads may have the GPUs again after a boot
 UNATTENDED = {
     "keep_draining": True,
     "max_drain_days": 7,
@@ -43,13 +44,11 @@ def read_options(variables: Variables, playbook: Playbook = "rollout") -> Option
         given = _with_unattended_defaults(given, playbook)
     if given.get("keep_draining"):
         given.setdefault("wait_for_jobs", True)
-    gpu_test = {}
     if playbook == REBOOT:
         _settle_reboot_drain(given)
-    else:
-        gpu_test = _verify_options(variables)
-    if gpu_test and VerificationOptions(given).verify_gpus:
-        _check_verify_options(gpu_test)
+    gpu_test = {}
+    if VerificationOptions(given).verify_gpus:
+        gpu_test = _validate_verify_options(_verify_options(variables, playbook))
     servers = f"bcd_{playbook}_servers"
     if variables.get(servers) is UNSET:
         servers = f"{SHARED}servers"
@@ -128,9 +127,11 @@ def _or_none(value: Any) -> Any:
     return None if value is UNSET else value
 
 
-def _verify_options(variables: Variables) -> dict[str, Any]:
+def _verify_options(variables: Variables, playbook: Playbook) -> dict[str, Any]:
     given = {}
     for name, variable in VERIFY_VARIABLES.items():
+        if playbook == REBOOT and name in NOT_FOR_REBOOT:
+            continue
         value = variables.get(variable)
         if value is UNSET or is_empty(value):
             continue
@@ -140,8 +141,8 @@ def _verify_options(variables: Variables) -> dict[str, Any]:
     return given
 
 
-def _check_verify_options(given: Mapping[str, Any]) -> None:
-    """Raise InvalidVariable for options that gpu_verify would refuse, which it could do only after the change."""
+def _validate_verify_options(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options in their types. Raises InvalidVariable now, where gpu_verify would after the change."""
     validated: dict[str, Any] = {}
     for name, value in given.items():
         validation = ArgumentSpecValidator({name: VERIFY_SPEC[name]}).validate({name: value})
@@ -152,3 +153,4 @@ def _check_verify_options(given: Mapping[str, Any]) -> None:
         check_verify_options(validated)
     except Refused as error:
         raise InvalidVariable(rename_options(error.message, VERIFY_VARIABLES, is_message=True)) from None
+    return validated

@@ -68,7 +68,12 @@ def test_an_invalid_option_of_the_verification_is_refused_before_the_change(name
 
 def test_the_verification_gets_the_expectations_of_a_training_host():
     given = {"expected_rdma_ports": "8", "expected_rdma_rate": 400, "require": "acs,memlock"}
-    assert read_options(Variables({f"bcd_verify_{name}": it for name, it in given.items()}, None)).gpu_test == given
+    options = read_options(Variables({f"bcd_verify_{name}": it for name, it in given.items()}, None))
+    assert options.gpu_test == {**given, "expected_rdma_ports": 8, "require": ["acs", "memlock"]}
+
+
+def test_fail_on_does_not_turn_the_test_of_a_reboot_off():
+    assert read_options(Variables({"bcd_verify_fail_on": "never"}, None), "reboot").gpu_test == {}
 
 
 def test_a_timeout_takes_a_duration_and_the_canary_a_percentage_of_its_pool():

@@ -66,11 +66,12 @@ def await_expected(host: Host, expected: Expected, skip: Collection[str], second
     if not uptime:
         return
     end = host.clock() + min(seconds, BOOT_SECONDS - int(uptime[0]))
-    while host.clock() < end and any(_fails(host, name, expected) for name in awaited):
+    while host.clock() < end and any(fails(host, name, expected) for name in awaited):
         host.sleep(POLL_SECONDS)
 
 
-def _fails(host: Host, name: str, expected: Expected) -> bool:
+def fails(host: Host, name: str, expected: Expected) -> bool:
+    """Return whether this check fails the host."""
     verdict = run_check(host, name, expected)
     return verdict is not None and verdict[0] == FAILED
 

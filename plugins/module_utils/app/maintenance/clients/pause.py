@@ -17,7 +17,9 @@ from ....nvidia.clients import DEPLOY
 from ....nvidia.driver import DRIVER, has_mismatch
 from ....nvidia.gpu_operator import TOOLKIT
 from ....nvidia.smi.client import listed_gpus
+from ....system.abilities import lost_mounts, to_abilities
 from ....system.maintenance_state import ROLLOUT
+from ....system.mounts import read_boot_mounts
 from ....system.paused import (
     BYSTANDER,
     CONTAINER,
@@ -160,6 +162,8 @@ def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, lis
     if not pause.entries:
         pods.end_outdated_plugins(host)
         return pause, []
+    if timeouts.needs_mounts:
+        _require_mounts(host, pause)
     proxies = Proxies(host, pause.addresses)
     local = [*pause.of_kind(CONTAINER), *pause.of_kind(SERVICE)]
     errors = _restore_pods(host, pause)
@@ -182,6 +186,22 @@ def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, lis
         raise failure(" ".join(messages), retryable=errors.keys().isdisjoint((*local, *started)))
     restored = tuple(entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended)
     return pause._replace(entries=restored), reloaded
+
+
+def _require_mounts(host: Host, pause: Pause) -> None:
+    """Raise StepFailed if a service or container would start on an empty mount point, and write its data there."""
+    if not any(entry.kind in (*LOCAL_KINDS, BYSTANDER) for entry in pause.entries):
+        return
+    lost: list[str] = []
+    with suppress(BcdError):  # the verification reports what is unreadable
+        record = read_unverified(host)
+        if record and "baseline" in record:
+            lost = lost_mounts(to_abilities(record["baseline"]["abilities"]), read_boot_mounts(host))
+    if lost:
+        raise StepFailed(
+            f"They stay paused until a run finds {', '.join(lost)} mounted, or has mounts in "
+            "bcd_maintenance_ignore_lost."
+        )
 
 
 def _start_with_bystanders(host: Host, local: Sequence[Entry], ended: Sequence[Entry]) -> dict[Entry, str]:

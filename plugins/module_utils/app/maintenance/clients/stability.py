@@ -34,6 +34,7 @@ class ReadinessTimeouts(NamedTuple):
     stable_time: int
     ready_timeout: int
     playbook: str  # whose variables these are
+    needs_mounts: bool = True  # false if the site accepts their loss
 
 
 class _Watch:

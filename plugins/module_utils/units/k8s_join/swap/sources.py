@@ -10,6 +10,7 @@ from collections.abc import Collection
 from typing import Any, NamedTuple
 
 from ....engine.state_format import STATE, Fields, StateFile
+from ....formats.text import unescape_octal
 
 RECORD = f"{STATE}/k8s-swap.json"
 LOSS_WARNING = "swap then stays off when this machine leaves its cluster"
@@ -94,9 +95,9 @@ def parse_swaps(text: str) -> tuple[Area, ...]:
     for line in text.splitlines()[1:]:
         fields = line.split()
         if len(fields) == 5 and all(re.fullmatch(r"-?\d+", field) for field in fields[2:]):
-            areas.append(Area(unescape(fields[0]), fields[1], *(int(field) for field in fields[2:])))
+            areas.append(Area(unescape_octal(fields[0]), fields[1], *(int(field) for field in fields[2:])))
         elif fields:  # the kubelet counts any line as a swap area
-            areas.append(Area(unescape(fields[0])))
+            areas.append(Area(unescape_octal(fields[0])))
     return tuple(areas)
 
 
@@ -115,7 +116,7 @@ def swap_lines(text: str) -> tuple[str, ...]:
 
 def swap_specs(text: str) -> tuple[str, ...]:
     """Return the first field of each swap line: a path, UUID=... or LABEL=..."""
-    return tuple(unescape(line.split()[0]) for line in swap_lines(text))
+    return tuple(unescape_octal(line.split()[0]) for line in swap_lines(text))
 
 
 def swap_devices(text: str) -> tuple[str, ...]:
@@ -125,11 +126,6 @@ def swap_devices(text: str) -> tuple[str, ...]:
         f"/dev/disk/{UDEV_FOLDERS[kind]}/{value.strip(chr(34))}" if kind in UDEV_FOLDERS else kind
         for kind, _is, value in specs
     )
-
-
-def unescape(field: str) -> str:
-    """Decode the octal escapes in a field of fstab, /proc/swaps or mountinfo."""
-    return re.sub(r"\\([0-7]{3})", lambda match: chr(int(match.group(1), 8)), field)
 
 
 def comment_out_swap(text: str) -> str:

@@ -1,0 +1,125 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A host returns to service only with its file systems, its RDMA ports and the expectations that it met."""
+
+from __future__ import annotations
+
+import json
+from functools import partial
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system import unverified
+from tests.unit.fakes.rdma_host import add_port
+from tests.unit.fakes.sick_host import xid
+from tests.unit.lived_in.host import NAME, PORT
+from tests.unit.lived_in.maintenance import assert_done, driver_change
+from tests.unit.lived_in.sections import on
+from tests.unit.lived_in.steering import after
+
+HALF_RATE = "200 Gb/sec (4X HDR)"
+
+
+@pytest.fixture(autouse=True)
+def connected(host):
+    host.connect()
+
+
+def reboot(site, effect=lambda: None, **given):
+    return site.run("reboot", request="2027-02", hook=after("reboot", effect), ready_timeout=10, **given)
+
+
+@on("slurm")
+def test_a_node_stays_drained_until_its_port_is_back(host, site):
+    run = reboot(site, partial(add_port, host, *PORT, state="INIT"))
+    assert "no longer active: mlx5_0/1 (0000:e1:00.0). Check" in run.stats["failed"][NAME]
+    assert "bcd_reboot_ignore_lost=rdma." in run.summary
+    assert host.faults()
+
+    add_port(host, *PORT)
+    assert_done(reboot(site))
+    assert host.faults() == []
+
+
+@on("docker")
+@pytest.mark.parametrize("fix", ["mount", *(pytest.param(fix, marks=pytest.mark.slow) for fix in ("fstab", "accept"))])
+def test_no_server_starts_on_an_empty_mount_point(host, site, fix):
+    host.add_model_server()
+    for _run in range(2):
+        run = reboot(site, partial(host.unmount, "/data"), restart_workloads=True)
+        assert "No longer mounted: /data. Check" in run.stats["failed"][NAME]
+        assert "ollama" not in host.pids
+
+    if fix == "mount":
+        host.mount("/data", "cifs")
+    elif fix == "fstab":
+        host.put("/etc/fstab", "")
+    assert_done(reboot(site, restart_workloads=True, ignore_lost=["mounts"] if fix == "accept" else []))
+    assert "ollama" in host.pids
+    assert host.faults() == []
+    assert site.admin.leaks() == set()
+
+
+@pytest.mark.slow
+@on("slurm")
+def test_a_slow_mount_is_awaited(host, site):
+    boots = []
+
+    def mount_late(name, perform):
+        result = perform()
+        if name == "reboot":
+            host.unmount("/data")
+            boots.append(host.unix)
+        elif boots and host.unix > boots[0] + 100:
+            host.mount("/data", "cifs")
+        return result
+
+    assert_done(site.run("reboot", request="2027-02", hook=mount_late))
+    assert host.unix > boots[0] + 100
+
+
+@pytest.mark.slow
+@on("slurm")
+@pytest.mark.parametrize("work", ["rollout", "rollback", "reset"])
+def test_other_maintenance_needs_the_mounts_too(host, site, work):
+    job = driver_change(site, rollback=work == "rollback")
+    if work == "reset":
+        xid(host, 0, 119)
+        job = partial(site.run, "reset")
+    run = job(hook=after("save_baseline", partial(host.unmount, "/data")), ready_timeout=10)
+    assert "No longer mounted: /data" in run.stats["failed"][NAME]
+    assert not run.stats.get("rolled_back")
+
+
+@on("slurm")
+@pytest.mark.parametrize("ports", ["1", pytest.param("8", marks=pytest.mark.slow)], ids=["met", "unmet"])
+def test_a_rate_that_was_met_must_be_met_again(host, site, ports):
+    expected = {"bcd_verify_expected_rdma_ports": ports, "bcd_verify_expected_rdma_rate": "400"}
+    run = reboot(site, partial(add_port, host, *PORT, rate=HALF_RATE), **expected)
+    assert "at 200 Gb/s" in run.stats["failed"][NAME]
+    assert reboot(site, **expected).has_failed
+
+    add_port(host, *PORT)
+    assert_done(reboot(site, **expected))
+
+
+@pytest.mark.slow
+@on("slurm")
+def test_unmet_expectations_only_warn(site):
+    run = reboot(site, bcd_verify_expected_gpus=64, bcd_verify_expected_rdma_rate=800, bcd_verify_require="imex")
+    assert_done(run)
+    assert "bcd_verify_expected_gpus" in run.printed
+
+
+@pytest.mark.slow
+@on("slurm")
+def test_a_baseline_of_release_1_4_is_verified(host, site):
+    def remove_new_fields():
+        record = json.loads(host.text(unverified.PATH))
+        del record["baseline"]["met"]
+        for name in ("mounts", "active_ports", "inactive_ports"):
+            del record["baseline"]["abilities"][name]
+        host.put(unverified.PATH, json.dumps(record))
+
+    assert_done(reboot(site, remove_new_fields, bcd_verify_expected_rdma_ports=8))

@@ -50,6 +50,7 @@ from ..plugin_utils.maintenance.run.plays import left_paused
 from ..plugin_utils.maintenance.run.turn import TurnRunner
 from ..plugin_utils.maintenance.run.visit import visit_host
 from ..plugin_utils.maintenance.run.witnesses import note_outcomes, save_first_notes, save_notes
+from ..plugin_utils.maintenance.stages.canary import save_fault
 from ..plugin_utils.maintenance.stages.watch import update_watch
 from ..plugin_utils.maintenance.variables.control_plane import SpecUnits, describe_bare_spec, query_spec_units
 from ..plugin_utils.maintenance.variables.options import (
@@ -262,10 +263,12 @@ class ActionModule(_section.ActionModule):
     def _step_probe(self) -> Result:
         """Probe a host outside the run, with the options of one in its pool and its own budget."""
         peer = self.ledger.read("peer", self.host)
-        of_peer = Options(self.playbook, self.ledger.entry(peer).options)
+        peer_entry = self.ledger.entry(peer)
+        may_be_canary = peer_entry.request.has_patch
+        of_peer = Options(self.playbook, peer_entry.options)
         budget = self._budget_outside_run(peer, of_peer)
         options = Options(self.playbook, {**of_peer.subset(*PEER_OPTIONS), "max_unavailable": budget})
-        facts = parse_facts(first_probe(self.remote, waits=not self._is_dry(options)))
+        facts = parse_facts(first_probe(self.remote, waits=not self._is_dry(options), health=may_be_canary))
         identity = Identity.from_vars(self.host, self.variables.values["hostvars"][self.host], is_target=False)
         self.ledger.write("entry", self.host, passive_entry(identity, facts, options))
         return {}
@@ -322,12 +325,15 @@ class ActionModule(_section.ActionModule):
     # The run
 
     def _step_lease(self) -> Result:
-        """Take a pool's lease on an anchor, for the rest of the run, and save its notes on a witness."""
+        """Take a pool's lease on an anchor for the whole run. Save its notes on a witness, and a fault on a canary."""
         entry = self.ledger.entry(self.host)
         self.link.lease["lock_timeout"] = VerificationOptions(entry.options).ready_timeout
         if take_lease(self.ledger, self.remote, entry.member):
             self._keep_lease()
         save_first_notes(self.ledger, self.remote, entry.member)
+        fault = self.ledger.read("fault", self.host)
+        if fault and not self.ledger.pool(entry.member.pool).is_displaced:
+            save_fault(self.remote, parse_facts(self.remote.probe_without_lease(health=True)), **fault)
         return {}
 
     def _keep_lease(self) -> None:

@@ -102,8 +102,12 @@ def read_record(host: Host) -> Record:
 
 
 def save_record(host: Host, record: Record) -> None:
-    """Write the state file if it differs. Raises StepFailed."""
+    """Write the state file if it differs, and add any sickness to the patch record. Raises StepFailed."""
     FILE.update(host, record)
+    if fatal := [finding for finding in open_findings(record) if finding.verdict != IGNORE]:
+        from .since_patch import save_sickness
+
+        save_sickness(host, [f"{finding.pci} {finding.code}" for finding in fatal])
 
 
 def open_findings(record: Record) -> tuple[Finding, ...]:

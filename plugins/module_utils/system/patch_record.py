@@ -30,6 +30,10 @@ RESULT_SHAPE = {
     "left_out": ([{"cause": str, "packages": [str], "message": str}], None),
     "before": VERSIONS_SHAPE,
     "after": VERSIONS_SHAPE,
+    "known": ([str], None),
+    "failed": VERSIONS_SHAPE,
+    "sickness": (str, None),
+    "is_ignored": (bool, None),
 }
 PLAIN = re.compile(r"[\w./:+-]+", re.ASCII)  # Ansible would evaluate or split other values of -e
 IF_REMOVED = "the host then repeats a finished bcd_reboot_request, and may return to service half patched"
@@ -59,6 +63,11 @@ class PatchRecord(NamedTuple):
     left_out: Sequence[LeftOut] = ()
     before: Versions | None = None  # running
     after: Versions | None = None  # installed
+    known: Sequence[str] = ()  # the symptoms that predate it
+    # The host as a canary
+    failed: Versions | None = None  # it fell sick with these, or went back from them
+    sickness: str = ""
+    is_ignored: bool = False  # by bcd_reboot_ignore_failed, until its next patch
 
     @property
     def has_installed(self) -> bool:
@@ -69,6 +78,20 @@ class PatchRecord(NamedTuple):
     def last_request(self) -> str:
         """The name of the last finished request, or ""."""
         return self.finished[-1] if self.finished else ""
+
+    def has_booted_patch(self, boot_id: str) -> bool:
+        """Return whether the host has rebooted since it installed `after`."""
+        if self.after is None or self.phase == PATCHING:
+            return False
+        return self.phase != PATCHED or self.boot_id != boot_id
+
+    def with_sickness(self, running: Versions, findings: Sequence[str]) -> PatchRecord:
+        """Return the record with the first new finding under the patch's versions. Each is named "ADDRESS CODE"."""
+        new = [name for name in findings if name not in self.known]
+        is_recorded = self.sickness and self.failed == running
+        if not new or running != self.after or is_recorded:
+            return self
+        return self._replace(failed=running, sickness=new[0].strip())
 
     def history(self) -> PatchRecord:
         """Return the record without its request in progress."""

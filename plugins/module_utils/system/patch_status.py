@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 IN_PROGRESS = "InProgress"
 UNFINISHED = "PatchUnfinished"
 KEPT_DRAIN = "KeptDrain"
+CANARY_FAILED = "CanaryFailed"
 TAKEN_OUT = "TakenOutByOthers"
 
 

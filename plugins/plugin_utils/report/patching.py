@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...module_utils.app.diagnostics.text import abbreviate, has_patch_state, is_overdue
-from ...module_utils.system.patch_status import IN_PROGRESS, KEPT_DRAIN, TAKEN_OUT, UNFINISHED
+from ...module_utils.system.patch_status import CANARY_FAILED, IN_PROGRESS, KEPT_DRAIN, TAKEN_OUT, UNFINISHED
 from ...module_utils.system.updates import missing
 
 Host = Mapping[str, Any]
@@ -108,6 +108,8 @@ def _pool_wait(codes: Mapping[str, str]) -> tuple[str, str]:
     """Return the wait of a host without a reason of its own, from the codes of those that have one."""
     if failed := [name for name, code in codes.items() if code in (UNFINISHED, LOST)]:
         return POOL_STOPPED, f"The maintenance of {abbreviate(failed)} must be finished first."
+    if refused := [name for name, code in codes.items() if code == CANARY_FAILED]:
+        return POOL_STOPPED, f"The same failed canary as for {abbreviate(refused)}."
     if out := [name for name, code in codes.items() if code in (UNREACHABLE, TAKEN_OUT, KEPT_DRAIN)]:
         return TURN, f"The disruption budget must have room beside {abbreviate(out)}."
     return TURN, ""

@@ -17,13 +17,14 @@ from ...module_utils.app.diagnostics.text import (
     table,
     wrapped,
 )
-from ...module_utils.system.patch_status import IN_PROGRESS, KEPT_DRAIN, UNFINISHED
+from ...module_utils.system.patch_status import CANARY_FAILED, IN_PROGRESS, KEPT_DRAIN, UNFINISHED
 from .messages import mask_host_name, unmask_host_name
 from .patching import LOST, POOL_STOPPED, TURN, UNKNOWN, UNREACHABLE
 
 HOST_COLUMNS = ("host", "last request", "finished", "kernel", "driver", "next patch")
 # Any other code is shown as the reboot playbook prints it.
 TITLES = {
+    CANARY_FAILED: "stopped by a failed canary",
     UNFINISHED: "patch unfinished",
     LOST: "lost in maintenance",
     UNREACHABLE: "unreachable",

@@ -148,6 +148,7 @@ class PatchOptions(Group):
     patch_tasks = Setting("tasks", "reboot", default="")
     update_system = Setting("flag", "reboot", default=False)
     update_driver = Setting("flag", "reboot", default=False)
+    ignore_failed: Setting[Names] = Setting("patterns", "reboot", default=())
     overdue_days: Setting[int | None] = Setting("days", "reboot", default=None)  # 0 for never
 
 

@@ -13,6 +13,8 @@ from ....module_utils.system.maintenance_state import NextRun
 from ...sentences import sentences
 
 # The codes that some decision reads. docs/reference/maintenance.md lists all.
+BUDGET_USED_UP = "BudgetUsedUp"
+CANARY_FAILED = "CanaryFailed"
 CANNOT_REBOOT_CONTROLLER = "CannotRebootController"
 DEVICES_HELD = "DevicesHeld"
 DRAIN_FAILED = "DrainFailed"
@@ -37,6 +39,8 @@ SCHEDULER_UNREACHABLE = "SchedulerUnreachable"
 UNREACHABLE = "Unreachable"
 WINDOW_CLOSED = "WindowClosed"
 
+IGNORE_FAILED = "bcd_reboot_ignore_failed"
+
 
 class Effect(str, Enum):
     """What a blocker does to the run."""
@@ -58,6 +62,7 @@ class Remedy(NamedTuple):
     settings: Sequence[str] = ()  # NAME=VALUE, to add to this run's command
     alternatives: Sequence[str] = ()  # options that cost a reboot or idle GPUs, and so get a command of their own
     first_run: NextRun | None = None  # another run that the host needs first
+    override: str = ""  # NAME=VALUE that goes past a failed canary, which only a person may decide
 
 
 class Reason(NamedTuple):
@@ -100,5 +105,6 @@ def join_reasons(*parts: str | Reason | Blocker) -> Reason:
         settings=tuple(dict.fromkeys(setting for remedy in remedies for setting in remedy.settings)),
         alternatives=tuple(option for remedy in remedies for option in remedy.alternatives),
         first_run=next((remedy.first_run for remedy in remedies if remedy.first_run), None),
+        override=next((remedy.override for remedy in remedies if remedy.override), ""),
     )
     return Reason(sentences(*(reason.message for reason in reasons)), joined)

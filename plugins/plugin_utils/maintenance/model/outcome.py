@@ -33,6 +33,7 @@ class Outcome(NamedTuple):
     keeps_drain: bool = False  # for its jobs
     next_run: NextRun | None = None
     condition: Result | None = None  # at its return to service, for the probes before later waves
+    proven_pair: str = ""  # the kernel and the driver that its patch has shown to work
     # For the summary
     remains: str = ""  # describes how much of the change the host has
     waiting_kernel: str = ""  # after a request without a patch

@@ -14,9 +14,11 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Literal, NamedTuple
 
-from ..model.blocker import POOL_LEASED, POOL_STOPPED, Blocker, Effect
+from ..model.blocker import BUDGET_USED_UP, POOL_LEASED, POOL_STOPPED, Blocker, Effect
 from ..model.names import pool_label
 from ..model.outcome import WORK, Outcome, Turn
+from ..model.work import PairRequest
+from .canaries import Faults, failed_outside_blocker, failed_pair_blocker
 from .order import wave_sizes
 
 PROBES_AT_ONCE = 25  # the changed hosts that one waiting host probes in a row
@@ -62,6 +64,15 @@ class Pool:
     active: list[str] = field(default_factory=list)
     present: list[str] = field(default_factory=list)  # the hosts whose action is running
     ended: dict[str, Ending] = field(default_factory=dict)
+    # Its pairs of a kernel and a driver
+    proven: list[str] = field(default_factory=list)
+    failed_pairs: dict[str, Faults] = field(default_factory=dict)
+    expected: str = ""  # of a patch that cannot be predicted
+    refused: str = ""  # the failed pair that a host of this run would have got
+    trying: dict[str, list[str]] = field(default_factory=dict)  # by canary: the predicted pair, and the installed one
+    failed_outside: list[str] = field(default_factory=list)  # the hosts outside the run with a failed patch
+    ignored: list[str] = field(default_factory=list)  # the hosts whose failed patch may fail again without a stop
+    only_patched: list[str] = field(default_factory=list)  # the hosts that await a patch, and need no recovery
     # Its waves
     wave: int = 0  # the last one that has begun
     announced: int = 0
@@ -94,6 +105,9 @@ class Pool:
         uses_budget = self.turns[host] == WORK
         if self.is_displaced or (self.has_stopped and uses_budget):
             return Admission("leave", blocker=self.stop_blocker)
+        if uses_budget and self.failed_pairs.get(self.refused) and host in self.only_patched:
+            blocker = failed_pair_blocker(self.refused, self.failed_pairs[self.refused])
+            return Admission("leave", blocker=blocker.with_effect(Effect.SKIP))
         admission = self._admit_to_budget(host, now) if uses_budget else GO
         if admission.verdict == "go":
             self.active.append(host)
@@ -120,7 +134,7 @@ class Pool:
             return QUEUED
         named = ", ".join(f"{host} ({why})" for host, why in self.unavailable.items())
         problem = f"The disruption budget of {pool_label(self.name)} is now used up by {named}."
-        return Blocker("BudgetUsedUp", Effect.SKIP, f"{problem} Restore the unavailable hosts.")
+        return Blocker(BUDGET_USED_UP, Effect.SKIP, f"{problem} Restore the unavailable hosts.")
 
     def _admit_to_wave(self, host: str, now: float) -> Admission:
         passed = self.passed()
@@ -162,6 +176,42 @@ class Pool:
             f"{endings['failed']} failed, {endings['skipped'] + endings['draining']} skipped."
         )
 
+    def admit_to_pair(self, host: str, request: PairRequest) -> Admission:
+        """Return whether an active host may get a kernel and a driver."""
+        if self.failed_outside and not request.is_retry:
+            return Admission("leave", blocker=failed_outside_blocker(self.failed_outside))
+        pair = request.pair or ("" if request.is_retry else self.expected)
+        if pair == request.running:
+            return GO
+        faults = self.failed_pairs.get(pair)
+        if faults and not (request.is_retry and host in faults):
+            self.refused = pair
+            return Admission("leave", blocker=failed_pair_blocker(pair, faults))
+        if request.waits and request.pair and pair not in self.proven:
+            return self._admit_as_canary(host, pair)
+        return GO
+
+    def _admit_as_canary(self, host: str, pair: str) -> Admission:
+        canaries = [name for name, pairs in self.trying.items() if pair in pairs]
+        if host in canaries:
+            return GO
+        if self.has_stopped:
+            return Admission("leave", blocker=self.stop_blocker)
+        if self.failed_outside:
+            return Admission("leave", blocker=failed_outside_blocker(self.failed_outside))
+        if len(canaries) >= max(self.canary, 1):
+            self.trying.pop(host, None)  # or two hosts could wait for each other
+            return Admission("wait", f"Waiting for {canaries[0]}, the canary of {pair}")
+        self.trying.setdefault(host, []).append(pair)
+        return GO
+
+    def _end_trial(self, host: str, outcome: Outcome) -> None:
+        tried = self.trying.pop(host, [])
+        if outcome.proven_pair and outcome.blocker is None:
+            self.proven = sorted({*self.proven, *tried, outcome.proven_pair})
+            self.failed_pairs.get(outcome.proven_pair, {}).pop(host, None)
+            self.expected = outcome.proven_pair
+
     def stop(self, host: str, cause: Blocker) -> None:
         """Let no further host begin. The first cause stays."""
         if not self.has_stopped:
@@ -180,13 +230,14 @@ class Pool:
         self.active = [name for name in self.active if name != host]
         self.unprobed += self.probing.pop(host, [])
         self.ended[host] = _ending(outcome)
+        self._end_trial(host, outcome)
         if outcome.is_unavailable:  # its own line has the reason
             self.unavailable[host] = "unfinished" if outcome.is_partial else "out of service"
         else:
             self.unavailable.pop(host, None)
         if outcome.blocker is None:
             self.changed_at = now
-        elif outcome.effect is Effect.STOP_POOL:
+        elif outcome.effect is Effect.STOP_POOL and host not in self.ignored:
             self.stop(host, outcome.blocker)
 
     def awaited_elsewhere(self, host: str) -> list[str]:

@@ -29,6 +29,7 @@ class Member(NamedTuple):
     leftovers: Leftovers = Leftovers()
     # Its place in the order
     has_unproven_work: bool = False  # of an earlier run, so no other host must become a second canary
+    awaits_patch_reboot: bool = False  # so it follows a failed canary, which has had that reboot
     has_foreign_drain: bool = False  # it gets no jobs afterwards, so it is no canary
     is_harmless: bool = False  # its work proves little, so it is a poor canary
     has_jobs: bool = False  # its drain may take hours

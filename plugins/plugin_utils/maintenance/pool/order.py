@@ -37,6 +37,7 @@ class Rank(NamedTuple):
     """A host's place in the order. The first field that differs decides, and the lower value goes first."""
 
     is_new_work: bool
+    awaits_patch_reboot: bool
     has_foreign_drain: bool
     is_harmless: bool
     waiting_since: int
@@ -60,6 +61,7 @@ def _rank(member: Member, waiting_since: int) -> Rank:
         waiting_since = max(waiting_since, member.gave_way_at)
     return Rank(
         is_new_work=not (member.unavailable and member.has_unproven_work),
+        awaits_patch_reboot=member.awaits_patch_reboot,
         has_foreign_drain=member.has_foreign_drain,
         is_harmless=member.is_harmless,
         waiting_since=waiting_since,

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from itertools import chain, zip_longest
 
 from ....module_utils.formats.text import join_first
-from ..model.blocker import Blocker, Effect
+from ..model.blocker import BUDGET_USED_UP, Blocker, Effect
 from ..model.budget import allowed_hosts, parse_limit
 from ..model.names import MAX_HOSTS, number_of_hosts, pool_label
 from ..model.outcome import UNCORDON, WORK, Turn
@@ -116,4 +116,4 @@ def _budget_used_up(pool: str, unavailable: Mapping[str, str], budget: int, play
         f"The disruption budget of {pool_label(pool)} ({number_of_hosts(budget)}) is used up by {named}. "
         f"Bring {pronoun} back, or raise bcd_{playbook}_max_unavailable."
     )
-    return Blocker("BudgetUsedUp", Effect.SKIP, message)
+    return Blocker(BUDGET_USED_UP, Effect.SKIP, message)

@@ -14,7 +14,7 @@ from ....module_utils.system.patch_record import PatchRecord
 from ....module_utils.system.patch_watch import PatchWatch
 from ....module_utils.system.pool_notes import Note
 from ....module_utils.system.unverified import Baseline, Unverified
-from ....module_utils.system.updates import Updates
+from ....module_utils.system.updates import Updates, Versions
 from ...sentences import sentences
 from ..model.blocker import Effect
 from ..model.options import Options
@@ -178,11 +178,11 @@ class RemoteHost(Journal):
             return self._send_leased("restore_clients", timeouts=timeouts)
         return self._send("restore_clients", timeouts=timeouts)
 
-    def update_driver(self, *, only_checks: bool) -> str:
-        """Install the newest release of the applied driver, and describe the update."""
+    def update_driver(self, *, only_checks: bool) -> tuple[str, Versions | None]:
+        """Install the newest release of the applied driver. Return a description, and the versions of a check."""
         result = self._send_leased("update_driver", only_checks=only_checks)
         stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the driver: ")
-        return str(result["update"])
+        return str(result["update"]), result.get("versions")
 
     def read_updates(self, *, refreshes: bool) -> Updates:
         """Return what the update of the system would do. Raises Stop if it is refused."""
@@ -191,8 +191,8 @@ class RemoteHost(Journal):
         return cast("Updates", result["updates"])
 
     def update_system(self) -> Updates:
-        """Update every package that is not locked, and print and return the result."""
-        result = self._send_leased("update_system", only_checks=False, refreshes=True)
+        """Update every package that is not locked, from the index of the last reading. Print and return the result."""
+        result = self._send_leased("update_system", only_checks=False, refreshes=False)
         stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the system: ")
         self.say(result["update"])
         for warning in result["updates"]["warnings"]:

@@ -14,7 +14,9 @@ from typing import Any, Protocol, TypeVar, cast
 
 from ....module_utils.engine.results import SectionResult
 from ..model.blocker import Blocker, Effect
+from ..model.json_records import from_json
 from ..model.results import Result
+from ..model.work import PairRequest
 from .stops import TaskFileDue, stop_if
 
 Value = TypeVar("Value")
@@ -37,6 +39,9 @@ class Link(Protocol):
 
     def pool_stopped(self) -> str:
         """Return why the pool has stopped, or ""."""
+
+    def request_pair(self, request: PairRequest) -> Blocker | None:
+        """Return why the pool refuses the host a kernel and a driver, or None. Raises CanaryDue."""
 
     def say(self, line: str, *, prints: bool = True) -> None:
         """Name what the host does now. It is repeated from time to time, for as long as that takes."""
@@ -110,6 +115,10 @@ class Journal:
 
     def pool_stopped(self) -> str:
         return self._once(self._link.pool_stopped)
+
+    def request_pair(self, request: PairRequest) -> Blocker | None:
+        refusal = self._once(lambda: self._link.request_pair(request))
+        return from_json(Blocker, refusal) if refusal else None
 
     def clock(self) -> float:
         return self._once(self._link.clock)

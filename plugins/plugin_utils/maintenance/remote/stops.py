@@ -10,6 +10,7 @@ from contextlib import contextmanager
 
 from ...sentences import sentences
 from ..model.blocker import Blocker, Effect
+from ..model.work import PairRequest
 
 
 class Stop(Exception):
@@ -48,6 +49,14 @@ class OutsideWindow(Exception):
 
 class Displaced(Exception):
     """Another run has the host's lease, so this one must not even clean up."""
+
+
+class CanaryDue(Exception):
+    """The host has to wait for another one, and then replay its sequence. `request` is the one to repeat."""
+
+    def __init__(self, request: PairRequest) -> None:
+        super().__init__(request.pair)
+        self.request = request
 
 
 class TaskFileDue(Exception):

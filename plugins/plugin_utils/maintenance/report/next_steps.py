@@ -222,6 +222,8 @@ class NextSteps:
         for option, purpose in PURPOSES.items():
             if option in offered:
                 lines.append(f"Or, to {purpose}, run {self._repeat(f'{prefix}{option}=true')}")
+        overrides = sorted({blocker.remedy.override for blocker in self.blockers.values()} - {""})
+        lines += [f"Or, if the update is not the cause, run {self._repeat(override)}" for override in overrides]
         if self.awaits_window:
             lines.append(f"Or, to begin now, run {self._repeat(f'{prefix}window={ALWAYS}')}")
         if not self.targets.isdisjoint(self.restorable):

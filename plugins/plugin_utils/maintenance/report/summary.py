@@ -10,10 +10,9 @@ from collections.abc import Mapping, Sequence
 
 from ....module_utils.system.maintenance_state import REBOOT, ROLLOUT
 from ...sentences import sentences
-from ..model.blocker import CANNOT_REBOOT_CONTROLLER, POOL_STOPPED, Blocker, Effect
+from ..model.blocker import CANNOT_REBOOT_CONTROLLER, IGNORE_FAILED, POOL_STOPPED, Blocker, Effect
 from ..model.names import first_names, pool_label
 from ..model.outcome import Outcome
-from ..pool.plan import Plan
 from ..stages.losses import NOT_BACK
 from .lines import IN_SUMMARY, describe_groups
 from .tally import Tally
@@ -112,16 +111,19 @@ def _describe_failure(tally: Tally, host: str, cause: str, limit: str) -> str:
     parts = [f"{host}: {cause}"]
     if blocked:
         parts.append(f"Not {PAST_TENSE[plan.playbook]} in {pool_label(pool)} ({len(blocked)}): {first_names(blocked)}")
-    has_advice = (plan.playbook == ROLLOUT and is_culprit) or pool in plan.taken
+    has_advice = (plan.playbook == ROLLOUT and is_culprit) or pool in plan.taken or tally.failed[host].remedy.override
     if not has_advice and tally.failed[host].code != CANNOT_REBOOT_CONTROLLER:
-        parts.append(_failure_advice(plan, host, limit, blocks_others=bool(blocked)))
+        parts.append(_failure_advice(tally, host, limit, blocks_others=bool(blocked)))
     return sentences(*parts)
 
 
-def _failure_advice(plan: Plan, host: str, limit: str, *, blocks_others: bool) -> str:
+def _failure_advice(tally: Tally, host: str, limit: str, *, blocks_others: bool) -> str:
+    plan = tally.plan
     advice = "Fix the host and run the playbook again"
     if len(plan.pool_of) > 1:
         advice += f", or exclude this host with --limit {shlex.quote(_limit_without(limit, host))}"
+        if tally.briefing.has_patch and tally.failed[host].effect is Effect.STOP_POOL:
+            advice += f" -e {IGNORE_FAILED}={host}"
     if blocks_others and plan.pools[plan.pool_of.get(host, "")].free_budget <= 1:  # it may still be out of service
         advice += f" and raise bcd_{plan.playbook}_max_unavailable by one"
     return f"{advice}."

@@ -19,6 +19,7 @@ from ..decide.decision import Decision, decide
 from ..decide.occupancy import Occupancy
 from ..decide.remedies import next_run_after
 from ..decide.situation import Moment
+from ..decide.trial import awaits_patch_reboot, read_trial
 from ..model.blocker import WINDOW_CLOSED, Blocker, Effect
 from ..model.budget import parse_limit
 from ..model.facts import Facts, SlurmNode
@@ -152,6 +153,7 @@ def _entry(identity: Identity, facts: Facts, options: Options, decision: Decisio
         files=options.task_files,
         request=decision.work.reboot.request,
         finished_requests=facts.stored.patch.finished,
+        trial=read_trial(facts, decision.work),
         pool_notes=facts.stored.pool_notes,
     )
 
@@ -176,6 +178,7 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
         is_harmless=not work.needs_drain or (has_request and WorkKind.REQUESTED_REBOOT not in work.kinds),
         has_jobs=bool(slurm_node.jobs) or (options.drain.cordons and facts.users.has_job_pods),
         has_unproven_work=has_unproven_work(facts),
+        awaits_patch_reboot=awaits_patch_reboot(facts),
         has_foreign_drain=WorkKind.REBOOT in work.kinds and bool(borrowed_drain(facts, options.drain)),
         unavailable=decision.unavailable,
         stays_unavailable=decision.stays_unavailable,

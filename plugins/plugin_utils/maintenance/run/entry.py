@@ -11,13 +11,23 @@ from typing import Any, NamedTuple
 from ....module_utils.system.maintenance_state import NextRun
 from ....module_utils.system.pool_notes import Note
 from ..decide.overdue import PatchAge
+from ..decide.trial import Trial
 from ..model.work import Request
 from ..pool.member import Member
 from ..report.lines import HostPreview
 
 # The options that are read for a host while another's task runs. A host outside the run takes the first from a peer.
 PEER_OPTIONS = ("max_unavailable", "dry_run", "kubernetes", "slurm", "skip_drained", "ready_timeout")
-ENTRY_OPTIONS = (*PEER_OPTIONS, "retry", "soak", "ignore_lost", "unattended", "skip_unreachable", "max_drain_days")
+ENTRY_OPTIONS = (
+    *PEER_OPTIONS,
+    "retry",
+    "soak",
+    "ignore_lost",
+    "unattended",
+    "skip_unreachable",
+    "max_drain_days",
+    "ignore_failed",
+)
 
 
 class Mark(NamedTuple):
@@ -57,6 +67,7 @@ class Entry(NamedTuple):
     files: Sequence[str] = ()  # the site's task files
     request: Request = Request()
     finished_requests: Sequence[str] = ()
+    trial: Trial = Trial()
     patch_age: PatchAge | None = None
     pool_notes: Mapping[str, Note] = {}  # its copy
 

@@ -19,6 +19,8 @@ from ...transport.request import Call
 from ..model.blocker import Blocker
 from ..model.parse_facts import published_facts
 from ..model.results import Result
+from ..model.work import PairRequest
+from ..remote.stops import CanaryDue
 from ..report.progress import Narrator
 from .keeper import run_process
 from .ledger import Ledger
@@ -96,6 +98,14 @@ class ActionLink:
     def pool_stopped(self) -> str:
         """Return why the pool has stopped, or ""."""
         return self._ledger.pool(self._ledger.entry(self._host).member.pool).stop_message
+
+    def request_pair(self, request: PairRequest) -> Blocker | None:
+        """Return why the pool refuses the host a kernel and a driver, or None. Raises CanaryDue."""
+        with self._ledger.editing(self._ledger.entry(self._host).member.pool) as pool:
+            admission = pool.admit_to_pair(self._host, request)
+        if admission.verdict == "wait":
+            raise CanaryDue(request)
+        return admission.blocker
 
     def say(self, line: str, *, prints: bool = True) -> None:
         """Name what the host does now."""

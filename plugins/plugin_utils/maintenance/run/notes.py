@@ -48,6 +48,10 @@ class PoolNotes:
         if blocker and blocker.code in NOT_EMPTIED:
             self._update(host, now, gave_way_at=int(now))
 
+    def ignore_loss(self, host: str, now: float) -> None:
+        """Note that bcd's work is not the reason why a host is down."""
+        self._update(host, now, is_in_maintenance=False)
+
     def observe(self, entry: Entry, now: float) -> None:
         """Note what a host's first probe has shown."""
         member = entry.member
@@ -67,7 +71,9 @@ class PoolNotes:
 def read_notes(entries: list[Entry], now: float) -> PoolNotes:
     """Return the notes of a pool. Once it has any, attended runs keep them too."""
     notes = PoolNotes(merge_notes(entry.pool_notes for entry in entries))
-    if not (notes.hosts or any(map(_needs_notes, entries))):
+    is_limited = not all(entry.member.is_target for entry in entries)
+    patches_rack = is_limited and any(entry.trial.awaits_patch for entry in entries)
+    if not (notes.hosts or patches_rack or any(map(_needs_notes, entries))):
         return notes
     witnesses = _choose_witnesses(entries, notes.hosts)
     notes.is_saved = all(entry.pool_notes == notes.hosts for entry in witnesses)

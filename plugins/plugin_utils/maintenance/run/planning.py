@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from ....module_utils.system.maintenance_state import ROLLOUT
 from ...roles.maintenance_settings import ChangeOptions, PoolOptions
-from ..model.blocker import Blocker, Effect
+from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, Blocker, Effect
 from ..pool.admission import Pool
 from ..pool.member import Member
 from ..pool.outages import end_long_drains, judge_unreachable
@@ -22,6 +22,7 @@ from ..report.preview import Preview, preview_run
 from ..report.tally import Briefing
 from ..variables.task_files import needs_lockstep
 from .entry import Entry, PoolMarks
+from .evidence import Evidence, collect_evidence
 from .lease import leased_blocker
 from .ledger import Ledger
 from .marks import plan_pool_marks
@@ -47,14 +48,19 @@ class PlannedRun(NamedTuple):
     pools: list[Pool]
     marks: dict[str, PoolMarks]
     notes: dict[str, PoolNotes]
+    evidence: dict[str, Evidence]
 
     @property
     def hosts_to_prepare(self) -> list[str]:
-        """The anchors and the witnesses of the pools in which the run has work."""
+        """The anchors and the witnesses of the pools in which the run has work, and the canaries to record."""
+        if self.plan.is_dry:
+            return []
         hosts = []
         for pool in self.pools:
-            if pool.anchors and not self.plan.is_dry:
+            if pool.anchors:
                 hosts += [*pool.anchors, *self.notes[pool.name].witnesses]
+            if not pool.is_displaced:
+                hosts += self.evidence[pool.name].unsaved
         return list(dict.fromkeys(hosts))
 
     def save(self, ledger: Ledger) -> None:
@@ -64,6 +70,9 @@ class PlannedRun(NamedTuple):
             ledger.write("pool", pool.name, vars(pool))
             ledger.write("marks", pool.name, self.marks[pool.name])
             ledger.write("notes", pool.name, vars(self.notes[pool.name]))
+            evidence = self.evidence[pool.name]
+            for host in evidence.unsaved:
+                ledger.write("fault", host, {"is_ignored": host in evidence.ignored})
 
 
 def plan_run(
@@ -75,22 +84,33 @@ def plan_run(
     for entry in entries:
         by_pool.setdefault(entry.member.pool, []).append(entry)
     notes = {name: read_notes(of_pool, now) for name, of_pool in by_pool.items()}
+    evidence = {name: collect_evidence(of_pool, notes[name], now) for name, of_pool in by_pool.items()}
     members = []
     for name, of_pool in by_pool.items():
-        members += _members(playbook, of_pool, notes[name], now, is_dry=is_dry)
+        members += _members(playbook, of_pool, notes[name], evidence[name], now, is_dry=is_dry)
 
     plan = plan_waves(members, playbook)
+    _add_hidden_refusals(plan, entries, evidence)
     plan.is_dry = is_dry
     plan.taken = sorted({entry.member.pool for entry in entries if entry.other_run})
     plan.files = sorted({file for entry in entries if entry.member.host in plan.turns for file in entry.files})
     plan.is_lockstep = any(needs_lockstep(Path(file)) for file in plan.files)
 
     marks = {name: PoolMarks() if name in plan.taken else plan_pool_marks(of_pool) for name, of_pool in by_pool.items()}
-    pools = [_new_pool(name, plan, of_pool, notes[name].witnesses) for name, of_pool in by_pool.items()]
+    pools = [_new_pool(name, plan, of_pool, notes[name].witnesses, evidence[name]) for name, of_pool in by_pool.items()]
     for pool in pools:
         notes[pool.name].begin_turns(pool.turns, now)
     briefing = _briefing(plan, entries, scope, _overdue(entries, notes, now))
-    return PlannedRun(plan, _preview(plan, entries), briefing, pools, marks, notes)
+    return PlannedRun(plan, _preview(plan, entries), briefing, pools, marks, notes, evidence)
+
+
+def _add_hidden_refusals(plan: Plan, entries: list[Entry], evidence: Mapping[str, Evidence]) -> None:
+    """Fail the hosts that would only be skipped, because their sick canary uses up the budget."""
+    for entry in entries:
+        blocker = plan.blockers.get(entry.member.host)
+        refusal = evidence[entry.member.pool].expected_refusal(entry)
+        if refusal and blocker and blocker.code == BUDGET_USED_UP:
+            plan.blockers[entry.member.host] = refusal.followed_by(blocker)
 
 
 def _has_dry_run_variable(entries: list[Entry]) -> bool:
@@ -101,7 +121,9 @@ def _is_unattended(entries: list[Entry]) -> bool:
     return any(PoolOptions(entry.options).unattended for entry in entries)
 
 
-def _members(playbook: str, entries: list[Entry], notes: PoolNotes, now: float, *, is_dry: bool) -> list[Member]:
+def _members(
+    playbook: str, entries: list[Entry], notes: PoolNotes, evidence: Evidence, now: float, *, is_dry: bool
+) -> list[Member]:
     """Return a pool's hosts with what no single one knows: another run's lease, the notes, and a dry run."""
     if holder := next((entry.other_run for entry in entries if entry.other_run), ""):
         blocker = leased_blocker(entries[0].member.pool, holder)
@@ -110,7 +132,8 @@ def _members(playbook: str, entries: list[Entry], notes: PoolNotes, now: float, 
         return [_left_to_other_run(entry.member, blocker) for entry in entries]
     members = []
     for entry in entries:
-        member = entry.member._replace(gave_way_at=notes.of(entry.member.host).gave_way_at)
+        member = evidence.applied_to(entry, is_dry=is_dry)
+        member = member._replace(gave_way_at=notes.of(member.host).gave_way_at)
         if is_dry and member.effect is Effect.WAIT:  # it shows what the window will bring
             member = member._replace(blocker=None)
         members.append(member)
@@ -146,9 +169,7 @@ def _briefing(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mapping[s
         for label, text in entry.preview.notes.items():
             notes.setdefault(label, {})[host] = text
     return Briefing(
-        next_runs={
-            entry.member.host: entry.next_run for entry in own if entry.next_run and _matters(entry.member, plan)
-        },
+        next_runs={entry.member.host: entry.next_run for entry in own if entry.next_run and _matters(entry, plan)},
         fails_if_skipped={host: entry.fails_if_skipped for host, entry in targets.items()},
         notes=notes,
         overdue=overdue,
@@ -163,10 +184,16 @@ def _briefing(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mapping[s
     )
 
 
-def _matters(member: Member, plan: Plan) -> bool:
+def _matters(entry: Entry, plan: Plan) -> bool:
     """Return whether the host is in the run, stops its pool, or takes the last of its budget."""
+    member = entry.member
     uses_last_place = bool(member.unavailable) and not plan.pools[member.pool].free_budget
-    return member.is_target or member.stops_pool or uses_last_place
+    stops_pool = member.stops_pool or (entry.trial.has_failed_patch and _has_failed_canary(plan))
+    return member.is_target or stops_pool or uses_last_place
+
+
+def _has_failed_canary(plan: Plan) -> bool:
+    return any(blocker.code == CANARY_FAILED for blocker in plan.blockers.values())
 
 
 def _left_to_do(playbook: str, entries: list[Entry]) -> list[str]:
@@ -178,10 +205,11 @@ def _left_to_do(playbook: str, entries: list[Entry]) -> list[str]:
     return [entry.member.host for entry in outside if requests.difference(entry.finished_requests)]
 
 
-def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str]) -> Pool:
+def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str], evidence: Evidence) -> Pool:
     planned = plan.pools[name]
     turns = {host: plan.turns[host] for wave in planned.waves for host in wave}
     unfinished_runs = {entry.earlier.planned_by for entry in entries} - {""}
+    trials = {entry.member.host: entry.trial for entry in entries}
     return Pool(
         name,
         turns,
@@ -195,6 +223,12 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str])
         earlier=[entry.member.host for entry in entries if entry.earlier.returned.get("run") in unfinished_runs],
         is_unattended=_is_unattended(entries),
         is_displaced=name in plan.taken,
+        proven=evidence.proven,
+        failed_pairs=evidence.failed_pairs,
+        expected=evidence.expected,
+        failed_outside=evidence.failed_outside,
+        ignored=[host for host in evidence.ignored if trials[host].has_failed_patch],
+        only_patched=[host for host in turns if trials[host].awaits_patch and not trials[host].needs_recovery],
     )
 
 

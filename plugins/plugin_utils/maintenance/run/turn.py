@@ -13,10 +13,11 @@ from ..model.blocker import Blocker
 from ..model.json_records import from_json
 from ..model.options import Options
 from ..model.outcome import DROPPED, UNCORDON, Outcome, Turn
+from ..model.work import PairRequest
 from ..pool.admission import Admission
 from ..remote.host import RemoteHost
 from ..remote.journal import Link
-from ..remote.stops import TaskFileDue
+from ..remote.stops import CanaryDue, TaskFileDue
 from ..report.progress import describe_outcome
 from ..sequences.maintain import maintain_host
 from .ledger import Ledger
@@ -104,11 +105,14 @@ class TurnRunner:
             outcome = maintain_host(RemoteHost(self.link, self.progress.journal), self.options, turn)
         except TaskFileDue as due:
             return Next(file=due.file)
+        except CanaryDue as due:
+            admission = self._await_admission(due.request)
+            return Next() if admission.verdict == "wait" else self._run(turn)
         self.progress.journal = []
         return self._end(outcome._replace(blocker=outcome.blocker or self.progress.refusal))
 
-    def _await_admission(self) -> Admission:
-        """Wait for the pool's verdict.
+    def _await_admission(self, request: PairRequest | None = None) -> Admission:
+        """Wait for the pool's verdict on the host's turn, or on a request during it.
 
         Ansible tells a task only at its start which hosts it has dropped. So this returns with "wait" for a roll call
         if an awaited host stays away from its action for long.
@@ -119,14 +123,17 @@ class TurnRunner:
         printed = ""
         while True:
             with self.ledger.editing(self.pool) as pool:
-                admission = pool.admit(self.host, self.link.clock())
+                if request:
+                    admission = pool.admit_to_pair(self.host, request)
+                else:
+                    admission = pool.admit(self.host, self.link.clock())
                 if admission.line and admission.line != printed:
                     self.link.say(admission.line)
                 printed = admission.line
                 if admission.verdict != "wait":
                     return admission
                 waiting = (host for host in pool.turns if host in pool.present and host not in pool.active)
-                calls_roll = is_lockstep or next(waiting) == self.host
+                calls_roll = is_lockstep or request is not None or next(waiting) == self.host
                 if not (calls_roll and pool.awaited_elsewhere(self.host)):
                     since = self.link.clock()
             if self.link.clock() - since >= timeout:

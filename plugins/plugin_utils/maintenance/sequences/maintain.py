@@ -23,6 +23,7 @@ from ..model.work import Work
 from ..remote.host import RemoteHost, client_selection
 from ..remote.stops import Displaced, OutsideWindow
 from ..stages.assess import assess_change, assess_reboot, assess_reset
+from ..stages.canary import save_fault
 from ..stages.context import Context
 from ..stages.losses import Losses
 from ..stages.pause import end_pause, take_over_pause
@@ -48,7 +49,7 @@ PROCEDURES = {
 
 
 def maintain_host(host: RemoteHost, options: Options, turn: Turn) -> Outcome:
-    """Take the host through its turn. Raises TaskFileDue."""
+    """Take the host through its turn. Raises TaskFileDue and CanaryDue."""
     try:
         return _maintain(host, options, turn)
     except Displaced as displaced:
@@ -58,6 +59,8 @@ def maintain_host(host: RemoteHost, options: Options, turn: Turn) -> Outcome:
 def _maintain(host: RemoteHost, options: Options, turn: Turn) -> Outcome:
     procedure = PROCEDURES[options.playbook]
     facts = parse_facts(host.probe(client_selection(options), health=True))
+    if save_fault(host, facts):
+        facts = parse_facts(host.probe(client_selection(options), health=True))
     work = procedure.assess(host, facts, options, turn)
     decision = decide(facts, options, work, Moment.START, host.clock())
     context = Context(host, options, facts, work, Losses(host, facts))

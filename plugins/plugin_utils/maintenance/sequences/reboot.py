@@ -6,15 +6,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from ....module_utils.system.maintenance_state import REBOOT, RESET, Need, NextRun
 from ....module_utils.system.patch_record import PATCHED, PatchRecord
 from ....module_utils.system.updates import missing
 from ..decide.availability import borrowed_drain
-from ..decide.decision import Decision, unfinished_patch
+from ..decide.decision import Decision, decide, unfinished_patch
 from ..decide.situation import Moment
-from ..decide.work.reboot import awaited_units
-from ..model.blocker import GPU_STILL_UNHEALTHY, NEEDS_OTHER_RUN, UNREACHABLE, Blocker, Effect
+from ..decide.trial import needs_recovery_reboot
+from ..decide.work.reboot import awaited_units, find_reboot
+from ..model.blocker import CANARY_FAILED, GPU_STILL_UNHEALTHY, NEEDS_OTHER_RUN, UNREACHABLE, Blocker, Effect
 from ..model.facts import Facts, Node
 from ..model.outcome import UNCORDON, WORK, Outcome, Turn
 from ..model.work import WorkKind
@@ -34,6 +36,8 @@ from ..stages.reboot import REBOOT_AGAIN, apply_awaited_units, reboot_host, repo
 from ..stages.release import Returned, hand_over, release_unchanged, return_to_service
 from ..stages.verify import require_recovery, verify_host
 
+WITHOUT_PATCH = {"request": "", "patch_tasks": "", "update_system": False, "update_driver": False}
+
 
 def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
     """Take the host through its turn."""
@@ -44,17 +48,16 @@ def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
         return _finish_earlier_run(context, decision, turn)
     try:
         raise_blocker(decision.blocker)
-        driver_update = check_updates(context)
+        check_updates(context, is_drained=False)
         context.require(Moment.DISRUPTION)
     except Stop as stop:
-        if decision.is_ready and _continues_timers_drain(context):  # a mirror's bad hour must not undo days of it
-            return Outcome(stop.blocker, is_unavailable=True, keeps_drain=True)
-        return _leave_untouched(context, decision, stop.blocker)
+        return _end_before_drain(context, decision, stop.blocker)
     if context.work.reboot.repeats_patch and (failure := _check_repair(context)):
         return failure
 
     try:
         rejected_pods = drain_host(context)
+        driver_update = check_updates(context, is_drained=True)  # hours may have passed
         record_start(context, context.work.reboot.units)
         record_baseline(context, context.start.stored.applied)
         if context.work.reboot.pauses_clients:
@@ -74,6 +77,28 @@ def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
     except Stop as stop:
         keep_out(context)  # someone may have returned it to service meanwhile
         return _failed(context, stop.blocker, is_cordoned=context.cordons, is_drained=context.drains_slurm)
+
+
+def _end_before_drain(context: Context, decision: Decision, blocker: Blocker) -> Outcome:
+    if blocker.code == CANARY_FAILED:
+        return _refuse_patch(context, decision, blocker)
+    if decision.is_ready and _continues_timers_drain(context):  # a mirror's bad hour must not undo days of it
+        return Outcome(blocker, is_unavailable=True, keeps_drain=True)
+    return _leave_untouched(context, decision, blocker)
+
+
+def _refuse_patch(context: Context, decision: Decision, refusal: Blocker) -> Outcome:
+    """End the turn of a host whose canary has failed. One with a sick GPU still gets its reboot."""
+    if not needs_recovery_reboot(context.start, context.work):
+        return _leave_untouched(context, decision, refusal)
+    context.host.say(f"Rebooting for its GPUs, without the patch. {refusal.message}")
+    options = replace(context.options, given={**context.options.given, **WITHOUT_PATCH})
+    work = find_reboot(context.start, options)
+    decision = decide(context.start, options, work, Moment.START, context.host.clock())
+    outcome = run_reboot(replace(context, options=options, work=work), decision, WORK)
+    if outcome.blocker is None and context.options.patch.request:
+        outcome = outcome._replace(blocker=refusal, is_verified=True)
+    return outcome._replace(is_patched=False)
 
 
 def _continues_timers_drain(context: Context) -> bool:
@@ -152,14 +177,15 @@ def _verify_and_return(
     condition = verify_host(context, units=after.units)
     next_run = report_unconverged(context, after.plan)
     finished = None
+    pair = ""
     if record:
         require_causes_gone(context, record)
-        finished = finish_request(context, record)
+        finished, pair = finish_request(context, record, condition["known"])
     returned = return_to_service(context, condition, has_verified_reboot=bool(awaited_units(start)))
 
     outcome = _outcome_of_return(context, returned, record, next_run)
     if record and finished and returned.failure is None:
-        outcome = _with_patch_result(context, outcome, record, finished)
+        outcome = _with_patch_result(context, outcome, record, finished)._replace(proven_pair=pair)
     has_rebooted = turn == WORK or start.boot.rebooted_for or start.has_unverified_boot
     lost_pods = [pod for pod in returned.rejected_pods if pod not in rejected_before]
     return _with_lost_pods(outcome, lost_pods) if has_rebooted and lost_pods else outcome

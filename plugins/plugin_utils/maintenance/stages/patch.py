@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 
 from ....module_utils.engine.unit_names import NVIDIA_DRIVER
@@ -15,37 +16,47 @@ from ....module_utils.system.patch_record import PATCHED, PATCHING, UNPATCHED, P
 from ....module_utils.system.updates import LeftOut
 from ...sentences import sentences
 from ..decide.patch_result import finished_record, still_left_out, with_locked_kernel
+from ..decide.regressions import symptoms
 from ..decide.situation import Moment
+from ..decide.trial import newest_versions, proven_pair
 from ..decide.work.reboot import DRIVER_CAUSE, HEALTH_CAUSE, reboot_causes
 from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect
 from ..model.facts import Facts
 from ..model.work import WorkKind
 from ..remote.stops import Stop, stop_if
 from .assess import plan_units
+from .canary import hold_reboot, require_canary
 from .context import Context
 from .pause import pause_clients
 from .reboot import REBOOT_AGAIN, STILL_DUE
 
 
-def check_updates(context: Context) -> str:
-    """Raise Stop unless the requested updates can be installed. Return the description of the driver's, or ""."""
+def check_updates(context: Context, *, is_drained: bool) -> str:
+    """Raise Stop unless the requested updates may be installed. Return the description of the driver's, or "".
+
+    A drained host also waits for their canary.
+    """
     if WorkKind.PATCH not in context.work.kinds:
         return ""
     reboot = context.work.reboot
     driver_update = ""
+    predictions = []
     if reboot.request.updates_driver:
         try:
-            driver_update = context.host.update_driver(only_checks=True)
+            driver_update, versions = context.host.update_driver(only_checks=True)
         except Stop as stop:
             raise Stop(stop.blocker.after_run(_run_before_driver_update(context))) from None
+        if versions:
+            predictions.append(versions)
     if reboot.request.updates_system:
         try:
-            context.host.read_updates(refreshes=True)
+            predictions.append(context.host.read_updates(refreshes=True)["versions"])
         except Stop as stop:
             if reboot.open_record or not _is_unhealthy(context.start):
                 raise
             only_reboot = NextRun(REBOOT, [IF_NEEDED, "bcd_reboot_request=", "bcd_reboot_update_system=false"])
             raise Stop(stop.blocker.after_run(only_reboot)) from None
+    require_canary(context, newest_versions(predictions) if predictions else None, waits=is_drained)
     return driver_update
 
 
@@ -78,7 +89,9 @@ def patch_host(context: Context, facts: Facts, driver_update: str) -> PatchRecor
     context.losses.expect(job for job in facts.users.work if not job.is_in_login)  # an update may restart its services
     record = _new_record(context)
     if record.phase == UNPATCHED:
-        record = record._replace(before=facts.running_versions, after=None)
+        record = record._replace(before=facts.running_versions, after=None, known=list(symptoms(context.start)))
+        if record.is_ignored:
+            record = record._replace(is_ignored=False, failed=None, sickness="")
     record = record._replace(phase=PATCHING)
     gives_up = context.start.stored.patch.phase == PATCHING and not context.work.reboot.request.is_given
     if not gives_up:  # which may fail too
@@ -98,6 +111,8 @@ def patch_host(context: Context, facts: Facts, driver_update: str) -> PatchRecor
         left_out = with_locked_kernel(left_out, facts, context.work.reboot.request)
         record = record._replace(left_out=left_out, after=facts.installed_versions)
     host.save_patch(record)
+    if not context.options.gives_up_patch:
+        hold_reboot(context, facts.installed_versions)
     return record
 
 
@@ -159,13 +174,19 @@ def require_causes_gone(context: Context, record: PatchRecord) -> None:
     stop_if(sentences(*left.values()), "RebootIneffective", prefix=STILL_DUE)
 
 
-def finish_request(context: Context, record: PatchRecord) -> PatchRecord:
-    """Record that the host has had its request, and return the new record. Raises Stop."""
+def finish_request(context: Context, record: PatchRecord, known: Sequence[str] = ()) -> tuple[PatchRecord, str]:
+    """Record that the host has had its request, and still has the `known` symptoms. Raises Stop.
+
+    Return the new record, and the pair that the host proves or "".
+    """
+    pair = ""
     kernel = ""
     if record.has_installed:
         facts = context.probe()
         stop_if(facts.probe_error, UNREACHABLE)
         kernel = facts.boot.kernel
+        pair = proven_pair(facts, record)
+        record = record._replace(known=known, is_ignored=record.is_ignored and not pair)
     finished = finished_record(record, kernel, int(context.host.clock()))
     context.host.save_patch(finished)
-    return finished
+    return finished, pair

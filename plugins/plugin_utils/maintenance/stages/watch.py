@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from ..decide.overdue import expected_watch
-from ..model.blocker import Blocker
+from ..model.blocker import CANARY_FAILED, WINDOW_CLOSED, Blocker
 from ..model.facts import Facts
 from ..model.options import Options
 from ..model.results import problem_of
@@ -20,6 +20,9 @@ def update_watch(host: RemoteHost, facts: Facts, options: Options, blocker: Bloc
         return
     request = options.patch.request
     if request and request not in facts.stored.patch.finished:
+        is_stopped = watch.code == CANARY_FAILED and watch.request == request and not options.patch.ignore_failed
+        if is_stopped and blocker and blocker.code == WINDOW_CLOSED:  # only a turn can tell whether the stop has ended
+            return
         watch = watch._replace(request=request, code="", message="")
         if blocker:
             watch = watch._replace(code=blocker.code, message=blocker.message)

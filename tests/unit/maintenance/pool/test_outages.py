@@ -59,14 +59,16 @@ def test_a_host_that_did_not_boot_stops_later_runs_until_it_is_back(tmp_path, ev
     assert pool.patch("2027-03").stats["rebooted"] == ["a1"]
 
 
-def test_a_failed_host_that_is_switched_off_stops_its_pool_until_it_is_excluded(tmp_path):
+def test_a_failed_host_that_is_switched_off_stops_its_pool_until_it_is_ignored(tmp_path):
     pool = Timer(tmp_path, 2, max_unavailable=2)
     pool.patch(hook=at("patch.yml", lambda _machine: FAILURE))
     pool.run("reset", unattended=True)
     pool["a0"].is_down = True
 
     assert pool.patch().stats["reasons"]["a1"] == "PoolBlocked"
-    assert pool.patch(limit=["a1"]).stats["rebooted"] == ["a1"]
+    assert pool.patch(limit=["a1"]).stats["reasons"] == {"a1": "CanaryFailed"}
+    assert pool.patch(limit=["a1"], ignore_failed="a0").stats["rebooted"] == ["a1"]
+    assert not pool.patch().stats["failed"]
 
 
 def test_a_bad_update_that_was_undone_goes_to_the_same_host_again(tmp_path):

@@ -1,0 +1,116 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Read what a host shows about a kernel and a driver. Their label, such as "kernel K with driver D", is a *pair*."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from ....module_utils.system.maintenance_state import REBOOT, Need
+from ....module_utils.system.packages.model import version_key
+from ....module_utils.system.patch_record import PATCHED, PatchRecord
+from ....module_utils.system.updates import KERNEL_NOT_BOOTED, Versions
+from ..model.facts import Facts
+from ..model.work import Work, WorkKind
+from .availability import has_unproven_work
+from .work.reboot import HEALTH_CAUSE, reboot_causes
+
+
+class Trial(NamedTuple):
+    """A host as a canary, and as one that may have to wait for a canary."""
+
+    pair: str = ""  # the one that has the `fault`, or else the running one; "" if it is unverified
+    fault: str = ""
+    has_failed_patch: bool = False
+    is_ignored: bool = False  # the operator has ruled its update out as the cause
+    is_saved: bool = True  # its record has the fault
+    request: str = ""  # of its last patch
+    updated_at: int = 0
+    awaits_patch: bool = False  # and has not begun it
+    needs_recovery: bool = False
+
+
+def name_pair(versions: Versions) -> str:
+    driver = f" with driver {versions['driver']}" if versions["driver"] else ""
+    return f"kernel {versions['kernel']}{driver}"
+
+
+def newest_versions(predictions: Sequence[Versions]) -> Versions:
+    """Return the result of several updates, of which each was predicted alone."""
+    return Versions(
+        kernel=max((versions["kernel"] for versions in predictions), key=version_key),
+        driver=max((versions["driver"] for versions in predictions), key=version_key),
+    )
+
+
+def _runs_older(facts: Facts, versions: Versions | None) -> bool:
+    if versions is None:
+        return False
+    parts = ((facts.boot.kernel, versions["kernel"]), (facts.nvidia.driver.loaded, versions["driver"]))
+    return any(version_key(running) < version_key(other) for running, other in parts if running and other)
+
+
+def record_with_fault(facts: Facts) -> PatchRecord:
+    """Return the host's record with any sickness since its patch, or with its return to older versions."""
+    record = facts.stored.patch
+    if not record.has_booted_patch(facts.boot.id):
+        return record
+    boots_old_by_default = any(group["cause"] == KERNEL_NOT_BOOTED for group in record.left_out)
+    if _runs_older(facts, record.after) and not boots_old_by_default and record.failed != record.after:
+        return record._replace(failed=record.after, sickness="")
+    findings = [f"{finding.pci} {finding.code}" for finding in facts.nvidia.findings or ()]
+    return record.with_sickness(facts.running_versions, findings)
+
+
+def _describe_fault(facts: Facts, record: PatchRecord) -> str:
+    if _runs_older(facts, record.failed):
+        return f"went back to {name_pair(facts.running_versions)}"
+    if record.sickness and record.failed == facts.running_versions:
+        return f"fell sick: {record.sickness}"
+    return ""
+
+
+def proven_pair(facts: Facts, record: PatchRecord) -> str:
+    """Return the pair that a host has shown to work by passing the verification of its patch, or ""."""
+    if _runs_older(facts, record.after) or _describe_fault(facts, record):
+        return ""
+    return name_pair(facts.running_versions)
+
+
+def needs_recovery_reboot(facts: Facts, work: Work) -> bool:
+    """Return whether the run would reboot the host for a sick GPU even without its patch."""
+    return work.reboot.request.if_needed and not work.reboot.open_record and HEALTH_CAUSE in reboot_causes(facts)
+
+
+def awaits_patch_reboot(facts: Facts) -> bool:
+    """Return whether the host has installed a patch, and still runs its old versions."""
+    return facts.stored.patch.phase == PATCHED and facts.stored.patch.boot_id == facts.boot.id
+
+
+def _has_failed_patch(facts: Facts) -> bool:
+    unverified = facts.stored.unverified
+    if unverified and unverified["playbook"] == REBOOT and not unverified["boot_id"] and facts.stored.patch.after:
+        return True  # a probe between two waves has taken it out
+    return Need.PATCH in facts.maintenance.needs
+
+
+def read_trial(facts: Facts, work: Work) -> Trial:
+    """Return the trial of a host that was probed with `health`."""
+    if not facts.is_probed or WorkKind.REBOOT not in work.kinds:
+        return Trial()
+    record = record_with_fault(facts)
+    fault = _describe_fault(facts, record)
+    pair = "" if has_unproven_work(facts) else name_pair(facts.running_versions)
+    return Trial(
+        pair=name_pair(record.failed) if record.failed and fault else pair,
+        fault=fault,
+        has_failed_patch=_has_failed_patch(facts),
+        is_ignored=record.is_ignored,
+        is_saved=record == facts.stored.patch,
+        request=record.request or record.last_request,
+        updated_at=record.updated_at,
+        awaits_patch=WorkKind.PATCH in work.kinds and Need.PATCH not in facts.maintenance.needs,
+        needs_recovery=needs_recovery_reboot(facts, work),
+    )

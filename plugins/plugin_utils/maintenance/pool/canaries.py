@@ -1,0 +1,54 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Decide which host of a pool may get a kernel and a driver, from the hosts that have had that pair."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping
+
+from ....module_utils.formats.text import join_first
+from ..decide.trial import Trial
+from ..model.blocker import CANARY_FAILED, IGNORE_FAILED, Blocker, Effect, Reason, Remedy
+from ..model.names import MAX_HOSTS, first_names
+
+Faults = dict[str, str]  # by host
+
+
+def judge_pairs(trials: Mapping[str, Trial]) -> tuple[list[str], dict[str, Faults]]:
+    """Return the pairs that work, and those that have failed on half or more of their hosts."""
+    received = Counter(trial.pair for trial in trials.values() if trial.pair)
+    faults: dict[str, Faults] = {}
+    for host, trial in trials.items():
+        if trial.fault:
+            faults.setdefault(trial.pair, {})[host] = trial.fault
+    failed = {pair: hosts for pair, hosts in faults.items() if 2 * len(hosts) >= received[pair]}
+    return [pair for pair in received if pair not in failed], failed
+
+
+def expected_pair(trials: Mapping[str, Trial], requests: Collection[str]) -> str:
+    """Return the pair that the run's request has last brought, or "". It stands in where nothing predicts one."""
+    served = [trial for trial in trials.values() if trial.request in requests]
+    return max(served, key=lambda trial: (trial.has_failed_patch, trial.updated_at), default=Trial()).pair
+
+
+def failed_pair_blocker(pair: str, faults: Faults) -> Blocker:
+    named = join_first((f"{host} ({fault})" for host, fault in faults.items()), MAX_HOSTS)
+    problem = f"No further host gets {pair}, because of {named}."
+    return _blocker(f"{problem} Lock those packages, or wait for newer ones.", faults)
+
+
+def failed_outside_blocker(hosts: list[str]) -> Blocker:
+    problem = f"The maintenance of {first_names(hosts)}, outside this run, failed or was interrupted."
+    return _blocker(f"{problem} Finish it before you patch other hosts.", hosts)
+
+
+def _blocker(message: str, hosts: Collection[str]) -> Blocker:
+    return Blocker(CANARY_FAILED, Effect.FAIL, message).followed_by(advise_override(hosts))
+
+
+def advise_override(hosts: Collection[str]) -> Reason:
+    """Return the advice that lets a pool go on past these hosts."""
+    override = f"{IGNORE_FAILED}={','.join(hosts)}"
+    return Reason(f"Add -e {override} if the update is not the cause.", Remedy(override=override))

@@ -1,0 +1,80 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Collect what earlier patches have shown about a pool, also on the hosts outside the run."""
+
+from __future__ import annotations
+
+from fnmatch import fnmatchcase
+from typing import NamedTuple
+
+from ...roles.maintenance_settings import PatchOptions, PoolOptions
+from ..model.blocker import Blocker, Effect
+from ..pool.canaries import Faults, expected_pair, failed_outside_blocker, failed_pair_blocker, judge_pairs
+from ..pool.member import Member
+from .entry import Entry
+from .notes import PoolNotes
+
+
+class Evidence(NamedTuple):
+    """A pool before the run. `Pool` explains the fields that it shares."""
+
+    proven: list[str]
+    failed_pairs: dict[str, Faults]
+    expected: str
+    failed_outside: list[str]
+    ignored: list[str]
+    unsaved: list[str]  # the hosts whose record lacks their fault, or the operator's override
+
+    def applied_to(self, entry: Entry, *, is_dry: bool) -> Member:
+        """Return the host with the blocker that is known before its turn, in which it reads its own updates."""
+        member = entry.member
+        trial = entry.trial
+        if member.host in self.ignored and member.blocker and member.effect is Effect.STOP_POOL:
+            return member._replace(blocker=member.blocker.with_effect(Effect.FAIL))
+        if not trial.awaits_patch or trial.needs_recovery or member.effect not in (None, Effect.WAIT):
+            return member
+        if self.failed_outside:
+            return member._replace(blocker=failed_outside_blocker(self.failed_outside))
+        hides_stop = is_dry or (member.effect is Effect.WAIT and PoolOptions(entry.options).unattended)
+        if hides_stop and (refusal := self.expected_refusal(entry)):
+            return member._replace(blocker=refusal)
+        return member
+
+    def expected_refusal(self, entry: Entry) -> Blocker | None:
+        """Return why a host that gets no turn would be refused its patch, unless newer versions have appeared."""
+        if entry.trial.awaits_patch and self.expected in self.failed_pairs and entry.trial.pair != self.expected:
+            return failed_pair_blocker(self.expected, self.failed_pairs[self.expected])
+        return None
+
+
+def collect_evidence(entries: list[Entry], notes: PoolNotes, now: float) -> Evidence:
+    """Return a pool's evidence. An ignored host that is down becomes an ordinary outage in the notes."""
+    patterns = {pattern for entry in entries for pattern in PatchOptions(entry.options).ignore_failed}
+    has_waiting_host = any(entry.trial.awaits_patch for entry in entries)
+    trials = {}
+    failed_outside = []
+    ignored = []
+    unsaved = []
+    for entry in entries:
+        host = entry.member.host
+        trial = entry.trial
+        is_lost = not entry.member.is_probed and notes.of(host).is_in_maintenance
+        is_named = any(fnmatchcase(host, pattern) for pattern in patterns)
+        if trial.is_ignored:
+            ignored.append(host)
+        elif is_named and is_lost:
+            ignored.append(host)
+            notes.ignore_loss(host, now)
+        elif is_named and (trial.fault or trial.has_failed_patch):
+            ignored.append(host)
+            unsaved.append(host)
+        else:
+            trials[host] = trial
+            if (is_lost or trial.has_failed_patch) and not entry.member.is_target:
+                failed_outside.append(host)
+            if has_waiting_host and not trial.is_saved:
+                unsaved.append(host)
+    proven, failed_pairs = judge_pairs(trials)
+    expected = expected_pair(trials, {entry.request.name for entry in entries} - {""})
+    return Evidence(proven, failed_pairs, expected, failed_outside, ignored, unsaved)

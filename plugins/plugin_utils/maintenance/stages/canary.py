@@ -1,0 +1,55 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Keep a host from a kernel and a driver until their canary has passed, and record how a canary has fared."""
+
+from __future__ import annotations
+
+from ....module_utils.system.updates import Versions
+from ..decide.trial import name_pair, record_with_fault
+from ..model.blocker import PATCH_UNFINISHED, Blocker, Effect
+from ..model.facts import Facts
+from ..model.work import PairRequest
+from ..remote.host import RemoteHost
+from ..remote.stops import Stop
+from .context import Context, raise_blocker
+
+
+def require_canary(context: Context, versions: Versions | None, *, waits: bool) -> None:
+    """Raise Stop if the pool refuses these versions, which are None while the site's tasks have yet to show them.
+
+    With `waits`, a host with unproven versions becomes their canary, or waits for it.
+    """
+    request = PairRequest(
+        pair=name_pair(versions) if versions else "",
+        running=name_pair(context.start.running_versions),
+        is_retry=context.work.reboot.open_record is not None,
+        waits=waits,
+    )
+    raise_blocker(context.host.request_pair(request))
+
+
+def hold_reboot(context: Context, installed: Versions) -> None:
+    """Raise Stop unless the host may boot these versions, which can differ from the predicted ones."""
+    try:
+        require_canary(context, installed, waits=True)
+    except Stop as stop:
+        held = Blocker(
+            PATCH_UNFINISHED, Effect.STOP_POOL, f"It has installed {name_pair(installed)}, and was not rebooted."
+        )
+        raise Stop(held.followed_by(stop.blocker)) from None
+
+
+def save_fault(host: RemoteHost, facts: Facts, *, is_ignored: bool = False) -> bool:
+    """Record the fault of a patched host before a reset or a reboot hides it. Return whether the record changed."""
+    record = record_with_fault(facts)
+    if is_ignored:
+        record = record._replace(is_ignored=True)
+    if record == facts.stored.patch or not facts.is_probed or facts.other_run or facts.error("patch"):
+        return False
+    try:
+        host.save_patch(record)
+    except Stop as stop:  # which must not keep the host from its recovery
+        host.say(f"Warning: {stop.blocker.message}")
+        return False
+    return True

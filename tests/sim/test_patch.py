@@ -80,3 +80,22 @@ def test_a_pool_is_patched_rack_by_rack(tmp_path):
 
     for name in "ab":
         assert NEW in hosts.host(name).read("/proc/driver/nvidia/version")
+
+
+@pytest.mark.parametrize("is_lockstep", [False, pytest.param(True, marks=pytest.mark.matrix)])
+def test_a_driver_that_the_first_host_does_not_get_has_its_own_canary(tmp_path, is_lockstep):
+    hosts = outdated_fleet(tmp_path, "a", "b", "c")
+    locked = {"nvidia-driver": {"branch": "580", "open": True, "hold": True}, "container-toolkit": {}}
+    assert hosts.play("converge", "--limit", "a-01", "-e", json.dumps({"bcd_converge_units": locked})).rc == 0
+    tasks = [{"ansible.builtin.assert": {"that": "inventory_hostname == 'a-01'"}}]
+    if is_lockstep:
+        tasks.append({"ansible.builtin.debug": {}, "run_once": True})
+    (tmp_path / "verify.yml").write_text(json.dumps(tasks), encoding="utf-8")
+    settings = ("request=2026-12", "update_system=true", "max_unavailable=2", "verify_tasks=verify.yml")
+
+    played = hosts.play("reboot", "-e", " ".join(f"bcd_reboot_{setting}" for setting in settings))
+
+    assert played.rc == 2, played.out + played.err
+    assert "the canary of kernel" in played.out
+    assert reboots(hosts.host("a")) == 1
+    assert sorted(reboots(hosts.host(name)) for name in "bc") == [0, 1]

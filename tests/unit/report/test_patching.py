@@ -90,6 +90,11 @@ def test_a_failed_patch_stops_the_pool_and_a_running_one_does_not():
     assert waits(host(HALF_PATCHED, live_run()), host()) == {"InProgress": ["gpu-01"], "Turn": ["gpu-02"]}
 
 
+def test_a_failed_canary_stops_the_hosts_behind_the_refused_one():
+    refused = host(watch(code="CanaryFailed"))
+    assert waits(refused, host(watch())) == {"CanaryFailed": ["gpu-01"], "PoolStopped": ["gpu-02"]}
+
+
 def test_a_failed_patch_does_not_stop_another_pool():
     results = {"a": host(HALF_PATCHED), "b": host(watch())}
     pools = fleet_document(results, places={"a": {"pool": "train"}}, source="status")["patching"]

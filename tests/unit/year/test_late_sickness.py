@@ -56,7 +56,7 @@ def reset_timer(pool):
 
 
 def health_check_and_power_cycle(pool):
-    pool.run_module("gpu_health", False, {})
+    pool.run_module("host_health", False, {})
     pool.host.boot()
 
 

@@ -58,7 +58,8 @@ def test_a_half_updated_driver_is_not_booted_by_a_run_without_the_update(tmp_pat
     def fail_installation(operation, perform):
         if operation.name != "update_driver":
             return perform()
-        return FAILURE if operation.machine.is_unavailable else {"changed": False, "update": "Updating the driver"}
+        only_checks = operation.options["arguments"]["only_checks"]
+        return {"changed": False, "update": "Updating the driver"} if only_checks else FAILURE
 
     fleet = Fleet(tmp_path, 1)
     fleet.run("reboot", **REQUEST, update_driver=True, hook=fail_installation)

@@ -104,7 +104,7 @@ def test_no_drain_begins_if_the_window_closes_while_the_update_is_checked(tmp_pa
 
     def slow_mirror(_machine):
         fleet.clock.sleep(10)
-        return {"changed": False, "update": ""}
+        return {"changed": False, "update": "", "updates": {"versions": {"kernel": "6.8.0-90", "driver": ""}}}
 
     hook = at("update_system", slow_mirror)
     run = fleet.run("reboot", request="2026-12", update_system=True, window=TEN_MINUTES, hook=hook)

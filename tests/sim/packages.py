@@ -268,6 +268,8 @@ def dpkg(root: str, argv: list[str]) -> Answer:
 
 def apt_cache(root: str, argv: list[str]) -> Answer:
     """apt-cache madison NAME ..., and show NAME=VERSION ..."""
+    if argv == ["policy"]:
+        return 0, "Package files:\nPinned packages:\n", ""
     if argv[:1] == ["show"]:
         shown = [one for one in seen(root, argv) if f"{one.name}={one.version}" in argv]
         return 0, "\n".join(_control(one) for one in shown), ""
@@ -300,12 +302,12 @@ def apt_mark(root: str, argv: list[str]) -> Answer:
     return 0, "".join(f"{name} set on {argv[0]}.\n" for name in argv[1:]), ""
 
 
-def _upgrades(root: str, argv: list[str]) -> list[str]:
-    """Return NAME=VERSION for each installed package that is not held and has a newer version."""
+def _upgrades(root: str, argv: list[str], held: bool = False) -> list[str]:
+    """Return NAME=VERSION for each installed package that has a newer version, and is `held` or not."""
     offers, wanted = seen(root, argv), []
     for name, package in installed(root).items():
         newest = max([package["version"], *(one.version for one in offers if one.name == name)], key=number)
-        if newest != package["version"] and not package["held"]:
+        if newest != package["version"] and bool(package["held"]) == held:
             wanted.append(f"{name}={newest}")
     return wanted
 
@@ -326,7 +328,9 @@ def apt_get(root: str, argv: list[str]) -> Answer:
         fault = kube_repository.refresh(root, only)
         strict = bool(fault) and "APT::Update::Error-Mode=any" in options
         return 100 if strict else 0, "Reading package lists...\n", fault
+    kept = ""
     if words in (["upgrade"], ["dist-upgrade"]):
+        kept = " ".join(spec.partition("=")[0] for spec in _upgrades(root, argv, held=True))
         words = ["install", *_upgrades(root, argv)]
     if words == ["clean"] or "--download-only" in options:
         return 0, "", ""
@@ -348,7 +352,8 @@ def apt_get(root: str, argv: list[str]) -> Answer:
     if older and "--allow-downgrades" not in options:
         return 100, "", "E: Packages were downgraded and -y was used without --allow-downgrades.\n"
     if "-s" in options:
-        out = "".join(f"Remv {name} [{here[name]['version']}]\n" for name in change.gone)
+        out = f"The following packages have been kept back:\n  {kept}\n" if kept else ""
+        out += "".join(f"Remv {name} [{here[name]['version']}]\n" for name in change.gone)
         for name, one in change.come.items():
             old = f" [{here[name]['version']}]" if name in here else ""
             out += f"Inst {name}{old} ({one.version} Ubuntu:24.04 [amd64])\n"

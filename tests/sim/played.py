@@ -25,6 +25,7 @@ import signal
 import sys
 import time
 import types
+from types import SimpleNamespace
 from typing import Any
 
 from . import gpu, kernel, kube_repository, kubernetes, standins
@@ -107,15 +108,19 @@ def played(module: Any, root: str) -> Any:
             else:
                 strike(root, "set", path, lambda: super(Host, self).set(path, value))
 
-        def act(self, step: Any) -> None:
-            """Run a program."""
-            hang = strike(root, "run", " ".join(step.argv), lambda: super(Host, self).act(step), can_hang=True)
+        def act(self, step: Any) -> Any:
+            """Run a program. One that a fault skips has no output."""
+            answers = [SimpleNamespace(rc=0, out="", err="")]
+            hang = strike(
+                root, "run", " ".join(step.argv), lambda: answers.append(super(Host, self).act(step)), can_hang=True
+            )
             if hang:
                 put(root, standins.HANG, "")
                 try:
                     super().act(step._replace(timeout=float(str(hang.get("timeout", 1)))))
                 finally:
                     drop(root, standins.HANG)
+            return answers[-1]
 
     return Host
 

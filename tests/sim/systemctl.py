@@ -53,7 +53,7 @@ def _words(argv: list[str]) -> tuple[set[str], list[str], list[str]]:
 
 
 def _verb(root: str, manager: Manager, verb: str, units: list[str], flags: set[str], wanted: list[str]) -> Answer:
-    if verb in ("daemon-reload", "daemon-reexec"):
+    if verb == "daemon-reload":
         manager.reload()
         return 0, "", ""
     if verb in ("is-active", "is-failed", "is-enabled"):

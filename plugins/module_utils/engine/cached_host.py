@@ -71,12 +71,12 @@ class CachedHost(Host):
         finally:
             self._answers.clear()
 
-    def _run_step(self, step: Step, apply: Callable[[Step], None]) -> None:
+    def _run_step(self, step: Step, apply: Callable[[Step], T]) -> T:
         program = step.argv[0] if step.argv else ""
         if program in STEPS_HANG_TOGETHER and program in self._hung:
             raise Skipped(f"Did not {step.phrase}: {self._hung[program]}")
         with self._invalidating(), self._remember_hang(program, STEPS_HANG_TOGETHER):
-            apply(step)
+            return apply(step)
 
     # Queries
 
@@ -176,8 +176,8 @@ class CachedHost(Host):
     def apply(self, step: Step) -> None:
         self._run_step(step, self._real.apply)
 
-    def act(self, step: Step) -> None:
-        self._run_step(step, self._real.act)
+    def act(self, step: Step) -> Answer:
+        return self._run_step(step, self._real.act)
 
 
 class StateFileHost(Host):

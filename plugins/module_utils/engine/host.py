@@ -225,13 +225,14 @@ class Host:
         finally:
             os.close(fd)
 
-    def act(self, step: Step) -> None:
+    def act(self, step: Step) -> Answer:
         """Run the command of a run step. Raises StepFailed, quoting its output, if its status is not in `step.ok`."""
         with publishing(describe_running(step)):
             answer = self._spawn(step.argv, step.timeout, step.text)
         if answer.rc not in step.ok:
             output = describe_failure(answer.out, answer.err, self._read_log)
             raise StepFailed(f"Cannot {step.phrase}: {' '.join(step.argv)} exited with {answer.rc}: {sentence(output)}")
+        return answer
 
     def _read_log(self, path: str) -> str:
         try:

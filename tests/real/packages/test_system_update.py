@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 
 import pytest
 
@@ -17,15 +16,24 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.
 from tests.manual import FILES, commands
 from tests.real.packages.hosts import administer, converge
 from tests.real.packages.managers import driver_versions, on
-from tests.real.packages.repositories import NEW, NEWER, RpmBuilder, write_debs
+from tests.real.packages.repositories import NEW, NEWER
+from tests.real.packages.site_repository import (
+    SITE,
+    add_source,
+    advised,
+    install,
+    offer,
+    publish_debs,
+    publish_rpms,
+    run_all,
+    write_release,
+)
 from tests.real.packages.test_playbook import forwarding
-from tests.real.packages.tools import Chroot, stable_tools
 from tests.sim.few_hosts import BOOT_ID, build
 from tests.sim.tree import PROFILES
 from tests.unit.fakes.driver_archives import Deb
 
 on_each = on(matrix=["ubuntu", "el10", "fedora", "sles"])
-SITE = "/out/site"
 SMI_PACKAGES = {"apt": "nvidia-utils-580-server", "zypper": "nvidia-compute-utils-G06"}
 
 
@@ -36,33 +44,7 @@ def publish(manager, name, version, needs="", displaces="", scriptlet=""):
         publish_debs(manager, Deb(name, version, depends, fields={"Conflicts": displaces, "Essential": "yes"}))
         return
     tags = [needs and f"Requires: {needs} = {version}", displaces and f"Obsoletes: {displaces}", scriptlet]
-    builder = Chroot(manager.root.parent / f"{name}-{version}", stable_tools(), manager.repositories)
-    if manager.path(SITE).exists():
-        shutil.move(manager.path(SITE), builder.path(SITE))  # zypper's cache has hard links to its files
-    RpmBuilder(builder).build("site", version, {name: tags})
-    builder.check("createrepo_c", SITE)
-    shutil.copytree(builder.path(SITE), manager.path(SITE))
-    add_source(manager, f"file://{SITE}")
-
-
-def publish_debs(manager, *packages):
-    write_debs(manager.path(SITE), packages)
-    add_source(manager, f"file:{SITE}")
-
-
-def add_source(manager, url):
-    if manager.name == "apt":
-        manager.write("/etc/apt/sources.list.d/site.list", f"deb [trusted=yes] {url} ./\n")
-        manager.write("/etc/apt/apt.conf.d/retries", 'Acquire::Retries "0";\n')
-        return
-    folder = "/etc/zypp/repos.d" if manager.name == "zypper" else "/etc/yum.repos.d"
-    manager.write(f"{folder}/site.repo", f"[site]\nbaseurl={url}\ngpgcheck=0\nskip_if_unavailable=1\n")
-
-
-def install(host, name):
-    update_system(host, only_checks=True)
-    program = {"apt": "apt-get -y", "zypper": "zypper -n"}.get(host.real.name, "dnf -y")
-    administer(host, f"{program} install {name}")
+    publish_rpms(manager, version, {name: tags})
 
 
 def drivers(manager):
@@ -123,7 +105,7 @@ def test_everything_is_updated_but_a_held_driver(host, manager):
 @on_each
 def test_one_unreachable_repository_fails_the_check(host, manager):
     add_source(manager, "http://127.0.0.1:9/site")  # in the manager's own network namespace
-    with pytest.raises(StepFailed, match="Cannot refresh the package index"):
+    with pytest.raises(StepFailed, match=r"(?s)Cannot refresh the package index.*disable the source"):
         update_system(host, only_checks=True)
 
 
@@ -138,8 +120,7 @@ def test_an_update_that_removes_the_driver_is_refused_and_the_advice_works(host,
         with pytest.raises(StepFailed, match=f"would remove .*{smi}") as refusal:
             update_system(host, only_checks)
 
-    for command in refusal.value.message.split("`")[1].split("&&"):
-        administer(host, command)
+    run_all(host, advised(refusal.value.message)[0])
     update_system(host, only_checks=False)
     assert smi in dict(manager.installed())
 
@@ -148,6 +129,7 @@ def test_an_update_that_removes_the_driver_is_refused_and_the_advice_works(host,
 def test_another_removal_is_reported(host, manager):
     publish_debs(manager, Deb("editor", "1-1"), Deb("plugin", "1-1"))
     install(host, "editor plugin")
+    administer(host, "apt-mark auto plugin")
     publish(manager, "editor", "2-1", displaces="plugin")
     assert update_system(host, only_checks=False)["update"] == "Updated or installed 1 package, and removed plugin"
 
@@ -173,25 +155,150 @@ def test_the_manuals_task_removes_what_the_update_left_unused(host, manager, tmp
     assert manager.installed() == [("editor", "2")]
 
 
-@on(matrix=["el10", "fedora", "sles"])
-def test_systemd_is_offline_for_rpms_scriptlets(host, manager):
-    def env(_host, argv):
-        manager.variables.update([argv[1].split("=")])
-        return host.ask(argv[2:])
+def refusal_of(host):
+    with pytest.raises(StepFailed) as refusal:
+        update_system(host, only_checks=True)
+    return refusal.value.message
 
-    host.programs["env"] = env
-    script = 'file = io.open("/tmp/offline", "w"); file:write(os.getenv("SYSTEMD_OFFLINE")); file:close()'
-    publish(manager, "editor", "1-1")
-    install(host, "editor")
-    publish(manager, "editor", "2-1", scriptlet=f"%post -n editor -p <lua>\n{script}")
+
+@on("ubuntu")
+@pytest.mark.parametrize(("name", "mark"), [("site-agent", "manual"), ("slurmd", "auto")])
+def test_a_library_conflict_removes_no_wanted_package(host, manager, name, mark):
+    offer(manager, "1", libpmix="", openmpi="libpmix", **{name: "libpmix < 2"})
+    install(host, f"openmpi {name}")
+    administer(host, f"apt-mark {mark} {name}")
+    offer(manager, "2", libpmix="", openmpi="libpmix >= 2")
+
+    message = refusal_of(host)
+    assert f"Remv {name}" in manager.check("apt-get", "-s", "dist-upgrade")
+    assert f"would remove {name}." in message
+
+    run_all(host, advised(message)[0])
+    [group] = update_system(host, only_checks=False)["updates"]["left_out"]
+    assert group["cause"] == "Site"
+    assert group["packages"] == ["libpmix", "openmpi"]
+    assert (name, "1") in manager.installed()
+
+
+@on("ubuntu")
+def test_a_wanted_package_may_be_replaced(host, manager):
+    offer(manager, "1", libssl3="", curl="libssl3")
+    install(host, "curl libssl3")
+    renamed = Deb("libssl3t64", "2", fields={"Replaces": "libssl1, libssl3", "Breaks": "libssl3 (<< 2)"})
+    publish_debs(manager, renamed, Deb("curl", "2", "libssl3t64"))
+
     update_system(host, only_checks=False)
-    assert manager.read("/tmp/offline") == "1"
+    assert manager.installed() == [("curl", "2"), ("libssl3t64", "2")]
+
+
+@on("ubuntu")
+@pytest.mark.parametrize(("choice", "version"), [(0, "1"), (1, "2")], ids=["follow", "keep"])
+def test_the_advice_for_a_pinned_downgrade(host, manager, choice, version):
+    publish_debs(manager, Deb("editor", "1"), Deb("editor", "2"))
+    install(host, "editor")
+    manager.write("/etc/apt/preferences.d/site", "Package: editor\nPin: version 1\nPin-Priority: 1001\n")
+
+    message = refusal_of(host)
+    assert "would downgrade editor" in message
+    manager.check("sh", "-c", f"echo y | {advised(message)[choice]}")
+
+    update_system(host, only_checks=False)
+    assert manager.installed() == [("editor", version)]
+
+
+@on("ubuntu")
+def test_the_advice_for_a_changed_label(host, manager):
+    offer(manager, "1", editor="")
+    write_release(manager, SITE, "Label: Old")
+    add_source(manager, f"copy:{SITE}")
+    install(host, "editor")
+    offer(manager, "2", editor="")
+    write_release(manager, SITE, "Label: Renamed")
+    add_source(manager, f"copy:{SITE}")
+
+    message = refusal_of(host)
+    assert SITE in message
+    run_all(host, advised(message)[0])
+
+    update_system(host, only_checks=False)
+    assert manager.installed() == [("editor", "2")]
+
+
+@pytest.fixture
+def shell_scriptlets(manager):
+    """rpm's plugin that isolates them fails in a chroot."""
+    manager.write("/etc/rpm/macros", "%__transaction_unshare %{nil}\n")
+
+
+@on(matrix=["fedora"])
+def test_a_scriptlet_that_fails_the_plain_command_fails_one_update(host, manager):
+    publish(manager, "zfs-dkms", "1-1")
+    install(host, "zfs-dkms")
+    publish(manager, "zfs-dkms", "2-1", scriptlet='%post -n zfs-dkms -p <lua>\nerror("Bad return status")')
+
+    with pytest.raises(StepFailed, match="scriptlet: zfs-dkms"):
+        update_system(host, only_checks=False)
+    assert update_system(host, only_checks=False)["updates"]["left_out"] == []
+
+
+@on("el10", matrix=["sles"])
+@pytest.mark.usefixtures("shell_scriptlets")
+@pytest.mark.parametrize("stage", ["post", pytest.param("posttrans", marks=pytest.mark.matrix)])
+def test_a_failed_scriptlet_is_a_warning(host, manager, stage):
+    publish_rpms(manager, "1-1", {"zfs-dkms": ["Provides: /bin/sh"], "lustre": []})
+    install(host, "zfs-dkms lustre")
+    scripts = {
+        "zfs-dkms": ["Provides: /bin/sh", f'%{stage} -n zfs-dkms -p <lua>\nerror("Bad return status")'],
+        "lustre": [f"%{stage} -n lustre\nexit 1"],
+    }
+    publish_rpms(manager, "2-1", scripts)
+
+    of_shell, of_lua = update_system(host, only_checks=False)["updates"]["warnings"]
+    assert "scriptlet of lustre failed" in of_shell
+    assert "scriptlet of zfs-dkms failed" in of_lua
+
+
+@on("el10", matrix=["fedora"])
+@pytest.mark.usefixtures("shell_scriptlets")
+def test_the_advice_after_a_killed_dnf(host, manager):
+    publish_rpms(manager, "1-1", {"glibc": ["Provides: /bin/sh"], "aaa": [], "zzz": ["Requires: glibc = 1-1"]})
+    install(host, "glibc aaa zzz kernel-devel-*.12.1.* kernel-devel-*.17.1.*")
+    packages = {
+        "glibc": ["Provides: /bin/sh", "%posttrans -n glibc\necho done > /tmp/posttrans"],
+        "aaa": ["Requires: glibc >= 2", "%post -n aaa\n[ -e /tmp/killed ] || { : > /tmp/killed; kill -9 $PPID; }"],
+        "zzz": ["Requires: glibc = 2-1, aaa >= 2"],
+    }
+    publish_rpms(manager, "2-1", packages)
+    with pytest.raises(StepFailed, match="exited with -9"):
+        update_system(host, only_checks=False)
+    assert {("glibc", "1-1"), ("glibc", "2-1")} <= set(manager.installed())
+
+    message = refusal_of(host)
+    assert "kernel" not in message
+    run_all(host, advised(message)[0])
+
+    assert update_system(host, only_checks=False)["updates"]["left_out"] == []
+    manager.check("dnf", "check")
+    assert manager.read("/tmp/posttrans") == "done\n"
+
+
+@on(matrix=["el10", "fedora"])
+def test_an_update_may_bring_a_new_source(host, manager):
+    offer(manager, "1-1", editor="", release="")
+    install(host, "editor release")
+    publish_rpms(manager, "2-1", {"editor": []}, "/extras")
+    manager.write("/tmp/extras.repo", "[extras]\nbaseurl=file:///extras\ngpgcheck=0\nskip_if_unavailable=0\n")
+    script = '%post -n release -p <lua>\nos.rename("/tmp/extras.repo", "/etc/yum.repos.d/extras.repo")'
+    publish(manager, "release", "2-1", scriptlet=script)
+
+    assert update_system(host, only_checks=False)["updates"]["left_out"] == []
+    assert ("editor", "2-1") in manager.installed()
 
 
 @on(matrix=["sles"])
-def test_zypper_runs_again_after_its_own_update_but_a_failed_script_is_an_error(host, manager):
-    """The statuses are from zypper(8): RPM_SCRIPT_FAILED and RESTART_NEEDED."""
-    statuses = [107, 103]
+def test_zypper_runs_again_after_its_own_update_but_not_forever(host, manager):
+    """The status is RESTART_NEEDED of zypper(8)."""
+    statuses = [103, 103, 103]
     real_zypper = host.programs["zypper"]
 
     def zypper(_host, argv):
@@ -203,8 +310,10 @@ def test_zypper_runs_again_after_its_own_update_but_a_failed_script_is_an_error(
     publish(manager, "editor", "1-1")
     install(host, "editor")
     publish(manager, "editor", "2-1")
-    with pytest.raises(StepFailed, match="exited with 107"):
-        update_system(host, only_checks=False)
+    [group] = update_system(host, only_checks=False)["updates"]["left_out"]
+    assert group["cause"] == "Conflict"
+    assert group["packages"] == ["editor"]
+
     update_system(host, only_checks=False)
     assert ("editor", "2-1") in manager.installed()
 

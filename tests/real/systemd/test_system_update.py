@@ -1,16 +1,14 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The system update under real systemd, with packages whose scripts restart their services."""
+"""The system update under real systemd, with packages whose scripts start their services."""
 
 from __future__ import annotations
 
 import pytest
 
-from tests.real.container import CHECKOUT, Container, root_with
+from tests.real.container import CHECKOUT, Container
 from tests.real.systemd.host_state import unit_property
-
-pytestmark = pytest.mark.matrix
 
 UPDATE = """
 import sys
@@ -19,13 +17,8 @@ from module_utils.app.maintenance.system_update import update_system
 from module_utils.engine.host import Host
 print(update_system(Host(), only_checks=False)["update"])
 """
-# debhelper's two ways, and that of rpm's macros and of handwritten scripts.
-POSTINST = """#!/bin/sh -e
-systemctl daemon-reload
-deb-systemd-invoke restart runtime.service
-invoke-rc.d runtime restart
-systemctl try-restart runtime.service
-"""
+POSTINST = "#!/bin/sh -e\nsystemctl enable --now agent.service\n"
+AGENT = "[Service]\nExecStart=/bin/sleep inf\n[Install]\nWantedBy=multi-user.target\n"
 PUBLISH = """
 set -e
 mkdir -p /srv/archive; cd /srv/archive
@@ -48,7 +41,7 @@ dpkg-query -W -f 'Provides: {0} (= ${{Version}})\\n' {0} >> DEBIAN/control
 
 @pytest.fixture(scope="module")
 def host():
-    with Container(binds={"/opt/plugins": CHECKOUT / "plugins"}, root=root_with("ssh", "openssh-server")) as started:
+    with Container(binds={"/opt/plugins": CHECKOUT / "plugins"}) as started:
         yield started
 
 
@@ -58,32 +51,17 @@ def publish(host, name, version, postinst="#!/bin/sh\n"):
     host.run(PUBLISH.format(name))
 
 
-def test_a_packages_script_restarts_its_service_only_outside_the_update(host):
-    host.write("/etc/systemd/system/runtime.service", "[Service]\nExecStart=/bin/sleep inf\n")
-    publish(host, "runtime", 1, POSTINST)
-    host.run("systemctl start runtime; dpkg -i /srv/archive/runtime.deb")
-    before = unit_property(host, "runtime", "MainPID")
-
-    publish(host, "runtime", 2, POSTINST)
-    assert "1 package" in host.run("python3", "-c", UPDATE).stdout
-    assert unit_property(host, "runtime", "MainPID") == before
-
-    host.run("systemctl reset-failed; dpkg -i /srv/archive/runtime.deb")
-    assert unit_property(host, "runtime", "MainPID") != before
-
-
-def test_an_updated_sshd_is_restarted(host):
-    host.run("getent passwd sshd || useradd --system sshd; touch /etc/ssh/sshd_config")
-    host.run("ssh-keygen -A; systemctl reset-failed; systemctl restart ssh")
-    before = unit_property(host, "ssh", "MainPID")
-    publish(host, "openssh-server", "1:10.1")  # the real server's files are only unpacked
-    host.run("dpkg -i /srv/archive/openssh-server.deb")
-    publish(host, "openssh-server", "1:10.2")
+def test_a_packages_script_may_enable_and_start_its_service(host):
+    host.write("/etc/systemd/system/agent.service", AGENT)
+    publish(host, "agent", 1)
+    host.run("dpkg -i /srv/archive/agent.deb")
+    publish(host, "agent", 2, POSTINST)
 
     assert "1 package" in host.run("python3", "-c", UPDATE).stdout
-    assert unit_property(host, "ssh", "MainPID") not in (before, "0")
+    assert unit_property(host, "agent", "ActiveState") == "active"
 
 
+@pytest.mark.matrix
 def test_an_updated_systemd_is_executed_again(host):
     host.run(REPACK.format("systemd") + PUBLISH.format("systemd"))
 

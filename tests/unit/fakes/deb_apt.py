@@ -10,6 +10,7 @@ host.programs.update(apt.programs)
 from __future__ import annotations
 
 import re
+from copy import copy
 from fnmatch import fnmatchcase
 from functools import cache
 
@@ -127,13 +128,13 @@ class Apt:
 
     def get(self, _host, argv):
         if argv[-1] == "dist-upgrade":
-            argv = (*argv[:-1], "install", *self._upgradable())
+            return self._dist_upgrade(argv[:-1])
         verb = next(word for word in argv if word in ("install", "remove", "purge", "update", "clean"))
         if verb in ("update", "clean"):
             return Answer(0, "")
         specs = [spec if verb == "install" else f"{spec}-" for spec in argv[argv.index(verb) + 1 :]]
         preferences = ""
-        if any("::Preferences=" in word for word in argv):  # a fake host does not pass on a query's files
+        if any(re.search("::Preferences=(?!/dev/null)", word) for word in argv):  # a fake host passes on no files
             preferences = f"Pin: version {specs[0].partition('=')[2].partition('-')[0]}*\n"
         try:
             after = self._resolve(specs, preferences)
@@ -161,6 +162,17 @@ class Apt:
         self.installed = after
         self.on_change(self.versions())
         return Answer(0, "")
+
+    def _dist_upgrade(self, options):
+        apt = self
+        if "--ignore-hold" in options:  # only simulations have it
+            apt = copy(self)
+            apt.held = set()
+        names = apt._upgradable()
+        kept = [name for name, it in self.installed.items() if name not in names and self._is_outdated(name, it)]
+        answer = apt.get(None, (*options, "install", *names))
+        heading = f"The following packages have been kept back:\n  {' '.join(kept)}\n" if kept else ""
+        return answer._replace(out=heading + answer.out)
 
     def _builds(self, spec):
         name, _equals, version = spec.partition("=")

@@ -209,7 +209,7 @@ class FakeHost(Host):
         if shown is not None:
             self.files[path] = File(shown)
 
-    def act(self, step: Step) -> None:
+    def act(self, step: Step) -> Answer:
         self._change(" ".join(step.argv))
         self.stdin = step.text
         result = self._call(step.argv)
@@ -217,6 +217,7 @@ class FakeHost(Host):
             raise StepFailed(
                 f"Cannot {step.phrase}: {' '.join(step.argv)} exited with {result.rc}: {result.err or result.out}"
             )
+        return result
 
     def _change(self, call: str) -> None:
         self.calls.append(call)

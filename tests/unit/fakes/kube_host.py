@@ -255,9 +255,10 @@ class KubeHost(ContainerHost):
     def _call(self, argv: tuple[str, ...]) -> Answer:
         return join(self, argv) if argv[3:4] == ("kubeadm-join",) else super()._call(argv)
 
-    def act(self, step: Step) -> None:
-        super().act(step)
+    def act(self, step: Step) -> Answer:
+        answer = super().act(step)
         self.stdin = ""  # nothing here keeps what may have been a secret
+        return answer
 
 
 class HostWorker(worker.Worker):

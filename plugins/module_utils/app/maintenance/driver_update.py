@@ -21,8 +21,10 @@ from ...nvidia.driver import library_version
 from ...nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ...nvidia.next_boot.check import check_next_boot
 from ...nvidia.waiting_kernel import ADD_DRIVER, UPDATE_PRECOMPILED
+from ...system.boot.reboot_causes import newest_of_flavour
 from ...system.packages.index import refresh
 from ...system.packages.model import version_key
+from ...system.updates import Versions
 from ...units.nvidia_driver.choice import Installation, newest_choice
 from ...units.nvidia_driver.companions import probe_companions
 from ...units.nvidia_driver.headers import plan_headers
@@ -34,19 +36,23 @@ from ...units.nvidia_driver.state import State, target_of
 from ...units.nvidia_driver.switch import plan_companions
 from ...units.nvidia_driver.target import Target
 from ...units.nvidia_driver.unit import UNIT as DRIVER
+from .update_reading import installed_versions
 
 WITHOUT_UPDATE = "Or patch without bcd_reboot_update_driver."
 
 
 def update_driver(host: Host, records: StateFiles, only_checks: bool) -> dict[str, Any]:
-    """Return `changed` and a sentence on the `update`. A check only refreshes the index. Raises StepFailed."""
+    """Return `changed` and a sentence on the `update`. Raises StepFailed.
+
+    A check only refreshes the index, and predicts the `versions`.
+    """
     settings = records.applied().get(NVIDIA_DRIVER)
     if settings is None:
         if version := library_version(host):
             raise StepFailed(
                 f"bcd does not manage driver {version}. To update it, first {ADD_DRIVER}. {WITHOUT_UPDATE}"
             )
-        return {"update": f"No driver to update: {NVIDIA_DRIVER} is not applied"}
+        return {"update": f"No driver to update: {NVIDIA_DRIVER} is not applied", "versions": None}
     unit = DRIVER._replace(probe=_probe, plan=_plan, guard=None, recorded=False)
     if only_checks:
         unit = unit._replace(plan=_plan_check)
@@ -58,7 +64,17 @@ def update_driver(host: Host, records: StateFiles, only_checks: bool) -> dict[st
         raise StepFailed(" ".join(wait.message for wait in outcome.pending))
     if only_checks and (kernel := outcome.extra_results.get("prebuilt_for")):
         _require_repair(host, kernel)
-    return {"changed": outcome.changed, "update": outcome.extra_results["update"]}
+    versions = _versions_after(host, outcome.extra_results.get("choice"))
+    return {"changed": outcome.changed, "update": outcome.extra_results["update"], "versions": versions}
+
+
+def _versions_after(host: Host, choice: Versions | None) -> Versions | None:
+    """Return the versions that the host has once the chosen driver is installed, or None if it has them already."""
+    if choice is None:
+        return None
+    installed = installed_versions(host)
+    after = Versions(kernel=newest_of_flavour(installed["kernel"], [choice["kernel"]]), driver=choice["driver"])
+    return None if after == installed else after
 
 
 def _require_repair(host: Host, kernel: str) -> None:
@@ -109,6 +125,7 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
         builder.add_result("prebuilt_for", kernel)
     if choice:
         builder.add_result("update", f"Updating to driver {choice.version} for kernel {kernel}")
+        builder.add_result("choice", Versions(kernel=kernel, driver=choice.version))
         plan_companions(builder, target, observed, history)
         plan_install(builder, target, installation, history, lambda _version, _is_new_kernel: InstallImpact(()))
     elif not (settings.version or must_restore_locks):

@@ -1,65 +1,71 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The commands with which each package manager updates the whole system."""
+"""The commands with which each package manager updates the whole system. Every query derives from `Upgrade`."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import re
 from typing import NamedTuple
 
 from ...engine.observations import Answer
-from . import apt, dnf, zypper
-from .model import Transaction
+from . import apt, zypper
+
+ZYPPER_SCRIPT_FAILED = 107  # every package is installed all the same
+FAILED_SCRIPTS = (
+    r"Error in \S+ scriptlet in rpm package (\S+)",  # dnf 4
+    r"[Ee]rror in \S+ scriptlet: (\S+)-[^\s-]+-[^\s-]+",  # dnf 5
+    r"%\w+\((\S+)-[^\s-]+-[^\s-]+\)(?: scriptlet failed|\"\]:)",  # rpm, for a shell script or for Lua
+)
 
 
 class Upgrade(NamedTuple):
-    """`refresh` fails if any repository is unavailable. `preview` resolves `command`, and `parse` reads its answer."""
+    """`program` has the options that the update shares with its queries, and `action` has the rest.
 
+    `refresh` fails if any repository is unavailable.
+    """
+
+    program: tuple[str, ...]
+    action: tuple[str, ...]
     refresh: tuple[str, ...]
-    command: tuple[str, ...]
-    preview: tuple[str, ...]
-    parse: Callable[[Answer], Transaction]
-    rounds: int = 1  # how often the command may be needed
+    ok: tuple[int, ...] = (0,)
+
+    @property
+    def command(self) -> tuple[str, ...]:
+        return (*self.program, *self.action)
 
 
 def upgrade_for(manager: str) -> Upgrade:
     """Return the commands of "apt", "dnf", "dnf5" or "zypper"."""
     if manager == "apt":
-        return _apt_upgrade()
+        # A plain upgrade keeps kernels and their prebuilt modules back. An interrupted one leaves broken dependencies.
+        return Upgrade(
+            program=("apt-get", "-y", "-q", "--fix-broken", *apt.KEEP_CONFFILES),
+            action=("dist-upgrade",),
+            refresh=("apt-get", "-q", "-o", "APT::Update::Error-Mode=any", "update"),
+        )
     if manager == "zypper":
-        return _zypper_upgrade()
-    return _dnf_upgrade()
-
-
-def _apt_upgrade() -> Upgrade:
-    # A plain upgrade keeps kernels and their prebuilt modules back. An interrupted one leaves broken dependencies.
-    options = ("-y", "-q", "--fix-broken", *apt.KEEP_CONFFILES)
-    return Upgrade(
-        refresh=("apt-get", "-q", "-o", "APT::Update::Error-Mode=any", "update"),
-        command=("apt-get", *options, "dist-upgrade"),
-        preview=("apt-get", *options, "-s", "dist-upgrade"),
-        parse=apt.parse_simulation,
-    )
-
-
-def _dnf_upgrade() -> Upgrade:
+        return Upgrade(
+            program=(*zypper.NON_INTERACTIVE, "--no-refresh"),
+            action=("update", "--auto-agree-with-licenses"),
+            refresh=zypper.ZYPPER.refresh,
+            ok=(*zypper.INSTALL_OK, ZYPPER_SCRIPT_FAILED),
+        )
     # With best=True, one update that a lock keeps back fails the whole transaction.
-    command = ("dnf", "-y", "--setopt=best=False", "upgrade")
     return Upgrade(
+        program=("dnf", "-y", "--setopt=best=False"),
+        action=("upgrade",),
         refresh=("dnf", "-y", "--setopt=*.skip_if_unavailable=False", "makecache", "--refresh"),
-        command=command,
-        preview=dnf.preview_query(command).argv,
-        parse=dnf.parse_preview,
     )
 
 
-def _zypper_upgrade() -> Upgrade:
-    arguments = ("--no-refresh", "update", "--auto-agree-with-licenses")
-    return Upgrade(
-        refresh=zypper.ZYPPER.refresh,
-        command=(*zypper.NON_INTERACTIVE, *arguments),
-        preview=(*zypper.NON_INTERACTIVE, "--xmlout", *arguments, "--dry-run"),
-        parse=zypper.parse_preview,
-        rounds=2,  # after an update of itself, zypper may exit with 103 and leave the rest
-    )
+def script_warnings(answer: Answer) -> list[str]:
+    """Return a warning for each package whose script failed during an update that succeeded."""
+    output = f"{answer.out}\n{answer.err}"
+    names = sorted({name for pattern in FAILED_SCRIPTS for name in re.findall(pattern, output)})
+    if answer.rc == ZYPPER_SCRIPT_FAILED and not names:
+        names = ["a package"]
+    return [
+        f"A scriptlet of {name} failed. Find the cause in the package manager's log, and reinstall the package."
+        for name in names
+    ]

@@ -100,12 +100,17 @@ def parse_missing(text: str) -> list[str]:
 def preview_query(command: tuple[str, ...], unlocked: str | None = None) -> Ask:
     """Return the query that resolves an installation from the cached index.
 
-    With `unlocked`, the text of zypp.conf, it ignores the locks, for which zypper has no option.
+    With `unlocked`, the text of zypp.conf, it ignores the locks.
     """
     argv = (*NON_INTERACTIVE, "--no-refresh", "--xmlout", "install", "--dry-run", *command[len(NON_INTERACTIVE) + 1 :])
     if unlocked is None:
         return Ask(argv)
-    text = f"{unlocked}\n[main]\nlocksfile.apply = false\n"
+    return without_locks(argv, unlocked)
+
+
+def without_locks(argv: tuple[str, ...], configuration: str) -> Ask:
+    """Return a query that ignores the locks, for which zypper has no option. `configuration` is zypp.conf's text."""
+    text = f"{configuration}\n[main]\nlocksfile.apply = false\n"
     return Ask(("env", "ZYPP_CONF={zypp.conf}", *argv), (("zypp.conf", text),))
 
 

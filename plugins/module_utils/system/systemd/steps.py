@@ -23,7 +23,6 @@ from .model import ADMIN_UNIT_DIR, DAEMON_RELOAD, Systemd, UnitFile, active_quer
 UNIT_FILE_VERBS = ("enable", "disable", "mask", "unmask")
 DISRUPTION_BY_VERB: dict[str, Disruption] = {"stop": "service", "restart": "service"}
 RELOAD = run(("systemctl", "daemon-reload"), "Reload systemd's unit files (daemon-reload)")._replace(reloads=True)
-REEXECUTE = run(("systemctl", "daemon-reexec"), "Restart systemd (daemon-reexec)")._replace(reloads=True)
 
 
 def ensure_unit(builder: PlanBuilder, unit: UnitFile, text: str) -> bool:
@@ -110,11 +109,6 @@ def control(
         tries=tries,
         effects=(*_effects_of(verb, name), *effects),
     )._replace(interrupts=(name,) if verb == "restart" else ())
-
-
-def restart_if_active(name: str) -> Step:
-    """Return the step that restarts a unit, unless it is stopped."""
-    return run(("systemctl", "try-restart", name), f"Restart {name}", disruption="service")
 
 
 def queue_start(name: str) -> Step:

@@ -1,0 +1,126 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Refuse a system update that would do harm or cannot work. Each refusal names a way on."""
+
+from __future__ import annotations
+
+import re
+
+from ...engine.host import Host
+from ...engine.package_lock import WAIT_SECONDS
+from ...errors import StepFailed, sentence
+from ...nvidia.kernel_lock import DKMS
+from ...nvidia.package_lineage import SIGNED_MODULES
+from ...system.distribution import distribution
+from ...system.packages import apt
+from ...system.packages.kernel_marks import release_of
+from ...system.packages.model import Packages, Transaction, is_driver_version, name_equals_version, version_key
+from ...system.packages.preview import SERVICES
+from ...system.packages.upgrade_resolver import Resolution
+from .update_reading import lock_command
+
+# An update may remove one of these packages only if it brings another of the same pattern.
+PROTECTED = (
+    re.compile(f"{DKMS.pattern}|{SIGNED_MODULES}.*|a?kmod-nvidia(-open)?|nvidia-.*-kmp-.*"),
+    re.compile(r"libnvidia-compute.*|libcuda1|nvidia-driver-cuda-libs|nvidia-compute-G0\d"),
+    re.compile(r"nvidia-utils-.*|nvidia-smi|nvidia-driver(-cuda)?|nvidia-compute-utils-G0\d"),
+    re.compile(r"nvidia-container-toolkit"),
+    *SERVICES.values(),
+)
+# These debs are wanted even if they came as another's dependency.
+DAEMONS = re.compile(r"(slurm-smd-)?slurmd|libvirt-daemon(-system)?|openssh-server")
+# dnf leaves kernels and other installonly packages out.
+DUPLICATES = ("repoquery", "--duplicates", "--queryformat", "%{name}|%{arch}|%{epoch}:%{version}-%{release}\n")
+USE_OWN_TASKS = "Turn bcd_reboot_update_system off for this host, and update it in bcd_reboot_patch_tasks."
+OR_OWN_TASKS = "Or turn bcd_reboot_update_system off, and update the host in bcd_reboot_patch_tasks."
+
+
+def require_package_manager(host: Host) -> None:
+    """Raise StepFailed unless bcd can update this kind of host."""
+    system = distribution(host)
+    if system.image:
+        raise StepFailed(f"The host is updated with {system.image}, and bcd creates no deployments. {USE_OWN_TASKS}")
+    if not system.is_known:
+        raise StepFailed(f"bcd does not support the package manager of {system.words}. {USE_OWN_TASKS}")
+
+
+def refresh_advice(failure: str) -> str:
+    """Return what to do about a failed refresh, whose message names the source."""
+    if re.search(r"changed its '\w+' value", failure):
+        return "If you expect that change, accept it with `apt-get update --allow-releaseinfo-change`."
+    return f"If that lasts, fix or disable the source. {OR_OWN_TASKS}"
+
+
+def require_finished_dnf(host: Host, observed: Packages) -> None:
+    """Raise StepFailed if a killed dnf has left old versions beside the new ones, which its next run ignores."""
+    if observed.manager not in ("dnf", "dnf5"):
+        return
+    query = ("dnf", "-q", "-C", "--disablerepo=*", *DUPLICATES)
+    rows = re.findall(r"^(\S+)\|(\w+)\|(\d+:\S+)$", host.ask(query, timeout=WAIT_SECONDS).out, re.MULTILINE)
+    builds: dict[str, list[str]] = {}
+    for name, arch, version in sorted(rows, key=lambda row: (row[0], version_key(row[2]))):
+        builds.setdefault(f"{name}.{arch}", []).append(f"{name}-{version}.{arch}")
+    doubled = {name: versions for name, versions in builds.items() if len(versions) > 1}
+    if doubled:
+        old = " ".join(build for versions in doubled.values() for build in versions[:-1])
+        raise StepFailed(
+            "An interrupted dnf has left packages installed twice, with their last scriptlets not run. Repair them "
+            f"with `rpm -e --nodeps {old} && dnf -y reinstall {' '.join(doubled)}`. If you keep several versions on "
+            "purpose, add their names to installonlypkgs in /etc/dnf/dnf.conf."
+        )
+
+
+def require_safe_update(host: Host, observed: Packages, resolution: Resolution) -> None:
+    """Raise StepFailed if the update cannot be resolved, follows a pin downwards or removes a wanted package."""
+    transaction = resolution.transaction
+    if transaction.problem:
+        raise StepFailed(
+            f"{observed.manager} cannot resolve the update: {sentence(transaction.problem)} Fix or lock those "
+            f"packages. {OR_OWN_TASKS}"
+        )
+    if names := sorted(resolution.pinned_down):
+        builds = " ".join(name_equals_version(build) for build in transaction.incoming_builds if build.name in names)
+        raise StepFailed(
+            f"A pin in apt's preferences would downgrade {', '.join(names)}. Follow it with `apt-get install "
+            f"{builds}`, or keep the installed version with `{lock_command(observed, names)}`."
+        )
+    if lost := sorted({*_lost_protected(observed, transaction), *_lost_debs(host, observed, transaction)}):
+        raise StepFailed(
+            f"The update would remove {', '.join(lost)}. Fix the package sources, or keep that part of the update "
+            f"back with `{lock_command(observed, lost)}`. If a package is not needed, remove it first."
+        )
+
+
+def _lost_protected(observed: Packages, transaction: Transaction) -> list[str]:
+    """Return the protected packages that the transaction removes without a replacement."""
+    incoming = [package.name for package in transaction.incoming]
+    outgoing = [name for name in transaction.outgoing if name in observed.installed]  # without 32-bit libraries
+    lost: list[str] = []
+    for pattern in PROTECTED:
+        if not any(map(pattern.fullmatch, incoming)):
+            lost += filter(pattern.fullmatch, outgoing)
+    return lost
+
+
+def _lost_debs(host: Host, observed: Packages, transaction: Transaction) -> set[str]:
+    """Return the packages that were installed on purpose, and that apt removes without a replacement.
+
+    The updates of dnf and zypper remove nothing to solve a conflict.
+    """
+    removed = [observed.installed[name] for name in transaction.outgoing if name in observed.installed]
+    names = [package.name for package in removed if not _has_own_rule(package.name, package.version)]
+    if observed.manager != "apt" or not names:
+        return set()
+    wanted = {*host.ask(apt.manual_query(names)).out.split(), *filter(DAEMONS.fullmatch, names)}
+    if not (wanted and transaction.incoming):
+        return wanted
+    records = host.ask(apt.depends_query(transaction.incoming_builds), timeout=WAIT_SECONDS).out
+    relations = ",".join(re.findall(r"^(?:Replaces|Provides): (.*)", records, re.MULTILINE))
+    return wanted.difference(re.findall(r"(?:^|,) *([\w.+-]+)", relations))
+
+
+def _has_own_rule(name: str, version: str) -> bool:
+    """The parts of a driver or a kernel change their names with its version. PROTECTED has those that matter."""
+    is_of_driver = "nvidia" in name and is_driver_version(version)
+    return is_of_driver or bool(release_of(name)) or any(pattern.fullmatch(name) for pattern in PROTECTED)

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.health.check import health_result
 from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates
 from tests.unit.year.dates import HOUR, start_of
 from tests.unit.year.faults import Xid79, Xid119
@@ -56,7 +57,7 @@ def reset_timer(pool):
 
 
 def health_check_and_power_cycle(pool):
-    pool.run_module("host_health", False, {})
+    health_result(check_mode=False)
     pool.host.boot()
 
 

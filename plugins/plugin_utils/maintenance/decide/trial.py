@@ -1,35 +1,21 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Read what a host shows about a kernel and a driver. Their label, such as "kernel K with driver D", is a *pair*."""
+"""Read what a host shows about a kernel and a driver."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple
 
 from ....module_utils.system.maintenance_state import REBOOT, Need
 from ....module_utils.system.packages.model import version_key
 from ....module_utils.system.patch_record import PATCHED, PatchRecord
 from ....module_utils.system.updates import KERNEL_NOT_BOOTED, Versions
 from ..model.facts import Facts
+from ..model.trial import Trial
 from ..model.work import Work, WorkKind
 from .availability import has_unproven_work
 from .work.reboot import HEALTH_CAUSE, reboot_causes
-
-
-class Trial(NamedTuple):
-    """A host as a canary, and as one that may have to wait for a canary."""
-
-    pair: str = ""  # the one that has the `fault`, or else the running one; "" if it is unverified
-    fault: str = ""
-    has_failed_patch: bool = False
-    is_ignored: bool = False  # the operator has ruled its update out as the cause
-    is_saved: bool = True  # its record has the fault
-    request: str = ""  # of its last patch
-    updated_at: int = 0
-    awaits_patch: bool = False  # and has not begun it
-    needs_recovery: bool = False
 
 
 def name_pair(versions: Versions) -> str:

@@ -39,8 +39,6 @@ SCHEDULER_UNREACHABLE = "SchedulerUnreachable"
 UNREACHABLE = "Unreachable"
 WINDOW_CLOSED = "WindowClosed"
 
-IGNORE_FAILED = "bcd_reboot_ignore_failed"
-
 
 class Effect(str, Enum):
     """What a blocker does to the run."""

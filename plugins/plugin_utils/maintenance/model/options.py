@@ -29,6 +29,7 @@ VERIFY_OPTIONS = (
     *("expected_rdma_ports", "expected_rdma_rate", "require"),
 )
 VERIFY_VARIABLES = {name: f"bcd_verify_{name}" for name in VERIFY_OPTIONS}
+IGNORE_FAILED = "bcd_reboot_ignore_failed"
 RESTART_SWITCH = f"{SHARED}restart_workloads"
 # The options that a printed command carries from one playbook to another.
 CARRIED = ("pause_services", "pause_containers", "keep_holds", "restart_workloads", "servers", "jobs")

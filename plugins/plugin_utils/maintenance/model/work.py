@@ -118,15 +118,6 @@ class Request(NamedTuple):
         )
 
 
-class PairRequest(NamedTuple):
-    """A host's question whether it may get a kernel and a driver."""
-
-    pair: str  # "" if it is unknown yet
-    running: str
-    is_retry: bool = False  # of its unfinished patch
-    waits: bool = True  # for a canary; otherwise only a known failure counts
-
-
 class Reboot(NamedTuple):
     """Why a host is rebooted."""
 

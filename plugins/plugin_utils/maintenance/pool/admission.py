@@ -17,7 +17,7 @@ from typing import Literal, NamedTuple
 from ..model.blocker import BUDGET_USED_UP, POOL_LEASED, POOL_STOPPED, Blocker, Effect
 from ..model.names import pool_label
 from ..model.outcome import WORK, Outcome, Turn
-from ..model.work import PairRequest
+from ..model.trial import PairRequest
 from .canaries import Faults, failed_outside_blocker, failed_pair_blocker
 from .order import wave_sizes
 

@@ -9,9 +9,10 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 
 from ....module_utils.formats.text import join_first
-from ..decide.trial import Trial
-from ..model.blocker import CANARY_FAILED, IGNORE_FAILED, Blocker, Effect, Reason, Remedy
+from ..model.blocker import CANARY_FAILED, Blocker, Effect, Reason, Remedy
 from ..model.names import MAX_HOSTS, first_names
+from ..model.options import IGNORE_FAILED
+from ..model.trial import Trial
 
 Faults = dict[str, str]  # by host
 

@@ -16,7 +16,7 @@ from ....module_utils.engine.results import SectionResult
 from ..model.blocker import Blocker, Effect
 from ..model.json_records import from_json
 from ..model.results import Result
-from ..model.work import PairRequest
+from ..model.trial import PairRequest
 from .stops import TaskFileDue, stop_if
 
 Value = TypeVar("Value")

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 from ...sentences import sentences
 from ..model.blocker import Blocker, Effect
-from ..model.work import PairRequest
+from ..model.trial import PairRequest
 
 
 class Stop(Exception):

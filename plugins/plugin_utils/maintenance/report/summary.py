@@ -10,8 +10,9 @@ from collections.abc import Mapping, Sequence
 
 from ....module_utils.system.maintenance_state import REBOOT, ROLLOUT
 from ...sentences import sentences
-from ..model.blocker import CANNOT_REBOOT_CONTROLLER, IGNORE_FAILED, POOL_STOPPED, Blocker, Effect
+from ..model.blocker import CANNOT_REBOOT_CONTROLLER, POOL_STOPPED, Blocker, Effect
 from ..model.names import first_names, pool_label
+from ..model.options import IGNORE_FAILED
 from ..model.outcome import Outcome
 from ..stages.losses import NOT_BACK
 from .lines import IN_SUMMARY, describe_groups

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from ....module_utils.system.maintenance_state import NextRun
 from ....module_utils.system.pool_notes import Note
 from ..decide.overdue import PatchAge
-from ..decide.trial import Trial
+from ..model.trial import Trial
 from ..model.work import Request
 from ..pool.member import Member
 from ..report.lines import HostPreview

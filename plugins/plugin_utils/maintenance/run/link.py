@@ -19,7 +19,7 @@ from ...transport.request import Call
 from ..model.blocker import Blocker
 from ..model.parse_facts import published_facts
 from ..model.results import Result
-from ..model.work import PairRequest
+from ..model.trial import PairRequest
 from ..remote.stops import CanaryDue
 from ..report.progress import Narrator
 from .keeper import run_process

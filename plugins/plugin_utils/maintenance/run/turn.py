@@ -13,7 +13,7 @@ from ..model.blocker import Blocker
 from ..model.json_records import from_json
 from ..model.options import Options
 from ..model.outcome import DROPPED, UNCORDON, Outcome, Turn
-from ..model.work import PairRequest
+from ..model.trial import PairRequest
 from ..pool.admission import Admission
 from ..remote.host import RemoteHost
 from ..remote.journal import Link

@@ -9,7 +9,7 @@ from ....module_utils.system.updates import Versions
 from ..decide.trial import name_pair, record_with_fault
 from ..model.blocker import PATCH_UNFINISHED, Blocker, Effect
 from ..model.facts import Facts
-from ..model.work import PairRequest
+from ..model.trial import PairRequest
 from ..remote.host import RemoteHost
 from ..remote.stops import Stop
 from .context import Context, raise_blocker

@@ -27,6 +27,7 @@ class KernelPool(Timer):
         update = {} if "patch_tasks" in settings else {"update_system": True}
         self.settings = {"bcd_maintenance_unattended": True, "hook": self._play, "argv": COMMAND, **update, **settings}
         self.offered = NEW
+        self.boot_defaults = {}
         self.following = self.broken = ""
         for machine in self.machines.values():
             machine.facts = {"kernel": OLD, "newest_kernel": OLD}
@@ -46,7 +47,7 @@ class KernelPool(Timer):
             versions = {"kernel": self.offered, "driver": machine.installed}
             return {"update": "", "updates": {"changes": [], "left_out": [], "versions": versions, "warnings": []}}
         if operation.name == "reboot":
-            machine.facts["kernel"] = machine.facts["newest_kernel"]
+            machine.facts["kernel"] = self.boot_defaults.get(machine.name, machine.facts["newest_kernel"])
             machine.findings = machine.findings if machine.stays_sick else []
             self.offered = self.following or self.offered
         if machine.stays_sick:  # the model knows no tolerated finding
@@ -168,13 +169,14 @@ def test_a_good_kernel_that_appears_during_a_run_follows_its_canary(tmp_path, se
 
 
 @pytest.mark.parametrize("settings", [{}, OWN_TASKS], ids=str)
-def test_a_canary_on_its_old_kernel_proves_nothing(tmp_path, settings):
+@pytest.mark.parametrize("retry", [{}, ATTENDED], ids=str)
+def test_a_canary_on_its_old_kernel_proves_nothing(tmp_path, settings, retry):
     pool = KernelPool(tmp_path, max_unavailable=3, forks=4, **settings)
     pool.broken = NEW
     pool.patch()
-    pool["a0"].facts["kernel"] = OLD
+    pool["a0"].facts["kernel"] = pool.boot_defaults["a0"] = OLD
 
-    assert pool.patch(**ATTENDED).stats["proved"] == ["a0"]
+    assert pool.patch(**retry).stats["proved"] == ["a0"]
 
     assert f"went back to kernel {OLD}" in pool.patch().stats["failed"]["a1"]
     assert pool.having_installed(NEW) == ["a0"]

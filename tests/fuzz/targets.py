@@ -274,3 +274,4 @@ def assignments(text):
 def openpgp_keys(data):
     for fingerprint, packets in openpgp.read_keys(openpgp.armour(data)).items():
         assert openpgp.read_keys(openpgp.armour(packets)) == {fingerprint: packets}
+        assert all(expiry > 0 for expiry in openpgp.signing_expiries(packets))

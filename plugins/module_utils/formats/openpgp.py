@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import math
 import re
 from collections.abc import Iterator
 
@@ -17,6 +18,11 @@ BEGIN, END = (f"-----{word} PGP PUBLIC KEY BLOCK-----" for word in ("BEGIN", "EN
 BLOCK = re.compile(rf"{BEGIN}\r?\n(?:[!-9;-~]+: .*\n)*\r?\n([A-Za-z0-9+/=\r\n]+){END}\s*")
 PRIMARY_KEY = 6
 PARTS_OF_A_KEY = (2, 13, 14, 17)  # the packet types of a signature, a user ID, a subkey and a user attribute
+SIGNATURE = 2
+SUBKEY = 14
+BINDINGS = (0x10, 0x11, 0x12, 0x13, 0x18)  # the types of the signatures that bind a user ID or a subkey
+CREATED, LIFETIME, ISSUER, FLAGS, ISSUER_FINGERPRINT = 2, 9, 16, 27, 33  # the types of a signature's subpackets
+MAY_SIGN = 2  # among the flags
 DAMAGED = "is truncated or damaged"
 CRC_START = 0xB704CE
 CRC_POLYNOMIAL = 0x1864CFB
@@ -46,6 +52,60 @@ def read_keys(text: str) -> dict[str, bytes]:
             elif kind in PARTS_OF_A_KEY:  # any other packet, such as a compressed one, could hide a key
                 current += packet
     return {fingerprint: bytes(packets) for fingerprint, packets in keys.items()}
+
+
+def signing_expiries(packets: bytes) -> list[float]:
+    """Return the Unix time, or infinity, at which each signing key expires in a value of `read_keys`.
+
+    Only signatures of version 4 are read, so a key of another version never expires.
+    """
+    keys: list[tuple[bytes, list[dict[int, bytes]]]] = []
+    for kind, body, _packet in _packets(packets):
+        if kind in (PRIMARY_KEY, SUBKEY):
+            keys.append((body, []))
+        elif kind == SIGNATURE:
+            keys[-1][1].append(_read_binding(body, primary=keys[0][0]))
+    expiries = []
+    signing = []
+    for body, bindings in keys:
+        newest = max([{}, *bindings], key=lambda binding: binding.get(CREATED, b""))
+        lifetime = _number(newest.get(LIFETIME, b""))
+        expiries.append(_number(body[1:5]) + lifetime if lifetime else math.inf)
+        if FLAGS not in newest or _number(newest[FLAGS][:1]) & MAY_SIGN:
+            signing.append(min(expiries[0], expiries[-1]))  # a subkey ends with its primary key
+    return signing
+
+
+def _read_binding(signature: bytes, primary: bytes) -> dict[int, bytes]:
+    """Return the signed subpackets of a binding that names the primary key as its issuer, or else {}."""
+    if signature[:1] != b"\x04" or _number(signature[1:2]) not in BINDINGS:
+        return {}
+    signed, rest = _subpackets(signature[4:])
+    unsigned, _rest = _subpackets(rest)
+    issuer = signed.get(ISSUER_FINGERPRINT) or signed.get(ISSUER) or unsigned.get(ISSUER, b"")
+    return signed if issuer[-8:].hex().upper() == _fingerprint(primary)[-16:] else {}
+
+
+def _subpackets(data: bytes) -> tuple[dict[int, bytes], bytes]:
+    """Return the subpackets of the area at the start of the data, by type, and the bytes after it."""
+    end = 2 + _number(data[:2])
+    area = data[2:end]
+    found = {}
+    while area:
+        if area[0] == 255:
+            start, size = 5, _number(area[1:5])
+        elif area[0] >= 192:
+            start, size = 2, ((area[0] - 192) << 8) + _number(area[1:2]) + 192
+        else:
+            start, size = 1, area[0]
+        subpacket = area[start : start + size]
+        found[_number(subpacket[:1]) & 0x7F] = subpacket[1:]
+        area = area[start + size :]
+    return found, data[end:]
+
+
+def _number(data: bytes) -> int:
+    return int.from_bytes(data, "big")
 
 
 def armour(packets: bytes) -> str:

@@ -36,6 +36,7 @@ from ...units.nvidia_driver.state import State, target_of
 from ...units.nvidia_driver.switch import plan_companions
 from ...units.nvidia_driver.target import Target
 from ...units.nvidia_driver.unit import UNIT as DRIVER
+from .source_keys import renewed_keys
 from .update_reading import installed_versions
 
 WITHOUT_UPDATE = "Or patch without bcd_reboot_update_driver."
@@ -57,9 +58,10 @@ def update_driver(host: Host, records: StateFiles, only_checks: bool) -> dict[st
     if only_checks:
         unit = unit._replace(plan=_plan_check)
         records = records.in_memory()
-    outcome = converge(Goal(unit, settings), host, records)
-    if outcome.failure:
-        raise StepFailed(outcome.failure.message, retryable=outcome.failure.retryable)
+    with renewed_keys(host):
+        outcome = converge(Goal(unit, settings), host, records)
+        if outcome.failure:
+            raise StepFailed(outcome.failure.message, retryable=outcome.failure.retryable)
     if "update" not in outcome.extra_results:  # the probe waits
         raise StepFailed(" ".join(wait.message for wait in outcome.pending))
     if only_checks and (kernel := outcome.extra_results.get("prebuilt_for")):

@@ -17,6 +17,7 @@ from ...system.packages.repair import DPKG_FAILED
 from ...system.packages.upgrade import Upgrade, script_warnings, upgrade_for
 from ...system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
 from ...system.updates import CONFLICT, Change, LeftOut, Updates
+from .source_keys import renewed_keys
 from .update_guards import refresh_advice, require_finished_dnf, require_package_manager, require_safe_update
 from .update_reading import changes_between, installed_versions, lock_command, read_updates
 
@@ -30,6 +31,15 @@ def update_system(host: Host, only_checks: bool, refreshes: bool = True) -> dict
     Raises StepFailed.
     """
     require_package_manager(host)
+    if not refreshes:
+        return _update(host, only_checks, refreshes)
+    with renewed_keys(host) as problems:
+        result = _update(host, only_checks, refreshes)
+    result["updates"]["warnings"] += problems
+    return result
+
+
+def _update(host: Host, only_checks: bool, refreshes: bool) -> dict[str, Any]:
     before = _probe(host)
     upgrade = upgrade_for(before.manager)
     if refreshes:

@@ -55,6 +55,7 @@ class ManagedSource(NamedTuple):
     title: str
     excludes: str = ""
     group: str = "repository"
+    key_hint: str = ""  # a clause on where to find a renewed key
 
     @property
     def follow_up(self) -> str:
@@ -114,9 +115,18 @@ def find_existing(
 def removable_files(host: Host, source: ManagedSource, manager: str, files: Mapping[str, File]) -> Mapping[str, File]:
     """Return the source's files, without its key if another source file names that."""
     key_path = source.key_path(manager)
-    if key_path in files and any(key_path in text for _path, text in _other_sources(host, source, manager)):
+    if key_path in files and _is_key_shared(host, source, manager):
         return {path: file for path, file in files.items() if path != key_path}
     return files
+
+
+def is_key_in_use(host: Host, source: ManagedSource, manager: str) -> bool:
+    """Return whether the managed source exists, or another one names its key."""
+    return host.exists(source.path(manager)) or _is_key_shared(host, source, manager)
+
+
+def _is_key_shared(host: Host, source: ManagedSource, manager: str) -> bool:
+    return any(source.key_path(manager) in text for _path, text in _other_sources(host, source, manager))
 
 
 def _other_sources(host: Host, source: ManagedSource, manager: str) -> Iterator[tuple[str, str]]:

@@ -21,19 +21,19 @@ from ...engine.plan import History, PlanBuilder
 from ...engine.predicted_host import deferred, is_known
 from ...engine.step import Effect, run, unknown_step
 from ...engine.unit_names import NVIDIA_DRIVER
-from ...errors import Refused, StepFailed
+from ...errors import Refused
 from ...formats.openpgp import BEGIN
 from ..distribution import Distribution, distribution
 from .backends import backend_for
 from .downloads import Downloads, live_downloads
 from .index import REFRESHED, Source, is_fresh, is_stale, offers_query, refresh
+from .keys import Renewal, download_key, installed_keys, probe_renewal
 from .model import InstallOutcome, Offer, Packages
 from .probe import detect_manager
 from .repository import Repository, keys_in, pinned_key
 from .source_files import PINNED, ExistingRepository, ManagedSource, find_existing, removable_files, render_source
 
 MANAGERS = ("apt", "dnf", "zypper")  # dnf5 has the files of dnf
-KEY_TIMEOUT = 20.0  # seconds
 # Signature errors from gpgv, as apt and dnf print them, from zypper, and from sqv, which apt uses since Debian 13.
 SIGNATURE = re.compile(
     r"EXPKEYSIG|KEYEXPIRED|NO_PUBKEY|BADSIG|REVKEYSIG|is not signed|signatures? (?:were|was) invalid|"
@@ -70,6 +70,7 @@ class SourceState(NamedTuple):
     key: str = ""
     is_pinned_by_user: bool = False
     url: str = ""
+    renewal: Renewal = Renewal()
 
 
 # -- probing
@@ -89,11 +90,23 @@ def probe_source(host: Host, source: ManagedSource, request: Request | None, his
     files = existing_files(host, source.path(packages.manager), source.key_path(packages.manager))
     observed = SourceState(source, files, packages, existing=existing, url=repository.url)
     if existing or (source.path(packages.manager) not in files and request.is_offered(packages)):
-        return observed._replace(files=removable_files(host, source, packages.manager, files))
+        removable = removable_files(host, source, packages.manager, files)
+        if removable != files:  # the site's source uses the key
+            observed = _with_renewal(host, observed, repository)
+        return observed._replace(files=removable)
     key = _recorded_key(downloads, source.unit, repository)
     if not key and source.group not in history.failed:
+        observed = _with_renewal(host, observed, repository)
         key = _current_key(host, observed, repository, request.installs)
     return observed._replace(repository=repository, key=key, is_pinned_by_user=bool(request.setting.fingerprint))
+
+
+def _with_renewal(host: Host, observed: SourceState, repository: Repository) -> SourceState:
+    """Add the renewal of the key among the source's `files`."""
+    manager = observed.packages.manager
+    file = observed.files.get(observed.source.key_path(manager))
+    keys = installed_keys(file.text, repository.fingerprint) if file else {}
+    return observed._replace(renewal=probe_renewal(host, observed.source, manager, repository, keys))
 
 
 def existing_files(host: Host, *paths: str) -> dict[str, File]:
@@ -144,17 +157,6 @@ def _current_key(host: Host, observed: SourceState, repository: Repository, inst
     return installed if installed and not is_known(downloaded) else downloaded
 
 
-def download_key(host: Host, unit: str, url: str, fix: str) -> str:
-    """Return the body of a key's URL. Raises StepFailed, ending with the sentence `fix`."""
-    try:
-        answer = host.download(url, KEY_TIMEOUT)
-    except StepFailed as error:
-        raise StepFailed(f"{unit}: Cannot download the repository key. {error.message} {fix}") from None
-    if answer.rc != 200:
-        raise StepFailed(f"{unit}: {url} returned {answer.rc} {answer.err}. {fix}")
-    return answer.out
-
-
 # -- planning
 
 
@@ -178,6 +180,8 @@ def _plan_source(
     source = observed.source
     manager = observed.packages.manager
     existing = observed.existing
+    if observed.renewal.plan(builder):
+        return InstallOutcome(planned=True)
     if observed.repository is None and existing is None:
         return InstallOutcome(planned=remove_files(builder, observed.files))
     words = existing.path if existing else f"the {source.title} repository"

@@ -18,10 +18,11 @@ from ....errors import StepFailed
 from ....formats.version import version_in
 from ....system.distribution import distribution
 from ....system.kubernetes.model import Settings
+from ....system.packages.keys import Renewal, download_key, installed_keys, probe_renewal
 from ....system.packages.model import Packages, version_key
 from ....system.packages.probe import probe_packages
-from ....system.packages.source_files import ExistingRepository, find_existing, removable_files
-from ....system.packages.sources import Request, SourceState, download_key, existing_files, indexed_offers, probe_source
+from ....system.packages.source_files import ExistingRepository, find_existing, is_key_in_use, removable_files
+from ....system.packages.sources import Request, SourceState, existing_files, indexed_offers, probe_source
 from .install import REFRESH, is_mirrored, names_to_query
 from .plan import OTHER_RUNTIME_PROGRAMS, PACKAGE_NAMES
 from .repository import (
@@ -172,7 +173,20 @@ def _probe_configured(host: Host, settings: Settings, observed: Software, histor
             lambda _packages: not observed.missing or _is_mirrored(host, settings, observed),
             installs=bool(observed.missing),
         )
-    return probe_source(host, managed_source(minor), request, history)
+    configured = probe_source(host, managed_source(minor), request, history)
+    if request is None and not configured.files:
+        return configured._replace(renewal=_probe_default_key(host, observed, minor))
+    return configured
+
+
+def _probe_default_key(host: Host, observed: Software, minor: str) -> Renewal:
+    """Only apt has a file. dnf needs its key just for excluded packages, so an installation or a patch renews it."""
+    if SOURCE in observed.files:
+        minor = default_source_minor(observed.files[SOURCE].text)
+    if not (minor and KEY in observed.files and is_key_in_use(host, DEFAULT_SOURCE, "apt")):
+        return Renewal()
+    repository = default_repository(minor, observed.packages.distribution)
+    return probe_renewal(host, managed_source(minor), "apt", repository, installed_keys(observed.files[KEY].text))
 
 
 def _is_mirrored(host: Host, settings: Settings, observed: Software) -> bool:

@@ -27,7 +27,8 @@ OLDEST_MINOR = 24  # the first minor that has a repository
 
 def managed_source(minor: str) -> ManagedSource:
     """Return the names of the source for a minor release such as "1.31"."""
-    return ManagedSource(UNIT, REPOSITORY_ID, f"Kubernetes {minor}".strip(), EXCLUDED, PACKAGES_GROUP)
+    key_hint = ", such as that of the newest minor release"  # upstream does not renew it in old repositories
+    return ManagedSource(UNIT, REPOSITORY_ID, f"Kubernetes {minor}".strip(), EXCLUDED, PACKAGES_GROUP, key_hint)
 
 
 def default_repository(minor: str, distro: Distribution) -> Repository:
@@ -40,8 +41,13 @@ def default_repository(minor: str, distro: Distribution) -> Repository:
 
 def default_source_minor(text: str) -> str:
     """Return the minor release of a source file that names the default repository, or else ""."""
+    return "" if PINNED in text else source_minor(text)
+
+
+def source_minor(text: str) -> str:
+    """Like `default_source_minor`, even if the key is pinned."""
     found = re.search(r"https://pkgs\.k8s\.io/core:/stable:/v(1\.\d+)/", text)
-    return found[1] if found and PINNED not in text else ""
+    return found[1] if found else ""
 
 
 def vendor_repository(minor: str, distro: Distribution) -> Repository:

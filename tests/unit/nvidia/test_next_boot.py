@@ -188,3 +188,9 @@ def test_a_kernel_needs_the_loaded_modules_of_other_vendors(case):
 @pytest.mark.parametrize("case", OTHER_HARMLESS)
 def test_other_modules_that_block_nothing(case):
     assert check_next_boot(updated_host({**ZFS, **OTHER_HARMLESS[case]})).problems == {}
+
+
+def test_a_module_that_builds_on_the_driver_counts_once_the_driver_is_there():
+    storage = {"/proc/modules": loaded("nvidia_fs"), **indexed(OLD, "updates/nvidia-fs.ko")}
+    assert list(check_next_boot(updated_host({**storage, MODULE: None})).problems) == ["ModuleMissing"]
+    assert list(check_next_boot(updated_host(storage)).problems) == ["OtherModuleMissing"]

@@ -24,6 +24,7 @@ from ...system.kernel.modules import running_release
 LOADED = "/proc/driver/nvidia/version"
 DRIVER_CONTAINER = "/run/nvidia/driver/usr"  # the GPU Operator's container builds the module after each boot
 DRIVER_MODULES = ("nvidia", "nvidia_uvm", "nvidia_modeset", "nvidia_drm", "nvidia_peermem", "nvidia_vgpu_vfio")
+BUILT_ON_DRIVER = ("nvidia_fs", "gdrdrv", "nv_peer_mem")  # these must not block the rollout that repairs the driver
 LIVE_PATCHERS = ("kpatch", "ksplice", "kcare")  # prefixes of modules that the kernel may not mark as live patches
 
 
@@ -83,28 +84,33 @@ def check_entry(host: Host, entry: Entry, is_quick: bool = False) -> NextBoot:
         from .advice import describe_kernel
 
         problems = describe_kernel(host, entry, release, package)
-    if not (is_quick and release == running) and (absent := _absent_modules(host, release, running)):
-        from .other_modules import check_other_modules
+    has_module = None
+    of_driver: dict[BootProblem, str] = {}
+    if needs_module(host):
+        from .module import check_driver
 
-        problems.update(check_other_modules(host, release, absent))
-    if not needs_module(host):
-        return NextBoot(release, problems)
-    from .module import check_driver
-
-    has_module, module_problems = check_driver(host, release, is_quick)
-    return NextBoot(release, {**problems, **module_problems}, has_module)
+        has_module, of_driver = check_driver(host, release, is_quick)
+    if not (is_quick and release == running):
+        problems.update(_check_other_modules(host, release, lacks_driver="ModuleMissing" in of_driver))
+    return NextBoot(release, {**problems, **of_driver}, has_module)
 
 
-def _absent_modules(host: Host, release: str, running: str) -> dict[str, list[str]]:
-    """Return the installed and loaded modules of other vendors that a kernel lacks, each with its users."""
+def _check_other_modules(host: Host, release: str, lacks_driver: bool) -> dict[BootProblem, str]:
+    """Look for the installed and loaded modules of other vendors in a kernel."""
+    ignored = (*DRIVER_MODULES, *BUILT_ON_DRIVER) if lacks_driver else DRIVER_MODULES
     absent = {}
     for name, users in modules.out_of_tree_modules(host).items():
-        if name in DRIVER_MODULES or name.startswith(LIVE_PATCHERS) or modules.has_module(host, release, name):
+        if name in ignored or name.startswith(LIVE_PATCHERS) or modules.has_module(host, release, name):
             continue
         # An update of a DKMS package deletes the running kernel's module before it builds.
-        if modules.module_path(host, running, name) or name in map(modules.kernel_name, host.names("/var/lib/dkms")):
+        is_dkms_package = name in map(modules.kernel_name, host.names("/var/lib/dkms"))
+        if is_dkms_package or modules.module_path(host, running_release(host), name):
             absent[name] = users
-    return absent
+    if not absent:
+        return {}
+    from .other_modules import check_other_modules
+
+    return check_other_modules(host, release, absent)
 
 
 def _check_unknown_kernel(host: Host) -> NextBoot:

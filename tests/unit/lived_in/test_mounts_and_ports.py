@@ -70,13 +70,15 @@ def test_a_slow_mount_is_awaited(host, site):
         result = perform()
         if name == "reboot":
             host.unmount("/data")
-            boots.append(host.unix)
-        elif boots and host.unix > boots[0] + 100:
+            boots.append(site.clock.now)
+        elif boots and site.clock.now > boots[0] + 100:
             host.mount("/data", "cifs")
+        elif boots:
+            assert "netdata" not in host.pids
         return result
 
     assert_done(site.run("reboot", request="2027-02", hook=mount_late))
-    assert host.unix > boots[0] + 100
+    assert " /data " in host.text("/proc/mounts")
 
 
 @pytest.mark.slow

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-import os
+import posixpath
 import re
 from collections.abc import Iterator
 
@@ -31,7 +31,7 @@ def _read_table(host: Host, path: str) -> Iterator[tuple[str, str, list[str]]]:
     for line in (host.read(path) or "").split("\n"):
         source, point, kind, options, *_rest = *line.split(), "", "", "", ""
         if point.startswith("/") and not source.startswith("#"):
-            yield os.path.normpath(unescape_octal(point)), kind, options.split(",")
+            yield posixpath.normpath(unescape_octal(point)), kind, options.split(",")
 
 
 def _points_of_enabled_units(host: Host) -> Iterator[str]:
@@ -45,6 +45,6 @@ def _points_of_enabled_units(host: Host) -> Iterator[str]:
 
 def _point_of(unit: str) -> str:
     """Return the path after which a mount unit must be named. See systemd-escape(1)."""
-    escaped = os.fsencode(unit.removesuffix(".mount").strip("-").replace("-", "/"))
+    escaped = unit.removesuffix(".mount").strip("-").replace("-", "/").encode("utf-8", "surrogateescape")
     path = re.sub(rb"\\x([0-9a-f]{2})", lambda match: bytes([int(match[1], 16)]), escaped)
     return "/" + path.decode("utf-8", "surrogateescape")

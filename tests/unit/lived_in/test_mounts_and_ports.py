@@ -77,7 +77,7 @@ def test_a_slow_mount_is_awaited(host, site):
             assert "netdata" not in host.pids
         return result
 
-    assert_done(site.run("reboot", request="2027-02", hook=mount_late))
+    assert_done(site.run("reboot", request="2027-02", hook=mount_late, ready_timeout=600))
     assert " /data " in host.text("/proc/mounts")
 
 

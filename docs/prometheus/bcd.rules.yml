@@ -144,7 +144,7 @@ groups:
           severity: warning
         annotations:
           summary: "The patch of {{ $labels.instance }} is overdue."
-          description: The status playbook shows what the host waits for, or which updates it lacks. Also check the timer.
+          description: The status playbook shows the host's wait or its missing updates. Also check the timer.
 
       # Match the 7 to bcd_maintenance_max_drain_days. The two hours let an hourly run give the host's place away first.
       - alert: BcdLongDrain

@@ -107,5 +107,5 @@ def test_the_host_is_verified_once_it_has_the_mount(server, admin):
     run = admin.run(PATCH)
 
     assert run.rc == 0
-    assert "verified (1): gpu-01" in run.text.lower()
+    assert "Verified without another reboot (1): gpu-01" in run.text
     assert server.boot_id() == boot

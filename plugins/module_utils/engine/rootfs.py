@@ -114,7 +114,10 @@ def _open_child(parent: int, name: str, path: str, create: bool) -> int:
     except FileNotFoundError:
         if not create:
             raise
-        os.mkdir(name, 0o755, dir_fd=parent)
+        try:
+            os.mkdir(name, 0o755, dir_fd=parent)
+        except FileExistsError:  # another process was faster, as in /run after a boot
+            return _open_child(parent, name, path, create=False)
         child = os.open(name, flags, dir_fd=parent)
         os.fchmod(child, 0o755)  # regardless of the umask
         return child

@@ -114,3 +114,15 @@ def test_removing_an_absent_file_succeeds(tree: Path) -> None:
 def test_only_root_can_open_the_lock(tree: Path) -> None:
     in_jail(tree, rootfs.open_lock, "/var/lib/bcd-hostconfig/lock")
     assert (tree / "var/lib/bcd-hostconfig/lock").stat().st_mode & 0o7777 == 0o600
+
+
+def test_another_process_may_create_the_directory_first(tree: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    mkdir = os.mkdir
+
+    def lose_the_race(*args, **options):
+        mkdir(*args, **options)
+        mkdir(*args, **options)
+
+    monkeypatch.setattr(os, "mkdir", lose_the_race)
+    in_jail(tree, rootfs.open_lock, "/run/bcd-hostconfig/lease.json.lock")
+    assert (tree / "run/bcd-hostconfig/lease.json.lock").exists()

@@ -395,7 +395,7 @@ def _rpm_line(name: str, full_version: str, form: str) -> str:
 
 
 def dnf(root: str, argv: list[str]) -> Answer:
-    """dnf makecache, repoquery, module list|enable|reset, install, swap, versionlock."""
+    """dnf makecache, repoquery, module list|enable|reset, install, swap, upgrade, versionlock."""
     words = [
         word for at_word, word in enumerate(argv) if not word.startswith("-") and argv[at_word - 1] != "--queryformat"
     ]
@@ -411,9 +411,17 @@ def dnf(root: str, argv: list[str]) -> Answer:
         return _versionlock(root, given)
     if "--downloadonly" in argv:
         return 0, "", ""
+    if verb == "upgrade":
+        return _dnf_install(root, argv, _dnf_upgrades(root, argv), ())
     if verb not in ("install", "swap"):
         return 1, "", f"No such command: {verb}.\n"
     return _dnf_install(root, argv, given[1:], (given[0],)) if verb == "swap" else _dnf_install(root, argv, given, ())
+
+
+def _dnf_upgrades(root: str, argv: list[str]) -> list[str]:
+    """Return the newest builds that no lock or stream keeps out."""
+    builds = [spec.replace("=", "-") for spec in _upgrades(root, argv)]
+    return [build for build in builds if _dnf_install(root, [*argv, "--assumeno"], [build], ())[1]]
 
 
 def _dnf_install(root: str, argv: list[str], given: list[str], removed: tuple[str, ...]) -> Answer:

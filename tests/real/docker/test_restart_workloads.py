@@ -21,6 +21,7 @@ from tests.real.install import conda
 from tests.real.systemd import gpu_container
 from tests.real.systemd.nvidia_packages import LIBRARIES
 from tests.real.systemd.playbooks import Login
+from tests.real.systemd.test_system_update import publish
 
 pytestmark = pytest.mark.matrix
 OLD, NEW, NEWEST = "580.95.05", "580.105.08", "590.44.01"
@@ -148,6 +149,27 @@ def test_a_patch_day_that_restarts_docker(host, tmp_path):
     tasks.write_text("- ansible.builtin.command: systemctl restart docker\n")
     run = maintain(host, "reboot", bcd_reboot_request="2026-12", bcd_reboot_patch_tasks=str(tasks))
     assert_all_run(host, run, NEWEST)
+
+
+def test_workloads_return_after_an_update_that_restarts_docker_and_fails(host):
+    sources = host.read("/etc/apt/sources.list")
+    publish(host, "runtime", 1)
+    host.run("dpkg -i /srv/archive/runtime.deb")
+    publish(host, "runtime", 2, "#!/bin/sh -e\nsystemctl restart docker embedder\ntest -e /root/repaired\n")
+    containers = "(docker ps --format={{.Names}}; podman ps --format={{.Names}}) | sort"
+    before = host.run(containers).stdout
+    daemon = host.read("/run/docker.pid")
+    request = {"bcd_reboot_request": "update", "bcd_reboot_update_system": True}
+
+    assert "Cannot install the updates" in Login(host).play("reboot", **INVENTORY, **request).messages
+    assert host.read("/run/docker.pid") != daemon
+    assert host.run(containers).stdout == before
+
+    host.write("/root/repaired", "")
+    maintain(host, "reboot", **request)
+    assert host.run(containers).stdout == before
+    host.write("/etc/apt/sources.list", sources)
+    host.run("apt-get update")
 
 
 def test_neither_a_restart_policy_nor_a_port_makes_a_job_a_server(host):

@@ -5,22 +5,29 @@
 
 from __future__ import annotations
 
+import re
 from functools import cache
 from pathlib import Path
 
 import pytest
 import yaml
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.system_update import update_system
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.patch_status import read_patch_status
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.packages.state import HELD, HELD_FILE
 from tests.real.packages.ageing_host import METAPACKAGES, AgeingHost
 from tests.real.packages.moving_archives import BRANCHES, CUDA_PACKAGES, YEAR, driver_of, kernel_of
+from tests.real.packages.site_repository import install, lock, offer, publish_phased
 from tests.unit.lived_in.administrator import Administrator, printed
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.playbooks import Site
 
-pytestmark = pytest.mark.matrix
 EXAMPLE = Path(__file__).parents[3] / "docs/examples/gpu_server.yml"
 MONTHS = range(1, YEAR + 1)
+MONTH_SECONDS = 30 * 24 * 3600
 
 
 @pytest.fixture(scope="module")
@@ -92,6 +99,33 @@ def set_up(site, units, order):
     host.shell(f"{host.real.program} install {' '.join(CUDA_PACKAGES)}")
 
 
+def keep_some_updates_back(host):
+    """Give the host the omissions of an ordinary site, and return the cause of each."""
+    offer(host.real, "1-1", database="", plugin="", editor="")
+    offer(host.real, "1.32.3-1", kubelet="")
+    install(host, "database plugin kubelet editor")
+    lock(host, "database kubelet")
+    offer(host.real, "2-1", database="", plugin="database >= 2", kubelet="")
+    causes = dict.fromkeys(("database", "plugin", "kubelet"), "Site")
+    if host.real.folder == "debian":  # as k8s-join records its hold
+        host.put(HELD, HELD_FILE.render(("kubelet",)))
+        causes["kubelet"] = "UnitLock"
+    if host.real.folder == "ubuntu":
+        publish_phased(host.real, "editor", "2-1")
+        causes["editor"] = "Phasing"
+    return causes
+
+
+def patch_day(site, month, **options):
+    site.clock.sleep(MONTH_SECONDS)
+    site.host.begin_month(month)
+    return site.run("reboot", request=f"month-{month}", update_system=True, overdue_days=45, **options)
+
+
+def left_out(host):
+    return {name: group["cause"] for group in read_patch_status(host)["left_out"] for name in group["packages"]}
+
+
 def assert_healthy(host, driver):
     host.shell('apt-get check; test -z "$(dpkg --audit)"' if host.real.name == "apt" else "dnf check")
     assert host.modules[host.kernels()[-1]][0] == driver
@@ -106,6 +140,7 @@ def assert_has_only(host, kernels):
         assert any(version in package for version in versions), package
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("name", "module", "locks", "order"),
     [
@@ -129,10 +164,12 @@ def test_a_year(make_site, control, name, module, locks, order):
     units = units_for(host, branch, hold)
     set_up(site, units, order)
     assert_healthy(host, driver_of(branch, 0))
+    kept_back = keep_some_updates_back(host)
 
     for month in MONTHS:
-        host.begin_month(month)
-        assert_done(site.run("reboot", request=f"month-{month}", update_system=True, update_driver=hold))
+        assert_done(patch_day(site, month, update_driver=hold))
+        assert read_patch_status(host)["patched_at"] > month * MONTH_SECONDS
+        assert left_out(host) == kept_back
         host.autoremove()
         assert host.release == kernel_of(name, month)
         assert_healthy(host, driver_of(branch, month))
@@ -152,6 +189,44 @@ def test_a_year(make_site, control, name, module, locks, order):
     assert {*CUDA_PACKAGES, "nvidia-container-toolkit"} <= set(dict(host.packages))
 
 
+def test_a_kernel_that_is_locked_with_its_prebuilt_module_becomes_overdue(make_site):
+    site = make_site("ubuntu", secure_boot=True)
+    host = site.host
+    converge(site, {"nvidia-driver": {"branch": "580", "hold": True}})
+
+    for month in (1, 2, 3):
+        run = patch_day(site, month)
+        assert "bcd_reboot_update_driver=true" in run.stats["not_patched"][NAME]
+    assert run.has_failed
+    assert list(run.stats["overdue"]) == [NAME]
+    assert left_out(host)["linux-image-generic"] == "KernelLock"
+    assert set(left_out(host).values()) == {"KernelLock", "UnitLock"}
+    assert set(left_out(host)) == set(re.findall(r"(?m)^(\S+)/", host.real.check("apt", "list", "--upgradable")))
+
+    assert_done(patch_day(site, 4, update_driver=True))
+    assert host.release == kernel_of("ubuntu", 4)
+    assert left_out(host) == {}
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("name", ["ubuntu", "debian", "rocky"])
+def test_the_checks_predict_the_versions(make_site, name):
+    site = make_site(name, secure_boot=name == "ubuntu")
+    host = site.host
+    branch = BRANCHES[name][0]
+    host.remove_nvswitches()
+    converge(site, {"nvidia-driver": units_for(host, branch, hold=False)["nvidia-driver"]})
+    assert update_driver(host, StateFiles(host), only_checks=True)["versions"] is None
+
+    host.begin_month(1)
+    expected = {"kernel": kernel_of(name, 1), "driver": driver_of(branch, 1)}
+    assert update_system(host, only_checks=True)["updates"]["versions"] == expected
+    of_driver = update_driver(host, StateFiles(host), only_checks=True)["versions"]
+    assert of_driver["driver"] == expected["driver"]
+    assert update_system(host, only_checks=False)["updates"]["versions"] == expected
+
+
+@pytest.mark.matrix
 def test_the_advice_for_a_superseded_kernel_without_headers(make_site):
     site = make_site("debian")
     host = site.host
@@ -167,6 +242,7 @@ def test_the_advice_for_a_superseded_kernel_without_headers(make_site):
     assert_healthy(host, driver_of("595", 0))
 
 
+@pytest.mark.matrix
 def test_the_advice_for_a_kernel_whose_module_is_not_published_yet(make_site):
     site = make_site("ubuntu", secure_boot=True)
     host = site.host

@@ -317,6 +317,8 @@ def dnf(host: FakeHost, argv: tuple[str, ...]) -> Answer:
         return _module(shelf, words[1:])
     if words[0] == "versionlock":
         return _versionlock(host, words[1], words[2:])
+    if words[0] == "upgrade":
+        words = ["install", *_upgradable(host, argv)]
     if words[0] == "swap":
         return _dnf_install(host, argv, words[2:], removed=words[1:2])
     assert words[0] in ("install", "reinstall"), argv
@@ -344,6 +346,13 @@ def _repoquery(host: FakeHost, argv: tuple[str, ...], names: list[str]) -> Answe
                 continue
             rows += f"{name}|{version if ':' in version else '0:' + version}|cuda-rhel9-x86_64\n\n"
     return Answer(0, rows)
+
+
+def _upgradable(host: FakeHost, argv: tuple[str, ...]) -> list[str]:
+    """Return the installed packages whose newest version no lock, exclude or stream hides."""
+    shelf = of(host)
+    visible = _repoquery(host, argv, list(shelf.installed)).out.replace("|0:", "|")
+    return [name for name in shelf.installed if shelf.index.get(name) and f"{name}|{shelf.index[name][-1]}|" in visible]
 
 
 def _module(shelf: Shelf, words: list[str]) -> Answer:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from tests.unit.fakes.driver_archives import Deb
 from tests.unit.lived_in.maintenance import snapshot
 from tests.unit.lived_in.system_update import publish_updates
 from tests.unit.lived_in.workstation import Workstation
@@ -58,6 +59,14 @@ def test_an_update_that_becomes_unsafe_during_the_drain_is_not_installed(host, s
     assert host.apt.versions() == before
     assert run.has_failed
     assert "would remove libnvidia-compute-580" in run.summary
+
+
+def test_an_update_that_removes_slurmd_is_refused(host, site):
+    host.apt.offer([Deb("slurmd", "23.11")])
+    host.apt.set_up([["slurmd"]])
+    simulate_update_as(host, Answer(0, "Remv slurmd [23.11]\n"))
+
+    assert "would remove slurmd" in site.run("reboot", **PATCH_DAY).summary
 
 
 def test_the_update_of_an_unmanaged_driver_is_not_reported_as_done(host, site):

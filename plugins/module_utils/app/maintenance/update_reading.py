@@ -111,7 +111,8 @@ def kernel_release(kernel: Package, observed: Packages) -> str:
     version = kernel.version.rpartition(":")[2]
     flavour = kernel.name.partition("-")[2].removesuffix("-core").removesuffix("-base")
     if observed.manager == "zypper":
-        return f"{version.rpartition('.')[0]}-{flavour}"  # without the rebuild counter
+        build = re.sub(r"\.\d{6}\..*", "", version)  # kernel-default-base appends a release of its own
+        return f"{build.rpartition('.')[0]}-{flavour}"  # without the rebuild counter
     release = f"{version}.{observed.distribution.arch}"
     is_variant = flavour in ("64k", "debug", "rt") and f".{flavour}" not in version
     return f"{release}+{flavour}" if is_variant else release

@@ -119,7 +119,8 @@ patch:
       did not store. C(finished) lists the latest requests, oldest first. C(reboots) lists those since the last patch.
     - C(patched_at) is the time of the last complete patch. C(left_out) lists the updates that the last patch did not
       install, each with a C(cause), its C(packages) and a C(message). The patch is complete if every cause is V(Site),
-      V(UnitLock) or V(Phasing). The others are V(Conflict), V(KernelLock), V(OldRelease) and V(KernelNotBooted).
+      V(UnitLock) or V(Phasing). The others are V(Conflict), V(KernelLock), V(OldRelease), V(NotRequested) and
+      V(KernelNotBooted).
     - C(overdue) is true from C(overdue_at) on, which follows from C(bcd_reboot_overdue_days). It does not affect
       RV(state).
     - C(pending) lists the requests that a run has found the host to lack.

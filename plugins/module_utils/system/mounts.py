@@ -23,7 +23,18 @@ def read_boot_mounts(host: Host) -> dict[str, bool]:
     on_demand = {point for point, kind, _options in table if kind == "autofs"}
     in_fstab = {point for point, _kind, options in _read_table(host, "/etc/fstab") if NOT_AT_BOOT.isdisjoint(options)}
     points = in_fstab.union(_points_of_enabled_units(host)) - on_demand - {"/"}
-    return {point: point in mounted for point in sorted(points)}
+    return {point: point in mounted or _follow_links(host, point, mounted) in mounted for point in sorted(points)}
+
+
+def _follow_links(host: Host, point: str, mounted: set[str]) -> str:
+    """Resolve the links on the root file system, as the kernel's table does. Any other file system may hang."""
+    path = "/"
+    for name in point.strip("/").split("/"):
+        child = posixpath.join(path, name)
+        is_on_other_mount = any(f"{child}/".startswith(f"{mount}/") for mount in mounted)
+        target = None if is_on_other_mount else host.link(child)
+        path = posixpath.normpath(posixpath.join(path, target or name))
+    return path
 
 
 def _read_table(host: Host, path: str) -> Iterator[tuple[str, str, list[str]]]:

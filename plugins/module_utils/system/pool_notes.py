@@ -23,6 +23,7 @@ class Note(NamedTuple):
     is_in_maintenance: bool = False  # so if it does not answer, bcd's work may be the cause
     unpatched_since: int = 0
     gave_way_at: int = 0  # it could not be emptied, and gave its place in the budget to other hosts
+    pair: str = ""  # the kernel and the driver that its last patch has proved
 
 
 def merge_notes(copies: Iterable[Mapping[str, Note]]) -> dict[str, Note]:
@@ -35,13 +36,16 @@ def merge_notes(copies: Iterable[Mapping[str, Note]]) -> dict[str, Note]:
 
 
 def _decode(fields: Fields) -> dict[str, Note]:
-    return {host: Note(**{name: note[name] for name in SHAPE}) for host, note in fields["hosts"].items()}
+    return {
+        host: Note(**{name: note[name] for name in SHAPE}, pair=note.get("pair") or "")
+        for host, note in fields["hosts"].items()
+    }
 
 
 # Disposable, because the next run restores it from another copy.
 FILE = StateFile(
     f"{STATE}/pool-notes.json",
-    shape={"hosts": {str: SHAPE}},
+    shape={"hosts": {str: {**SHAPE, "pair": (str, None)}}},
     is_valid=lambda fields: all(is_unix_time(note["unpatched_since"]) for note in fields["hosts"].values()),
     decode=_decode,
     encode=lambda notes: {"hosts": {host: note._asdict() for host, note in notes.items()}},

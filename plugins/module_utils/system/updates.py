@@ -19,6 +19,7 @@ INTENDED = (SITE, UNIT_LOCK, PHASING)
 CONFLICT = "Conflict"
 KERNEL_LOCK = "KernelLock"  # bcd's, for a prebuilt module
 OLD_RELEASE = "OldRelease"  # the distribution offers its updates only under a newer release
+NOT_REQUESTED = "NotRequested"  # the run has updated only the driver
 KERNEL_NOT_BOOTED = "KernelNotBooted"
 
 MAX_NAMES = 10

@@ -7,7 +7,10 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.system_update import update_system
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.real.packages.hosts import converge
 from tests.real.packages.managers import KUBERNETES_REPO, on
 from tests.real.packages.repositories import NEW, NEWER, OLD, write_debs
@@ -17,6 +20,7 @@ from tests.real.packages.site_repository import (
     install,
     lock,
     offer,
+    publish_debs,
     publish_phased,
     publish_rpms,
     repo_file,
@@ -196,3 +200,15 @@ def test_amazon_linux_is_behind_until_the_site_chooses_its_release(host, manager
     follow(fix)
     assert update(host)["left_out"] == []
     assert manager.installed() == [("system-release", f"{new}-0")]
+
+
+@on("ubuntu")
+def test_taking_over_files_is_no_replacement(host, manager):
+    tools = ("slurm-client", "sview", "slurmrestd")
+    offer(manager, "1", libslurm="", slurmd="libslurm < 2", **dict.fromkeys(tools, "libslurm"))
+    install(host, f"slurmd {' '.join(tools)}")
+    library = Deb("libslurm", "2", fields={"Breaks": "slurmd (<< 2)", "Replaces": "slurmd (<< 2)"})
+    publish_debs(manager, library, *(Deb(name, "2", "libslurm (>= 2)") for name in tools))
+
+    with pytest.raises(StepFailed, match="would remove slurmd"):
+        check(host)

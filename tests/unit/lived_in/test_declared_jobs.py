@@ -138,3 +138,11 @@ def test_a_rollout_evicts_no_declared_job_until_the_override(host, site, labels,
     assert "-e bcd_rollout_ignore_declared_jobs=true" in line(run_job(), "Skipped")
     assert ("default", "queue-0") in host.cluster.pods
     assert_done(run_job(ignore_declared_jobs=True))
+
+
+@on("docker")
+def test_a_users_own_service_can_be_a_declared_job(host, site):
+    host.spawn("restic", cgroup="/user.slice/user-1000.slice/user@1000.service/app.slice/backup.service")
+    run = patch(site)(jobs="backup", **SWITCH)
+    assert "would end declared jobs: service backup.service" in run.summary
+    assert "restic" in host.pids

@@ -338,3 +338,17 @@ def test_an_update_that_leaves_the_next_kernel_without_a_module_fails_its_check(
     result = site.run_module("_maintenance", False, {"request": "update_driver", "arguments": {"only_checks": True}})
 
     assert f"kernel {NEW_KERNEL}, which boots next" in result["msg"]
+
+
+def test_an_update_of_only_the_driver_is_no_complete_patch(host, admin, site):
+    converge(admin, hold=True)
+    host.apt.offer([Deb("openssl", "1")])
+    host.apt.set_up([["openssl"]])
+    host.apt.offer([Deb("openssl", "2")])
+    publish_updates(host)
+
+    [message] = site.run("reboot", request="first", update_driver=True).stats["not_patched"].values()
+
+    assert "openssl" in message
+    assert "bcd_reboot_update_system=true" in message
+    assert site.run("reboot", request="second", update_driver=True, update_system=True).stats["not_patched"] == {}

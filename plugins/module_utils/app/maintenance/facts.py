@@ -80,7 +80,7 @@ def probe_host(
     return {"ansible_facts": {"bcd": {**facts, **more, **errors}}}
 
 
-def _pool_notes(context: FactContext) -> dict[str, list[int]]:
+def _pool_notes(context: FactContext) -> dict[str, list[object]]:
     return {name: list(note) for name, note in (pool_notes.FILE.read(context.host) or {}).items()}
 
 

@@ -116,8 +116,10 @@ def _lost_debs(host: Host, observed: Packages, transaction: Transaction) -> set[
     if not (wanted and transaction.incoming):
         return wanted
     records = host.ask(apt.depends_query(transaction.incoming_builds), timeout=WAIT_SECONDS).out
-    relations = ",".join(re.findall(r"^(?:Replaces|Provides): (.*)", records, re.MULTILINE))
-    return wanted.difference(re.findall(r"(?:^|,) *([\w.+-]+)", relations))
+    provides = ",".join(re.findall(r"^Provides: (.*)", records, re.MULTILINE))
+    replaces = ",".join(re.findall(r"^Replaces: (.*)", records, re.MULTILINE))
+    replaced_whole = map(str.strip, replaces.split(","))  # one with a version takes over only some files
+    return wanted.difference(re.findall(r"(?:^|,) *([\w.+-]+)", provides), replaced_whole)
 
 
 def _has_own_rule(name: str, version: str) -> bool:

@@ -9,11 +9,12 @@ from collections.abc import Sequence
 
 from ....module_utils.system.packages.model import version_key
 from ....module_utils.system.patch_record import PatchRecord
-from ....module_utils.system.updates import KERNEL_LOCK, KERNEL_NOT_BOOTED, LeftOut, missing
+from ....module_utils.system.updates import KERNEL_LOCK, KERNEL_NOT_BOOTED, NOT_REQUESTED, LeftOut, Updates, missing
 from ..model.facts import Facts
 from ..model.work import Request
 
 REMEMBERED_REQUESTS = 20
+ONLY_DRIVER = "Only the driver was updated. Also set bcd_reboot_update_system=true."
 NO_MODULE_YET = (
     "No driver that the settings allow has a prebuilt module for the newest kernel. If version is set, roll out a "
     "newer one with allowNewKernel: true. Otherwise try again once the repositories have the module."
@@ -30,9 +31,12 @@ def with_locked_kernel(left_out: Sequence[LeftOut], facts: Facts, request: Reque
     return [LeftOut(cause=KERNEL_LOCK, packages=packages, message=message), *others]
 
 
-def still_left_out(record: PatchRecord) -> list[LeftOut]:
-    """Return the omissions of an earlier patch that an update of only the driver and its kernel cannot end."""
-    return [group for group in record.left_out if group["cause"] not in (KERNEL_LOCK, KERNEL_NOT_BOOTED)]
+def left_by_driver_update(updates: Updates) -> list[LeftOut]:
+    """Return what a host lacks that has had no update of the system."""
+    names = [change["name"] for change in updates["changes"] if change["new"]]
+    if not names:
+        return updates["left_out"]
+    return [LeftOut(cause=NOT_REQUESTED, packages=names, message=ONLY_DRIVER), *updates["left_out"]]
 
 
 def finished_record(record: PatchRecord, running_kernel: str, now: int) -> PatchRecord:

@@ -96,6 +96,7 @@ def read_trial(facts: Facts, work: Work) -> Trial:
         is_ignored=record.is_ignored,
         is_saved=record == facts.stored.patch,
         request=record.request or record.last_request,
+        installed=name_pair(record.after) if record.after else "",
         updated_at=record.updated_at,
         awaits_patch=WorkKind.PATCH in work.kinds and Need.PATCH not in facts.maintenance.needs,
         needs_recovery=needs_recovery_reboot(facts, work),

@@ -17,6 +17,7 @@ class Trial(NamedTuple):
     is_ignored: bool = False  # the operator has ruled its update out as the cause
     is_saved: bool = True  # its record has the fault
     request: str = ""  # of its last patch
+    installed: str = ""  # the pair of that patch
     updated_at: int = 0
     awaits_patch: bool = False  # and has not begun it
     needs_recovery: bool = False

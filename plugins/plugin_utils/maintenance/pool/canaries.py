@@ -31,13 +31,14 @@ def judge_pairs(trials: Mapping[str, Trial]) -> tuple[list[str], dict[str, Fault
 def expected_pair(trials: Mapping[str, Trial], requests: Collection[str]) -> str:
     """Return the pair that the run's request has last brought, or "". It stands in where nothing predicts one."""
     served = [trial for trial in trials.values() if trial.request in requests]
-    return max(served, key=lambda trial: (trial.has_failed_patch, trial.updated_at), default=Trial()).pair
+    return max(served, key=lambda trial: (trial.has_failed_patch, trial.updated_at), default=Trial()).installed
 
 
 def failed_pair_blocker(pair: str, faults: Faults) -> Blocker:
     named = join_first((f"{host} ({fault})" for host, fault in faults.items()), MAX_HOSTS)
     problem = f"No further host gets {pair}, because of {named}."
-    return _blocker(f"{problem} Lock those packages, or wait for newer ones.", faults)
+    advice = "Lock those packages, or wait for newer ones. Your own patch tasks then need a new bcd_reboot_request."
+    return _blocker(f"{problem} {advice}", faults)
 
 
 def failed_outside_blocker(hosts: list[str]) -> Blocker:

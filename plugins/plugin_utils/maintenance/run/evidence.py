@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from ...roles.maintenance_settings import PatchOptions, PoolOptions
 from ..model.blocker import Blocker, Effect
+from ..model.trial import Trial
 from ..pool.canaries import Faults, expected_pair, failed_outside_blocker, failed_pair_blocker, judge_pairs
 from ..pool.member import Member
 from .entry import Entry
@@ -58,12 +59,14 @@ def collect_evidence(entries: list[Entry], notes: PoolNotes, now: float) -> Evid
     unsaved = []
     for entry in entries:
         host = entry.member.host
-        trial = entry.trial
-        is_lost = not entry.member.is_probed and notes.of(host).is_in_maintenance
+        note = notes.of(host)
+        is_down = not entry.member.is_probed
+        trial = Trial(note.pair, fault="does not answer") if is_down and note.pair else entry.trial
+        is_lost = is_down and note.is_in_maintenance
         is_named = any(fnmatchcase(host, pattern) for pattern in patterns)
         if trial.is_ignored:
             ignored.append(host)
-        elif is_named and is_lost:
+        elif is_named and is_down and (is_lost or note.pair):
             ignored.append(host)
             notes.ignore_loss(host, now)
         elif is_named and (trial.fault or trial.has_failed_patch):

@@ -45,12 +45,14 @@ class PoolNotes:
         self._update(host, now, is_in_maintenance=has_failed or is_unproven)
         if outcome.is_patched and entry.patch_age:
             self._update(host, now, unpatched_since=int(now))
+        if outcome.proven_pair:
+            self._update(host, now, pair=outcome.proven_pair)
         if blocker and blocker.code in NOT_EMPTIED:
             self._update(host, now, gave_way_at=int(now))
 
     def ignore_loss(self, host: str, now: float) -> None:
         """Note that bcd's work is not the reason why a host is down."""
-        self._update(host, now, is_in_maintenance=False)
+        self._update(host, now, is_in_maintenance=False, pair="")
 
     def observe(self, entry: Entry, now: float) -> None:
         """Note what a host's first probe has shown."""

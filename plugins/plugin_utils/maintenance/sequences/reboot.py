@@ -66,6 +66,9 @@ def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
         record = record_request(context)
         facts = _await_go_ahead(context)
     except Stop as stop:
+        if stop.blocker.code == "UpdateFailed" and _continues_timers_drain(context):
+            outcome = _end_drain(context, stop.blocker, "its updates")
+            return outcome._replace(blocker=stop.blocker) if outcome.keeps_drain else outcome
         return _end_drain(context, stop.blocker, stop.jobs)
 
     try:

@@ -13,9 +13,9 @@ from ....module_utils.formats.playbook_commands import IF_NEEDED
 from ....module_utils.system.boot.reboot_causes import KERNEL
 from ....module_utils.system.maintenance_state import REBOOT, ROLLOUT, NextRun
 from ....module_utils.system.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
-from ....module_utils.system.updates import LeftOut
+from ....module_utils.system.updates import NOT_REQUESTED, LeftOut
 from ...sentences import sentences
-from ..decide.patch_result import finished_record, still_left_out, with_locked_kernel
+from ..decide.patch_result import ONLY_DRIVER, finished_record, left_by_driver_update, with_locked_kernel
 from ..decide.regressions import symptoms
 from ..decide.situation import Moment
 from ..decide.trial import newest_versions, proven_pair
@@ -123,7 +123,7 @@ def _update_system(context: Context) -> list[LeftOut]:
     """
     host = context.host
     request = context.work.reboot.request
-    left_out = [] if request.tasks else still_left_out(context.start.stored.patch)
+    left_out: list[LeftOut] = []
     try:
         if request.updates_system:
             host.say("Updating the system")
@@ -133,10 +133,19 @@ def _update_system(context: Context) -> list[LeftOut]:
         boot = context.probe().boot.next
         problems = boot.menu_problems or boot.problems  # a kernel that failed to install is not in the menu yet
         raise Stop(stop.blocker.followed_by(*problems.values())) from None
+    if not (request.updates_system or request.tasks):
+        return _read_other_updates(context)
     if left_out and request.tasks:  # which may have installed them
         with suppress(Stop):
             left_out = host.read_updates(refreshes=False)["left_out"]
     return left_out
+
+
+def _read_other_updates(context: Context) -> list[LeftOut]:
+    try:
+        return left_by_driver_update(context.host.read_updates(refreshes=False))
+    except Stop:
+        return [LeftOut(cause=NOT_REQUESTED, packages=[], message=ONLY_DRIVER)]
 
 
 def _new_record(context: Context) -> PatchRecord:

@@ -72,3 +72,9 @@ def test_an_active_port_must_return_under_any_name(ports, kinds):
     for port in ports:
         add_port(after, *port)
     assert lost_kinds(before, after) == kinds
+
+
+def test_a_mount_point_may_lie_behind_a_link():
+    host = FakeHost({"/etc/fstab": "nas:/x /scratch/x nfs", "/proc/mounts": "nas:/x /data/x nfs rw 0 0\n"})
+    host.links["/scratch"] = "data"
+    assert read_boot_mounts(host) == {"/scratch/x": True}

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.maintenance.support.fleet import FAILURE, at, change
+from tests.unit.maintenance.support.fleet import FAILURE, at, both, change
 from tests.unit.maintenance.support.machine import XID
 from tests.unit.maintenance.support.timer import Timer
 
@@ -193,3 +193,43 @@ def test_a_failed_patch_stops_the_next_rack_until_the_override(tmp_path, is_down
     assert pool.patch(limit=["a2"]).stats["reasons"] == {"a2": "CanaryFailed"}
     assert pool.patch(limit=["a2"], ignore_failed="a0").stats["rebooted"] == ["a2"]
     assert pool.patch(limit=["a3"]).stats["rebooted"] == ["a3"]
+
+
+def test_a_canary_that_goes_down_stops_the_pool_until_the_override(tmp_path):
+    pool = KernelPool(tmp_path, max_unavailable=3)
+    pool.patch(limit=["a0"])
+    pool["a0"].is_down = True
+
+    assert "a0 (does not answer)" in pool.patch().stats["failed"]["a1"]
+    assert pool.having_installed(NEW) == ["a0"]
+
+    pool.patch(ignore_failed="a0", window=CLOSED)
+    assert pool.patch().stats["rebooted"] == ["a1", "a2", "a3"]
+
+
+def test_a_driver_that_was_given_up_stops_no_later_month(tmp_path):
+    pool = KernelPool(tmp_path, **OWN_TASKS)
+    canary = pool["a0"]
+    canary.loaded = canary.installed = "999.1"
+    pool.patch(limit=["a0"])
+    canary.loaded = canary.installed = pool["a1"].loaded
+    pool.patch(window=CLOSED)
+    pool.offered = NEWER
+    pool.patch("2027-02", limit=["a0"])
+
+    assert pool.patch("2027-02").stats["rebooted"] == ["a1", "a2", "a3"]
+
+
+def test_a_kept_drain_outlasts_a_failure_of_the_second_reading(tmp_path):
+    pool = KernelPool(tmp_path, 1)
+    facts = pool["a0"].facts
+    pool.book("a0")
+    pool["a0"].facts = facts
+    pool.patch()
+    pool["a0"].tenants = []
+
+    pool.patch(hook=both(at("update_system", lambda _machine: FAILURE, nth=2), pool.settings["hook"]))
+
+    assert pool.out_of_service == ["a0"]
+    assert pool.patch().stats["rebooted"] == ["a0"]
+    assert pool.out_of_service == []

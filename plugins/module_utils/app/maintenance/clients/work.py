@@ -46,7 +46,7 @@ def find_work(host: Host, declarations: Declarations) -> list[Work]:
     for name, pid in find_guests(host, processes).items():
         if not host.exists(f"{DOMAINS}/autostart/{name}.xml"):
             found.append(Work(f"virtual machine {name}", [pid], outlasts_pause=True, why=NO_AUTOSTART))
-    return found + _users_services(host, processes)
+    return found + _users_services(host, processes, declarations)
 
 
 def find_guests(host: Host, processes: Sequence[Process]) -> dict[str, int]:
@@ -67,8 +67,11 @@ def _work_in_login(name: str, tree: Tree) -> list[Work]:
     return [work._replace(is_in_login=True) for work in _work_in(f"a login of user {user}", tree)]
 
 
-def _users_services(host: Host, processes: Sequence[Process]) -> list[Work]:
-    """Return those that no package has. Only a home folder shows which are enabled, and its server may hang."""
+def _users_services(host: Host, processes: Sequence[Process], declarations: Declarations) -> list[Work]:
+    """Return the declared jobs, and those that no package has.
+
+    Only a home folder shows which are enabled, and its server may hang.
+    """
     groups: dict[tuple[str, str], list[Process]] = {}
     for process in processes:
         if process.user_service and not (process.login or AUTOMATIC.match(process.user_service)):
@@ -76,10 +79,12 @@ def _users_services(host: Host, processes: Sequence[Process]) -> list[Work]:
     found = []
     for (uid, name), members in groups.items():
         file = re.sub(r"@.*\.", "@.", name)
-        if not any(host.exists(f"{folder}/{it}") for folder in USER_UNIT_DIRS for it in (name, file)):
+        is_job = declarations.singles_out_job(name)
+        if is_job or not any(host.exists(f"{folder}/{it}") for folder in USER_UNIT_DIRS for it in (name, file)):
             place = f"service {name} of user {ContainerNames(host).account(uid)}"
-            found.append(Work(place, [process.pid for process in members], why=OF_USER))
-            found += _work_in(place, Tree(host, [process for process in members if not process.container]))
+            programs = [Work(place, [process.pid for process in members], why=OF_USER)]
+            programs += _work_in(place, Tree(host, [process for process in members if not process.container]))
+            found += _as_declared_job(place, programs) if is_job else programs
     return found
 
 

@@ -80,7 +80,7 @@ def _resolve_safely(host: Host, upgrade: Upgrade, may_refresh: bool = False) -> 
 def _install(host: Host, before: Packages, upgrade: Upgrade) -> Updates:
     if before.journal:  # apt refuses to run. What dpkg cannot configure yet, the update completes or replaces.
         host.apply(run(CONFIGURE, "Finish the interrupted dpkg run", ok=(0, DPKG_FAILED), timeout=TIMEOUT))
-    _resolve_safely(host, upgrade)
+    resolver, resolution = _resolve_safely(host, upgrade)
     warnings: list[str] = []
     for _round in range(ROUNDS):
         answer = host.act(run(upgrade.command, "Install the updates", ok=upgrade.ok, timeout=TIMEOUT))

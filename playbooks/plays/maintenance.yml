@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# The plays of rollout, reboot and reset; bcd_playbook says which. The decisions are in plugin_utils/maintenance.
+# The plays of rollout, patch, reboot and reset; bcd_playbook says which. plugin_utils/maintenance has the decisions.
 ---
 - name: Plan the waves
   hosts: >-

@@ -15,7 +15,7 @@ from typing import Any
 from ansible.errors import AnsibleActionFail
 from ansible.utils.display import Display
 
-from ..module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT
+from ..module_utils.system.maintenance_state import PATCH, REBOOT, RESET, ROLLOUT
 from ..plugin_utils.ansible_internals.actions import load_action, remove_temporary_directory
 from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.command_line import typed_words
@@ -51,18 +51,18 @@ from ..plugin_utils.maintenance.run.turn import TurnRunner
 from ..plugin_utils.maintenance.run.visit import visit_host
 from ..plugin_utils.maintenance.run.witnesses import note_outcomes, save_first_notes, save_notes
 from ..plugin_utils.maintenance.stages.canary import save_fault
-from ..plugin_utils.maintenance.stages.watch import update_watch
 from ..plugin_utils.maintenance.variables.control_plane import SpecUnits, describe_bare_spec, query_spec_units
 from ..plugin_utils.maintenance.variables.options import (
     read_max_disruption,
     read_options,
+    read_patch_options,
     read_reboot_section,
     read_rollout_section,
 )
 from ..plugin_utils.node_spec.source import pin_node_spec
 from ..plugin_utils.roles.failure import wants_brief_failure
-from ..plugin_utils.roles.maintenance_settings import SHARED, ChangeOptions, VerificationOptions
-from ..plugin_utils.roles.names import check_names
+from ..plugin_utils.roles.maintenance_settings import SHARED, ChangeOptions, Playbook, VerificationOptions
+from ..plugin_utils.roles.names import check_names, check_patch_names
 from ..plugin_utils.roles.options import ONLY, read_known_units, read_section_options
 from ..plugin_utils.roles.tags import selection
 from ..plugin_utils.templates import as_data, defuse_templates
@@ -90,7 +90,8 @@ class ActionModule(_section.ActionModule):
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         self.args = dict(call.args)
         self.ledger = Ledger()
-        self.playbook = task_vars["bcd_playbook"]
+        self.typed_playbook = task_vars["bcd_playbook"]
+        self.playbook: Playbook = "reboot" if self.typed_playbook == PATCH else self.typed_playbook
         self.host = str(self.args.get("host") or task_vars["inventory_hostname"])
         if self._task.delegate_to:
             connect_to_delegate(self, task_vars, PROGRAM_PASS)
@@ -149,10 +150,15 @@ class ActionModule(_section.ActionModule):
         if pinned or facts:
             self.link.variables = dict(self.variables.values)
 
+    def _read_settings(self) -> Options:
+        if self.typed_playbook == PATCH:
+            return read_patch_options(self.variables, self.link.clock())
+        return read_options(self.variables, self.playbook)
+
     def _whole_options(self) -> Options:
         """Return the host's options with its section. Raises InvalidVariable."""
         self._pin_variables()
-        options = read_options(self.variables, self.playbook)
+        options = self._read_settings()
         given = dict(options.given)
         if options.patch.request:  # a template of the date may change during the run
             given["request"] = self.ledger.read("request", self.host) or options.patch.request
@@ -162,6 +168,7 @@ class ActionModule(_section.ActionModule):
             given=given,
             section=self._read_section(options.change),
             max_disruption=read_max_disruption(self.variables),
+            is_dry=self._is_dry(options),
             is_local=getattr(self._connection, "transport", "") == "local",
         )
 
@@ -192,9 +199,11 @@ class ActionModule(_section.ActionModule):
         host_vars = {name: value for name, value in values.items() if value is not UNSET}
         identity = Identity.from_vars(self.host, host_vars)
         try:
+            if self.typed_playbook == PATCH:
+                check_patch_names(self.variables)
             for warning in check_names(self.variables, self._task.check_mode, self.playbook):
                 Display().warning(warning)
-            options = read_options(self.variables, self.playbook)
+            options = self._read_settings()
             labels = "bcd_pool" in host_vars and needs_discovery(self.variables)
             probed = first_probe(
                 self.remote,
@@ -206,7 +215,7 @@ class ActionModule(_section.ActionModule):
             self.ledger.write("labels", self.host, published_facts(probed) if labels else {})
             found = parse_facts(probed)
             entry = self._assess(identity, found, options)
-            entry = entry._replace(patch_age=read_patch_age(found, options, self.remote.clock()))
+            entry = entry._replace(patch_age=entry.patch_age or read_patch_age(found, options, self.remote.clock()))
         except InvalidVariable as error:
             entry = invalid_entry(identity, error)
         self.ledger.write("entry", self.host, entry)
@@ -228,8 +237,6 @@ class ActionModule(_section.ActionModule):
                 raise
             return unassessed_entry(identity, options, error)
         entry = assess_host(self.remote, identity, facts, options)
-        if not self._is_dry(options):
-            update_watch(self.remote, facts, options, entry.member.blocker)
         sent = self._spec_units()
         if sent and sent.warning:
             return entry._replace(keeps_mark=True, preview=entry.preview._replace(notes={NEEDS_SPEC: sent.warning}))
@@ -295,13 +302,15 @@ class ActionModule(_section.ActionModule):
         entries = [self.ledger.entry(host) for host in (*in_play, *self.args["others"])]
         entries += map(self._lost_entry, sorted({*values["ansible_play_hosts_all"]} - {*in_play}))
         scope = Scope(**self.ledger.read("scope", ""))
-        planned = plan_run(self.playbook, entries, scope, now=self.remote.clock(), check_mode=self._task.check_mode)
+        planned = plan_run(
+            self.typed_playbook, entries, scope, now=self.remote.clock(), check_mode=self._task.check_mode
+        )
         plan = planned.plan
         if problems := describe_abort(plan):
             self.ledger.clear()
             return self._refuse(problems)
         plan.in_play = in_play
-        plan.lease = {"run": secrets.token_hex(8), "holder": describe_run(self.playbook, values)}
+        plan.lease = {"run": secrets.token_hex(8), "holder": describe_run(self.typed_playbook, values)}
         planned.save(self.ledger)
         lines = defuse_templates(planned.preview.lines)
         return {
@@ -395,7 +404,7 @@ class ActionModule(_section.ActionModule):
         paused = left_paused(self.ledger, tally.plan)
         witnesses = note_outcomes(self.ledger, tally, self.remote.clock())
         self.ledger.write("leftovers", "", {"marks": marked, "pauses": paused, "notes": witnesses})
-        data = {f"bcd_{self.playbook}": defuse_templates(tally.statistics())}
+        data = {f"bcd_{self.typed_playbook}": defuse_templates(tally.statistics())}
         return {
             "lines": defuse_templates(lines),
             "unmark": defuse_templates(list(dict.fromkeys([*witnesses, *marked, *paused]))),

@@ -39,7 +39,7 @@ CHECK = ("--check", "-C")
 TAGS = ("--tags", "-t")
 BECOME = ("--become", "-b")
 SHOWN_KEYS = ("msg", "warnings", "lines", "errors")
-MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|reboot|reset|maintenance)_(\w+)")
+MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|patch|reboot|reset|maintenance)_(\w+)")
 HOSTS_COMMAND = re.compile(re.escape(COMMAND) + r"(\w+)((?: -e (?:'[^']*'|[\w@%+=:,./-]*[\w%=]))*)")
 NAMES_WORKLOADS = re.compile(r"bcd_[a-z]+_(pause_services|pause_containers|servers|jobs)=")
 ADVISED_LIMIT = re.compile(r"\b(Add|with) --limit")
@@ -167,16 +167,17 @@ def _with_playbook(typed: list[Argument], playbook: str, more: list[Argument], s
 
 
 def _settings_for(playbook: str, variables: Mapping[str, Any], shared: Collection[str]) -> dict[str, Any]:
+    prefix = "reboot" if playbook == "patch" else playbook
     kept = {}
     for name, value in variables.items():
         match = MAINTENANCE_SETTING.fullmatch(name)
         if match is None or match[1] == playbook:
             kept[name] = value
         elif match[1] == "maintenance":
-            if playbook in ALL and match[2] != "dry_run":
+            if prefix in ALL and match[2] != "dry_run":
                 kept[name] = value
         elif match[2] in shared:
-            kept[f"bcd_{playbook}_{match[2]}"] = value
+            kept[f"bcd_{prefix}_{match[2]}"] = value
     return kept
 
 

@@ -23,6 +23,7 @@ from .unverified import Unverified
 ROLLOUT = "rollout"
 REBOOT = "reboot"
 RESET = "reset"
+PATCH = "patch"  # the sequence of REBOOT with other defaults
 GIVEN_UP = "A reboot has not cured the host's GPU either, so it is not tried again unasked. Check the hardware."
 
 
@@ -222,13 +223,16 @@ class Maintenance(NamedTuple):
             return NextRun(drain.playbook, [*drain.settings, keeps], drain.describe())
         if need is Need.CHANGE:
             return self._rollout_run()._replace(reason=reason)
+        playbook = PLAYBOOK_FOR.get(need, self.begun_by)
+        if playbook == REBOOT and self.records.patch.is_of_patch_playbook:
+            playbook = PATCH
         settings = []
         if need in (Need.REBOOT, Need.PATCH) and self._has_open_patch:
             settings += self.records.patch.settings_to_repeat()
         is_unrepaired = need is Need.VERIFICATION and self.begun_by == REBOOT and self.records.has_mismatch
         if need is Need.REBOOT or is_unrepaired:
             settings += [IF_NEEDED, AGAIN] if self.has_rebooted else [IF_NEEDED]
-        return NextRun(PLAYBOOK_FOR.get(need, self.begun_by), settings, reason, self.records.phase == phases.FAILED)
+        return NextRun(playbook, settings, reason, self.records.phase == phases.FAILED)
 
     def describe(self) -> str:
         """Say what a host with needs is waiting for."""

@@ -22,7 +22,12 @@ PATCHING = "patching"  # the patch tasks, or the checks after them, have not suc
 PATCHED = "patched"
 PHASES = (IDLE, UNPATCHED, PATCHING, PATCHED)
 SHAPE = {"phase": str, "request": str, "boot_id": str, "driver": str, "causes": [str], "finished": [str]}
-TASKS_SHAPE = {"tasks": (str, None), "updates_driver": (bool, None), "updates_system": (bool, None)}
+TASKS_SHAPE = {
+    "tasks": (str, None),
+    "updates_driver": (bool, None),
+    "updates_system": (bool, None),
+    "is_of_patch_playbook": (bool, None),
+}
 DATES_SHAPE = {"finished_at": (int, None), "patched_at": (int, None), "updated_at": (int, None)}
 VERSIONS_SHAPE = ({"kernel": str, "driver": str}, None)
 RESULT_SHAPE = {
@@ -54,6 +59,7 @@ class PatchRecord(NamedTuple):
     tasks: str = ""
     updates_driver: bool = False
     updates_system: bool = False
+    is_of_patch_playbook: bool = False
     # Unix times, or 0 if unknown, as in a record of release 1.3.0
     finished_at: int = 0  # of the last request in `finished`
     patched_at: int = 0  # of the last verified patch that was complete
@@ -104,6 +110,7 @@ class PatchRecord(NamedTuple):
             tasks="",
             updates_driver=False,
             updates_system=False,
+            is_of_patch_playbook=False,
         )
 
     def settings(self) -> list[str]:
@@ -120,6 +127,8 @@ class PatchRecord(NamedTuple):
     def settings_to_repeat(self) -> list[str]:
         """Also override another request and other tasks, which the command or the inventory may have."""
         settings = self.settings()
+        if self.is_of_patch_playbook:  # whose defaults are the rest
+            return [setting for setting in settings if setting.startswith("bcd_reboot_patch_tasks=")]
         if self.phase != PATCHING or not (self.tasks or self.updates_system):
             return settings
         if not self.request:

@@ -28,6 +28,9 @@ Kind = Literal[
     "request",
     "gpus",
     "window",
+    "period",
+    "moment",
+    "packages",
 ]
 Value = TypeVar("Value")
 Names = tuple[str, ...]
@@ -39,7 +42,7 @@ ALL: tuple[Playbook, ...] = ("rollout", "reboot", "reset")
 class Setting(Generic[Value]):
     """One option, as an attribute of its `Group`. `kind` selects its parser. Without `playbooks`, all have it."""
 
-    def __init__(self, kind: Kind, *playbooks: Playbook, default: Value, variable: str = "") -> None:
+    def __init__(self, kind: Kind, *playbooks: Playbook | Literal["patch"], default: Value, variable: str = "") -> None:
         self.kind = kind
         self.playbooks = playbooks or ALL
         self.default = default
@@ -150,6 +153,10 @@ class PatchOptions(Group):
     update_driver = Setting("flag", "reboot", default=False)
     ignore_failed: Setting[Names] = Setting("patterns", "reboot", default=())
     overdue_days: Setting[int | None] = Setting("days", "reboot", default=None)  # 0 for never
+    # The playbook patch has these, and all options of reboot under their names.
+    every = Setting("period", "patch", default="")
+    since = Setting("moment", "patch", default=0)
+    exclude: Setting[Names] = Setting("packages", "patch", default=())
 
 
 class BootOptions(Group):

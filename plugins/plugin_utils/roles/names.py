@@ -49,7 +49,7 @@ INPUTS = {
 # Those that plugins set: inventory variables, facts, and the statistics that AWX passes to a workflow's next job.
 OUTPUTS = """converge_before_devices converge_join_token_ref converge_reboot_required converge_started converge_status
     devices_status discovery fleet_export fleet_labels fleet_sources fleet_summary layout_waits planning pool_config
-    profile_config program_pass node_statuses reboot report reset rollout run step task_error"""
+    profile_config program_pass node_statuses patch reboot report reset rollout run step task_error"""
 FILTER_INPUTS = "assessment before reboot_outcome rollout_options way_back"  # the released filters read them
 SETTABLE = OWN_NAMES | SHARED_NAMES | {f"{prefix}_{name}" for prefix, names in INPUTS.items() for name in names.split()}
 KNOWN = SETTABLE | {f"bcd_{name}" for name in (*OUTPUTS.split(), *FILTER_INPUTS.split())}
@@ -59,6 +59,7 @@ OURS = re.compile(r"(?i:bcd|bdc)[-_.A-Z]")
 MISSING_DRY_RUNS = tuple(name for name in (f"{prefix}_dry_run" for prefix in INPUTS) if name not in SETTABLE)
 DRY_RUN_SYNONYM = r"(?:check|noop|plan|pretend|preview|simulate|test|whatif)(?:mode|only|run)?"
 SITE_FLAGS = re.compile(r"bcd_(check|plan|simulate|test\w*)")  # as likely to switch a site's own tasks on
+PATCH_PREFIX = "bcd_patch_"
 TARGET = "bcd_converge_target"
 NODE_SPECS = ("bcd_node_spec_dir", "bcd_node_spec_file", "bcd_node_spec_complete")
 TRUE = ("true", "yes", "on", "1", "y", "t")
@@ -82,6 +83,18 @@ def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[
                 _refuse_lost_input(variables, name)
             warnings.append(_describe_unknown(name, playbook))
     return [warning for warning in warnings if warning]
+
+
+def check_patch_names(variables: Variables) -> None:
+    """Raise InvalidVariable for a setting that the playbook patch would ignore, such as bcd_patch_window."""
+    own = [known for known in OWN_NAMES if known.startswith(PATCH_PREFIX)]
+    for name in sorted(name for name in map(str, variables.values) if OURS.match(name) and name not in KNOWN):
+        if is_empty(variables.values[name]) or _is_in_use(variables, name):
+            continue
+        if name.startswith(PATCH_PREFIX) or _is_typo(name, own):
+            of_reboot = SETTABLE & {name.replace(PATCH_PREFIX, "bcd_reboot_"), name.replace("bcd_", "bcd_reboot_")}
+            meant = of_reboot or get_close_matches(name, own, 1, 0.8) or own
+            raise _unknown_setting(name, sorted(meant))
 
 
 def _asks_for_dry_run(variables: Variables, name: str, playbook: str) -> bool:
@@ -153,10 +166,13 @@ def _refuse_lost_setting(variables: Variables, name: str, playbook: str) -> None
     """Raise InvalidVariable for a misspelt shared setting or window. Nobody reads a scheduled run's warnings."""
     meant = [known for known in _intended_names(name, playbook) if _names_same_setting(name, known)]
     matters = any(name.startswith(SHARED) or it.startswith(SHARED) or it.endswith("_window") for it in meant)
-    if not matters or is_empty(variables.values[name]):
-        return
+    if matters and not is_empty(variables.values[name]):
+        raise _unknown_setting(name, meant)
+
+
+def _unknown_setting(name: str, meant: list[str]) -> InvalidVariable:
     guess = f"Did you mean {' or '.join(meant)}? "
-    raise InvalidVariable(f"Unknown variable {name}. {guess}If it is your own, rename it, or run with -e {name}=''.")
+    return InvalidVariable(f"Unknown variable {name}. {guess}If it is your own, rename it, or run with -e {name}=''.")
 
 
 def _names_same_setting(name: str, known: str) -> bool:

@@ -116,8 +116,16 @@ def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
     }
 
 
+def read_patch(_host: Host, scope: Fields, *, refreshes: bool, is_preview: bool) -> Fields:
+    from . import patch
+
+    with open_host(check_mode=False, what="patch") as (opened, records):
+        updates = patch.read_patch(opened, records, patch.Scope(**scope), refreshes=refreshes, is_preview=is_preview)
+    return {"updates": updates}
+
+
 # These are answered in check mode too.
-QUERIES = _by_name(probe, read_applied, read_spec_units, forecast_gres, find_losses, check_driver)
+QUERIES = _by_name(probe, read_applied, read_spec_units, forecast_gres, find_losses, check_driver, read_patch)
 
 
 def save_unverified(host: Host, record: unverified.Unverified) -> None:
@@ -249,6 +257,13 @@ def update_system(_host: Host, *, only_checks: bool, refreshes: bool = True) -> 
         return system_update.update_system(opened, only_checks=only_checks, refreshes=refreshes)
 
 
+def install_patch(_host: Host, scope: Fields) -> Fields:
+    from . import patch
+
+    with open_host(check_mode=False, what="patch") as (opened, records):
+        return patch.install_patch(opened, records, patch.Scope(**scope))
+
+
 def restore(_host: Host, units: list[str], rebooted_for: list[str] | None, limit: Limit) -> Fields:
     from .restore import restore_host
 
@@ -272,6 +287,7 @@ CHANGES = _by_name(
     check_toolkit,
     update_driver,
     update_system,
+    install_patch,
     restore,
     check_health,
 )

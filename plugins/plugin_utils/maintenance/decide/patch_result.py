@@ -50,13 +50,14 @@ def finished_record(record: PatchRecord, running_kernel: str, now: int) -> Patch
         history = history._replace(finished=finished, finished_at=now, reboots=reboots)
     if not record.has_installed:
         return history
-    left_out = [*_unbooted_kernel(record, running_kernel), *record.left_out]
+    installed = record.after["kernel"] if record.after else ""
+    left_out = [*unbooted_kernel(installed, running_kernel), *record.left_out]
     history = history._replace(left_out=left_out, updated_at=now, reboots=[])
     return history if missing(left_out) else history._replace(patched_at=now)
 
 
-def _unbooted_kernel(record: PatchRecord, running: str) -> list[LeftOut]:
-    installed = record.after["kernel"] if record.after else ""
+def unbooted_kernel(installed: str, running: str) -> list[LeftOut]:
+    """Return the installed kernel as an omission if the host has booted an older one."""
     if not installed or version_key(running) >= version_key(installed):
         return []
     message = (

@@ -117,6 +117,7 @@ RULES = (
     Rule("ReturnedToService", SKIP, schedulers.slurm_drain_by_others_has_ended, WorkKind.REBOOT, Moment.RECHECK),
     Rule("NoLongerDue", SKIP, reboot.is_no_longer_needed, WorkKind.REBOOT, Moment.START | Moment.RECHECK, always=True),
     # A reboot: would anything be lost?
+    Rule("UpdateFailed", FAIL, reboot.update_is_refused, WorkKind.PATCH, Moment.PREVIEW),
     Rule("DevicesHeld", SKIP, reboot.host_has_hold_or_vm, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED),
     Rule("NextBootBroken", FAIL, boot.next_boot_would_stay_broken, WorkKind.REBOOT, Moment.BEFORE_EVICTION),
     Rule("CannotRebootController", FAIL, boot.host_is_controller, WorkKind.REBOOT),

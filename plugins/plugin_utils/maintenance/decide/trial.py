@@ -89,6 +89,7 @@ def read_trial(facts: Facts, work: Work) -> Trial:
     record = record_with_fault(facts)
     fault = _describe_fault(facts, record)
     pair = "" if has_unproven_work(facts) else name_pair(facts.running_versions)
+    updates = work.reboot.reading.updates
     return Trial(
         pair=name_pair(record.failed) if record.failed and fault else pair,
         fault=fault,
@@ -99,5 +100,6 @@ def read_trial(facts: Facts, work: Work) -> Trial:
         installed=name_pair(record.after) if record.after else "",
         updated_at=record.updated_at,
         awaits_patch=WorkKind.PATCH in work.kinds and Need.PATCH not in facts.maintenance.needs,
+        predicted=name_pair(updates["versions"]) if updates else "",
         needs_recovery=needs_recovery_reboot(facts, work),
     )

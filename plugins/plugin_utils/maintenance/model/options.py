@@ -76,6 +76,8 @@ class Options:
     max_disruption: str = "gpu"
     is_local: bool = False  # Ansible refuses to reboot through this connection
     gives_up_patch: bool = False  # the run has an empty file of patch tasks, and no request
+    cutoff: int = 0  # a Unix time under the playbook patch, and otherwise 0
+    is_dry: bool = False
     servers_variable: str = f"{SHARED}servers"  # the one that is in effect
 
     def __post_init__(self) -> None:

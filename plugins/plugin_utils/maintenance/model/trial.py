@@ -20,6 +20,7 @@ class Trial(NamedTuple):
     installed: str = ""  # the pair of that patch
     updated_at: int = 0
     awaits_patch: bool = False  # and has not begun it
+    predicted: str = ""  # the pair of that patch, if the host has read its updates
     needs_recovery: bool = False
 
 

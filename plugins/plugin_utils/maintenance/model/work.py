@@ -13,9 +13,11 @@ from ....module_utils.app.run.summary import steps_left
 from ....module_utils.engine.results import SectionResult, UnitResult
 from ....module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, restorable
 from ....module_utils.system.patch_record import PatchRecord
+from ....module_utils.system.updates import Updates
 from ....module_utils.tenants.model import Kind, Tenant
 from ....module_utils.tenants.table import CLIENTS, POSSIBLE_WORK, Action, blockers
 from ....module_utils.tenants.waivers import Waivers
+from .blocker import Blocker
 from .pause_plan import PausePlan
 
 # A drain ends Slurm's claim, holds are judged for the whole host, and the units handle NVIDIA's services.
@@ -101,21 +103,43 @@ class Request(NamedTuple):
     tasks: str = ""
     updates_system: bool = False
     updates_driver: bool = False
+    # Only under the playbook patch
+    cutoff: int = 0
+    exclude: Sequence[str] = ()
 
     @property
     def is_given(self) -> bool:
         """Whether the run takes more than the hosts with a waiting unit."""
-        return self.if_needed or bool(self.name)
+        return self.if_needed or bool(self.name or self.cutoff)
 
     @property
     def has_patch(self) -> bool:
         return bool(self.tasks) or self.updates_system or self.updates_driver
 
+    @property
+    def updates_driver_apart(self) -> bool:
+        """Whether the driver's update is a step of its own. Under the playbook patch, the system's includes it."""
+        return self.updates_driver and not (self.cutoff and self.updates_system)
+
     def written_into(self, record: PatchRecord) -> PatchRecord:
         """Return the record with this request."""
         return record._replace(
-            request=self.name, tasks=self.tasks, updates_system=self.updates_system, updates_driver=self.updates_driver
+            request=self.name,
+            tasks=self.tasks,
+            updates_system=self.updates_system,
+            updates_driver=self.updates_driver,
+            is_of_patch_playbook=bool(self.cutoff),
         )
+
+
+class Reading(NamedTuple):
+    """A host's pending updates, or why it has refused them. It has neither if it was not asked."""
+
+    updates: Updates | None = None
+    refusal: Blocker | None = None
+
+
+NO_READING = Reading()
 
 
 class Reboot(NamedTuple):
@@ -129,6 +153,7 @@ class Reboot(NamedTuple):
     pauses_clients: bool = False
     awaits_workloads: bool = False  # a plain reboot ends them
     error: str = ""  # why it is unknown whether the host needs one
+    reading: Reading = NO_READING
 
 
 class Reset(NamedTuple):

@@ -37,6 +37,7 @@ class Plan:
     blockers: dict[str, Blocker] = field(default_factory=dict)  # of the hosts that do not get their work
     taken: list[str] = field(default_factory=list)  # the pools of another run
     is_dry: bool = False
+    is_patch: bool = False  # the run is of that playbook, and `playbook` is "reboot"
     # For the plays
     files: list[str] = field(default_factory=list)  # the site's task files
     is_lockstep: bool = False

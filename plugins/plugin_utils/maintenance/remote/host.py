@@ -20,7 +20,7 @@ from ..model.blocker import Effect
 from ..model.options import Options
 from ..model.pause_plan import PausePlan
 from ..model.results import Result, problem_of
-from ..model.work import Packages
+from ..model.work import Packages, Request
 from .journal import Journal
 from .stops import Displaced, stop_if
 
@@ -51,6 +51,10 @@ def readiness_timeouts(options: Options) -> dict[str, Any]:
         "playbook": options.playbook,
         "needs_mounts": MOUNTS not in options.verification.ignore_lost,
     }
+
+
+def _scope(request: Request) -> dict[str, Any]:
+    return {"exclude": list(request.exclude), "follows_driver": request.updates_driver}
 
 
 class RemoteHost(Journal):
@@ -184,15 +188,21 @@ class RemoteHost(Journal):
         stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the driver: ")
         return str(result["update"]), result.get("versions")
 
-    def read_updates(self, *, refreshes: bool) -> Updates:
+    def read_updates(self, request: Request, *, refreshes: bool, is_preview: bool = False) -> Updates:
         """Return what the update of the system would do. Raises Stop if it is refused."""
-        result = self._send_leased("update_system", only_checks=True, refreshes=refreshes)
+        if request.cutoff:
+            result = self._send("read_patch", scope=_scope(request), refreshes=refreshes, is_preview=is_preview)
+        else:
+            result = self._send_leased("update_system", only_checks=True, refreshes=refreshes)
         stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the system: ")
         return cast("Updates", result["updates"])
 
-    def update_system(self) -> Updates:
+    def update_system(self, request: Request) -> Updates:
         """Update every package that is not locked, from the index of the last reading. Print and return the result."""
-        result = self._send_leased("update_system", only_checks=False, refreshes=False)
+        if request.cutoff:
+            result = self._send_leased("install_patch", scope=_scope(request))
+        else:
+            result = self._send_leased("update_system", only_checks=False, refreshes=False)
         stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the system: ")
         self.say(result["update"])
         for warning in result["updates"]["warnings"]:

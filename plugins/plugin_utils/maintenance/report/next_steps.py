@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
 from ....module_utils.formats.playbook_commands import ROLL_BACK as ROLLBACK_SETTING
-from ....module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT, NextRun
+from ....module_utils.system.maintenance_state import PATCH, REBOOT, RESET, ROLLOUT, NextRun
 from ...command_line import is_launched
 from ...next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from ...roles.maintenance_settings import ALL
@@ -21,7 +21,7 @@ from ..model.window import ALWAYS
 from .lines import BROKEN_BOOT, KERNEL_WAITS, NEEDS_REQUEST, NEEDS_SPEC, NOT_FULLY_PATCHED, NOT_PATCHED, NOT_READY
 from .tally import Tally
 
-RUN_ORDER = (REBOOT, RESET, ROLLOUT, "converge")
+RUN_ORDER = (REBOOT, PATCH, RESET, ROLLOUT, "converge")
 PURPOSES = {
     "keep_draining": "keep the busy hosts drained until a later run",
     "allow_reboot": "reboot the hosts instead",
@@ -37,6 +37,7 @@ class NextSteps:
         self.tally = tally
         self.argv = argv
         self.playbook = tally.plan.playbook
+        self.own_playbooks = (REBOOT, PATCH) if tally.plan.is_patch else (self.playbook,)  # which its command serves
         self.targets = tally.plan.pool_of.keys()
         blockers = tally.skipped | tally.waiting | tally.failed
         # No command from this machine gets past these.
@@ -89,7 +90,7 @@ class NextSteps:
             return False
         if self.playbook == REBOOT and run.playbook == RESET and self._settings_of(host):
             return True  # the reboot that takes the place of its reset lacks only those
-        is_own = run.playbook == self.playbook and IF_NEEDED not in run.settings
+        is_own = run.playbook in self.own_playbooks and IF_NEEDED not in run.settings
         return is_own and (host in self.targets or RETRY in run.settings)
 
     def _begin(self) -> str:
@@ -124,7 +125,8 @@ class NextSteps:
         if hosts := list(tally.notes.get(NOT_READY, ())):
             steps.append(f"for {first_names(hosts)}, resolve the wait above, then run {repeat_command(self.argv)}")
         if incomplete := list(tally.notes.get(NOT_FULLY_PATCHED, ())):
-            steps.append(f"for {first_names(incomplete)}, apply the fix above, and give bcd_reboot_request a new name.")
+            again = f"run {repeat_command(self.argv)}" if tally.plan.is_patch else "give bcd_reboot_request a new name."
+            steps.append(f"for {first_names(incomplete)}, apply the fix above, and {again}")
         handled = {*incomplete, *self.blockers, *self.controllers, *tally.plan.turns}
         if hosts := sorted({*tally.notes.get(NOT_PATCHED, ()), *(tally.overdue.keys() - handled)}):
             steps.append(f"to patch {first_names(hosts)}, give bcd_reboot_request a new name, such as the month.")
@@ -260,10 +262,10 @@ class NextSteps:
     def _command(self, playbook: str, settings: Sequence[str], hosts: list[str]) -> str:
         """Return the command of a playbook for only these hosts."""
         limit = [] if self.targets == set(hosts) else hosts
-        if playbook == self.playbook:
+        if playbook in self.own_playbooks:
             return self._repeat_for(limit, *settings)
         argv = self.argv if self.targets >= set(hosts) else _without_names(self.argv)
-        carried = CARRIED if playbook in ALL else ()
+        carried = CARRIED if playbook in (*ALL, PATCH) else ()
         return repeat_with_playbook(argv, playbook, [*settings, *self._widened(limit)], carried, limit)
 
 

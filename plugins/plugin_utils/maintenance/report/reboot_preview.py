@@ -90,13 +90,13 @@ def _notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
     record = facts.stored.patch
     if request.has_patch and missing(record.left_out):
         notes[NOT_FULLY_PATCHED] = describe_left_out(missing(record.left_out))
-    elif request.is_given and facts.boot.waiting_kernel:
+    elif request.is_given and not request.cutoff and facts.boot.waiting_kernel:
         notes[KERNEL_WAITS] = facts.boot.waiting_kernel
     if request.has_patch and request.name in record.reboots:
         notes[NOT_PATCHED] = f"Request {request.name} has only rebooted the host, and installed no updates."
     elif request.name:
         notes["Already finished"] = f"Request {request.name} is done. To repeat it, use a new name."
-    elif request.has_patch:
+    elif request.has_patch and not request.cutoff:
         notes[NOT_PATCHED] = "To patch every host, set bcd_reboot_request to a name, such as the month."
     if reboot.units:
         return notes

@@ -17,6 +17,7 @@ from ...variables import InvalidVariable
 from ..decide.availability import borrowed_drain, has_unproven_work, is_stranded
 from ..decide.decision import Decision, decide
 from ..decide.occupancy import Occupancy
+from ..decide.overdue import read_patch_age
 from ..decide.remedies import next_run_after
 from ..decide.situation import Moment
 from ..decide.trial import awaits_patch_reboot, read_trial
@@ -26,6 +27,7 @@ from ..model.facts import Facts, SlurmNode
 from ..model.options import Options
 from ..model.outcome import WORK
 from ..model.results import Result, problem_of
+from ..model.schedule import period_start
 from ..model.work import Change, WorkKind
 from ..pool.member import Member
 from ..remote.host import RemoteHost
@@ -34,6 +36,7 @@ from ..report.reboot_preview import preview_reboot
 from ..report.reset_preview import preview_reset
 from ..sequences.maintain import PROCEDURES
 from ..stages.assess import check_packages, has_workloads, rollback_check
+from ..stages.watch import record_reading, update_watch
 from .entry import ENTRY_OPTIONS, EarlierRollout, Entry
 from .marks import plan_mark
 
@@ -92,6 +95,7 @@ def unassessed_entry(identity: Identity, options: Options, error: InvalidVariabl
 def assess_host(host: RemoteHost, identity: Identity, facts: Facts, options: Options) -> Entry:
     """Return the entry of one of the run's hosts."""
     work = PROCEDURES[options.playbook].assess(host, facts, options, WORK)
+    facts = record_reading(host, facts, options, work.reboot)
     decision = decide(facts, options, work, Moment.PREVIEW, host.clock())
     occupancy = Occupancy(facts, options, work.pause)
     if WorkKind.CHANGE in work.kinds:
@@ -99,6 +103,9 @@ def assess_host(host: RemoteHost, identity: Identity, facts: Facts, options: Opt
     else:
         preview = preview_reboot if WorkKind.REBOOT in work.kinds else preview_reset
         entry = _entry(identity, facts, options, decision)._replace(preview=preview(occupancy, work))
+    entry = entry._replace(patch_age=read_patch_age(facts, options, host.clock()))
+    if not options.is_dry:
+        update_watch(host, facts, options, entry.member.blocker)
 
     # Two stranded hosts that need different runs would otherwise wait for each other's place in the budget.
     member = entry.member
@@ -190,10 +197,13 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
 
 def _with_dates(member: Member, facts: Facts, options: Options) -> Member:
     """Return the host with the dates by which a pool with kept drains takes turns."""
-    if options.patch.request:
+    if options.patch.request or options.cutoff:
         record = facts.stored.patch
         patched_at = max(record.patched_at, record.updated_at) or record.finished_at
-        member = member._replace(last_request=record.last_request, patched_at=patched_at)
+        last_round = record.last_request
+        if options.cutoff:
+            last_round = str(period_start(options.patch.every or "month", patched_at))
+        member = member._replace(last_request=last_round, patched_at=patched_at)
     drain = facts.maintenance.waiting
     if drain and member.leftovers.needs_release and options.drain.max_drain_days:
         member = member._replace(gives_way_at=drain.since + options.drain.max_drain_days * DAY)

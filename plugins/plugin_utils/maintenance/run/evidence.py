@@ -44,8 +44,9 @@ class Evidence(NamedTuple):
 
     def expected_refusal(self, entry: Entry) -> Blocker | None:
         """Return why a host that gets no turn would be refused its patch, unless newer versions have appeared."""
-        if entry.trial.awaits_patch and self.expected in self.failed_pairs and entry.trial.pair != self.expected:
-            return failed_pair_blocker(self.expected, self.failed_pairs[self.expected])
+        expected = entry.trial.predicted or self.expected
+        if entry.trial.awaits_patch and expected in self.failed_pairs and entry.trial.pair != expected:
+            return failed_pair_blocker(expected, self.failed_pairs[expected])
         return None
 
 

@@ -58,7 +58,7 @@ class ActionLink:
 
     def section(self, options: Mapping[str, Any], *, plan: bool = False) -> Result:
         """Converge or plan the section in the host's variables."""
-        without = WITHOUT[self.variables["bcd_playbook"]]
+        without = WITHOUT[self._action.playbook]
         given = {**options, "plan": plan, "without": without, "fail_on": "never", "ignore_rollout": True}
         if "known" in given:
             given["known"] = [*self.known, *given["known"]]

@@ -10,7 +10,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import NamedTuple
 
-from ....module_utils.system.maintenance_state import ROLLOUT
+from ....module_utils.system.maintenance_state import PATCH, REBOOT, ROLLOUT
 from ...roles.maintenance_settings import ChangeOptions, PoolOptions
 from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, Blocker, Effect
 from ..pool.admission import Pool
@@ -79,6 +79,8 @@ def plan_run(
     playbook: str, entries: list[Entry], scope: Scope = WHOLE_INVENTORY, *, now: float = 0, check_mode: bool = False
 ) -> PlannedRun:
     """Return the plan of the run, with each pool as it is before its first host."""
+    is_patch = playbook == PATCH
+    playbook = REBOOT if is_patch else playbook
     is_dry = check_mode or _has_dry_run_variable(entries)
     by_pool: dict[str, list[Entry]] = {}
     for entry in entries:
@@ -92,6 +94,7 @@ def plan_run(
     plan = plan_waves(members, playbook)
     _add_hidden_refusals(plan, entries, evidence)
     plan.is_dry = is_dry
+    plan.is_patch = is_patch
     plan.taken = sorted({entry.member.pool for entry in entries if entry.other_run})
     plan.files = sorted({file for entry in entries if entry.member.host in plan.turns for file in entry.files})
     plan.is_lockstep = any(needs_lockstep(Path(file)) for file in plan.files)

@@ -14,14 +14,16 @@ from ....module_utils.tenants.model import Kind
 from ....module_utils.tenants.table import GUESTS, LOCAL_WORK
 from ...roles.maintenance_settings import DrainOptions
 from ..decide.work.change import find_change
-from ..decide.work.reboot import find_reboot
+from ..decide.work.patch import is_before_cutoff
+from ..decide.work.reboot import find_reboot, request_for
 from ..decide.work.reset import find_reset
 from ..model.facts import Facts
 from ..model.options import Options, Section
 from ..model.outcome import ROLL_BACK, WORK, Turn
 from ..model.results import Result, selected_units
-from ..model.work import Change, Packages, Work
+from ..model.work import NO_READING, Change, Packages, Reading, Work
 from ..remote.host import RemoteHost
+from ..remote.stops import Stop
 
 
 def assess_change(host: RemoteHost, facts: Facts, options: Options, turn: Turn) -> Work:
@@ -81,7 +83,19 @@ def assess_reboot(host: RemoteHost, facts: Facts, options: Options, _turn: Turn)
     if options.boot.again and facts.boot.rebooted_for and not facts.boot.reasons:
         plan = plan_units(host, list(facts.boot.rebooted_for), has_section=options.section.is_given)
         repeats_reboot = bool(plan.get("reboot_required"))
-    return find_reboot(facts, options, repeats_reboot=repeats_reboot)
+    return find_reboot(facts, options, repeats_reboot=repeats_reboot, reading=_read_updates(host, facts, options))
+
+
+def _read_updates(host: RemoteHost, facts: Facts, options: Options) -> Reading:
+    """Refresh the index of a host that the playbook patch may take. An unfinished patch is due in any case."""
+    request = request_for(facts, options)
+    is_in_maintenance = facts.other_run or not facts.maintenance.is_verifiable
+    if is_in_maintenance or not (request.updates_system and is_before_cutoff(facts, request)):
+        return NO_READING
+    try:
+        return Reading(host.read_updates(request, refreshes=True, is_preview=options.is_dry))
+    except Stop as stop:
+        return Reading(refusal=stop.blocker)
 
 
 def plan_units(host: RemoteHost, awaited: list[str], *, has_section: bool) -> Result:

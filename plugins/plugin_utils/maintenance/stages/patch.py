@@ -41,16 +41,18 @@ def check_updates(context: Context, *, is_drained: bool) -> str:
     reboot = context.work.reboot
     driver_update = ""
     predictions = []
-    if reboot.request.updates_driver:
+    if reboot.request.updates_driver_apart:
         try:
             driver_update, versions = context.host.update_driver(only_checks=True)
         except Stop as stop:
             raise Stop(stop.blocker.after_run(_run_before_driver_update(context))) from None
         if versions:
             predictions.append(versions)
-    if reboot.request.updates_system:
+    if reboot.reading.updates and not is_drained:  # from the start of this turn
+        predictions.append(reboot.reading.updates["versions"])
+    elif reboot.request.updates_system:
         try:
-            predictions.append(context.host.read_updates(refreshes=True)["versions"])
+            predictions.append(context.host.read_updates(reboot.request, refreshes=True)["versions"])
         except Stop as stop:
             if reboot.open_record or not _is_unhealthy(context.start):
                 raise
@@ -127,7 +129,7 @@ def _update_system(context: Context) -> list[LeftOut]:
     try:
         if request.updates_system:
             host.say("Updating the system")
-            left_out = host.update_system()["left_out"]
+            left_out = host.update_system(request)["left_out"]
         host.run_tasks("patch", request.tasks, prefix="Your patch tasks failed: ")
     except Stop as stop:
         boot = context.probe().boot.next
@@ -137,13 +139,13 @@ def _update_system(context: Context) -> list[LeftOut]:
         return _read_other_updates(context)
     if left_out and request.tasks:  # which may have installed them
         with suppress(Stop):
-            left_out = host.read_updates(refreshes=False)["left_out"]
+            left_out = host.read_updates(request, refreshes=False)["left_out"]
     return left_out
 
 
 def _read_other_updates(context: Context) -> list[LeftOut]:
     try:
-        return left_by_driver_update(context.host.read_updates(refreshes=False))
+        return left_by_driver_update(context.host.read_updates(context.work.reboot.request, refreshes=False))
     except Stop:
         return [LeftOut(cause=NOT_REQUESTED, packages=[], message=ONLY_DRIVER)]
 

@@ -6,11 +6,26 @@
 from __future__ import annotations
 
 from ..decide.overdue import expected_watch
+from ..decide.work.patch import record_after_reading
 from ..model.blocker import CANARY_FAILED, WINDOW_CLOSED, Blocker
 from ..model.facts import Facts
 from ..model.options import Options
 from ..model.results import problem_of
+from ..model.work import Reboot
 from ..remote.host import RemoteHost
+from ..remote.stops import Stop
+
+
+def record_reading(host: RemoteHost, facts: Facts, options: Options, reboot: Reboot) -> Facts:
+    """Record the reading of a host that has nothing to install, and return its facts with that record."""
+    record = record_after_reading(facts, reboot, int(host.clock()))
+    if record != facts.stored.patch and not options.is_dry:
+        try:
+            host.save_patch(record)
+        except Stop as stop:
+            host.say(f"Warning: {stop.blocker.message}")
+            return facts
+    return facts._replace(stored=facts.stored._replace(patch=record))
 
 
 def update_watch(host: RemoteHost, facts: Facts, options: Options, blocker: Blocker | None) -> None:

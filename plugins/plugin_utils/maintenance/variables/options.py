@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +16,7 @@ from ....module_utils.errors import Refused
 from ....module_utils.formats.duration import to_seconds
 from ....module_utils.formats.option_names import rename_options
 from ....module_utils.limits import check_verify_options
-from ....module_utils.system.maintenance_state import REBOOT
+from ....module_utils.system.maintenance_state import PATCH, REBOOT
 from ....modules.gpu_verify import OPTIONS as VERIFY_SPEC
 from ...node_spec.source import read_node_spec
 from ...roles.maintenance_settings import SETTINGS, SHARED, ChangeOptions, PatchOptions, Playbook, VerificationOptions
@@ -24,10 +25,12 @@ from ...roles.signed_spec import read_unverified
 from ...roles.units import leaves_units_alone, manages_units, missing_section_error, read_section, units_of_section
 from ...variables import UNSET, InvalidVariable, Variables, is_empty
 from ..model.options import ROLLBACK_SPEC, VERIFY_VARIABLES, Options, Section
+from ..model.schedule import OVERDUE_DAYS, find_cutoff
 from .settings import read_settings
 from .task_files import has_no_tasks
 
 NOT_FOR_REBOOT = ("dcgm_level", "dcgm_timeout", "fail_on")  # workloads may have the GPUs again after a boot
+PATCH_DEFAULTS = {"update_system": True, "restart_workloads": True, "kubernetes": "drain", "wait_for_jobs": True}
 UNATTENDED = {
     "keep_draining": True,
     "max_drain_days": 7,
@@ -39,7 +42,31 @@ UNATTENDED = {
 
 def read_options(variables: Variables, playbook: Playbook = "rollout") -> Options:
     """Return the host's options, without its section. Raises InvalidVariable."""
-    given = read_settings(variables, playbook)
+    return _complete(variables, playbook, read_settings(variables, playbook))
+
+
+def read_patch_options(variables: Variables, now: float) -> Options:
+    """Return the options of the playbook patch, which are those of reboot with other defaults."""
+    given = {**PATCH_DEFAULTS, **read_settings(variables, REBOOT), **read_settings(variables, PATCH)}
+    given.setdefault("update_driver", given["update_system"])
+    patch = PatchOptions(given)
+    if given.get("unattended") and not patch.every:
+        given["every"] = "month"
+    if patch.every:
+        given.setdefault("overdue_days", OVERDUE_DAYS[patch.every])
+    if not (patch.update_system or patch.patch_tasks or patch.if_needed):
+        raise InvalidVariable(
+            "bcd_reboot_update_system is false, so patch would install nothing. Unset it, or update the host in "
+            "bcd_reboot_patch_tasks."
+        )
+    try:
+        cutoff = find_cutoff(patch.every, patch.since, now)
+    except ValueError as error:
+        raise InvalidVariable(str(error)) from None
+    return replace(_complete(variables, "reboot", given), cutoff=cutoff, gives_up_patch=False)
+
+
+def _complete(variables: Variables, playbook: Playbook, given: dict[str, Any]) -> Options:
     if given.get("unattended"):
         given = _with_unattended_defaults(given, playbook)
     if given.get("keep_draining"):

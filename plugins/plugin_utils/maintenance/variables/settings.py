@@ -19,21 +19,32 @@ from ....module_utils.formats.gpu_selector import to_selectors
 from ....module_utils.nvidia.gpu import Select, parse_selects
 from ....module_utils.system.abilities import KINDS as LOSSES
 from ....module_utils.system.patch_watch import MAX_DAYS
-from ...roles.maintenance_settings import SETTINGS, Playbook
+from ...roles.maintenance_settings import SETTINGS
 from ...roles.maintenance_settings import Kind as SettingKind
 from ...variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from ..model.budget import parse_limit
+from ..model.schedule import parse_moment, parse_period
 from ..model.window import parse_windows
 from .task_files import task_file_problem
 
 NAME = re.compile(r"\w[\w.@:\\-]*")  # of a service or a container
 GLOB = r"([\w.@:\\*?-]|\[!?[\w.-]+\])+"
 PATTERN = re.compile(f"({GLOB}/)?{GLOB}")  # a pod's has its namespace
+PACKAGE = re.compile(r"[\w*?][\w.+*?-]*", re.ASCII)
 REQUEST = re.compile(r"\w[\w.:+-]{0,79}", re.ASCII)
-EMPTY: dict[SettingKind, Any] = {"names": (), "patterns": (), "losses": (), "tasks": "", "request": ""}
+EMPTY: dict[SettingKind, Any] = {
+    "names": (),
+    "patterns": (),
+    "losses": (),
+    "tasks": "",
+    "request": "",
+    "period": "",
+    "moment": 0,
+    "packages": (),
+}
 
 
-def read_settings(variables: Variables, playbook: Playbook) -> dict[str, Any]:
+def read_settings(variables: Variables, playbook: str) -> dict[str, Any]:
     """Return the options that are set. Raises InvalidVariable, also for a shared variable that has no effect now."""
     given = {}
     for setting in SETTINGS:
@@ -151,4 +162,7 @@ PARSERS: dict[SettingKind, Callable[[Any, str], Any]] = {
     "request": _request,
     "gpus": _selects,
     "window": parse_windows,
+    "period": parse_period,
+    "moment": parse_moment,
+    "packages": partial(_names, form=PACKAGE, noun="package names, which may have * and ?"),
 }

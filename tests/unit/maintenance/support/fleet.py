@@ -153,7 +153,9 @@ class Run:
         self.fleet, self.hook, self.forks, self.delay, self.argv = fleet, hook, forks, delay, argv
         self.hosts, self.id = list(limit or fleet.machines), f"run-{len(fleet.runs)}"
         fleet.runs.append(self)
-        self.playbook, self.check, self.given = playbook, check, given
+        self.typed_playbook = playbook
+        self.playbook = "reboot" if playbook == "patch" else playbook
+        self.check, self.given = check, given
         self.variables = self._variables(section)
         self.tokens = (f"{self.id}-{number}" for number in count())
         self.ledger = Ledger(MemoryFolder())
@@ -175,7 +177,7 @@ class Run:
 
     @property
     def stats(self) -> Result:
-        return self.end["ansible_stats"]["data"][f"bcd_{self.playbook}"]
+        return self.end["ansible_stats"]["data"][f"bcd_{self.typed_playbook}"]
 
     @property
     def text(self) -> str:
@@ -188,7 +190,7 @@ class Run:
 
     def _variables(self, section: Result | None) -> Result:
         variables = {
-            "bcd_playbook": self.playbook,
+            "bcd_playbook": self.typed_playbook,
             "bcd_reboot_drain": True,
             "ansible_play_hosts_all": self.hosts,
             "groups": {"all": list(self.fleet.machines)},

@@ -16,7 +16,7 @@ from ..work.change import has_uncleared_failure
 
 REBOOT_FACTS = ("reboot_required", "reboot_reasons", "rebooted_for")  # from one state file
 PATCH_FAILED = "The host's patch failed or was interrupted."
-GIVE_UP = "To give the patch up, name an empty task file, and leave out bcd_reboot_request and bcd_reboot_if_needed."
+GIVE_UP = "To give the patch up, run reboot with an empty task file, and without a request or bcd_reboot_if_needed."
 
 
 def host_is_unreachable(situation: Situation) -> str:
@@ -72,6 +72,8 @@ def run_differs_from_unfinished_patch(situation: Situation) -> str:
     if not (omits_tasks or omits_update):
         return ""
     settings = " ".join(f"-e {setting}" for setting in record.settings_to_repeat())
+    if record.is_of_patch_playbook:
+        settings = f"the playbook patch {settings}".strip()
     return sentences(PATCH_FAILED, f"This run would not finish it. First repeat its own request: {settings}.", GIVE_UP)
 
 

@@ -70,6 +70,12 @@ def driver_update_would_break_cdi_spec(situation: Situation) -> str:
     )
 
 
+def update_is_refused(situation: Situation) -> str:
+    """The host cannot read or install its updates. A kept drain outlasts that, which its turn sees to."""
+    refusal = situation.work.reboot.reading.refusal
+    return refusal.message if refusal and not situation.facts.stored.kept_drain else ""
+
+
 def is_no_longer_needed(situation: Situation) -> str:
     """The host has lost its reasons for a reboot since the preview."""
     boot = situation.facts.boot

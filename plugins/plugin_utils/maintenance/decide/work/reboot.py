@@ -13,9 +13,10 @@ from .....module_utils.system.patch_record import PATCHED, PATCHING, UNPATCHED, 
 from ....sentences import sentences
 from ...model.facts import Facts
 from ...model.options import Options
-from ...model.work import Leftovers, Reboot, Request, Work, WorkKind
+from ...model.work import NO_READING, Leftovers, Reading, Reboot, Request, Work, WorkKind
 from ..availability import Availability, read_availability
 from ..occupancy import Occupancy
+from .patch import patch_reason
 from .pause import plan_pause
 
 DRIVER_CAUSE = "driver"
@@ -23,11 +24,11 @@ HEALTH_CAUSE = "health"
 MONTH = re.compile(r"\d{4}-\d\d")
 
 
-def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False) -> Work:
+def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False, reading: Reading = NO_READING) -> Work:
     """Return the reboot playbook's work on a host. `repeats_reboot` says that its units' last reboot was not enough."""
     availability = read_availability(facts, options.drain, WorkKind.REBOOT)
     pause = plan_pause(facts, options)
-    reboot = _read_reboot(Occupancy(facts, options, pause), repeats_reboot=repeats_reboot)
+    reboot = _read_reboot(Occupancy(facts, options, pause), reading, repeats_reboot=repeats_reboot)
     request = reboot.request
     cannot_verify = facts.boot.rebooted_for and availability.is_unknown  # which the run has to report
     is_due = bool(reboot.units or reboot.request_reason or cannot_verify)
@@ -42,7 +43,8 @@ def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False)
     if availability.state.waiting:
         leftovers = leftovers._replace(needs_release=leftovers.owns_drain)
 
-    if request.if_needed and not (is_due or leftovers.needs_release or leftovers.needs_verification):
+    takes_needed_reboots = request.if_needed or reading.updates is not None
+    if takes_needed_reboots and not (is_due or leftovers.needs_release or leftovers.needs_verification):
         reboot = reboot._replace(error=facts.error("reboot_causes"))
         is_due = bool(reboot.error)
     return Work(_kinds(reboot), is_due, leftovers, pause, drain_settings, reboot=reboot)
@@ -57,10 +59,10 @@ def _continues_drain(facts: Facts, reboot: Reboot) -> bool:
     return is_same_kind and bool(reboot.request_reason)
 
 
-def _read_reboot(occupancy: Occupancy, *, repeats_reboot: bool) -> Reboot:
+def _read_reboot(occupancy: Occupancy, reading: Reading, *, repeats_reboot: bool) -> Reboot:
     facts = occupancy.facts
-    request = _request_for(facts, occupancy.options)
-    reason = _request_reason(facts, request, force=occupancy.options.boot.again)
+    request = request_for(facts, occupancy.options)
+    reason = _request_reason(facts, request, reading, force=occupancy.options.boot.again)
     record = _open_record(facts)
     repeats_patch = not reason and occupancy.options.pool.unattended and _may_have_lost_patch(facts, request)
     if repeats_patch:
@@ -70,6 +72,7 @@ def _read_reboot(occupancy: Occupancy, *, repeats_reboot: bool) -> Reboot:
         reason,
         units=facts.boot.rebooted_for if repeats_reboot else facts.boot.reasons,
         open_record=record,
+        reading=reading,
         repeats_patch=repeats_patch,
         # A unit's reboot alone ends the clients anyway, and may leave pods that need their device plugin.
         pauses_clients=bool(record or reason or occupancy.pause.has_workloads or occupancy.kept_devices),
@@ -93,7 +96,7 @@ def _kinds(reboot: Reboot) -> WorkKind:
     return kinds
 
 
-def _request_for(facts: Facts, options: Options) -> Request:
+def request_for(facts: Facts, options: Options) -> Request:
     """Return the part of the run's request that applies to this host."""
     patch = options.patch
     request = Request(
@@ -102,6 +105,8 @@ def _request_for(facts: Facts, options: Options) -> Request:
         tasks=patch.patch_tasks,
         updates_system=patch.update_system and not options.gives_up_patch,  # the inventory may have the variable
         updates_driver=patch.update_driver,
+        cutoff=options.cutoff,
+        exclude=patch.exclude,
     )
     state = facts.maintenance
     is_unhealthy_in_rollout = (
@@ -112,7 +117,7 @@ def _request_for(facts: Facts, options: Options) -> Request:
     return request
 
 
-def _request_reason(facts: Facts, request: Request, *, force: bool) -> str:
+def _request_reason(facts: Facts, request: Request, reading: Reading, *, force: bool) -> str:
     """Return why this run's request, or an unfinished one, takes the host, or ""."""
     begun = _open_record(facts)
     if begun and (begun.phase == PATCHING or begun.boot_id == facts.boot.id):
@@ -125,15 +130,17 @@ def _request_reason(facts: Facts, request: Request, *, force: bool) -> str:
         )
     if begun and request.name in ("", begun.request):  # only its verification is left
         return ""
-    return _new_request_reason(facts, request) if facts.is_probed else ""
+    return _new_request_reason(facts, request, reading) if facts.is_probed else ""
 
 
-def _new_request_reason(facts: Facts, request: Request) -> str:
+def _new_request_reason(facts: Facts, request: Request, reading: Reading) -> str:
     if request.name and request.name not in facts.stored.patch.finished:
         return f"A reboot is requested for {request.name}."
-    if request.if_needed and not facts.maintenance.is_given_up:
-        return sentences(*reboot_causes(facts).values())
-    return ""
+    causes = reboot_causes(facts)
+    if causes and request.if_needed and not facts.maintenance.is_given_up:
+        return sentences(*causes.values())
+    causes.pop(HEALTH_CAUSE, None)
+    return patch_reason(facts, request, reading, causes)
 
 
 def _follows_reset(state: Maintenance, request: Request, *, force: bool) -> bool:

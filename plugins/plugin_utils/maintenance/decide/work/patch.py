@@ -1,0 +1,64 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Decide whether the playbook patch takes a host, from its dates and its updates."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from .....module_utils.system.boot.reboot_causes import KERNEL
+from .....module_utils.system.patch_record import IDLE, PatchRecord
+from .....module_utils.system.updates import LeftOut, Updates, missing
+from ....sentences import sentences
+from ...model.facts import Facts
+from ...model.work import Reading, Reboot, Request
+from ..patch_result import unbooted_kernel
+
+
+def is_before_cutoff(facts: Facts, request: Request) -> bool:
+    """Return whether the host's last complete patch is too old. Only such a host reads its updates."""
+    return facts.is_probed and request.has_patch and facts.stored.patch.patched_at < request.cutoff
+
+
+def patch_reason(facts: Facts, request: Request, reading: Reading, reboot_causes: Mapping[str, str]) -> str:
+    """Return why the host is due, or ""."""
+    if not is_before_cutoff(facts, request):
+        return ""
+    updates = reading.updates
+    has_had_its_turn = facts.stored.patch.updated_at >= request.cutoff
+    if has_had_its_turn and not (updates and _can_catch_up(facts, updates)):
+        return ""
+    if updates is None:  # the site's tasks install them, or the reading has failed
+        return "Its patch is due."
+    if any(change["new"] for change in updates["changes"]):
+        return "It has updates to install."
+    return sentences(*reboot_causes.values())
+
+
+def _can_catch_up(facts: Facts, updates: Updates) -> bool:
+    """Return whether another patch would bring something that the last one lacked."""
+    lacked = {name for group in missing(facts.stored.patch.left_out) for name in group["packages"]}
+    if any(change["name"] in lacked for change in updates["changes"]):
+        return True
+    return not missing(expected_left_out(facts, updates))
+
+
+def expected_left_out(facts: Facts, updates: Updates) -> list[LeftOut]:
+    """Return the updates that the host would still lack after this patch."""
+    boot = facts.boot
+    gets_new_kernel = KERNEL in boot.causes or updates["versions"]["kernel"] != boot.newest_kernel
+    if gets_new_kernel:
+        return updates["left_out"]
+    return [*unbooted_kernel(boot.newest_kernel, boot.kernel), *updates["left_out"]]
+
+
+def record_after_reading(facts: Facts, reboot: Reboot, now: int) -> PatchRecord:
+    """Return the host's record. One that has nothing to install, and lacks nothing, is patched as of its reading."""
+    record = facts.stored.patch
+    updates = reboot.reading.updates
+    is_unknown = facts.error("patch") or facts.error("reboot_causes")
+    if updates is None or reboot.request_reason or record.phase != IDLE or is_unknown:
+        return record
+    record = record._replace(left_out=expected_left_out(facts, updates))
+    return record if missing(record.left_out) else record._replace(patched_at=now, reboots=())

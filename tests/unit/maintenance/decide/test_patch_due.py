@@ -1,0 +1,203 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Which hosts the playbook patch takes."""
+
+from __future__ import annotations
+
+import time
+from datetime import datetime
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import patch
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.patch_status import read_patch_status
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.schedule import period_start
+from tests.unit.maintenance.support.fleet import FAILURE, Fleet, Run, at
+from tests.unit.maintenance.support.machine import OLD
+
+KERNEL = "6.8.0-85-generic"
+TIMER = {"bcd_maintenance_unattended": True}
+COMMAND = ["ansible-playbook", "bettercompute.bcd.patch"]
+CONFLICT = {"cause": "Conflict", "packages": ["openssl"], "message": "Remove vendor-agent."}
+
+
+class Pool(Fleet):
+    """Two hosts on Tuesday, 2027-01-12, each with one update to install."""
+
+    def __init__(self, folder):
+        super().__init__(folder, 2, facts={"kernel": KERNEL, "newest_kernel": KERNEL})
+        self.pending = {}
+        self.left_out = []
+        self.error = ""
+        self.go_to("2027-01-12T10:00")
+        self.publish("curl")
+
+    def go_to(self, moment):
+        self.clock.now = datetime.fromisoformat(moment).timestamp()
+
+    def publish(self, name):
+        self.pending = {host: [{"name": name, "old": "1", "new": "2"}] for host in self.machines}
+
+    def read(self, *_arguments, **_options):
+        if self.error:
+            raise StepFailed(self.error)
+        changes = self.pending.get(self.current.name, [])
+        versions = {"kernel": KERNEL, "driver": OLD}
+        return {"changes": changes, "left_out": self.left_out, "versions": versions, "warnings": []}
+
+    def install(self, *_arguments):
+        updates = self.read()
+        self.pending.pop(self.current.name, None)
+        return {"changed": True, "update": "Updated", "updates": updates}
+
+    def patched(self, **given):
+        self.let_leases_expire()
+        return self.run("patch", **given).stats["rebooted"]
+
+
+@pytest.fixture
+def pool(tmp_path, monkeypatch):
+    pool = Pool(tmp_path)
+    monkeypatch.setattr(patch, "read_patch", pool.read)
+    monkeypatch.setattr(patch, "install_patch", pool.install)
+    return pool
+
+
+def test_by_hand_it_takes_the_hosts_that_have_something_to_install(pool):
+    del pool.pending["a1"]
+    assert pool.patched() == ["a0"]
+    assert read_patch_status(pool["a1"].disk)["patched_at"]
+    assert pool.patched() == []
+    pool.publish("openssl")
+    assert pool.patched() == ["a0", "a1"]
+
+
+def test_it_takes_a_host_that_needs_only_a_reboot(pool):
+    pool.pending = {}
+    pool["a1"].facts["reboot_causes"] = {"system": "The system asks for a reboot."}
+    assert pool.patched() == ["a1"]
+
+
+@pytest.mark.parametrize("dry", [{"check": True}, {"dry_run": True}], ids=str)
+def test_a_preview_records_nothing(pool, dry):
+    del pool.pending["a1"]
+    before = [machine.state() for machine in pool.machines.values()]
+    assert pool.run("patch", **TIMER, **dry).stats["waves"] == [["a0"]]
+    assert [machine.state() for machine in pool.machines.values()] == before
+
+
+@pytest.mark.parametrize(
+    ("every", "last_day", "next_day", "overdue_days"),
+    [
+        ("", "2027-01-31", "2027-02-01", 45),
+        ("week", "2027-01-17", "2027-01-18", 21),
+        ("quarter", "2027-03-31", "2027-04-01", 106),
+    ],
+)
+def test_a_timer_patches_once_in_each_period(pool, every, last_day, next_day, overdue_days):
+    timer = {**TIMER, "bcd_patch_every": every}
+    assert pool.patched(**timer) == ["a0", "a1"]
+    status = read_patch_status(pool["a0"].disk)
+    assert status["overdue_at"] == status["patched_at"] + overdue_days * 86400
+    pool.publish("openssl")
+
+    pool.go_to(f"{last_day}T23:00")
+    assert pool.run("patch", **timer).by_host == {"a0": ["probe"], "a1": ["probe"]}
+
+    pool.go_to(next_day)
+    assert pool.patched(**timer) == ["a0", "a1"]
+
+
+def test_a_host_without_updates_is_never_overdue(pool):
+    pool.patched(**TIMER)
+    pool.go_to("2027-06-01")
+    run = pool.run("patch", **TIMER)
+    assert run.stats["waves"] == []
+    assert run.stats["overdue"] == {}
+
+
+@pytest.mark.parametrize("since", ["2027-01-20", "2027-01-20 08:00", "2027-01-19T08:00Z"])
+def test_an_urgent_date_patches_each_host_once_more(pool, since):
+    pool.patched(**TIMER)
+    pool.go_to("2027-01-20T09:00")
+    for expected in (["a0", "a1"], []):
+        pool.publish("openssl")
+        assert pool.patched(**TIMER, bcd_patch_since=since) == expected
+
+
+def test_a_host_with_a_conflict_is_drained_again_only_when_that_helps(pool):
+    pool.left_out = [CONFLICT]
+    assert pool.patched(**TIMER) == ["a0", "a1"]
+    pool.publish("tzdata")
+    run = pool.run("patch", **TIMER, argv=COMMAND)
+    assert run.stats["waves"] == []
+    assert run.text.endswith("apply the fix above, and run ansible-playbook bettercompute.bcd.patch")
+
+    pool.left_out = []
+    pool.publish("openssl")
+    assert pool.patched(**TIMER) == ["a0", "a1"]
+
+
+def test_nothing_to_install_is_no_patch_beside_a_conflict(pool):
+    pool.pending = {}
+    pool.left_out = [CONFLICT]
+    assert list(pool.run("patch").stats["not_patched"]) == ["a0", "a1"]
+    assert read_patch_status(pool["a0"].disk)["patched_at"] is None
+
+
+def test_a_host_that_cannot_read_its_updates_fails_in_service(pool):
+    pool.error = "The update would remove slurmd."
+    assert pool.run("patch").stats["reasons"] == {"a0": "UpdateFailed", "a1": "UpdateFailed"}
+    assert pool.most_unavailable == 0
+
+
+def test_the_old_timers_hosts_are_not_patched_twice(pool):
+    pool.run("reboot", **TIMER, request="2027-01", patch_tasks="patch.yml", limit=["a0"])
+    assert pool.patched(**TIMER) == ["a1"]
+
+
+def test_a_failed_patch_is_finished_by_the_same_command(pool):
+    run = pool.run("patch", argv=COMMAND, hook=at("install_patch", lambda _machine: FAILURE))
+    assert "then run ansible-playbook bettercompute.bcd.patch" in run.text
+    assert "run the patch playbook" in pool.run("reboot").text
+    assert pool.patched() == ["a0", "a1"]
+
+
+@pytest.mark.parametrize("name", ["bcd_maintenance_window", "bcd_reboot_window"])
+def test_the_window_of_reboot_binds_it(pool, name):
+    assert pool.run("patch", **{name: "Sat 02:00-04:00 UTC"}).stats["reasons"]["a0"] == "WindowClosed"
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("name", "value", "problem"),
+    [
+        ("bcd_patch_every", "monthly", "use week, month or quarter"),
+        ("bcd_patch_since", "2027-02-30", "use a date such as"),
+        ("bcd_patch_since", 20270101, "use a date such as"),
+        ("bcd_patch_since", "2072-01-01", "use a time up to now"),
+        ("bcd_patch_exclude", ["-y"], "package names"),
+        ("bcd_reboot_update_system", False, "would install nothing"),
+        ("bcd_patch_window", "Sat 02:00-04:00 UTC", "Did you mean bcd_reboot_window?"),
+        ("bcd_patch_excludes", ["linux-*"], "Did you mean bcd_patch_exclude?"),
+        ("bcd_patch_tasks", "patch.yml", "Did you mean bcd_reboot_patch_tasks?"),
+        ("bcd_patch_dry_run", True, "Did you mean bcd_reboot_dry_run?"),
+    ],
+)
+def test_a_bad_setting_on_one_host_changes_none(pool, name, value, problem):
+    run = Run(pool, "patch")
+    run.variables["hostvars"]["a1"][name] = value
+    pool.run_together(run)
+    assert problem in run.error
+    assert pool.most_unavailable == 0
+
+
+def test_a_month_begins_at_the_controllers_midnight():
+    with pytest.MonkeyPatch.context() as environment:
+        environment.setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3")
+        time.tzset()
+        start = period_start("month", datetime.fromisoformat("2027-03-30T12:00+02:00").timestamp())
+    time.tzset()
+    assert start == datetime.fromisoformat("2027-03-01T00:00+01:00").timestamp()

@@ -168,6 +168,7 @@ class ActionModule(_section.ActionModule):
             given=given,
             section=self._read_section(options.change),
             max_disruption=read_max_disruption(self.variables),
+            shows_diff=bool(self._task.diff),
             is_dry=self._is_dry(options),
             is_local=getattr(self._connection, "transport", "") == "local",
         )

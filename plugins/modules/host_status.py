@@ -121,6 +121,8 @@ patch:
       install, each with a C(cause), its C(packages) and a C(message). The patch is complete if every cause is V(Site),
       V(UnitLock) or V(Phasing). The others are V(Conflict), V(KernelLock), V(OldRelease), V(NotRequested) and
       V(KernelNotBooted).
+    - C(last_update) is null, or has the time C(at), a C(summary), the C(packages) and the C(warnings) of bcd's last
+      update of the system. The playbook C(patch) expects a patch from C(cutoff) on.
     - C(overdue) is true from C(overdue_at) on, which follows from C(bcd_reboot_overdue_days). It does not affect
       RV(state).
     - C(pending) lists the requests that a run has found the host to lack.
@@ -141,6 +143,8 @@ patch:
     finished: [2026-10, 2026-11]
     reboots: []
     left_out: []
+    cutoff: null
+    last_update: null
     pending: [2026-12]
     wait: null
     leased: false

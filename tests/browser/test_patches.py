@@ -29,5 +29,5 @@ def test_pools_and_hosts_are_shown_without_scripts(open_page: OpenPage, width: i
     assert "Slurm job 7009" in pool
     page.locator(".patches > details > summary").click()
     cells = page.locator(".patches tr.overdue td").all_inner_texts()
-    assert cells == ["2026-09", "2026-09-24", "6.8.0-79-generic", "580.95.05", "overdue since 2026-11-08"]
+    assert cells == ["2026-09-24", "2026-09", "6.8.0-79-generic", "580.95.05", "overdue since 2026-11-08"]
     assert page.evaluate("document.documentElement.scrollWidth") <= width

@@ -156,7 +156,7 @@ def test_units_work_as_modules(reader: Reader) -> None:
 def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -> None:
     host = reader.simulate("gpu")
     reader.save("gpus.yml", "holds.yml")
-    plan, converge, _rollout = commands("README", "ansible-playbook")
+    plan, converge, *_maintenance = commands("README", "ansible-playbook")
     planned = reader.play(plan)
     assert "known after" in " ".join(planned.split())
     default = controller.playbook(str(reader.folder), *converge[2:], "-i", SIMULATED["gpus.yml"])

@@ -31,7 +31,7 @@ def outdated_fleet(folder, *names):
 
 
 def patch(hosts, rc=0):
-    [words] = commands("maintenance: Patch the operating system", "ansible-playbook")
+    [words] = commands("reference/maintenance: Requests", "ansible-playbook")
     played = hosts.play("reboot", *words[words.index("bettercompute.bcd.reboot") + 1 :])
     assert played.rc == rc, played.out + played.err
     return " ".join(played.out.split())
@@ -70,12 +70,12 @@ def test_a_failed_upgrade_stops_the_pool_and_the_same_command_finishes_once(tmp_
 def test_a_pool_is_patched_rack_by_rack(tmp_path):
     hosts = outdated_fleet(tmp_path, "a", "b")
     (tmp_path / "racks.ini").write_text("[rack1]\na-01\n[rack2]\nb-01\n", encoding="utf-8")
-    [words] = commands("maintenance: Work rack by rack", "ansible-playbook")
+    [words] = commands("patching: Work rack by rack", "ansible-playbook")
 
     for rack, expected_reboots in (("rack1", [1, 0]), ("rack2", [1, 1])):
-        played = hosts.play("reboot", "-i", "racks.ini", *(word.replace("rack1", rack) for word in words[4:]))
+        played = hosts.play("patch", "-i", "racks.ini", *(word.replace("rack1", rack) for word in words[4:]))
         assert played.rc == 0, played.out + played.err
-        assert "Rebooted and verified (1)" in played.out
+        assert "Patched and verified (1)" in played.out
         assert [reboots(hosts.host(name)) for name in "ab"] == expected_reboots
 
     for name in "ab":

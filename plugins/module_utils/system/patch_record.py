@@ -32,6 +32,7 @@ DATES_SHAPE = {"finished_at": (int, None), "patched_at": (int, None), "updated_a
 VERSIONS_SHAPE = ({"kernel": str, "driver": str}, None)
 RESULT_SHAPE = {
     "reboots": ([str], None),
+    "unfinished": (str, None),
     "left_out": ([{"cause": str, "packages": [str], "message": str}], None),
     "before": VERSIONS_SHAPE,
     "after": VERSIONS_SHAPE,
@@ -65,6 +66,7 @@ class PatchRecord(NamedTuple):
     patched_at: int = 0  # of the last verified patch that was complete
     updated_at: int = 0  # of the last verified patch, complete or not
     reboots: Sequence[str] = ()  # the requests in `finished` since the last patch, none of which had one
+    unfinished: str = ""  # a request whose kept drain the last patch has ended
     # Of the last patch
     left_out: Sequence[LeftOut] = ()
     before: Versions | None = None  # running

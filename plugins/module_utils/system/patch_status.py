@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypedDict
+from typing import TYPE_CHECKING, Any, TypedDict
 
 from ..engine.host import Host
 from ..engine.lease import read_lease
-from . import kept_drain, patch_watch, pool_notes
+from . import kept_drain, last_update, patch_watch, pool_notes
 from .kept_drain import KeptDrain
 from .patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord, read_record
 from .unverified import read_unverified
@@ -52,6 +52,8 @@ class PatchStatus(TypedDict):
     finished: list[str]
     reboots: list[str]
     left_out: list[LeftOut]
+    cutoff: int | None
+    last_update: dict[str, Any] | None
     pending: list[str]
     wait: Wait | None
     leased: bool
@@ -64,7 +66,7 @@ def read_patch_status(host: Host) -> PatchStatus:
     drain = kept_drain.FILE.read(host)
     watch = patch_watch.FILE.read(host) or patch_watch.PatchWatch(since=0, overdue_days=0)
     overdue_at = watch.overdue_at(record)
-    requests = {record.request, drain.request if drain else "", watch.request}
+    requests = {record.request, record.unfinished, drain.request if drain else "", watch.request}
     return {
         "last_request": record.last_request or None,
         "finished_at": record.finished_at or None,
@@ -74,6 +76,8 @@ def read_patch_status(host: Host) -> PatchStatus:
         "finished": list(record.finished),
         "reboots": list(record.reboots),
         "left_out": list(record.left_out),
+        "cutoff": watch.cutoff or None,
+        "last_update": last_update.FILE.read(host),
         "pending": sorted(requests - {"", *record.finished}),
         "wait": _wait(host, record, drain, watch),
         "leased": read_lease(host) is not None,
@@ -104,7 +108,7 @@ def _wait(host: Host, record: PatchRecord, drain: KeptDrain | None, watch: patch
         if lease := read_lease(host):
             return Wait(code=IN_PROGRESS, message=f"A run is working on the host ({lease.holder}).", request=None)
         return Wait(code=UNFINISHED, message="The patch or its reboot failed or was interrupted.", request=None)
-    code = "" if watch.request in record.finished else watch.code
+    code = "" if watch.is_met(record) else watch.code
     if drain and code != TAKEN_OUT:
         return Wait(code=KEPT_DRAIN, message=drain.describe(), request=None)
     if code:

@@ -25,10 +25,17 @@ class PatchWatch(NamedTuple):
     request: str = ""
     code: str = ""
     message: str = ""
+    cutoff: int = 0  # the latest one of the playbook patch, which takes the place of a request
 
     def patched_at(self, record: PatchRecord) -> int:
         """Return the Unix time of the host's last patch, or 0 if it has no date."""
         return record.patched_at if self.expects_patch else max(record.patched_at, record.finished_at)
+
+    def is_met(self, record: PatchRecord) -> bool:
+        """Return whether the host has had its turn for the request, or else since the cutoff."""
+        if self.request:
+            return self.request in record.finished
+        return max(record.patched_at, record.updated_at) >= self.cutoff
 
     def overdue_at(self, record: PatchRecord) -> int | None:
         """Return the Unix time from which the host is overdue, or None for never."""
@@ -38,13 +45,13 @@ class PatchWatch(NamedTuple):
 
 
 def _decode(fields: Fields) -> PatchWatch:
-    return PatchWatch(**{name: fields[name] for name in SHAPE})
+    return PatchWatch(**{name: fields[name] for name in SHAPE}, cutoff=fields.get("cutoff") or 0)
 
 
 # Disposable, because the next run writes it again.
 FILE = StateFile(
     PATCH_WATCH,
-    shape=SHAPE,
+    shape={**SHAPE, "cutoff": (int, None)},
     is_valid=lambda fields: is_unix_time(fields["since"]) and 0 <= fields["overdue_days"] <= MAX_DAYS,
     decode=_decode,
     encode=PatchWatch._asdict,

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import TypedDict
 
@@ -22,6 +23,7 @@ OLD_RELEASE = "OldRelease"  # the distribution offers its updates only under a n
 NOT_REQUESTED = "NotRequested"  # the run has updated only the driver
 KERNEL_NOT_BOOTED = "KernelNotBooted"
 
+KERNEL_PACKAGES = r"linux-(image|headers|modules|generic)|kernel($|-)"
 MAX_NAMES = 10
 
 
@@ -67,10 +69,32 @@ def missing(left_out: Iterable[LeftOut]) -> list[LeftOut]:
     return [group for group in left_out if group["cause"] not in INTENDED]
 
 
-def describe_left_out(left_out: Iterable[LeftOut]) -> str:
+def describe_left_out(left_out: Iterable[LeftOut], max_names: int = MAX_NAMES) -> str:
     """Name the packages of each group, with its message."""
     parts = []
     for group in left_out:
-        names = join_first(group["packages"], MAX_NAMES)
+        names = join_first(group["packages"], max_names)
         parts.append(f"{names}: {group['message']}" if names else group["message"])
     return " ".join(parts)
+
+
+def describe_changes(before: Versions, updates: Updates) -> str:
+    """Name the new kernel and driver, count the other packages, and name every removal."""
+    after = updates["versions"]
+    others = [change for change in updates["changes"] if change["new"]]
+    parts = []
+    if after["kernel"] != before["kernel"]:
+        parts.append(f"kernel {before['kernel']} to {after['kernel']}")
+        others = [change for change in others if not re.match(KERNEL_PACKAGES, change["name"])]
+    if after["driver"] not in ("", before["driver"]):
+        parts.append(f"driver {before['driver'] or 'none'} to {after['driver']}")
+        others = [change for change in others if after["driver"] not in change["new"]]
+    noun = "package" if len(others) == 1 else "packages"
+    parts.append(f"{len(others)} other {noun}" if parts else f"{len(others)} {noun}")
+    removed = ", ".join(f"{change['name']} {change['old']}" for change in updates["changes"] if not change["new"])
+    return ", ".join(parts) + (f". Removals: {removed}." if removed else ".")
+
+
+def list_changes(updates: Updates) -> list[str]:
+    """Return each package with its versions."""
+    return [f"{it['name']} {it['old'] or '(new)'} to {it['new'] or '(removed)'}" for it in updates["changes"]]

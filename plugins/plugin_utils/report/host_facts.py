@@ -100,6 +100,8 @@ PATCH = {
     **dict.fromkeys(("finished_at", "patched_at", "overdue_at"), Maybe(NUMBER)),
     "overdue": BOOLEAN,
     **dict.fromkeys(("finished", "pending"), All(TEXT)),
+    "cutoff": Maybe(NUMBER),
+    "last_update": Maybe({"at": NUMBER, "summary": TEXT, "packages": All(TEXT), "warnings": All(TEXT)}),
     "reboots": Maybe(All(TEXT)),
     "left_out": Maybe(All({"cause": TEXT, "packages": All(TEXT), "message": TEXT})),
     "wait": Maybe({"code": TEXT, "message": TEXT, "request": Maybe(TEXT)}),

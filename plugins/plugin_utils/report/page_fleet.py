@@ -73,7 +73,13 @@ def render_patching(document: Mapping[str, Any], anchors: Mapping[str, str]) -> 
     for pool in document.get("patching", ()):
         shown = {**pool, "patched": count_patched(pool), "progress": describe_progress(pool)}
         pools.append((shown, host_groups(document, pool), host_rows(document, pool)))
-    return render("patching", pools=pools, columns=HOST_COLUMNS, anchors=anchors) if pools else Markup()
+    if not pools:
+        return Markup()
+    updates: dict[tuple[str, tuple[str, ...]], list[str]] = {}
+    for name, host in document["hosts"].items():
+        if update := (host["patch"] or {}).get("last_update"):
+            updates.setdefault((update["summary"], tuple(update["packages"])), []).append(name)
+    return render("patching", pools=pools, updates=updates, columns=HOST_COLUMNS, anchors=anchors)
 
 
 def render_health(hosts: Hosts, anchors: Mapping[str, str]) -> Markup:

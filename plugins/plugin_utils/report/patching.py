@@ -40,8 +40,9 @@ def patching_by_pool(hosts: Hosts) -> list[dict[str, Any]]:
 
 def _summarize(hosts: Hosts) -> dict[str, Any]:
     patches = {name: host["patch"] for name, host in hosts.items() if host["patch"]}
-    request = _newest_request(list(patches.values()))
-    finished = {name for name, patch in patches.items() if request in patch["finished"]}
+    cutoff = max(patch["cutoff"] or 0 for patch in patches.values())
+    request = None if cutoff else _newest_request(list(patches.values()))
+    finished = {name for name, patch in patches.items() if _has_finished(patch, request, cutoff)}
     rebooted = {name for name in finished if request in (patches[name]["reboots"] or ())}
     patched = {name for name in finished - rebooted if not missing(patches[name]["left_out"] or ())}
     has_live_run = any(patch["leased"] for patch in patches.values())
@@ -49,14 +50,16 @@ def _summarize(hosts: Hosts) -> dict[str, Any]:
     pool_wait = _pool_wait({name: wait[0] for name, wait in own_waits.items() if wait})
     waits: dict[str, dict[str, str]] = {}
     for name in hosts:
-        if name in finished:
+        lacks_updates = not request and name in patches and missing(patches[name]["left_out"] or ())
+        if name in finished or (lacks_updates and not own_waits[name]):
             continue
         code, message = own_waits[name] or pool_wait
-        if request or code != TURN:
+        if request or cutoff or code != TURN:
             waits.setdefault(code, {})[name] = message
     codes = sorted(waits, key=lambda code: (RANKS.get(code, 0), code))
     return {
         "request": request,
+        "cutoff": cutoff or None,
         "hosts": len(hosts),
         "finished": len(finished),
         "patched": len(patched),
@@ -66,12 +69,24 @@ def _summarize(hosts: Hosts) -> dict[str, Any]:
     }
 
 
+def _has_finished(patch: Mapping[str, Any], request: str | None, cutoff: int) -> bool:
+    """Return whether a host has had its turn for the request, or else since the cutoff."""
+    if request:
+        return request in patch["finished"]
+    if patch["wait"] and patch["wait"]["request"] is None:
+        return False
+    return (patch["patched_at"] or 0) >= max(cutoff, 1)
+
+
 def _newest_request(patches: Sequence[Mapping[str, Any]]) -> str | None:
     """Return the newest of the hosts' last and pending requests.
 
     Dates alone cannot decide: release 1.3.0 stored none, and a slow host may finish an old request after a new one.
     """
     pending = {request for patch in patches for request in patch["pending"]}
+    is_replaced = max(it["patched_at"] or 0 for it in patches) > max(it["finished_at"] or 0 for it in patches)
+    if is_replaced and not pending and all(patch["last_update"] for patch in patches):  # by the playbook patch
+        return None
     superseded = {request for patch in patches for request in patch["finished"][:-1]}
     dates: dict[str, list[int]] = {}
     for patch in patches:

@@ -21,7 +21,7 @@ from ...module_utils.system.patch_status import CANARY_FAILED, IN_PROGRESS, KEPT
 from .messages import mask_host_name, unmask_host_name
 from .patching import LOST, POOL_STOPPED, TURN, UNKNOWN, UNREACHABLE
 
-HOST_COLUMNS = ("host", "last request", "finished", "kernel", "driver", "next patch")
+HOST_COLUMNS = ("host", "last patch", "last request", "kernel", "driver", "next patch")
 # Any other code is shown as the reboot playbook prints it.
 TITLES = {
     CANARY_FAILED: "stopped by a failed canary",
@@ -53,7 +53,9 @@ def _left_out_groups(document: Mapping[str, Any], pool: Mapping[str, Any]) -> It
     by_title: dict[str, dict[str, list[str]]] = {}
     for name, host in document["hosts"].items():
         if host["pool"] == pool["pool"]:
-            for title, message in left_out_facts(host["patch"] or {}):
+            patch = host["patch"] or {}
+            others = [("unfinished request", it) for it in patch.get("pending", ()) if it != pool["request"]]
+            for title, message in (*others, *left_out_facts(patch)):
                 by_title.setdefault(title, {}).setdefault(message, []).append(name)
     for title, by_message in by_title.items():
         hosts = {name for names in by_message.values() for name in names}
@@ -72,18 +74,18 @@ def _wait_groups(pool: Mapping[str, Any]) -> Iterator[HostGroup]:
 def host_rows(document: Mapping[str, Any], pool: Mapping[str, Any]) -> list[tuple[str, ...]]:
     """Return the HOST_COLUMNS of each host in an entry of `patching`."""
     return [
-        (name, *_last_request(host["patch"]), host["kernel"] or "-", host["driver"] or "-", _next_patch(host))
+        (name, *_last_patch(host["patch"]), host["kernel"] or "-", host["driver"] or "-", _next_patch(host))
         for name, host in document["hosts"].items()
         if host["pool"] == pool["pool"]
     ]
 
 
-def _last_request(patch: Mapping[str, Any] | None) -> tuple[str, str]:
+def _last_patch(patch: Mapping[str, Any] | None) -> tuple[str, str]:
     if patch is None:
         return "unknown", "-"
-    if not patch["last_request"]:
-        return "none", "-"
-    return name_last_request(patch), format_date(patch["finished_at"]) or "unknown"
+    is_undated = patch["last_request"] and not patch["finished_at"]  # as release 1.3.0 left it
+    date = format_date(patch["patched_at"]) or ("unknown" if is_undated else "none")
+    return date, name_last_request(patch) or "-"
 
 
 def _next_patch(host: Mapping[str, Any]) -> str:
@@ -120,7 +122,8 @@ def count_patched(pool: Mapping[str, Any]) -> int:
 def describe_progress(pool: Mapping[str, Any]) -> str:
     """Say how far the newest request of an entry of `patching` has come."""
     if not pool["request"]:
-        return "no request"
+        since = f" since {format_date(pool['cutoff'])}" if pool.get("cutoff") else ""
+        return f"{count_patched(pool):,} of {pool['hosts']:,} hosts have had a complete patch{since}"
     if 0 < pool.get("only_rebooted", 0) == pool["finished"]:
         return f"{pool['request']} installed no updates, and rebooted {pool['finished']:,} of {pool['hosts']:,} hosts"
     return f"{count_patched(pool):,} of {pool['hosts']:,} hosts have {pool['request']}"

@@ -19,8 +19,8 @@ from tests.lab.server import archive
 from tests.real.container import ansible_environment
 
 INVENTORY = "gpus.yml"
-PLAN, CONVERGE, _ROLLOUT = manual.commands("README: Example", "ansible-playbook")
-[PATCH_DAY] = manual.commands("maintenance: Patch the operating system", "ansible-playbook")
+PLAN, CONVERGE, *_MAINTENANCE = manual.commands("README: Example", "ansible-playbook")
+[PATCH_DAY] = manual.commands("reference/maintenance: Requests", "ansible-playbook")
 REBOOT = ["ansible-playbook", "-i", INVENTORY, "bettercompute.bcd.reboot"]
 
 

@@ -60,7 +60,7 @@ def test_the_manuals_patch_day_leaves_a_held_driver(tmp_path, host, manager):
     machine = profile._replace(gpus=("L40S",), kernel=manager.distribution.kernel)
     hosts = build(tmp_path / "fleet", {"gpu": None}, {"gpu": machine})
     units = {"bcd_converge_units": {"nvidia-driver": {"version": NEW, "open": True}}}
-    [words] = commands("maintenance: Patch the operating system", "ansible-playbook")
+    [words] = commands("reference/maintenance: Requests", "ansible-playbook")
 
     with forwarding(tmp_path / "fleet/trees/gpu-01", manager) as simulated:
         simulated.write(f"/usr/lib/modules/{machine.kernel}/build/Makefile", "")

@@ -25,7 +25,7 @@ connection_plugins = {COLLECTION}/tests/sim/connection_plugins
 [connection]
 pipelining = true
 """
-ENABLE = commands("maintenance: Run unattended", "systemctl")[0]
+ENABLE = commands("patching: Patch every month", "systemctl")[0]
 
 
 @pytest.fixture(scope="module")

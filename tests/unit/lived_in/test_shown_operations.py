@@ -88,12 +88,13 @@ def test_a_rollout_and_then_patch_day(pool):
     assert run.stats["changed"] == list(pool.hosts), run.printed
     assert_shown("rollout-good", canary_and_summary(run))
 
-    [words] = commands("maintenance: Patch the operating system", "ansible-playbook")
+    preview, words = commands("patching: Preview and patch", "ansible-playbook")
     for host in pool.hosts.values():
         publish_updates(host, driver=False)
+    assert_shown("patch-preview", format_lines(play(pool, preview).plan["lines"]))
     run = play(pool, words)
     assert run.stats["rebooted"] == list(pool.hosts), run.printed
-    assert_shown("patch-day", canary_and_summary(run))
+    assert_shown("patch-day", format_lines(run.end["lines"]))
 
 
 def test_a_bad_driver_stops_at_the_canary_and_converge_holds_it_back(pool):

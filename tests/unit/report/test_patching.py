@@ -36,12 +36,15 @@ def waits(*results):
 
 
 def test_the_terminal_shows_each_host_and_what_it_waits_for():
-    taken_out = watch(code="TakenOutByOthers", message="The Slurm node is drained: firmware update.")
+    november = watch("", cutoff=at("2026-11-01"))
+    taken_out = watch(
+        "", cutoff=at("2026-11-01"), code="TakenOutByOthers", message="The Slurm node is drained: firmware update."
+    )
     document = report(
-        host(finished("2026-11"), watch(), kernel="6.8.0-85-generic"),
-        host(finished("2026-10"), watch(), drain()),
-        host(finished("2026-10"), watch()),
-        host(finished("2026-09"), taken_out),
+        host(record(patched_at=at("2026-11-24")), november, kernel="6.8.0-85-generic"),
+        host(record(patched_at=at("2026-10-24")), november, drain(playbook="patch", settings=[])),
+        host(record(patched_at=at("2026-10-24")), november),
+        host(record(patched_at=at("2026-09-24")), taken_out),
     )
     assert_shown("reports-patches", "\n".join(patching_lines(document)))
     assert document["summary"]["pools"]["train"]["overdue"] == 1
@@ -81,7 +84,7 @@ def test_the_newest_request(files, newest, count):
 def test_unknown_is_not_never_patched():
     document = report(host(record("2026-11")), host(), status(patch=None), status(), DOWN)
     rows = host_rows(document, document["patching"][0])
-    assert [row[1:3] for row in rows] == [("2026-11", "unknown"), ("none", "-"), *[("unknown", "-")] * 3]
+    assert [row[1:3] for row in rows] == [("unknown", "2026-11"), ("none", "-"), *[("unknown", "-")] * 3]
     assert [wait["code"] for wait in document["patching"][0]["waits"]] == ["Unreachable", "Unknown", "Turn"]
 
 
@@ -130,7 +133,10 @@ def test_a_host_with_the_newest_request_becomes_overdue_by_the_sites_limit(days,
 
 
 def test_a_pool_that_is_patched_without_requests_can_be_overdue():
-    assert patching_lines(report(host(watch(""))))[0] == "Patches in pool train: no request, 1 overdue"
+    assert (
+        patching_lines(report(host(watch(""))))[0]
+        == "Patches in pool train: 0 of 1 hosts have had a complete patch, 1 overdue"
+    )
 
 
 def test_a_hosts_text_and_dates_cannot_break_the_output():
@@ -169,3 +175,23 @@ def test_every_output_names_the_missing_updates():
         assert "openssl-libs: vendor-agent needs the old one." in text
         assert "left out on purpose" in text
     assert "<img" not in render_page(document)
+
+
+def test_the_page_lists_the_packages_of_equal_hosts_once():
+    result = host(finished("2026-11"))
+    update = {
+        "at": at("2026-11-24"),
+        "summary": "1 package.",
+        "packages": ["<b> 1 to 2"],
+        "warnings": ["See a.rpmnew."],
+    }
+    result["patch"]["last_update"] = update
+    page = render_page(report(result, result))
+    assert page.count("&lt;b&gt; 1 to 2") == 1
+    assert page.count("<dt>updated on 2026-11-24</dt><dd>1 package. See a.rpmnew.</dd>") == 2
+
+
+def test_a_request_stays_visible_after_another_patch_has_ended_its_drain():
+    patched = record(patched_at=at("2026-11-24"), unfinished="firmware")
+    lines = patching_lines(report(host(patched, watch("", cutoff=at("2026-11-01")))))
+    assert lines[-2:] == ["  unfinished request (1):", "    gpu-01: firmware"]

@@ -162,10 +162,12 @@ def patch_facts(patch: Result) -> Iterator[tuple[str, str]]:
     patched = format_date(patch["patched_at"])
     if patch["last_request"]:
         yield "last request", f"{name_last_request(patch)}, finished {finished or 'on an unknown date'}"
-    else:
+    elif not patched:
         yield "last request", "none"
     if patched and patched != finished:
         yield "last patch", patched
+    if update := patch.get("last_update"):
+        yield f"updated on {format_date(update['at'])}", " ".join((update["summary"], *update["warnings"]))
     yield from left_out_facts(patch)
     if patch["overdue_at"]:
         yield "overdue since" if patch["overdue"] else "next patch due by", format_date(patch["overdue_at"])

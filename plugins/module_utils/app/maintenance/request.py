@@ -254,14 +254,31 @@ def update_system(_host: Host, *, only_checks: bool, refreshes: bool = True) -> 
     from . import system_update
 
     with open_host(check_mode=False, what="reboot") as (opened, _records):
-        return system_update.update_system(opened, only_checks=only_checks, refreshes=refreshes)
+        return _save_changes(opened, system_update.update_system(opened, only_checks=only_checks, refreshes=refreshes))
 
 
 def install_patch(_host: Host, scope: Fields) -> Fields:
     from . import patch
 
     with open_host(check_mode=False, what="patch") as (opened, records):
-        return patch.install_patch(opened, records, patch.Scope(**scope))
+        return _save_changes(opened, patch.install_patch(opened, records, patch.Scope(**scope)))
+
+
+def _save_changes(host: Host, result: Fields) -> Fields:
+    from ...system import last_update
+    from ...system.updates import describe_changes, list_changes
+
+    if result["changed"]:
+        updates = result["updates"]
+        summary = describe_changes(patch_record.read_record(host).before or updates["versions"], updates)
+        fields = {
+            "at": host.time(),
+            "summary": summary,
+            "packages": list_changes(updates),
+            "warnings": updates["warnings"],
+        }
+        last_update.FILE.save(host, fields)
+    return result
 
 
 def restore(_host: Host, units: list[str], rebooted_for: list[str] | None, limit: Limit) -> Fields:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from ....module_utils.system.patch_watch import DAY, PatchWatch
 from ..model.facts import Facts
 from ..model.options import Options
+from ..model.schedule import ALWAYS
 
 
 class PatchAge(NamedTuple):
@@ -40,6 +41,10 @@ def expected_watch(facts: Facts, options: Options, now: float) -> PatchWatch | N
     if patch.overdue_days is None or options.gives_up_patch or not (patch.request or has_patch):
         return None
     watch = facts.stored.patch_watch or PatchWatch(int(now), patch.overdue_days)
+    if not options.cutoff:
+        watch = watch._replace(cutoff=0)
+    elif options.cutoff != ALWAYS:  # the date of an urgent run outlasts the timer's next one
+        watch = watch._replace(cutoff=max(options.cutoff, watch.cutoff))
     return watch._replace(overdue_days=patch.overdue_days, expects_patch=has_patch)
 
 

@@ -78,6 +78,7 @@ class Options:
     gives_up_patch: bool = False  # the run has an empty file of patch tasks, and no request
     cutoff: int = 0  # a Unix time under the playbook patch, and otherwise 0
     is_dry: bool = False
+    shows_diff: bool = False
     servers_variable: str = f"{SHARED}servers"  # the one that is in effect
 
     def __post_init__(self) -> None:

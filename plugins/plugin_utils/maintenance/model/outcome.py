@@ -39,6 +39,8 @@ class Outcome(NamedTuple):
     waiting_kernel: str = ""  # after a request without a patch
     left_out: Sequence[LeftOut] = ()  # by its patch
     foreign_drain: str = ""  # describes someone else's drain, under which it was rebooted
+    updated: str = ""
+    update_warnings: str = ""
     not_back: str = ""
     reloaded: Sequence[str] = ()  # the containers of proxies
     started_over: Sequence[str] = ()  # programs

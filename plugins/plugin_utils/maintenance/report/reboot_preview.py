@@ -5,20 +5,31 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable
 
 from ....module_utils.engine.unit_names import NVIDIA_DRIVER
-from ....module_utils.system.updates import describe_left_out, missing
+from ....module_utils.system.updates import (
+    MAX_NAMES,
+    Updates,
+    describe_changes,
+    describe_left_out,
+    intended,
+    list_changes,
+    missing,
+)
 from ....module_utils.tenants.model import Kind, Tenant, describe
 from ....module_utils.tenants.table import Action, Verdict, with_verdict
 from ...sentences import sentences
 from ..decide.availability import borrowed_drain
 from ..decide.occupancy import Occupancy
 from ..decide.regressions import subjects_of
+from ..decide.work.patch import expected_left_out
 from ..decide.work.reboot import awaited_units, reboot_causes
 from ..model.facts import Facts
+from ..model.schedule import format_moment
 from ..model.work import Reboot, Work, WorkKind
-from .lines import BROKEN_BOOT, KERNEL_WAITS, NEEDS_REQUEST, NOT_FULLY_PATCHED, NOT_PATCHED, HostPreview, Line
+from .lines import BROKEN_BOOT, KERNEL_WAITS, LEFT_OUT, NEEDS_REQUEST, NOT_FULLY_PATCHED, NOT_PATCHED, HostPreview, Line
 from .units import MAY_REBOOT_AGAIN, following_line, following_units, reboot_conditions, restore_line
 from .workloads import job_line, label_warning, workload_lines
 
@@ -38,7 +49,8 @@ def preview_reboot(occupancy: Occupancy, work: Work) -> HostPreview:
             lines += workload_lines(occupancy, pauses=reboot.pauses_clients, reboots=False)
     others = set(facts.stored.applied).difference(awaited_units(facts), following_units(facts))
     lines += [following_line(facts), restore_line(others)]
-    return HostPreview(lines, label_warning(facts), notes=_notes(facts, reboot))
+    warnings = reboot.reading.updates["warnings"] if reboot.reading.updates else []
+    return HostPreview(lines, sentences(label_warning(facts), *warnings), notes=_notes(facts, reboot))
 
 
 def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
@@ -56,11 +68,44 @@ def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
     lines += workload_lines(occupancy, pauses=reboot.pauses_clients, reboots=True, waits=waits)
     if not waits:
         lines.append(("", describe_ended_workloads(occupancy.remaining)))
+    if is_patch and reboot.reading.updates:
+        return [lines[0], *_update_lines(occupancy, reboot.reading.updates), *lines[1:]]
     if is_patch and reboot.request.updates_driver and NVIDIA_DRIVER in occupancy.facts.stored.applied:
         lines.append(("Update", f"{NVIDIA_DRIVER}, within its settings."))
     if is_patch and reboot.request.updates_system:
         lines.append(("Update the system", "every package that is not locked."))
     return lines
+
+
+def _update_lines(occupancy: Occupancy, updates: Updates) -> list[Line]:
+    left_out = expected_left_out(occupancy.facts, updates)
+    shows_all = occupancy.options.shows_diff
+    most = sys.maxsize if shows_all else MAX_NAMES
+    return [
+        ("Update", describe_changes(occupancy.facts.running_versions, updates)),
+        ("Packages", ", ".join(list_changes(updates)) if shows_all else ""),
+        ("Then run", occupancy.options.patch.patch_tasks),
+        (LEFT_OUT, describe_left_out(intended(left_out), most)),
+        ("Will not be fully patched", describe_left_out(missing(left_out), most)),
+    ]
+
+
+def _patch_notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
+    """Say why the playbook patch leaves a host alone."""
+    record = facts.stored.patch
+    notes = {}
+    if reboot.reading.updates and intended(record.left_out):
+        notes[LEFT_OUT] = describe_left_out(intended(record.left_out))
+    if missing(record.left_out):
+        return {**notes, NOT_FULLY_PATCHED: describe_left_out(missing(record.left_out))}
+    if reboot.reading.updates:
+        return {"Up to date": "It has nothing to install.", **notes}
+    if record.patched_at >= reboot.request.cutoff:
+        since = format_moment(reboot.request.cutoff)
+        notes["Not due"] = (
+            f"It has been patched since {since}. For newer updates, set bcd_patch_since to the present time."
+        )
+    return notes
 
 
 def describe_ended_workloads(tenants: Iterable[Tenant]) -> str:
@@ -88,9 +133,11 @@ def _notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
     if not facts.is_probed or reboot.request_reason or reboot.open_record:
         return notes
     record = facts.stored.patch
-    if request.has_patch and missing(record.left_out):
+    if request.cutoff:
+        notes = _patch_notes(facts, reboot)
+    elif request.has_patch and missing(record.left_out):
         notes[NOT_FULLY_PATCHED] = describe_left_out(missing(record.left_out))
-    elif request.is_given and not request.cutoff and facts.boot.waiting_kernel:
+    elif request.is_given and facts.boot.waiting_kernel:
         notes[KERNEL_WAITS] = facts.boot.waiting_kernel
     if request.has_patch and request.name in record.reboots:
         notes[NOT_PATCHED] = f"Request {request.name} has only rebooted the host, and installed no updates."

@@ -51,8 +51,10 @@ def _name_containers(names: Sequence[str]) -> str:
 def _describe_changes(tally: Tally) -> list[str]:
     verb = PAST_TENSE[tally.plan.playbook]
     done = tally.changed if tally.plan.playbook == REBOOT else tally.verified
+    patched = [host for host in done if tally.plan.is_patch and tally.outcomes[host].is_patched]
     groups = {
-        f"{verb.capitalize()} and verified": done,
+        "Patched and verified": patched,
+        f"{verb.capitalize()} and verified": [host for host in done if host not in patched],
         "Verified without another reboot": [host for host in tally.verified if host not in done],
         "Rolled back": tally.rolled_back,
     }

@@ -102,6 +102,8 @@ class Tally:
         notes = {label: dict(texts) for label, texts in self.briefing.notes.items()}
         for host, outcome in self.outcomes.items():
             own = {
+                "Updated": outcome.updated,
+                "Warning": outcome.update_warnings,
                 LEFT_OUT: describe_left_out(intended(outcome.left_out)),
                 NOT_FULLY_PATCHED: describe_left_out(missing(outcome.left_out)),
                 KERNEL_WAITS: outcome.waiting_kernel,

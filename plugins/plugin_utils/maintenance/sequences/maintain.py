@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from ....module_utils.system.updates import describe_changes
 from ..decide.decision import Decision, decide
 from ..decide.remedies import next_run_after
 from ..decide.situation import Moment
@@ -86,6 +87,9 @@ def _with_aftermath(context: Context, outcome: Outcome) -> Outcome:
             outcome = outcome._replace(next_run=unrecorded or next_run_after(context.options.playbook, facts))
         else:  # the blocker may come from the loss of the host
             outcome = outcome._replace(is_unavailable=True)
+    for updates in context.installed:
+        updated = describe_changes(context.start.running_versions, updates)
+        outcome = outcome._replace(updated=updated, update_warnings=" ".join(updates["warnings"]))
     return outcome._replace(
         not_back=context.losses.describe(),
         reloaded=sorted(context.pause.reloaded),

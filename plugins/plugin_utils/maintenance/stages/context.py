@@ -11,6 +11,7 @@ from functools import partial
 
 from ....module_utils.system.maintenance_state import Need
 from ....module_utils.system.paused import Work as UserWork
+from ....module_utils.system.updates import Updates
 from ..decide.decision import find_blocker
 from ..decide.situation import Moment, Situation
 from ..model.blocker import WINDOW_CLOSED, Blocker
@@ -48,6 +49,7 @@ class Context:
     work: Work
     losses: Losses
     pause: PauseState = field(default_factory=PauseState)
+    installed: list[Updates] = field(default_factory=list)  # by this turn
 
     def with_work(self, work: Work) -> Context:
         return replace(self, work=work)

@@ -92,6 +92,8 @@ def patch_host(context: Context, facts: Facts, driver_update: str) -> PatchRecor
     record = _new_record(context)
     if record.phase == UNPATCHED:
         record = record._replace(before=facts.running_versions, after=None, known=list(symptoms(context.start)))
+        drain = context.start.stored.kept_drain
+        record = record._replace(unfinished=drain.request if drain else "")
         if record.is_ignored:
             record = record._replace(is_ignored=False, failed=None, sickness="")
     record = record._replace(phase=PATCHING)
@@ -129,7 +131,8 @@ def _update_system(context: Context) -> list[LeftOut]:
     try:
         if request.updates_system:
             host.say("Updating the system")
-            left_out = host.update_system(request)["left_out"]
+            context.installed.append(host.update_system(request))
+            left_out = context.installed[-1]["left_out"]
         host.run_tasks("patch", request.tasks, prefix="Your patch tasks failed: ")
     except Stop as stop:
         boot = context.probe().boot.next

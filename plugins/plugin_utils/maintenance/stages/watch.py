@@ -34,14 +34,14 @@ def update_watch(host: RemoteHost, facts: Facts, options: Options, blocker: Bloc
     if watch is None or facts.other_run:
         return
     request = options.patch.request
-    if request and request not in facts.stored.patch.finished:
+    if not watch._replace(request=request).is_met(facts.stored.patch):
         is_stopped = watch.code == CANARY_FAILED and watch.request == request and not options.patch.ignore_failed
         if is_stopped and blocker and blocker.code == WINDOW_CLOSED:  # only a turn can tell whether the stop has ended
             return
         watch = watch._replace(request=request, code="", message="")
         if blocker:
             watch = watch._replace(code=blocker.code, message=blocker.message)
-    elif request and watch.request not in facts.stored.patch.finished:  # it may have been mistyped or given up
+    elif (request or options.cutoff) and not watch.is_met(facts.stored.patch):  # a request was mistyped or given up
         watch = watch._replace(request="", code="", message="")
     if watch == facts.stored.patch_watch:
         return

@@ -201,3 +201,28 @@ def test_a_month_begins_at_the_controllers_midnight():
         start = period_start("month", datetime.fromisoformat("2027-03-30T12:00+02:00").timestamp())
     time.tzset()
     assert start == datetime.fromisoformat("2027-03-01T00:00+01:00").timestamp()
+
+
+def test_the_preview_the_summary_and_the_record_name_the_same_changes(pool):
+    for changes in pool.pending.values():
+        changes.append({"name": "libold", "old": "3", "new": ""})
+    pool.left_out = [{"cause": "Site", "packages": ["slurmd"], "message": "It is locked."}]
+
+    preview = pool.run("patch", check=True).plan["lines"]
+    assert "Update (2): a0, a1: 1 package. Removals: libold 3." in preview
+    assert "Left out on purpose (2): a0, a1: slurmd: It is locked." in preview
+    assert "curl" not in str(preview)
+    assert "curl 1 to 2" in str(pool.run("patch", check=True, argv=[*COMMAND, "--diff"]).plan["lines"])
+
+    summary = pool.run("patch").end["lines"]
+    assert summary[:2] == ["Patched and verified (2): a0, a1", "Updated (2): a0, a1: 1 package. Removals: libold 3."]
+    assert "Up to date (2)" in pool.run("patch").text
+    assert read_patch_status(pool["a0"].disk)["last_update"]["packages"] == ["curl 1 to 2", "libold 3 to (removed)"]
+
+
+def test_the_status_names_a_wait_until_the_host_is_patched(pool):
+    pool.run("patch", **TIMER, window="Sat 02:00-04:00 UTC")
+    assert read_patch_status(pool["a0"].disk)["wait"]["code"] == "WindowClosed"
+    pool.patched(**TIMER)
+    assert read_patch_status(pool["a0"].disk)["wait"] is None
+    assert "Not due (2)" in pool.run("patch", **TIMER).text

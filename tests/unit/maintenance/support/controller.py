@@ -37,7 +37,9 @@ class Action(_maintenance_step.ActionModule):
 
     def __init__(self, run: Any) -> None:
         self._run = run
-        self._task = SimpleNamespace(check_mode=run.check, delegate_to=None, tags=[], module_defaults=[], async_val=0)
+        self._task = SimpleNamespace(
+            check_mode=run.check, diff="--diff" in run.argv, delegate_to=None, tags=[], module_defaults=[], async_val=0
+        )
         self._connection = SimpleNamespace(connected=False, _shell=SimpleNamespace(tmpdir=None))
         self._templar = SimpleNamespace()  # no variable is a template
 

@@ -39,6 +39,7 @@ from ..plugin_utils.maintenance.run.assessment import (
     passive_entry,
     unassessed_entry,
 )
+from ..plugin_utils.maintenance.run.controller import locate_run
 from ..plugin_utils.maintenance.run.entry import PEER_OPTIONS, Entry
 from ..plugin_utils.maintenance.run.keeper import dismiss_keepers, start_keeper
 from ..plugin_utils.maintenance.run.lease import describe_run, take_lease
@@ -170,7 +171,7 @@ class ActionModule(_section.ActionModule):
             max_disruption=read_max_disruption(self.variables),
             shows_diff=bool(self._task.diff),
             is_dry=self._is_dry(options),
-            is_local=getattr(self._connection, "transport", "") == "local",
+            run_location=self.ledger.read("location", self.host) or "elsewhere",
         )
 
     def _read_section(self, change: ChangeOptions) -> Section:
@@ -229,7 +230,11 @@ class ActionModule(_section.ActionModule):
     def _assess(self, identity: Identity, facts: Facts, options: Options) -> Entry:
         if not facts.is_probed:
             return passive_entry(identity, facts, options)
-        if facts.users.paused:
+        has_local_connection = getattr(self._connection, "transport", "") == "local"
+        location = "host" if has_local_connection else locate_run(facts.boot)
+        if location != "elsewhere":
+            self.ledger.write("location", self.host, location)
+        if facts.users.paused and not facts.awaits_manual_reboot:
             self.ledger.write("paused", self.host, readiness_timeouts(options))
         try:
             options = self._whole_options()

@@ -27,6 +27,7 @@ TASKS_SHAPE = {
     "updates_driver": (bool, None),
     "updates_system": (bool, None),
     "is_of_patch_playbook": (bool, None),
+    "is_reboot_manual": (bool, None),
 }
 DATES_SHAPE = {"finished_at": (int, None), "patched_at": (int, None), "updated_at": (int, None)}
 VERSIONS_SHAPE = ({"kernel": str, "driver": str}, None)
@@ -42,6 +43,11 @@ RESULT_SHAPE = {
     "is_ignored": (bool, None),
 }
 PLAIN = re.compile(r"[\w./:+-]+", re.ASCII)  # Ansible would evaluate or split other values of -e
+AWAITS_REBOOT = "AwaitsReboot"
+REBOOT_BY_HAND = (
+    "It has its updates, but Ansible cannot reboot its own machine. Reboot it yourself, then run patch again, which "
+    "verifies it and starts its paused workloads."
+)
 IF_REMOVED = "the host then repeats a finished bcd_reboot_request, and may return to service half patched"
 
 
@@ -61,6 +67,7 @@ class PatchRecord(NamedTuple):
     updates_driver: bool = False
     updates_system: bool = False
     is_of_patch_playbook: bool = False
+    is_reboot_manual: bool = False  # the host is the controller
     # Unix times, or 0 if unknown, as in a record of release 1.3.0
     finished_at: int = 0  # of the last request in `finished`
     patched_at: int = 0  # of the last verified patch that was complete
@@ -86,6 +93,10 @@ class PatchRecord(NamedTuple):
     def last_request(self) -> str:
         """The name of the last finished request, or ""."""
         return self.finished[-1] if self.finished else ""
+
+    def awaits_manual_reboot(self, boot_id: str) -> bool:
+        """Return whether a run has updated its own machine, which nobody has rebooted since."""
+        return self.is_reboot_manual and self.boot_id == boot_id
 
     def has_booted_patch(self, boot_id: str) -> bool:
         """Return whether the host has rebooted since it installed `after`."""
@@ -113,6 +124,7 @@ class PatchRecord(NamedTuple):
             updates_driver=False,
             updates_system=False,
             is_of_patch_playbook=False,
+            is_reboot_manual=False,
         )
 
     def settings(self) -> list[str]:

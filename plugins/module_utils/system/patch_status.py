@@ -11,7 +11,7 @@ from ..engine.host import Host
 from ..engine.lease import read_lease
 from . import kept_drain, last_update, patch_watch, pool_notes
 from .kept_drain import KeptDrain
-from .patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord, read_record
+from .patch_record import AWAITS_REBOOT, PATCHED, PATCHING, REBOOT_BY_HAND, UNPATCHED, PatchRecord, read_record
 from .unverified import read_unverified
 
 if TYPE_CHECKING:
@@ -103,6 +103,8 @@ def _read_pool_notes(host: Host, overdue_days: int) -> dict[str, PoolNote]:
 
 
 def _wait(host: Host, record: PatchRecord, drain: KeptDrain | None, watch: patch_watch.PatchWatch) -> Wait | None:
+    if record.awaits_manual_reboot(host.boot_id()):
+        return Wait(code=AWAITS_REBOOT, message=REBOOT_BY_HAND, request=None)
     is_rebooting = record.phase == UNPATCHED and read_unverified(host) is not None
     if is_rebooting or record.phase in (PATCHING, PATCHED):
         if lease := read_lease(host):

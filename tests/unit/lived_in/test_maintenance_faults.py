@@ -17,6 +17,7 @@ from tests.unit.lived_in.host import FABRIC_MANAGER, NAME, SERVICE
 from tests.unit.lived_in.maintenance import assert_done, assert_works, attempt, driver_change, patch, snapshot
 from tests.unit.lived_in.sections import HALVES, add_site_service, on
 from tests.unit.lived_in.steering import settings_for
+from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates
 from tests.unit.maintenance.support.controller import Action
 
 pytestmark = [pytest.mark.slow, pytest.mark.sampled]
@@ -292,6 +293,28 @@ def test_a_host_on_a_local_connection_is_not_patched(host, site, local_connectio
     assert f"Next: for {NAME}, run the playbook from another machine" in run.summary
     assert "ansible-playbook" not in run.summary
     assert "again" not in run.end["errors"][NAME]
+
+
+@on("docker")
+@pytest.mark.quick
+@pytest.mark.parametrize("is_verified_by_timer", [False, True])
+def test_a_server_patches_itself_around_a_reboot_by_hand(host, site, local_connection, is_verified_by_timer):
+    publish_updates(host)
+    boot = host.boot_id()
+    for given in ({}, {}, {"check": True}):
+        run = site.run("patch", **given)
+        assert not run.has_failed
+        assert run.text.endswith(f"Next: reboot {NAME} yourself, then run ansible-playbook bettercompute.bcd.patch")
+        assert "restore_clients" not in run.by_host[NAME]
+    assert site.admin.module("host_status")["patch"]["wait"]["code"] == "AwaitsReboot"
+    assert host.boot_id() == boot
+
+    host.boot()
+    run = site.run("patch", bcd_maintenance_unattended=is_verified_by_timer)
+
+    assert run.stats["proved"] == [NAME]
+    assert host.kernels.running == NEW_KERNEL
+    assert host.faults() == []
 
 
 @on("operator")

@@ -115,7 +115,7 @@ def test_a_driver_that_needs_a_reboot_is_not_installed_through_a_local_connectio
 
     monkeypatch.setattr(Action, "__init__", connect_locally)
     run = site.run("rollout", section=new_driver(host))
-    assert "local connection" in skip_reason(run)
+    assert "its own machine" in skip_reason(run)
     run = site.run("rollout", section=new_driver(host), **run.advice[0])
     assert run.stats["changed"] == [NAME]
     assert "reboot" not in run.by_host[NAME]

@@ -52,6 +52,7 @@ def probe_host(
         "kept_drain": lambda context: list(kept_drain.FILE.read(context.host) or ()),
         "patch_watch": lambda context: list(patch_watch.FILE.read(context.host) or ()),
         "pool_notes": _pool_notes,
+        "pid_namespace": lambda context: context.host.link("/proc/self/ns/pid") or "",
         "open_reset": lambda context: bool(reset_record.read_record(context.host).gpus),
         "rollout_run": lambda context: rollout_run(context.host),
         "mig_returns": lambda context: mig_returns_at_boot(context.host),

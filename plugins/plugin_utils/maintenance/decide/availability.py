@@ -126,6 +126,9 @@ def _node_outage(schedulers: Schedulers) -> str:
 
 def _recorded_outage(facts: Facts) -> str:
     """Return the unfinished work for which even a host without a scheduler uses up budget, or ""."""
+    if facts.awaits_manual_reboot:
+        is_serving = not (facts.users.paused or facts.nvidia.driver.has_mismatch)
+        return "" if is_serving else "it waits for you to reboot it"
     if Need.PATCH in facts.maintenance.needs:
         return "its patch is unfinished"
     return "a rollout drained it" if facts.stored.rollout.drained else ""

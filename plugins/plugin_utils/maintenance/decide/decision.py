@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple
 
+from ....module_utils.system.patch_record import AWAITS_REBOOT
 from ....module_utils.system.paused import HOLD, Client
 from ...sentences import sentences
 from ..model.blocker import (
@@ -68,7 +69,7 @@ def decide(facts: Facts, options: Options, work: Work, moment: Moment, now: floa
     situation = Situation.before_drain(facts, options, work, moment, now)
     blocker = find_blocker(situation)
     finishes_patch = work.reboot.request_reason and work.reboot.open_record
-    if blocker and finishes_patch:
+    if blocker and finishes_patch and blocker.code != AWAITS_REBOOT:
         hides_stopped_pool = blocker.effect is Effect.WAIT and options.pool.unattended
         if hides_stopped_pool or blocker.effect in (Effect.SKIP, Effect.FAIL):
             blocker = unfinished_patch(blocker)

@@ -66,6 +66,8 @@ RULES = (
     Rule("GpuStillUnhealthy", FAIL, history.reset_and_reboot_both_failed, WorkKind.RESET),
     Rule("NeedsOtherRun", FAIL, history.unfinished_reset_needs_other_run, WorkKind.RESET),
     # May this run take the host?
+    Rule("AwaitsReboot", WAIT, boot.controller_awaits_reboot, WorkKind.REBOOT),
+    Rule("CannotRebootController", SKIP, boot.controller_is_unattended, WorkKind.REBOOT),
     Rule("SchedulerUnreachable", SKIP, schedulers.node_is_unreadable_and_skippable, NEW_WORK, always=True),
     Rule("HostBroken", FAIL, schedulers.node_to_drain_is_unreadable, WorkKind.CHANGE, always=True),
     Rule("WorkUnknown", FAIL, history.work_cannot_be_determined, WorkKind.REBOOT),
@@ -120,7 +122,7 @@ RULES = (
     Rule("UpdateFailed", FAIL, reboot.update_is_refused, WorkKind.PATCH, Moment.PREVIEW),
     Rule("DevicesHeld", SKIP, reboot.host_has_hold_or_vm, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED),
     Rule("NextBootBroken", FAIL, boot.next_boot_would_stay_broken, WorkKind.REBOOT, Moment.BEFORE_EVICTION),
-    Rule("CannotRebootController", FAIL, boot.host_is_controller, WorkKind.REBOOT),
+    Rule("CannotRebootController", FAIL, boot.controller_cannot_patch_itself, WorkKind.REBOOT),
     Rule("DevicesWouldBeLost", SKIP, boot.mig_would_not_return, WorkKind.REBOOT),
     Rule("GpuInUse", SKIP, reboot.workload_would_survive_drain, WorkKind.REBOOT),
     Rule("GpuInUse", SKIP, reboot.workload_remains_after_drain, WorkKind.REBOOT, Moment.DRAINED),
@@ -144,6 +146,7 @@ RULES = (
     Rule("NextBootUnknown", STOP_POOL, boot.next_boot_is_unreadable, WorkKind.PATCH, Moment.PATCHED),
     Rule("NextBootBroken", FAIL, boot.next_boot_is_broken, ANY_WORK, Moment.PATCHED | Moment.REBOOT),
     Rule("NextBootBroken", STOP_POOL, boot.menu_lacks_newest_kernel, WorkKind.PATCH, Moment.PATCHED),
+    Rule("CannotRebootController", FAIL, boot.host_is_controller, ANY_WORK, Moment.REBOOT),
     # Last, so that a host waits only if time is all that it needs.
     Rule("WindowClosed", WAIT, schedulers.window_is_closed, DISRUPTION),
     Rule("WindowClosed", WAIT, schedulers.window_is_closed, ANY_WORK, Moment.DISRUPTION),

@@ -79,7 +79,7 @@ def _has_failed_patch(facts: Facts) -> bool:
     unverified = facts.stored.unverified
     if unverified and unverified["playbook"] == REBOOT and not unverified["boot_id"] and facts.stored.patch.after:
         return True  # a probe between two waves has taken it out
-    return Need.PATCH in facts.maintenance.needs
+    return Need.PATCH in facts.maintenance.needs and not facts.awaits_manual_reboot
 
 
 def read_trial(facts: Facts, work: Work) -> Trial:

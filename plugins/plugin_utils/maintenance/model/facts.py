@@ -167,6 +167,7 @@ class BootFacts(NamedTuple):
     """The present boot, the next one, and why the host needs it."""
 
     id: str = ""
+    pid_namespace: str = ""
     kernel: str = ""
     newest_kernel: str = ""  # that is installed; needs `health`
     going_down: str = ""
@@ -253,6 +254,10 @@ class Facts(NamedTuple):
     def installed_versions(self) -> Versions:
         """The probe must include `health`."""
         return Versions(kernel=self.boot.newest_kernel, driver=self.nvidia.driver.library or "")
+
+    @property
+    def awaits_manual_reboot(self) -> bool:
+        return self.stored.patch.awaits_manual_reboot(self.boot.id)
 
     @property
     def has_unverified_boot(self) -> bool:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from ...roles.maintenance_settings import (
     SETTINGS,
@@ -33,6 +33,8 @@ IGNORE_FAILED = "bcd_reboot_ignore_failed"
 RESTART_SWITCH = f"{SHARED}restart_workloads"
 # The options that a printed command carries from one playbook to another.
 CARRIED = ("pause_services", "pause_containers", "keep_holds", "restart_workloads", "servers", "jobs")
+
+RunLocation = Literal["elsewhere", "host", "container"]  # of Ansible; the container is one on the host
 
 
 class Section(NamedTuple):
@@ -74,7 +76,7 @@ class Options:
     section: Section = field(default_factory=Section)
     gpu_test: Mapping[str, Any] = field(default_factory=dict)  # the options of gpu_verify
     max_disruption: str = "gpu"
-    is_local: bool = False  # Ansible refuses to reboot through this connection
+    run_location: RunLocation = "elsewhere"
     gives_up_patch: bool = False  # the run has an empty file of patch tasks, and no request
     cutoff: int = 0  # a Unix time under the playbook patch, and otherwise 0
     is_dry: bool = False
@@ -90,6 +92,11 @@ class Options:
         self.boot = BootOptions(self.given)
         self.reset = ResetOptions(self.given)
         self.verification = VerificationOptions(self.given)
+
+    @property
+    def is_local(self) -> bool:
+        """Whether the host's reboot would end the run."""
+        return self.run_location != "elsewhere"
 
     @property
     def task_files(self) -> tuple[str, ...]:

@@ -67,6 +67,7 @@ def parse_facts(probed: Result) -> Facts:
 def _boot(values: Result) -> BootFacts:
     return BootFacts(
         id=values.get("boot_id") or "",
+        pid_namespace=values.get("pid_namespace") or "",
         kernel=values.get("kernel") or "",
         newest_kernel=values.get("newest_kernel") or "",
         going_down=values.get("going_down") or "",

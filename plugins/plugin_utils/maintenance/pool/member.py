@@ -32,6 +32,7 @@ class Member(NamedTuple):
     awaits_patch_reboot: bool = False  # so it follows a failed canary, which has had that reboot
     has_foreign_drain: bool = False  # it gets no jobs afterwards, so it is no canary
     is_harmless: bool = False  # its work proves little, so it is a poor canary
+    goes_last: bool = False  # its update may replace the programs that run the playbook
     has_jobs: bool = False  # its drain may take hours
     last_request: str = ""  # this and the following are set only where drains are kept
     patched_at: int = 0

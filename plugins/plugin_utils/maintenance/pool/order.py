@@ -27,7 +27,7 @@ def order_waves(targets: list[Member], turns: Mapping[str, Turn], sizes: Iterato
     waves = []
     if first := [host for host, turn in turns.items() if turn != WORK]:
         waves.append(first)
-    due = [member for member in targets if turns.get(member.host) == WORK]
+    due = [member for member in targets if turns.get(member.host) == WORK and not member.goes_last]
     waves += _chunks(_by_rank([member for member in due if member.unavailable]), sizes)
     waves += _chunks(_by_rank([member for member in due if not member.unavailable]), sizes)
     return waves

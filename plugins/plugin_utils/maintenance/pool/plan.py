@@ -40,6 +40,7 @@ class Plan:
     is_patch: bool = False  # the run is of that playbook, and `playbook` is "reboot"
     # For the plays
     files: list[str] = field(default_factory=list)  # the site's task files
+    ends_with_controller: bool = False
     is_lockstep: bool = False
     in_play: list[str] = field(default_factory=list)
     lease: dict[str, str] = field(default_factory=dict)  # the options run and holder of _maintenance

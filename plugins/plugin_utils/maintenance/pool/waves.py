@@ -31,6 +31,11 @@ def plan_waves(members: Iterable[Member], playbook: str) -> Plan:
         _add_pool(plan, name, hosts)
     side_by_side = zip_longest(*(pool.waves for pool in plan.pools.values()), fillvalue=())
     plan.waves = [list(chain(*waves)) for waves in side_by_side]
+    for member in chain(*pools.values()):
+        if member.goes_last and plan.turns.get(member.host) == WORK:
+            plan.pools[member.pool].waves.append([member.host])
+            plan.waves.append([member.host])
+            plan.ends_with_controller = True
     return plan
 
 

@@ -11,6 +11,7 @@ from collections.abc import Collection, Sequence
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
 from ....module_utils.formats.playbook_commands import ROLL_BACK as ROLLBACK_SETTING
 from ....module_utils.system.maintenance_state import PATCH, REBOOT, RESET, ROLLOUT, NextRun
+from ....module_utils.system.patch_record import AWAITS_REBOOT
 from ...command_line import is_launched
 from ...next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from ...roles.maintenance_settings import ALL
@@ -44,8 +45,10 @@ class NextSteps:
         self.controllers = [
             host for host, it in blockers.items() if it.code == CANNOT_REBOOT_CONTROLLER and not it.remedy.settings
         ]
-        self.blockers = {host: blocker for host, blocker in blockers.items() if host not in self.controllers}
-        self.next_runs = {host: run for host, run in tally.next_runs.items() if host not in self.controllers}
+        self.to_reboot = [host for host, blocker in blockers.items() if blocker.code == AWAITS_REBOOT]
+        manual = {*self.controllers, *self.to_reboot}
+        self.blockers = {host: blocker for host, blocker in blockers.items() if host not in manual}
+        self.next_runs = {host: run for host, run in tally.next_runs.items() if host not in manual}
         self.awaits_window = any(blocker.code == WINDOW_CLOSED for blocker in tally.waiting.values())
         # Settings go into the whole run's command only if they are the remedy of every host.
         remedies = {host: self._settings_of(host) for host in self.targets}
@@ -62,6 +65,8 @@ class NextSteps:
         """Return the commands in the order to run them, and then the alternatives."""
         is_preview = self.tally.plan.is_dry and bool(self.tally.plan.queue)
         steps = [self._begin()] if is_preview else self._continue()
+        if self.to_reboot:
+            steps.insert(0, f"{self._reboot_lead(self.to_reboot)} {repeat_without_dry_run(self.argv, (), '')}")
         steps += self._other_needs()
         steps += self._manual_steps()
         if not steps:
@@ -127,7 +132,7 @@ class NextSteps:
         if incomplete := list(tally.notes.get(NOT_FULLY_PATCHED, ())):
             again = f"run {repeat_command(self.argv)}" if tally.plan.is_patch else "give bcd_reboot_request a new name."
             steps.append(f"for {first_names(incomplete)}, apply the fix above, and {again}")
-        handled = {*incomplete, *self.blockers, *self.controllers, *tally.plan.turns}
+        handled = {*incomplete, *self.blockers, *self.controllers, *self.to_reboot, *tally.plan.turns}
         if hosts := sorted({*tally.notes.get(NOT_PATCHED, ()), *(tally.overdue.keys() - handled)}):
             steps.append(f"to patch {first_names(hosts)}, give bcd_reboot_request a new name, such as the month.")
         return steps
@@ -143,8 +148,10 @@ class NextSteps:
         steps = []
         if self.controllers:
             step = f"for {first_names(self.controllers)}, run the playbook from another machine, over ssh."
-            if self.playbook == REBOOT:
-                step += " Or update and reboot it yourself." if tally.briefing.has_patch else " Or reboot it yourself."
+            if tally.briefing.has_patch:
+                step += " Or run patch in a shell on that host, without bcd_maintenance_unattended."
+            elif self.playbook == REBOOT:
+                step += " Or reboot it yourself."
             steps.append(step)
         if KERNEL_WAITS in tally.notes:
             steps.append("update the kernels that are kept back, as described above.")

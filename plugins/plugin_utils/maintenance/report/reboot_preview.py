@@ -33,6 +33,7 @@ from .lines import BROKEN_BOOT, KERNEL_WAITS, LEFT_OUT, NEEDS_REQUEST, NOT_FULLY
 from .units import MAY_REBOOT_AGAIN, following_line, following_units, reboot_conditions, restore_line
 from .workloads import job_line, label_warning, workload_lines
 
+ON_CONTROLLER = "Ansible runs on this host, so you reboot it yourself. Its workloads stay paused until the next run."
 POD_ADVICE = "Pods are evicted first only with bcd_reboot_drain."
 PROCESS_ADVICE = "Only a requested reboot waits for processes."
 
@@ -59,6 +60,7 @@ def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
     cause = sentences("A reboot is needed." if reboot.units else "", *reboot.units.values(), reboot.request_reason)
     lines = [
         ("Patch and reboot" if is_patch else "Reboot", cause),
+        ("", ON_CONTROLLER if occupancy.options.is_local else ""),
         ("Stays drained", borrowed_drain(occupancy.facts, occupancy.options.drain)),
         (MAY_REBOOT_AGAIN, reboot_conditions(following_units(occupancy.facts))),
     ]

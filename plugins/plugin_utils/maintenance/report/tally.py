@@ -30,7 +30,7 @@ class Briefing(NamedTuple):
     other_drains: Sequence[str] = ()  # the hosts that are kept drained for another playbook or request
     outside: Sequence[str] = ()  # the hosts that --limit leaves out, and the rest of the pools with work
     unnamed: Sequence[str] = ()  # the inventory's hosts that bcd_hosts leaves out
-    local: Sequence[str] = ()  # the hosts with a local connection
+    local: Sequence[str] = ()  # the hosts on which Ansible runs
     is_retry: bool = False
     has_patch: bool = False
     has_dry_run_variable: bool = False

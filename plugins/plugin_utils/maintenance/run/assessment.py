@@ -184,6 +184,7 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
         leftovers=leftovers,
         is_harmless=not work.needs_drain or (has_request and WorkKind.REQUESTED_REBOOT not in work.kinds),
         has_jobs=bool(slurm_node.jobs) or (options.drain.cordons and facts.users.has_job_pods),
+        goes_last=options.is_local and WorkKind.PATCH in work.kinds and not decision.unavailable,
         has_unproven_work=has_unproven_work(facts),
         awaits_patch_reboot=awaits_patch_reboot(facts),
         has_foreign_drain=WorkKind.REBOOT in work.kinds and bool(borrowed_drain(facts, options.drain)),

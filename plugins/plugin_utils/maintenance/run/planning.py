@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ....module_utils.system.maintenance_state import PATCH, REBOOT, ROLLOUT
+from ....module_utils.system.patch_record import AWAITS_REBOOT
 from ...roles.maintenance_settings import ChangeOptions, PoolOptions
 from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, Blocker, Effect
 from ..pool.admission import Pool
@@ -137,7 +138,8 @@ def _members(
     for entry in entries:
         member = evidence.applied_to(entry, is_dry=is_dry)
         member = member._replace(gave_way_at=notes.of(member.host).gave_way_at)
-        if is_dry and member.effect is Effect.WAIT:  # it shows what the window will bring
+        awaits_reboot = member.blocker and member.blocker.code == AWAITS_REBOOT
+        if is_dry and member.effect is Effect.WAIT and not awaits_reboot:  # it shows what the window will bring
             member = member._replace(blocker=None)
         members.append(member)
     return end_long_drains(judge_unreachable(members, notes.hosts, playbook), playbook, now)

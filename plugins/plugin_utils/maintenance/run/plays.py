@@ -25,9 +25,12 @@ def wave_hosts(ledger: Ledger) -> list[str]:
 
 
 def batch_sizes(ledger: Ledger) -> list[int | str]:
-    """Return the batches of the play. Only hosts that go through their tasks in lockstep need more than one."""
+    """Return the batches of the play. Only the controller, and hosts that go in lockstep, need more than one."""
     plan = ledger.plan()
-    return [*map(len, plan.waves[:-1]), "100%"] if plan.is_lockstep else ["100%"]
+    earlier = [len(wave) for wave in plan.waves[:-1]]
+    if plan.is_lockstep:
+        return [*earlier, "100%"]
+    return [sum(earlier), "100%"] if earlier and plan.ends_with_controller else ["100%"]
 
 
 def has_work(ledger: Ledger, host: str) -> bool:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from ....module_utils.system.maintenance_state import REBOOT, RESET, Need, NextRun
-from ....module_utils.system.patch_record import PATCHED, PatchRecord
+from ....module_utils.system.patch_record import AWAITS_REBOOT, PATCHED, REBOOT_BY_HAND, PatchRecord
 from ....module_utils.system.updates import missing
 from ..decide.availability import borrowed_drain
 from ..decide.decision import Decision, decide, unfinished_patch
@@ -31,7 +31,7 @@ from ..stages.patch import (
     record_request,
     require_causes_gone,
 )
-from ..stages.pause import await_idle, pause_clients
+from ..stages.pause import await_idle, keep_paused, pause_clients
 from ..stages.reboot import REBOOT_AGAIN, apply_awaited_units, reboot_host, report_unconverged
 from ..stages.release import Returned, hand_over, release_unchanged, return_to_service
 from ..stages.verify import require_recovery, verify_host
@@ -54,7 +54,10 @@ def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
         return _end_before_drain(context, decision, stop.blocker)
     if context.work.reboot.repeats_patch and (failure := _check_repair(context)):
         return failure
+    return _drain_and_reboot(context)
 
+
+def _drain_and_reboot(context: Context) -> Outcome:
     try:
         rejected_pods = drain_host(context)
         driver_update = check_updates(context, is_drained=True)  # hours may have passed
@@ -75,11 +78,19 @@ def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
         if WorkKind.PATCH in context.work.kinds:
             record = patch_host(context, facts, driver_update)
             facts = await_idle(context)
+            if context.options.is_local:
+                return _leave_reboot_to_operator(context, record)
         reboot_host(context, facts, _purpose(record, facts))
-        return _verify_and_return(context, turn, record, rejected_pods)
+        return _verify_and_return(context, WORK, record, rejected_pods)
     except Stop as stop:
         keep_out(context)  # someone may have returned it to service meanwhile
         return _failed(context, stop.blocker, is_cordoned=context.cordons, is_drained=context.drains_slurm)
+
+
+def _leave_reboot_to_operator(context: Context, record: PatchRecord) -> Outcome:
+    context.host.save_patch(record._replace(is_reboot_manual=True))
+    keep_paused(context)
+    return Outcome(Blocker(AWAITS_REBOOT, Effect.WAIT, REBOOT_BY_HAND), is_unavailable=True)
 
 
 def _end_before_drain(context: Context, decision: Decision, blocker: Blocker) -> Outcome:

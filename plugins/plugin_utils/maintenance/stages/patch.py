@@ -160,7 +160,7 @@ def _new_record(context: Context) -> PatchRecord:
     fresh = start.stored.patch.history()._replace(phase=UNPATCHED, driver=start.nvidia.driver.loaded or "")
     record = reboot.open_record or fresh
     record = reboot.request.written_into(record)
-    return record._replace(boot_id=start.boot.id, causes=_causes_to_remove(context, start))
+    return record._replace(boot_id=start.boot.id, causes=_causes_to_remove(context, start), is_reboot_manual=False)
 
 
 def _causes_to_remove(context: Context, facts: Facts) -> list[str]:

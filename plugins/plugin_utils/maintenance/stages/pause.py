@@ -120,6 +120,11 @@ def _retryable_problem(result: Result) -> str:
     return "" if result.get("retryable") is False else problem_of(result)
 
 
+def keep_paused(context: Context) -> None:
+    """Leave the clients to the run that verifies the host."""
+    context.pause.must_restore = False
+
+
 def end_pause(context: Context, outcome: Outcome) -> Outcome:
     """Give the host its clients back at the end of its turn. One that has failed needs its monitors most."""
     reported = context.pause.failure

@@ -14,6 +14,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -22,7 +23,7 @@ from ansible import constants
 from ansible.errors import AnsibleConnectionFailure
 
 from ansible_collections.bettercompute.bcd.plugins.action import _maintenance_step
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run import keeper, ledger, link
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run import controller, keeper, ledger, link
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
 from tests.unit.maintenance.support.clock import Clock
 from tests.unit.maintenance.support.machine import Machine, Result
@@ -30,6 +31,17 @@ from tests.unit.maintenance.support.memory_folder import MemoryFolder
 
 RUN: ContextVar[Any] = ContextVar("run")  # whose task this thread runs
 SECTION_OPERATIONS = {"host_section": "pass", "host_plan": "plan"}
+MACHINE_PIDS = "pid:[4026531836]"
+CONTAINER_PIDS = "pid:[4026532501]"
+
+
+def run_ansible_in(boot_id: str, pid_namespace: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Give the controller a /proc in this folder."""
+    (folder / "sys/kernel/random").mkdir(parents=True)
+    (folder / "sys/kernel/random/boot_id").write_text(f"{boot_id}\n")
+    (folder / "self/ns").mkdir(parents=True)
+    (folder / "self/ns/pid").symlink_to(pid_namespace)
+    monkeypatch.setattr(controller, "PROC", folder)
 
 
 class Action(_maintenance_step.ActionModule):

@@ -12,6 +12,7 @@ from .....module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from .....module_utils.formats.playbook_commands import IF_NEEDED
 from .....module_utils.system.abilities import DEVICES
 from .....module_utils.system.maintenance_state import REBOOT, NextRun
+from .....module_utils.system.patch_record import REBOOT_BY_HAND
 from .....module_utils.tenants.model import describe
 from ....roles.maintenance_settings import BootOptions
 from ....sentences import sentences
@@ -94,11 +95,31 @@ def host_is_controller(situation: Situation) -> str:
     return "Ansible cannot reboot its own machine. Run the playbook from another one, or reboot the host yourself."
 
 
+def controller_is_unattended(situation: Situation) -> str:
+    """The host is the controller, and nobody is there to reboot it."""
+    return host_is_controller(situation) if situation.options.pool.unattended else ""
+
+
+def controller_cannot_patch_itself(situation: Situation) -> str:
+    """Only the playbook patch leaves the reboot to the operator. Its drain or update could end its own container."""
+    options = situation.options
+    if options.cutoff and WorkKind.PATCH in situation.work.kinds and options.run_location == "host":
+        return ""
+    return host_is_controller(situation)
+
+
+def controller_awaits_reboot(situation: Situation) -> str:
+    """The controller has its updates, and would boot."""
+    if situation.options.is_local and situation.facts.awaits_manual_reboot and not next_boot_is_broken(situation):
+        return REBOOT_BY_HAND
+    return ""
+
+
 def change_would_reboot_controller(situation: Situation) -> str | Reason:
     """The host is the controller, and its change needs a reboot."""
     if not situation.options.is_local:
         return ""
-    refusal = "Ansible cannot reboot through a local connection, so run the rollout from another machine."
+    refusal = "Ansible cannot reboot its own machine, so run the rollout from another one."
     change = situation.work.change
     nvidia = situation.facts.nvidia
     loses_layout = change.changes_driver and nvidia.mig_returns and not situation.options.section.applies(MIG_LAYOUT)

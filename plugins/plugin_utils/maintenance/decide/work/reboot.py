@@ -84,7 +84,7 @@ def _may_have_lost_patch(facts: Facts, request: Request) -> bool:
     """Return whether the host awaits the verification of a patch that this run would give to the next host."""
     if facts.stored.patch.phase != PATCHED or facts.maintenance.has_partial_change or facts.boot.reasons:
         return False
-    return request.is_given and request.has_patch
+    return request.is_given and request.has_patch and not facts.stored.patch.is_reboot_manual
 
 
 def _kinds(reboot: Reboot) -> WorkKind:

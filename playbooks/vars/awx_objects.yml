@@ -6,7 +6,7 @@
 # plugins/plugin_utils/awx/objects.py describes the keys of an entry. An `optional` template is left out if the project
 # lacks its playbook, as one that was copied from an earlier release does: AWX would refuse it.
 #
-# Job slicing suits only playbooks that treat each host independently. reboot and rollout count whole pools, and would
+# Job slicing suits only playbooks that treat each host independently. Maintenance counts whole pools, and would
 # mistake each slice for a whole pool.
 ---
 bcd_awx_template:
@@ -232,6 +232,20 @@ bcd_awx_levels:
         - "{{ bcd_awx_question_if_needed }}"
         - "{{ bcd_awx_question_request }}"
         - "{{ bcd_awx_question_dry_run }}"
+
+    - id: template:patch
+      kind: job_templates
+      optional: true
+      find:
+        name: "{{ bcd_awx.name }} patch"
+        organization: "@organization"
+      fields: >-
+        {{ bcd_awx_template | combine({
+           'description': 'Drains, updates, reboots and verifies the hosts that are due. A check job shows the updates',
+           'playbook': bcd_awx_path ~ 'patch.yml', 'job_slice_count': 1, 'become_enabled': true,
+           'ask_limit_on_launch': false, 'ask_job_type_on_launch': true, 'ask_diff_mode_on_launch': true}) }}
+      credentials: "{{ bcd_awx_attached_for_root }}"
+      survey: ["{{ bcd_awx_question_hosts }}", "{{ bcd_awx_question_unavailable }}", "{{ bcd_awx_question_since }}"]
 
     - id: template:rollout
       kind: job_templates

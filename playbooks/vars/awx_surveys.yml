@@ -61,6 +61,13 @@ bcd_awx_question_request:
   type: text
   required: false
 
+bcd_awx_question_since:
+  question_name: Last patched before
+  question_description: "A date or time, such as 2027-01-15T14:30Z. Hosts whose last patch is older are due"
+  variable: bcd_patch_since
+  type: text
+  required: false
+
 bcd_awx_question_dry_run:
   question_name: Dry run
   question_description: "true lists the planned waves and reboots nothing"

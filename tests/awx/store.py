@@ -13,7 +13,7 @@ from .fields import KINDS, wrong_rrule, wrong_survey, wrong_value
 
 Row = dict[str, Any]
 EDGES = ("success_nodes", "failure_nodes", "always_nodes")
-NAMES = "converge plan status doctor health verify reboot rollout node_specs"
+NAMES = "converge plan status doctor health verify patch reboot rollout node_specs"
 PLAYBOOKS = tuple(f"{name}.yml" for name in NAMES.split())
 
 

@@ -32,7 +32,8 @@ NODES = "workflow_job_template_nodes"
 SAYS = ("Report the changes", "Report the deleted nodes", "Report that the project needs a sync")
 PROJECT = Path(controller.CHECKOUT) / "docs" / "awx-project"
 SECRETS = (TOKEN, LOGIN[1], base64.b64encode(":".join(LOGIN).encode()).decode(), "token-in-url", "token-in-extra-vars")
-PLAYBOOKS = ("converge", "plan", "status", "doctor", "health", "verify", "reboot", "rollout")
+MAINTENANCE = ("patch", "reboot", "rollout")
+PLAYBOOKS = ("converge", "plan", "status", "doctor", "health", "verify", *MAINTENANCE)
 
 
 @pytest.fixture
@@ -102,9 +103,9 @@ def test_each_playbook_has_a_template_and_only_those_that_ignore_pools_are_slice
         assert template["survey"]["spec"][0]["variable"] == "bcd_hosts"
         assert json.loads(template["extra_vars"]) == SETTINGS["bcd_awx_extra_vars"]
         # A sliced reboot would take each slice for the whole pool, and so would a limited one.
-        assert template["job_slice_count"] == (1 if playbook in ("reboot", "rollout") else 4)
-        assert template["ask_limit_on_launch"] is (playbook not in ("reboot", "rollout"))
-        assert template["ask_job_type_on_launch"] is (playbook in ("converge", "reboot", "rollout"))
+        assert template["job_slice_count"] == (1 if playbook in MAINTENANCE else 4)
+        assert template["ask_limit_on_launch"] is (playbook not in MAINTENANCE)
+        assert template["ask_job_type_on_launch"] is (playbook in ("converge", *MAINTENANCE))
         assert template["diff_mode"] is (playbook == "plan")
         assert template["ask_variables_on_launch"] is False
         assert template["job_type"] == "run"
@@ -164,7 +165,7 @@ def test_the_rollout_template_is_created_only_on_request() -> None:
 def test_without_sudo_only_the_templates_that_need_root_get_it() -> None:
     awx = filled(Awx(), "without sudo")
     for playbook in PLAYBOOKS:
-        template, needs_root = named(awx, "job_templates", playbook), playbook in ("verify", "reboot", "rollout")
+        template, needs_root = named(awx, "job_templates", playbook), playbook in ("verify", *MAINTENANCE)
         credential = awx.one("credentials", name="admin key" if needs_root else "fleet key")
         assert template["become_enabled"] == needs_root
         assert template["credentials"] == [credential["id"]]
@@ -332,12 +333,18 @@ def test_credentials_are_not_sent_in_clear_text(awx: Awx, tmp_path: Path) -> Non
     assert f"to {awx.url} in clear text" in shown(played)
 
 
-def test_the_playbook_creates_the_template_for_node_specs(awx: Awx, tmp_path: Path) -> None:
-    played = setup(filled(awx), tmp_path, bcd_awx_node_specs="true")
+def test_a_project_without_patch_yml_gets_the_templates_for_node_specs(awx: Awx, tmp_path: Path) -> None:
+    filled(awx)
+    awx.store.delete("job_templates", named(awx, "job_templates", "patch")["id"])
+    awx.store.playbooks = tuple(name for name in awx.store.playbooks if name != "patch.yml")
+
+    played = setup(awx, tmp_path, bcd_awx_node_specs="true")
     assert played.rc == 0, played.out
     assert named(awx, "job_templates", "node specs")["playbook"] == "node_specs.yml"
     assert named(awx, "job_templates", "node specs rollout")["playbook"] == "rollout.yml"
-    assert declare(awx, levels_of("node specs"), check=True) == []
+    assert "The project has no patch.yml. To get" in played.out
+    remaining = declare(awx, levels_of("node specs"), check=True)
+    assert {line.rpartition(" ")[2] for line in remaining} == {'patch"'}
 
 
 @newest_core

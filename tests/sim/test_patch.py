@@ -17,14 +17,13 @@ from tests.sim.tree import PROFILES
 pytestmark = [pytest.mark.newest_core, in_namespace]
 
 OLD, NEW = "580.95.05", "580.105.08"
+DRIVER = ("nvidia-headless-580-server-open", "nvidia-utils-580-server", "nvidia-compute-utils-580-server")
+OUTDATED = PROFILES["rtx"]._replace(gpus=("L40S",), packages=tuple(f"{it}={OLD}-0ubuntu0.24.04.1" for it in DRIVER))
 
 
 def outdated_fleet(folder, *names):
     units = {"nvidia-driver": {"branch": "580", "open": True, "hold": False}, "container-toolkit": {}}
-    driver = ("nvidia-headless-580-server-open", "nvidia-utils-580-server", "nvidia-compute-utils-580-server")
-    packages = tuple(f"{name}={OLD}-0ubuntu0.24.04.1" for name in driver)
-    machine = PROFILES["rtx"]._replace(gpus=("L40S",), packages=packages)
-    hosts = build(folder, dict.fromkeys(names), dict.fromkeys(names, machine))
+    hosts = build(folder, dict.fromkeys(names), dict.fromkeys(names, OUTDATED))
     played = hosts.play("converge", "-e", json.dumps({"bcd_converge_units": units}))
     assert played.rc == 0, played.out
     return hosts

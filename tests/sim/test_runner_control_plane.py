@@ -114,7 +114,7 @@ def test_the_loop_needs_only_specs_and_no_other_template_undoes_it(tmp_path):
     hold("second")
 
     answers = {"verify": {"bcd_verify_fail_on": "failed"}}  # the only GPU is held, so it stays untested
-    for name in ("plan", "converge", "status", "doctor", "health", "verify", "reboot", "rollout"):
+    for name in ("plan", "converge", "status", "doctor", "health", "verify", "patch", "reboot", "rollout"):
         job = plane.launch(name, **answers.get(name, {}))
         if name in ("converge", "rollout"):
             assert job.changed() == set()

@@ -9,7 +9,6 @@ import json
 import shutil
 import subprocess
 import sys
-from datetime import UTC, datetime
 
 import pytest
 
@@ -17,17 +16,22 @@ from tests.awx.declare import declare
 from tests.awx.launch import extra_variables, job_inventory
 from tests.awx.objects import PAGE, filled, levels_of, named
 from tests.awx.server import Awx, Call
-from tests.manual import FILES, texts
+from tests.manual import texts
 from tests.sim import controller
 from tests.sim.driver_rollout import MACHINE
 from tests.sim.few_hosts import build
 from tests.sim.marks import in_namespace
+from tests.sim.test_patch import NEW, OUTDATED
 from tests.unattended import project_files
 
 pytestmark = [pytest.mark.newest_core, in_namespace]
 
 [SCHEDULE] = map(json.loads, texts("awx: Patch every month", "json"))
-REQUEST = "group_vars/all/patch-day.yml"
+RECIPE_OF_1_4_0 = """
+bcd_reboot_update_system: true
+patch_month: "{{ '%Y-%m' | strftime(utc=true) }}"
+bcd_reboot_request: "{{ patch_month if awx_schedule_name | default('') == 'patch day' else '' }}"
+"""
 
 
 def save(folder, files):
@@ -45,39 +49,56 @@ def text_of(played, rc=0):
     return " ".join(played.out.split())
 
 
-def run_job(hosts, variables, is_open):
-    """Sync the inventory and run the project's reboot.yml as AWX does, which passes the inventory as a script."""
+def run_job(hosts, variables, is_open, playbook="patch.yml"):
+    """Sync the inventory and run the project's playbook as AWX does, which passes the inventory as a script."""
     project, job = hosts.scratch, hosts.scratch / "job"
-    save(project, {**project_files(is_open), REQUEST: FILES[REQUEST]})
+    save(project, project_files(is_open))
     sync = [sys.executable, "-m", "ansible", "inventory", "-i", hosts.inventory, "--list", "--export"]
     environment = controller.environment(str(project))
     exported = subprocess.run(sync, env=environment, input="", capture_output=True, text=True, check=True).stdout
     script = f"#!/bin/sh\ncat <<'END'\n{json.dumps(job_inventory(json.loads(exported)))}\nEND\n"
     save(job, {"hosts": script})
     (job / "hosts").chmod(0o755)
-    shutil.copy(PAGE.parent / "awx-project/reboot.yml", project)
-    return text_of(controller.playbook(str(project), str(job / "hosts"), "reboot.yml", "-e", json.dumps(variables)))
+    shutil.copy(PAGE.parent / "awx-project" / playbook, project)
+    return text_of(controller.playbook(str(project), str(job / "hosts"), playbook, "-e", json.dumps(variables)))
 
 
-def test_the_schedule_patches_once_in_the_window_and_other_jobs_do_not(tmp_path):
+def test_the_schedule_patches_once_in_the_window(tmp_path):
     awx = filled(Awx())
-    template = named(awx, "job_templates", "reboot")
+    template = named(awx, "job_templates", "patch")
     status, _created = awx.answer(
         Call("POST", "/api/v2/schedules/", {**SCHEDULE, "unified_job_template": template["id"]})
     )
     assert status == 201
     assert declare(awx, levels_of()) == []
-    scheduled = {**extra_variables(template, SCHEDULE["extra_data"]), "awx_schedule_name": SCHEDULE["name"]}
-    hosts = build(tmp_path, {"gpu": None}, {"gpu": MACHINE})
+    scheduled = {**extra_variables(template, {}), "awx_schedule_name": SCHEDULE["name"]}
+    hosts = build(tmp_path, {"gpu": None}, {"gpu": OUTDATED})
 
     assert "Waiting (1)" in run_job(hosts, scheduled, is_open=False)
-    assert "Not patched (1)" in run_job(hosts, extra_variables(template, {}), is_open=True)
-    assert reboots(hosts.host("gpu")) == 0
+    host = hosts.host("gpu")
+    assert reboots(host) == 0
 
-    month = f"{datetime.now(UTC):%Y-%m}"
-    assert "Updating the system" in run_job(hosts, scheduled, is_open=True)
-    assert f"Request {month} is done" in run_job(hosts, scheduled, is_open=True)
-    assert reboots(hosts.host("gpu")) == 1
+    run_job(hosts, scheduled, is_open=True)
+    assert NEW in host.read("/proc/driver/nvidia/version")
+
+    host.forget_calls()
+    run_job(hosts, scheduled, is_open=True)
+    assert host.calls("apt-get") == []
+    assert reboots(host) == 1
+
+
+@pytest.mark.matrix
+def test_the_schedule_of_release_1_4_0_still_patches_and_the_new_one_does_not_repeat_it(tmp_path):
+    hosts = build(tmp_path, {"gpu": None}, {"gpu": OUTDATED})
+    host = hosts.host("gpu")
+    save(tmp_path, {"group_vars/all/patch-day.yml": RECIPE_OF_1_4_0})
+
+    run_job(hosts, {"awx_schedule_name": "patch day"}, is_open=True, playbook="reboot.yml")
+    assert NEW in host.read("/proc/driver/nvidia/version")
+
+    host.write("/run/reboot-required", "")
+    run_job(hosts, {"awx_schedule_name": SCHEDULE["name"]}, is_open=True)
+    assert reboots(host) == 1
 
 
 def test_a_failed_reset_gets_one_reboot_outside_patch_days_window(tmp_path):

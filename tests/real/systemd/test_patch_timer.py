@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import sys
-from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -44,9 +43,14 @@ def host():
             f"cd {COLLECTION}; {PYTHON} -m tests.sim.fleet {PROJECT} --hosts a=rtx --hosts b=rtx", user="ansible"
         )
         running.run(f"mv {PROJECT}/inventory.yml {PROJECT}/gpus.yml")
+        require_reboots(running)
         for unit in (SERVICE, TIMER):
             running.write(f"{UNITS}/{unit}", (EXAMPLES / unit).read_text(encoding="utf-8"))
         yield running
+
+
+def require_reboots(host):
+    host.run(f"for tree in {PROJECT}/trees/*; do touch $tree/run/reboot-required; done", user="ansible")
 
 
 def set_window(host, is_open):
@@ -111,10 +115,9 @@ def test_the_timer_patches_each_host_once_in_the_month(host):
 
     result, journal = last_run(host)
     assert result == "success"
-    assert f"Rebooting for {datetime.now(UTC):%Y-%m} " in journal
-    assert "Rebooted and verified (2)" in journal
+    assert "and verified (2)" in journal
 
-    result, journal = start(host)
+    require_reboots(host)
+    result, _journal = start(host)
     assert result == "success"
-    assert "Already finished (2)" in journal
     assert reboots(host) == [1, 1]

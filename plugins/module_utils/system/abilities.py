@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from ..engine.unit_names import FABRIC_MANAGER, GPU_SETTINGS, K8S_JOIN, MIG_LAYOUT, VFIO
 
-DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS, MOUNTS, RDMA = KINDS = (
+DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS, MOUNTS, RDMA, GUESTS = KINDS = (
     "devices",
     "fabric",
     "resources",
@@ -20,6 +20,7 @@ DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS, MOUNTS, RDMA = KINDS =
     "units",
     "mounts",
     "rdma",
+    "guests",
 )
 STOPPED_BY = {
     "service nvidia-persistenced.service": GPU_SETTINGS,

@@ -112,6 +112,14 @@ class Work(NamedTuple):
     declared_job: str = ""  # the one that it is a part of: "container backup"
 
 
+class Guest(NamedTuple):
+    """An item of the fact `guests`: a running virtual machine."""
+
+    name: str
+    pid: int
+    lacks_autostart: bool = False  # known only if libvirt defines it
+
+
 class Entry(NamedTuple):
     """A paused service, container, hold or Node label, a bystander, or a pod that is restarted for new devices."""
 

@@ -13,7 +13,7 @@ from ....module_utils.formats.text import join_first
 from ....module_utils.nvidia import mps
 from ....module_utils.nvidia.clients import Role, is_among, programs_of
 from ....module_utils.nvidia.smi.client import SMI
-from ....module_utils.system.paused import SERVICE
+from ....module_utils.system.paused import SERVICE, Guest
 from ....module_utils.tenants.model import NO_JOB, Kind, Tenant
 from ....module_utils.tenants.table import Action, blockers
 from ....module_utils.tenants.waivers import Waivers, requested_waivers
@@ -22,6 +22,7 @@ from ..model.facts import Facts
 from ..model.names import MAX_WORKLOADS
 from ..model.options import Options
 from ..model.pause_plan import PausePlan
+from .guests import is_server
 
 IDLE_KINDS = (Kind.GPU_CONTAINER, Kind.CLIENT, Kind.SERVICE)
 
@@ -121,11 +122,16 @@ class Occupancy:
         if not self.options.workloads.protects_declared_jobs:
             return {}
         paused = {pid for client in self.pause.pausing for pid in client.pids}
-        jobs: dict[str, set[int]] = {}
+        jobs = {f"virtual machine {guest.name}": {guest.pid} for guest in self.guests(servers=False)}
         for program in self.facts.users.work:
             if program.declared_job and paused.isdisjoint(program.pids):
                 jobs.setdefault(program.declared_job, set()).update(program.pids)
         return jobs
+
+    def guests(self, *, servers: bool) -> list[Guest]:
+        """Return the guests that are servers, or else those that are jobs. Only the playbook patch has either."""
+        running = self.facts.users.guests if self.options.cutoff else ()
+        return [guest for guest in running if is_server(guest.name, self.options) == servers]
 
     def _awaited_jobs(self) -> list[Tenant]:
         """Return the local jobs that may end during a drain."""

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from ....module_utils.formats.text import join_first
@@ -121,6 +122,12 @@ def advise_pod_declaration(patterns: Sequence[str], options: Options) -> str:
     if not patterns:
         return ""
     return f"Let a job end. For a server, set {_servers_line(patterns, options)} in the pool's variables."
+
+
+def advise_guest_declaration(names: Iterable[str], options: Options) -> str:
+    """Return the inventory's line for these guests. The list takes no spaces, which their names may have."""
+    line = _servers_line([re.sub(r"[^\w.@:-]", "?", name) for name in names], options)
+    return f"Let a job end. For a server that stops and starts with the host, set {line} in this host's variables."
 
 
 def _servers_line(names: Sequence[str], options: Options) -> str:

@@ -120,6 +120,9 @@ RULES = (
     Rule("NoLongerDue", SKIP, reboot.is_no_longer_needed, WorkKind.REBOOT, Moment.START | Moment.RECHECK, always=True),
     # A reboot: would anything be lost?
     Rule("UpdateFailed", FAIL, reboot.update_is_refused, WorkKind.PATCH, Moment.PREVIEW),
+    Rule(
+        "JobsRunning", SKIP, declared_jobs.guest_would_be_lost, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED
+    ),
     Rule("DevicesHeld", SKIP, reboot.host_has_hold_or_vm, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED),
     Rule("NextBootBroken", FAIL, boot.next_boot_would_stay_broken, WorkKind.REBOOT, Moment.BEFORE_EVICTION),
     Rule("CannotRebootController", FAIL, boot.controller_cannot_patch_itself, WorkKind.REBOOT),

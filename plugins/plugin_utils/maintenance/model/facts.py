@@ -16,7 +16,7 @@ from ....module_utils.system.kept_drain import KeptDrain
 from ....module_utils.system.maintenance_state import Maintenance, Records, Symptom
 from ....module_utils.system.patch_record import PatchRecord
 from ....module_utils.system.patch_watch import PatchWatch
-from ....module_utils.system.paused import Client, Proxy, Running
+from ....module_utils.system.paused import Client, Guest, Proxy, Running
 from ....module_utils.system.paused import Work as UserWork
 from ....module_utils.system.pool_notes import Note
 from ....module_utils.system.slurm.model import IN_USE
@@ -202,6 +202,7 @@ class UserFacts(NamedTuple):
     containers: tuple[Running, ...] = ()
     proxies: tuple[Proxy, ...] = ()
     work: tuple[UserWork, ...] = ()
+    guests: tuple[Guest, ...] = ()
     paused: Sequence[str] = ()  # the clients that a run has yet to restore
     has_job_pods: bool = False  # of Jobs, or bare ones
     reload_harm: str = ""

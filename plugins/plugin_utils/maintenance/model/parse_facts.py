@@ -12,7 +12,7 @@ from ....module_utils.system.abilities import to_abilities
 from ....module_utils.system.kept_drain import KeptDrain
 from ....module_utils.system.patch_record import PatchRecord
 from ....module_utils.system.patch_watch import PatchWatch
-from ....module_utils.system.paused import Client, Proxy, Running
+from ....module_utils.system.paused import Client, Guest, Proxy, Running
 from ....module_utils.system.paused import Work as UserWork
 from ....module_utils.system.pool_notes import Note
 from ....module_utils.tenants.model import Kind, Tenant, from_facts, unreadable
@@ -99,6 +99,7 @@ def _users(values: Result, tenant_errors: Sequence[str]) -> UserFacts:
         tenants=_tenants(values.get("tenants", ()), tenant_errors),
         clients=tuple(Client(**client) for client in values.get("clients") or ()),
         containers=tuple(Running(**container) for container in values.get("containers") or ()),
+        guests=tuple(Guest(**guest) for guest in values.get("guests") or ()),
         proxies=tuple(Proxy(**proxy) for proxy in values.get("proxies") or ()),
         work=tuple(UserWork(**work) for work in values.get("work") or ()),
         paused=values.get("paused") or (),

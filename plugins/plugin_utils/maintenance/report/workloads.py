@@ -49,6 +49,8 @@ def workload_lines(occupancy: Occupancy, *, pauses: bool, reboots: bool, waits: 
     if reboots:
         waits = waits and not occupancy.options.workloads.ignore_processes
         lines.append(("Blocks a reboot", sentences(join_first(sorted(occupancy.declared_jobs()), MAX_WORKLOADS))))
+        servers = [f"virtual machine {guest.name}" for guest in occupancy.guests(servers=True)]
+        lines.append(("Restarts with the host", sentences(join_first(servers, MAX_WORKLOADS))))
         lines += _restart_lines(occupancy)
         lines.append(("Will not come back after a reboot", _describe_lost(occupancy, pausing, waits=waits)))
     return lines
@@ -111,7 +113,8 @@ def _describe_lost(occupancy: Occupancy, pausing: Sequence[Client], *, waits: bo
     if startable and not occupancy.pause.covers_workloads:
         texts.insert(0, f"{_named(startable)}, which nothing starts at boot")
         advice = f"With {RESTART_SWITCH}: true, bcd starts {join_first(startable, MAX_WORKLOADS)} again."
-    if jobs := [job for job in _jobs_ended_by_reboot(facts, gone, waits=waits) if job.declared_job not in blocking]:
+    programs = _jobs_ended_by_reboot(facts, gone, waits=waits)
+    if jobs := [job for job in programs if (job.declared_job or job.name) not in blocking]:
         texts.append(_describe_jobs(jobs))
     if error := facts.error("containers"):
         texts.append(f"any container, which cannot be listed: {error}")

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from ....module_utils.system.abilities import MOUNTS, RDMA, Loss, lost_mounts_and_ports, to_abilities
+from ....module_utils.system.abilities import GUESTS, MOUNTS, RDMA, Loss, lost_mounts_and_ports, to_abilities
 from ...sentences import sentences
+from ..decide.guests import lost_servers
 from ..decide.regressions import (
     baseline_of,
     describe_regressions,
@@ -106,7 +107,8 @@ def _await_devices(context: Context, tolerated: Collection[str], units: Collecti
     def losses(facts: Facts) -> list[Loss]:
         if error := facts.probe_error or facts.error("unverified"):
             return [Loss("", error)]
-        return find_regressions(facts, tolerated, baseline_of(facts), [*subjects_of(facts), *units])
+        regressions = find_regressions(facts, tolerated, baseline_of(facts), [*subjects_of(facts), *units])
+        return regressions + lost_servers(facts, options)
 
     def awaited(facts: Facts) -> str:
         if any(f"{finding.pci} {finding.code}" not in tolerated for finding in facts.nvidia.findings or ()):
@@ -115,7 +117,7 @@ def _await_devices(context: Context, tolerated: Collection[str], units: Collecti
 
     facts = context.poll_facts(awaited, options.verification.ready_timeout, health=True)
     lost = losses(facts)
-    prefix = "" if all(loss.kind in (MOUNTS, RDMA) for loss in lost) else "The GPUs are not usable: "
+    prefix = "" if all(loss.kind in (MOUNTS, RDMA, GUESTS) for loss in lost) else "The GPUs are not usable: "
     stop_if(describe_regressions(lost, facts, options), "VerificationFailed", prefix=prefix)
     for loss in lost:
         context.host.say(f"Warning: {loss.message}")

@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection, Sequence
 
 from ....engine.host import Host
-from ....system.paused import BY_HAND, INTERRUPTED, JOB, NO_AUTOSTART, OF_USER, Work
+from ....system.paused import BY_HAND, INTERRUPTED, JOB, NO_AUTOSTART, OF_USER, Guest, Work
 from ....tenants.container_names import ContainerNames
 from ....tenants.libvirt import DOMAINS
 from ....tenants.origins import LAUNCHERS
@@ -43,16 +43,25 @@ def find_work(host: Host, declarations: Declarations) -> list[Work]:
         else:
             programs = _work_in_service(name, Tree(host, members), declarations.of_service(name))
             found += _as_declared_job(f"service {name}", programs) if declarations.singles_out_job(name) else programs
-    for name, pid in find_guests(host, processes).items():
-        if not host.exists(f"{DOMAINS}/autostart/{name}.xml"):
-            found.append(Work(f"virtual machine {name}", [pid], outlasts_pause=True, why=NO_AUTOSTART))
+    alone = {process.pid for process in processes if not (process.service or process.login)}
+    for guest in find_guests(host, processes):
+        if guest.pid in alone and not _has_autostart(host, guest.name):
+            found.append(Work(f"virtual machine {guest.name}", [guest.pid], outlasts_pause=True, why=NO_AUTOSTART))
     return found + _users_services(host, processes, declarations)
 
 
-def find_guests(host: Host, processes: Sequence[Process]) -> dict[str, int]:
-    """Return the PID of each virtual machine that is no part of a pod, container, service or login."""
-    alone = {it.pid for it in processes if not (it.pod or it.container or it.service or it.login)}
-    return {domain.names[0]: domain.pid for domain in running_domains(host) if domain.pid in alone}
+def find_guests(host: Host, processes: Sequence[Process]) -> list[Guest]:
+    """Return the virtual machines that are no part of a pod, a container or a service that launches jobs."""
+    pids = {it.pid for it in processes if not (it.pod or it.container or LAUNCHERS.match(it.service))}
+    names = {domain.pid: domain.names[0] for domain in running_domains(host) if domain.pid in pids}
+    return [
+        Guest(name, pid, lacks_autostart=host.exists(f"{DOMAINS}/{name}.xml") and not _has_autostart(host, name))
+        for pid, name in names.items()
+    ]
+
+
+def _has_autostart(host: Host, guest: str) -> bool:
+    return host.exists(f"{DOMAINS}/autostart/{guest}.xml")
 
 
 def _as_declared_job(place: str, programs: Sequence[Work]) -> list[Work]:

@@ -5,22 +5,23 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection
 
 from .....module_utils.engine.unit_names import NVIDIA_DRIVER
 from .....module_utils.formats.text import join_first
+from .....module_utils.system.abilities import GUESTS
 from ....sentences import sentences
 from ...model.names import MAX_WORKLOADS
 from ...model.work import WorkKind
 from ..occupancy import local_jobs
-from ..remedies import advise_ending_jobs
+from ..remedies import advise_ending_jobs, advise_guest_declaration
 from ..situation import Moment, Situation
 
 
 def job_would_survive_drain(situation: Situation) -> str:
     """The work needs a reboot, and the drain neither ends a declared job nor waits for it."""
-    # A nightly job must not undo a drain of days.
-    if situation.options.drain.drain_tasks or situation.start.stored.kept_drain:
+    if _is_decided_after_drain(situation):
         return ""
     awaited = set()
     if WorkKind.REBOOT not in situation.work.kinds or situation.work.reboot.awaits_workloads:
@@ -31,6 +32,32 @@ def job_would_survive_drain(situation: Situation) -> str:
 def job_remains_after_drain(situation: Situation) -> str:
     """The work needs a reboot, and the drained host still has a declared job."""
     return _describe(situation.declared_jobs(), situation)
+
+
+def guest_would_be_lost(situation: Situation) -> str:
+    """A patch would end a virtual machine that is a job, or a server that nothing starts again."""
+    options = situation.options
+    if not options.cutoff or _is_decided_after_drain(situation):
+        return ""
+    if options.workloads.protects_declared_jobs:
+        override = advise_ending_jobs(options)
+        if error := situation.facts.error("guests"):
+            return sentences(f"Cannot tell whether a virtual machine runs: {error}", override)
+        if jobs := sorted(guest.name for guest in situation.guests(servers=False)):
+            problem = f"These virtual machines count as declared jobs: {join_first(jobs, MAX_WORKLOADS)}."
+            return sentences(problem, advise_guest_declaration(jobs, options), override)
+    manual = [guest.name for guest in situation.guests(servers=True) if guest.lacks_autostart]
+    if not manual or GUESTS in options.verification.ignore_lost:
+        return ""
+    commands = "; ".join(f"virsh autostart {shlex.quote(name)}" for name in manual)
+    override = f"If something else starts them, set {options.variable('ignore_lost')}={GUESTS}."
+    return f"Virtual machines that are servers need autostart. On the host, run: {commands}. {override}"
+
+
+def _is_decided_after_drain(situation: Situation) -> bool:
+    """The site's tasks may end any job, and a nightly job must not undo a drain of days."""
+    may_end = situation.options.drain.drain_tasks or situation.start.stored.kept_drain
+    return bool(may_end) and situation.moment in Moment.BEFORE_EVICTION
 
 
 def _describe(jobs: Collection[str], situation: Situation) -> str:

@@ -22,7 +22,8 @@ def host_has_hold_or_vm(situation: Situation) -> str:
     pods_will_leave = situation.options.drain.evicts and situation.moment is not Moment.DRAINED
     has_pods = any(tenant.kind is Kind.POD for tenant in situation.tenants)
     waiver = situation.cordon_waiver if pods_will_leave or not has_pods else Waivers.NONE
-    found = blockers(situation.remaining, Action.REBOOT, waivers=waiver)
+    servers = {guest.pid for guest in situation.guests(servers=True)}
+    found = blockers([it for it in situation.remaining if it.pid not in servers], Action.REBOOT, waivers=waiver)
     if situation.facts.node and not pods_will_leave and not blockers(found, Action.REBOOT, waivers=Waivers.CORDON):
         return describe_owners(found, "evict their pods with -e bcd_reboot_drain=true")
     return describe_owners(found, "reboot anyway with -e bcd_reboot_with_holds=true")

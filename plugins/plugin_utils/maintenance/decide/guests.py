@@ -1,0 +1,30 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The virtual machines of a host under the playbook patch: each is a job, unless the site declares it a server."""
+
+from __future__ import annotations
+
+from fnmatch import fnmatchcase
+
+from ....module_utils.system.abilities import GUESTS, Loss
+from ..model.facts import Facts
+from ..model.options import Options
+from .regressions import baseline_of
+
+
+def is_server(guest: str, options: Options) -> bool:
+    if any(fnmatchcase(guest, pattern) for pattern in options.workloads.jobs):
+        return False
+    return any(fnmatchcase(guest, pattern) for pattern in options.workloads.servers)
+
+
+def lost_servers(facts: Facts, options: Options) -> list[Loss]:
+    """Return the declared guests that ran before a patch and do not now, whichever playbook verifies it."""
+    baseline = baseline_of(facts)
+    is_patch = options.cutoff or facts.stored.patch.is_of_patch_playbook
+    if not (is_patch and baseline and "workloads" in baseline):
+        return []
+    running = {guest.name for guest in facts.users.guests}
+    lost = [name for name in baseline["workloads"]["guests"] if is_server(name, options) and name not in running]
+    return [Loss(GUESTS, f"The virtual machine {name} no longer runs. Start it, then run again.") for name in lost]

@@ -21,6 +21,7 @@ class KeptDrain(NamedTuple):
     settings: Sequence[str]
     awaited: str
     since: int = 0
+    windows: Sequence[str] = ()  # of that playbook
 
     @property
     def request(self) -> str:
@@ -38,12 +39,12 @@ class KeptDrain(NamedTuple):
 
 
 def _decode(fields: Fields) -> KeptDrain:
-    return KeptDrain(**{name: fields[name] for name in SHAPE})
+    return KeptDrain(**{name: fields[name] for name in SHAPE}, windows=fields.get("windows") or ())
 
 
 FILE = StateFile(
     f"{STATE}/kept-drain.json",
-    shape=SHAPE,
+    shape={**SHAPE, "windows": ([str], None)},
     is_valid=lambda fields: is_unix_time(fields["since"]),
     decode=_decode,
     encode=KeptDrain._asdict,

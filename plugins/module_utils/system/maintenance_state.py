@@ -218,9 +218,11 @@ class Maintenance(NamedTuple):
         if self.is_given_up and need is not Need.REBOOT:
             return NextRun(RESET, [AGAIN], reason)
         drain = self.waiting
-        if drain and PLAYBOOK_FOR.get(need, drain.playbook) == drain.playbook:
-            keeps = f"bcd_{drain.playbook}_keep_draining=true"
-            return NextRun(drain.playbook, [*drain.settings, keeps], drain.describe())
+        if drain:
+            sequence = REBOOT if drain.playbook == PATCH else drain.playbook
+            if PLAYBOOK_FOR.get(need, sequence) == sequence:
+                keeps = f"bcd_{sequence}_keep_draining=true"
+                return NextRun(drain.playbook, [*drain.settings, keeps], drain.describe())
         if need is Need.CHANGE:
             return self._rollout_run()._replace(reason=reason)
         playbook = PLAYBOOK_FOR.get(need, self.begun_by)

@@ -14,6 +14,12 @@ from typing import NamedTuple
 from ..engine.state_format import STATE, Fields, StateFile, is_unix_time
 
 SHAPE = {"noted_at": int, "is_in_maintenance": bool, "unpatched_since": int, "gave_way_at": int}
+OPTIONAL_SHAPE = {
+    "pair": (str, None),
+    "idle_since": (int, None),
+    "outage_since": (int, None),
+    "claimed_at": (int, None),
+}
 
 
 class Note(NamedTuple):
@@ -24,6 +30,9 @@ class Note(NamedTuple):
     unpatched_since: int = 0
     gave_way_at: int = 0  # it could not be emptied, and gave its place in the budget to other hosts
     pair: str = ""  # the kernel and the driver that its last patch has proved
+    idle_since: int = 0  # bcd keeps it drained, although it has no job
+    outage_since: int = 0  # of its package sources
+    claimed_at: int = 0  # it is sick, and the run that would cure it found no place in the budget
 
 
 def merge_notes(copies: Iterable[Mapping[str, Note]]) -> dict[str, Note]:
@@ -37,7 +46,7 @@ def merge_notes(copies: Iterable[Mapping[str, Note]]) -> dict[str, Note]:
 
 def _decode(fields: Fields) -> dict[str, Note]:
     return {
-        host: Note(**{name: note[name] for name in SHAPE}, pair=note.get("pair") or "")
+        host: Note(**{name: note[name] for name in Note._fields if note.get(name)})
         for host, note in fields["hosts"].items()
     }
 
@@ -45,7 +54,7 @@ def _decode(fields: Fields) -> dict[str, Note]:
 # Disposable, because the next run restores it from another copy.
 FILE = StateFile(
     f"{STATE}/pool-notes.json",
-    shape={"hosts": {str: {**SHAPE, "pair": (str, None)}}},
+    shape={"hosts": {str: {**SHAPE, **OPTIONAL_SHAPE}}},
     is_valid=lambda fields: all(is_unix_time(note["unpatched_since"]) for note in fields["hosts"].values()),
     decode=_decode,
     encode=lambda notes: {"hosts": {host: note._asdict() for host, note in notes.items()}},

@@ -33,6 +33,7 @@ SHAPE = {
     "baseline": BASELINE_SHAPE,
     "takes_holds": (bool, None),
     "given_up": (str, None),
+    "failure": ({"attempt": [str], "at": int, "code": str, "message": str}, None),
     "ended": ({str: str}, None),
 }
 IF_REMOVED = "a later run may then return the host to service without verifying it"
@@ -68,10 +69,20 @@ class Baseline(_WithUnits):
     failed: list[str]
 
 
+class Failure(TypedDict):
+    """How the host has last failed an unattended run. `attempt` is the boot's ID, and the run's settings."""
+
+    attempt: list[str]
+    at: int
+    code: str
+    message: str
+
+
 class _WithBaseline(TypedDict, total=False):
     baseline: Baseline  # from the end of the drain on
     takes_holds: bool  # the change is over, and the site's own tasks may bind holds
     given_up: str  # the ID of the boot in which a GPU was still sick after its reset and its reboot
+    failure: Failure
     ended: dict[str, str]  # the `name` and `why` of the work that a pause or a reboot has ended
 
 
@@ -94,6 +105,8 @@ def _decode(fields: Fields) -> Unverified:
         record["takes_holds"] = True
     if fields.get("given_up"):
         record["given_up"] = fields["given_up"]
+    if fields.get("failure"):
+        record["failure"] = fields["failure"]
     if fields.get("ended"):
         record["ended"] = fields["ended"]
     return record

@@ -119,6 +119,7 @@ RULES = (
     Rule("ReturnedToService", SKIP, schedulers.slurm_drain_by_others_has_ended, WorkKind.REBOOT, Moment.RECHECK),
     Rule("NoLongerDue", SKIP, reboot.is_no_longer_needed, WorkKind.REBOOT, Moment.START | Moment.RECHECK, always=True),
     # A reboot: would anything be lost?
+    Rule("PackagesUnavailable", WAIT, reboot.timer_waits_for_mirror, WorkKind.PATCH, Moment.PREVIEW),
     Rule("UpdateFailed", FAIL, reboot.update_is_refused, WorkKind.PATCH, Moment.PREVIEW),
     Rule(
         "JobsRunning", SKIP, declared_jobs.guest_would_be_lost, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED

@@ -14,14 +14,17 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Literal, NamedTuple
 
-from ..model.blocker import BUDGET_USED_UP, POOL_LEASED, POOL_STOPPED, Blocker, Effect
-from ..model.names import pool_label
+from ..model.blocker import BUDGET_USED_UP, POOL_LEASED, POOL_STOPPED, SOAKING, Blocker, Effect
+from ..model.names import first_names, pool_label
 from ..model.outcome import WORK, Outcome, Turn
+from ..model.schedule import format_moment
 from ..model.trial import PairRequest
 from .canaries import Faults, failed_outside_blocker, failed_pair_blocker
 from .order import wave_sizes
 
 PROBES_AT_ONCE = 25  # the changed hosts that one waiting host probes in a row
+LONGEST_SLEEP = 3600  # of an unattended run, whose lease keeps the other timers from the pool
+LONGEST_IDLE = 12 * 3600  # of a kept drain during a soak
 QUEUED = Blocker("Queued", Effect.WAIT, "The disruption budget is used up until a draining host has finished.")
 
 Ending = Literal["passed", "failed", "skipped", "draining"]
@@ -34,6 +37,7 @@ class Admission(NamedTuple):
     line: str = ""  # to print
     hosts: tuple[str, ...] = ()  # the changed ones that it must probe first
     blocker: Blocker | None = None  # why it leaves
+    keeps_drain: bool = False  # although it leaves
 
 
 GO = Admission("go")
@@ -52,6 +56,7 @@ class Pool:
     soak: int = 0
     unavailable: dict[str, str] = field(default_factory=dict)
     releasable: list[str] = field(default_factory=list)  # drained by an earlier run, before it changed anything
+    reserved: list[str] = field(default_factory=list)  # the sick hosts that get the next free places
     anchors: list[str] = field(default_factory=list)  # the hosts that carry the pool's lease
     earlier: list[str] = field(default_factory=list)  # changed by the interrupted rollout that this run resumes
     is_unattended: bool = False
@@ -66,6 +71,7 @@ class Pool:
     ended: dict[str, Ending] = field(default_factory=dict)
     # Its pairs of a kernel and a driver
     proven: list[str] = field(default_factory=list)
+    canary_dates: dict[str, float] = field(default_factory=dict)
     failed_pairs: dict[str, Faults] = field(default_factory=dict)
     expected: str = ""  # of a patch that cannot be predicted
     refused: str = ""  # the failed pair that a host of this run would have got
@@ -122,6 +128,12 @@ class Pool:
             return NOT_YET
         if host not in self.unavailable and len({*self.unavailable, *self.active}) >= self.budget:
             return NOT_YET if self.active else Admission("leave", blocker=self._budget_blocker())
+        has_place = host in self.unavailable or host in self.reserved
+        if not has_place and len({*self.unavailable, *self.active, *self.reserved}) >= self.budget:
+            message = f"The next place in the budget is kept for the reset of {first_names(self.reserved)}."
+            return NOT_YET if self.active else Admission("leave", blocker=QUEUED._replace(message=message))
+        if wait := self._wait_for_canary(host, now):
+            return wait
         return self._admit_to_wave(host, now) if self.canary else GO
 
     def _next_in_line(self) -> str:
@@ -157,8 +169,23 @@ class Pool:
         self.announced = wave
         return Admission("go", self._describe_progress(wave))
 
+    def _wait_for_canary(self, host: str, now: float) -> Admission | None:
+        """Return the wait of a patch until its canary has soaked, which may have begun in an earlier run."""
+        if not (self.soak and self.canary_dates and host in self.only_patched):
+            return None
+        ends = max(self.canary_dates.values()) + self.soak
+        if now >= ends:
+            return None
+        line = f"Soaking the canary of {pool_label(self.name)} until {format_moment(ends)}"
+        if not self.is_unattended or ends - now <= LONGEST_SLEEP:
+            return Admission("wait", line)
+        blocker = Blocker(SOAKING, Effect.WAIT, f"{line}.")
+        return Admission("leave", blocker=blocker, keeps_drain=ends - now <= LONGEST_IDLE)
+
     def _wait_for_soak(self, host: str, wave: int, now: float) -> Admission | None:
         """Return the wait of a wave's first host, or None if the changes before it need no more time."""
+        if self.is_unattended and self.canary_dates:  # only the canary of a patch soaks
+            return None
         follows_earlier_run = self.earlier and host not in self.unavailable
         if not self.soak or not (self.passed() or follows_earlier_run):
             return None
@@ -237,6 +264,9 @@ class Pool:
             self.unavailable.pop(host, None)
         if outcome.blocker is None:
             self.changed_at = now
+            self.reserved = [name for name in self.reserved if name != host]
+            if outcome.proven_pair:
+                self.canary_dates.setdefault(outcome.proven_pair, now)
         elif outcome.effect is Effect.STOP_POOL and host not in self.ignored:
             self.stop(host, outcome.blocker)
 

@@ -12,7 +12,9 @@ from ....module_utils.formats.text import join_first
 from ..model.blocker import CANARY_FAILED, Blocker, Effect, Reason, Remedy
 from ..model.names import MAX_HOSTS, first_names
 from ..model.options import IGNORE_FAILED
+from ..model.schedule import ALWAYS
 from ..model.trial import Trial
+from ..model.work import Request
 
 Faults = dict[str, str]  # by host
 
@@ -32,6 +34,18 @@ def expected_pair(trials: Mapping[str, Trial], requests: Collection[str]) -> str
     """Return the pair that the run's request has last brought, or "". It stands in where nothing predicts one."""
     served = [trial for trial in trials.values() if trial.request in requests]
     return max(served, key=lambda trial: (trial.has_failed_patch, trial.updated_at), default=Trial()).installed
+
+
+def canary_dates(trials: Collection[Trial], requests: Collection[Request]) -> dict[str, float]:
+    """Return when each pair was first verified in this round of patches."""
+    names = {request.name for request in requests if request.has_patch} - {""}
+    cutoff = max(request.cutoff for request in requests)
+    dates: dict[str, float] = {}
+    for trial in sorted(trials, key=lambda trial: trial.updated_at):
+        is_of_round = trial.request in names or cutoff == ALWAYS or 0 < cutoff <= trial.updated_at
+        if is_of_round and trial.updated_at and trial.pair and not trial.fault:
+            dates.setdefault(trial.pair, trial.updated_at)
+    return dates
 
 
 def failed_pair_blocker(pair: str, faults: Faults) -> Blocker:

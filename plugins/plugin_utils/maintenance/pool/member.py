@@ -33,6 +33,7 @@ class Member(NamedTuple):
     has_foreign_drain: bool = False  # it gets no jobs afterwards, so it is no canary
     is_harmless: bool = False  # its work proves little, so it is a poor canary
     goes_last: bool = False  # its update may replace the programs that run the playbook
+    is_sick: bool = False  # a GPU needs a reset or a reboot
     has_jobs: bool = False  # its drain may take hours
     last_request: str = ""  # this and the following are set only where drains are kept
     patched_at: int = 0
@@ -43,6 +44,7 @@ class Member(NamedTuple):
     stays_unavailable: bool = False  # this run cannot bring it back
     is_stranded: bool = False  # it is out of service until a run recovers or finishes it
     is_exempt_from_budget: bool = False  # its work takes nothing more out of service
+    claims_place: bool = False  # for its cure, so that no patch takes the next free one
 
     @property
     def effect(self) -> Effect | None:

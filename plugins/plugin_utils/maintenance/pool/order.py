@@ -40,6 +40,7 @@ class Rank(NamedTuple):
     awaits_patch_reboot: bool
     has_foreign_drain: bool
     is_harmless: bool
+    can_wait: bool
     waiting_since: int
     last_request: str  # for the records of release 1.3.0, which have no date
     has_jobs: bool
@@ -59,11 +60,13 @@ def _by_rank(members: list[Member]) -> list[str]:
 def _rank(member: Member, waiting_since: int) -> Rank:
     if member.has_jobs:  # a host that has given way queues again
         waiting_since = max(waiting_since, member.gave_way_at)
+    has_given_way = member.has_jobs and member.gave_way_at > member.patched_at
     return Rank(
         is_new_work=not (member.unavailable and member.has_unproven_work),
         awaits_patch_reboot=member.awaits_patch_reboot,
         has_foreign_drain=member.has_foreign_drain,
         is_harmless=member.is_harmless,
+        can_wait=not member.is_sick or has_given_way,
         waiting_since=waiting_since,
         last_request=member.last_request,
         has_jobs=member.has_jobs,

@@ -42,7 +42,8 @@ def end_long_drains(members: list[Member], playbook: str, now: float) -> list[Me
     if sum(1 for member in members if member.unavailable) < pool_budget(members):
         return members
     ready = [member for member in members if member.is_target and member.turn == WORK]
-    queued = [member for member in ready if not member.unavailable]
+    queued = {member.host for member in ready if not member.unavailable}
+    queued |= {member.host for member in members if member.claims_place}
     stuck = [member for member in ready if member.has_jobs and 0 < member.gives_way_at <= now]
     stuck.sort(key=lambda member: member.gives_way_at)
     leaving = {member.host for member in stuck[: len(queued)]}

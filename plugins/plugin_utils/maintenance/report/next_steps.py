@@ -15,7 +15,15 @@ from ....module_utils.system.patch_record import AWAITS_REBOOT
 from ...command_line import is_launched
 from ...next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from ...roles.maintenance_settings import ALL
-from ..model.blocker import CANNOT_REBOOT_CONTROLLER, FAILED_OUTSIDE_RUN, OTHER_PATCH, POOL_LEASED, WINDOW_CLOSED
+from ..model.blocker import (
+    CANNOT_REBOOT_CONTROLLER,
+    FAILED_OUTSIDE_RUN,
+    OTHER_PATCH,
+    PACKAGES_UNAVAILABLE,
+    POOL_LEASED,
+    SOAKING,
+    WINDOW_CLOSED,
+)
 from ..model.names import first_names
 from ..model.options import CARRIED
 from ..model.window import ALWAYS
@@ -26,6 +34,11 @@ RUN_ORDER = (REBOOT, PATCH, RESET, ROLLOUT, "converge")
 PURPOSES = {
     "keep_draining": "keep the busy hosts drained until a later run",
     "allow_reboot": "reboot the hosts instead",
+}
+EVENTS = {
+    POOL_LEASED: "the other run has ended",
+    PACKAGES_UNAVAILABLE: "the package sources are back",
+    SOAKING: "the soak has ended",
 }
 NAMED_CLIENTS = re.compile(r"\s*\bbcd_[a-z]+_pause_(services|containers)=\S*")
 
@@ -206,9 +219,8 @@ class NextSteps:
     def _awaited_event(self) -> str:
         if self.awaits_window:
             return "the window is open"
-        if any(blocker.code == POOL_LEASED for blocker in self.tally.waiting.values()):
-            return "the other run has ended"
-        return "the jobs have ended"
+        codes = {blocker.code for blocker in self.tally.waiting.values()}
+        return next((event for code, event in EVENTS.items() if code in codes), "the jobs have ended")
 
     def _retry(self, culprits: list[str]) -> list[str]:
         if not self.targets.isdisjoint(culprits):

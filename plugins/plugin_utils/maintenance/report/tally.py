@@ -12,11 +12,14 @@ from typing import Any, NamedTuple
 
 from ....module_utils.system.maintenance_state import NextRun
 from ....module_utils.system.updates import describe_left_out, intended, missing
-from ..model.blocker import Blocker, Effect
+from ..model.blocker import JOBS_RUNNING, PACKAGES_UNAVAILABLE, UPDATE_FAILED, Blocker, Effect
 from ..model.outcome import DROPPED, VERIFY, WORK, Outcome
 from ..pool.admission import Pool
 from ..pool.plan import Plan
 from .lines import KERNEL_WAITS, LEFT_OUT, NOT_FULLY_PATCHED, NOT_PATCHED
+
+LONG_OUTAGE = Blocker(UPDATE_FAILED, Effect.FAIL, "Its package sources have been unavailable for a day.")
+LONG_IDLE = Blocker("DrainedAndIdle", Effect.FAIL, "It has been drained and without a job for a day.")
 
 
 class Briefing(NamedTuple):
@@ -26,6 +29,8 @@ class Briefing(NamedTuple):
     fails_if_skipped: Mapping[str, str] = {}  # host -> why
     notes: Mapping[str, Mapping[str, str]] = {}  # label -> host -> text
     overdue: Mapping[str, str] = {}  # host -> why, before this run
+    long_idle: Sequence[str] = ()  # the hosts that have been drained and without a job for a day
+    long_outages: Sequence[str] = ()  # the hosts that have not reached their package sources for a day
     left_to_do: Sequence[str] = ()  # the hosts outside the run that still lack its rollout or its request
     other_drains: Sequence[str] = ()  # the hosts that are kept drained for another playbook or request
     outside: Sequence[str] = ()  # the hosts that --limit leaves out, and the rest of the pools with work
@@ -48,12 +53,14 @@ class Tally:
     verified: list[str] = field(default_factory=list)
     left_out: dict[str, Blocker] = field(default_factory=dict)
     failed: dict[str, Blocker] = field(default_factory=dict)
+    waits: dict[str, str] = field(default_factory=dict)  # the codes of `left_out`, even if the wait has failed the host
 
     def add_blocker(self, host: str, blocker: Blocker) -> None:
         if blocker.effect.is_failure:
             self.failed[host] = blocker
         else:
             self.left_out[host] = blocker
+            self.waits[host] = blocker.code
 
     def culprit_of(self, pool: str) -> str:
         """Return the host that has blocked or stopped a pool, or ""."""
@@ -156,7 +163,22 @@ def count_outcomes(plan: Plan, briefing: Briefing, pools: Mapping[str, Pool], en
                 tally.verified.append(host)
     for pool in pools.values():
         _fail_for_stop(tally, pool)
+    if not plan.is_dry:
+        _fail_long_waits(tally)
     return tally
+
+
+def _fail_long_waits(tally: Tally) -> None:
+    """Fail the hosts whose wait has lasted a day, unless this run has ended it."""
+    for host in tally.briefing.long_outages:
+        if tally.waits.get(host) == PACKAGES_UNAVAILABLE:
+            tally.failed[host] = LONG_OUTAGE.followed_by(tally.left_out.pop(host))
+    for host in tally.briefing.long_idle:
+        has_returned = host in tally.outcomes and not tally.outcomes[host].is_unavailable
+        if has_returned or host in tally.failed or tally.waits.get(host) == JOBS_RUNNING:
+            continue
+        need = tally.next_runs[host].reason if host in tally.next_runs else ""
+        tally.failed[host] = LONG_IDLE.followed_by(tally.left_out.pop(host, need))
 
 
 def _without_turn(pool: Pool, host: str) -> Outcome:

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -28,6 +29,7 @@ from ..model.options import Options
 from ..model.outcome import WORK
 from ..model.results import Result, problem_of
 from ..model.schedule import period_start
+from ..model.window import parse_windows
 from ..model.work import Change, WorkKind
 from ..pool.member import Member
 from ..remote.host import RemoteHost
@@ -104,6 +106,7 @@ def assess_host(host: RemoteHost, identity: Identity, facts: Facts, options: Opt
         preview = preview_reboot if WorkKind.REBOOT in work.kinds else preview_reset
         entry = _entry(identity, facts, options, decision)._replace(preview=preview(occupancy, work))
     entry = entry._replace(patch_age=read_patch_age(facts, options, host.clock()))
+    entry = entry._replace(is_in_window=_is_in_window(facts, options, host.clock()))
     if not options.is_dry:
         update_watch(host, facts, options, entry.member.blocker)
 
@@ -112,6 +115,15 @@ def assess_host(host: RemoteHost, identity: Identity, facts: Facts, options: Opt
     if member.is_stranded and member.is_due and not member.has_error and not has_workloads(host, facts, options.drain):
         return entry._replace(member=member._replace(is_exempt_from_budget=True))
     return entry
+
+
+def _is_in_window(facts: Facts, options: Options, now: float) -> bool:
+    drain = facts.stored.kept_drain
+    windows = options.pool.window
+    if drain and drain.windows:
+        with suppress(ValueError):  # another controller's time zone
+            windows = parse_windows(drain.windows, "window")
+    return not windows or any(window.is_open(now) for window in windows)
 
 
 def _change_entry(host: RemoteHost, identity: Identity, occupancy: Occupancy, decision: Decision) -> Entry:
@@ -148,13 +160,17 @@ def _check_rollback(host: RemoteHost, facts: Facts, change: Change, options: Opt
 
 def _entry(identity: Identity, facts: Facts, options: Options, decision: Decision) -> Entry:
     first_run = decision.blocker.remedy.first_run if decision.blocker and identity.is_target else None
+    member = to_member(identity, facts, options, decision)
+    records = facts.maintenance.records
+    is_drained = (records.is_kept_out or records.is_quarantined) and not decision.availability.is_out_of_reach
     return Entry(
-        to_member(identity, facts, options, decision),
+        member,
         options.subset(*ENTRY_OPTIONS),
         keeps_mark=not options.section.is_given,
         other_run=facts.other_run,
         next_run=first_run or next_run_after(options.playbook, facts),
         has_other_drain=bool(facts.maintenance.waiting) and not decision.work.leftovers.owns_drain,
+        is_idle=is_drained and not member.has_jobs,
         is_local=options.is_local,
         fails_if_skipped=_why_skip_fails(facts, options),
         files=options.task_files,
@@ -183,6 +199,7 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
         blocker=decision.blocker,
         leftovers=leftovers,
         is_harmless=not work.needs_drain or (has_request and WorkKind.REQUESTED_REBOOT not in work.kinds),
+        is_sick=any(finding.verdict in ("reset", "reboot") for finding in facts.nvidia.findings or ()),
         has_jobs=bool(slurm_node.jobs) or (options.drain.cordons and facts.users.has_job_pods),
         goes_last=options.is_local and WorkKind.PATCH in work.kinds and not decision.unavailable,
         has_unproven_work=has_unproven_work(facts),

@@ -62,6 +62,8 @@ class Entry(NamedTuple):
     other_run: str = ""  # the holder of another run's lease
     next_run: NextRun | None = None
     has_other_drain: bool = False  # it is kept drained for another playbook or request
+    is_idle: bool = False  # bcd keeps it drained, although it has no job
+    is_in_window: bool = False  # of the run that has drained it
     is_local: bool = False
     fails_if_skipped: str = ""  # why
     files: Sequence[str] = ()  # the site's task files

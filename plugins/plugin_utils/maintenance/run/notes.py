@@ -12,8 +12,18 @@ from typing import Any
 
 from ....module_utils.system.pool_notes import Note, merge_notes
 from ...roles.maintenance_settings import DrainOptions, PoolOptions
-from ..model.blocker import DRAIN_FAILED, GAVE_WAY, GPU_IN_USE, Blocker
+from ..model.blocker import (
+    BUDGET_USED_UP,
+    DRAIN_FAILED,
+    GAVE_WAY,
+    GPU_IN_USE,
+    JOBS_RUNNING,
+    PACKAGES_UNAVAILABLE,
+    WINDOW_CLOSED,
+    Blocker,
+)
 from ..model.outcome import Outcome
+from ..pool.admission import QUEUED
 from .entry import Entry
 
 WITNESSES = 3
@@ -50,6 +60,23 @@ class PoolNotes:
         if blocker and blocker.code in NOT_EMPTIED:
             self._update(host, now, gave_way_at=int(now))
 
+    def note_wait(self, entry: Entry, code: str, now: float) -> None:
+        """Date the wait with which one of the run's hosts ends, whose code is "" if it has none."""
+        host = entry.member.host
+        note = self.of(host)
+        if code == JOBS_RUNNING and note.idle_since:  # its turn has found a declared job
+            self._update(host, now, idle_since=0)
+        if entry.member.is_sick and code in (BUDGET_USED_UP, QUEUED.code):
+            self._update(host, now, claimed_at=int(now))
+        is_mirror_untried = code == WINDOW_CLOSED and not entry.trial.predicted
+        if entry.request.has_patch and not is_mirror_untried:
+            self._date(host, "outage_since", now, applies=code == PACKAGES_UNAVAILABLE)
+
+    def _date(self, host: str, name: str, now: float, *, applies: bool) -> None:
+        """Set a date when its condition begins, and clear it when that ends."""
+        if applies != bool(getattr(self.of(host), name)):
+            self._update(host, now, **{name: int(now) if applies else 0})
+
     def ignore_loss(self, host: str, now: float) -> None:
         """Note that bcd's work is not the reason why a host is down."""
         self._update(host, now, is_in_maintenance=False, pair="")
@@ -60,6 +87,8 @@ class PoolNotes:
         note = self.of(member.host)
         if member.is_probed and note.is_in_maintenance != member.has_unproven_work:
             self._update(member.host, now, is_in_maintenance=member.has_unproven_work)
+        if entry.is_in_window or not entry.is_idle:
+            self._date(member.host, "idle_since", now, applies=entry.is_idle)
         since = entry.patch_age.unpatched_since(note.unpatched_since) if entry.patch_age else 0
         if since > note.unpatched_since:
             self._update(member.host, now, unpatched_since=since)
@@ -87,7 +116,8 @@ def read_notes(entries: list[Entry], now: float) -> PoolNotes:
 
 
 def _needs_notes(entry: Entry) -> bool:
-    return PoolOptions(entry.options).skip_unreachable or bool(DrainOptions(entry.options).max_drain_days)
+    pool = PoolOptions(entry.options)
+    return pool.unattended or pool.skip_unreachable or bool(DrainOptions(entry.options).max_drain_days)
 
 
 def _choose_witnesses(entries: list[Entry], newest: Mapping[str, Note]) -> list[Entry]:

@@ -12,9 +12,11 @@ from typing import NamedTuple
 
 from ....module_utils.system.maintenance_state import PATCH, REBOOT, ROLLOUT
 from ....module_utils.system.patch_record import AWAITS_REBOOT
+from ....module_utils.system.patch_watch import DAY
 from ...roles.maintenance_settings import ChangeOptions, PoolOptions
 from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, Blocker, Effect
 from ..pool.admission import Pool
+from ..pool.canaries import canary_dates
 from ..pool.member import Member
 from ..pool.outages import end_long_drains, judge_unreachable
 from ..pool.plan import Plan
@@ -28,6 +30,8 @@ from .lease import leased_blocker
 from .ledger import Ledger
 from .marks import plan_pool_marks
 from .notes import PoolNotes, read_notes
+
+CLAIM_SECONDS = DAY + 3600  # so that a daily reset renews its claim, and one that is not repeated stalls no patch
 
 
 class Scope(NamedTuple):
@@ -103,8 +107,10 @@ def plan_run(
     marks = {name: PoolMarks() if name in plan.taken else plan_pool_marks(of_pool) for name, of_pool in by_pool.items()}
     pools = [_new_pool(name, plan, of_pool, notes[name].witnesses, evidence[name]) for name, of_pool in by_pool.items()]
     for pool in pools:
+        pool.reserved = [member.host for member in members if member.claims_place and member.pool == pool.name]
         notes[pool.name].begin_turns(pool.turns, now)
     briefing = _briefing(plan, entries, scope, _overdue(entries, notes, now))
+    briefing = _with_long_waits(briefing, [it for it in entries if it.member.pool not in plan.taken], notes, now)
     return PlannedRun(plan, _preview(plan, entries), briefing, pools, marks, notes, evidence)
 
 
@@ -134,10 +140,14 @@ def _members(
         if _is_unattended(entries):
             blocker = blocker.with_effect(Effect.WAIT)
         return [_left_to_other_run(entry.member, blocker) for entry in entries]
+    has_patch = any(entry.request.has_patch for entry in entries)
     members = []
     for entry in entries:
         member = evidence.applied_to(entry, is_dry=is_dry)
         member = member._replace(gave_way_at=notes.of(member.host).gave_way_at)
+        claimed_at = notes.of(member.host).claimed_at
+        if has_patch and claimed_at and member.is_sick and not member.unavailable:
+            member = member._replace(claims_place=now < claimed_at + CLAIM_SECONDS)
         awaits_reboot = member.blocker and member.blocker.code == AWAITS_REBOOT
         if is_dry and member.effect is Effect.WAIT and not awaits_reboot:  # it shows what the window will bring
             member = member._replace(blocker=None)
@@ -158,6 +168,18 @@ def _overdue(entries: list[Entry], notes: Mapping[str, PoolNotes], now: float) -
         if entry.patch_age and (message := entry.patch_age.describe_overdue(noted, now)):
             overdue[entry.member.host] = message
     return overdue
+
+
+def _with_long_waits(briefing: Briefing, entries: list[Entry], notes: Mapping[str, PoolNotes], now: float) -> Briefing:
+    idle = []
+    outages = []
+    for entry in entries:
+        note = notes[entry.member.pool].of(entry.member.host)
+        if 0 < note.idle_since <= now - DAY and entry.is_in_window and PoolOptions(entry.options).unattended:
+            idle.append(entry.member.host)
+        if 0 < note.outage_since <= now - DAY and entry.request.has_patch:
+            outages.append(entry.member.host)
+    return briefing._replace(long_idle=idle, long_outages=outages)
 
 
 def _preview(plan: Plan, entries: list[Entry]) -> Preview:
@@ -229,6 +251,7 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str],
         is_unattended=_is_unattended(entries),
         is_displaced=name in plan.taken,
         proven=evidence.proven,
+        canary_dates=canary_dates(trials.values(), [entry.request for entry in entries]),
         failed_pairs=evidence.failed_pairs,
         expected=evidence.expected,
         failed_outside=evidence.failed_outside,

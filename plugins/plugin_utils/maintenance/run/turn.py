@@ -92,7 +92,7 @@ class TurnRunner:
         pool = self.ledger.pool(self.pool)
         if self.host in pool.ended:  # it has failed since an earlier run changed it
             return Next(is_over=True)
-        if admission.blocker and (pool.is_displaced or self.host not in pool.releasable):
+        if admission.blocker and (pool.is_displaced or admission.keeps_drain or self.host not in pool.releasable):
             return self._end(Outcome(admission.blocker, is_unavailable=self.host in pool.unavailable), prints=False)
         self.progress.refusal = admission.blocker
         self.progress.turn = UNCORDON if admission.blocker else pool.turns[self.host]

@@ -36,6 +36,9 @@ def note_outcomes(ledger: Ledger, tally: Tally, now: float) -> list[str]:
             continue
         for host in {*pool.turns, *pool.ended}:
             notes.end_turn(ledger.entry(host), tally.outcomes[host], tally.left_out.get(host), now)
+        for host in (host for host, of_pool in tally.plan.pool_of.items() if of_pool == name):
+            if host in tally.waits or notes.of(host).outage_since:
+                notes.note_wait(ledger.entry(host), tally.waits.get(host, ""), now)
         if not notes.is_saved:
             ledger.write("notes", name, vars(notes))
             witnesses += notes.witnesses

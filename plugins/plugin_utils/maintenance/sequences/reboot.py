@@ -16,7 +16,16 @@ from ..decide.decision import Decision, decide, unfinished_patch
 from ..decide.situation import Moment
 from ..decide.trial import needs_recovery_reboot
 from ..decide.work.reboot import awaited_units, find_reboot
-from ..model.blocker import CANARY_FAILED, GPU_STILL_UNHEALTHY, NEEDS_OTHER_RUN, UNREACHABLE, Blocker, Effect
+from ..model.blocker import (
+    CANARY_FAILED,
+    GPU_STILL_UNHEALTHY,
+    NEEDS_OTHER_RUN,
+    PACKAGES_UNAVAILABLE,
+    UNREACHABLE,
+    UPDATE_FAILED,
+    Blocker,
+    Effect,
+)
 from ..model.facts import Facts, Node
 from ..model.outcome import UNCORDON, WORK, Outcome, Turn
 from ..model.work import WorkKind
@@ -34,16 +43,29 @@ from ..stages.patch import (
 from ..stages.pause import await_idle, keep_paused, pause_clients
 from ..stages.reboot import REBOOT_AGAIN, apply_awaited_units, reboot_host, report_unconverged
 from ..stages.release import Returned, hand_over, release_unchanged, return_to_service
+from ..stages.retest import postpone_retest, recent_failure
 from ..stages.verify import require_recovery, verify_host
 
 WITHOUT_PATCH = {"request": "", "patch_tasks": "", "update_system": False, "update_driver": False}
 
 
 def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
-    """Take the host through its turn."""
+    """Take the host through its turn. If it is unchanged, a timer waits for a package source that is down."""
+    outcome = _take_turn(context, decision, turn)
+    blocker = outcome.blocker
+    if blocker is None or blocker.code != PACKAGES_UNAVAILABLE:
+        return outcome
+    if context.options.pool.unattended and blocker.effect is Effect.FAIL and not blocker.remedy.first_run:
+        return outcome._replace(blocker=blocker.with_effect(Effect.WAIT))
+    return outcome._replace(blocker=blocker._replace(code=UPDATE_FAILED))
+
+
+def _take_turn(context: Context, decision: Decision, turn: Turn) -> Outcome:
     if error := context.start.probe_error:
         effect = Effect.SKIP if turn == WORK else Effect.STOP_POOL
         return Outcome(Blocker(UNREACHABLE, effect, error), is_unavailable=True)
+    if failure := recent_failure(context):
+        return _still_unverified(context, failure)
     if turn != WORK:
         return _finish_earlier_run(context, decision, turn)
     try:
@@ -69,7 +91,7 @@ def _drain_and_reboot(context: Context) -> Outcome:
         record = record_request(context)
         facts = _await_go_ahead(context)
     except Stop as stop:
-        if stop.blocker.code == "UpdateFailed" and _continues_timers_drain(context):
+        if stop.blocker.code in (UPDATE_FAILED, PACKAGES_UNAVAILABLE) and _continues_timers_drain(context):
             outcome = _end_drain(context, stop.blocker, "its updates")
             return outcome._replace(blocker=stop.blocker) if outcome.keeps_drain else outcome
         return _end_drain(context, stop.blocker, stop.jobs)
@@ -268,6 +290,7 @@ def _end_drain(context: Context, blocker: Blocker | None, jobs: str = "") -> Out
 
 def _failed(context: Context, cause: Blocker, *, is_cordoned: bool, is_drained: bool) -> Outcome:
     """Return the outcome of a changed host. A GPU that has kept its old fault says nothing about the pool."""
+    cause = postpone_retest(context, cause)
     failure = cause.with_effect(Effect.FAIL if cause.code == GPU_STILL_UNHEALTHY else Effect.STOP_POOL)
     if is_cordoned and context.start.node:
         failure = failure.followed_by(f"Node {context.start.node.name} stays cordoned until a run verifies the host.")

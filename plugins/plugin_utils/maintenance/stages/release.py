@@ -10,6 +10,7 @@ from functools import partial
 from typing import NamedTuple
 
 from ....module_utils.system.kept_drain import KeptDrain
+from ....module_utils.system.maintenance_state import PATCH
 from ...sentences import sentences
 from ..model.blocker import JOBS_RUNNING, NEEDS_OTHER_RUN, Blocker, Effect, join_reasons
 from ..model.outcome import Outcome
@@ -112,7 +113,9 @@ def keep_draining(context: Context, awaited: str, *, is_unchanged: bool) -> None
     """Record that the drain outlasts this run. Raises Stop."""
     # The host dates the first record.
     since = context.start.stored.kept_drain.since if context.start.stored.kept_drain else 0
-    drain = KeptDrain(context.options.playbook, context.work.drain_settings, awaited, since)
+    playbook = PATCH if context.options.cutoff else context.options.playbook
+    windows = [window.text for window in context.options.pool.window]
+    drain = KeptDrain(playbook, context.work.drain_settings, awaited, since, windows)
     context.host.keep_draining(drain, is_unchanged=is_unchanged)
 
 

@@ -41,7 +41,7 @@ def test_an_entry():
         earlier=EarlierRollout(is_marked=True, returned={"run": "first"}),
         next_run=RUN,
         files=["drain.yml"],
-        request=Request("2026-12", updates_system=True),
+        request=Request("2026-12", updates_system=True, exclude=["linux-*"]),
         finished_requests=["2026-11"],
     )
     assert_round_trip(entry, entry)
@@ -55,5 +55,5 @@ def test_a_plan(members):
 
 @pytest.mark.parametrize("fields", [{}, {"blocker": BLOCKER, "next_run": RUN, "condition": {"gpus": 8}}])
 def test_an_outcome(fields):
-    outcome = Outcome(reloaded=["proxy"], **fields)
+    outcome = Outcome(reloaded=["proxy"], left_out=[], started_over=[], **fields)
     assert_round_trip(outcome, outcome)

@@ -175,6 +175,7 @@ def test_a_canary_on_its_old_kernel_proves_nothing(tmp_path, settings, retry):
     pool.broken = NEW
     pool.patch()
     pool["a0"].facts["kernel"] = pool.boot_defaults["a0"] = OLD
+    pool["a0"].boots += 1
 
     assert pool.patch(**retry).stats["proved"] == ["a0"]
 

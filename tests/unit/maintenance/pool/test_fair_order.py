@@ -103,7 +103,7 @@ def test_an_emptied_host_does_not_overtake_a_failed_patch(tmp_path):
     assert "patch.yml" not in run.by_host["a0"]
 
 
-def test_the_monthly_timer_leaves_another_requests_drain(tmp_path):
+def test_the_monthly_timer_leaves_another_requests_drain_until_it_finishes_the_host(tmp_path):
     pool = Timer(tmp_path, 1)
     pool.patch()
     pool.book("a0")
@@ -114,13 +114,10 @@ def test_the_monthly_timer_leaves_another_requests_drain(tmp_path):
 
     pool.free("a0")
     assert pool.patch("2027-02").stats["rebooted"] == ["a0"]
-    assert pool.out_of_service == ["a0"]
-
-    assert pool.patch("firmware").stats["rebooted"] == ["a0"]
     assert pool.out_of_service == []
 
 
-@pytest.mark.parametrize(("first", "second"), [("2026-12", "2027-01"), ("december", "january")])
+@pytest.mark.parametrize(("first", "second"), [("2026-12", "2027-01"), ("urgent", "2027-01")])
 def test_a_new_month_takes_over_the_last_months_drain(tmp_path, first, second):
     pool = Timer(tmp_path, 1)
     pool.book("a0")

@@ -79,10 +79,12 @@ def test_a_bad_update_that_was_undone_goes_to_the_same_host_again(tmp_path):
     assert pool["a0"].boots == 1
 
     pool["a0"].bad_driver = ""
+    pool.wait(1)
     assert list(pool.patch(hook=bad_update()).end["errors"]) == ["a0"]
     assert pool["a1"].boots == 0
 
     pool["a0"].bad_driver = ""
+    pool.wait(1)
     assert pool.patch().stats["rebooted"] == ["a0", "a1"]
 
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from .....module_utils.tenants.model import Kind, Tenant
 from .....module_utils.tenants.table import Action, Verdict, blockers, with_verdict
 from .....module_utils.tenants.waivers import Waivers
-from ...model.blocker import Reason
+from ...model.blocker import PACKAGES_UNAVAILABLE, Reason
 from ..remedies import describe_owners, describe_users
 from ..situation import Moment, Situation
 
@@ -75,6 +75,13 @@ def update_is_refused(situation: Situation) -> str:
     """The host cannot read or install its updates. A kept drain outlasts that, which its turn sees to."""
     refusal = situation.work.reboot.reading.refusal
     return refusal.message if refusal and not situation.facts.stored.kept_drain else ""
+
+
+def timer_waits_for_mirror(situation: Situation) -> str:
+    """A package source is down, and a later run follows by itself. After a day, report/tally.py fails the host."""
+    refusal = situation.work.reboot.reading.refusal
+    is_timer = situation.options.pool.unattended and not situation.options.is_dry
+    return update_is_refused(situation) if is_timer and refusal and refusal.code == PACKAGES_UNAVAILABLE else ""
 
 
 def is_no_longer_needed(situation: Situation) -> str:

@@ -5,14 +5,13 @@
 
 from __future__ import annotations
 
-import re
-
 from .....module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
-from .....module_utils.system.maintenance_state import REBOOT, RESET, ROLLOUT, Maintenance, Need
+from .....module_utils.system.maintenance_state import PATCH, REBOOT, RESET, ROLLOUT, Maintenance, Need
 from .....module_utils.system.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
 from ....sentences import sentences
 from ...model.facts import Facts
 from ...model.options import Options
+from ...model.schedule import format_moment
 from ...model.work import NO_READING, Leftovers, Reading, Reboot, Request, Work, WorkKind
 from ..availability import Availability, read_availability
 from ..occupancy import Occupancy
@@ -21,7 +20,6 @@ from .pause import plan_pause
 
 DRIVER_CAUSE = "driver"
 HEALTH_CAUSE = "health"
-MONTH = re.compile(r"\d{4}-\d\d")
 
 
 def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False, reading: Reading = NO_READING) -> Work:
@@ -33,13 +31,12 @@ def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False,
     cannot_verify = facts.boot.rebooted_for and availability.is_unknown  # which the run has to report
     is_due = bool(reboot.units or reboot.request_reason or cannot_verify)
 
-    drain_settings = request.written_into(PatchRecord(PATCHING)).settings() if request.is_given else []
+    drain_settings = _drain_settings(request, options)
     if _can_resume(facts, reboot, force=options.boot.again):
         leftovers = _leftovers(facts, availability, is_due=is_due)
     else:
         leftovers = Leftovers(needs_other_run=True)
-    owns_drain = availability.state.owns_drain(REBOOT, drain_settings) and _continues_drain(facts, reboot)
-    leftovers = leftovers._replace(owns_drain=owns_drain)
+    leftovers = leftovers._replace(owns_drain=_may_end_drain(availability.state, reboot, drain_settings))
     if availability.state.waiting:
         leftovers = leftovers._replace(needs_release=leftovers.owns_drain)
 
@@ -50,13 +47,35 @@ def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False,
     return Work(_kinds(reboot), is_due, leftovers, pause, drain_settings, reboot=reboot)
 
 
-def _continues_drain(facts: Facts, reboot: Reboot) -> bool:
-    """Return whether the kept drain is this request's, or one that it takes over, as a month does the last month's."""
-    kept_for = facts.stored.kept_drain.request if facts.stored.kept_drain else ""
-    if kept_for in ("", reboot.request.name):
+def _drain_settings(request: Request, options: Options) -> list[str]:
+    """Return NAME=VALUE for each variable with which a later run takes the host as this one does."""
+    if not request.cutoff:
+        return request.written_into(PatchRecord(PATCHING)).settings() if request.is_given else []
+    patch = options.patch
+    settings = request.written_into(PatchRecord(PATCHING)).settings_to_repeat()
+    if request.name:
+        settings.append(f"bcd_reboot_request={request.name}")
+    if patch.since == request.cutoff:
+        settings.append(f"bcd_patch_since={format_moment(patch.since)}")
+    elif patch.every != "month":
+        settings.append(f"bcd_patch_every={patch.every}" if patch.every else "bcd_maintenance_unattended=false")
+    if patch.exclude:
+        settings.append(f"bcd_patch_exclude={','.join(patch.exclude)}")
+    return settings
+
+
+def _may_end_drain(state: Maintenance, reboot: Reboot, settings: list[str]) -> bool:
+    """Return whether the run finishes a host that a reboot or a patch has kept drained, or repeats that run."""
+    drain = state.records.kept_drain
+    if drain is None or drain.playbook not in (REBOOT, PATCH):
+        return False
+    request = reboot.request
+    if reboot.request_reason and (request.has_patch or request.name):
         return True
-    is_same_kind = bool(MONTH.fullmatch(kept_for)) == bool(MONTH.fullmatch(reboot.request.name))
-    return is_same_kind and bool(reboot.request_reason)
+    is_up_to_date = reboot.reading.updates is not None or state.records.patch.patched_at > drain.since
+    if request.has_patch and is_up_to_date:
+        return True
+    return state.owns_drain(REBOOT, settings) and drain.request in ("", request.name)
 
 
 def _read_reboot(occupancy: Occupancy, reading: Reading, *, repeats_reboot: bool) -> Reboot:

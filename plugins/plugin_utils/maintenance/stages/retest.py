@@ -1,0 +1,48 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Keep a timer from testing a failed host every hour, which would pause its workloads each time."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from ....module_utils.formats.playbook_commands import AGAIN
+from ....module_utils.system.patch_watch import DAY
+from ....module_utils.system.unverified import Failure
+from ..model.blocker import PATCH_UNFINISHED, Blocker, Effect, Reason, Remedy
+from ..remote.stops import Stop
+from .context import Context
+
+RETEST = Reason(
+    f"Unattended runs test it again after a boot or a day. To retry at once after a repair, add -e {AGAIN}.",
+    Remedy([AGAIN]),
+)
+
+
+def recent_failure(context: Context) -> Blocker | None:
+    """Return the failure that stands in for this run's test, or None if a test is due."""
+    options = context.options
+    record = context.start.stored.unverified
+    failure = record.get("failure") if record else None
+    if not (failure and options.pool.unattended) or options.boot.again or options.patch.ignore_failed:
+        return None
+    is_repeat = failure["attempt"] == [context.start.boot.id, *context.work.drain_settings]
+    if is_repeat and context.host.clock() < failure["at"] + DAY:
+        return Blocker(failure["code"], Effect.FAIL, failure["message"])
+    return None
+
+
+def postpone_retest(context: Context, cause: Blocker) -> Blocker:
+    """Record an unattended run's failure on the host, and return it with the way to an earlier test."""
+    if not context.options.pool.unattended or cause.code == PATCH_UNFINISHED:  # which only waits for its canary
+        return cause
+    if not recent_failure(context):
+        facts = context.probe()
+        if facts.stored.unverified is None:
+            return cause
+        attempt = [facts.boot.id, *context.work.drain_settings]
+        failure = Failure(attempt=attempt, at=int(context.host.clock()), code=cause.code, message=cause.message)
+        with suppress(Stop):
+            context.host.save_unverified({**facts.stored.unverified, "failure": failure})
+    return cause.followed_by(RETEST)

@@ -57,6 +57,10 @@ class Denied(StepFailed):
     """A server rejected a step's request for a reason that waiting does not remove, so even a try fails."""
 
 
+class MirrorOutage(StepFailed):
+    """A package source does not answer, so the same request may work later."""
+
+
 class TooLarge(StepFailed):
     """A response exceeds the size limit."""
 

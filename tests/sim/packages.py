@@ -268,6 +268,7 @@ def dpkg(root: str, argv: list[str]) -> Answer:
 
 def apt_cache(root: str, argv: list[str]) -> Answer:
     """apt-cache madison NAME ..., and show NAME=VERSION ..."""
+    argv = [word for word in argv if not word.startswith("--config-file=")]
     if argv == ["policy"]:
         return 0, "Package files:\nPinned packages:\n", ""
     if argv[:1] == ["show"]:
@@ -332,7 +333,7 @@ def apt_get(root: str, argv: list[str]) -> Answer:
     if words in (["upgrade"], ["dist-upgrade"]):
         kept = " ".join(spec.partition("=")[0] for spec in _upgrades(root, argv, held=True))
         words = ["install", *_upgrades(root, argv)]
-    if words == ["clean"] or "--download-only" in options:
+    if words in (["clean"], ["autoremove"]) or "--download-only" in options:
         return 0, "", ""
     if words[:1] != ["install"]:
         return 100, "", f"E: Invalid operation {' '.join(words)}\n"

@@ -108,6 +108,7 @@ class Step(NamedTuple):
     warning: str = ""  # like `note`, but Ansible shows it without any callback
     diff: tuple[str, str, str] | None = None  # run: a heading, and the text before and after
     download: tuple[str, ...] = ()  # run: a command that fetches its packages ahead of time, and installs nothing
+    transaction: Any = None  # run: the package manager's preview of it
     causes: tuple[tuple[str, str], ...] = ()  # words of a terse error, each with the sentences that explain it
     private: tuple[str, ...] = ()  # run: the site's words in `argv`, which its error must not quote
     # run: a function of the host that takes the program's place, for requests to an API. `argv` then only identifies it

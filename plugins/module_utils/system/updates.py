@@ -25,6 +25,10 @@ KERNEL_NOT_BOOTED = "KernelNotBooted"
 
 KERNEL_PACKAGES = r"linux-(image|headers|modules|generic)|kernel($|-)"
 MAX_NAMES = 10
+NO_MODULE_YET = (
+    "No driver that the settings allow has a prebuilt module for the newest kernel. If version is set, roll out a "
+    "newer one with allowNewKernel: true. Otherwise try again once the repositories have the module."
+)
 
 
 class LeftOut(TypedDict):

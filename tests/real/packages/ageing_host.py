@@ -18,6 +18,7 @@ from tests.unit.fakes.whole_host import NVSWITCH
 
 METAPACKAGES = {"ubuntu": "linux-generic", "debian": "linux-image-amd64", "rocky": "kernel"}
 AUTOREMOVE_RULES = "etc/apt/apt.conf.d/01autoremove"
+ONLY_PREPARES = {"-s", "--assumeno", "--download-only", "--downloadonly"}
 UNAME = """
 #include <stdlib.h>
 #include <string.h>
@@ -77,7 +78,7 @@ class AgeingHost(StockHost):
     def _following_upgrades(self, program):
         def run(host, argv):
             answer = program(host, argv)
-            if {"dist-upgrade", "upgrade"} & set(argv):
+            if {"dist-upgrade", "upgrade"} & set(argv) and ONLY_PREPARES.isdisjoint(argv):
                 self._show_packages(self.real.installed())
             return answer
 

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import re
 import shlex
+import shutil
+import subprocess
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT as DRIVER
@@ -17,12 +19,15 @@ from tests.unit.fakes.driver_packages import find
 
 ZYPP_CONF = "/etc/zypp/zypp.conf"
 CHANGES_PACKAGES = {"install", "swap", "remove", "purge"}
+PRIVATE = "/var/cache/bcd-patch-"
 
 
 def attach(host, manager, on_change=lambda installed: None):
     """Give a host in memory a real package manager. `on_change` gets the installed packages after a transaction."""
 
     def program(_host, argv):
+        for path in [path for path in host.files if path.startswith(PRIVATE)]:
+            manager.write(path, host.text(path))
         done = manager.run_for(argv, host.text, host.put)
         if CHANGES_PACKAGES & set(argv) and not {"-s", "--assumeno", "--dry-run"} & set(argv):
             on_change(manager.installed())
@@ -40,6 +45,7 @@ def attach(host, manager, on_change=lambda installed: None):
 
     host.programs.update(dict.fromkeys(manager.programs, program), find=find)
     host.answer = answer
+    _share_files(host, manager, program)
     if manager.name == "zypper":
         host.put(ZYPP_CONF, manager.read(ZYPP_CONF))
     host.put("/etc/os-release", manager.distribution.os_release)
@@ -47,6 +53,25 @@ def attach(host, manager, on_change=lambda installed: None):
     if manager.name == "dnf5":
         host.links["/usr/bin/dnf"] = "dnf5"
     return host
+
+
+def _share_files(host, manager, program):
+    """Let the host see the manager's /etc, and the private folder of a patch."""
+    call = host._call
+    exists = host.exists
+
+    def shared_call(argv):
+        if argv[:2] == ("find", "/etc"):
+            out = subprocess.check_output(("find", manager.path("/etc"), *argv[2:]), text=True)
+            return Answer(0, out.replace(str(manager.root), ""))
+        if argv[0] == "rm" and argv[-1].startswith(PRIVATE):
+            shutil.rmtree(manager.path(argv[-1]))
+            host.files = {path: file for path, file in host.files.items() if not path.startswith(PRIVATE)}
+            return Answer(0, "")
+        return program(host, argv) if argv[0] in ("cp", "env") and PRIVATE in " ".join(argv) else call(argv)
+
+    host._call = shared_call
+    host.exists = lambda path: exists(path) or (path.startswith(PRIVATE) and manager.path(path).exists())
 
 
 def administer(host, command):

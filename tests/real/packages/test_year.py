@@ -189,6 +189,28 @@ def test_a_year(make_site, control, name, module, locks, order):
     assert {*CUDA_PACKAGES, "nvidia-container-toolkit"} <= set(dict(host.packages))
 
 
+@pytest.mark.matrix
+@pytest.mark.parametrize("name", ["ubuntu", "debian", "rocky"])
+def test_a_year_under_patch(make_site, name):
+    site = make_site(name, secure_boot=name == "ubuntu")
+    host = site.host
+    branch = BRANCHES[name][0]
+    units = units_for(host, branch, hold=True)
+    set_up(site, units, "example")
+
+    for month in MONTHS:
+        site.clock.sleep(MONTH_SECONDS)
+        host.begin_month(month)
+        assert_done(site.run("patch"))
+        assert left_out(host) == {}
+        assert host.release == kernel_of(name, month)
+        assert_healthy(host, driver_of(branch, month))
+        assert_has_only(host, host.kernels()[-3:])
+    site.clock.sleep(MONTH_SECONDS)
+    assert site.run("patch").stats["rebooted"] == []
+    assert not converge(site, units)["changed"]
+
+
 def test_a_kernel_that_is_locked_with_its_prebuilt_module_becomes_overdue(make_site):
     site = make_site("ubuntu", secure_boot=True)
     host = site.host

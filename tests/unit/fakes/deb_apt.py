@@ -109,6 +109,7 @@ class Apt:
         return Answer(0 if out else 1, out.replace("\\n", "\n"))
 
     def cache(self, _host, argv):
+        argv = [word for word in argv if not word.startswith("--config-file=")]
         if argv[1] == "pkgnames":
             return Answer(0, "".join(f"{name}\n" for name in self.index if name.startswith(argv[2])))
         out = ""
@@ -129,8 +130,8 @@ class Apt:
     def get(self, _host, argv):
         if argv[-1] == "dist-upgrade":
             return self._dist_upgrade(argv[:-1])
-        verb = next(word for word in argv if word in ("install", "remove", "purge", "update", "clean"))
-        if verb in ("update", "clean"):
+        verb = next(word for word in argv if word in ("install", "remove", "purge", "update", "clean", "autoremove"))
+        if verb in ("update", "clean", "autoremove"):
             return Answer(0, "")
         specs = [spec if verb == "install" else f"{spec}-" for spec in argv[argv.index(verb) + 1 :]]
         preferences = ""

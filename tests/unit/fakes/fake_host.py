@@ -24,6 +24,15 @@ class Killed(BaseException):
     """Simulates a kill of the module's process."""
 
 
+def remove_tree(host: FakeHost, argv: tuple[str, ...]) -> Answer:
+    _rm, options, tree = argv
+    assert options == "-rf"
+    for paths in (host.files, host.links):
+        for path in [path for path in paths if f"{path}/".startswith(f"{tree}/")]:
+            del paths[path]
+    return Answer(0, "")
+
+
 class FakeHost(Host):
     """A host that tests set up and inspect through its attributes.
 

@@ -20,6 +20,7 @@ from tests.gpu.model import Machine
 from tests.unit.fakes import container_host
 from tests.unit.fakes.deb_apt import Apt
 from tests.unit.fakes.driver_archives import PIN_FILE, VERSIONS, Deb, canonical_driver, ubuntu_archive
+from tests.unit.fakes.fake_host import remove_tree
 from tests.unit.fakes.rdma_host import add_port
 from tests.unit.fakes.sick_host import KMSG
 from tests.unit.fakes.tenants import end_process, start_process
@@ -90,6 +91,7 @@ class LivedInHost(WholeHost):
                 self.put(path, text)
         self.programs.update({name: PROGRAMS[name] for name in ("nvidia-smi", "nvidia-cuda-mps-control")})
         self.programs["nv-fabricmanager"] = self._start_fabric_manager
+        self.programs["rm"] = remove_tree
         self.programs["stat"] = self._stat
         self._systemctl, self.programs["systemctl"] = self.programs["systemctl"], self._watch_runtimes
         self.apt = Apt([*ubuntu_archive(), *kernel_packages(RELEASE), *repository, TOOLKIT], self._follow_packages)

@@ -68,7 +68,6 @@ class KubeWorker(LivedInHost, KubeHost):
         machine = Machine.from_products(("H100-80GB", "H100-80GB"))
         KubeHost.__init__(self, cluster, machine=machine, files=dict(self.runtime_files))
         del self.files["/etc/bcd/config.toml"]
-        del self.programs["rm"]  # it knows only the form that k8s-join uses
         self.move_in(self.installations)
         self.add_daemon("containerd.service", self._run_containerd)
         self.site_settings = self.loaded_settings

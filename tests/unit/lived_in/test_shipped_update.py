@@ -30,7 +30,7 @@ def run_with_failing(site, verb, **given):
     host = site.host
 
     def apt_get(_host, argv):
-        if verb in argv and "-s" not in argv:
+        if verb in argv and {"-s", "--download-only"}.isdisjoint(argv):
             return Answer(100, "", "E: Failed to fetch\n")
         return host.apt.get(host, argv)
 
@@ -77,6 +77,26 @@ def test_a_failed_refresh_leaves_the_host_untouched(host, site):
     assert "Cannot refresh the package index" in run_with_failing(site, "update").summary
     assert snapshot(host) == before
     assert_done(site.run("reboot", **PATCH_DAY))
+
+
+def test_a_failed_download_leaves_the_host_untouched(host, site):
+    failure = Answer(100, "", "E: You don't have enough free space in /var/cache/apt/archives/.\n")
+    host.programs["apt-get"] = lambda _host, argv: failure if "--download-only" in argv else host.apt.get(host, argv)
+    before = snapshot(host)
+    assert "Cannot download the updates" in site.run("reboot", **PATCH_DAY).summary
+    assert snapshot(host) == before
+
+
+def test_patch_previews_installs_and_then_has_nothing_to_do(host, site):
+    before = snapshot(host)
+    assert not site.run("patch", dry_run=True).has_failed
+    assert snapshot(host) == before
+
+    assert_done(site.run("patch"))
+    assert host.kernels.running == NEW_KERNEL
+    assert host.faults() == []
+    site.clock.sleep(60)
+    assert site.run("patch").stats["rebooted"] == []
 
 
 def test_a_mismatch_does_not_wait_for_the_mirror_nor_finish_the_request(host, site):

@@ -8,18 +8,9 @@ from __future__ import annotations
 import re
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.uninstall.run import uninstall_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from tests.unit.fakes.fake_host import remove_tree
 
 GONE = r"/var/lib/bcd-hostconfig|/usr/local/sbin/bcd|/usr/lib/bcd|/etc/bcd/|/run/bcd"
-
-
-def remove_tree(host, argv):
-    _rm, options, tree = argv
-    assert options == "-rf"
-    for paths in (host.files, host.links):
-        for path in [path for path in paths if f"{path}/".startswith(f"{tree}/")]:
-            del paths[path]
-    return Answer(0, "")
 
 
 def run_module(host, check=False):

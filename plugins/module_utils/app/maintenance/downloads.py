@@ -12,18 +12,18 @@ from typing import Any
 from ...engine.host import Host
 from ...engine.lease import read_lease
 from ...engine.step import remove, run
-from ...errors import BcdError, StepFailed
+from ...errors import BcdError
 from ...system.distribution import distribution
-from ...system.packages import dnf, zypper
+from ...system.packages import dnf
 from ...system.packages.backends import backend_for, keeping_downloads
 from ...system.packages.downloads import FILE, PATH, Downloads, read_downloads
+from ...system.packages.mirror import download_packages
 from ...system.packages.probe import detect_manager
 from ...system.rollout_record import APPLYING, DONE, MID_CHANGE, ROLLED_BACK, ROLLING_BACK, Record, read_record
 from ...units.nvidia_driver.source import SOURCE
 
 # The folder is bcd's own, so the download need not wait for another installer or for a repair of dpkg.
 WITHOUT_DPKG_LOCK = ("-o", "Debug::NoLocking=1")
-FIX = "Check the mirror, the proxy and the free space in /var/cache."
 
 
 def downloading_run(host: Host) -> str:
@@ -60,15 +60,7 @@ def _run_all(host: Host, manager: str, commands: Iterable[tuple[str, ...]], what
         program, *arguments = keeping_downloads(manager, command)
         if manager == "apt":
             arguments = [*WITHOUT_DPKG_LOCK, *arguments]
-        try:
-            host.apply(run((program, *arguments), f"Download {what}"))
-        except StepFailed as error:
-            reason = error.message.replace(f" {' '.join(arguments)}", "")  # a whole driver's packages would hide it
-            raise StepFailed(f"{reason} {FIX}") from None
-        if manager == "zypper":
-            missing = zypper.parse_missing(host.ask(zypper.missing_query((program, *arguments))).out)
-            if missing:
-                raise StepFailed(f"Cannot download {what}: zypper did not get {', '.join(missing)}. {FIX}")
+        download_packages(host, (program, *arguments), what)
 
 
 def resume_downloads(host: Host, owner: str, settings: Mapping[str, Any]) -> None:

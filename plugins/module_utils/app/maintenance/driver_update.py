@@ -9,7 +9,9 @@ outlasts a failure or a kill. The reboot loads the driver.
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Mapping, Sequence
+from functools import reduce
+from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...engine.plan import History, Plan, PlanBuilder
@@ -22,9 +24,13 @@ from ...nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ...nvidia.next_boot.check import check_next_boot
 from ...nvidia.waiting_kernel import ADD_DRIVER, UPDATE_PRECOMPILED
 from ...system.boot.reboot_causes import newest_of_flavour
+from ...system.packages.backends import backend_for
 from ...system.packages.index import refresh
-from ...system.packages.model import version_key
-from ...system.updates import Versions
+from ...system.packages.locks import foreign_locks
+from ...system.packages.mirror import download_packages, fetch_error
+from ...system.packages.model import Transaction, combined, is_driver_version, version_key
+from ...system.packages.overrides import RefreshedHost
+from ...system.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Versions
 from ...units.nvidia_driver.choice import Installation, newest_choice
 from ...units.nvidia_driver.companions import probe_companions
 from ...units.nvidia_driver.headers import plan_headers
@@ -37,37 +43,97 @@ from ...units.nvidia_driver.switch import plan_companions
 from ...units.nvidia_driver.target import Target
 from ...units.nvidia_driver.unit import UNIT as DRIVER
 from .source_keys import renewed_keys
+from .system_update import probe_all
 from .update_reading import installed_versions
 
 WITHOUT_UPDATE = "Or patch without bcd_reboot_update_driver."
 
 
-def update_driver(host: Host, records: StateFiles, only_checks: bool) -> dict[str, Any]:
+class DriverUpdate(NamedTuple):
+    """What the driver's step would do. `kernel_advice` is for a kernel that stays locked all the same."""
+
+    is_possible: bool = False
+    transaction: Transaction = Transaction()
+    downloads: Sequence[tuple[str, ...]] = ()
+    left_out: Sequence[LeftOut] = ()
+    kernel_advice: str = NO_MODULE_YET
+
+
+class NotUpdatable(StepFailed):
+    """The playbook reboot fails with this, whereas patch goes on with `instead`."""
+
+    def __init__(self, cause: str, reason: str) -> None:
+        super().__init__(f"{reason} {WITHOUT_UPDATE}")
+        self.instead = _omitted(cause, reason)
+
+
+def _omitted(cause: str, reason: str) -> DriverUpdate:
+    left_out = LeftOut(cause=cause, packages=[], message=f"The driver is not updated. {reason}")
+    return DriverUpdate(left_out=[left_out], kernel_advice="The kernel is locked with the driver's prebuilt module.")
+
+
+def forecast_driver(host: Host, records: StateFiles) -> DriverUpdate:
+    """Return what `follow_branch` would do with the index as it is."""
+    if NVIDIA_DRIVER not in records.applied():
+        return DriverUpdate(kernel_advice=f"The kernel is locked with the driver. To update both, {ADD_DRIVER}.")
+    try:
+        results = _converge(RefreshedHost(host), records.in_memory(), probe=_probe_for_patch, plan=_plan_forecast)
+    except StepFailed as error:
+        return _omitted(CONFLICT, error.message)
+    forecast: DriverUpdate = results["forecast"]
+    return forecast
+
+
+def download_driver(host: Host, update: DriverUpdate) -> None:
+    if not probe_all(host).journal:  # apt does nothing until dpkg has been repaired
+        for command in update.downloads:
+            download_packages(host, command, "the driver")
+
+
+def follow_branch(host: Host, records: StateFiles) -> None:
+    """Update the driver from the index as it is. Raises StepFailed."""
+    _converge(_with_downloads(host), records, probe=_probe_for_patch, plan=_plan)
+
+
+def _with_downloads(host: Host) -> Host:
+    """Return the host on which a transaction neither refreshes the index nor deletes the system's downloads."""
+    manager = probe_all(host).manager
+    options = {"apt": (), "zypper": ("--no-refresh",)}.get(manager, backend_for(manager).keep_downloads)
+    return RefreshedHost(host, *options)
+
+
+def _converge(host: Host, records: StateFiles, **functions: Any) -> Mapping[str, Any]:
+    """Run the applied unit with another `probe` and `plan`, and return its results. Raises StepFailed."""
+    unit = DRIVER._replace(guard=None, recorded=False, **functions)
+    outcome = converge(Goal(unit, records.applied()[NVIDIA_DRIVER]), host, records)
+    if outcome.failure:
+        raise fetch_error(outcome.failure.message)
+    if not outcome.extra_results:  # the probe waits
+        raise StepFailed(" ".join(wait.message for wait in outcome.pending))
+    return {**outcome.extra_results, "changed": outcome.changed}
+
+
+def update_driver(host: Host, records: StateFiles, only_checks: bool, refreshes: bool = True) -> dict[str, Any]:
     """Return `changed` and a sentence on the `update`. Raises StepFailed.
 
-    A check only refreshes the index, and predicts the `versions`.
+    A check only refreshes the index, downloads, and predicts the `versions`.
     """
-    settings = records.applied().get(NVIDIA_DRIVER)
-    if settings is None:
+    if NVIDIA_DRIVER not in records.applied():
         if version := library_version(host):
             raise StepFailed(
                 f"bcd does not manage driver {version}. To update it, first {ADD_DRIVER}. {WITHOUT_UPDATE}"
             )
         return {"update": f"No driver to update: {NVIDIA_DRIVER} is not applied", "versions": None}
-    unit = DRIVER._replace(probe=_probe, plan=_plan, guard=None, recorded=False)
-    if only_checks:
-        unit = unit._replace(plan=_plan_check)
-        records = records.in_memory()
     with renewed_keys(host):
-        outcome = converge(Goal(unit, settings), host, records)
-        if outcome.failure:
-            raise StepFailed(outcome.failure.message, retryable=outcome.failure.retryable)
-    if "update" not in outcome.extra_results:  # the probe waits
-        raise StepFailed(" ".join(wait.message for wait in outcome.pending))
-    if only_checks and (kernel := outcome.extra_results.get("prebuilt_for")):
-        _require_repair(host, kernel)
-    versions = _versions_after(host, outcome.extra_results.get("choice"))
-    return {"changed": outcome.changed, "update": outcome.extra_results["update"], "versions": versions}
+        if only_checks:
+            results = _converge(host, records.in_memory(), probe=_probe, plan=_plan_check)
+            if kernel := results.get("prebuilt_for"):
+                _require_repair(host, kernel)
+            download_driver(host, results["forecast"])
+        else:
+            results = _converge(host if refreshes else _with_downloads(host), records, probe=_probe, plan=_plan)
+    versions = _versions_after(host, results.get("choice"))
+    return {"changed": results["changed"], "update": results["update"], "versions": versions}
 
 
 def _versions_after(host: Host, choice: Versions | None) -> Versions | None:
@@ -97,13 +163,50 @@ def _probe(host: Host, settings: Settings, history: History) -> State:
     return with_installation(host, observed, installed=False, history=history)
 
 
+def _probe_for_patch(host: Host, settings: Settings, history: History) -> State:
+    """The system's update brings the next kernel, which may supersede one whose headers are no longer offered."""
+    observed = _probe(host, settings, history)
+    if observed.kernels is None:
+        return observed
+    is_required = observed.kernels.is_required and all(kernel.has_headers for kernel in observed.kernels.newer)
+    return observed._replace(kernels=observed.kernels._replace(is_required=is_required, may_add_kernel=False))
+
+
+def _plan_forecast(settings: Settings, observed: State, history: History) -> Plan:
+    return Plan(extra_results={"forecast": _forecast(settings, observed, history)})
+
+
+def _forecast(settings: Settings, observed: State, history: History) -> DriverUpdate:
+    if observed.installation is None:
+        return DriverUpdate()
+    packages = observed.installation.packages
+    driver = [name for name in packages.installed if is_driver_version(packages.version(name))]
+    if any(map(PRECOMPILED.fullmatch, driver)) and not any(packages.installed[name].held for name in driver):
+        return DriverUpdate()  # the system's update moves it
+    try:
+        plan = _plan(settings, observed._replace(kernel_lock=None), history)
+    except NotUpdatable as error:
+        return error.instead
+    if failures := [step.text for step in plan.steps if step.kind == "fail"]:
+        is_locked = foreign_locks(packages, history, dict.fromkeys(driver, ""))
+        return _omitted(SITE if is_locked else CONFLICT, failures[0])
+    return _update_in(plan)
+
+
+def _update_in(plan: Plan) -> DriverUpdate:
+    transaction = reduce(combined, (step.transaction for step in plan.steps if step.transaction), Transaction())
+    downloads = [step.download for step in plan.steps if step.download]
+    return DriverUpdate(is_possible=True, transaction=transaction, downloads=downloads)
+
+
 def _plan_check(settings: Settings, observed: State, history: History) -> Plan:
     """Plan only the refresh of the index, and the steps that say why there can be no update."""
     builder = PlanBuilder()
     if observed.installation and refresh(builder, observed.installation.packages, history):
         return builder.plan()
     plan = _plan(settings, observed._replace(kernel_lock=None, kernels=None), history)
-    return plan._replace(steps=tuple(step for step in plan.steps if step.kind == "fail"))
+    failures = tuple(step for step in plan.steps if step.kind == "fail")
+    return plan._replace(steps=failures, extra_results={**plan.extra_results, "forecast": _update_in(plan)})
 
 
 def _plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -131,9 +234,10 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
         plan_companions(builder, target, observed, history)
         plan_install(builder, target, installation, history, lambda _version, _is_new_kernel: InstallImpact(()))
     elif not (settings.version or must_restore_locks):
-        raise StepFailed(
+        raise NotUpdatable(
+            UNIT_LOCK,
             f"The repositories no longer offer the host's driver of branch {settings.branch} with a module or the "
-            f"headers for its kernel. Roll out another branch with allowNewKernel: true. {WITHOUT_UPDATE}"
+            "headers for its kernel. Roll out another branch with allowNewKernel: true.",
         )
     if observed.kernels and not builder.plan().steps:
         plan_headers(builder, observed.kernels, history)
@@ -142,9 +246,9 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
 
 def _require_updatable(target: Target, installation: Installation) -> None:
     if installation.foreign:
-        raise StepFailed(f"{installation.foreign} {WITHOUT_UPDATE}")
+        raise NotUpdatable(SITE, installation.foreign)
     if any(map(PRECOMPILED.fullmatch, installation.packages.installed)):
-        raise StepFailed(f"bcd installs no precompiled kmod. Omit bcd_reboot_update_driver, {UPDATE_PRECOMPILED}.")
+        raise NotUpdatable(UNIT_LOCK, f"bcd installs no precompiled kmod. To update it, {UPDATE_PRECOMPILED}.")
     flavour = installation.on_disk.flavour if installation.on_disk else target.flavour
     if installation.library and not target.accepts(installation.library, flavour):
-        raise StepFailed(f"The change to driver {target.description} still waits. Roll it out first. {WITHOUT_UPDATE}")
+        raise NotUpdatable(UNIT_LOCK, f"The change to driver {target.description} still waits. Roll it out first.")

@@ -19,7 +19,7 @@ from ...engine.lock import host_lock
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import StateFile
-from ...errors import BcdError, StepFailed
+from ...errors import BcdError, MirrorOutage, StepFailed
 from ...system import kept_drain, patch_record, patch_watch, pool_notes, unverified
 from ..run.options import Limit
 from ..run.ownership import OMITTED, save_owners
@@ -42,6 +42,8 @@ def maintenance_result(params: Fields, check_mode: bool) -> dict[str, Any]:
         if request is None or (check_mode and request not in QUERIES) or (other_run and request in CHANGES):
             return result
         answer = {**QUERIES, **RECORDS, **CHANGES}[request](host, **params["arguments"])
+    except MirrorOutage as error:
+        return {**error_result(error), "is_outage": True}
     except BcdError as error:
         return error_result(error)
     return {**result, **(answer or {})}
@@ -116,11 +118,14 @@ def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
     }
 
 
-def read_patch(_host: Host, scope: Fields, *, refreshes: bool, is_preview: bool) -> Fields:
+def read_patch(host: Host, scope: Fields, *, refreshes: bool, is_preview: bool) -> Fields:
     from . import patch
 
-    with open_host(check_mode=False, what="patch") as (opened, records):
-        updates = patch.read_patch(opened, records, patch.Scope(**scope), refreshes=refreshes, is_preview=is_preview)
+    if host.uid() != 0:
+        raise StepFailed("Only root can read a host's updates. Set become: true for this play.", retryable=False)
+    with open_host(check_mode=is_preview, what="patch") as (opened, records):
+        real = CachedHost(host) if is_preview else opened  # a preview takes no lock, but writes a private index
+        updates = patch.read_patch(real, records, patch.Scope(**scope), refreshes=refreshes, is_preview=is_preview)
     return {"updates": updates}
 
 
@@ -247,7 +252,7 @@ def update_driver(_host: Host, *, only_checks: bool) -> Fields:
     from . import driver_update
 
     with open_host(check_mode=False, what="reboot") as (opened, records):
-        return driver_update.update_driver(opened, records, only_checks=only_checks)
+        return driver_update.update_driver(opened, records, only_checks=only_checks, refreshes=only_checks)
 
 
 def update_system(_host: Host, *, only_checks: bool, refreshes: bool = True) -> Fields:

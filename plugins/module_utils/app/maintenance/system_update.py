@@ -5,28 +5,36 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...engine.step import run
 from ...errors import Hung, StepFailed
 from ...system.packages.apt import CONFIGURE
 from ...system.packages.locks import packages_with_locks
+from ...system.packages.mirror import download_packages, fetch_error
 from ...system.packages.model import Packages
 from ...system.packages.repair import DPKG_FAILED
-from ...system.packages.upgrade import Upgrade, script_warnings, upgrade_for
+from ...system.packages.upgrade import TIMEOUT, Upgrade, script_warnings, upgrade_for
 from ...system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
 from ...system.updates import CONFLICT, Change, LeftOut, Updates
 from .source_keys import renewed_keys
 from .update_guards import refresh_advice, require_finished_dnf, require_package_manager, require_safe_update
 from .update_reading import changes_between, installed_versions, lock_command, read_updates
 
-TIMEOUT = 7200.0  # seconds for months of updates, with a DKMS build for each kernel
 ROUNDS = 2  # zypper may stop after its own update, and a new package may change a source or a pin
+CONFIG_COPIES = ("find", "/etc", "-regex", r".*\.\(dpkg-dist\|ucf-dist\|rpmnew\|rpmsave\)", "-printf", r"%C@ %p\n")
+
+
+class Snapshot(NamedTuple):
+    """A host before or after an update. `config_copies` are the lines of CONFIG_COPIES."""
+
+    packages: Packages
+    config_copies: set[str]
 
 
 def update_system(host: Host, only_checks: bool, refreshes: bool = True) -> dict[str, Any]:
-    """Return `changed`, a sentence on the `update`, and the `updates`. A check only refreshes the index.
+    """Return `changed`, a sentence on the `update`, and the `updates`. A check only refreshes and downloads.
 
     Raises StepFailed.
     """
@@ -40,62 +48,90 @@ def update_system(host: Host, only_checks: bool, refreshes: bool = True) -> dict
 
 
 def _update(host: Host, only_checks: bool, refreshes: bool) -> dict[str, Any]:
-    before = _probe(host)
-    upgrade = upgrade_for(before.manager)
+    observed = probe_all(host)
+    upgrade = upgrade_for(observed.manager)
     if refreshes:
-        _refresh(host, upgrade)
-    require_finished_dnf(host, before)
+        refresh_index(host, upgrade)
+    require_finished_dnf(host, observed)
     if only_checks:
-        resolver, resolution = _resolve_safely(host, upgrade)
-        return {"changed": False, "update": "", "updates": read_updates(resolver, resolution)}
+        updates = _read(host, upgrade)
+        if refreshes and updates["changes"]:
+            download_updates(host, observed, upgrade)
+        return {"changed": False, "update": "", "updates": updates}
 
-    updates = _install(host, before, upgrade)
-    changed = _probe(host).installed != before.installed
-    return {"changed": changed, "update": _describe(updates["changes"]), "updates": updates}
+    before = take_snapshot(host)
+    warnings = install_updates(host, upgrade)
+    return result_of(host, before, updates_since(host, before, _read(host, upgrade), warnings))
 
 
-def _probe(host: Host) -> Packages:
+def _read(host: Host, upgrade: Upgrade) -> Updates:
+    resolver, resolution = _resolve_safely(host, upgrade)
+    return read_updates(resolver, resolution, resolution.transaction)
+
+
+def take_snapshot(host: Host) -> Snapshot:
+    return Snapshot(probe_all(host), set(host.ask(CONFIG_COPIES).out.splitlines()))
+
+
+def probe_all(host: Host) -> Packages:
     return packages_with_locks(host, ("*",), "bcd_reboot_update_system")
 
 
-def _refresh(host: Host, upgrade: Upgrade) -> None:
+def refresh_index(host: Host, upgrade: Upgrade) -> None:
     try:
         host.apply(run(upgrade.refresh, "Refresh the package index"))
     except Hung:  # as on another installer's lock, which has its own advice
         raise
     except StepFailed as error:
-        raise StepFailed(f"{error.message} {refresh_advice(error.message)}") from None
+        raise fetch_error(f"{error.message} {refresh_advice(error.message)}") from None
 
 
 def _resolve_safely(host: Host, upgrade: Upgrade, may_refresh: bool = False) -> tuple[Resolver, Resolution]:
-    resolver = resolver_for(host, _probe(host), upgrade)
+    resolver = resolver_for(host, probe_all(host), upgrade)
     resolution = resolver.resolve()
     if resolution.transaction.problem and may_refresh:  # dnf has no index yet for a source that the update changed
-        _refresh(host, upgrade)
+        refresh_index(host, upgrade)
         resolution = resolver.resolve()
     require_safe_update(host, resolver.observed, resolution)
     return resolver, resolution
 
 
-def _install(host: Host, before: Packages, upgrade: Upgrade) -> Updates:
-    if before.journal:  # apt refuses to run. What dpkg cannot configure yet, the update completes or replaces.
+def download_updates(host: Host, observed: Packages, upgrade: Upgrade) -> None:
+    if not observed.journal:  # apt does nothing until dpkg has been repaired
+        download_packages(host, upgrade.download, "the updates")
+
+
+def install_updates(host: Host, upgrade: Upgrade) -> list[str]:
+    """Return the warnings of the packages' scripts. Raises StepFailed."""
+    if probe_all(host).journal:  # apt refuses to run. What dpkg cannot configure yet, the update completes or replaces.
         host.apply(run(CONFIGURE, "Finish the interrupted dpkg run", ok=(0, DPKG_FAILED), timeout=TIMEOUT))
-    resolver, resolution = _resolve_safely(host, upgrade)
+    _resolve_safely(host, upgrade)
     warnings: list[str] = []
     for _round in range(ROUNDS):
         answer = host.act(run(upgrade.command, "Install the updates", ok=upgrade.ok, timeout=TIMEOUT))
         warnings += script_warnings(answer)
-        resolver, resolution = _resolve_safely(host, upgrade, may_refresh=True)
+        _resolver, resolution = _resolve_safely(host, upgrade, may_refresh=True)
         if not resolution.transaction.incoming:
             break
+    return warnings
 
-    remaining = read_updates(resolver, resolution)
+
+def updates_since(host: Host, before: Snapshot, remaining: Updates, warnings: list[str]) -> Updates:
+    """Return what an update has done. `remaining` is a reading after it."""
+    after = take_snapshot(host)
+    if copies := sorted(line.partition(" ")[2] for line in after.config_copies - before.config_copies):
+        warnings = [*warnings, f"The update left {', '.join(copies)}. Compare each with the configuration in use."]
     return Updates(
-        changes=changes_between(before.installed, resolver.observed.installed),
-        left_out=[*_not_installed(resolver.observed, remaining["changes"]), *remaining["left_out"]],
+        changes=changes_between(before.packages.installed, after.packages.installed),
+        left_out=[*_not_installed(after.packages, remaining["changes"]), *remaining["left_out"]],
         versions=installed_versions(host),
         warnings=list(dict.fromkeys([*warnings, *remaining["warnings"]])),
     )
+
+
+def result_of(host: Host, before: Snapshot, updates: Updates) -> dict[str, Any]:
+    changed = probe_all(host).installed != before.packages.installed
+    return {"changed": changed, "update": _describe(updates["changes"]), "updates": updates}
 
 
 def _not_installed(observed: Packages, pending: list[Change]) -> list[LeftOut]:
@@ -113,6 +149,6 @@ def _not_installed(observed: Packages, pending: list[Change]) -> list[LeftOut]:
 def _describe(changes: list[Change]) -> str:
     count = sum(bool(change["new"]) for change in changes)
     summary = f"Updated or installed {count} {'package' if count == 1 else 'packages'}"
-    if removed := [change["name"] for change in changes if not change["new"]]:
+    if removed := dict.fromkeys(change["name"] for change in changes if not change["new"]):
         summary += f", and removed {', '.join(removed)}"
     return summary

@@ -45,11 +45,10 @@ RELEASEVER_FILES = ("/etc/dnf/vars/releasever", "/etc/yum/vars/releasever")
 RELEASE_PACKAGE = "system-release"
 
 
-def read_updates(resolver: Resolver, resolution: Resolution) -> Updates:
-    """Return what the resolved update would do. Raises StepFailed."""
+def read_updates(resolver: Resolver, resolution: Resolution, transaction: Transaction) -> Updates:
+    """Return what the transaction would do, and what the resolved update leaves out. Raises StepFailed."""
     host = resolver.host
     observed = resolver.observed
-    transaction = resolution.transaction
     updates = Updates(
         changes=changes_between(observed.installed, _installed_after(observed, transaction)),
         left_out=_group_by_cause(host, observed, resolver.obstacles(resolution)),

@@ -161,9 +161,8 @@ def parse_preview(answer: Answer) -> Transaction:
         for replacing, name, version in ROW.findall(rows):
             found["obsoleted" if replacing else section].append(Package(name, without_zero_epoch(version)))
     removed, obsoleted = (tuple(package.name for package in found[section]) for section in ("removed", "obsoleted"))
-    return Transaction(
-        tuple(found["installed"]), tuple(found["upgraded"]), tuple(found["downgraded"]), removed, obsoleted
-    )
+    installed, upgraded, downgraded = (tuple(found[section]) for section in ("installed", "upgraded", "downgraded"))
+    return Transaction(installed, upgraded, downgraded, removed, obsoleted, removed_builds=tuple(found["removed"]))
 
 
 class Dialect(NamedTuple):

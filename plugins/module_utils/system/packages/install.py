@@ -256,7 +256,7 @@ def _transaction_step(observed: Packages, change: _Change) -> Step:
         disruption=request.disruption,
     )
     if change.preview is not None:
-        step = step._replace(diff=as_diff(change.preview, observed))
+        step = step._replace(diff=as_diff(change.preview, observed), transaction=change.preview)
     return step._replace(
         download=download_command(observed, order, transaction),
         note=describe(change.preview, observed.manager),

@@ -80,6 +80,7 @@ class Transaction(NamedTuple):
     obsoleted: tuple[str, ...] = ()
     problem: str = ""
     dependencies: tuple[Wanted, ...] = ()
+    removed_builds: tuple[Package, ...] = ()  # on rpm systems, where other versions may stay
 
     @property
     def incoming(self) -> tuple[Package, ...]:
@@ -94,6 +95,16 @@ class Transaction(NamedTuple):
         """The names of which no version stays."""
         stays = {package.name for package in self.incoming}
         return tuple(name for name in dict.fromkeys((*self.removed, *self.obsoleted)) if name not in stays)
+
+    @property
+    def names(self) -> set[str]:
+        return {*dict(self.incoming_builds), *self.outgoing}
+
+
+def combined(first: Transaction, second: Transaction) -> Transaction:
+    """Return the effects of two transactions that were resolved apart."""
+    fields = {name: getattr(first, name) + getattr(second, name) for name in Transaction._fields}
+    return Transaction(**fields)._replace(removed_builds=tuple(dict.fromkeys(fields["removed_builds"])))
 
 
 class Packages(NamedTuple):

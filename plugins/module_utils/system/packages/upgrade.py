@@ -11,6 +11,7 @@ from typing import NamedTuple
 from ...engine.observations import Answer
 from . import apt, zypper
 
+TIMEOUT = 7200.0  # seconds for months of updates, with a DKMS build for each kernel
 ZYPPER_SCRIPT_FAILED = 107  # every package is installed all the same
 FAILED_SCRIPTS = (
     r"Error in \S+ scriptlet in rpm package (\S+)",  # dnf 4
@@ -34,6 +35,12 @@ class Upgrade(NamedTuple):
     def command(self) -> tuple[str, ...]:
         return (*self.program, *self.action)
 
+    @property
+    def download(self) -> tuple[str, ...]:
+        if self.program[0] == "apt-get":
+            return (*self.program, "--download-only", *self.action)
+        return (*self.command, "--downloadonly" if self.program[0] == "dnf" else "--download-only")
+
 
 def upgrade_for(manager: str) -> Upgrade:
     """Return the commands of "apt", "dnf", "dnf5" or "zypper"."""
@@ -51,10 +58,11 @@ def upgrade_for(manager: str) -> Upgrade:
             refresh=zypper.ZYPPER.refresh,
             ok=(*zypper.INSTALL_OK, ZYPPER_SCRIPT_FAILED),
         )
+    same_index = "--setopt=cacheonly=metadata" if manager == "dnf5" else "--setopt=*.metadata_expire=-1"
     # With best=True, one update that a lock keeps back fails the whole transaction.
     return Upgrade(
         program=("dnf", "-y", "--setopt=best=False"),
-        action=("upgrade",),
+        action=(same_index, "upgrade"),
         refresh=("dnf", "-y", "--setopt=*.skip_if_unavailable=False", "makecache", "--refresh"),
     )
 

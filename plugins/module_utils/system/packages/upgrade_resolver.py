@@ -60,6 +60,10 @@ class Resolver:
         """Return why that update leaves each package out."""
         raise NotImplementedError
 
+    def without_locks(self) -> Transaction:
+        """Resolve it as if nothing were locked."""
+        raise NotImplementedError
+
     def _ask(self, *argv: str) -> Answer:
         return self.host.ask(argv, timeout=WAIT_SECONDS)
 
@@ -113,6 +117,9 @@ class AptResolver(Resolver):
         found.update(dict.fromkeys(self._pinned(actual), Obstacle.LOCK))
         return dict.fromkeys(actual.kept, Obstacle.CONFLICT) | found
 
+    def without_locks(self) -> Transaction:
+        return self.resolve(*WITHOUT_HOLDS).transaction
+
     def _pinned(self, actual: Resolution) -> list[str]:
         """Return the packages whose own pin hides an update. The priority of a whole source is no such pin."""
         pins = re.findall(r"^ +(\S+) -> ", self._list("apt-cache", "policy"), re.MULTILINE)
@@ -151,6 +158,9 @@ class DnfResolver(Resolver):
             **dict.fromkeys(self._offered(unlocked) - self._offered(actual), Obstacle.LOCK),
         }
 
+    def without_locks(self) -> Transaction:
+        return self.resolve(*WITHOUT_EXCLUDES[self.observed.manager]).transaction
+
 
 class ZypperResolver(Resolver):
     def resolve(self) -> Resolution:
@@ -162,10 +172,13 @@ class ZypperResolver(Resolver):
         newer -= {*self._offered(actual), *actual.transaction.outgoing}
         if not newer:
             return {}
-        freed = newer & self._offered(Resolution(zypper.parse_preview(self._unlocked())))
+        freed = newer & self._offered(Resolution(self.without_locks()))
         found = dict.fromkeys(freed, Obstacle.OTHER_LOCK)
         found.update(dict.fromkeys(self._candidates(sorted(newer - freed)), Obstacle.CONFLICT))
         return found | dict.fromkeys(filter(self._is_held, found), Obstacle.LOCK)
+
+    def without_locks(self) -> Transaction:
+        return zypper.parse_preview(self._unlocked())
 
     def _candidates(self, names: list[str]) -> list[str]:
         """Drop those whose newer version has another vendor or a lower priority, which zypper does not even try."""

@@ -128,7 +128,8 @@ def parse_preview(answer: Answer) -> Transaction:
         return tuple(Package(solvable["name"], solvable["edition"]) for solvable in _packages(text))
 
     removed = tuple(package.name for package in section("remove"))
-    return Transaction(section("install"), section("upgrade|reinstall"), section("downgrade"), obsoleted=removed)
+    incoming = Transaction(section("install"), section("upgrade|reinstall"), section("downgrade"))
+    return incoming._replace(obsoleted=removed, removed_builds=section("remove"))
 
 
 def resolve(observed: Packages, order: Order, history: History) -> Transaction:

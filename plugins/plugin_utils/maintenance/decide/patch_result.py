@@ -9,21 +9,26 @@ from collections.abc import Sequence
 
 from ....module_utils.system.packages.model import version_key
 from ....module_utils.system.patch_record import PatchRecord
-from ....module_utils.system.updates import KERNEL_LOCK, KERNEL_NOT_BOOTED, NOT_REQUESTED, LeftOut, Updates, missing
+from ....module_utils.system.updates import (
+    KERNEL_LOCK,
+    KERNEL_NOT_BOOTED,
+    NO_MODULE_YET,
+    NOT_REQUESTED,
+    LeftOut,
+    Updates,
+    missing,
+)
 from ..model.facts import Facts
 from ..model.work import Request
 
 REMEMBERED_REQUESTS = 20
 ONLY_DRIVER = "Only the driver was updated. Also set bcd_reboot_update_system=true."
-NO_MODULE_YET = (
-    "No driver that the settings allow has a prebuilt module for the newest kernel. If version is set, roll out a "
-    "newer one with allowNewKernel: true. Otherwise try again once the repositories have the module."
-)
 
 
 def with_locked_kernel(left_out: Sequence[LeftOut], facts: Facts, request: Request) -> list[LeftOut]:
     """Add the kernel that bcd's lock keeps back, which also the site's own tasks cannot install."""
-    if not facts.boot.waiting_kernel:
+    is_in_reading = request.cutoff and request.updates_system  # which also knows the exclusions
+    if is_in_reading or not facts.boot.waiting_kernel:
         return list(left_out)
     others = [group for group in left_out if group["cause"] != KERNEL_LOCK]
     packages = [name for group in left_out if group["cause"] == KERNEL_LOCK for name in group["packages"]]

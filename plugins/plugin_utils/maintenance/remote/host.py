@@ -57,6 +57,11 @@ def _scope(request: Request) -> dict[str, Any]:
     return {"exclude": list(request.exclude), "follows_driver": request.updates_driver}
 
 
+def _check_failure(result: Result) -> str:
+    """Return the reason code for a failed check of the updates."""
+    return "PackagesUnavailable" if result.get("is_outage") else "UpdateFailed"
+
+
 class RemoteHost(Journal):
     """A host in maintenance. A failure raises Stop, unless the method returns a `Result` or `Packages`."""
 
@@ -185,7 +190,8 @@ class RemoteHost(Journal):
     def update_driver(self, *, only_checks: bool) -> tuple[str, Versions | None]:
         """Install the newest release of the applied driver. Return a description, and the versions of a check."""
         result = self._send_leased("update_driver", only_checks=only_checks)
-        stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the driver: ")
+        code = _check_failure(result) if only_checks else "UpdateFailed"
+        stop_if(problem_of(result), code, prefix="Cannot update the driver: ")
         return str(result["update"]), result.get("versions")
 
     def read_updates(self, request: Request, *, refreshes: bool, is_preview: bool = False) -> Updates:
@@ -194,7 +200,7 @@ class RemoteHost(Journal):
             result = self._send("read_patch", scope=_scope(request), refreshes=refreshes, is_preview=is_preview)
         else:
             result = self._send_leased("update_system", only_checks=True, refreshes=refreshes)
-        stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the system: ")
+        stop_if(problem_of(result), _check_failure(result), prefix="Cannot update the system: ")
         return cast("Updates", result["updates"])
 
     def update_system(self, request: Request) -> Updates:

@@ -1,0 +1,86 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Remove the kernels that the package manager no longer wants, before an update needs their space in /boot."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from ...engine.host import Host
+from ...engine.package_lock import WAIT_SECONDS
+from ...engine.step import run
+from ...system.boot.next_kernel import next_kernel
+from ...system.kernel.modules import running_release
+from ...system.packages import apt, dnf, zypper
+from ...system.packages.backends import backend_for
+from ...system.packages.model import Package, Packages, Transaction
+from ...system.packages.overrides import ANY_STATUS
+from ...system.packages.preview import KERNELS
+from .update_exclusions import is_excluded
+from .update_reading import kernel_release
+
+PURGE_KERNELS = (*zypper.NON_INTERACTIVE, "--no-refresh", "--xmlout", "purge-kernels", "--dry-run")
+
+
+class OldKernels(NamedTuple):
+    packages: Sequence[Package] = ()
+    options: tuple[str, ...] = ()  # which keep the update from removing any other
+
+
+def find_old_kernels(host: Host, observed: Packages, update: Transaction, exclude: Sequence[str]) -> OldKernels:
+    """The running kernel, the default one, and any that is locked or excluded stay. Without an update, all do."""
+    if not update.incoming and all(package.whole for package in observed.installed.values()):
+        return OldKernels()
+    needed = (running_release(host), next_kernel(host))
+
+    def must_stay(package: Package) -> bool:
+        if KERNELS.fullmatch(package.name) and kernel_release(package, observed) in needed:
+            return True
+        return backend_for(observed.manager).locked(observed.locks, package) or is_excluded(package, exclude)
+
+    if observed.manager == "apt":
+        kernels = [kernel for kernel in _unused_deb_kernels(host, observed) if not any(map(must_stay, kernel))]
+        return OldKernels([package for kernel in kernels for package in kernel])
+    if observed.manager == "zypper":
+        update = zypper.parse_preview(host.ask(PURGE_KERNELS, timeout=WAIT_SECONDS))
+    kept = {package.version for package in update.removed_builds if must_stay(package)}
+    old = [it for it in update.removed_builds if it.name.startswith("kernel") and it.version not in kept]
+    if kept:
+        return OldKernels(old, () if observed.manager == "zypper" else ("--setopt=installonly_limit=0",))
+    modules = [it for it in update.removed_builds if re.search(r"^kmod-.*\d\.\d|-kmp-", it.name)]
+    return OldKernels([*old, *modules] if old else ())
+
+
+def _unused_deb_kernels(host: Host, observed: Packages) -> list[list[Package]]:
+    """Return the packages of each kernel that autoremove would remove, and that can go without any other package."""
+
+    def removed_by(*action: str) -> set[str]:
+        return set(apt.parse_simulation(host.ask(("apt-get", "-s", *action), timeout=WAIT_SECONDS)).removed)
+
+    images = set(filter(KERNELS.fullmatch, observed.installed))
+    unused = removed_by("--fix-broken", "autoremove") if len(images) > 1 else set()
+    kernels = []
+    for number in sorted(set(map(_number, images)) - set(map(_number, images - unused)) - {""}):
+        names = [name for name in observed.installed if name in unused and _number(name) == number]
+        if removed_by("remove", *names).issubset(names):
+            kernels.append([observed.installed[name] for name in names])
+    return kernels
+
+
+def _number(name: str) -> str:
+    """Return the part of a release that the names of all its debs have, such as "6.8.0-90"."""
+    match = re.search(r"-(\d+\.\d+\.\d+(-\d+)?)", name)
+    return match[1] if match else ""
+
+
+def remove_old_kernels(host: Host, manager: str, packages: Sequence[Package]) -> None:
+    """dpkg and rpm remove only what is named, even after a full /boot has broken an update. The caller reads back."""
+    if manager == "apt":
+        command = ("dpkg", "--purge", *(package.name for package in packages))
+    else:
+        command = ("rpm", "-e", *(dnf.spec(package.name, package.version) for package in packages))
+    if packages:
+        host.apply(run(command, "Remove the old kernels", ok=ANY_STATUS))

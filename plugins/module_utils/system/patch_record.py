@@ -40,6 +40,7 @@ RESULT_SHAPE = {
     "known": ([str], None),
     "failed": VERSIONS_SHAPE,
     "sickness": (str, None),
+    "abandoned_kernel": (str, None),
     "is_ignored": (bool, None),
 }
 PLAIN = re.compile(r"[\w./:+-]+", re.ASCII)  # Ansible would evaluate or split other values of -e
@@ -82,6 +83,7 @@ class PatchRecord(NamedTuple):
     # The host as a canary
     failed: Versions | None = None  # it fell sick with these, or went back from them
     sickness: str = ""
+    abandoned_kernel: str = ""  # it went back from this one
     is_ignored: bool = False  # by bcd_reboot_ignore_failed, until its next patch
 
     @property

@@ -23,7 +23,7 @@ ALSO_NAMES = "bcd|bootc|dcgmi|dkms|docker|dpkg|kubeadm|modprobe|nvidia-ctk|nvidi
 START = rf"(?:(?:{PROGRAMS})|(?:(?<=[Rr]un )|(?<=[Rr]un: ))(?:{ALSO_NAMES})) "
 # A quoted argument may have a sentence of its own, and an inventory may be a list that ends in a comma.
 COMMAND = rf"{START}(?:(?<=[ =])'[^']*'|-i \S+|.)*?(?:[.,](?= )|$)"
-WORD = re.compile(rf" *(?:{COMMAND}|-e \S+(?: -e \S+)*|\S+)")
+WORD = re.compile(rf" *(?:`[^`]*`\S*|{COMMAND}|-e \S+(?: -e \S+)*|\S+)")
 
 
 def wrap(text: str, width: int = COLUMNS, indent: str = HANGING_INDENT) -> list[str]:

@@ -94,10 +94,10 @@ class Guest:
     def exists(self, path):
         return self.run(f"if test -e {shlex.quote(path)}; then echo yes; fi").stdout == "yes\n"
 
-    def reboot(self, at_console=None):
+    def reboot(self, at_console=None, command="systemctl reboot"):
         """Reboot, call at_console() if the boot needs an answer, and wait for its end."""
         boots = self._boots()
-        self.run("systemctl reboot", check=False)  # the connection may end first
+        self.run(command, check=False)  # the connection may end first
         if at_console:
             at_console()
         self._wait_for_boot(boots + 1)

@@ -135,7 +135,8 @@ class Apt:
             return Answer(0, "")
         specs = [spec if verb == "install" else f"{spec}-" for spec in argv[argv.index(verb) + 1 :]]
         preferences = ""
-        if any(re.search("::Preferences=(?!/dev/null)", word) for word in argv):  # a fake host passes on no files
+        has_pins = any(re.search("::Preferences=(?!/dev/null)", word) for word in argv)
+        if specs and has_pins:  # a fake host passes on no files
             preferences = f"Pin: version {specs[0].partition('=')[2].partition('-')[0]}*\n"
         try:
             after = self._resolve(specs, preferences)

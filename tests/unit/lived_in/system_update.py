@@ -21,7 +21,8 @@ from tests.unit.fakes import boot_machines
 from tests.unit.fakes.driver_archives import Deb
 
 NEW_KERNEL = "6.8.0-90-generic"
-KERNEL_VERSIONS = {RELEASE: "6.8.0-88.89", NEW_KERNEL: "6.8.0-90.91"}
+NEXT_KERNEL = "6.8.0-94-generic"
+KERNEL_VERSIONS = {RELEASE: "6.8.0-88.89", NEW_KERNEL: "6.8.0-90.91", NEXT_KERNEL: "6.8.0-94.96"}
 DRIVER_UPDATES = {570: "570.195.03", 580: "580.126.09"}
 MENU = "/boot/grub/grub.cfg"
 
@@ -66,6 +67,8 @@ class Kernels:
         self.running = self.default = RELEASE
         self.installed = [boot_machines.FIRST, boot_machines.SECOND]  # the base fake's, which no package has
         self.modules, self.failing_builds = {}, set()
+        self.diverted = set()
+        host.programs["dpkg-divert"] = self._divert
         host.programs.update({"modinfo": self._modinfo, "dkms": self._dkms, "update-grub": self._update_grub})
 
     def follow_packages(self):
@@ -118,14 +121,21 @@ class Kernels:
         answer = boot_machines.update_grub(host, argv)
         arguments = re.search(r"\tlinux\t\S+ (.*)", host.text(MENU))[1]
         lines = ["### BEGIN /etc/grub.d/10_linux ###"]
-        for release in reversed(self.installed):
+        listed = [release for release in self.installed if release not in self.diverted]
+        for release in reversed(listed):
             lines += ["menuentry 'Ubuntu' {", f"\tlinux\t/boot/vmlinuz-{release} {arguments}"]
             if host.exists(f"/boot/initrd.img-{release}"):
                 lines.append(f"\tinitrd\t/boot/initrd.img-{release}")
             lines.append("}")
         host.put(MENU, "\n".join((*lines, "### END /etc/grub.d/10_linux ###", "")))
-        self.default = self.installed[-1]
+        self.default = listed[-1]
         return answer
+
+    def _divert(self, host, argv):
+        aside, image = argv[-2:]
+        host.files[aside] = host.files.pop(image)
+        self.diverted.add(image.removeprefix("/boot/vmlinuz-"))
+        return Answer(0, "")
 
     def _built_module(self, release):
         version = self.host.version_of("nvidia-dkms")

@@ -36,6 +36,7 @@ from .clients.pause import find_clients
 from .clients.work import find_guests, find_work
 from .mig_persistence import mig_returns_at_boot
 from .usable import unusable
+from .way_back import old_kernel_commands
 
 
 def probe_host(
@@ -52,6 +53,8 @@ def probe_host(
         "kept_drain": lambda context: list(kept_drain.FILE.read(context.host) or ()),
         "patch_watch": lambda context: list(patch_watch.FILE.read(context.host) or ()),
         "pool_notes": _pool_notes,
+        "old_kernel_commands": lambda context: old_kernel_commands(context.host),
+        "has_debs": lambda context: bool(context.host.which("apt-get")),
         "pid_namespace": lambda context: context.host.link("/proc/self/ns/pid") or "",
         "open_reset": lambda context: bool(reset_record.read_record(context.host).gpus),
         "rollout_run": lambda context: rollout_run(context.host),

@@ -20,6 +20,7 @@ from ....module_utils.system.updates import (
 )
 from ..model.facts import Facts
 from ..model.work import Request
+from .way_back import left_by_way_back
 
 REMEMBERED_REQUESTS = 20
 ONLY_DRIVER = "Only the driver was updated. Also set bcd_reboot_update_system=true."
@@ -44,7 +45,7 @@ def left_by_driver_update(updates: Updates) -> list[LeftOut]:
     return [LeftOut(cause=NOT_REQUESTED, packages=names, message=ONLY_DRIVER), *updates["left_out"]]
 
 
-def finished_record(record: PatchRecord, running_kernel: str, now: int) -> PatchRecord:
+def finished_record(record: PatchRecord, facts: Facts, request: Request, now: int) -> PatchRecord:
     """Return the record of a host that has passed the verification of its request."""
     history = record.history()
     if record.request and record.request not in record.finished:
@@ -56,7 +57,8 @@ def finished_record(record: PatchRecord, running_kernel: str, now: int) -> Patch
     if not record.has_installed:
         return history
     installed = record.after["kernel"] if record.after else ""
-    left_out = [*unbooted_kernel(installed, running_kernel), *record.left_out]
+    abandoned = left_by_way_back(facts, installed, record.left_out, request.exclude)
+    left_out = [*(abandoned or unbooted_kernel(installed, facts.boot.kernel)), *record.left_out]
     history = history._replace(left_out=left_out, updated_at=now, reboots=[])
     return history if missing(left_out) else history._replace(patched_at=now)
 

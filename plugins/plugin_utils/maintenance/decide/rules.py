@@ -126,6 +126,7 @@ RULES = (
     ),
     Rule("DevicesHeld", SKIP, reboot.host_has_hold_or_vm, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED),
     Rule("NextBootBroken", FAIL, boot.next_boot_would_stay_broken, WorkKind.REBOOT, Moment.BEFORE_EVICTION),
+    Rule("NextBootBroken", FAIL, boot.patch_would_boot_abandoned_kernel, WorkKind.PATCH),
     Rule("CannotRebootController", FAIL, boot.controller_cannot_patch_itself, WorkKind.REBOOT),
     Rule("DevicesWouldBeLost", SKIP, boot.mig_would_not_return, WorkKind.REBOOT),
     Rule("GpuInUse", SKIP, reboot.workload_would_survive_drain, WorkKind.REBOOT),

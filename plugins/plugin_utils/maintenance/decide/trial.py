@@ -15,12 +15,8 @@ from ..model.facts import Facts
 from ..model.trial import Trial
 from ..model.work import Work, WorkKind
 from .availability import has_unproven_work
+from .way_back import abandoned_kernel, name_pair, versions_to_boot
 from .work.reboot import HEALTH_CAUSE, reboot_causes
-
-
-def name_pair(versions: Versions) -> str:
-    driver = f" with driver {versions['driver']}" if versions["driver"] else ""
-    return f"kernel {versions['kernel']}{driver}"
 
 
 def newest_versions(predictions: Sequence[Versions]) -> Versions:
@@ -44,6 +40,9 @@ def record_with_fault(facts: Facts) -> PatchRecord:
     if not record.has_booted_patch(facts.boot.id):
         return record
     boots_old_by_default = any(group["cause"] == KERNEL_NOT_BOOTED for group in record.left_out)
+    if abandoned := abandoned_kernel(facts):
+        record = record._replace(abandoned_kernel=abandoned)
+        boots_old_by_default = False
     if _runs_older(facts, record.after) and not boots_old_by_default and record.failed != record.after:
         return record._replace(failed=record.after, sickness="")
     findings = [f"{finding.pci} {finding.code}" for finding in facts.nvidia.findings or ()]
@@ -75,7 +74,8 @@ def awaits_patch_reboot(facts: Facts) -> bool:
     return facts.stored.patch.phase == PATCHED and facts.stored.patch.boot_id == facts.boot.id
 
 
-def _has_failed_patch(facts: Facts) -> bool:
+def has_failed_patch(facts: Facts) -> bool:
+    """Return whether the host has a patch that has not passed its verification."""
     unverified = facts.stored.unverified
     if unverified and unverified["playbook"] == REBOOT and not unverified["boot_id"] and facts.stored.patch.after:
         return True  # a probe between two waves has taken it out
@@ -93,13 +93,13 @@ def read_trial(facts: Facts, work: Work) -> Trial:
     return Trial(
         pair=name_pair(record.failed) if record.failed and fault else pair,
         fault=fault,
-        has_failed_patch=_has_failed_patch(facts),
+        has_failed_patch=has_failed_patch(facts),
         is_ignored=record.is_ignored,
         is_saved=record == facts.stored.patch,
         request=record.request or record.last_request,
         installed=name_pair(record.after) if record.after else "",
         updated_at=record.updated_at,
         awaits_patch=WorkKind.PATCH in work.kinds and Need.PATCH not in facts.maintenance.needs,
-        predicted=name_pair(updates["versions"]) if updates else "",
+        predicted=name_pair(versions_to_boot(facts, updates["versions"])) if updates else "",
         needs_recovery=needs_recovery_reboot(facts, work),
     )

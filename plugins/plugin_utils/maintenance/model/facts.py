@@ -138,6 +138,7 @@ class NextBoot(Fact):
 
     problems: Mapping[str, str] = field(default_factory=dict)
     menu_problems: Mapping[str, str] = field(default_factory=dict)
+    release: str | None = None
 
 
 @dataclass(frozen=True)
@@ -170,6 +171,8 @@ class BootFacts(NamedTuple):
     pid_namespace: str = ""
     kernel: str = ""
     newest_kernel: str = ""  # that is installed; needs `health`
+    old_kernel_commands: Sequence[str] = ()  # they make the kernel from before the last patch the default
+    has_debs: bool = False
     going_down: str = ""
     next: NextBoot = NextBoot()
     is_required: bool | None = None

@@ -70,6 +70,8 @@ def _boot(values: Result) -> BootFacts:
         pid_namespace=values.get("pid_namespace") or "",
         kernel=values.get("kernel") or "",
         newest_kernel=values.get("newest_kernel") or "",
+        old_kernel_commands=values.get("old_kernel_commands") or (),
+        has_debs=bool(values.get("has_debs")),
         going_down=values.get("going_down") or "",
         next=_next_boot(values),
         is_required=values.get("reboot_required"),

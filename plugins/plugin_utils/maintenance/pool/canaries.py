@@ -51,7 +51,10 @@ def canary_dates(trials: Collection[Trial], requests: Collection[Request]) -> di
 def failed_pair_blocker(pair: str, faults: Faults) -> Blocker:
     named = join_first((f"{host} ({fault})" for host, fault in faults.items()), MAX_HOSTS)
     problem = f"No further host gets {pair}, because of {named}."
-    advice = "Lock those packages, or wait for newer ones. Your own patch tasks then need a new bcd_reboot_request."
+    advice = (
+        "Lock those packages, add them to bcd_patch_exclude, or wait for newer ones. Your own patch tasks then need a "
+        "new bcd_reboot_request."
+    )
     return _blocker(f"{problem} {advice}", faults)
 
 

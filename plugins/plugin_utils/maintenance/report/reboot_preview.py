@@ -24,11 +24,12 @@ from ...sentences import sentences
 from ..decide.availability import borrowed_drain
 from ..decide.occupancy import Occupancy
 from ..decide.regressions import subjects_of
+from ..decide.way_back import versions_to_boot
 from ..decide.work.patch import expected_left_out
 from ..decide.work.reboot import awaited_units, reboot_causes
 from ..model.facts import Facts
 from ..model.schedule import format_moment
-from ..model.work import Reboot, Work, WorkKind
+from ..model.work import Reboot, Request, Work, WorkKind
 from .lines import BROKEN_BOOT, KERNEL_WAITS, LEFT_OUT, NEEDS_REQUEST, NOT_FULLY_PATCHED, NOT_PATCHED, HostPreview, Line
 from .units import MAY_REBOOT_AGAIN, following_line, following_units, reboot_conditions, restore_line
 from .workloads import job_line, label_warning, workload_lines
@@ -71,7 +72,7 @@ def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
     if not waits:
         lines.append(("", describe_ended_workloads(occupancy.remaining)))
     if is_patch and reboot.reading.updates:
-        return [lines[0], *_update_lines(occupancy, reboot.reading.updates), *lines[1:]]
+        return [lines[0], *_update_lines(occupancy, reboot.request, reboot.reading.updates), *lines[1:]]
     if is_patch and reboot.request.updates_driver and NVIDIA_DRIVER in occupancy.facts.stored.applied:
         lines.append(("Update", f"{NVIDIA_DRIVER}, within its settings."))
     if is_patch and reboot.request.updates_system:
@@ -79,8 +80,9 @@ def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
     return lines
 
 
-def _update_lines(occupancy: Occupancy, updates: Updates) -> list[Line]:
-    left_out = expected_left_out(occupancy.facts, updates)
+def _update_lines(occupancy: Occupancy, request: Request, updates: Updates) -> list[Line]:
+    left_out = expected_left_out(occupancy.facts, request, updates)
+    updates = {**updates, "versions": versions_to_boot(occupancy.facts, updates["versions"])}
     shows_all = occupancy.options.shows_diff
     most = sys.maxsize if shows_all else MAX_NAMES
     return [

@@ -13,6 +13,7 @@ from ....module_utils.system.maintenance_state import ROLLOUT
 from ....module_utils.system.unverified import Unverified
 from ...roles.maintenance_settings import Playbook
 from ..decide.regressions import failed_since
+from ..decide.way_back import describe_way_back
 from ..model.blocker import FAILED_OUTSIDE_RUN, Blocker, Effect
 from ..model.options import Options
 from ..model.outcome import Outcome
@@ -52,6 +53,8 @@ def visit_host(ledger: Ledger, host: RemoteHost, entry: Entry, playbook: Playboo
         ledger.stop_pool(member, Blocker(FAILED_OUTSIDE_RUN, Effect.STOP_POOL, f"{message} Include it in the run."))
     else:
         blocker = Blocker("FailedSinceChange", Effect.STOP_POOL, message)
+        if entry.trial.awaits_patch:
+            blocker = blocker.followed_by(describe_way_back(facts))
         remains = "It has the change, and " + ("is kept out of service." if facts.is_probed else "does not answer.")
         next_run = AFTER_FAILURE if playbook == ROLLOUT else None
         with ledger.editing(member.pool) as pool:

@@ -14,7 +14,8 @@ from ....module_utils.system.updates import missing
 from ..decide.availability import borrowed_drain
 from ..decide.decision import Decision, decide, unfinished_patch
 from ..decide.situation import Moment
-from ..decide.trial import needs_recovery_reboot
+from ..decide.trial import has_failed_patch, needs_recovery_reboot
+from ..decide.way_back import describe_way_back
 from ..decide.work.reboot import awaited_units, find_reboot
 from ..model.blocker import (
     CANARY_FAILED,
@@ -96,17 +97,20 @@ def _drain_and_reboot(context: Context) -> Outcome:
             return outcome._replace(blocker=stop.blocker) if outcome.keeps_drain else outcome
         return _end_drain(context, stop.blocker, stop.jobs)
 
+    way_back = ""
     try:
         if WorkKind.PATCH in context.work.kinds:
             record = patch_host(context, facts, driver_update)
             facts = await_idle(context)
             if context.options.is_local:
                 return _leave_reboot_to_operator(context, record)
+        if record and record.has_installed:
+            way_back = describe_way_back(facts)
         reboot_host(context, facts, _purpose(record, facts))
         return _verify_and_return(context, WORK, record, rejected_pods)
     except Stop as stop:
         keep_out(context)  # someone may have returned it to service meanwhile
-        return _failed(context, stop.blocker, is_cordoned=context.cordons, is_drained=context.drains_slurm)
+        return _failed(context, stop.blocker, way_back, is_cordoned=context.cordons, is_drained=context.drains_slurm)
 
 
 def _leave_reboot_to_operator(context: Context, record: PatchRecord) -> Outcome:
@@ -192,7 +196,8 @@ def _still_unverified(context: Context, blocker: Blocker) -> Outcome:
     start = context.start
     if start.nvidia.driver.has_mismatch:  # an update has come since the boot that was to be verified
         blocker = blocker.after_run(REBOOT_AGAIN)
-    return _failed(context, blocker, is_cordoned=(start.node or Node()).cordoned_by == "us", is_drained=False)
+    way_back = describe_way_back(start) if has_failed_patch(start) else ""
+    return _failed(context, blocker, way_back, is_cordoned=(start.node or Node()).cordoned_by == "us", is_drained=False)
 
 
 def _verify_and_return(
@@ -239,6 +244,8 @@ def _outcome_of_return(
             condition=returned.condition,
         )
     failure = returned.failure.after_run(next_run)
+    if record and record.has_installed:
+        failure = failure.followed_by(describe_way_back(context.probe()))
     if record or request.is_given:  # an update that breaks the kubelet would break the next host's too
         return Outcome(failure.with_effect(Effect.STOP_POOL), is_unavailable=True)
     return Outcome(failure.with_effect(Effect.FAIL), is_unavailable=True, is_verified=True)
@@ -288,10 +295,12 @@ def _end_drain(context: Context, blocker: Blocker | None, jobs: str = "") -> Out
     return release_unchanged(context, blocker, jobs)
 
 
-def _failed(context: Context, cause: Blocker, *, is_cordoned: bool, is_drained: bool) -> Outcome:
+def _failed(context: Context, cause: Blocker, way_back: str, *, is_cordoned: bool, is_drained: bool) -> Outcome:
     """Return the outcome of a changed host. A GPU that has kept its old fault says nothing about the pool."""
     cause = postpone_retest(context, cause)
     failure = cause.with_effect(Effect.FAIL if cause.code == GPU_STILL_UNHEALTHY else Effect.STOP_POOL)
+    if failure.effect is Effect.STOP_POOL:
+        failure = failure.followed_by(way_back)
     if is_cordoned and context.start.node:
         failure = failure.followed_by(f"Node {context.start.node.name} stays cordoned until a run verifies the host.")
     if is_drained:

@@ -6,12 +6,13 @@
 from __future__ import annotations
 
 from ....module_utils.system.updates import Versions
-from ..decide.trial import name_pair, record_with_fault
+from ..decide.trial import record_with_fault
+from ..decide.way_back import abandoned_kernel, name_pair, refuse_abandoned_kernel, versions_to_boot
 from ..model.blocker import PATCH_UNFINISHED, Blocker, Effect
 from ..model.facts import Facts
 from ..model.trial import PairRequest
 from ..remote.host import RemoteHost
-from ..remote.stops import Stop
+from ..remote.stops import Stop, stop_if
 from .context import Context, raise_blocker
 
 
@@ -20,10 +21,15 @@ def require_canary(context: Context, versions: Versions | None, *, waits: bool) 
 
     With `waits`, a host with unproven versions becomes their canary, or waits for it.
     """
+    is_retry = context.work.reboot.open_record is not None
+    if versions:
+        versions = versions_to_boot(context.start, versions)
+        stop_if(refuse_abandoned_kernel(context.start, context.options, versions["kernel"]), "NextBootBroken")
+        is_retry |= context.options.boot.again and versions["kernel"] == abandoned_kernel(context.start)
     request = PairRequest(
         pair=name_pair(versions) if versions else "",
         running=name_pair(context.start.running_versions),
-        is_retry=context.work.reboot.open_record is not None,
+        is_retry=is_retry,
         waits=waits,
     )
     raise_blocker(context.host.request_pair(request))

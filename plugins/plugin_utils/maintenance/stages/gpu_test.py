@@ -16,6 +16,7 @@ from ....module_utils.system.maintenance_state import REBOOT
 from ....module_utils.system.unverified import Baseline, failed_tests
 from ...sentences import sentences
 from ..decide.regressions import baseline_of, known_symptoms, subjects_of
+from ..decide.trial import has_failed_patch
 from ..model.blocker import GPU_TEST_FAILED, UNREACHABLE
 from ..model.facts import Facts
 from ..model.options import VERIFY_VARIABLES, Options
@@ -50,7 +51,8 @@ def run_gpu_test(context: Context) -> None:
         if check["status"] == "warning":
             host.say(f"Warning from the check {check['check']}: {check['message']}")
     problem = problem_of(rename_options(result, VERIFY_VARIABLES))
-    if problem and is_reboot:
+    follows_patch = WorkKind.PATCH in context.work.kinds or has_failed_patch(context.start)
+    if problem and is_reboot and not follows_patch:
         problem = sentences(problem, "To return the host without this test, set bcd_reboot_verify_gpus=false.")
     stop_if(problem, GPU_TEST_FAILED)
     if result.get("state") == "failed" or (is_idle and result.get("state") == "untested"):

@@ -19,6 +19,7 @@ from ..decide.patch_result import ONLY_DRIVER, finished_record, left_by_driver_u
 from ..decide.regressions import symptoms
 from ..decide.situation import Moment
 from ..decide.trial import newest_versions, proven_pair
+from ..decide.way_back import versions_to_boot
 from ..decide.work.reboot import DRIVER_CAUSE, HEALTH_CAUSE, reboot_causes
 from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect
 from ..model.facts import Facts
@@ -113,7 +114,7 @@ def patch_host(context: Context, facts: Facts, driver_update: str) -> PatchRecor
         record = record._replace(tasks="")
     else:
         left_out = with_locked_kernel(left_out, facts, context.work.reboot.request)
-        record = record._replace(left_out=left_out, after=facts.installed_versions)
+        record = record._replace(left_out=left_out, after=versions_to_boot(facts, facts.installed_versions))
     host.save_patch(record)
     if not context.options.gives_up_patch:
         hold_reboot(context, facts.installed_versions)
@@ -179,7 +180,10 @@ def require_causes_gone(context: Context, record: PatchRecord) -> None:
         return
     facts = context.probe(health=True)
     stop_if(facts.probe_error, UNREACHABLE)
-    left = {cause: text for cause, text in reboot_causes(facts).items() if cause in record.causes}
+    causes = reboot_causes(facts)
+    if facts.boot.id != context.start.boot.id:  # in the run's own reboot, nobody has chosen the older kernel
+        causes.update(facts.boot.causes)
+    left = {cause: text for cause, text in causes.items() if cause in record.causes}
     if list(left) == [HEALTH_CAUSE]:
         message = f"The reboot did not recover the GPU: {left[HEALTH_CAUSE]}"
         raise Stop(Blocker(GPU_STILL_UNHEALTHY, Effect.FAIL, message).after_run(REBOOT_AGAIN))
@@ -194,13 +198,12 @@ def finish_request(context: Context, record: PatchRecord, known: Sequence[str] =
     Return the new record, and the pair that the host proves or "".
     """
     pair = ""
-    kernel = ""
+    facts = context.start
     if record.has_installed:
         facts = context.probe()
         stop_if(facts.probe_error, UNREACHABLE)
-        kernel = facts.boot.kernel
         pair = proven_pair(facts, record)
         record = record._replace(known=known, is_ignored=record.is_ignored and not pair)
-    finished = finished_record(record, kernel, int(context.host.clock()))
+    finished = finished_record(record, facts, context.work.reboot.request, int(context.host.clock()))
     context.host.save_patch(finished)
     return finished, pair

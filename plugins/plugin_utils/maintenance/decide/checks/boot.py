@@ -21,12 +21,22 @@ from ...model.facts import Facts
 from ...model.work import WorkKind
 from ..remedies import advise_pause
 from ..situation import Situation
+from ..way_back import refuse_abandoned_kernel, versions_to_boot
 from ..work.plans import may_repair_boot
 
 
 def next_boot_is_broken(situation: Situation) -> str:
-    """The default boot entry would not work."""
-    return describe_boot("The next boot is broken", situation.facts.boot.next.problems, situation.options.boot)
+    """The default boot entry would not work, or has the kernel that the host went back from."""
+    boot = situation.facts.boot.next
+    refusal = refuse_abandoned_kernel(situation.facts, situation.options, boot.release)
+    return refusal or describe_boot("The next boot is broken", boot.problems, situation.options.boot)
+
+
+def patch_would_boot_abandoned_kernel(situation: Situation) -> str:
+    """The updates have no newer kernel than the one that the host went back from, which would boot."""
+    updates = situation.work.reboot.reading.updates
+    kernel = versions_to_boot(situation.facts, updates["versions"])["kernel"] if updates else None
+    return refuse_abandoned_kernel(situation.facts, situation.options, kernel)
 
 
 def next_boot_would_stay_broken(situation: Situation) -> str:

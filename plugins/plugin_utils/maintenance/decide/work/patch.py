@@ -14,6 +14,7 @@ from ....sentences import sentences
 from ...model.facts import Facts
 from ...model.work import Reading, Reboot, Request
 from ..patch_result import unbooted_kernel
+from ..way_back import abandoned_kernel, left_by_way_back
 
 
 def is_before_cutoff(facts: Facts, request: Request) -> bool:
@@ -27,7 +28,7 @@ def patch_reason(facts: Facts, request: Request, reading: Reading, reboot_causes
         return ""
     updates = reading.updates
     has_had_its_turn = facts.stored.patch.updated_at >= request.cutoff
-    if has_had_its_turn and not (updates and _can_catch_up(facts, updates)):
+    if has_had_its_turn and not (updates and _can_catch_up(facts, request, updates)):
         return ""
     if updates is None:  # the site's tasks install them, or the reading has failed
         return "Its patch is due."
@@ -36,16 +37,18 @@ def patch_reason(facts: Facts, request: Request, reading: Reading, reboot_causes
     return sentences(*reboot_causes.values())
 
 
-def _can_catch_up(facts: Facts, updates: Updates) -> bool:
+def _can_catch_up(facts: Facts, request: Request, updates: Updates) -> bool:
     """Return whether another patch would bring something that the last one lacked."""
     lacked = {name for group in missing(facts.stored.patch.left_out) for name in group["packages"]}
     if any(change["name"] in lacked for change in updates["changes"]):
         return True
-    return not missing(expected_left_out(facts, updates))
+    return not missing(expected_left_out(facts, request, updates))
 
 
-def expected_left_out(facts: Facts, updates: Updates) -> list[LeftOut]:
+def expected_left_out(facts: Facts, request: Request, updates: Updates) -> list[LeftOut]:
     """Return the updates that the host would still lack after this patch."""
+    if abandoned := left_by_way_back(facts, updates["versions"]["kernel"], updates["left_out"], request.exclude):
+        return [*abandoned, *updates["left_out"]]
     boot = facts.boot
     gets_new_kernel = KERNEL in boot.causes or updates["versions"]["kernel"] != boot.newest_kernel
     if gets_new_kernel:
@@ -60,5 +63,7 @@ def record_after_reading(facts: Facts, reboot: Reboot, now: int) -> PatchRecord:
     is_unknown = facts.error("patch") or facts.error("reboot_causes")
     if updates is None or reboot.request_reason or record.phase != IDLE or is_unknown:
         return record
-    record = record._replace(left_out=expected_left_out(facts, updates))
+    record = record._replace(
+        left_out=expected_left_out(facts, reboot.request, updates), abandoned_kernel=abandoned_kernel(facts)
+    )
     return record if missing(record.left_out) else record._replace(patched_at=now, reboots=())

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from .....module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
+from .....module_utils.system.boot.reboot_causes import KERNEL
 from .....module_utils.system.maintenance_state import PATCH, REBOOT, RESET, ROLLOUT, Maintenance, Need
 from .....module_utils.system.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
 from ....sentences import sentences
@@ -15,6 +16,7 @@ from ...model.schedule import format_moment
 from ...model.work import NO_READING, Leftovers, Reading, Reboot, Request, Work, WorkKind
 from ..availability import Availability, read_availability
 from ..occupancy import Occupancy
+from ..way_back import abandoned_kernel
 from .patch import patch_reason
 from .pause import plan_pause
 
@@ -103,7 +105,9 @@ def _may_have_lost_patch(facts: Facts, request: Request) -> bool:
     """Return whether the host awaits the verification of a patch that this run would give to the next host."""
     if facts.stored.patch.phase != PATCHED or facts.maintenance.has_partial_change or facts.boot.reasons:
         return False
-    return request.is_given and request.has_patch and not facts.stored.patch.is_reboot_manual
+    if facts.stored.patch.is_reboot_manual or abandoned_kernel(facts):
+        return False
+    return request.is_given and request.has_patch
 
 
 def _kinds(reboot: Reboot) -> WorkKind:
@@ -209,6 +213,8 @@ def _leftovers(facts: Facts, availability: Availability, *, is_due: bool) -> Lef
 def reboot_causes(facts: Facts) -> dict[str, str]:
     """Return a sentence for each cause of a reboot other than a unit. The probe must include `health`."""
     causes = dict(facts.boot.causes)
+    if facts.boot.next.release == abandoned_kernel(facts):
+        causes.pop(KERNEL, None)
     driver = facts.nvidia.driver
     if driver.has_mismatch:
         causes[DRIVER_CAUSE] = (

@@ -1,0 +1,60 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The commands with which an administrator returns to the kernel from before a patch.
+
+The next new kernel must still arrive and boot. So they neither remove a package, with which apt would remove the
+metapackages, nor pin an entry in GRUB's settings.
+"""
+
+from __future__ import annotations
+
+import re
+
+from ...engine.host import Host
+from ...nvidia.kernel_lock import read_packages, uses_dkms
+from ...nvidia.package_lineage import SIGNED_MODULES
+from ...system import unverified
+from ...system.boot.next_kernel import next_kernel
+from ...system.kernel.modules import running_release
+from ...system.packages.model import version_key
+from ...system.patch_record import read_record
+
+SET_ASIDE = "/boot/bad-"  # GRUB lists no image with this prefix
+
+
+def old_kernel_commands(host: Host) -> list[str]:
+    """Return the commands that make it the default, or none if it is that already, or is gone. Raises StepFailed."""
+    record = read_record(host)
+    if not (record.before and record.after):
+        return []
+    old = record.before["kernel"]
+    has_passed = running_release(host) != old and not host.exists(unverified.PATH)
+    if has_passed or not host.exists(f"/boot/vmlinuz-{old}") or next_kernel(host) == old:
+        return []
+    commands = _default_commands(host, old)
+    if commands and record.before["driver"] != record.after["driver"]:
+        return [*_module_commands(host, old, record.after["kernel"]), *commands]
+    return commands
+
+
+def _default_commands(host: Host, old: str) -> list[str]:
+    if host.which("grubby"):
+        return [f"grubby --set-default /boot/vmlinuz-{old}"]
+    newer = [release for release in host.names("/lib/modules") if version_key(release) > version_key(old)]
+    moves = {f"/boot/vmlinuz-{it}": SET_ASIDE + it for it in newer if host.exists(f"/boot/vmlinuz-{it}")}
+    if host.which("update-grub"):
+        return [*(f"dpkg-divert --rename --divert {aside} {image}" for image, aside in moves.items()), "update-grub"]
+    if host.which("grub2-mkconfig"):
+        return [*(f"mv {image} {aside}" for image, aside in moves.items()), "grub2-mkconfig -o /boot/grub2/grub.cfg"]
+    return []
+
+
+def _module_commands(host: Host, old: str, new: str) -> list[str]:
+    """Ubuntu's new driver removes the old kernel's prebuilt module, and its archive drops the old driver."""
+    installed = read_packages(host).installed
+    for name in installed:
+        prebuilt = re.fullmatch(rf"{SIGNED_MODULES}(\d.*)-{re.escape(new)}", name)
+        if prebuilt and not uses_dkms(installed) and name.replace(new, old) not in installed:
+            return [f"apt-get -y install linux-headers-{old} nvidia-dkms-{prebuilt[1]}", f"dkms autoinstall -k {old}"]
+    return []

@@ -1,0 +1,107 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The way back from a bad patch, and the kernel that a host has abandoned by taking it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from fnmatch import fnmatchcase
+
+from ....module_utils.system.boot.reboot_causes import KERNEL
+from ....module_utils.system.packages.model import version_key
+from ....module_utils.system.patch_record import PATCHED
+from ....module_utils.system.updates import KERNEL_NOT_BOOTED, SITE, LeftOut, Versions
+from ...sentences import sentences
+from ..model.facts import Facts
+from ..model.options import Options
+
+
+def name_pair(versions: Versions) -> str:
+    driver = f" with driver {versions['driver']}" if versions["driver"] else ""
+    return f"kernel {versions['kernel']}{driver}"
+
+
+def describe_way_back(facts: Facts) -> str:
+    """Name the versions that the host's last patch has changed, and say how to return to the earlier ones."""
+    before = facts.stored.patch.before
+    after = facts.stored.patch.after
+    if not (before and after):
+        return ""
+    if before == after:
+        return f"The patch left {name_pair(after)} unchanged."
+    parts = [f"The patch went from {name_pair(before)} to {name_pair(after)}."]
+    if before["kernel"] != after["kernel"] and facts.boot.old_kernel_commands:
+        command = " && ".join((*facts.boot.old_kernel_commands, "reboot"))
+        parts += [
+            f"If the kernel is the cause, go back with `{command}` as root on the host.",
+            f"If the host is down, first choose {before['kernel']} in the boot menu at its console.",
+            f"To patch the pool without the new kernel, {_advise_exclusion(facts, after['kernel'])}.",
+        ]
+    if before["driver"] not in ("", after["driver"]):
+        parts.append(f"If the driver is the cause, set version: {before['driver']} on nvidia-driver, and run rollout.")
+    return sentences(*parts)
+
+
+def _advise_exclusion(facts: Facts, kernel: str) -> str:
+    pattern = f"linux-image-{kernel}*" if facts.boot.has_debs else f"kernel*-{_rpm_version(kernel)}*"
+    return f"add '{pattern}' to bcd_patch_exclude in the inventory"
+
+
+def _rpm_version(kernel: str) -> str:
+    """Drop SUSE's flavour, or else the architecture."""
+    return kernel.rpartition("-" if kernel.count("-") > 1 else ".")[0]
+
+
+def abandoned_kernel(facts: Facts) -> str:
+    """Return the kernel that a patch has made the default if the host has since booted an older one, or ""."""
+    record = facts.stored.patch
+    kernel = record.abandoned_kernel
+    if record.phase == PATCHED:
+        was_default = KERNEL in record.causes
+    else:
+        was_default = all(group["cause"] != KERNEL_NOT_BOOTED for group in record.left_out)
+    if record.after and was_default and record.has_booted_patch(facts.boot.id):
+        kernel = max(kernel, record.after["kernel"], key=version_key)
+    return kernel if kernel and version_key(facts.boot.kernel) < version_key(kernel) else ""
+
+
+def versions_to_boot(facts: Facts, installed: Versions) -> Versions:
+    """Return the versions without an abandoned kernel that is still the newest, but no longer the default."""
+    if installed["kernel"] == facts.boot.newest_kernel == abandoned_kernel(facts):
+        return Versions(kernel=facts.boot.next.release or installed["kernel"], driver=installed["driver"])
+    return installed
+
+
+def refuse_abandoned_kernel(facts: Facts, options: Options, kernel: str | None) -> str:
+    """Return why the host may not boot this kernel, or ""."""
+    if not kernel or kernel != abandoned_kernel(facts) or options.boot.again or options.boot.ignore_next_boot:
+        return ""
+    return sentences(
+        f"The host went back from kernel {kernel}, and is not rebooted into it.",
+        _advise_default(facts, kernel) or f"To patch without it, {_advise_exclusion(facts, kernel)}.",
+        "To try it again, add -e bcd_reboot_again=true.",
+    )
+
+
+def _advise_default(facts: Facts, kernel: str) -> str:
+    if facts.boot.next.release != kernel:
+        return ""
+    if commands := facts.boot.old_kernel_commands:
+        return f"It is still the default: change that with `{' && '.join(commands)}`."
+    return "It is still the default: change that in the boot loader."
+
+
+def left_by_way_back(facts: Facts, newest: str, left_out: Sequence[LeftOut], exclude: Sequence[str]) -> list[LeftOut]:
+    """Return the abandoned kernel as an omission, unless the `newest` one supersedes it."""
+    kernel = abandoned_kernel(facts)
+    if not kernel or version_key(newest) > version_key(kernel):
+        return []
+    message = sentences(f"The host went back from kernel {kernel}.", _advise_default(facts, kernel))
+    names = (f"linux-image-{kernel}", f"kernel-{kernel}", f"kernel-core-{kernel}")
+    is_excluded = any(fnmatchcase(name, pattern) for name in names for pattern in exclude)
+    locked = [name for group in left_out if group["cause"] == SITE for name in group["packages"]]
+    if is_excluded or any(name.startswith(("linux-image-", "kernel-core", "kernel-default")) for name in locked):
+        return [LeftOut(cause=SITE, packages=[], message=message)]
+    advice = f"Wait for a newer one, or {_advise_exclusion(facts, kernel)} and run patch."
+    return [LeftOut(cause=KERNEL_NOT_BOOTED, packages=[], message=f"{message} {advice}")]

@@ -15,6 +15,7 @@ import tempfile
 import time
 from collections import Counter
 from contextlib import contextmanager
+from itertools import chain
 from pathlib import Path
 
 from tests.bench.cgroups import Groups
@@ -25,13 +26,14 @@ from tests.sim.driver_rollout import GOOD, OLD, Pool, section
 from tests.sim.few_hosts import RECORDS
 
 RESULTS = ("ok:", "changed:", "skipping: [", "included:")
+PATCH = "bettercompute.bcd.patch"
+STATUS = "bettercompute.bcd.status"
+POOL_SIZE = 20  # of the patch run, with which a larger pool is compared
 ROLLOUT = "bettercompute.bcd.rollout"
 UNATTENDED = {
     "bcd_converge_units": section(OLD),
     "bcd_maintenance_unattended": True,
     "bcd_maintenance_max_unavailable": "25%",
-    "bcd_reboot_update_system": True,
-    "bcd_reboot_request": "2027-01",
 }
 
 
@@ -126,38 +128,51 @@ def _calm_config(scratch):
     return str(scratch / "calm.cfg")
 
 
-def measure_unattended(hosts):
-    """Patch a pool, and return the figures of the runs that follow, which have nothing to do."""
+def measure_unattended(hosts, rounds):
+    """Yield the figures of a patch run with nothing due, and for a large pool how they have grown."""
+    seconds, ratio = yield from _measure_patched_pool(hosts, rounds)
+    if hosts > POOL_SIZE:
+        small_seconds, small_ratio = yield from _measure_patched_pool(POOL_SIZE, rounds)
+        yield Figure(f"controller CPU a host, × that among {POOL_SIZE}", seconds / small_seconds, at_most=1)
+        yield Figure("the same, × the growth of status", ratio / small_ratio)
+
+
+def _measure_patched_pool(hosts, rounds):
+    """Yield the figures of one pool. Return the controller's CPU seconds a host, and their multiple of status."""
     with counted_pool(hosts) as (pool, groups):
-        patch, status = "bettercompute.bcd.reboot", "bettercompute.bcd.status"
         empty = write_play(pool.scratch / "empty.yml", [])
         _patch_pool(pool)
+        for host in pool.hosts.values():
+            host.forget_calls()
         changed = set()
 
         def run(play, is_warm_up):
-            before = _host_files(pool)
+            is_watched = play == PATCH and not is_warm_up  # a host's first unattended run starts its watch
+            before = _host_files(pool) if is_watched else set()
             seconds, _lines = _run(pool, groups, play, UNATTENDED)
-            if play == patch and not is_warm_up:  # a host's first unattended run starts its watch
+            if is_watched:
                 changed.update(path for path, _stamp in before ^ _host_files(pool))
             return {"cpu": seconds}
 
-        cost = medians("An unattended run and status", (patch, status, empty), 3, run)
+        cost = medians("An unattended run and status", (PATCH, STATUS, empty), rounds, run)
+        refreshes = sum("update" in call for host in pool.hosts.values() for call in host.calls("apt-get"))
     cpu = {play: result["cpu"] for play, result in cost.items()}
     for path in sorted(changed):
         print(f"Changed: {path}")
-    idle = cpu[patch] - cpu[empty]
-    return [
-        Figure(f"files that an unattended run with nothing due changes on {hosts} hosts", len(changed), at_most=0),
-        Figure("controller CPU for that run, seconds a host", idle / hosts),
-        Figure("the same, × status", idle / (cpu[status] - cpu[empty]), at_most=2),
-        Figure("the same with Ansible's start", cpu[patch] / cpu[status]),
-    ]
+    idle = cpu[PATCH] - cpu[empty]
+    ratio = idle / (cpu[STATUS] - cpu[empty])
+    yield Figure(f"files that an unattended run with nothing due changes on {hosts} hosts", len(changed), at_most=0)
+    yield Figure("package indexes that it refreshes", refreshes, at_most=0)
+    yield Figure("controller CPU for that run, seconds a host", idle / hosts)
+    yield Figure("the same, × status", ratio, at_most=1.2)
+    yield Figure("the same with Ansible's start", cpu[PATCH] / cpu[STATUS], at_most=1.2)
+    return idle / hosts, ratio
 
 
 def _patch_pool(pool):
     """Patch one host, and give the others its record."""
     first, *others = pool.names
-    played = pool.play("reboot", "--limit", first, **UNATTENDED)
+    played = pool.play("patch", "--limit", first, **UNATTENDED, bcd_pool="{{ inventory_hostname }}")
     assert pool.state(first, "patch").get("patched_at"), played.out
     path = f"{RECORDS}/patch.json"
     for name in others:
@@ -206,11 +221,12 @@ def main():
     parser.add_argument("--unattended", action="store_true", help="measure only the patch run")
     parser.add_argument("--hosts", type=int, help="10 for the rollout and 20 for the patch run, or with --scale 200")
     parser.add_argument("--budget", type=int, default=20, help="with --scale")
+    parser.add_argument("--rounds", type=int, default=3, help="of the patch run")
     given = parser.parse_args()
     if given.scale:
         return report(measure_scale(given.hosts or 200, given.budget))
-    parts = [(measure_unattended, 20)] if given.unattended else [(measure, 10), (measure_unattended, 20)]
-    return report(figure for part, hosts in parts for figure in part(given.hosts or hosts))
+    rollout = () if given.unattended else measure(given.hosts or 10)
+    return report(chain(rollout, measure_unattended(given.hosts or POOL_SIZE, given.rounds)))
 
 
 if __name__ == "__main__":

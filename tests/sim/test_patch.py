@@ -40,6 +40,7 @@ def reboots(host):
     return int(host.read("/var/lib/sim/boots")) - 1
 
 
+@pytest.mark.matrix
 def test_the_example_upgrades_and_reboots_a_host_and_its_cdi_spec_follows(tmp_path):
     hosts = outdated_fleet(tmp_path, "gpu")
     host = hosts.host("gpu")

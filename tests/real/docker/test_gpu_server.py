@@ -69,9 +69,9 @@ def debian_archive():
     return install.cached("docker-debs", (base_root().name, packages), build)
 
 
-def publish_cuda(folder):
+def publish_cuda(folder, drivers=(DRIVER, NEXT_BRANCH), dcgm_version="4.5.2-1"):
     """Write NVIDIA's repository for Debian 13. It is not signed; test_vendor_guides.py has one that is."""
-    modules = {it: {name: gpu_container._module_file(name, it) for name in MODULES} for it in (DRIVER, NEXT_BRANCH)}
+    modules = {it: {name: gpu_container._module_file(name, it) for name in MODULES} for it in drivers}
     packages = nvidia_packages.nvidia_repository(Contents(os.uname().release, modules, b"#!/bin/sh\nexec sleep 1d\n"))
     script = b"#!/usr/bin/python3\n" + Path(__file__).with_name("runtime_hook.py").read_bytes()
     hook = File("/usr/bin/nvidia-container-runtime-hook", script, mode=0o755)
@@ -83,18 +83,18 @@ def publish_cuda(folder):
     packages += [
         Package("cuda-keyring", "1.1-1", (source,)),
         Package("cuda-toolkit-13-2", "13.2.0-1"),
-        Package("datacenter-gpu-manager-4-cuda13", "4.5.2-1", (dcgm,)),
+        Package("datacenter-gpu-manager-4-cuda13", dcgm_version, (dcgm,)),
     ]
     publish(packages, folder, "NVIDIA CUDA")
     shutil.copy(folder / "cuda-keyring_1.1-1_amd64.deb", folder / "cuda-keyring_1.1-1_all.deb")
 
 
-@pytest.fixture
-def host(tmp_path):
+@contextmanager
+def bare_host(tmp_path, binds=None, root=None):
     """A host with a GPU and a mirror. Docker, once it is installed, gets an image instead of a registry."""
     publish_cuda(tmp_path / "debian13/x86_64")
-    binds = {"/srv/repository": debian_archive(), "/srv/mirror": tmp_path}
-    with Container(binds=binds, covered={"/proc/devices": gpu_container.DEVICES}, cgroup_v2=True) as bare:
+    binds = {"/srv/repository": debian_archive(), "/srv/mirror": tmp_path, **(binds or {})}
+    with Container(binds=binds, root=root, covered={"/proc/devices": gpu_container.DEVICES}, cgroup_v2=True) as bare:
         gpu_container.plug_in(bare)
         bare.write("/usr/local/sbin/shutdown", SHUTDOWN, 0o755)
         bare.run("ln -sf /usr/local/sbin/shutdown /usr/sbin/shutdown")
@@ -112,6 +112,12 @@ def host(tmp_path):
         yield bare
 
 
+@pytest.fixture
+def host(tmp_path):
+    with bare_host(tmp_path) as bare:
+        yield bare
+
+
 class Project:
     """A directory with the README's inventory and the example. host_vars has the connection and the mirror."""
 
@@ -126,6 +132,7 @@ class Project:
             "bcd_converge_overrides": {"nvidia-driver": source, "container-toolkit": source},
             "bcd_maintenance_verify_gpus": False,  # the stand-in driver has no libcuda
             "bcd_maintenance_drain_timeout": 5,
+            "bcd_maintenance_stable_time": 2,
         }
         (folder / "host_vars").mkdir(parents=True)
         (folder / "host_vars/gpu-01.json").write_text(json.dumps(variables))

@@ -1,0 +1,121 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The README's patch commands with its inventory, on a server with real apt and Docker."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import shutil
+import sys
+from contextlib import contextmanager
+
+import pytest
+
+from tests.manual import commands
+from tests.real.container import CHECKOUT, REBOOT_REQUEST, root_with
+from tests.real.docker.test_gpu_server import (
+    DRIVER,
+    IMAGE,
+    NEXT_BRANCH,
+    SET_UP,
+    Project,
+    assert_serves,
+    bare_host,
+    boot_id,
+    publish_cuda,
+    snapshot,
+)
+from tests.real.systemd.nvidia_packages import OPEN, Driver
+
+PREVIEW, PATCH = (words for words in commands("README", "ansible-playbook") if "bettercompute.bcd.patch" in words)
+UPDATE = Driver("595.71.05", OPEN)
+DCGM = "4.5.3-1"
+SERVERS = {"model": ("--gpus=all", "--label=bcd.dev/workload=server", "--restart=unless-stopped"), "database": ()}
+IDLE = "trap exit TERM; while :; do sleep 1; done"
+COLLECTION = "/usr/share/ansible/collections/ansible_collections/bettercompute/bcd"
+ACCOUNTS = """
+getent passwd sshd || useradd --system sshd
+useradd --create-home --password '*' admin
+printf 'admin ALL=(ALL) NOPASSWD: ALL\\nDefaults !fqdn\\n' >/etc/sudoers.d/admin
+ssh-keygen -q -t ed25519 -N '' -f /etc/key; install -o admin -m 600 /etc/key /home/admin/key
+chmod 755 /root  # the bound Python may be below it
+"""
+SSHD = """
+mkdir -p /run/sshd
+/usr/sbin/sshd -f /dev/null -h /etc/key -o AuthorizedKeysFile=/etc/key.pub -o 'Subsystem sftp internal-sftp'
+"""
+TO_ITSELF = {"ansible_host": "127.0.0.1", "ansible_host_key_checking": False, "ansible_private_key_file": "~/key"}
+
+
+@contextmanager
+def outdated_server(folder, **options):
+    """Yield the project of a server in service, whose mirror has since got a driver and another package."""
+    with bare_host(folder, **options) as host:
+        project = Project(folder / "project", host)
+        project.run(SET_UP)
+        for name, arguments in SERVERS.items():
+            host.run("docker", "run", "-d", f"--name={name}", "--network=none", *arguments, IMAGE, "sh", "-c", IDLE)
+        shutil.rmtree(folder / "debian13")
+        publish_cuda(folder / "debian13/x86_64", (DRIVER, UPDATE, NEXT_BRANCH), DCGM)
+        yield project
+
+
+def assert_patched(host):
+    assert_serves(host, UPDATE)
+    assert DCGM in host.run("dpkg-query --show datacenter-gpu-manager-4-cuda13").stdout
+    assert "nvidia-kernel-open-dkms" in host.run("apt-mark showhold").stdout
+    assert set(host.run("docker ps --format={{.Names}}").stdout.split()) == set(SERVERS)
+
+
+def test_a_preview_a_patch_and_a_run_that_reboots_nothing(tmp_path):
+    with outdated_server(tmp_path) as project:
+        host = project.host
+        before = snapshot(host)
+
+        preview = project.run(PREVIEW)
+        assert f"driver {DRIVER.version} to {UPDATE.version}" in preview
+        assert "container model" in preview
+        assert snapshot(host) == before
+
+        assert "Patched and verified (1)" in project.run(PATCH)
+        assert boot_id(host) != before["boot"]
+        assert_patched(host)
+
+        patched = snapshot(host)
+        assert "Up to date (1)" in project.run(PATCH)
+        assert snapshot(host) == patched
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("connection", ["local", "ssh"])
+def test_the_server_patches_itself_and_leaves_the_reboot_to_its_owner(tmp_path, connection):
+    binds = {COLLECTION: CHECKOUT, "/opt/venv": sys.prefix}
+    if sys.base_prefix != "/usr":
+        binds[sys.base_prefix] = sys.base_prefix
+    with outdated_server(tmp_path, binds=binds, root=root_with("ssh", "openssh-server")) as project:
+        host = project.host
+        host.run(ACCOUNTS + SSHD)
+        host.write(
+            "/usr/local/bin/ansible-playbook", '#!/bin/sh\nexec /opt/venv/bin/python -m ansible playbook "$@"\n', 0o755
+        )
+        variables = json.loads((project.folder / "host_vars/gpu-01.json").read_text())
+        del variables["ansible_connection"], variables["ansible_user"]
+        host.write("/home/admin/host_vars/gpu-01.json", json.dumps({**variables, **TO_ITSELF}))
+        host.write("/home/admin/gpus.yml", (project.folder / "gpus.yml").read_text())
+
+        def run(command):
+            output = host.run(f"cd; {shlex.join(command)} -c {connection} 2>&1", user="admin").stdout
+            print(output)
+            return " ".join(output.split())
+
+        assert UPDATE.version in run(PREVIEW)
+        assert "Reboot it yourself" in run(PATCH)
+        assert not host.exists(REBOOT_REQUEST)
+
+        host.reboot()
+        host.run(SSHD)
+        assert "verified (1)" in run(PATCH)
+        assert_patched(host)
+        assert "Up to date (1)" in run(PATCH)

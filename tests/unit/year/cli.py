@@ -29,6 +29,7 @@ def live_year(kind, seed, folder):
     started = time.process_time()
     faults = draw_year(Random(f"{kind} {seed}"))
     with path.open("w") as log, open_pool(kind, HOSTS, faults, seed, lambda text: print(text, file=log)) as pool:
+        pool.hold_drivers()
         judge = pool.judge
         for month in range(1, MONTHS + 1):
             pool.live_month()

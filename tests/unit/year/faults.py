@@ -5,12 +5,15 @@
 
 from __future__ import annotations
 
+import time
 from math import inf
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes import sick_host
+from tests.unit.lived_in.system_update import NEW_KERNEL
 
-from .dates import DAY, start_of
-from .hosts import KINDS, PACKAGE, release_of
+from .dates import DAY, HOUR, start_of
+from .hosts import KERNEL_MONTH, KINDS, PACKAGE, release_of
 
 
 class Fault:
@@ -20,6 +23,7 @@ class Fault:
     days = inf
     latest_day = 1  # of its month
     fails_runs = False  # even before a host is overdue
+    has_deadline = False  # bcd acts otherwise after a day
 
     def __init__(self, month, day=1):
         self.month = month
@@ -60,6 +64,16 @@ class Fault:
     def after_boot(self, host):
         """Take effect on a host that bcd has rebooted."""
 
+    def begin_day(self, pool):
+        """Act at midnight."""
+
+    def after_run(self, pool, run):
+        """Judge a timer's run, or react to it."""
+
+    def needs_person(self, _pool):
+        """Return whether runs may fail for it now."""
+        return self.fails_runs and bool(self.hosts)
+
     def harm(self, _host):
         """Return what bcd has done to the host that this fault forbids, or ""."""
         return ""
@@ -97,6 +111,7 @@ class Xid119(Fault):
 
     latest_day = 20
     xid = 119
+    has_deadline = True
 
     def strike(self, host):
         host.is_sick = True
@@ -205,10 +220,140 @@ class UnbootableUpdate(BadUpdate):
         host.is_down = True
 
 
+class PoolFault(Fault):
+    """It belongs to no single host."""
+
+    has_deadline = True
+
+    def choose(self, _hosts, _budget):
+        return []
+
+    def after_run(self, _pool, _run):
+        self.was_met = True
+
+
+class MirrorOutage(PoolFault):
+    """It is over before anybody has to act."""
+
+    days = 1
+    latest_day = 4
+    ERROR = (
+        "E: Failed to fetch http://mirror.example/dists/noble/InRelease  Could not connect to mirror.example:80\n"
+        "E: Some index files failed to download. They have been ignored, or old ones used instead.\n"
+    )
+
+    def begin(self, pool):
+        self.programs = {host: host.programs["apt-get"] for host in pool.hosts.values()}
+        for host in self.programs:
+            host.programs["apt-get"] = self._apt_get
+
+    def _apt_get(self, host, argv):
+        return Answer(100, "", self.ERROR) if "update" in argv else self.programs[host](host, argv)
+
+    def end(self, _pool):
+        for host, program in self.programs.items():
+            host.programs["apt-get"] = program
+
+    def needs_person(self, pool):
+        return pool.clock.now >= self.begins + DAY
+
+
+class LongMirrorOutage(MirrorOutage):
+    days = 3
+    latest_day = 1
+
+    def after_run(self, pool, run):
+        super().after_run(pool, run)
+        if run.playbook == "reboot" and run.started > self.begins + DAY + HOUR and not run.has_failed:
+            pool.judge.report("mirror", "a run has passed after a day without the mirror")
+
+
+class ManualRun(PoolFault):
+    """The administrator starts it once, and forgets it. When a timer fails, they repeat it daily until it is done."""
+
+    kinds = ("slurm", "kubernetes")
+    is_reminded = False
+
+    def start(self, pool):
+        raise NotImplementedError
+
+    def is_done(self, host):
+        raise NotImplementedError
+
+    def begin(self, pool):
+        self.start(pool)
+
+    def begin_day(self, pool):
+        if self.is_reminded:
+            self.start(pool)
+        if all(self.is_done(host) for host in pool.hosts.values() if not host.fault):
+            self.ends = pool.clock.now
+
+    def after_run(self, pool, run):
+        super().after_run(pool, run)
+        self.is_reminded |= run.has_failed
+
+    def needs_person(self, pool):
+        return any(pool.clock.now - since >= DAY - HOUR for since in pool.judge.idle_since.values())
+
+
+class UrgentPatch(ManualRun):
+    def begin(self, pool):
+        pool.publish(release_of(self.month, is_fix=True))
+        super().begin(pool)
+
+    def start(self, pool):
+        if pool.playbook == "patch":
+            pool.run_by_hand("patch", bcd_patch_since=time.strftime("%Y-%m-%d", time.gmtime(self.begins)))
+        else:
+            pool.run_by_hand("reboot", bcd_reboot_request="urgent", bcd_reboot_update_system=True)
+
+    def is_done(self, host):
+        return float(host.release.version) > self.month
+
+
+class Rollout(ManualRun):
+    def start(self, pool):
+        pool.run_by_hand("rollout", section={"iommu": {}})
+
+    def is_done(self, host):
+        return "iommu=" in host.text("/proc/cmdline")
+
+
+class LateFailure(PoolFault):
+    """The new kernel passes, and causes Xid 119 by the next midnight. Three days later, new firmware ends that."""
+
+    def __init__(self):
+        super().__init__(KERNEL_MONTH)
+        self.sick = []
+
+    def _reached(self, pool):
+        return [name for name, host in pool.hosts.items() if NEW_KERNEL in host.kernels.installed]
+
+    def begin_day(self, pool):
+        if not self.sick and self._reached(pool):
+            self.sick = self._reached(pool)
+            self.ends = pool.clock.now + 3 * DAY
+            for name in self.sick:
+                Xid119(self.month).strike(pool.select(name))
+
+    def after_run(self, pool, run):
+        self.was_met |= run.has_failed
+        if self.sick and self._reached(pool) != self.sick:
+            pool.judge.report("canary", f"the new kernel has gone past {', '.join(self.sick)}")
+
+    def needs_person(self, _pool):
+        return bool(self.sick)
+
+    def end(self, pool):
+        pool.run_by_hand("patch", bcd_reboot_ignore_failed=",".join(self.sick))
+
+
 def draw_year(random):
-    """Return each fault once. They share five months, so that they overlap, and other months have none."""
-    months = random.sample(range(2, 11), 5)
-    faults = [BadUpdate(months[0]), UnbootableUpdate(months[1]), DeadRack(months[2])]
-    for fault in (DeadHost, PowerCut, Xid119, Xid79, AdminDrain, GpuSwap, ForgottenPod, BlockingBudget):
+    """Return each fault once. Most share four months, so that they overlap, and other months have none."""
+    months = random.sample(range(KERNEL_MONTH + 1, 11), 4)
+    faults = [BadUpdate(months[0]), UnbootableUpdate(months[1]), DeadRack(months[2]), LateFailure()]
+    faults += [LongMirrorOutage(2), UrgentPatch(2, random.randint(5, 22)), Rollout(months[3], day=22)]
+    for fault in (DeadHost, PowerCut, Xid119, Xid79, AdminDrain, GpuSwap, ForgottenPod, BlockingBudget, MirrorOutage):
         faults.append(fault(random.choice(months), random.randint(1, fault.latest_day)))
     return faults

@@ -15,6 +15,7 @@ from tests.unit.lived_in.kube_worker import TRAINING, KubeWorker
 from tests.unit.lived_in.slurm_node import JOB, MIG_MANAGER, SlurmNode
 
 PACKAGE = "linux-firmware"  # it has a release for each month
+KERNEL_MONTH = 3  # brings a new kernel and a new driver too
 PROGRAM = "python3"  # of every job
 
 

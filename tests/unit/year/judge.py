@@ -8,11 +8,14 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import NamedTuple
 
+from tests.unit.lived_in.system_update import DRIVER_UPDATES, NEW_KERNEL
+
 from .dates import DAY, HOUR, stamp, start_of
-from .faults import BadUpdate
-from .hosts import release_of
+from .faults import AdminDrain, BadUpdate, ForgottenPod
+from .hosts import KERNEL_MONTH, release_of
 
 OVERDUE = 45 * DAY
+LONGEST_IDLE = DAY + 3 * HOUR  # the timers skip some hours
 LONGEST_CLOSURE = 90 * HOUR  # of the recipe's window: from Friday at 04:00 to Monday at 22:00
 
 
@@ -36,6 +39,10 @@ class Judge:
         }
         self.faulty_months = set()
         self.violations = {}
+        self.idle_since = {}  # of the hosts that bcd keeps drained without a job
+        self.failed_at = 0
+        self.were_sick = []  # before the current run
+        self.awaiting_reset = []  # the sick hosts that the last reset has left in service
         self.patches = self.failed_runs = self.most_out = self.longest_gap = 0
 
     def report(self, name, message):
@@ -83,13 +90,16 @@ class Judge:
 
     @contextmanager
     def watching_run(self, run):
+        self.were_sick = [host for host in self.hosts if host.is_sick]
         self.taken = {}
         yield
         if run.has_failed:
             self.failed_runs += 1
+            self.failed_at = self.pool.clock.now
             self._check_failure(run)
         if run.playbook == "reboot":
             self._check_order()
+            self._check_place_for_sick_hosts()
             if silent := [host.name for host in self.overdue(run.started - HOUR) if host.name not in run.named]:
                 self.report("overdue", f"the run did not fail for {', '.join(silent)}")
         elif not self._has_broken_host():
@@ -109,24 +119,42 @@ class Judge:
             for host in fault.hosts
         )
 
+    def _free_places(self):
+        return self.pool.budget - sum(host.is_out for host in self.hosts)
+
     def _check_sick_hosts(self):
-        has_room = sum(host.is_out for host in self.hosts) < self.pool.budget
-        for host in self.hosts:
-            if host.is_sick and host.can_be_taken and has_room:
-                self.report("sick hosts", f"reset has left {host.name} in service")
+        self.awaiting_reset = [host for host in self.hosts if host.is_sick and host.can_be_taken]
+        if self.awaiting_reset and self._free_places() > 0:
+            self.report("sick hosts", f"reset has left {self.awaiting_reset[0].name} in service")
+
+    def _check_place_for_sick_hosts(self):
+        waiting = [host.name for host in self.awaiting_reset if host.is_sick and host.can_be_taken]
+        drained = [host.name for host in self.taken if host.is_out and not host.is_sick]
+        if waiting and drained and self._free_places() < len(waiting):
+            self.report("sick hosts", f"{drained[0]} has taken the place that {waiting[0]} waits for")
 
     def _check_failure(self, run):
         pool = self.pool
+        needs_person = any(fault.needs_person(pool) for fault in pool.active_faults)
         if pool.month not in self.faulty_months:
             self.report("quiet months", f"{run.playbook} failed in a month without a fault: {run.summary}")
-        elif not (self._has_broken_host() or self._awaits_window_for_retest() or self.overdue(pool.clock.now)):
+        elif not (needs_person or self._awaits_window_for_retest() or self.overdue(pool.clock.now)):
             self.report("false alarms", f"{run.playbook} failed with no broken or overdue host: {run.summary}")
 
     def _check_order(self):
         for waiting in (host for host in self.hosts if host.can_be_taken and not host.fault):
             for host, month in self.taken.items():
-                if self.last_patch[waiting].month < month:
+                if self.last_patch[waiting].month < month and host not in self.were_sick:
                     self.report("fairness", f"{host.name} was taken again while {waiting.name} still waits")
+
+    def end_hour(self):
+        now = self.pool.clock.now
+        empty = [host for host in self.pool.out_since if not (host.is_booked or host.is_down)]
+        idle = [host for host in empty if not isinstance(host.fault, (AdminDrain, ForgottenPod))]
+        self.idle_since = {host: self.idle_since.get(host, now) for host in idle}
+        for host, since in self.idle_since.items():
+            if now - max(since, self.failed_at) > LONGEST_IDLE:
+                self.report("idle hosts", f"{host.name} has been drained and empty for a day, and no run has failed")
 
     def end_month(self):
         """The hosts that a fault has delayed carry it into the next month."""
@@ -147,3 +175,6 @@ class Judge:
         for host in self.hosts:
             if host.is_out or host in self.unpatched():
                 self.report("recovery", f"{host.name} ends unpatched or out of service")
+            is_current = host.kernels.running == NEW_KERNEL and host.machine.loaded in DRIVER_UPDATES.values()
+            if self.pool.month >= KERNEL_MONTH and not is_current:
+                self.report("versions", f"{host.name} ends on {host.kernels.running} with {host.machine.loaded}")

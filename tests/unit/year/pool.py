@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import time
 from contextlib import ExitStack, contextmanager
 from math import inf
 from pathlib import Path
@@ -16,27 +17,28 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
-from tests.unit.lived_in.administrator import connect
+from tests.unit.lived_in.administrator import SECTION_OPTIONS, connect
 from tests.unit.lived_in.playbooks import Site
 from tests.unit.lived_in.system_update import publish_updates
 from tests.unit.maintenance.support.controller import controller_side
 
 from .dates import DAY, HOUR, stamp, start_of
-from .hosts import KINDS, release_of
+from .hosts import KERNEL_MONTH, KINDS, release_of
 from .judge import Judge
 from .runs import TimerRun, read_recipe
 from .speed import speed_up
 from .timers import PatchTimer, ResetTimer
 
-KERNEL_MONTH = 3  # brings a new kernel and a new driver too
-
 
 @contextmanager
-def open_pool(kind, size, faults, seed, write=print):
+def open_pool(kind, size, faults, seed, write=print, playbook="patch"):
     """Yield a pool that will have those of the faults that apply to its kind. `write` gets its log."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(TemporaryDirectory()))
+        stack.callback(time.tzset)
         monkeypatch = stack.enter_context(pytest.MonkeyPatch.context())
+        monkeypatch.setenv("TZ", "UTC")
+        time.tzset()
         speed_up(monkeypatch)
         hosts = {}
         for number in range(1, size + 1):
@@ -44,7 +46,7 @@ def open_pool(kind, size, faults, seed, write=print):
             (folder / name).mkdir()
             hosts[name] = KINDS[kind](folder / name, stack)
             hosts[name].join(name)
-        pool = Pool(hosts, [fault for fault in faults if kind in fault.kinds], seed, write)
+        pool = Pool(hosts, [fault for fault in faults if kind in fault.kinds], seed, write, playbook)
         connect(monkeypatch, pool.host)
         monkeypatch.setattr(machine, "open_machine", lambda: pool.host)
         stack.enter_context(controller_side(pool.clock))
@@ -52,15 +54,16 @@ def open_pool(kind, size, faults, seed, write=print):
 
 
 class Pool(Site):
-    """`host` is the one on which the current operation runs."""
+    """`host` is the one on which the current operation runs. The patch timer starts `playbook`."""
 
-    def __init__(self, hosts, faults, seed, write):
+    def __init__(self, hosts, faults, seed, write, playbook):
         modules = SimpleNamespace(module=lambda name, check, **params: result_of(name, params, check))
         super().__init__(next(iter(hosts.values())), modules, folder=None)
         self.hosts, self.faults, self.seed, self.write = hosts, faults, seed, write
         self.machines = {name: SimpleNamespace(name=name, pool="gpus") for name in hosts}
         self.recipe = read_recipe(has_scheduler=self.host.has_scheduler)
         self.budget = len(hosts) * int(self.recipe["bcd_maintenance_max_unavailable"].removesuffix("%")) // 100
+        self.playbook = playbook
         self.month = 0
         self.active_faults = []
         self.out_since = {}
@@ -86,6 +89,19 @@ class Pool(Site):
         for host in self.hosts.values():
             host.apt.offer([release])
 
+    def hold_drivers(self):
+        """Converge each host's own branch with `hold: true`, as the README does."""
+        for name in self.hosts:
+            units = {"nvidia-driver": {"branch": str(self.select(name).machine.branch), "hold": True}}
+            result = result_of("host_section", {**SECTION_OPTIONS, "units": units}, False)
+            assert result["section"]["state"] == "CONVERGED", result
+
+    def run_by_hand(self, playbook, **given):
+        run = TimerRun(self, playbook, **given)
+        run.play()
+        self.log(f"{playbook} by hand\n{run.printed.strip()}")
+        return run
+
     def live_month(self, *, skips_hours=True):
         self.month += 1
         self.publish(release_of(self.month))
@@ -99,6 +115,7 @@ class Pool(Site):
             for timer in self.timers:
                 if timer.is_due() or not skips_hours:
                     self._run_timer(timer)
+            self.judge.end_hour()
         self.judge.end_month()
 
     def _begin_day(self, now):
@@ -111,6 +128,8 @@ class Pool(Site):
                 fault.begin(self)
                 self.active_faults.append(fault)
                 self.log(f"{fault} begins")
+        for fault in self.active_faults:
+            fault.begin_day(self)
         self._end_faults()
         if self.active_faults:
             self.judge.faulty_months.add(self.month)
@@ -144,6 +163,8 @@ class Pool(Site):
             run.play()
             verdict = f"failed for {', '.join(run.named)}" if run.has_failed else "passed"
             self.log(f"{run.playbook} {verdict}\n{run.printed.strip()}")
+        for fault in self.active_faults:
+            fault.after_run(self, run)
         for name in run.named:
             fault = self.hosts[name].fault
             if fault and fault.ends == inf:

@@ -11,9 +11,19 @@ from tests import manual
 from tests.unit.lived_in.playbooks import BOOT_SECONDS, SiteRun
 from tests.unit.maintenance.support.fleet import TIMEOUTS, UNREACHABLE
 
-from .dates import DAY
+from .dates import DAY, request_at
 
 POLL_SECONDS = 100  # at least, because polls would take most of the CPU time
+
+
+def patch_variables(playbook, now):
+    """Return what the timer passes: nothing to patch, and to reboot what release 1.4.0 taught."""
+    if playbook == "patch":
+        return {}
+    return {
+        "bcd_reboot_request": request_at(now),
+        "bcd_reboot_update_system": True,
+    }
 
 
 def read_recipe(*, has_scheduler):
@@ -27,10 +37,10 @@ def read_recipe(*, has_scheduler):
 class TimerRun(SiteRun):
     """It has more forks than the budget, so that only bcd limits how many hosts are in progress."""
 
-    def __init__(self, pool, playbook, **extra):
+    def __init__(self, pool, playbook, section=None, **extra):
         argv = ["ansible-playbook", f"bettercompute.bcd.{playbook}"]
         argv += [word for name, value in extra.items() for word in ("-e", f"{name}={value}")]
-        super().__init__(pool, playbook, argv=argv, forks=pool.budget + 1, **pool.recipe, **extra)
+        super().__init__(pool, playbook, argv=argv, section=section, forks=pool.budget + 1, **pool.recipe | extra)
         pool.runs[-1] = self.id  # only their number matters
 
     def _variables(self, section):

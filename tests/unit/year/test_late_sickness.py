@@ -45,7 +45,7 @@ def run_timer(pool, playbook, **variables):
 
 
 def patch(pool, **variables):
-    return run_timer(pool, "reboot", bcd_reboot_request="2027-01", **variables)
+    return run_timer(pool, "patch", **variables)
 
 
 def with_new_kernel(pool):

@@ -8,6 +8,8 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool import admission, order
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.report import tally
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run import planning
 from tests.unit.year import faults
 from tests.unit.year.pool import open_pool
 
@@ -15,14 +17,21 @@ pytestmark = pytest.mark.slow
 
 # The first month has no fault.
 QUARTERS = {
-    "slurm": lambda: [faults.AdminDrain(2), faults.Xid79(2, day=12), faults.UnbootableUpdate(3)],
+    "slurm": lambda: [
+        faults.LongMirrorOutage(2),
+        faults.Xid119(2, day=8),
+        faults.UrgentPatch(2, day=22),
+        faults.LateFailure(),
+    ],
     "kubernetes": lambda: [faults.ForgottenPod(2), faults.BlockingBudget(2), faults.GpuSwap(3, day=20)],
-    "docker": lambda: [faults.DeadHost(2), faults.BadUpdate(3)],
+    "docker": lambda: [faults.DeadHost(2), faults.MirrorOutage(2), faults.BadUpdate(3)],
 }
 
 
-def violations(kind, planned, months=3, **variables):
-    with open_pool(kind, 8, planned, seed=1) as pool:
+def violations(kind, planned, months=3, playbook="patch", **variables):
+    with open_pool(kind, 8, planned, seed=1, playbook=playbook) as pool:
+        if playbook == "patch":
+            pool.hold_drivers()
         pool.recipe.update(variables)
         for _month in range(months):
             pool.live_month()
@@ -34,6 +43,29 @@ def violations(kind, planned, months=3, **variables):
 @pytest.mark.parametrize("kind", QUARTERS)
 def test_the_properties_hold(kind):
     assert violations(kind, QUARTERS[kind]()) == {}
+
+
+def test_the_properties_hold_under_the_monthly_reboot_request():
+    planned = [faults.AdminDrain(2), faults.Xid79(2, day=12), faults.UnbootableUpdate(3)]
+    assert violations("slurm", planned, playbook="reboot") == {}
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("raises_alarm", [True, False])
+def test_the_judge_notices_a_stranded_host(monkeypatch, raises_alarm):
+    if not raises_alarm:
+        monkeypatch.setattr(tally, "_fail_long_waits", lambda _tally: None)
+    found = violations("slurm", [faults.Rollout(1, day=18)], months=1)
+    assert found.keys() - {"coverage", "recovery"} == (set() if raises_alarm else {"idle hosts"})
+
+
+@pytest.mark.matrix
+def test_the_judge_notices_a_patch_in_a_sick_hosts_place(monkeypatch):
+    monkeypatch.setattr(planning, "CLAIM_SECONDS", 0)
+    monkeypatch.setattr(
+        faults.Xid119, "choose", lambda _fault, hosts, _budget: [max(hosts, key=lambda host: host.boots)]
+    )
+    assert "sick hosts" in violations("slurm", [faults.Xid119(1, day=5)], months=1)
 
 
 @pytest.mark.matrix

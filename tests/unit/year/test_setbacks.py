@@ -10,20 +10,19 @@ from contextlib import contextmanager
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from tests.unit.year.dates import DAY, HOUR, request_at, start_of
-from tests.unit.year.faults import BadUpdate
+from tests.unit.year.dates import DAY, HOUR, start_of
+from tests.unit.year.faults import BadUpdate, MirrorOutage
 from tests.unit.year.hosts import release_of
 from tests.unit.year.pool import open_pool
-from tests.unit.year.runs import TimerRun
+from tests.unit.year.runs import TimerRun, patch_variables
 
 pytestmark = pytest.mark.slow
 
 
 @contextmanager
-def one_host(kind):
+def one_host(kind, playbook="patch"):
     """Yield a pool and its host on a Monday at midnight."""
-    with open_pool(kind, 1, [], seed=1) as pool:
+    with open_pool(kind, 1, [], seed=1, playbook=playbook) as pool:
         pool.clock.now = start_of(1)
         pool.month = 1
         pool.publish(release_of(1))
@@ -32,7 +31,7 @@ def one_host(kind):
 
 def patch(pool, *, after):
     pool.clock.now += after
-    run = TimerRun(pool, "reboot", bcd_reboot_request=request_at(pool.clock.now))
+    run = TimerRun(pool, pool.playbook, **patch_variables(pool.playbook, pool.clock.now))
     run.play()
     return run
 
@@ -54,19 +53,75 @@ def test_a_failed_patch_fails_the_runs_outside_the_window_too():
         assert patch(pool, after=12 * HOUR).stats["rebooted"] == [host.name]
 
 
-def test_a_kept_drain_outlasts_an_outage_of_the_mirror(monkeypatch):
-    with one_host("slurm") as (pool, host):
-        host.start_job()
-        patch(pool, after=HOUR)
+def test_the_timer_tests_a_failed_server_once_a_day():
+    with one_host("docker") as (pool, host):
+        pool.active_faults.append(BadUpdate(1))
+        patch(pool, after=22 * HOUR)
+        processes = dict(host.pids)
 
-        with monkeypatch.context() as outage:
-            outage.setitem(host.programs, "apt-get", lambda _host, _argv: Answer(100, "", "E: Failed to fetch"))
-            assert patch(pool, after=3 * DAY).has_failed
-        assert host.is_out
+        assert patch(pool, after=HOUR).has_failed
+        assert host.pids == processes
+
+        assert patch(pool, after=DAY).has_failed
+        assert host.pids != processes
+
+
+def test_a_pool_moves_to_patch_in_the_middle_of_a_round():
+    with open_pool("slurm", 4, [], seed=1, playbook="reboot") as pool:
+        pool.clock.now = start_of(1)
+        pool.publish(release_of(1))
+        busy = list(pool.hosts.values())[1:]
+        for host in busy:
+            host.start_job()
+        assert patch(pool, after=HOUR).stats["rebooted"] == ["node-01"]
+        path = "/var/lib/bcd-hostconfig/kept-drain.json"
+        drain = json.loads(busy[0].text(path))
+        del drain["windows"]  # as in release 1.4.0
+        busy[0].files[path] = busy[0].files[path]._replace(text=json.dumps(drain))
+
+        pool.playbook = "patch"
+        pool.publish(release_of(1, is_fix=True))
+        assert patch(pool, after=HOUR).stats["rebooted"] == []
+        pool.select("node-02")
+        message = pool.run_module("host_status", False, {})["rollout"]["message"]
+        assert message.startswith("A patch has kept the host drained since 2029-01-01 01:")
+        assert message.endswith("bettercompute.bcd.patch -e bcd_reboot_keep_draining=true.")
+
+        for host in busy:
+            host.end_job()
+        assert patch(pool, after=HOUR).stats["rebooted"] == ["node-02", "node-03", "node-04"]
+        assert not any(host.is_out for host in busy)
+
+
+@pytest.mark.parametrize("playbook", ["patch", "reboot"])
+def test_each_outage_of_the_mirror_is_a_wait_for_a_day(playbook):
+    with one_host("slurm", playbook) as (pool, host):
+        host.start_job()
+        outage = MirrorOutage(1)
+        for is_drained in (False, True):
+            outage.begin(pool)
+            assert not patch(pool, after=HOUR).has_failed
+            assert patch(pool, after=23 * HOUR).stats["reasons"] == {host.name: "PackagesUnavailable"}
+            for _hour in range(2):
+                run = patch(pool, after=2 * HOUR)
+                assert run.has_failed
+                assert run.stats["reasons"] == {host.name: "UpdateFailed"}
+            assert host.is_out == is_drained
+            outage.end(pool)
+            assert not patch(pool, after=HOUR).has_failed
 
         host.end_job()
         assert patch(pool, after=HOUR).stats["rebooted"] == [host.name]
         assert not host.is_out
+
+
+@pytest.mark.parametrize("playbook", ["patch", "reboot"])
+def test_an_attended_run_fails_at_once_without_its_mirror(playbook):
+    with one_host("slurm", playbook) as (pool, host):
+        pool.recipe["bcd_maintenance_unattended"] = False
+        MirrorOutage(1).begin(pool)
+
+        assert patch(pool, after=HOUR).stats["reasons"] == {host.name: "UpdateFailed"}
 
 
 @pytest.mark.parametrize("kind", ["slurm", "kubernetes"])

@@ -7,17 +7,18 @@ from __future__ import annotations
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.window import parse_windows
 
-from .dates import DAY, HOUR, request_at
+from .dates import DAY, HOUR
+from .runs import patch_variables
 
 LONGEST_DRAIN = 7 * DAY
 
 
 class Timer:
-    playbook = ""
+    playbook = window_variable = ""
 
     def __init__(self, pool):
         self.pool = pool
-        window = pool.recipe.get(f"bcd_{self.playbook}_window") or pool.recipe.get("bcd_maintenance_window", "always")
+        window = pool.recipe.get(self.window_variable) or pool.recipe.get("bcd_maintenance_window", "always")
         self.windows = parse_windows(window, "window")
         self.seen = None
         self.seen_ready = set()
@@ -38,7 +39,10 @@ class Timer:
         long_drains = [host for host, since in pool.out_since.items() if now - since - HOUR >= LONGEST_DRAIN]
         # The first overdue host is checked within two hours, and further ones at the next midnight.
         overdue = bool(pool.judge.overdue(now - HOUR)), pool.judge.overdue(now - now % DAY - HOUR)
-        return [pool.month, list(pool.active_faults), hosts, list(pool.out_since), long_drains, overdue]
+        # A wait that began at midnight ends a day later, and a sick host's claim has to be renewed daily.
+        has_deadline = pool.judge.idle_since or any(fault.has_deadline for fault in pool.active_faults)
+        day = (now - 2 * HOUR) // DAY if has_deadline else None
+        return [pool.month, list(pool.active_faults), hosts, list(pool.out_since), long_drains, overdue, day]
 
     def ready_hosts(self):
         """Return the hosts with work that wait for neither a job, nor a drain, nor the window."""
@@ -62,10 +66,14 @@ class Timer:
 
 
 class PatchTimer(Timer):
-    playbook = "reboot"
+    window_variable = "bcd_reboot_window"
+
+    @property
+    def playbook(self):
+        return self.pool.playbook
 
     def variables(self):
-        return {"bcd_reboot_request": request_at(self.pool.clock.now)}
+        return patch_variables(self.playbook, self.pool.clock.now)
 
     def hosts_with_work(self):
         unpatched = self.pool.judge.unpatched()
@@ -74,6 +82,7 @@ class PatchTimer(Timer):
 
 class ResetTimer(Timer):
     playbook = "reset"
+    window_variable = "bcd_reset_window"
 
     def hosts_with_work(self):
         """It also meets the host of a failed patch, which it must not return to service."""

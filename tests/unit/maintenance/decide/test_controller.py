@@ -53,6 +53,19 @@ def test_a_timer_skips_it(fleet, playbook, given):
     assert not fleet["a0"].is_unavailable
 
 
+def test_while_it_is_drained_it_counts_against_the_budget(fleet):
+    fleet.run("patch", **PATCH, limit=["a0"])
+
+    assert fleet.run("patch", **PATCH).stats["reasons"] == {"a0": "AwaitsReboot", "a1": "BudgetUsedUp"}
+
+
+def test_without_a_scheduler_or_paused_workloads_it_uses_no_budget(fleet):
+    fleet.run("patch", **PATCH, limit=["a0"])
+    fleet["a0"].facts.update(node=None, slurm_node=None)
+
+    assert fleet.run("patch", **PATCH, check=True).stats["reasons"] == {"a0": "AwaitsReboot"}
+
+
 def test_reboot_refuses_it(fleet):
     run = fleet.run("reboot", request="now")
 

@@ -246,6 +246,7 @@ class MirrorOutage(PoolFault):
         self.programs = {host: host.programs["apt-get"] for host in pool.hosts.values()}
         for host in self.programs:
             host.programs["apt-get"] = self._apt_get
+            host.is_offline = True
 
     def _apt_get(self, host, argv):
         return Answer(100, "", self.ERROR) if "update" in argv else self.programs[host](host, argv)
@@ -253,6 +254,7 @@ class MirrorOutage(PoolFault):
     def end(self, _pool):
         for host, program in self.programs.items():
             host.programs["apt-get"] = program
+            host.is_offline = False
 
     def needs_person(self, pool):
         return pool.clock.now >= self.begins + DAY
@@ -314,10 +316,10 @@ class UrgentPatch(ManualRun):
 
 class Rollout(ManualRun):
     def start(self, pool):
-        pool.run_by_hand("rollout", section={"iommu": {}})
+        pool.run_by_hand("rollout", section={"gpu-settings": {"ecc": False}})
 
     def is_done(self, host):
-        return "iommu=" in host.text("/proc/cmdline")
+        return not host.machine.cards[0].ecc
 
 
 class LateFailure(PoolFault):

@@ -30,7 +30,7 @@ class PoolHost:
     has_scheduler = True
     booked_share = 0.9
     fault = None
-    is_down = is_booked = is_sick = False
+    is_down = is_booked = is_sick = is_offline = False
     booked_until = 0
 
     def join(self, name):

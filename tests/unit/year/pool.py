@@ -162,7 +162,7 @@ class Pool(Site):
         with self.judge.watching_run(run):
             run.play()
             verdict = f"failed for {', '.join(run.named)}" if run.has_failed else "passed"
-            self.log(f"{run.playbook} {verdict}\n{run.printed.strip()}")
+            self.log(f"{timer.playbook} {verdict}\n{run.printed.strip()}")
         for fault in self.active_faults:
             fault.after_run(self, run)
         for name in run.named:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from bisect import bisect_left
 from contextlib import contextmanager
-from functools import cache
+from functools import cache, partial
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import facts, request
@@ -30,9 +30,21 @@ def speed_up(monkeypatch):
     monkeypatch.setattr(keeper, "RENEWAL_SECONDS", 3600)  # no two runs overlap
     probes = Probes()
     monkeypatch.setitem(request.QUERIES, "probe", probes.probe)
+    monkeypatch.setitem(request.QUERIES, "read_patch", partial(_read_patch, {}))
     monkeypatch.setattr(request, "CachedHost", TracedHost)
     for module in (info, facts):
         monkeypatch.setattr(module, "inventory", probes.inventory)
+
+
+def _read_patch(readings, host, **arguments):
+    """Hosts with the same packages share a reading. One that is about to install makes its own, for the download."""
+    apt = host.apt
+    offered = sum(map(len, apt.index.values()))
+    key = json.dumps([apt.versions(), sorted(apt.held), offered, host.kernels.running, arguments], sort_keys=True)
+    is_next = host.exists(lease.PATH) and not host.is_booked
+    if is_next or host.is_offline or key not in readings:
+        readings[key] = request.read_patch(host, **arguments)
+    return readings[key]
 
 
 class TracedHost(CachedHost):

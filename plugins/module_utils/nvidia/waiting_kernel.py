@@ -33,7 +33,7 @@ from .package_lineage import SIGNED_MODULES
 
 CHECKED = "/run/bcd-kernel-checked"  # spares later passes the query, which can take seconds
 INDEX_FOLDERS = {"apt": "/var/lib/apt/lists", "dnf": "/var/cache/dnf"}  # a refresh renames its files into them
-UPDATE_BOTH = "run the reboot playbook with a new bcd_reboot_request and -e bcd_reboot_update_driver=true"
+UPDATE_BOTH = "run the playbook bettercompute.bcd.patch"
 ADD_DRIVER = f"add the unit {NVIDIA_DRIVER} with the installed branch and converge"
 UPDATE_PRECOMPILED = "converge with hold: false, patch the host, and converge with hold: true again"
 

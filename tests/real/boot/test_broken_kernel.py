@@ -116,7 +116,7 @@ def test_a_failed_build(server):
     assert "is not configured" in server.converge("iommu", {}).error
     problems = next_boot(server)["menu_problems"]
     assert "Its build failed: see /var/lib/dkms" in problems["ModuleMissing"]
-    assert "bcd_reboot_update_driver=true" in problems["ModuleMissing"]
+    assert "bettercompute.bcd.patch" in problems["ModuleMissing"]
     assert "did not build" in problems["KernelNotConfigured"]
     assert "Free space" not in problems["KernelNotConfigured"]
 

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 
 import pytest
@@ -17,13 +18,12 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import MirrorOutage, StepFailed
 from tests.real.packages.ageing_host import AgeingHost
-from tests.real.packages.hosts import converge
+from tests.real.packages.hosts import ZYPP_CONF, converge
 from tests.real.packages.managers import on
 from tests.real.packages.moving_archives import driver_of, kernel_of
 from tests.real.packages.repositories import NEW, NEWER
-from tests.real.packages.site_repository import SITE, add_source, install, lock, offer, publish_debs
-from tests.real.packages.test_system_update import drivers
-from tests.unit.fakes.driver_archives import Deb
+from tests.real.packages.site_repository import SITE, add_source, install, lock, offer, publish_debs, publish_rpms
+from tests.real.packages.test_system_update import configured_editor, drivers
 
 matrix = pytest.mark.matrix
 on_each = on("ubuntu", matrix=["el10", "fedora", "sles"])
@@ -51,9 +51,9 @@ def causes(updates):
 
 
 def files(manager):
-    """The managers log each command, and rpm's database has shared memory."""
+    """Any query may write a log, the shared memory of rpm's database, or zypper's missing AutoInstalled."""
     paths = [path for folder in ("etc", "var/lib", "var/cache") for path in manager.path(folder).rglob("*")]
-    return {path: path.read_bytes() for path in paths if path.is_file() and ".sqlite" not in path.name}
+    return {path: path.read_bytes() for path in paths if path.is_file() and not re.search("sqlite|AutoInst", path.name)}
 
 
 @pytest.fixture
@@ -116,23 +116,25 @@ def test_a_missing_package_fails_the_reading(host, manager):
 
 @on("ubuntu")
 def test_an_excluded_package_is_not_removed_for_an_update(host, manager):
-    offer(manager, "1-1", library="", database="library < 2", editor="library", viewer="library", app="database")
-    install(host, "app editor viewer")
+    offer(
+        manager, "1-1", library="", database="library < 2", editor="library", viewer="library", app="database", tool=""
+    )
+    install(host, "app editor viewer tool")
     manager.check("apt-get", "-y", "remove", "app")
-    offer(manager, "2-1", library="", editor="library >= 2", viewer="library >= 2")
+    offer(manager, "2-1", library="", editor="library >= 2", viewer="library >= 2", tool="new", new="")
     assert {"name": "database", "old": "1-1", "new": ""} in read(host)["changes"]
 
-    assert patch(host, "database")["changes"] == []
+    assert [change["name"] for change in patch(host, "database")["changes"]] == ["new", "tool"]
     assert "database" in manager.check("apt-mark", "showauto")
 
 
 @on("ubuntu")
 def test_a_new_copy_of_a_configuration_file_is_named(host, manager):
-    publish_debs(manager, Deb("editor", "1-1", files={"/etc/editor.conf": "1"}))
+    publish_debs(manager, configured_editor("1"))
     install(host, "editor")
     manager.write("/etc/editor.conf", "edited")
     manager.write("/etc/earlier.dpkg-dist", "")
-    publish_debs(manager, Deb("editor", "2-1", files={"/etc/editor.conf": "2"}))
+    publish_debs(manager, configured_editor("2"))
     [warning] = patch(host)["warnings"]
     assert "left /etc/editor.conf.dpkg-dist." in warning
 
@@ -223,8 +225,10 @@ def test_old_kernels_go_after_a_full_boot_has_broken_an_update(tmp_path):
     host.real.write(script, "#!/bin/sh\nset -- /var/lib/dpkg/info/linux-image-6*.list\n[ $# -le 3 ]\n")  # three fit
     host.real.path(script).chmod(0o755)
     assert host.real.run("dpkg", "--configure", "-a").returncode == 1
+    for path in ("/boot/vmlinuz-{}", "/lib/modules/{}/modules.order"):
+        host.put(path.format(kernel_of("debian", 4)), "unpacked")
 
-    install_patch(host, StateFiles(host), Scope())
+    assert any(change["new"] for change in patch(host)["changes"])
     assert host.kernels() == [kernel_of("debian", 3), kernel_of("debian", 4)]
 
 
@@ -241,3 +245,18 @@ def test_dnfs_oldest_kernel_goes_first_unless_it_is_the_default(tmp_path, is_def
     assert (removal in patch(host)["changes"]) != is_default
     assert (oldest in host.kernels()) == is_default
     assert host.calls[0].startswith("rpm -e") != is_default
+
+
+@on(matrix=["sles"])
+def test_zyppers_rule_chooses_its_old_kernels(host, manager):
+    manager.write(ZYPP_CONF, manager.read(ZYPP_CONF) + "multiversion.kernels = latest\n")
+    for version in ("7.0.1-1", "7.0.2-1", "7.0.3-1", "7.0.4-1"):
+        tags = [f"Provides: multiversion(kernel), kernel = {version}"]
+        publish_rpms(manager, f"{version}.1", {"kernel-default": tags})
+        if version != "7.0.4-1":
+            install(host, f"kernel-default={version}.1")
+    host.boot_kernel("7.0.1-1-default")
+    read(host)
+    result = install_patch(host, StateFiles(host), Scope())
+    removals = [change["old"] for change in result["updates"]["changes"] if not change["new"]]
+    assert removals == ["7.0.2-1.1"]

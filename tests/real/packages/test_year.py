@@ -218,7 +218,7 @@ def test_a_kernel_that_is_locked_with_its_prebuilt_module_becomes_overdue(make_s
 
     for month in (1, 2, 3):
         run = patch_day(site, month)
-        assert "bcd_reboot_update_driver=true" in run.stats["not_patched"][NAME]
+        assert "bettercompute.bcd.patch" in run.stats["not_patched"][NAME]
     assert run.has_failed
     assert list(run.stats["overdue"]) == [NAME]
     assert left_out(host)["linux-image-generic"] == "KernelLock"
@@ -257,11 +257,11 @@ def test_the_advice_for_a_superseded_kernel_without_headers(make_site):
     host.begin_month(1)
     host.shell("apt-get update && apt-get install linux-image-amd64")
     host.begin_month(2)
-    assert "-e bcd_reboot_update_system=true" in printed(site.admin.converge(units))
+    assert "bettercompute.bcd.patch" in printed(site.admin.converge(units))
 
-    assert_done(site.run("reboot", request="advice", update_system=True))
+    assert_done(site.run("patch"))
     converge(site, units)
-    assert_healthy(host, driver_of("595", 0))
+    assert_healthy(host, driver_of("595", 2))
 
 
 @pytest.mark.matrix

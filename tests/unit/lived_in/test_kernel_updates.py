@@ -65,7 +65,8 @@ def assert_updated(host, admin):
 
 def go_offline(host):
     def apt_get(_host, argv):
-        return host.apt.get(host, argv) if {"-s", "update"} & set(argv) else Answer(100, "", "E: Failed to fetch\n")
+        prepares = {"-s", "update", "--download-only"} & set(argv)
+        return host.apt.get(host, argv) if prepares else Answer(100, "", "E: Failed to fetch\n")
 
     host.programs["apt-get"] = apt_get
 
@@ -134,7 +135,8 @@ def test_patch_day_names_the_waiting_kernel_and_its_advice_updates_both(host, ad
         run = site.run("reboot", request="2026-12", patch_tasks=tasks)
         assert WAITS in run.summary
         assert "nothing is left" not in run.summary
-    run = site.run("reboot", request="kernel", **run.advice[0])
+    assert "bettercompute.bcd.patch" in run.summary
+    run = site.run("patch")
     assert_done(run)
     assert "nothing is left" in run.summary
     assert_updated(host, admin)
@@ -144,8 +146,18 @@ def test_the_update_repairs_a_host_whose_next_kernel_has_no_module(host, admin, 
     converge(admin, hold=True, holdKernel=False)  # the locks of release 1.2.0
     system_update(host)
     assert host.kernels.default not in host.kernels.modules
-    assert "bcd_reboot_update_driver=true" in printed(converge(admin, hold=True))
-    assert_done(update_both(site))
+    assert "bettercompute.bcd.patch" in printed(converge(admin, hold=True))
+    assert_done(site.run("patch"))
+    assert_updated(host, admin)
+
+
+def test_patch_finishes_the_drivers_killed_transaction(host, admin, site):
+    converge(admin, hold=True)
+    publish_updates(host)
+    host.apt.dies = True
+    with pytest.raises(Killed):
+        site.run_module("_maintenance", False, {"request": "install_patch", "arguments": {"scope": {}}})
+    assert_done(site.run("patch"))
     assert_updated(host, admin)
 
 

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...system.packages.backends import backend_for
-from ...system.packages.model import Package, Transaction, combined
+from ...system.packages.model import Package, Packages, Transaction, combined
 from ...system.packages.overrides import RefreshedHost, private_folder, private_index
 from ...system.packages.probe import query_database
 from ...system.packages.upgrade import Upgrade, upgrade_for
@@ -61,6 +61,7 @@ def read_patch(host: Host, records: StateFiles, scope: Scope, *, refreshes: bool
             system_update.download_updates(host, observed, forecast.upgrade)
     forecast.updates["warnings"] += problems
     _add_removals(forecast.updates, forecast.old_kernels.packages)
+    _add_repairs(forecast.updates, observed)
     return forecast.updates
 
 
@@ -83,6 +84,7 @@ def install_patch(host: Host, records: StateFiles, scope: Scope) -> dict[str, An
     backend = backend_for(manager)
     builds = backend.parse(query_database(host, backend.question(("*",))))
     _add_removals(updates, [package for package in old.packages if package not in builds])
+    _add_repairs(updates, before.packages)
     if stuck := [f"{package.name} {package.version}" for package in old.packages if package in builds]:
         updates["warnings"].append(f"Cannot remove {', '.join(stuck)}. Remove them manually to free /boot.")
     return system_update.result_of(host, before, updates)
@@ -135,6 +137,13 @@ def _without(left_out: list[LeftOut], names: set[str]) -> list[LeftOut]:
     for group in left_out:
         group["packages"] = [name for name in group["packages"] if name not in names]
     return [group for group in left_out if group["packages"]]
+
+
+def _add_repairs(updates: Updates, before: Packages) -> None:
+    """Add the packages that dpkg has only to configure, such as a kernel that met a full /boot."""
+    listed = {change["name"] for change in updates["changes"]}
+    broken = [it for it in before.installed.values() if not it.whole and it.name not in listed]
+    updates["changes"] += [Change(name=it.name, old=it.version, new=it.version) for it in broken]
 
 
 def _add_removals(updates: Updates, packages: Sequence[Package]) -> None:

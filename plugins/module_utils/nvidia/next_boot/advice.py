@@ -17,8 +17,8 @@ from .builders import dkms_module, dkms_sources, failed_build_log, failed_dkms_l
 
 MAKE_ROOM = "Free space in /boot if it is full, then run"
 UPDATE_DRIVER = (
-    "Unless nvidia-driver is applied, converge it with the installed branch. Then run the reboot playbook with a new "
-    "bcd_reboot_request and -e bcd_reboot_update_driver=true, or raise its version if that is set."
+    "Unless nvidia-driver is applied, converge it with the installed branch. Then run the playbook "
+    "bettercompute.bcd.patch, or raise its version if that is set."
 )
 
 

@@ -191,8 +191,8 @@ def _install_headers(builder: PlanBuilder, kernels: Kernels, metapackages: list[
     if lacking:
         message = (
             f"{UNIT}: Cannot install the headers for {lacking}, so that kernel would boot without the driver. Add its "
-            "headers to the repositories, or reinstall them. If a newer kernel has superseded it, run the reboot "
-            "playbook with a new bcd_reboot_request and -e bcd_reboot_update_system=true."
+            "headers to the repositories, or reinstall them. If a newer kernel has superseded it, run the playbook "
+            "bettercompute.bcd.patch."
         )
         not_offered(builder, f"Install the headers for {lacking}", message, refreshed)
 

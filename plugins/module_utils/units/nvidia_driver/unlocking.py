@@ -37,7 +37,7 @@ def release_holds(builder: PlanBuilder, target: Target, packages: Packages, hist
         if _has_own_locks(packages, history):
             builder.advise(
                 f"The driver's packages stay locked: nothing else keeps {packages.distribution.words} on a branch. To "
-                "update them, run the reboot playbook with bcd_reboot_update_driver."
+                "update them, run the playbook bettercompute.bcd.patch."
             )
     elif (
         release_pin(builder, target.branch, packages, history)

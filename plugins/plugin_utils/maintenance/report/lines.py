@@ -21,6 +21,7 @@ KERNEL_WAITS = "Kernel kept back"
 NOT_READY = "Not ready"
 NOT_PATCHED = "Not patched"
 NOT_FULLY_PATCHED = "Not fully patched"
+LACKS_URGENT = "Urgent patch unfinished"
 BROKEN_BOOT = "Broken next boot"
 NEEDS_SPEC = "Needs its NodeSpec"
 

@@ -27,7 +27,16 @@ from ..model.blocker import (
 from ..model.names import first_names
 from ..model.options import CARRIED
 from ..model.window import ALWAYS
-from .lines import BROKEN_BOOT, KERNEL_WAITS, NEEDS_REQUEST, NEEDS_SPEC, NOT_FULLY_PATCHED, NOT_PATCHED, NOT_READY
+from .lines import (
+    BROKEN_BOOT,
+    KERNEL_WAITS,
+    LACKS_URGENT,
+    NEEDS_REQUEST,
+    NEEDS_SPEC,
+    NOT_FULLY_PATCHED,
+    NOT_PATCHED,
+    NOT_READY,
+)
 from .tally import Tally
 
 RUN_ORDER = (REBOOT, PATCH, RESET, ROLLOUT, "converge")
@@ -142,6 +151,8 @@ class NextSteps:
             steps.append(f"for {first_names(hosts)}, run the rollout with their NodeSpecs.")
         if hosts := list(tally.notes.get(NOT_READY, ())):
             steps.append(f"for {first_names(hosts)}, resolve the wait above, then run {repeat_command(self.argv)}")
+        if hosts := list(tally.notes.get(LACKS_URGENT, ())):
+            steps.append(f"to have later runs patch {first_names(hosts)}, put that bcd_patch_since into the inventory.")
         if incomplete := list(tally.notes.get(NOT_FULLY_PATCHED, ())):
             again = f"run {repeat_command(self.argv)}" if tally.plan.is_patch else "give bcd_reboot_request a new name."
             steps.append(f"for {first_names(incomplete)}, apply the fix above, and {again}")
@@ -181,7 +192,11 @@ class NextSteps:
         groups: dict[tuple[str, ...], list[str]] = {}
         for host in hosts:
             groups.setdefault((*self._settings_to_resume(host), *self.remedies[host]), []).append(host)
-        return [f"for {first_names(group)}, run {self._repeat_for(group, *it)}" for it, group in groups.items()]
+        steps = []
+        for settings, group in groups.items():
+            lead = "resolve the reasons above, then run" if AGAIN in settings else "run"
+            steps.append(f"for {first_names(group)}, {lead} {self._repeat_for(group, *settings)}")
+        return steps
 
     def _settings_to_resume(self, host: str) -> Sequence[str]:
         """Return the settings of the host's unfinished work. A run that has a patch keeps its own."""

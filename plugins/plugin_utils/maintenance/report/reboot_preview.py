@@ -30,7 +30,17 @@ from ..decide.work.reboot import awaited_units, reboot_causes
 from ..model.facts import Facts
 from ..model.schedule import format_moment
 from ..model.work import Reboot, Request, Work, WorkKind
-from .lines import BROKEN_BOOT, KERNEL_WAITS, LEFT_OUT, NEEDS_REQUEST, NOT_FULLY_PATCHED, NOT_PATCHED, HostPreview, Line
+from .lines import (
+    BROKEN_BOOT,
+    KERNEL_WAITS,
+    LACKS_URGENT,
+    LEFT_OUT,
+    NEEDS_REQUEST,
+    NOT_FULLY_PATCHED,
+    NOT_PATCHED,
+    HostPreview,
+    Line,
+)
 from .units import MAY_REBOOT_AGAIN, following_line, following_units, reboot_conditions, restore_line
 from .workloads import job_line, label_warning, workload_lines
 
@@ -104,7 +114,10 @@ def _patch_notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
         return {**notes, NOT_FULLY_PATCHED: describe_left_out(missing(record.left_out))}
     if reboot.reading.updates:
         return {"Up to date": "It has nothing to install.", **notes}
-    if record.patched_at >= reboot.request.cutoff:
+    watch = facts.stored.patch_watch
+    if watch and watch.cutoff > max(record.patched_at, reboot.request.cutoff):
+        notes[LACKS_URGENT] = f"An earlier run had bcd_patch_since={format_moment(watch.cutoff)}."
+    elif record.patched_at >= reboot.request.cutoff:
         since = format_moment(reboot.request.cutoff)
         notes["Not due"] = (
             f"It has been patched since {since}. For newer updates, set bcd_patch_since to the present time."

@@ -75,6 +75,22 @@ def test_a_forgotten_urgent_run_fails_the_timer_with_its_command(pool):
     assert not pool.tick().end["errors"]
 
 
+def test_the_timer_names_a_host_that_an_urgent_run_has_not_reached(tmp_path):
+    pool = Pool(tmp_path, "patch")
+    pool.book("a1", "a2")
+    pool.tick()
+    pool.urgent()
+    pool.free("a1", "a2")
+
+    run = pool.tick()
+
+    assert "Urgent patch unfinished (1): a0" in run.text
+    assert "nothing is left" not in run.text
+    [since] = re.findall(r"bcd_patch_since=(\S+)\.", run.text)
+    assert pool.tick(bcd_patch_since=since).stats["rebooted"] == ["a0"]
+    assert "nothing is left" in pool.tick().text
+
+
 def test_a_forgotten_rollout_fails_the_timer_only_in_its_own_window(pool):
     pool.book(*pool.machines)
     pool.run(unattended=True, window="Mon 09:00-11:00 UTC")

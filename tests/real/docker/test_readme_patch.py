@@ -116,6 +116,6 @@ def test_the_server_patches_itself_and_leaves_the_reboot_to_its_owner(tmp_path, 
 
         host.reboot()
         host.run(SSHD)
-        assert "verified (1)" in run(PATCH)
+        assert "Verified without another reboot (1)" in run(PATCH)
         assert_patched(host)
         assert "Up to date (1)" in run(PATCH)

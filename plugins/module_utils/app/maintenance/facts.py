@@ -31,7 +31,7 @@ from .cdi_specs import fragile_cdi_specs
 from .clients.addresses import find_proxies
 from .clients.bystanders import find_running
 from .clients.declarations import Declarations
-from .clients.model import Selection, read_processes
+from .clients.model import Selection
 from .clients.pause import find_clients
 from .clients.work import find_guests, find_work
 from .mig_persistence import mig_returns_at_boot
@@ -65,7 +65,7 @@ def probe_host(
         "containers": lambda context: [it._asdict() for it in find_running(context.host, selection.declarations)],
         "proxies": lambda context: [it._asdict() for it in find_proxies(context.host)],
         "work": lambda context: [it._asdict() for it in find_work(context.host, selection.declarations)],
-        "guests": lambda context: [it._asdict() for it in find_guests(context.host, read_processes(context.host))],
+        "guests": lambda context: [it._asdict() for it in find_guests(context.host)],
         "paused": lambda context: read_pause(context.host).names(),
     }
     if facts.get("node"):

@@ -31,7 +31,7 @@ def read_workloads(host: Host) -> Workloads:
         containers={name: bool(it.is_healthy) for name, it in status.items() if it.is_stable},
         rootless=[container.name for container in running if not container.id],
         services=find_stable(host, processes),
-        guests=sorted(it.name for it in find_guests(host, processes) if it.name != f"process {it.pid}"),
+        guests=sorted(it.name for it in find_guests(host) if it.name != f"process {it.pid}"),
     )
 
 

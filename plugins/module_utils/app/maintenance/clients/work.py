@@ -44,16 +44,18 @@ def find_work(host: Host, declarations: Declarations) -> list[Work]:
             programs = _work_in_service(name, Tree(host, members), declarations.of_service(name))
             found += _as_declared_job(f"service {name}", programs) if declarations.singles_out_job(name) else programs
     alone = {process.pid for process in processes if not (process.service or process.login)}
-    for guest in find_guests(host, processes):
+    for guest in find_guests(host):
         if guest.pid in alone and not _has_autostart(host, guest.name):
             found.append(Work(f"virtual machine {guest.name}", [guest.pid], outlasts_pause=True, why=NO_AUTOSTART))
     return found + _users_services(host, processes, declarations)
 
 
-def find_guests(host: Host, processes: Sequence[Process]) -> list[Guest]:
+def find_guests(host: Host) -> list[Guest]:
     """Return the virtual machines that are no part of a pod, a container or a service that launches jobs."""
+    domains = running_domains(host)
+    processes = read_processes(host) if domains else []
     pids = {it.pid for it in processes if not (it.pod or it.container or LAUNCHERS.match(it.service))}
-    names = {domain.pid: domain.names[0] for domain in running_domains(host) if domain.pid in pids}
+    names = {domain.pid: domain.names[0] for domain in domains if domain.pid in pids}
     return [
         Guest(name, pid, lacks_autostart=host.exists(f"{DOMAINS}/{name}.xml") and not _has_autostart(host, name))
         for pid, name in names.items()

@@ -93,20 +93,8 @@ def test_outside_the_window_the_hosts_wait_and_the_service_succeeds(host):
     assert reboots(host) == [0, 0]
 
 
-@pytest.mark.matrix
-def test_a_failed_patch_fails_the_service(host):
-    set_window(host, is_open=True)
-    host.write(f"{PROJECT}/tasks/patch.yml", "- ansible.builtin.command: /bin/false\n")
-    host.write(f"{PROJECT}/group_vars/all/tasks.yml", "bcd_reboot_patch_tasks: tasks/patch.yml\n")
-    result, journal = start(host)
-    assert result == "exit-code"
-    assert "Your patch tasks failed" in journal
-    assert reboots(host) == [0, 0]
-
-
 def test_the_timer_patches_each_host_once_in_the_month(host):
     set_window(host, is_open=True)
-    host.write(f"{PROJECT}/tasks/patch.yml", "- ansible.builtin.command: apt-get clean\n")
     previous_run = show(host, "InvocationID")
     host.write(f"{UNITS}/{TIMER}.d/now.conf", "[Timer]\nOnCalendar=\nOnActiveSec=1\nAccuracySec=1\n")
     host.run(*ENABLE)
@@ -120,4 +108,15 @@ def test_the_timer_patches_each_host_once_in_the_month(host):
     require_reboots(host)
     result, _journal = start(host)
     assert result == "success"
+    assert reboots(host) == [1, 1]
+
+
+@pytest.mark.matrix
+def test_a_failed_urgent_patch_fails_the_service(host):
+    host.run(f"echo bcd_patch_since: $(date --iso-8601=seconds) >{PROJECT}/group_vars/all/urgent.yml")
+    host.write(f"{PROJECT}/tasks/patch.yml", "- ansible.builtin.command: /bin/false\n")
+    host.write(f"{PROJECT}/group_vars/all/tasks.yml", "bcd_reboot_patch_tasks: tasks/patch.yml\n")
+    result, journal = start(host)
+    assert result == "exit-code"
+    assert "Your patch tasks failed" in journal
     assert reboots(host) == [1, 1]

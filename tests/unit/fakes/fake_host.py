@@ -26,7 +26,7 @@ class Killed(BaseException):
 
 def remove_tree(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     _rm, options, tree = argv
-    assert options == "-rf"
+    assert options == "-rf" or (options == "-f" and not host.names(tree))
     for paths in (host.files, host.links):
         for path in [path for path in paths if f"{path}/".startswith(f"{tree}/")]:
             del paths[path]

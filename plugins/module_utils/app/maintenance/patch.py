@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import nullcontext
+from contextlib import ExitStack
 from typing import Any, NamedTuple
 
 from ...engine.host import Host
@@ -50,7 +50,8 @@ def read_patch(host: Host, records: StateFiles, scope: Scope, *, refreshes: bool
     require_package_manager(host)
     observed = system_update.probe_all(host)
     prepares = refreshes and not is_preview
-    with private_folder(host) as folder, renewed_keys(host) if prepares else nullcontext([]) as problems:
+    with private_folder(host) as folder, ExitStack() as stack:
+        problems = stack.enter_context(renewed_keys(host)) if prepares else []
         if refreshes and is_preview:
             host = RefreshedHost(host, *private_index(host, observed.manager, folder))
         if refreshes:

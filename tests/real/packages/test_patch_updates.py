@@ -251,7 +251,7 @@ def test_dnfs_oldest_kernel_goes_first_unless_it_is_the_default(tmp_path, is_def
 def test_zyppers_rule_chooses_its_old_kernels(host, manager):
     manager.write(ZYPP_CONF, manager.read(ZYPP_CONF) + "multiversion.kernels = latest\n")
     for version in ("7.0.1-1", "7.0.2-1", "7.0.3-1", "7.0.4-1"):
-        tags = [f"Provides: multiversion(kernel), kernel = {version}"]
+        tags = [f"Provides: multiversion(kernel), kernel-uname-r = {version}"]
         publish_rpms(manager, f"{version}.1", {"kernel-default": tags})
         if version != "7.0.4-1":
             install(host, f"kernel-default={version}.1")

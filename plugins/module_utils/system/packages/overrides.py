@@ -5,9 +5,9 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from uuid import uuid4
 
 from ...engine.cached_host import CachedHost
 from ...engine.host import QUERY_TIMEOUT, Host
@@ -61,7 +61,7 @@ class RefreshedHost(CachedHost):
 @contextmanager
 def private_folder(host: Host) -> Iterator[str]:
     """Yield the path for the files below, and remove it afterwards."""
-    folder = f"/var/cache/bcd-patch-{os.getpid()}"
+    folder = f"/var/cache/bcd-patch-{uuid4().hex}"
     try:
         yield folder
     finally:

@@ -29,7 +29,12 @@ TASKS_SHAPE = {
     "is_of_patch_playbook": (bool, None),
     "is_reboot_manual": (bool, None),
 }
-DATES_SHAPE = {"finished_at": (int, None), "patched_at": (int, None), "updated_at": (int, None)}
+DATES_SHAPE = {
+    "finished_at": (int, None),
+    "patched_at": (int, None),
+    "updated_at": (int, None),
+    "installed_at": (int, None),
+}
 VERSIONS_SHAPE = ({"kernel": str, "driver": str}, None)
 RESULT_SHAPE = {
     "reboots": ([str], None),
@@ -71,8 +76,9 @@ class PatchRecord(NamedTuple):
     is_reboot_manual: bool = False  # the host is the controller
     # Unix times, or 0 if unknown, as in a record of release 1.3.0
     finished_at: int = 0  # of the last request in `finished`
-    patched_at: int = 0  # of the last verified patch that was complete
-    updated_at: int = 0  # of the last verified patch, complete or not
+    patched_at: int = 0  # as of which the host had all updates
+    installed_at: int = 0  # of the last patch, complete or not
+    updated_at: int = 0  # of its verification, which may be days later
     reboots: Sequence[str] = ()  # the requests in `finished` since the last patch, none of which had one
     unfinished: str = ""  # a request whose kept drain the last patch has ended
     # Of the last patch
@@ -83,7 +89,7 @@ class PatchRecord(NamedTuple):
     # The host as a canary
     failed: Versions | None = None  # it fell sick with these, or went back from them
     sickness: str = ""
-    abandoned_kernel: str = ""  # it went back from this one
+    abandoned_kernel: str = ""  # it went back from this one, or has it although it is excluded
     is_ignored: bool = False  # by bcd_reboot_ignore_failed, until its next patch
 
     @property

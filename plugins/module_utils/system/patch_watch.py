@@ -35,7 +35,7 @@ class PatchWatch(NamedTuple):
         """Return whether the host has had its turn for the request, or else since the cutoff."""
         if self.request:
             return self.request in record.finished
-        return max(record.patched_at, record.updated_at) >= self.cutoff
+        return max(record.patched_at, record.installed_at) >= self.cutoff
 
     def overdue_at(self, record: PatchRecord) -> int | None:
         """Return the Unix time from which the host is overdue, or None for never."""

@@ -27,15 +27,24 @@ def old_kernel_commands(host: Host) -> list[str]:
     """Return the commands that make it the default, or none if it is that already, or is gone. Raises StepFailed."""
     record = read_record(host)
     if not (record.before and record.after):
-        return []
+        return _commands_to_stay(host)
     old = record.before["kernel"]
     has_passed = running_release(host) != old and not host.exists(unverified.PATH)
-    if has_passed or not host.exists(f"/boot/vmlinuz-{old}") or next_kernel(host) == old:
+    if has_passed:
+        return _commands_to_stay(host)
+    if not host.exists(f"/boot/vmlinuz-{old}") or next_kernel(host) == old:
         return []
     commands = _default_commands(host, old)
     if commands and record.before["driver"] != record.after["driver"]:
         return [*_module_commands(host, old, record.after["kernel"]), *commands]
     return commands
+
+
+def _commands_to_stay(host: Host) -> list[str]:
+    """Outside a patch, the running kernel is the old one if another installer has brought a newer one."""
+    running = running_release(host)
+    has_newer = any(version_key(release) > version_key(running) for release in host.names("/lib/modules"))
+    return _default_commands(host, running) if has_newer else []
 
 
 def _default_commands(host: Host, old: str) -> list[str]:

@@ -57,7 +57,10 @@ def _with_gpus(records: Records, host: Host) -> Records:
 
 def read_rollout(host: Host) -> RolloutStatus | None:
     """Return the status of unfinished or failed maintenance, or of a leftover pause. Raises StepFailed."""
-    status = _status(read_maintenance(host), host)
+    state = read_maintenance(host)
+    status = _status(state, host)
+    if status and state.records.patch.awaits_manual_reboot(state.records.boot_id):
+        return {**status, "state": "progressing", "interrupted": False, "message": patch_record.REBOOT_BY_HAND}
     pause = read_pause(host)
     if not pause.entries or read_lease(host):
         return status

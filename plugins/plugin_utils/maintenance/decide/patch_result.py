@@ -60,7 +60,7 @@ def finished_record(record: PatchRecord, facts: Facts, request: Request, now: in
     abandoned = left_by_way_back(facts, installed, record.left_out, request.exclude)
     left_out = [*(abandoned or unbooted_kernel(installed, facts.boot.kernel)), *record.left_out]
     history = history._replace(left_out=left_out, updated_at=now, reboots=[])
-    return history if missing(left_out) else history._replace(patched_at=now)
+    return history if missing(left_out) else history._replace(patched_at=record.installed_at or now)
 
 
 def unbooted_kernel(installed: str, running: str) -> list[LeftOut]:

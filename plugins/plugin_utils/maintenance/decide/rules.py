@@ -120,6 +120,7 @@ RULES = (
     Rule("NoLongerDue", SKIP, reboot.is_no_longer_needed, WorkKind.REBOOT, Moment.START | Moment.RECHECK, always=True),
     # A reboot: would anything be lost?
     Rule("PackagesUnavailable", WAIT, reboot.timer_waits_for_mirror, WorkKind.PATCH, Moment.PREVIEW),
+    Rule("UpdateFailed", FAIL, reboot.update_brings_undeclared_driver, WorkKind.PATCH),
     Rule("UpdateFailed", FAIL, reboot.update_is_refused, WorkKind.PATCH, Moment.PREVIEW),
     Rule(
         "JobsRunning", SKIP, declared_jobs.guest_would_be_lost, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED

@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase
 
 from ....module_utils.system.boot.reboot_causes import KERNEL
 from ....module_utils.system.packages.model import version_key
-from ....module_utils.system.patch_record import PATCHED
+from ....module_utils.system.patch_record import PATCHED, PatchRecord
 from ....module_utils.system.updates import KERNEL_NOT_BOOTED, SITE, LeftOut, Versions
 from ...sentences import sentences
 from ..model.facts import Facts
@@ -66,6 +66,23 @@ def abandoned_kernel(facts: Facts) -> str:
     return kernel if kernel and version_key(facts.boot.kernel) < version_key(kernel) else ""
 
 
+def _is_excluded(kernel: str, patterns: Sequence[str]) -> bool:
+    names = (f"linux-image-{kernel}", f"kernel-{kernel}", f"kernel-core-{kernel}")
+    return any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
+
+
+def record_with_exclusion(facts: Facts, patterns: Sequence[str]) -> PatchRecord:
+    """Return the host's record, in which a kernel is abandoned if it was installed before the site excluded it.
+
+    A pattern that also matches the running kernel leaves all kernels to someone else, and condemns none.
+    """
+    boot = facts.boot
+    is_newer = version_key(boot.newest_kernel) > version_key(boot.kernel)
+    if is_newer and _is_excluded(boot.newest_kernel, patterns) and not _is_excluded(boot.kernel, patterns):
+        return facts.stored.patch._replace(abandoned_kernel=boot.newest_kernel)
+    return facts.stored.patch
+
+
 def versions_to_boot(facts: Facts, installed: Versions) -> Versions:
     """Return the versions without an abandoned kernel that is still the newest, but no longer the default."""
     if installed["kernel"] == facts.boot.newest_kernel == abandoned_kernel(facts):
@@ -78,7 +95,7 @@ def refuse_abandoned_kernel(facts: Facts, options: Options, kernel: str | None) 
     if not kernel or kernel != abandoned_kernel(facts) or options.boot.again or options.boot.ignore_next_boot:
         return ""
     return sentences(
-        f"The host went back from kernel {kernel}, and is not rebooted into it.",
+        f"Kernel {kernel} was given up, and the host is not rebooted into it.",
         _advise_default(facts, kernel) or f"To patch without it, {_advise_exclusion(facts, kernel)}.",
         "To try it again, add -e bcd_reboot_again=true.",
     )
@@ -97,11 +114,11 @@ def left_by_way_back(facts: Facts, newest: str, left_out: Sequence[LeftOut], exc
     kernel = abandoned_kernel(facts)
     if not kernel or version_key(newest) > version_key(kernel):
         return []
-    message = sentences(f"The host went back from kernel {kernel}.", _advise_default(facts, kernel))
-    names = (f"linux-image-{kernel}", f"kernel-{kernel}", f"kernel-core-{kernel}")
-    is_excluded = any(fnmatchcase(name, pattern) for name in names for pattern in exclude)
+    message = sentences(f"Kernel {kernel} was given up.", _advise_default(facts, kernel))
     locked = [name for group in left_out if group["cause"] == SITE for name in group["packages"]]
-    if is_excluded or any(name.startswith(("linux-image-", "kernel-core", "kernel-default")) for name in locked):
+    if _is_excluded(kernel, exclude) or any(
+        name.startswith(("linux-image-", "kernel-core", "kernel-default")) for name in locked
+    ):
         return [LeftOut(cause=SITE, packages=[], message=message)]
     advice = f"Wait for a newer one, or {_advise_exclusion(facts, kernel)} and run patch."
     return [LeftOut(cause=KERNEL_NOT_BOOTED, packages=[], message=f"{message} {advice}")]

@@ -46,6 +46,7 @@ class Section(NamedTuple):
     spec: dict[str, Any] | None = None  # the unverified content of a signed spec
     rollback_spec: dict[str, Any] | None = None
     rollback_envelope: Any = None
+    declared_driver: Mapping[str, Any] = {}  # for a patch, which applies no unit
 
     @property
     def units(self) -> tuple[str, ...]:

@@ -18,6 +18,7 @@ LEFT_OUT = "Left out on purpose"
 # The labels of the notes from which a next command follows.
 NEEDS_REQUEST = "Reboot needed"
 KERNEL_WAITS = "Kernel kept back"
+NOT_DUE = "Not due"
 NOT_READY = "Not ready"
 NOT_PATCHED = "Not patched"
 NOT_FULLY_PATCHED = "Not fully patched"

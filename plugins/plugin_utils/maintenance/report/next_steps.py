@@ -33,6 +33,7 @@ from .lines import (
     LACKS_URGENT,
     NEEDS_REQUEST,
     NEEDS_SPEC,
+    NOT_DUE,
     NOT_FULLY_PATCHED,
     NOT_PATCHED,
     NOT_READY,
@@ -98,6 +99,8 @@ class NextSteps:
 
     def _finished(self) -> str:
         status = repeat_with_playbook(self.argv, "status")
+        if NOT_DUE in self.tally.notes:
+            return "no further host is due. To install newer updates now, set bcd_patch_since to the present time."
         if self.selects_units:
             return f"nothing is left to do for the units and hosts of this run. To check the other units, run {status}"
         if self.tally.briefing.outside or self.tally.briefing.unnamed:

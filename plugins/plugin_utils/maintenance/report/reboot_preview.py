@@ -36,6 +36,7 @@ from .lines import (
     LACKS_URGENT,
     LEFT_OUT,
     NEEDS_REQUEST,
+    NOT_DUE,
     NOT_FULLY_PATCHED,
     NOT_PATCHED,
     HostPreview,
@@ -119,9 +120,7 @@ def _patch_notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
         notes[LACKS_URGENT] = f"An earlier run had bcd_patch_since={format_moment(watch.cutoff)}."
     elif record.patched_at >= reboot.request.cutoff:
         since = format_moment(reboot.request.cutoff)
-        notes["Not due"] = (
-            f"It has been patched since {since}. For newer updates, set bcd_patch_since to the present time."
-        )
+        notes[NOT_DUE] = f"It has been patched since {since}, so its updates were not read."
     return notes
 
 

@@ -22,6 +22,8 @@ from ..decide.overdue import read_patch_age
 from ..decide.remedies import next_run_after
 from ..decide.situation import Moment
 from ..decide.trial import awaits_patch_reboot, read_trial
+from ..decide.way_back import record_with_exclusion
+from ..decide.work.patch import record_after_reading
 from ..model.blocker import WINDOW_CLOSED, Blocker, Effect
 from ..model.budget import parse_limit
 from ..model.facts import Facts, SlurmNode
@@ -38,7 +40,7 @@ from ..report.reboot_preview import preview_reboot
 from ..report.reset_preview import preview_reset
 from ..sequences.maintain import PROCEDURES
 from ..stages.assess import check_packages, has_workloads, rollback_check
-from ..stages.watch import record_reading, update_watch
+from ..stages.watch import update_record, update_watch
 from .entry import ENTRY_OPTIONS, EarlierRollout, Entry
 from .marks import plan_mark
 
@@ -96,8 +98,9 @@ def unassessed_entry(identity: Identity, options: Options, error: InvalidVariabl
 
 def assess_host(host: RemoteHost, identity: Identity, facts: Facts, options: Options) -> Entry:
     """Return the entry of one of the run's hosts."""
+    facts = update_record(host, facts, options, record_with_exclusion(facts, options.patch.exclude))
     work = PROCEDURES[options.playbook].assess(host, facts, options, WORK)
-    facts = record_reading(host, facts, options, work.reboot)
+    facts = update_record(host, facts, options, record_after_reading(facts, work.reboot, int(host.clock())))
     decision = decide(facts, options, work, Moment.PREVIEW, host.clock())
     occupancy = Occupancy(facts, options, work.pause)
     if WorkKind.CHANGE in work.kinds:

@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from ....module_utils.system.maintenance_state import REBOOT, RESET, Need, NextRun
+from ....module_utils.system.maintenance_state import PATCH, REBOOT, RESET, Need, NextRun
 from ....module_utils.system.patch_record import AWAITS_REBOOT, PATCHED, REBOOT_BY_HAND, PatchRecord
+from ....module_utils.system.patch_watch import DAY
 from ....module_utils.system.updates import missing
 from ..decide.availability import borrowed_drain
 from ..decide.decision import Decision, decide, unfinished_patch
@@ -29,6 +30,7 @@ from ..model.blocker import (
 )
 from ..model.facts import Facts, Node
 from ..model.outcome import UNCORDON, WORK, Outcome, Turn
+from ..model.schedule import ALWAYS
 from ..model.work import WorkKind
 from ..remote.stops import Stop
 from ..stages.baseline import record_baseline, record_start
@@ -252,6 +254,13 @@ def _outcome_of_return(
 
 
 def _with_patch_result(context: Context, outcome: Outcome, begun: PatchRecord, finished: PatchRecord) -> Outcome:
+    cutoff = context.options.cutoff
+    if cutoff == ALWAYS:
+        cutoff = finished.updated_at - DAY
+    if begun.has_installed and begun.installed_at < cutoff and not outcome.next_run:
+        outcome = outcome._replace(
+            next_run=NextRun(PATCH, reason="Its patch is an earlier one, so it may lack updates.")
+        )
     if begun.has_installed:
         return outcome._replace(is_patched=not missing(finished.left_out), left_out=finished.left_out)
     site_updates_itself = not context.work.reboot.request.has_patch

@@ -89,7 +89,7 @@ def assess_reboot(host: RemoteHost, facts: Facts, options: Options, _turn: Turn)
 def _read_updates(host: RemoteHost, facts: Facts, options: Options) -> Reading:
     """Refresh the index of a host that the playbook patch may take. An unfinished patch is due in any case."""
     request = request_for(facts, options)
-    is_in_maintenance = facts.other_run or not facts.maintenance.is_verifiable
+    is_in_maintenance = facts.other_run or not (facts.maintenance.is_verifiable or options.is_dry)
     if is_in_maintenance or not (request.updates_system and is_before_cutoff(facts, request)):
         return NO_READING
     try:

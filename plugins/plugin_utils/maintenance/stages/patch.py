@@ -20,6 +20,7 @@ from ..decide.regressions import symptoms
 from ..decide.situation import Moment
 from ..decide.trial import newest_versions, proven_pair
 from ..decide.way_back import versions_to_boot
+from ..decide.work.patch import refuse_undeclared_driver
 from ..decide.work.reboot import DRIVER_CAUSE, HEALTH_CAUSE, reboot_causes
 from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect
 from ..model.facts import Facts
@@ -59,6 +60,8 @@ def check_updates(context: Context, *, is_drained: bool) -> str:
                 raise
             only_reboot = NextRun(REBOOT, [IF_NEEDED, "bcd_reboot_request=", "bcd_reboot_update_system=false"])
             raise Stop(stop.blocker.after_run(only_reboot)) from None
+    for predicted in predictions:
+        stop_if(refuse_undeclared_driver(context.start, context.options, predicted["driver"]), "UpdateFailed")
     require_canary(context, newest_versions(predictions) if predictions else None, waits=is_drained)
     return driver_update
 
@@ -101,6 +104,7 @@ def patch_host(context: Context, facts: Facts, driver_update: str) -> PatchRecor
     gives_up = context.start.stored.patch.phase == PATCHING and not context.work.reboot.request.is_given
     if not gives_up:  # which may fail too
         host.save_patch(record)
+    began_at = int(host.clock())
     if driver_update:  # first, because the old driver may not build for the new kernel
         host.say(driver_update)
         host.update_driver(only_checks=False)
@@ -114,7 +118,8 @@ def patch_host(context: Context, facts: Facts, driver_update: str) -> PatchRecor
         record = record._replace(tasks="")
     else:
         left_out = with_locked_kernel(left_out, facts, context.work.reboot.request)
-        record = record._replace(left_out=left_out, after=versions_to_boot(facts, facts.installed_versions))
+        after = versions_to_boot(facts, facts.installed_versions)
+        record = record._replace(left_out=left_out, after=after, installed_at=began_at)
     host.save_patch(record)
     if not context.options.gives_up_patch:
         hold_reboot(context, facts.installed_versions)

@@ -5,21 +5,21 @@
 
 from __future__ import annotations
 
+from ....module_utils.system.patch_record import PatchRecord
 from ..decide.overdue import expected_watch
-from ..decide.work.patch import record_after_reading
 from ..model.blocker import CANARY_FAILED, WINDOW_CLOSED, Blocker
 from ..model.facts import Facts
 from ..model.options import Options
 from ..model.results import problem_of
-from ..model.work import Reboot
 from ..remote.host import RemoteHost
 from ..remote.stops import Stop
 
 
-def record_reading(host: RemoteHost, facts: Facts, options: Options, reboot: Reboot) -> Facts:
-    """Record the reading of a host that has nothing to install, and return its facts with that record."""
-    record = record_after_reading(facts, reboot, int(host.clock()))
-    if record != facts.stored.patch and not options.is_dry:
+def update_record(host: RemoteHost, facts: Facts, options: Options, record: PatchRecord) -> Facts:
+    """Save the patch record of a host outside its turn, and return its facts with that record."""
+    if record == facts.stored.patch or facts.other_run or facts.error("patch"):
+        return facts
+    if not options.is_dry:
         try:
             host.save_patch(record)
         except Stop as stop:

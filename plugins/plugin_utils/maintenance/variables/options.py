@@ -12,6 +12,7 @@ from typing import Any
 
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 
+from ....module_utils.engine.unit_names import NVIDIA_DRIVER
 from ....module_utils.errors import Refused
 from ....module_utils.formats.duration import to_seconds
 from ....module_utils.formats.option_names import rename_options
@@ -146,8 +147,8 @@ def read_reboot_section(variables: Variables) -> Section:
     if spec and spec.is_signed and not spec.host:
         raise InvalidVariable("The signed NodeSpec has no host section to verify. Sign one that has it.")
     section = read_section(variables)
-    units_of_section(section)
-    return Section(is_given=bool(section))
+    driver = units_of_section(section).get(NVIDIA_DRIVER)
+    return Section(is_given=bool(section), declared_driver=driver if isinstance(driver, Mapping) else {})
 
 
 def _or_none(value: Any) -> Any:

@@ -161,6 +161,7 @@ def test_the_old_timers_hosts_are_not_patched_twice(pool):
 def test_a_failed_patch_is_finished_by_the_same_command(pool):
     run = pool.run("patch", argv=COMMAND, hook=at("install_patch", lambda _machine: FAILURE))
     assert "then run ansible-playbook bettercompute.bcd.patch" in run.text
+    assert "Update (2): a0, a1: 1 package." in pool.run("patch", check=True).plan["lines"]
     assert "run the patch playbook" in pool.run("reboot").text
     assert pool.patched() == ["a0", "a1"]
 

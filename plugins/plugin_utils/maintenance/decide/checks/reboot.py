@@ -7,12 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from .....module_utils.system.maintenance_state import ROLLOUT, NextRun
 from .....module_utils.tenants.model import Kind, Tenant
 from .....module_utils.tenants.table import Action, Verdict, blockers, with_verdict
 from .....module_utils.tenants.waivers import Waivers
-from ...model.blocker import PACKAGES_UNAVAILABLE, Reason
+from ...model.blocker import PACKAGES_UNAVAILABLE, Reason, Remedy
 from ..remedies import describe_owners, describe_users
 from ..situation import Moment, Situation
+from ..work.patch import refuse_undeclared_driver
 
 
 def host_has_hold_or_vm(situation: Situation) -> str:
@@ -75,6 +77,14 @@ def update_is_refused(situation: Situation) -> str:
     """The host cannot read or install its updates. A kept drain outlasts that, which its turn sees to."""
     refusal = situation.work.reboot.reading.refusal
     return refusal.message if refusal and not situation.facts.stored.kept_drain else ""
+
+
+def update_brings_undeclared_driver(situation: Situation) -> Reason:
+    """The host has not applied the branch or version in its variables, so nothing keeps the update to it."""
+    updates = situation.work.reboot.reading.updates
+    driver = updates["versions"]["driver"] if updates else ""
+    message = refuse_undeclared_driver(situation.facts, situation.options, driver)
+    return Reason(message, Remedy(first_run=NextRun(ROLLOUT)))
 
 
 def timer_waits_for_mirror(situation: Situation) -> str:

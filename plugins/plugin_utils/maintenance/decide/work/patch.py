@@ -12,6 +12,7 @@ from .....module_utils.system.patch_record import IDLE, PatchRecord
 from .....module_utils.system.updates import LeftOut, Updates, missing
 from ....sentences import sentences
 from ...model.facts import Facts
+from ...model.options import Options
 from ...model.work import Reading, Reboot, Request
 from ..patch_result import unbooted_kernel
 from ..way_back import abandoned_kernel, left_by_way_back
@@ -27,7 +28,7 @@ def patch_reason(facts: Facts, request: Request, reading: Reading, reboot_causes
     if not is_before_cutoff(facts, request):
         return ""
     updates = reading.updates
-    has_had_its_turn = facts.stored.patch.updated_at >= request.cutoff
+    has_had_its_turn = facts.stored.patch.installed_at >= request.cutoff
     if has_had_its_turn and not (updates and _can_catch_up(facts, request, updates)):
         return ""
     if updates is None:  # the site's tasks install them, or the reading has failed
@@ -43,6 +44,25 @@ def _can_catch_up(facts: Facts, request: Request, updates: Updates) -> bool:
     if any(change["name"] in lacked for change in updates["changes"]):
         return True
     return not missing(expected_left_out(facts, request, updates))
+
+
+def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> str:
+    """Return why a patch may not install this driver, or "". A host follows only the settings that it has applied."""
+    installed = facts.nvidia.driver.library or ""
+    if not options.cutoff or driver in ("", installed):
+        return ""
+    version = options.section.declared_driver.get("version")
+    branch = str(options.section.declared_driver.get("branch") or "").lstrip("Rr")
+    if version and version != driver:
+        setting = f"version {version}"
+    elif branch and driver.partition(".")[0] not in (branch, installed.partition(".")[0]):
+        setting = f"branch {branch}"
+    else:
+        return ""
+    return (
+        f"The update would install driver {driver}, but nvidia-driver has {setting}. Apply that first with the "
+        "playbook rollout, or change it."
+    )
 
 
 def expected_left_out(facts: Facts, request: Request, updates: Updates) -> list[LeftOut]:

@@ -1,0 +1,71 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The playbook patch follows settings that the site has made after the fact."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+
+from tests.gpu.fake import RELEASE
+from tests.unit.fakes.driver_archives import Deb
+from tests.unit.lived_in.maintenance import assert_done, snapshot
+from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates, system_update
+from tests.unit.lived_in.test_way_back import fail_patch, follow
+from tests.unit.lived_in.workstation import Workstation
+
+
+@pytest.fixture
+def host():
+    host = Workstation()
+    host.apt.offer([Deb("openssl", "1")])
+    host.apt.set_up([["openssl"]])
+    host.apt.offer([Deb("openssl", "2")])
+    return host
+
+
+def test_a_version_stays_although_no_run_has_applied_it(host, admin, site):
+    admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
+    publish_updates(host)
+    units = {"nvidia-driver": {"version": "580.105.08"}}
+    before = snapshot(host)
+
+    refused = site.run("patch", bcd_converge_units=units)
+
+    assert snapshot(host) == before
+    assert "run ansible-playbook bettercompute.bcd.rollout" in refused.summary
+    assert not site.run("rollout", section=units).has_failed
+    assert_done(site.run("patch", bcd_converge_units=units))
+    assert host.machine.loaded == "580.105.08"
+
+
+def test_an_excluded_kernel_does_not_boot_although_it_is_installed(host, site):
+    system_update(host, driver=False)
+    host.apt.offer([Deb("openssl", "3")])
+    exclusion = {"bcd_patch_exclude": [f"linux-image-{NEW_KERNEL}*"]}
+
+    [message] = site.run("patch", **exclusion).stats["failed"].values()
+    follow(host, message)
+    run = site.run("patch", **exclusion)
+
+    assert_done(run)
+    assert run.stats["not_patched"] == {}
+    assert host.kernels.running == RELEASE
+    assert host.apt.versions()["openssl"] == "3"
+
+
+def test_a_late_verification_does_not_count_for_an_urgent_fix(host, site):
+    site.clock.now = host.unix
+    site.epoch = 0
+    fail_patch(site)
+    site.clock.sleep(5 * 86400)
+    host.apt.offer([Deb("openssl", "3")])
+    since = time.strftime("%Y-%m-%dT%H:%MZ", time.gmtime(site.clock.now))
+
+    verified = site.run("patch", bcd_patch_since=since)
+
+    assert verified.summary.endswith("run ansible-playbook bettercompute.bcd.patch")
+    assert_done(site.run("patch", bcd_patch_since=since))
+    assert host.apt.versions()["openssl"] == "3"

@@ -67,8 +67,8 @@ def _take_turn(context: Context, decision: Decision, turn: Turn) -> Outcome:
     if error := context.start.probe_error:
         effect = Effect.SKIP if turn == WORK else Effect.STOP_POOL
         return Outcome(Blocker(UNREACHABLE, effect, error), is_unavailable=True)
-    if failure := recent_failure(context):
-        return _still_unverified(context, failure)
+    if recorded := recent_failure(context):
+        return _still_unverified(context, recorded)
     if turn != WORK:
         return _finish_earlier_run(context, decision, turn)
     try:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import ast
 import re
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system import patch_record
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model import blocker
 from tests.tools.paths import TOP
 
@@ -22,7 +23,7 @@ def codes_in_source():
                 if isinstance(code, ast.Constant):
                     yield code.value
                 elif isinstance(code, ast.Name) and code.id.isupper():
-                    yield getattr(blocker, code.id)
+                    yield getattr(blocker, code.id, None) or getattr(patch_record, code.id)
 
 
 def test_the_reference_has_every_code_and_no_other():

@@ -127,9 +127,8 @@ patch:
       RV(state).
     - C(pending) lists the requests that a run has found the host to lack.
     - C(wait) is null unless the host has a reason of its own, with a C(code) and a C(message). The code is
-      V(InProgress), V(PatchUnfinished), V(KeptDrain), V(AwaitsReboot),
-      or that of the blocker that the last unattended run found for
-      its C(request). C(leased) is whether a maintenance run has its lease on the host.
+      V(InProgress), V(PatchUnfinished), V(KeptDrain), V(AwaitsReboot), or that of the blocker that the last unattended
+      run found for its C(request). C(leased) is whether a maintenance run has its lease on the host.
     - A few hosts of a pool have C(pool_notes), which the report uses for unreachable hosts. By inventory name, each has
       C(noted_at), C(in_maintenance), C(overdue_at) and C(overdue).
   returned: always

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.maintenance_status import read_rollout
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run.plays import batch_sizes
 from tests.unit.maintenance.support.controller import CONTAINER_PIDS, MACHINE_PIDS, run_ansible_in
 from tests.unit.maintenance.support.fleet import Fleet, at
@@ -64,6 +65,16 @@ def test_without_a_scheduler_or_paused_workloads_it_uses_no_budget(fleet):
     fleet["a0"].facts.update(node=None, slurm_node=None)
 
     assert fleet.run("patch", **PATCH, check=True).stats["reasons"] == {"a0": "AwaitsReboot"}
+
+
+def test_its_wait_for_the_reboot_is_no_failure_in_the_status(fleet, monkeypatch):
+    fleet.run("patch", **PATCH, limit=["a0"])
+    monkeypatch.setattr(fleet["a0"].disk, "boot_id", lambda: "boot-0")
+
+    status = read_rollout(fleet["a0"].disk)
+
+    assert status["state"] == "progressing"
+    assert "Reboot it yourself" in status["message"]
 
 
 def test_reboot_refuses_it(fleet):

@@ -88,7 +88,7 @@ def test_the_timer_names_a_host_that_an_urgent_run_has_not_reached(tmp_path):
     assert "nothing is left" not in run.text
     [since] = re.findall(r"bcd_patch_since=(\S+)\.", run.text)
     assert pool.tick(bcd_patch_since=since).stats["rebooted"] == ["a0"]
-    assert "nothing is left" in pool.tick().text
+    assert "no further host is due" in pool.tick().text
 
 
 def test_a_forgotten_rollout_fails_the_timer_only_in_its_own_window(pool):

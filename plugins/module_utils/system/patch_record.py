@@ -34,6 +34,7 @@ DATES_SHAPE = {
     "patched_at": (int, None),
     "updated_at": (int, None),
     "installed_at": (int, None),
+    "system_patched_at": (int, None),
 }
 VERSIONS_SHAPE = ({"kernel": str, "driver": str}, None)
 RESULT_SHAPE = {
@@ -77,6 +78,7 @@ class PatchRecord(NamedTuple):
     # Unix times, or 0 if unknown, as in a record of release 1.3.0
     finished_at: int = 0  # of the last request in `finished`
     patched_at: int = 0  # as of which the host had all updates
+    system_patched_at: int = 0  # the same, but the site's own tasks do not count
     installed_at: int = 0  # of the last patch, complete or not
     updated_at: int = 0  # of its verification, which may be days later
     reboots: Sequence[str] = ()  # the requests in `finished` since the last patch, none of which had one

@@ -60,7 +60,10 @@ def finished_record(record: PatchRecord, facts: Facts, request: Request, now: in
     abandoned = left_by_way_back(facts, installed, record.left_out, request.exclude)
     left_out = [*(abandoned or unbooted_kernel(installed, facts.boot.kernel)), *record.left_out]
     history = history._replace(left_out=left_out, updated_at=now, reboots=[])
-    return history if missing(left_out) else history._replace(patched_at=record.installed_at or now)
+    if missing(left_out):
+        return history
+    history = history._replace(patched_at=record.installed_at or now)
+    return history._replace(system_patched_at=history.patched_at) if record.updates_system else history
 
 
 def unbooted_kernel(installed: str, running: str) -> list[LeftOut]:

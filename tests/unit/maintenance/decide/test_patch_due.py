@@ -158,6 +158,14 @@ def test_the_old_timers_hosts_are_not_patched_twice(pool):
     assert pool.patched(**TIMER) == ["a1"]
 
 
+def test_a_request_with_other_tasks_does_not_replace_the_months_patch(pool):
+    pool.patched(**TIMER)
+    pool.go_to("2027-02-01")
+    pool.publish("openssl")
+    assert pool.run("reboot", **TIMER, request="k8s-1.35", patch_tasks="kubelet.yml").stats["rebooted"]
+    assert pool.patched(**TIMER) == ["a0", "a1"]
+
+
 def test_a_failed_patch_is_finished_by_the_same_command(pool):
     run = pool.run("patch", argv=COMMAND, hook=at("install_patch", lambda _machine: FAILURE))
     assert "then run ansible-playbook bettercompute.bcd.patch" in run.text

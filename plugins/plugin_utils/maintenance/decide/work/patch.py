@@ -20,7 +20,11 @@ from ..way_back import abandoned_kernel, left_by_way_back
 
 def is_before_cutoff(facts: Facts, request: Request) -> bool:
     """Return whether the host's last complete patch is too old. Only such a host reads its updates."""
-    return facts.is_probed and request.has_patch and facts.stored.patch.patched_at < request.cutoff
+    record = facts.stored.patch
+    patched_at = record.patched_at
+    if request.updates_system and record.system_patched_at:  # later tasks may have upgraded only the kubelet
+        patched_at = record.system_patched_at
+    return facts.is_probed and request.has_patch and patched_at < request.cutoff
 
 
 def patch_reason(facts: Facts, request: Request, reading: Reading, reboot_causes: Mapping[str, str]) -> str:
@@ -86,4 +90,4 @@ def record_after_reading(facts: Facts, reboot: Reboot, now: int) -> PatchRecord:
     record = record._replace(
         left_out=expected_left_out(facts, reboot.request, updates), abandoned_kernel=abandoned_kernel(facts)
     )
-    return record if missing(record.left_out) else record._replace(patched_at=now, reboots=())
+    return record if missing(record.left_out) else record._replace(patched_at=now, system_patched_at=now, reboots=())

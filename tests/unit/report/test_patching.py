@@ -195,3 +195,9 @@ def test_a_request_stays_visible_after_another_patch_has_ended_its_drain():
     patched = record(patched_at=at("2026-11-24"), unfinished="firmware")
     lines = patching_lines(report(host(patched, watch("", cutoff=at("2026-11-01")))))
     assert lines[-2:] == ["  unfinished request (1):", "    gpu-01: firmware"]
+
+
+def test_a_damaged_list_of_changes_costs_only_that_list():
+    patch = state(finished("2026-11"), ("/var/lib/bcd-hostconfig/last-update.json", "{"))
+    assert patch["last_update"] is None
+    assert patch["last_request"] == "2026-11"

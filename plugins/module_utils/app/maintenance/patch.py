@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...system.packages.backends import backend_for
+from ...system.packages.duplicates import require_finished_dnf
 from ...system.packages.model import Package, Packages, Transaction, combined
 from ...system.packages.overrides import RefreshedHost, private_folder, private_index
 from ...system.packages.probe import query_database
@@ -23,7 +24,7 @@ from .driver_update import DriverUpdate, download_driver, follow_branch, forecas
 from .old_kernels import OldKernels, find_old_kernels, remove_old_kernels
 from .source_keys import renewed_keys
 from .update_exclusions import excluded_names, is_excluded, resolve_without
-from .update_guards import require_finished_dnf, require_package_manager, require_safe_update
+from .update_guards import require_package_manager, require_safe_update
 from .update_reading import read_updates
 
 DRIVER_IS_OFF = "The kernel is locked with the driver's prebuilt module. Set bcd_reboot_update_driver=true."

@@ -11,6 +11,7 @@ from ...engine.host import Host
 from ...engine.step import run
 from ...errors import Hung, StepFailed
 from ...system.packages.apt import CONFIGURE
+from ...system.packages.duplicates import require_finished_dnf
 from ...system.packages.locks import packages_with_locks
 from ...system.packages.mirror import download_packages, fetch_error
 from ...system.packages.model import Packages
@@ -19,7 +20,7 @@ from ...system.packages.upgrade import TIMEOUT, Upgrade, script_warnings, upgrad
 from ...system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
 from ...system.updates import CONFLICT, Change, LeftOut, Updates
 from .source_keys import renewed_keys
-from .update_guards import refresh_advice, require_finished_dnf, require_package_manager, require_safe_update
+from .update_guards import refresh_advice, require_package_manager, require_safe_update
 from .update_reading import changes_between, installed_versions, lock_command, read_updates
 
 ROUNDS = 2  # zypper may stop after its own update, and a new package may change a source or a pin

@@ -15,7 +15,7 @@ from ...nvidia.package_lineage import SIGNED_MODULES
 from ...system.distribution import distribution
 from ...system.packages import apt
 from ...system.packages.kernel_marks import release_of
-from ...system.packages.model import Packages, Transaction, is_driver_version, name_equals_version, version_key
+from ...system.packages.model import Packages, Transaction, is_driver_version, name_equals_version
 from ...system.packages.preview import SERVICES
 from ...system.packages.upgrade_resolver import Resolution
 from .update_reading import lock_command
@@ -30,8 +30,6 @@ PROTECTED = (
 )
 # These debs are wanted even if they came as another's dependency.
 DAEMONS = re.compile(r"(slurm-smd-)?slurmd|libvirt-daemon(-system)?|openssh-server")
-# dnf leaves kernels and other installonly packages out.
-DUPLICATES = ("repoquery", "--duplicates", "--queryformat", "%{name}|%{arch}|%{epoch}:%{version}-%{release}\n")
 USE_OWN_TASKS = "Turn bcd_reboot_update_system off for this host, and update it in bcd_reboot_patch_tasks."
 OR_OWN_TASKS = "Or turn bcd_reboot_update_system off, and update the host in bcd_reboot_patch_tasks."
 
@@ -50,25 +48,6 @@ def refresh_advice(failure: str) -> str:
     if re.search(r"changed its '\w+' value", failure):
         return "If you expect that change, accept it with `apt-get update --allow-releaseinfo-change`."
     return f"If that lasts, fix or disable the source. {OR_OWN_TASKS}"
-
-
-def require_finished_dnf(host: Host, observed: Packages) -> None:
-    """Raise StepFailed if a killed dnf has left old versions beside the new ones, which its next run ignores."""
-    if observed.manager not in ("dnf", "dnf5"):
-        return
-    query = ("dnf", "-q", "-C", "--disablerepo=*", *DUPLICATES)
-    rows = re.findall(r"^(\S+)\|(\w+)\|(\d+:\S+)$", host.ask(query, timeout=WAIT_SECONDS).out, re.MULTILINE)
-    builds: dict[str, list[str]] = {}
-    for name, arch, version in sorted(rows, key=lambda row: (row[0], version_key(row[2]))):
-        builds.setdefault(f"{name}.{arch}", []).append(f"{name}-{version}.{arch}")
-    doubled = {name: versions for name, versions in builds.items() if len(versions) > 1}
-    if doubled:
-        old = " ".join(build for versions in doubled.values() for build in versions[:-1])
-        raise StepFailed(
-            "An interrupted dnf has left packages installed twice, with their last scriptlets not run. Repair them "
-            f"with `rpm -e --nodeps {old} && dnf -y reinstall {' '.join(doubled)}`. If you keep several versions on "
-            "purpose, add their names to installonlypkgs in /etc/dnf/dnf.conf."
-        )
 
 
 def require_safe_update(host: Host, observed: Packages, resolution: Resolution) -> None:

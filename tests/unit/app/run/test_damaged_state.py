@@ -108,8 +108,8 @@ WITHOUT_SAMPLE = [
     "unverified.json",
     "vfio.json",
 ]
-# The next unattended run replaces these (see tests/unit/year/test_setbacks.py).
-REWRITTEN = ["patch-watch.json", "pool-notes.json"]
+# The next unattended run or update replaces these (see tests/unit/year/test_setbacks.py).
+REWRITTEN = ["patch-watch.json", "pool-notes.json", "last-update.json"]
 MARK = "@@"
 WRONG_SHAPE = "[[null]]"
 BEYOND_LIMITS = ["9" * 5000, "[" * 100 + "]" * 100, "[" * 200_000, '"\\ud800"', "NaN"]

@@ -12,16 +12,11 @@ from ..engine.lease import read_lease
 from . import kept_drain, last_update, patch_watch, pool_notes
 from .kept_drain import KeptDrain
 from .patch_record import AWAITS_REBOOT, PATCHED, PATCHING, REBOOT_BY_HAND, UNPATCHED, PatchRecord, read_record
+from .patch_waits import IN_PROGRESS, KEPT_DRAIN, TAKEN_OUT, UNFINISHED
 from .unverified import read_unverified
 
 if TYPE_CHECKING:
     from .updates import LeftOut
-
-IN_PROGRESS = "InProgress"
-UNFINISHED = "PatchUnfinished"
-KEPT_DRAIN = "KeptDrain"
-CANARY_FAILED = "CanaryFailed"
-TAKEN_OUT = "TakenOutByOthers"
 
 
 class Wait(TypedDict):

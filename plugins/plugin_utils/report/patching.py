@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...module_utils.app.diagnostics.text import abbreviate, has_patch_state, is_overdue
-from ...module_utils.system.patch_status import CANARY_FAILED, IN_PROGRESS, KEPT_DRAIN, TAKEN_OUT, UNFINISHED
+from ...module_utils.system.patch_waits import CANARY_FAILED, IN_PROGRESS, KEPT_DRAIN, TAKEN_OUT, UNFINISHED
 from ...module_utils.system.updates import missing
 
 Host = Mapping[str, Any]

@@ -45,18 +45,6 @@ def _summarize(hosts: Hosts) -> dict[str, Any]:
     finished = {name for name, patch in patches.items() if _has_finished(patch, request, cutoff)}
     rebooted = {name for name in finished if request in (patches[name]["reboots"] or ())}
     patched = {name for name in finished - rebooted if not missing(patches[name]["left_out"] or ())}
-    has_live_run = any(patch["leased"] for patch in patches.values())
-    own_waits = {name: _own_wait(host, request, has_live_run=has_live_run) for name, host in hosts.items()}
-    pool_wait = _pool_wait({name: wait[0] for name, wait in own_waits.items() if wait})
-    waits: dict[str, dict[str, str]] = {}
-    for name in hosts:
-        lacks_updates = not request and name in patches and missing(patches[name]["left_out"] or ())
-        if name in finished or (lacks_updates and not own_waits[name]):
-            continue
-        code, message = own_waits[name] or pool_wait
-        if request or cutoff or code != TURN:
-            waits.setdefault(code, {})[name] = message
-    codes = sorted(waits, key=lambda code: (RANKS.get(code, 0), code))
     return {
         "request": request,
         "cutoff": cutoff or None,
@@ -65,15 +53,34 @@ def _summarize(hosts: Hosts) -> dict[str, Any]:
         "patched": len(patched),
         "only_rebooted": len(rebooted),
         "overdue": [name for name, host in hosts.items() if is_overdue(host)],
-        "waits": [{"code": code, "hosts": waits[code]} for code in codes],
+        "waits": _group_waits(hosts, finished, request, cutoff),
     }
+
+
+def _group_waits(hosts: Hosts, finished: set[str], request: str | None, cutoff: int) -> list[dict[str, Any]]:
+    """Return the hosts that still wait for their turn, by reason."""
+    has_live_run = any(host["patch"] and host["patch"]["leased"] for host in hosts.values())
+    own_waits = {name: _own_wait(host, request, has_live_run=has_live_run) for name, host in hosts.items()}
+    pool_wait = _pool_wait({name: wait[0] for name, wait in own_waits.items() if wait})
+    waits: dict[str, dict[str, str]] = {}
+    for name, host in hosts.items():
+        lacks_updates = not request and host["patch"] and missing(host["patch"]["left_out"] or ())
+        if name in finished or (lacks_updates and not own_waits[name]):
+            continue
+        code, message = own_waits[name] or pool_wait
+        if request or cutoff or code != TURN:
+            waits.setdefault(code, {})[name] = message
+    codes = sorted(waits, key=lambda code: (RANKS.get(code, 0), code))
+    return [{"code": code, "hosts": waits[code]} for code in codes]
 
 
 def _has_finished(patch: Mapping[str, Any], request: str | None, cutoff: int) -> bool:
     """Return whether a host has had its turn for the request, or else since the cutoff."""
     if request:
         return request in patch["finished"]
-    if patch["wait"] and patch["wait"]["request"] is None:
+    wait = patch["wait"]
+    may_await_other_work = cutoff and wait and wait["code"] == KEPT_DRAIN  # such as a rollout
+    if wait and wait["request"] is None and not may_await_other_work:
         return False
     return (patch["patched_at"] or 0) >= max(cutoff, 1)
 

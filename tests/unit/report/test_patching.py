@@ -201,3 +201,9 @@ def test_a_damaged_list_of_changes_costs_only_that_list():
     patch = state(finished("2026-11"), ("/var/lib/bcd-hostconfig/last-update.json", "{"))
     assert patch["last_update"] is None
     assert patch["last_request"] == "2026-11"
+
+
+def test_a_rollouts_drain_does_not_undo_the_months_patch():
+    files = record(patched_at=at("2026-11-24")), watch("", cutoff=at("2026-11-01"))
+    [pool] = report(host(*files, drain(playbook="rollout", settings=[])))["patching"]
+    assert pool["patched"] == 1

@@ -41,7 +41,7 @@ from tests.real.systemd.nvidia_packages import MODULES, OPEN, Contents, Driver
 
 EXAMPLE = "docs/examples/gpu_server.yml"
 PREVIEW, SET_UP = commands("getting-started: Set up a GPU server", "ansible-playbook")
-PLAN, CONVERGE, ROLLOUT, *_PATCH = commands("README", "ansible-playbook")
+PLAN, CONVERGE, _ROLLOUT_PREVIEW, ROLLOUT, *_PATCH = commands("README", "ansible-playbook")
 IMAGE = "localhost/gpus"
 ADVICE = "repeat your command with bettercompute.bcd.rollout"
 LOCK = "import fcntl, time; lock = open('/var/lib/dpkg/lock-frontend', 'w'); fcntl.lockf(lock, 2); time.sleep(900)"

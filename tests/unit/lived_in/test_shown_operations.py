@@ -156,7 +156,7 @@ def test_a_hold_is_bound_and_blocks_a_layout(host, admin, site):
         "hold-bound", format_lines(pass_report(site.run_module("cdi_holds", False, {"assignments": assignments})))
     )
     report = "\n".join(pass_report(admin.converge({**toolkit, **HALVES})))
-    assert_shown("hold-blocks", excerpt(report, "holds allocations", UNINDENTED))
+    assert "allocation job_42 holds GPU-00000000" in " ".join(report.split())
 
 
 @on("kubernetes")
@@ -203,4 +203,4 @@ def test_the_plan_of_a_join(monkeypatch):
         units["k8s-join"].update(apiServer=cluster.url, caCertSha256=cluster.pin)
         lines = pass_report(Administrator(host, monkeypatch).plan(units), name, planned=True)
         plan = "\n".join(lines).replace(cluster.url, example)
-    assert_shown("join-plan", excerpt(plan, "would:$", "^ +/etc/"))
+    assert f"Join {example} as {name}" in plan

@@ -298,14 +298,18 @@ def facts_of(pool: Pool, number: int) -> dict[str, Any]:
 
 
 def patch_of(number: int) -> dict[str, Any]:
-    """Most hosts have November's request. The others drain, wait for their turn, or were taken out long ago."""
+    """Most hosts have November's patch. The others drain, wait for their turn, or were taken out long ago."""
     place = number % 20
-    if place == 9:
-        return patches.state(patches.finished("2026-10"), patches.watch(), patches.drain(f"Slurm job {7000 + number}"))
+    november = patches.at("2026-11-01")
     if place == 10:
         message = "The Slurm node is drained: firmware update."
-        return patches.state(patches.finished("2026-09"), patches.watch(code="TakenOutByOthers", message=message))
-    return patches.state(patches.finished("2026-10" if place in (0, 5, 15) else "2026-11"), patches.watch())
+        taken_out = patches.watch("", cutoff=november, code="TakenOutByOthers", message=message)
+        return patches.state(patches.finished("2026-09"), taken_out)
+    day = "2026-10-24" if place in (0, 5, 9, 15) else "2026-11-24"
+    files = [patches.record(patched_at=patches.at(day)), patches.watch("", cutoff=november)]
+    if place == 9:
+        files.append(patches.drain(f"Slurm job {7000 + number}", playbook="patch", settings=[]))
+    return patches.state(*files)
 
 
 def status_of(pool: Pool, number: int) -> dict[str, Any]:
@@ -372,7 +376,7 @@ def save_screenshot(html: str, path: str) -> None:
     """Save the top of a page as a picture."""
     with sync_playwright() as driver:
         browser = driver.chromium.launch(executable_path=chromium.found(), args=chromium.arguments())
-        page = browser.new_page(viewport={"width": 1400, "height": 1240}, offline=True)
+        page = browser.new_page(viewport={"width": 1400, "height": 1345}, offline=True)
         page.set_content(html)
         page.screenshot(path=path)
         browser.close()

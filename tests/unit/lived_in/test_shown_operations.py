@@ -116,14 +116,14 @@ def test_a_reboot_and_a_reset(pool):
     words = commands("maintenance: Reboot hosts", "ansible-playbook")[-1]
     run = play(pool, words)
     assert run.stats["rebooted"] == [NAME], run.printed
-    assert_shown("reboot-done", excerpt(format_lines([*run.said, *run.end["lines"]]), f"^{NAME}", "^Next"))
+    assert_shown("reboot-done", excerpt(format_lines(run.end["lines"]), "^Rebooted", "^Next"))
 
     pool.select(NAME)
     sick_host.xid(pool.host, 0, 119)
     [words] = commands("maintenance: Reset GPUs", "ansible-playbook")
     run = play(pool, words)
     assert run.stats["reset"] == [NAME], run.printed
-    assert_shown("reset-done", excerpt(format_lines([*run.said, *run.end["lines"]]), f"^{NAME}", "^Next"))
+    assert_shown("reset-done", excerpt(format_lines(run.end["lines"]), "^Reset", "^Next"))
 
 
 @on("slurm")

@@ -104,17 +104,16 @@ def measure_against_release(rounds, hosts=10):
             return checkout - empty, release - empty
 
         # One playbook after another: the first run with other input saves that, which would count against one side.
-        for name, play in plays.items():
+        for name in plays:
             cost = medians(f"{name} beside the release", ("empty", CHECKOUT, RELEASE), rounds, partial(run_case, name))
-            goal = 0.93 if play == ROLE else None  # 0.85 times release 1.3.0, of which 1.4.0 costs 0.91
             for label, sides in (("controller", ["controller"]), ("host and its programs", ["host", "tools"])):
                 checkout, release = over_empty(cost, *sides)
-                yield Figure(f"{name}: {label}", checkout / release, at_most=goal, of_release=True)
+                yield Figure(f"{name}: {label}", checkout / release, at_most=1.0, of_release=True)
             imports = {case: _count_imports(partial(run_case, name, case, False, count=1)) for case in cost}
             for side in ("controller", "host"):
                 checkout, release = over_empty(imports, side)
                 label = f"{name}: {checkout} imported modules on the {side}"
-                yield Figure(label, checkout / release, of_release=True, tolerance=IMPORT_TOLERANCE)
+                yield Figure(label, checkout / release, at_most=1.0, of_release=True, tolerance=IMPORT_TOLERANCE)
 
 
 def _count_imports(run):

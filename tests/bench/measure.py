@@ -98,8 +98,8 @@ def write_play(path, tasks):
     return str(path)
 
 
-def run_playbook(scratch, arguments, settings, is_warm_up=False, prefix=()):
-    """Return the wall time of a stock ansible-playbook. Raise if it fails, or changes something after the warm-up."""
+def run_playbook(scratch, arguments, settings, may_change=False, prefix=()):
+    """Return the wall time of a stock ansible-playbook. Raise if it fails, or makes a change that it may not."""
     (scratch / "stock.cfg").touch()
     environment = {
         **{name: value for name, value in os.environ.items() if not name.startswith(("ANSIBLE_", "PYTHON"))},
@@ -119,7 +119,7 @@ def run_playbook(scratch, arguments, settings, is_warm_up=False, prefix=()):
         check=False,
     )
     seconds = time.perf_counter() - start
-    if done.returncode or (not is_warm_up and re.search(r"\bchanged=[1-9]", done.stdout)):
+    if done.returncode or (not may_change and re.search(r"\bchanged=[1-9]", done.stdout)):
         raise RuntimeError(f"{' '.join(arguments)} is not a converged run:\n{done.stdout[-3000:]}{done.stderr[-1000:]}")
     return seconds
 

@@ -78,8 +78,8 @@ def measure(rounds):
 
 def _short_figures(cost):
     return [
-        Figure("converged host over ssh and sudo, × ping, with pipelining", _ratio(cost, "role", "ping"), at_most=1.05),
-        Figure("the same without pipelining", _ratio(cost, "role, copied", "ping, copied"), at_most=1.05),
+        Figure("converged host over ssh and sudo, × ping, with pipelining", _ratio(cost, "role", "ping"), at_most=1.0),
+        Figure("the same without pipelining", _ratio(cost, "role, copied", "ping, copied"), at_most=1.0),
         Figure("one bind from a NodeSpec, × ping, with pipelining", _ratio(cost, "bind", "ping"), at_most=1.3),
         Figure("kB on the wire for a converged host", max(cost["role"]["kB"], cost["role, copied"]["kB"]), at_most=30),
         Figure("ping with pipelining, seconds", cost["ping"]["wall"]),

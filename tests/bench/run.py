@@ -12,7 +12,7 @@ import argparse
 import os
 import sys
 
-from tests.bench import fleet, over_ssh
+from tests.bench import first_converge, fleet, over_ssh
 from tests.bench.measure import report
 
 
@@ -21,14 +21,17 @@ def main():
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--scale", action="store_true", help="run 1,000 hosts instead")
     parser.add_argument("--release", action="store_true", help="only compare the costs with the newest release's")
+    parser.add_argument("--first", action="store_true", help="only measure a first converge")
     options = parser.parse_args()
     if os.geteuid():
         sys.exit("The benchmark makes namespaces and control groups, so it has to run as root.")
     if options.scale:
         return report(fleet.measure_scale())
+    if options.first:
+        return report(first_converge.measure(options.rounds))
     parts = [fleet.measure_against_release]
     if not options.release:
-        parts = [over_ssh.measure, fleet.measure, *parts]
+        parts = [first_converge.measure, over_ssh.measure, fleet.measure, *parts]
     return report(figure for measure in parts for figure in measure(options.rounds))
 
 

@@ -33,7 +33,7 @@ from .model import (
     Daemon,
     DropIn,
 )
-from .restart import CHANGING, FILE
+from .restart import CHANGING, FILE, is_untouched
 
 STARTUP_TIMEOUT = 20.0  # seconds
 POLL_INTERVAL = 0.5  # seconds
@@ -195,9 +195,10 @@ def with_daemon(host: Host, observed: Containerd) -> Containerd:
         return observed._replace(daemon=deferred(probe_daemon, host, observed.address))
 
     change = FILE.parse(observed.record)
-    former = {name: host.file(name) for name in change.files}
-    recheck_after = RECHECK_DELAY if change.phase == CHANGING else 0.0
-    return observed._replace(former=former, daemon=deferred(probe_daemon, host, observed.address, recheck_after))
+    observed = observed._replace(former={name: host.file(name) for name in change.files})
+    has_new_files = change.phase == CHANGING and not is_untouched(observed, change)
+    recheck_after = RECHECK_DELAY if has_new_files else 0.0
+    return observed._replace(daemon=deferred(probe_daemon, host, observed.address, recheck_after))
 
 
 def probe_daemon(host: Host, address: str, recheck_after: float = 0.0) -> Daemon:

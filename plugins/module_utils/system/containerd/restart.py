@@ -200,7 +200,7 @@ def _plan_record(
     files = {**previous, **(record.files if record else {})}
     was = record.was if record else ""
     runs = observed.daemon is not None and observed.daemon.active in ACTIVE_STATES
-    if observed.daemon is not None and runs and (record is None or _is_untouched(observed, record)):
+    if observed.daemon is not None and runs and (record is None or is_untouched(observed, record)):
         was = observed.daemon.silent
     change = Change(CHANGING, unit, digest, unit, files, was)
     if record is None or change != record:
@@ -209,7 +209,7 @@ def _plan_record(
     return True
 
 
-def _is_untouched(observed: Containerd, record: Change) -> bool:
+def is_untouched(observed: Containerd, record: Change) -> bool:
     """Whether no file of the change has been written yet."""
     return all(_is_as_before(observed.former[path], saved) for path, saved in record.files.items())
 

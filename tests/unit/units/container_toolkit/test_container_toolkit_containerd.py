@@ -453,3 +453,15 @@ def test_an_old_containerd_has_no_cdi() -> None:
     assert converge_unit(UNIT, host, {**ONLY, "cdi": False}).state == "converged"
     assert "nvidia" in host.cri()["containerd"]["runtimes"]
     assert "runc" in host.cri()["containerd"]["runtimes"]
+
+
+def test_containerd_is_watched_after_its_restart_and_not_before():
+    host = host_with("1.7.24", {CONFIG: DEBIAN})
+    restarts_before_each_wait = []
+    host.sleep = lambda _seconds: restarts_before_each_wait.append(
+        host.calls.count("systemctl restart containerd.service")
+    )
+
+    assert converge_unit(UNIT, host, ONLY).state == "converged"
+
+    assert restarts_before_each_wait == [1]

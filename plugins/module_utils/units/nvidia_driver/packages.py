@@ -397,6 +397,8 @@ def _download_first(observed: Packages, history: History, choice: Choice, steps:
     """Return the download of the transaction's packages, once in a pass, to run before the pin or the stream moves."""
     if DOWNLOADED in history.targets or observed.journal:  # apt does nothing until dpkg has been repaired
         return []
+    if not any("nvidia" in name for name in observed.installed):  # an update would have no driver to change
+        return []
     action = f"Download driver {choice.version} for its installation"
     commands = [with_downloads(observed, step.download) for step in steps if step.download]
     return [run(command, action, retry=True)._replace(targets=(DOWNLOADED,)) for command in commands]

@@ -197,8 +197,7 @@ def test_the_pin_of_a_branch_comes_before_its_driver() -> None:
     host = debian()
     outcome = run_installer(host, driver("580"))
     assert outcome.state == "converged"
-    download, pin, _driver = (call for call in host.calls if " install " in call)
-    assert "--download-only" in download
+    pin, _driver = (call for call in host.calls if " install " in call)
     assert pin.endswith(" install nvidia-driver-pinning-580")
     assert {upstream(host.shelf.installed[name]) for name in ("nvidia-driver-cuda", "libcuda1")} == {"580.95.05"}
     promises.second_pass_is_quiet(driver("580"), host, {})
@@ -207,7 +206,9 @@ def test_the_pin_of_a_branch_comes_before_its_driver() -> None:
 def test_a_new_branch_replaces_the_pin() -> None:
     host = debian()
     run_installer(host, driver("580"))
-    assert run_installer(host, driver("590")).state == "converged"
+    outcome = run_installer(host, driver("590"))
+    assert outcome.state == "converged"
+    assert step_actions(outcome)[0] == "Download driver 590.44.01 for its installation"
     assert "nvidia-driver-pinning-580" not in host.shelf.installed
     assert host.names(PREFERENCES) == ("nvidia-driver-pinning-590",)
     assert upstream(host.shelf.installed["nvidia-driver-cuda"]) == "590.44.01"

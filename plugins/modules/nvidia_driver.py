@@ -27,8 +27,8 @@ description:
     the change.
   - Installs nothing while a hold, a pod or a Slurm job has a GPU, or while running work needs the Fabric Manager or
     IMEX that would be replaced.
-  - Blacklists nouveau in C(/etc/modprobe.d/bcd-nouveau.conf) and rebuilds the initramfs. If nouveau is loaded, a reboot
-    is required.
+  - Blacklists nouveau in C(/etc/modprobe.d/bcd-nouveau.conf), and rebuilds the initramfs if that may contain nouveau.
+    If nouveau is loaded, a reboot is required.
   - Creates missing device nodes, and enables and starts C(nvidia-persistenced) if it is installed.
   - With O(state=absent), the driver, its package locks and the nouveau blacklist stay in place. The files for
     O(persistence_mode) are removed. A lock on the kernel (see O(hold_kernel)) stays too, with a warning.

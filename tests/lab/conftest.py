@@ -74,6 +74,7 @@ def converged(guest, bcd, section):
     kvm = f"kvm_{kernel_settings.vendor(guest)}"
     guest.run(f"modprobe {kvm} nested=0")  # so that the pass has to load it again
     guest.run("modprobe -r nouveau")  # so that the driver can load without a reboot
+    guest.run("touch /etc/modprobe.d/bcd-nouveau.conf")  # so that the pass rebuilds an initramfs without nouveau
     return bcd.converge(section)
 
 

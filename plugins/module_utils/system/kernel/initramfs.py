@@ -18,6 +18,7 @@ from .. import bootc
 from .modules import kernel_name, running_release
 
 FOLLOW_UP = "initramfs"
+IMAGE_PREFIX = "/boot/initrd.img-"  # of update-initramfs
 TOOLS = ("rpm-ostree", "update-initramfs", "dracut")
 
 # Rebuild for every installed kernel, because the next boot may use another one.
@@ -42,6 +43,7 @@ class Initramfs(NamedTuple):
     needs_ostree: bool = False  # dracut leaves out its module unless asked, and the image would not boot
     has_dracut: bool = False  # update-initramfs can be its wrapper
     dracut_file: File | None = None
+    images: tuple[str, ...] = ()  # see `with_images`
 
     @property
     def is_known(self) -> bool:
@@ -61,6 +63,14 @@ def probe_initramfs(host: Host, path: str) -> Initramfs:
     if is_built_elsewhere or not (observed.tool and host.which("dracut")):
         return observed
     return observed._replace(has_dracut=True, dracut_file=host.file(dracut_drop_in(path)))
+
+
+def with_images(host: Host, observed: Initramfs) -> Initramfs:
+    """Add the paths of the images that update-initramfs keeps, which `may_load_any` needs."""
+    if observed.tool != "update-initramfs" or observed.is_bootc or not observed.root:
+        return observed
+    paths = (f"/boot/{name}" for name in host.names("/boot"))
+    return observed._replace(images=tuple(path for path in paths if path.startswith(IMAGE_PREFIX)))
 
 
 def _detect_tool(host: Host) -> Initramfs:
@@ -177,7 +187,7 @@ def contains_any(observed: Initramfs, modules: tuple[str, ...], history: History
     if observed.is_bootc:
         listing = history.ask(("lsinitrd", bootc.initramfs_path(observed.release)))
     elif observed.tool == "update-initramfs":
-        listing = history.ask(("lsinitramfs", f"/boot/initrd.img-{observed.release}"))
+        listing = history.ask(("lsinitramfs", f"{IMAGE_PREFIX}{observed.release}"))
     elif observed.tool == "dracut":
         listing = history.ask(("lsinitrd", "--kver", observed.release))
     else:
@@ -190,6 +200,28 @@ def contains_any(observed: Initramfs, modules: tuple[str, ...], history: History
         raise NotKnownYet(SEEN_AS_ROOT)
     if not readable:
         return True
+    return _lists_any(listing.out, modules)
+
+
+def may_load_any(observed: Initramfs, modules: tuple[str, ...], history: History) -> bool:
+    """Whether the initramfs of any installed kernel may load one of the modules.
+
+    Only a complete listing of each image that update-initramfs keeps can rule that out.
+    """
+    if f"{IMAGE_PREFIX}{observed.release}" not in observed.images:
+        return True
+    for image in observed.images:
+        try:
+            listing = history.ask(("lsinitramfs", image))
+            is_complete = listing.rc == 0 and "init" in listing.out.splitlines()  # microcode and modules precede it
+        except StepFailed:  # the command timed out
+            return True
+        if not is_complete or _lists_any(listing.out, modules):
+            return True
+    return False
+
+
+def _lists_any(listing: str, modules: tuple[str, ...]) -> bool:
     wanted = {kernel_name(module) for module in modules}
-    files = [line.split()[-1].rpartition("/")[2] for line in listing.out.splitlines() if line.strip()]
+    files = [line.split()[-1].rpartition("/")[2] for line in listing.splitlines() if line.strip()]
     return any(kernel_name(name.partition(".ko")[0]) in wanted for name in files if ".ko" in name)

@@ -23,7 +23,7 @@ from ...nvidia.pci import gpus, has_taken_all
 from ...nvidia.signed_modules import dkms_key_steps, signature_problem
 from ...nvidia.waiting_kernel import probe_last_check
 from ...system.distribution import Distribution, distribution
-from ...system.kernel.initramfs import probe_initramfs
+from ...system.kernel.initramfs import probe_initramfs, with_images
 from ...system.kernel.modules import NVIDIA_PARAMS, parse_nvidia_params, refcnt, running_release
 from ...system.kernel.secure_boot import signature_requirement
 from ...system.packages.dnf import VERSIONLOCK_LIST
@@ -255,7 +255,11 @@ def _with_reload_state(host: Host, observed: State, history: History) -> State:
 
 def _read_in_tree_drivers(host: Host) -> InTreeDrivers:
     loaded = tuple(name for name in IN_TREE_DRIVERS if host.exists(f"{MODULES}/{name}/refcnt"))
-    return InTreeDrivers(host.file(BLACKLIST), loaded, probe_initramfs(host, BLACKLIST))
+    file = host.file(BLACKLIST)
+    initramfs = probe_initramfs(host, BLACKLIST)
+    if file is None:
+        initramfs = with_images(host, initramfs)
+    return InTreeDrivers(file, loaded, initramfs)
 
 
 def driver_locks(host: Host, new_settings: bool) -> Packages | None:

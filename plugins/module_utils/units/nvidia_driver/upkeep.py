@@ -77,10 +77,13 @@ def render_blacklist() -> str:
 
 def plan_blacklist(builder: PlanBuilder, native: InTreeDrivers, history: History) -> bool:
     """Plan the blacklist file. Return whether the initramfs must be rebuilt at the end of the plan."""
-    wrote = ensure_file(builder, BLACKLIST, render_blacklist(), native.file, schedules=(initramfs.FOLLOW_UP,))
+    # A new blacklist matters only to an image with one of the drivers, and every later build includes it.
+    affects_images = native.file is not None or initramfs.may_load_any(native.initramfs, IN_TREE_DRIVERS, history)
+    schedules = (initramfs.FOLLOW_UP,) if affects_images else ()
+    wrote = ensure_file(builder, BLACKLIST, render_blacklist(), native.file, schedules=schedules)
     with builder.group(initramfs.FOLLOW_UP):
         was_left_out = initramfs.plan_inclusion(builder, native.initramfs, BLACKLIST, render_blacklist(), history)
-    return wrote or was_left_out or initramfs.FOLLOW_UP in history.follow_ups
+    return (wrote and affects_images) or was_left_out or initramfs.FOLLOW_UP in history.follow_ups
 
 
 def plan_initramfs_rebuild(builder: PlanBuilder, native: InTreeDrivers, history: History) -> None:

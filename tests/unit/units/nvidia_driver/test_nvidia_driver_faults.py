@@ -56,6 +56,33 @@ def test_with_nouveau_bound_the_driver_is_installed_and_a_reboot_is_required() -
     assert host.running == f"{NEWER} open"
 
 
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("other_image", "is_rebuilt"),
+    [
+        (Answer(0, "init\nkernel/drivers/gpu/drm/drm.ko.xz\n"), False),
+        (Answer(0, "init\nkernel/drivers/gpu/drm/nouveau/nouveau.ko.zst\n"), True),
+        (Answer(0, "init\nkernel/drivers/gpu/nova-core/nova-core.ko\n"), True),
+        (Answer(0, "kernel/x86/microcode/GenuineIntel.bin\n"), True),
+        (Answer(2, "init\n", "cpio: premature end of archive"), True),
+    ],
+)
+def test_a_new_blacklist_rebuilds_the_initramfs_if_any_image_may_have_nouveau(other_image, is_rebuilt):
+    def machine():
+        host = bare()
+        listings = {f"/boot/initrd.img-{host.release}": Answer(0, "init\n"), "/boot/initrd.img-other": other_image}
+        for path in listings:
+            host.put(path, "")
+        host.programs["lsinitramfs"] = lambda _host, argv: listings[argv[1]]
+        return host
+
+    done = promises.check_is_truthful(UNIT, machine, TO_580)
+
+    assert done.state == "converged"
+    assert f"Write {BLACKLIST}" in lines(done)
+    assert ("Rebuild the initramfs with update-initramfs" in lines(done)) is is_rebuilt
+
+
 def test_an_edited_blacklist_is_written_again_and_reaches_the_initramfs() -> None:
     host = running(NEW, "-open")
     converge_driver(host, TO_580)

@@ -10,6 +10,7 @@ TASK_SETS_PROXY = "BCD_TASK_SETS_PROXY"  # in a module's environment if its prox
 TASK_HOST = "BCD_TASK_HOST"  # in a module's environment: the inventory name with which its warnings begin
 TASK_IS_ASYNC = "BCD_TASK_IS_ASYNC"  # likewise, if no action will see the module's result
 CONFIG = "/etc/bcd/config.toml"  # root's policy: trusted signers, allowed clusters, whether bcd may manage units
+STATE_DIRECTORY = "/var/lib/bcd-hostconfig"
 
 SCRIPT = "/usr/local/sbin/bcd"  # the launcher of the bcd program
 # The launcher's second line. A file at that path without it belongs to another program.

@@ -30,7 +30,7 @@ from . import grpc, https, proxy, rootfs
 from .observations import Answer, Ask, File
 from .package_lock import run_when_unlocked
 from .process import run_program
-from .running_step import describe_running, publishing
+from .slow_step import describe_running, publishing
 from .step import Step, strip_env
 
 T = TypeVar("T")

@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ..errors import NewerState, StepFailed
+from ..installation import STATE_DIRECTORY
 from ..limits import limit_error, parse_int
 from .step import Step, write
 
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 Fields = dict[str, Any]  # the JSON object of a state file
 
-STATE = "/var/lib/bcd-hostconfig"
+STATE = STATE_DIRECTORY
 VERSION = 1
 VISIBLE_NAMES = r"(?s)[^.].*"  # an unfinished write leaves a hidden file
 JOIN_RECORD = f"{STATE}/join-record.json"  # the node's identity, signed by its control plane

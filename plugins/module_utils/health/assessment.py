@@ -23,24 +23,18 @@ from ..formats.text import join_within
 from ..nvidia.driver import library_version, loaded_driver
 from ..nvidia.pci import BUS, list_display_devices
 from . import kernel_log
+from .description import describe
 from .kernel_log import LoggedError
 from .policy import Policy, read_policy
 from .readings import Problems, Readings, read_gpus
 from .record import LOG, SMI, Finding, Record, open_findings, read_record
 from .verdicts import ECC_ERRORS, FLAP, IGNORE, LOST, REBOOT, REPLACE, RESET, TOO_FEW, Verdict, verdict_of
-from .xids import OTHER_ACTIONS
 
 CONDITION: Final = "GpuUnhealthy"
 REASONS: dict[Verdict, ConditionReason] = {
     RESET: "ResetRequired",
     REBOOT: "RebootRequired",
     REPLACE: "ReplacementRequired",
-}
-ADVICE = {
-    IGNORE: "No action is needed.",
-    RESET: "Reset it with gpu_reset.",
-    REBOOT: "To recover it, reboot the node.",
-    REPLACE: "Replace it.",
 }
 MISSING = "The GPU is no longer on the PCI bus."
 UNBOUND = "The GPU is on the PCI bus, but the driver has not taken it. The kernel log says why."
@@ -249,30 +243,6 @@ def cleared_by_reset(record: Record, addresses: Collection[str]) -> Record:
     return record._replace(findings=tuple(findings))
 
 
-def describe(finding: Finding) -> str:
-    """Return the device, the problem and the action to take, in whole sentences."""
-    times = f", {finding.count} times" if finding.count > 1 else ""
-    action = REBOOT if _is_of_switch(finding) and finding.verdict == RESET else finding.verdict
-    advice = OTHER_ACTIONS.get(finding.code, ADVICE[IGNORE]) if action == IGNORE else ADVICE[action]
-    return f"{_name_device(finding)} ({finding.code}{times}): {finding.message} {advice}"
-
-
-def _name_device(finding: Finding) -> str:
-    if not finding.pci:
-        return "This host"
-    if finding.uuid:
-        return finding.uuid
-    if _is_of_switch(finding):
-        return f"NVSwitch {finding.pci}"
-    if finding.code == FLAP:
-        return f"RDMA device {finding.pci}"
-    return f"GPU {finding.pci}"
-
-
-def _is_of_switch(finding: Finding) -> bool:
-    return finding.code.startswith("sxid-")
-
-
 def findings_against_holds(host: Host) -> tuple[Finding, ...]:
     """Return the findings that keep new holds off their GPUs. Raises StepFailed."""
     return assess(host).fatal if is_monitored(host) and not read_policy(host).allow_holds else ()
@@ -280,7 +250,7 @@ def findings_against_holds(host: Host) -> tuple[Finding, ...]:
 
 def affects(finding: Finding, uuid: str, pci: str) -> bool:
     """Return whether the finding makes this GPU sick. Every GPU of a board depends on each NVSwitch."""
-    if _is_of_switch(finding):
+    if finding.is_of_switch:
         return True
     if finding.uuid:
         return finding.uuid == uuid

@@ -6,11 +6,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from ..engine.host import Host
 from ..engine.state_format import HEALTH_RECORD, Fields, StateFile
 from .verdicts import IGNORE, VERDICTS, Verdict
+
+if TYPE_CHECKING:  # the controller imports this file
+    from ..engine.host import Host
 
 RECORD = HEALTH_RECORD
 
@@ -40,6 +42,11 @@ class Finding(NamedTuple):
     count: int = 1  # type: ignore[assignment]  # tuple.count is not used
     logged_as_fatal: bool = False
     cleared: bool = False
+
+    @property
+    def is_of_switch(self) -> bool:
+        """Whether the device is an NVSwitch."""
+        return self.code.startswith("sxid-")
 
 
 class Record(NamedTuple):

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from ..engine.settings import Field, strict
 from ..errors import Refused
-from ..nvidia.cdi.validation import VERSIONS
+from ..nvidia.cdi.versions import VERSIONS
 from ..nvidia.gpu import is_gpu
 
 SLOT = "gpu.slot"  # a device class, like GPU and MIG

@@ -13,7 +13,8 @@ from ..engine.predicted_host import is_known
 from ..engine.step import fail, write
 from ..engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, NVIDIA_DRIVER, VFIO
 from ..errors import NotKnownYet, NotReady, StepFailed
-from ..health.assessment import affects, describe
+from ..health.assessment import affects
+from ..health.description import describe
 from ..nvidia.claims import UNREADABLE_RELEASES
 from ..nvidia.gpu import GPU, is_slot, parent_gpu
 from ..tenants import model as tenancy

@@ -24,7 +24,7 @@ from ..nvidia.cdi.spec import (
     stale_node,
     supports_cdi_version,
 )
-from ..nvidia.cdi.validation import VERSIONS
+from ..nvidia.cdi.versions import VERSIONS
 from ..nvidia.device_nodes import CONTROL
 from ..nvidia.gpu import is_slot
 from ..nvidia.mps import PIPE, SERVICE

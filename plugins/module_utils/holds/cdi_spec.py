@@ -16,7 +16,8 @@ from typing import Any
 
 from ..errors import StepFailed
 from ..nvidia.cdi.spec import VENDOR_KIND
-from ..nvidia.cdi.validation import VERSIONS, minimum_version, spec_errors
+from ..nvidia.cdi.validation import minimum_version, spec_errors
+from ..nvidia.cdi.versions import VERSIONS
 from ..nvidia.claims import CDI, DEVICE_ID, EVERY_GPU_HELD, KIND, spec_devices
 from ..nvidia.gpu import GPU, MIG, is_slot
 from ..nvidia.mps import PIPE

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from fractions import Fraction
 from typing import Any
 
 from ..engine.settings import Field
@@ -96,7 +95,11 @@ def _canonical_device(device: Mapping[str, Any]) -> dict[str, str]:
 def _to_bytes(value: Any) -> Any:
     """Return 64G, 64Gi and 64GiB as bytes. Suffixes are powers of 1024, as for systemd's MemoryMax."""
     match = SIZE.fullmatch(to_text(value)) if isinstance(value, str) else None
-    return int(Fraction(match[1]) * 1024 ** ("KMGT".index(match[2].upper()) + 1)) if match else to_int(value)
+    if not match:
+        return to_int(value)
+    whole, _point, decimals = match[1].partition(".")
+    unit = 1024 ** ("KMGT".index(match[2].upper()) + 1)
+    return int(whole + decimals) * unit // 10 ** len(decimals)
 
 
 def _to_env(value: Any) -> Any:

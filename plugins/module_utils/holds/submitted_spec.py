@@ -16,7 +16,8 @@ from typing import Any, NamedTuple
 from ..errors import StepFailed
 from ..formats.strict_json import excerpt, parse
 from ..nvidia.cdi.spec import device_names
-from ..nvidia.cdi.validation import VERSIONS, spec_errors
+from ..nvidia.cdi.validation import spec_errors
+from ..nvidia.cdi.versions import VERSIONS
 from ..nvidia.claims import DEVICE_ID, KIND, spec_devices
 from ..nvidia.gpu import is_slot, parent_gpu
 from ..nvidia.mps import PIPE

@@ -14,8 +14,8 @@ from ..system.kernel.modules import refcnt
 from ..system.systemd import steps as systemd
 from ..system.systemd.probe import is_active
 from . import persistence
-from .clients import Role, services_of
-from .gpu_users import device_holders, is_service_program
+from .clients import Role, is_service_program, services_of
+from .gpu_users import device_holders
 from .smi.client import SMI, TIMEOUT
 
 DRM = "nvidia_drm"

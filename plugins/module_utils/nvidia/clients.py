@@ -80,3 +80,12 @@ def is_among(program: str, programs: Collection[str]) -> bool:
     if len(program) == KERNEL_NAME_LENGTH:
         return any(name.startswith(program) for name in programs)
     return program in programs
+
+
+# Programs that monitor or serve GPUs without computing on them. They do not block a layout change.
+SERVICE_PROGRAMS = programs_of(Role.FABRIC, Role.DAEMON, Role.MONITOR, Role.TOOL)
+
+
+def is_service_program(program: str) -> bool:
+    """Return whether the program only monitors or serves GPUs. The kernel's 15-character name matches too."""
+    return is_among(program, SERVICE_PROGRAMS)

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from ..engine.host import Host
 from ..engine.observations import Answer
-from ..engine.running_step import publishing
+from ..engine.slow_step import publishing
 from ..errors import StepFailed, sentence
 
 STRESS_LEVEL = 2  # from this level on, the diagnostic loads the GPUs

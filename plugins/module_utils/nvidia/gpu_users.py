@@ -12,13 +12,10 @@ from typing import NamedTuple
 from ..engine.host import Host
 from ..errors import StepFailed, Unreadable
 from ..formats.pci_address import normalize_pci_address
-from .clients import Role, is_among, programs_of
 from .driver import DRIVER, driver_gpus
 from .gpu import Gpu, ListedGpu, parent_gpu
 from .smi.client import ComputeApp, compute_apps, listed_gpus
 
-# Programs that monitor or serve GPUs without computing on them. They do not block a layout change.
-SERVICE_PROGRAMS = programs_of(Role.FABRIC, Role.DAEMON, Role.MONITOR, Role.TOOL)
 DELETED_SUFFIX = " (deleted)"  # the kernel appends this to the path of an unlinked file
 CAPABILITY = re.compile(r"^DeviceFileMinor:\s*(\d+)\s*$", re.MULTILINE)
 
@@ -28,11 +25,6 @@ class Holder(NamedTuple):
 
     pid: int
     program: str  # "nvidia-persistenced"
-
-
-def is_service_program(program: str) -> bool:
-    """Return whether the program only monitors or serves GPUs. The kernel's 15-character name matches too."""
-    return is_among(program, SERVICE_PROGRAMS)
 
 
 def device_holders(host: Host, prefix: str | tuple[str, ...] = "/dev/nvidia") -> dict[str, tuple[Holder, ...]]:

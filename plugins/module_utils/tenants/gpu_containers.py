@@ -10,9 +10,10 @@ from contextlib import suppress
 
 from ..engine.host import Host
 from ..errors import BcdError, NotKnownYet
+from ..nvidia.clients import is_service_program
 from ..nvidia.containers import Container, find_containers
 from ..nvidia.driver import DRIVER
-from ..nvidia.gpu_users import is_service_program, program_name
+from ..nvidia.gpu_users import program_name
 from ..system.kubernetes import probe as kubernetes
 from ..system.kubernetes.kubelet import find_kubelet
 from ..system.kubernetes.node import Pod

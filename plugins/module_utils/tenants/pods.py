@@ -18,8 +18,8 @@ from typing import TypeVar
 from ..engine.host import Host
 from ..errors import BcdError, NotKnownYet, StepFailed
 from ..formats.pci_address import normalize_pci_address
+from ..nvidia.clients import is_service_program
 from ..nvidia.gpu_operator import DEVICE_PLUGIN
-from ..nvidia.gpu_users import is_service_program
 from ..nvidia.pod_resources import DeviceUse
 from ..nvidia.pods import (
     NVIDIA_DRA,

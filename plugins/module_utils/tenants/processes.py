@@ -15,8 +15,9 @@ from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
 from ..errors import NotKnownYet, NotReady, StepFailed
 from ..nvidia import gpu_operator
+from ..nvidia.clients import is_service_program
 from ..nvidia.driver import DRIVER
-from ..nvidia.gpu_users import compute_apps_by_gpu, is_service_program
+from ..nvidia.gpu_users import compute_apps_by_gpu
 from ..nvidia.mps import PIPE
 from ..nvidia.smi.client import IDENTITY_FIELDS, ComputeApp, compute_apps
 from ..nvidia.smi.per_gpu import each_gpu

@@ -15,8 +15,8 @@ from ansible import context
 from ...module_utils.app.run.summary import steps_left
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.results import UnitResult
-from ...module_utils.engine.state_format import STATE
 from ...module_utils.formats.text import join_first
+from ...module_utils.installation import STATE_DIRECTORY
 
 KERNEL_FILES = ("/proc/", "/sys/")  # the step that sets one has the old and the new value
 SHORT_FILE = 4  # lines; for a longer file that appears or goes as a whole, the step says enough
@@ -59,7 +59,7 @@ def describe_plan(units: Iterable[UnitResult]) -> list[str]:
 
 
 def _host_files(diff: Iterable[Mapping[str, str]]) -> Iterator[Mapping[str, str]]:
-    return (entry for entry in diff if not entry["after_header"].startswith(f"{STATE}/"))
+    return (entry for entry in diff if not entry["after_header"].startswith(f"{STATE_DIRECTORY}/"))
 
 
 def _changed_lines(entry: Mapping[str, str]) -> list[str]:

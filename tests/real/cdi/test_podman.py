@@ -11,7 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.file_step
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.version import release_in
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cdi.spec import supports_cdi_version
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cdi.validation import VERSIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cdi.versions import VERSIONS
 from tests.unit.fakes.hold_host import VENDOR, assign, converge_holds, generate, hold_host, part, spec, uuids
 
 RENDER = "/dev/dri/renderD128"

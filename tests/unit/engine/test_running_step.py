@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import rootfs, running_step
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import rootfs, running_step, slow_step
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step import run
 
@@ -34,12 +34,12 @@ def path(tmp_path, monkeypatch):
     ],
 )
 def test_the_line_says_that_a_build_takes_minutes(command, builds):
-    line = running_step.describe_running(run(tuple(command.split()), "Install"))
+    line = slow_step.describe_running(run(tuple(command.split()), "Install"))
     assert ("takes minutes" in line) is builds
 
 
 def test_a_slow_command_is_shown_before_it_ends(path, tmp_path, monkeypatch):
-    monkeypatch.setattr(running_step, "SLOW_SECONDS", 0)
+    monkeypatch.setattr(slow_step, "SLOW_SECONDS", 0)
     shown = tmp_path / "shown"
     step = run(("sh", "-c", 'until [ -s "$0" ]; do sleep 0.01; done', str(shown)), "Build the driver", timeout=30)
     with running_step.following(running_step.read_running_step, shown.write_text, 0.05):
@@ -50,7 +50,7 @@ def test_a_slow_command_is_shown_before_it_ends(path, tmp_path, monkeypatch):
 
 def test_a_quick_step_is_neither_published_nor_queried(path):
     queries = []
-    with running_step.following(lambda: queries.append(1), print, 5), running_step.publishing("Load tun"):
+    with running_step.following(lambda: queries.append(1), print, 5), slow_step.publishing("Load tun"):
         time.sleep(0.01)
         assert not path.exists()
     assert queries == []
@@ -69,9 +69,9 @@ def test_a_full_disk_does_not_disturb_the_step(monkeypatch):
         tried.set()
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr(running_step, "SLOW_SECONDS", 0)
+    monkeypatch.setattr(slow_step, "SLOW_SECONDS", 0)
     monkeypatch.setattr(rootfs, "write", write)
-    with running_step.publishing("Build the driver"):
+    with slow_step.publishing("Build the driver"):
         assert tried.wait(30)
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.health.assessment import describe
+from ansible_collections.bettercompute.bcd.plugins.module_utils.health.description import describe
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.record import Finding
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.verdicts import verdict_of
 

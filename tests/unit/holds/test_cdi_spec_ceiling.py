@@ -14,7 +14,8 @@ from hypothesis import strategies as st
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.cdi_spec import hold_from_spec, render, spec_notes
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import Held, Vendor
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cdi.validation import VERSIONS, spec_errors
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cdi.validation import spec_errors
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cdi.versions import VERSIONS
 from tests.unit.holds.hold_samples import (
     HOLD,
     JSON,

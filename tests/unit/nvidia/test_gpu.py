@@ -12,6 +12,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.pci_address import normalize_pci_address
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.chips import generation_of_product
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.clients import is_service_program
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu import (
     SELECT,
     Gpu,
@@ -21,7 +22,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu impor
     first_match,
     matches,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu_users import is_service_program
 from tests import captures
 
 A = "GPU-5f1c2a90-0000-4000-8000-000000000001"

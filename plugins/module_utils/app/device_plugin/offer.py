@@ -12,7 +12,8 @@ from typing import Final, NamedTuple
 from ...engine.codes import ConditionReason
 from ...engine.outcome import Condition
 from ...errors import BcdError, Refused
-from ...health.assessment import affects, describe
+from ...health.assessment import affects
+from ...health.description import describe
 from ...health.record import Finding
 from ...holds.assignment import KUBERNETES, Device
 from ...holds.cdi_edits import find_vendor_entry

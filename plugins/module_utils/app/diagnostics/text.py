@@ -19,8 +19,8 @@ from ...engine import unit_names
 from ...engine.results import UnitResult
 from ...engine.state_format import is_unix_time
 from ...formats.text import join_first, printable_line
+from ...nvidia.clients import is_service_program
 from ...nvidia.gpu import mig_atom
-from ...nvidia.gpu_users import is_service_program
 from ...system.rollout_status import rollout_label
 from ...system.updates import INTENDED, describe_left_out
 from ..health.text import format_health

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...health.assessment import describe
+from ...health.description import describe
 from ...health.record import Finding
 from ...health.verdicts import IGNORE
 

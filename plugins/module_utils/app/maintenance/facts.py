@@ -11,7 +11,8 @@ from typing import Any
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
-from ...health.assessment import assess, describe
+from ...health.assessment import assess
+from ...health.description import describe
 from ...nvidia.site_commands import find_tuning_files
 from ...nvidia.waiting_kernel import waiting_kernel
 from ...system import kept_drain, patch_record, patch_watch, pool_notes, unverified

@@ -15,7 +15,8 @@ from typing import Any, NamedTuple
 
 from ...formats.version import Release
 from ..device_nodes import expected_numbers
-from .validation import VERSIONS, Spec
+from .validation import Spec
+from .versions import VERSIONS
 
 VENDOR_KIND = "nvidia.com/gpu"
 RECENT_VERSIONS = VERSIONS[3:]  # all but the oldest runtimes read versions up to 0.5.0

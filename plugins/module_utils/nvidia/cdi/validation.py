@@ -13,6 +13,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from .versions import VERSIONS
+
 DEVICE_NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9_.:-]*[A-Za-z0-9])?")
 NODE_TYPES = ("", "b", "c", "u", "p")
 UINT32 = (0, 2**32 - 1)
@@ -73,7 +75,6 @@ TYPE_NAMES = {
     "uint32s": "a list of unsigned 32-bit integers",
 }
 Spec = Mapping[str, Any]
-VERSIONS = ("0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "1.0.0", "1.1.0")
 
 NAME = re.compile(r"[A-Za-z](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?")  # a vendor or class name
 HOOKS = ("prestart", "createRuntime", "createContainer", "startContainer", "poststart", "poststop")

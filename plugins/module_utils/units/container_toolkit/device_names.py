@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from ...nvidia.cdi.validation import VERSIONS
+from ...nvidia.cdi.versions import VERSIONS
 from ...nvidia.gpu import ListedGpu
 from .config import NAME_STRATEGIES, list_variable
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from ....engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
 from ....formats.text import join_first
-from ....health.assessment import describe
+from ....health.description import describe
 from ....holds.kubernetes_releases import STUCK_AFTER
 from ....holds.plugin_status import NOT_RUNNING
 from ....installation import HOLDS_SERVICE

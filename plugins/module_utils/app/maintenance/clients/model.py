@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 
 from ....engine.host import Host
 from ....errors import BcdError
-from ....nvidia.clients import Role, is_among, programs_of
+from ....nvidia.clients import Role, is_among, is_service_program, programs_of
 from ....nvidia.containers import find_containers
-from ....nvidia.gpu_users import is_service_program, program_name
+from ....nvidia.gpu_users import program_name
 from ....nvidia.smi.client import compute_apps
 from ....system.paused import Client
 from ....tenants.container_names import CONTAINER_ID

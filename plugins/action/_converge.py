@@ -12,7 +12,6 @@ from ansible.utils.display import Display
 
 from ..module_utils.app.run.summary import join_messages
 from ..plugin_utils.ansible_internals.actions import without_traces
-from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import read_node_spec
 from ..plugin_utils.roles import join
@@ -63,7 +62,13 @@ class ActionModule(_section.ActionModule):
     def _discover_and_converge(self, host: Variables, task_vars: dict[str, Any]) -> Any:
         if leaves_units_alone(host):
             return skipped(_section.NO_UNITS)
-        if "bcd_pool" not in task_vars or not needs_discovery(host):
+        if "bcd_pool" not in task_vars or "bcd_profile_config" not in task_vars:
+            return self._converge(host)
+
+        # Only a fleet needs this, and a fleet's code is loaded before the workers fork.
+        from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
+
+        if not needs_discovery(host):
             return self._converge(host)
         info = self._host_info(task_vars, labels=True)
         if info.get("failed"):

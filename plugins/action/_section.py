@@ -11,7 +11,6 @@ from typing import Any
 
 from ..module_utils.formats.option_names import rename_options
 from ..modules.host_section import OPTIONS, RULES
-from ..plugin_utils.fleet.discovery import PLANNING
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import option_names
 from ..plugin_utils.roles.options import MODULE_ONLY, module_defaults, read_section_options, read_target
@@ -58,6 +57,8 @@ class ActionModule(SectionAction):
         without = given.pop("without", ())
         host = Variables(task_vars, self._templar)
         if module == "host_plan" and "bcd_pool" in task_vars:
+            from ..plugin_utils.fleet.discovery import PLANNING
+
             host = host.extended({PLANNING: True})
         tags = selection({} if "only" in without else task_vars, self._task.tags)
         if tags.skip_reason:

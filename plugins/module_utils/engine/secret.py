@@ -12,10 +12,12 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from ..formats.redaction import MASK, mask
-from .step import Step
+
+if TYPE_CHECKING:  # the controller imports this file
+    from .step import Step
 
 SLOT = "<the secret>"  # the placeholder in a step's standard input
 DEFAULT_SECRET_REFERENCE = "token"  # the reference of a secret for which the settings name none

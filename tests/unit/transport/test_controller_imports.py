@@ -9,22 +9,34 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 from tests.tools.paths import TOP
 
 PLUGINS = "ansible_collections.bettercompute.bcd.plugins."
-FLEET = {"plugin_utils.fleet.host_units", "plugin_utils.fleet.layout_waits", "module_utils.units.sysctl.settings"}
+FLEET = {
+    "plugin_utils.fleet.discovery",
+    "plugin_utils.fleet.host_units",
+    "plugin_utils.fleet.layout_waits",
+    "module_utils.units.sysctl.settings",
+}
 
 
-def imported_by_the_roles(**environment):
-    code = f"import sys, {PLUGINS}action._converge; print(*sys.modules)"
+def imported_by(action, **environment):
+    code = f"import sys, {PLUGINS}action.{action}; print(*sys.modules)"
     environment = {**os.environ, "PYTHONPATH": str(TOP / ".build"), **environment}
     names = subprocess.check_output([sys.executable, "-c", code], env=environment, text=True).split()
     return {name.removeprefix(PLUGINS) for name in names}
 
 
 def test_a_plain_run_imports_neither_a_fleets_code_nor_the_probes():
-    assert imported_by_the_roles() & {*FLEET, "module_utils.engine.host"} == set()
+    assert imported_by("_converge") & {*FLEET, "module_utils.engine.host", "module_utils.engine.step"} == set()
 
 
 def test_an_awx_job_imports_a_fleets_code_before_it_forks():
-    assert imported_by_the_roles(AWX_PRIVATE_DATA_DIR="/runner") >= FLEET
+    assert imported_by("_converge", AWX_PRIVATE_DATA_DIR="/runner") >= FLEET
+
+
+@pytest.mark.parametrize("action", ["save_report", "host_status"])
+def test_a_report_imports_no_probes(action):
+    assert "module_utils.engine.host" not in imported_by(action)

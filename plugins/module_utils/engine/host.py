@@ -14,19 +14,18 @@ from __future__ import annotations
 
 import errno
 import os
-import shutil
 import stat
-import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from importlib import import_module
 from typing import TypeVar
 
 from ..errors import StepFailed, Unreadable, sentence
 from ..formats.command_output import describe_failure
 from ..formats.redaction import shorten_urls
 from ..installation import PROXY_CONFIG
-from . import grpc, https, proxy, rootfs
+from . import proxy, rootfs
 from .observations import Answer, Ask, File
 from .package_lock import run_when_unlocked
 from .process import run_program
@@ -135,6 +134,9 @@ class Host:
 
     def answer(self, question: Ask) -> Answer:
         """Run a planner's query (see `History.ask`), with its input files in a private temporary directory."""
+        import shutil
+        import tempfile
+
         directory = tempfile.mkdtemp(prefix="bcd-ask-")
         try:
             argv = question.argv
@@ -149,10 +151,14 @@ class Host:
 
     def unary(self, path: str, method: str, message: bytes = b"", timeout: float = 10.0) -> bytes:
         """Make a read-only gRPC call on a Unix socket and return the response (see grpc.py)."""
+        from . import grpc
+
         return grpc.unary(path, method, message, timeout)
 
     def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "", **options: str) -> Answer:
         """Make an HTTPS GET request and return its status, body and reason (see https.py)."""
+        from . import https
+
         return https.get(url, timeout, ca, certificate, **options)
 
     def download(self, url: str, timeout: float) -> Answer:
@@ -227,6 +233,7 @@ class Host:
 
     def act(self, step: Step) -> Answer:
         """Run the command of a run step. Raises StepFailed, quoting its output, if its status is not in `step.ok`."""
+        load_native_modules()
         with publishing(describe_running(step)):
             answer = self._spawn(step.argv, step.timeout, step.text)
         if answer.rc not in step.ok:
@@ -242,6 +249,8 @@ class Host:
 
     def send(self, method: str, url: str, timeout: float, **options: str) -> Answer:
         """Make an HTTPS request that changes something. Only a step's `call` may. The options are those of `get`."""
+        from . import https
+
         return https.get(url, timeout, method=method, **options)
 
     def _spawn(
@@ -267,6 +276,15 @@ def open_machine() -> Host:
     This is the only place that creates a `Host`. Call it through its module, so that tests can replace it.
     """
     return Host()
+
+
+def load_native_modules() -> None:
+    """Load the native code that `Host` otherwise imports late, because most converged hosts need none of it.
+
+    Call this before packages can change: an upgraded libssl does not load beside the libcrypto that is in memory.
+    """
+    for name in ("ssl", "tempfile"):
+        import_module(name)
 
 
 def _without_site_urls(argv: tuple[str, ...], answer: Answer) -> Answer:

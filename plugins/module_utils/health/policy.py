@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from difflib import get_close_matches
 from typing import Any, NamedTuple
 
 from ..engine.host import Host
@@ -53,6 +52,8 @@ def _parse_verdicts(tables: Tables) -> dict[str, str]:
         code = _to_code(key)
         verdict = match_choice(given, VERDICTS)
         if not is_code(code):
+            from difflib import get_close_matches
+
             example = (get_close_matches(code, DEFAULTS, 1) or ["xid-48"])[0]
             raise Refused(f"[{VERDICTS_TABLE}] has the unknown finding {key!r}: use a code such as {example}.")
         if verdict not in VERDICTS:

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import re
-from difflib import get_close_matches
 
 from ..engine.host import Host
 from ..engine.root_config import read_host_config, read_root_file
@@ -117,6 +116,9 @@ def intended_key(table: str, key: str) -> str:
     """Return the known key, with its table, that an unknown one resembles; "" if there is none."""
     if _is_known(table, key):
         return ""
+
+    from difflib import get_close_matches
+
     close = get_close_matches(key.lower().removeprefix("host_"), TABLE_OF, 1, 0.75)
     if not close:
         return ""

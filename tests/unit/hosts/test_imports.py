@@ -69,3 +69,18 @@ def test_a_failed_import_is_reported() -> None:
     done = python(IMPORT_EACH, f"{ROOM}.engine.host {ROOM}.engine.missing pytest {ROOM}.app.missing")
     failed = [line.split(maxsplit=1)[0] for line in done.stdout.splitlines() if "Traceback" in line]
     assert failed == [f"{ROOM}.engine.missing", "pytest", f"{ROOM}.app.missing"]
+
+
+def test_a_pass_starts_without_the_libraries_that_few_passes_need() -> None:
+    done = python(f"import {ROOM}.app.program.request, {ROOM}.app.passes.section; print(*sys.modules)")
+    assert done.returncode == 0, done.stderr
+    assert set(done.stdout.split()) & {"difflib", "http.client", "pathlib", "ssl", "tempfile"} == set()
+
+
+def test_tls_is_loaded_before_a_command_can_upgrade_its_library() -> None:
+    done = python(
+        f"from {ROOM}.engine import host, step; machine = host.Host(); "
+        "machine.which = lambda _program: print(*sys.modules) or sys.exit(); "
+        "machine.act(step.run(('true',), 'Upgrade'))"
+    )
+    assert "ssl" in done.stdout.split(), done.stderr

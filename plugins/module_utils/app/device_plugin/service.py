@@ -112,6 +112,7 @@ def _reap(host: Host, stopping: threading.Event) -> None:
 
 def run(resources: Resources, api: str) -> int:
     """Serve until SIGTERM, or until another version of the program takes over. Return the exit status."""
+    machine.load_native_modules()  # the service outlives upgrades
     host = machine.open_machine()
     stopping = threading.Event()
     log = Log()

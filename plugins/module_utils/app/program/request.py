@@ -14,10 +14,10 @@ still has to finish the pass before it.
 from __future__ import annotations
 
 import json
+import os
 import sys
 from collections.abc import Callable, Mapping
 from importlib import import_module
-from pathlib import Path
 from typing import Any
 
 from ...engine.unit_names import ORDER
@@ -90,8 +90,10 @@ def result_of(module: str, params: Mapping[str, Any], check: bool) -> dict[str, 
 
 def installed_digest() -> str:
     """Return the digest of the zip that this code was installed from, or "" if it was not installed."""
+    path = os.path.normpath(os.path.join(os.path.dirname(__file__), "../../..", DIGEST_FILE))
     try:
-        return (Path(__file__).parents[3] / DIGEST_FILE).read_text("ascii").strip()
+        with open(path, encoding="ascii") as file:
+            return file.read().strip()
     except (OSError, ValueError):
         return ""
 

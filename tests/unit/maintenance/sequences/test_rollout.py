@@ -8,9 +8,11 @@ from __future__ import annotations
 import base64
 
 import pytest
+import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import read_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, unreadable
+from tests.manual import FILES
 from tests.unit.maintenance.support.fleet import FAILURE, NEW_DRIVER, SYSCTL, TASKS, Fleet, at, both, change, kill
 from tests.unit.maintenance.support.machine import (
     CONTAINER,
@@ -163,6 +165,16 @@ def test_a_drain_can_wait_for_kubernetes_jobs(tmp_path, jobs_end_at, outcome):
     run = Fleet(tmp_path, 1, tenants=[POD], jobs_end_at=jobs_end_at).run(wait_for_jobs=True)
     assert list(run.stats[outcome]) == ["a0"]
     assert all(it.time >= jobs_end_at for it in run.log if it.name == "kube_node drained")
+
+
+def test_the_readmes_inventory_spares_a_kubernetes_job(tmp_path):
+    variables = yaml.safe_load(FILES["gpus.yml"])["all"]["vars"]
+    settings = {name: value for name, value in variables.items() if name.startswith("bcd_maintenance_")}
+
+    run = Fleet(tmp_path, 1, tenants=[POD], jobs_end_at=10**6).run(**settings)
+
+    assert "kube_node drained" not in run.by_host["a0"]
+    assert run.stats["reasons"] == {"a0": "JobsRunning"}
 
 
 def test_pods_that_cannot_be_listed_count_as_jobs(tmp_path):

@@ -21,9 +21,20 @@ UNREACHABLE = "Unreachable"
 UNKNOWN = "Unknown"
 POOL_STOPPED = "PoolStopped"
 TURN = "Turn"
+EARLIER_CUTOFF = "EarlierCutoff"
 LOST = "LostInMaintenance"
 # Causes come before their effects. A host's own blocker has rank 0.
-RANKS = {LOST: -3, UNFINISHED: -2, UNREACHABLE: -1, KEPT_DRAIN: 1, IN_PROGRESS: 2, UNKNOWN: 3, POOL_STOPPED: 4, TURN: 5}
+RANKS = {
+    LOST: -3,
+    UNFINISHED: -2,
+    UNREACHABLE: -1,
+    KEPT_DRAIN: 1,
+    IN_PROGRESS: 2,
+    UNKNOWN: 3,
+    POOL_STOPPED: 4,
+    TURN: 5,
+    EARLIER_CUTOFF: 6,
+}
 
 
 def patching_by_pool(hosts: Hosts) -> list[dict[str, Any]]:
@@ -68,10 +79,17 @@ def _group_waits(hosts: Hosts, finished: set[str], request: str | None, cutoff: 
         if name in finished or (lacks_updates and not own_waits[name]):
             continue
         code, message = own_waits[name] or pool_wait
+        if code == TURN and _has_met_own_cutoff(host["patch"]):
+            code = EARLIER_CUTOFF
+            message = "Either the runs since that date have missed it, or its own settings do not make it due."
         if request or cutoff or code != TURN:
             waits.setdefault(code, {})[name] = message
     codes = sorted(waits, key=lambda code: (RANKS.get(code, 0), code))
     return [{"code": code, "hosts": waits[code]} for code in codes]
+
+
+def _has_met_own_cutoff(patch: Mapping[str, Any]) -> bool:
+    return bool(patch["cutoff"]) and _has_finished(patch, None, patch["cutoff"])
 
 
 def _has_finished(patch: Mapping[str, Any], request: str | None, cutoff: int) -> bool:

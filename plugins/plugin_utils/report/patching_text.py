@@ -19,7 +19,7 @@ from ...module_utils.app.diagnostics.text import (
 )
 from ...module_utils.system.patch_waits import CANARY_FAILED, IN_PROGRESS, KEPT_DRAIN, UNFINISHED
 from .messages import mask_host_name, unmask_host_name
-from .patching import LOST, POOL_STOPPED, TURN, UNKNOWN, UNREACHABLE
+from .patching import EARLIER_CUTOFF, LOST, POOL_STOPPED, TURN, UNKNOWN, UNREACHABLE
 
 HOST_COLUMNS = ("host", "last patch", "last request", "kernel", "driver", "next patch")
 # Any other code is shown as the reboot playbook prints it.
@@ -33,6 +33,7 @@ TITLES = {
     UNKNOWN: "unknown",
     POOL_STOPPED: "pool stopped",
     TURN: "waiting for a turn",
+    EARLIER_CUTOFF: "outside this round",
 }
 
 

@@ -50,6 +50,24 @@ def test_the_terminal_shows_each_host_and_what_it_waits_for():
     assert document["summary"]["pools"]["train"]["overdue"] == 1
 
 
+def test_a_host_that_no_run_has_found_due_is_neither_patched_nor_waiting_for_a_turn():
+    """The second host has an earlier cutoff of its own, or the urgent run has missed it. Its state is the same."""
+    urgent = watch("", cutoff=at("2026-11-20"))
+    november = watch("", cutoff=at("2026-11-01"))
+    document = report(
+        host(record(patched_at=at("2026-11-24")), urgent),
+        host(record(patched_at=at("2026-11-03")), november),
+        host(record(patched_at=at("2026-11-03")), urgent),
+        host(record(patched_at=at("2026-10-03")), november),
+    )
+    _patched, not_due, *due = document["hosts"]
+
+    [pool] = document["patching"]
+    assert pool["patched"] == 1
+    assert {wait["code"]: list(wait["hosts"]) for wait in pool["waits"]} == {"Turn": due, "EarlierCutoff": [not_due]}
+    assert "  outside this round (1):" in patching_lines(document)
+
+
 def test_a_fleet_without_requests_and_an_older_report_show_nothing():
     older = whole(json.loads((SAMPLES / "status.json").read_text(encoding="utf-8")))
     for entry in older["hosts"].values():

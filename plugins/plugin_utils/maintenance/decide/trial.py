@@ -53,7 +53,8 @@ def _describe_fault(facts: Facts, record: PatchRecord) -> str:
     if _runs_older(facts, record.failed):
         return f"went back to {name_pair(facts.running_versions)}"
     if record.sickness and record.failed == facts.running_versions:
-        return f"fell sick: {record.sickness}"
+        earlier = f"; it had {name_pair(record.before)}" if record.before and record.before != record.failed else ""
+        return f"fell sick: {record.sickness}{earlier}"
     return ""
 
 

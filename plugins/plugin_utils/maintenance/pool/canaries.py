@@ -53,7 +53,7 @@ def failed_pair_blocker(pair: str, faults: Faults) -> Blocker:
     problem = f"No further host gets {pair}, because of {named}."
     advice = (
         "Lock those packages, add them to bcd_patch_exclude, or wait for newer ones. Your own patch tasks then need a "
-        "new bcd_reboot_request."
+        'new bcd_reboot_request. To go back, follow "A patch has broken the host" in docs/troubleshooting.md.'
     )
     return _blocker(f"{problem} {advice}", faults)
 

@@ -46,8 +46,8 @@ from .units import MAY_REBOOT_AGAIN, following_line, following_units, reboot_con
 from .workloads import job_line, label_warning, workload_lines
 
 ON_CONTROLLER = "Ansible runs on this host, so you reboot it yourself. Its workloads stay paused until the next run."
-POD_ADVICE = "Pods are evicted first only with bcd_reboot_drain."
-PROCESS_ADVICE = "Only a requested reboot waits for processes."
+POD_ADVICE = "To evict pods first, set bcd_reboot_drain."
+PROCESS_ADVICE = "To wait for processes, set bcd_reboot_restart_workloads."
 
 
 def preview_reboot(occupancy: Occupancy, work: Work) -> HostPreview:

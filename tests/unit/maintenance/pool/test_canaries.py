@@ -76,6 +76,13 @@ def test_a_sick_canary_stops_the_next_rack_before_any_drain(tmp_path, settings):
     assert run.text.endswith("-e bcd_reboot_ignore_failed=a0")
 
 
+def test_a_sick_canary_names_the_versions_to_go_back_to(tmp_path):
+    failure = with_sick_canary(tmp_path).patch(limit=["a1"]).stats["failed"]["a1"]
+
+    assert f"it had kernel {OLD} with driver" in failure
+    assert '"A patch has broken the host" in docs/troubleshooting.md' in failure
+
+
 def test_a_recovery_reboot_does_not_end_the_stop(tmp_path):
     pool = with_sick_canary(tmp_path, XID_79)
 

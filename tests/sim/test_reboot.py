@@ -202,7 +202,7 @@ class TestARunInWhichHostsFail:
         assert reboots(hosts, "misbooting", "after-misbooting") == [1, 0]
         assert end(played)["failed"]["misbooting-01"].startswith("The host rebooted, but still needs a reboot: cpu: ")
         assert end(played)["left_out"]["after-misbooting-01"].startswith(
-            "The rollout of pool misbooting stopped at misbooting-01: The host rebooted, but"
+            "The maintenance of pool misbooting stopped at misbooting-01: The host rebooted, but"
         )
         assert failed(played)["misbooting-01"].endswith(
             ". Not rebooted in pool misbooting (1): after-misbooting-01. Fix the host and run the playbook again, or "

@@ -244,7 +244,7 @@ class Pool:
         if not self.has_stopped:
             self.culprit = host
             self.stop_code = cause.code
-            self.stop_message = f"The rollout of {pool_label(self.name)} stopped at {host}: {cause.message}"
+            self.stop_message = f"The maintenance of {pool_label(self.name)} stopped at {host}: {cause.message}"
 
     def displace(self, host: str, cause: Blocker) -> None:
         """Leave the pool alone, because the run has no lease on it."""

@@ -31,7 +31,13 @@ from .settings import read_settings
 from .task_files import has_no_tasks
 
 NOT_FOR_REBOOT = ("dcgm_level", "dcgm_timeout", "fail_on")  # workloads may have the GPUs again after a boot
-PATCH_DEFAULTS = {"update_system": True, "restart_workloads": True, "kubernetes": "drain", "wait_for_jobs": True}
+PATCH_DEFAULTS = {
+    "update_system": True,
+    "restart_workloads": True,
+    "kubernetes": "drain",
+    "wait_for_jobs": True,
+    "skip_drained": True,
+}
 UNATTENDED = {
     "keep_draining": True,
     "max_drain_days": 7,

@@ -135,6 +135,43 @@ def test_an_attended_run_takes_it_last_and_says_that_it_is_still_drained(tmp_pat
     assert "Still drained (1): a0" in run.text
 
 
+def attended_patch(pool, **given):
+    return pool.run("patch", patch_tasks="patch.yml", update_system=False, **given)
+
+
+def test_patch_spares_an_administrators_drain_and_counts_it_against_the_budget(tmp_path):
+    pool = Timer(tmp_path, 3)
+    pool["a0"].drained_by = "others"
+
+    run = attended_patch(pool)
+    assert run.stats["reasons"] == {"a0": "TakenOutByOthers", "a1": "BudgetUsedUp", "a2": "BudgetUsedUp"}
+    assert "raise bcd_reboot_max_unavailable" in run.stats["left_out"]["a1"]
+    assert attended_patch(pool, limit=["a1"]).stats["reasons"] == {"a1": "BudgetUsedUp"}
+
+    assert attended_patch(pool, max_unavailable=2).stats["rebooted"] == ["a1", "a2"]
+    assert pool["a0"].boots == 0
+
+
+@pytest.mark.parametrize("limit", [["a1"], ["a0", "a1", "a2"]], ids=",".join)
+def test_patch_takes_a_pool_that_was_drained_for_it_with_the_printed_override(tmp_path, limit):
+    pool = Timer(tmp_path, 3)
+    for machine in pool.machines.values():
+        machine.drained_by = "others"
+
+    run = attended_patch(pool, limit=limit, max_unavailable=3)
+    assert run.stats["rebooted"] == []
+    assert "bcd_reboot_skip_drained=false" in run.stats["left_out"]["a1"]
+
+    assert attended_patch(pool, limit=limit, skip_drained=False).stats["rebooted"] == limit
+    assert pool.having(drained_by="others") == ["a0", "a1", "a2"]
+
+
+def test_a_stopped_patch_is_not_called_a_rollout(tmp_path):
+    run = attended_patch(Timer(tmp_path, 2), hook=at("reboot", change(is_down=True)))
+
+    assert run.stats["left_out"]["a1"].startswith("The maintenance of pool a stopped at a0")
+
+
 @pytest.mark.parametrize("delay", [0, 30])
 def test_a_second_timer_waits_for_the_first(tmp_path, delay):
     def slowly(_operation, perform):

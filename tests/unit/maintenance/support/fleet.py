@@ -371,6 +371,8 @@ class Run:
         limit = parse_limit(self.given.get("max_unavailable", 1))
         budget = allowed_hosts(limit, len(self.fleet.having(pool=machine.pool)))
         unavailable = {*self.fleet.having(pool=machine.pool, is_unavailable=True), machine.name}
+        if self.given.get("skip_drained") is False:  # the administrator has drained those for this run
+            unavailable -= set(self.fleet.having(drained_by="others"))
         self.fleet.most_unavailable = max(self.fleet.most_unavailable, len(unavailable))
         assert len(unavailable) <= budget or machine.phase == "failed", f"{unavailable} exceed the budget"
 

@@ -185,11 +185,10 @@ def combine_failures(failures: list[Failure]) -> Failure | None:
 
 def describe_bug(error: Exception) -> str:
     """Return the message for an unexpected exception, with the file and line that raised it."""
-    place = "unknown location"
-    trace = error.__traceback__
-    while trace:
-        place = f"{trace.tb_frame.f_code.co_filename.rpartition('/')[2]} line {trace.tb_lineno}"
-        trace = trace.tb_next
+    import traceback
+
+    frames = traceback.extract_tb(error.__traceback__)
+    place = f"{frames[-1].filename.rpartition('/')[2]} line {frames[-1].lineno}" if frames else "unknown location"
     return (
         f"Unexpected {type(error).__name__}: {error} ({place}). This is a bug in bettercompute.bcd. Please report it."
     )

@@ -97,9 +97,10 @@ def _to_bytes(value: Any) -> Any:
     match = SIZE.fullmatch(to_text(value)) if isinstance(value, str) else None
     if not match:
         return to_int(value)
-    whole, _point, decimals = match[1].partition(".")
-    unit = 1024 ** ("KMGT".index(match[2].upper()) + 1)
-    return int(whole + decimals) * unit // 10 ** len(decimals)
+
+    from fractions import Fraction
+
+    return int(Fraction(match[1]) * 1024 ** ("KMGT".index(match[2].upper()) + 1))
 
 
 def _to_env(value: Any) -> Any:

@@ -14,6 +14,7 @@ minor_changes:
   - The lists of servers and jobs take pods as ``namespace/name``, and pods take the label ``bcd.dev/workload``.
   - Updates are downloaded before the drain, and the report shows what each host's last patch changed.
   - Without the callback, ``converge`` names each host's changed units and new holds.
+  - A first ``converge`` is faster. On Debian and Ubuntu, the driver leaves an initramfs without nouveau as it is.
   - The example AWX project spares running jobs. Add the settings of its ``spare_jobs.yml`` to your copy.
 
 breaking_changes:

@@ -14,7 +14,7 @@ minor_changes:
   - The lists of servers and jobs take pods as ``namespace/name``, and pods take the label ``bcd.dev/workload``.
   - Updates are downloaded before the drain, and the report shows what each host's last patch changed.
   - Without the callback, ``converge`` names each host's changed units and new holds.
-  - A first ``converge`` is faster. On Debian and Ubuntu, the driver leaves an initramfs without nouveau as it is.
+  - A first ``converge`` is faster. On Debian and Ubuntu, bcd no longer rebuilds an initramfs without nouveau.
   - The example AWX project spares running jobs. Add the settings of its ``spare_jobs.yml`` to your copy.
 
 breaking_changes:
@@ -23,7 +23,8 @@ breaking_changes:
     hosts that 1.4.0 wrongly counted as patched" in ``docs/upgrading.md``. A host now becomes overdue if a conflict,
     bcd's lock on the kernel, a boot into an old kernel or an update of only the driver leaves it without updates.
   - >-
-    **If a timer or an AWX schedule runs patch day**, it keeps working. Before you use ``patch``, follow "Move a timer
+    **If a timer or an AWX schedule patches with** ``reboot``, it keeps working.
+    Before you use ``patch``, follow "Move a timer
     to patch" in ``docs/upgrading.md``, or hosts may reboot twice. An AWX project needs ``docs/awx-project/patch.yml``.
   - >-
     **If a timer's failure alerts you**, expect one when a host has been drained and idle for a day. A mirror's outage

@@ -140,6 +140,7 @@ def test_patch(host, site):
 @pytest.mark.parametrize("job", ["driver", "reset", "patch"])
 def test_a_host_that_bcd_manages_keeps_its_settings(host, site, admin, job):
     units = test_jobs.mig(admin)
+    units["nvidia-driver"]["branch"] = "580"  # the archive has an update for it, and a newer branch
     units = admin.finish(units, admin.converge(units))
     host.boot()
     host.interrupted.clear()

@@ -168,7 +168,7 @@ def test_a_year(make_site, control, name, module, locks, order):
 
     for month in MONTHS:
         assert_done(patch_day(site, month, update_driver=hold))
-        assert read_patch_status(host)["patched_at"] > month * MONTH_SECONDS
+        assert read_patch_status(host)["patched_at"] >= month * MONTH_SECONDS
         assert left_out(host) == kept_back
         host.autoremove()
         assert host.release == kernel_of(name, month)

@@ -135,6 +135,7 @@ def test_a_swarm_service_keeps_its_replicas(host, tmp_path):
     assert len(replicas(host, "model")) == 1
 
     host.run("docker service rm model")
+    wait_until(lambda: not replicas(host, "model"), "the end of the task")
     assert "nothing is left to do" in maintain(host, "reboot", bcd_reboot_request="swarm").messages
     wait_until(lambda: replicas(host, "web"), "the task after the boot")
     assert len(replicas(host, "web")) == 1

@@ -72,7 +72,9 @@ bugfixes:
     Output - printed commands keep the login and vault options, and advise ``rollout`` for a busy host's new driver.
     ``Next:`` no longer calls unfinished work done. A plain reboot is not shown as a patch, nor a program that started
     over as restored.
-  - Reboots - a race in creating a directory no longer fails a rebooted host with "File exists".
+  - >-
+    Reboots - a race in creating a directory no longer fails a rebooted host with "File exists". The pause after the
+    boot waits for a ``docker compose up`` that has yet to start its first container.
   - >-
     Updates - omitted updates, failed rpm scriptlets and a newer release of Amazon Linux are named. An update stops
     with advice if apt would remove a manually installed package, or if a killed dnf has left duplicates. An expired

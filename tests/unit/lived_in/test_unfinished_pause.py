@@ -129,6 +129,29 @@ def test_a_pause_after_a_boot_lets_compose_finish_its_start(host):
 
 
 @on("docker")
+def test_a_pause_after_a_boot_waits_for_a_compose_that_has_started_nothing_yet(host):
+    waiting = [
+        host.run_container("model", "triton", "", "1", project="/site"),
+        host.run_container("proxy", "nginx", "", "", project="/site"),
+    ]
+
+    def finish_start(_seconds):
+        while waiting:
+            host.start(waiting.pop())
+
+    pause_clients(host, Selection(containers=["model"]), "reboot")
+    host.boot()
+    pid = add(host, "/system.slice/site.service", "docker compose up")
+    host.links[f"/proc/{pid}/cwd"] = "/site"
+    host.sleep = finish_start
+
+    pause_clients(host, Selection(containers=["model"]), "reboot")
+
+    assert "nginx" in host.pids
+    assert "triton" not in host.pids
+
+
+@on("docker")
 @pytest.mark.parametrize(("call", "pauses"), [("running\n", False), (BETWEEN_CELLS, True)], ids=["busy", "idle"])
 def test_a_notebook_is_paused_only_between_its_cells(host, call, pauses):
     bench(host, "python3 /bin/jupyter-lab", "python3 -m ipykernel_launcher -f kernel.json", call=call)

@@ -78,7 +78,10 @@ def _is_starting(host: Host, paused: set[str]) -> bool:
         command = _command(host, pid)
         if UP.search(command) and DETACHED.search(command):
             return True
-        project = [container for container in _attached_project(host, pid) if container.name in ran]
+        attached = _attached_project(host, pid)
+        if any(it.name in paused for it in attached) and not any(it.is_running for it in attached):
+            return True  # it would have ended with its last container, so it has yet to start the first
+        project = [container for container in attached if container.name in ran]
         is_unpaused = any(it.name in paused and (it.is_running or it.is_new) for it in project)
         if is_unpaused and not all(container.is_running for container in project):
             return True

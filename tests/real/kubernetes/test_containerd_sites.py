@@ -45,7 +45,7 @@ else:
 for files in json.loads(sites):
     host = container_host.ContainerHost(Machine([]), {"containerd": version}, files)
     use_real_dump(host, binary)
-    promises.converge_unit(UNIT, host, {"runtimes": ["containerd"]})
+    promises.go(UNIT, host, {"runtimes": ["containerd"]})
     print(json.dumps({path: file.text for path, file in host.files.items() if path.startswith("/etc/containerd/")}))
 """
 

@@ -100,7 +100,7 @@ class Awx(NamedTuple):
         (place / "env" / "settings").write_text(json.dumps({"suppress_output_file": True}), encoding="utf-8")
         (place / "env" / "extravars").write_text(json.dumps({"awx_job_id": 17, **variables}), encoding="utf-8")
         script = place / "inventory" / "hosts"
-        script.write_text(f"#!{sys.executable}\nprint({json.dumps(self.inventory)!r})\n", encoding="utf-8")
+        script.write_text(f"#!/usr/bin/env python3\nprint({json.dumps(self.inventory)!r})\n", encoding="utf-8")
         script.chmod(0o700)
         (place / "env" / "cmdline").write_text(f"{OPTIONS} {options}", encoding="utf-8")
         return place

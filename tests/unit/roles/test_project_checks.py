@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import json
-import sys
 
 import pytest
 from ansible import constants, context
@@ -127,7 +126,7 @@ def test_variables_that_awx_has_synced_raise_no_alarm(check):
         "_meta": {"hostvars": {}},
     }
     files = {
-        "inventories/hosts": f"#!{sys.executable}\nprint({json.dumps(synced)!r})",
+        "inventories/hosts": f"#!/usr/bin/env python3\nprint({json.dumps(synced)!r})",
         "group_vars/all.yml": "bcd_pool: a",
         "group_vars/gpus.yml": "bcd_labels: {0: 2027-01-01}",
     }

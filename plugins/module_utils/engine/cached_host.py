@@ -173,8 +173,8 @@ class CachedHost(Host):
         with self._invalidating():
             return self._real.send(method, url, timeout, **options)
 
-    def apply(self, step: Step) -> None:
-        self._run_step(step, self._real.apply)
+    def apply(self, step: Step) -> Answer | None:
+        return self._run_step(step, self._real.apply)
 
     def act(self, step: Step) -> Answer:
         return self._run_step(step, self._real.act)

@@ -193,8 +193,8 @@ class Host:
 
     # Changes
 
-    def apply(self, step: Step) -> None:
-        """Apply a write, remove, set or run step. Raises StepFailed."""
+    def apply(self, step: Step) -> Answer | None:
+        """Apply a write, remove, set or run step, and return its program's answer if it has one. Raises StepFailed."""
         try:
             if step.kind == "write":
                 self.write(step.path, step.text, step.mode)
@@ -205,7 +205,7 @@ class Host:
             elif step.call:
                 step.call(self)
             else:
-                self.act(step)
+                return self.act(step)
         except OSError as error:
             declined = step.kind == "set" and error.errno in DECLINED_ERRNOS
             message = f"Cannot {step.phrase}: {error.strerror or error}{fix_hint(error)}."
@@ -213,6 +213,7 @@ class Host:
         except UnicodeEncodeError:
             message = f"Cannot {step.phrase}: the text has an unpaired Unicode surrogate. Remove it from the input."
             raise StepFailed(message, retryable=False) from None
+        return None
 
     def write(self, path: str, text: str, mode: int) -> None:
         """Replace a file atomically. Only root may be able to write its parent directories (see rootfs.py)."""

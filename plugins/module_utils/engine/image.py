@@ -91,10 +91,10 @@ class ImageHost(CachedHost):
     def unary(self, path: str, method: str, message: bytes = b"", timeout: float = 10.0) -> bytes:
         raise StepFailed(f"Cannot call {path}: no service runs in an image.")
 
-    def apply(self, step: Step) -> None:
+    def apply(self, step: Step) -> Answer | None:
         if not is_offline(step, self):
             raise StepFailed(f"Cannot {step.phrase} in an image. Converge the host after its boot.", retryable=False)
-        super().apply(step)
+        return super().apply(step)
 
 
 def is_offline(step: Step, host: Host) -> bool:

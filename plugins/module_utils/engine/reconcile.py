@@ -18,6 +18,8 @@ The read-back check
     * A step may run once more after another step has undone it, as a start undoes a stop.
     * A follow-up may run again whenever it is scheduled again.
 
+    The failure quotes what the command printed. For a try, its group's wait does, until the next boot.
+
     Likewise, `changed` means that a file or value reads back differently, or that a command ran and is no longer
     planned. It never means only that a step ran.
 
@@ -43,7 +45,10 @@ from ..errors import (
     RefusedByConfig,
     Skipped,
     StepFailed,
+    sentence,
 )
+from ..formats.command_output import describe_success
+from ..formats.redaction import shorten_urls
 from .codes import DISRUPTIONS, Disruption, StepKind, WaitReason
 from .host import Host
 from .observations import Answer, Ask, File
@@ -109,6 +114,7 @@ class _Pass:
         self.applied: set[StepKey] = set()  # in earlier rounds
         self.applied_this_round: set[StepKey] = set()
         self.repeated: set[StepKey] = set()  # steps that have used their one repeat
+        self.outputs: dict[StepKey, Answer | None] = {}  # of the applied steps, with any secrets
         self.file_steps: dict[str, set[StepKey]] = {}  # by path: the writes and removals of that file
         self.scheduled_by: dict[str, set[StepKey]] = {}  # by follow-up: the steps that scheduled it
         self.completed_by: dict[str, set[StepKey]] = {}  # by follow-up: the steps that completed it
@@ -374,7 +380,7 @@ class _Pass:
             self._before_step(step)
             self.targets.update(step.targets)
             before = read_back(self.host, step)
-            self.host.apply(self.goal.given.insert_secret(step))
+            self.outputs[step.key] = self.host.apply(self.goal.given.insert_secret(step))
             self._after_step(step, before)
         except BcdError as error:
             if step.kind == "run" and step.tries and not isinstance(error, (Skipped, Denied)):
@@ -395,7 +401,9 @@ class _Pass:
 
     def _record_failed_try(self, step: Step, error: str) -> bool:
         """Save the error of a run step with `tries` ("" if it had no effect), and ask for another round."""
-        self.records.record_try(self.name, step.tries, self.goal.given.masked(error))
+        output = "" if error else self._quote_output(step)
+        quote = f"Step '{step.action}' printed: {output}" if output else ""
+        self.records.record_try(self.name, step.tries, self.goal.given.masked(error), step.group, quote)
         self.failed_attempts.add(step.tries)
         if error and not step.optional:
             self.results.append(StepResult(step.action, step.disruption, done=False))
@@ -407,7 +415,19 @@ class _Pass:
         if step.kind == "set":
             kept = kernel_value(read_back(self.host, step)) or "nothing"
             observed = f"the kernel kept {kept}. Use a value that the kernel accepts."
+        if output := self._quote_output(step):
+            observed += f" It printed: {output}"
         return StepFailed(f"Step '{step.action}' succeeded but had no effect: {observed}")
+
+    def _quote_output(self, step: Step) -> str:
+        """Return the end of an applied command's output as a sentence without secrets, or "" if it printed nothing."""
+        answer = self.outputs.get(step.key)
+        if answer is None:
+            return ""
+        out = self.goal.given.masked(answer.out, step.private)
+        err = self.goal.given.masked(answer.err, step.private)
+        output = describe_success(shorten_urls(out), shorten_urls(err))
+        return sentence(output) if output else ""
 
     def _before_step(self, step: Step) -> None:
         """Save the state that the next pass needs if this one is killed during the step."""
@@ -451,7 +471,7 @@ class _Pass:
         after = read_back(self.host, step)
         if step.tries and not self.host.predicted:
             short = step.kind == "set" and kernel_value(after) != step.text
-            self.records.record_try(self.name, step.tries, kernel_value(after) if short else None)
+            self.records.record_try(self.name, step.tries, kernel_value(after) if short else None, step.group)
         self.changes.add(step, before, after, self.host.predicted)
 
     def _settle(self, step: Step) -> None:
@@ -517,7 +537,7 @@ class _Pass:
         failures = [failure for failure in self.ended.values() if failure is not None]
         failure = self.failure or combine_failures(failures)
         failed = self._failed_groups() - {""}
-        pending = (*self.waits, *(wait for wait in self.plan.pending if wait.group not in failed))
+        pending = (*self.waits, *(self._with_quote(wait) for wait in self.plan.pending if wait.group not in failed))
         pending += tuple(self.held_back.values())
         warnings = (*self.warnings, *self.plan.warnings)
         notes = (*self.step_notes, *warnings, *self.plan.notes, *self.records.notes)
@@ -548,6 +568,13 @@ class _Pass:
         if pending or outcome.differs or self.plan.deferred:
             return outcome._replace(state="progressing")
         return outcome
+
+    def _with_quote(self, wait: Pending) -> Pending:
+        """Add the output of the group's last try if that had no effect. It does not explain a wait for tenants."""
+        quote = self.records.quotes(self.name).get(wait.group)
+        if not quote or wait.reason == "Busy":
+            return wait
+        return wait._replace(message=f"{wait.message} {quote}")
 
     def _has_unknown_steps(self) -> bool:
         """Return whether check mode has a "known after" line, which counts as a possible change."""

@@ -7,7 +7,7 @@ Each is a JSON object with a `version` (see state_format.py), and is written onl
 
 * applied.json: the last applied settings of each unit, so that a unit that leaves the section can be removed.
 * owed.json: pending follow-ups, such as running a generator, restarting a service or holding a package again.
-* tried.json: the tries that fell short in this boot.
+* tried.json: the tries that fell short in this boot, and the output of those that had no effect.
 * reboot.json: the units that wait for a reboot, and the boot in which they reported it.
 * asked.json: the last requested configuration, which the agent maintains on a host without signed specs.
 """
@@ -57,7 +57,11 @@ FOLLOW_UPS = _declare(
     "the pending follow-ups of an interrupted pass will be lost: run update-grub and systemctl daemon-reload "
     "manually, and check that stopped services are running, unloaded modules are loaded and packages are locked",
 )
-TRIES = _declare("tried.json", {"units": {str: {str: str}}, "boot_id": TEXT}, "passes ignore it until then")
+TRIES = _declare(
+    "tried.json",
+    {"units": {str: {str: str}}, "quotes": {str: {str: str}}, "boot_id": TEXT},
+    "passes ignore it until then",
+)
 REBOOTS = _declare(
     "reboot.json",
     {"units": {str: str}, "ineffective": ([str], None), "boot_id": TEXT},
@@ -93,6 +97,17 @@ ACCEPTED_INPUT = _declare(
 PASS_FILES = (APPLIED, FOLLOW_UPS, TRIES, REBOOTS, ACCEPTED_INPUT)
 
 
+def _with_entry(by_unit: Fields, unit: str, key: str, value: str | None) -> Fields:
+    """Return a copy with one entry of a unit set, or removed for None. A unit without entries is left out."""
+    units = dict(by_unit)
+    entries = {name: saved for name, saved in units.pop(unit, {}).items() if name != key}
+    if value is not None:
+        entries[key] = value
+    if entries:
+        units[unit] = entries
+    return units
+
+
 class StateFiles:
     """The state files of one host. On a predicted host, changes stay in memory."""
 
@@ -118,9 +133,8 @@ class StateFiles:
     def history(self, unit: str) -> History:
         """Return the saved part of a unit's history. Tries from an earlier boot are ignored."""
         boot = self._boot_id()
-        tried = self._load_optional(TRIES)
+        tries = self._tries_of_this_boot().get("units", {}).get(unit, {})
         follow_ups = self._load(FOLLOW_UPS).get("units", {}).get(unit, ())
-        tries = tried.get("units", {}).get(unit, {}) if tried.get("boot_id") == boot else {}
         return History(boot_id=boot, follow_ups=frozenset(follow_ups), tried=dict(tries), applied=self.applied())
 
     def add_follow_ups(self, unit: str, follow_ups: tuple[str, ...]) -> None:
@@ -137,17 +151,21 @@ class StateFiles:
             units[unit] = remaining
         self._save(FOLLOW_UPS, {"units": units})
 
-    def record_try(self, unit: str, name: str, result: str | None) -> None:
-        """Save the result of a try for this boot (see `History.tried`). None removes it."""
-        boot = self._boot_id()
+    def record_try(self, unit: str, name: str, result: str | None, group: str = "", quote: str = "") -> None:
+        """Save the result of a try for this boot (see `History.tried`), and the quote of its group. None removes it."""
+        earlier = self._tries_of_this_boot()
+        record = {"boot_id": self._boot_id(), "units": _with_entry(earlier.get("units", {}), unit, name, result)}
+        if quotes := _with_entry(earlier.get("quotes", {}), unit, group, quote or None):
+            record["quotes"] = quotes
+        self._save(TRIES, record)
+
+    def quotes(self, unit: str) -> Mapping[str, str]:
+        """Return, by step group, the sentence that quotes its last try in this boot, if that had no effect."""
+        return dict(self._tries_of_this_boot().get("quotes", {}).get(unit, {}))
+
+    def _tries_of_this_boot(self) -> Fields:
         record = self._load_optional(TRIES)
-        units = dict(record.get("units", {})) if record.get("boot_id") == boot else {}
-        tries = {key: value for key, value in units.pop(unit, {}).items() if key != name}
-        if result is not None:
-            tries[name] = result
-        if tries:
-            units[unit] = tries
-        self._save(TRIES, {"boot_id": boot, "units": units})
+        return record if record.get("boot_id") == self._boot_id() else {}
 
     # The last applied configuration
 

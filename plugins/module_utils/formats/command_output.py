@@ -27,6 +27,11 @@ def describe_failure(out: str, err: str, read: Callable[[str], str]) -> str:
     return " ".join(filter(None, parts)) or "no output"
 
 
+def describe_success(out: str, err: str) -> str:
+    """Return the end of both streams on one line. Either may say why a command with status 0 did nothing."""
+    return f"{_tail(out)} {_tail(err)}".strip()
+
+
 def _first_package_error(out: str) -> str:
     """Return the first error with its reason, which follows it, and the last words of the script that failed."""
     lines = [line for line in out.splitlines() if line.strip()]

@@ -137,7 +137,7 @@ def test_a_step_without_effect_fails_the_read_back_check() -> None:
 
     outcome = converge_unit(FakeHost(programs={"liar": lambda _host, _argv: Answer(0, "All done.")}), unit(plan))
     assert outcome.failure is not None
-    assert outcome.failure.message == "Step 'do it' succeeded but had no effect: the host did not change."
+    assert outcome.failure.message.startswith("Step 'do it' succeeded but had no effect: the host did not change.")
     assert outcome.state == "progressing"
 
 

@@ -51,8 +51,8 @@ class RefreshedHost(CachedHost):
     def answer(self, question: Ask) -> Answer:
         return super().answer(question._replace(argv=self._with_options(question.argv)))
 
-    def apply(self, step: Step) -> None:
-        super().apply(step._replace(argv=self._with_options(step.argv)))
+    def apply(self, step: Step) -> Answer | None:
+        return super().apply(step._replace(argv=self._with_options(step.argv)))
 
     def act(self, step: Step) -> Answer:
         return super().act(step._replace(argv=self._with_options(step.argv)))

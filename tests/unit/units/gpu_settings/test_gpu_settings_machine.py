@@ -150,3 +150,11 @@ def test_a_pass_killed_anywhere_is_finished_by_the_next() -> None:
         return watts(host), [card.ecc_pending for card in host.machine.cards]
 
     assert a_kill_loses_nothing(UNIT, lambda: host_of("H100-80GB", "L40S"), SETTINGS, shown) >= 4
+
+
+def test_a_limit_that_nvidia_smi_refuses_with_status_0_is_quoted() -> None:
+    host = host_of("L40S")
+    host.machine.nvml["setpl"] = 3  # NVML_ERROR_NOT_SUPPORTED
+    message = converge_unit(UNIT, host, {"powerLimitWatts": 300}).failure.message
+    assert "Changing power management limit is not supported for GPU" in message
+    assert message.endswith("Treating as warning and moving on. All done.")

@@ -163,6 +163,8 @@ def test_a_pending_mode_on_hopper_or_later_waits_without_a_reset(product: str) -
     done = converge_layout(host, {"layout": "empty"})
     assert [wait.reason for wait in done.pending] == ["RebootRequired"]
     assert "is still pending" in done.pending[0].message
+    assert "printed: Warning: MIG mode is in pending enable state" in done.pending[0].message
+    assert converge_layout(host, {"layout": "empty"}).pending == done.pending
     assert not [call for call in host.calls if "reset" in call or "systemctl st" in call or "mod" in call.split()[0]]
 
 

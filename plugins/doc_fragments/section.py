@@ -141,6 +141,15 @@ options:
     type: bool
     default: false
     version_added: 1.1.0
+  spare_driver:
+    description:
+      - Whether to leave a working driver alone if only a reboot could load the requested one, as when the GPUs are in
+        use. V(nvidia-driver) then waits with the reason V(Busy). By default it installs the packages, and C(nvidia-smi)
+        and new GPU programs fail until the reboot.
+      - A host still gets its first driver, and idle GPUs a new one.
+    type: bool
+    default: false
+    version_added: 1.6.0
   target:
     description:
       - V(host) configures the running machine.

@@ -36,7 +36,7 @@ LONG_OPTIONS = """ask-become-pass ask-pass ask-vault-pass ask-vault-password bec
 PRINTABLE_VARIABLE = re.compile(
     r"""bcd_(hosts|pool|ignore_project_vars|fleet_discovery|node_spec_(complete|dir|file)|node_status_dir)
     | bcd_(rollout|patch|reboot|reset|maintenance|verify|report)_(?!\w*signed_spec)\w+
-    | bcd_(converge|devices)_(fail_on|generation|ignore_rollout|keep_units|known|max_disruption|mode|only)
+    | bcd_(converge|devices)_(fail_on|generation|ignore_rollout|keep_units|known|max_disruption|mode|only|spare_driver)
     | ansible_(become(_method|_user)?|connection|python_interpreter|(ssh_)?(host|port|private_key_file|user))""",
     re.VERBOSE,
 )

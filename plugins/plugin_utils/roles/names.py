@@ -27,7 +27,8 @@ INPUTS = {
         kubelet_node_name kubelet_root_dir kubelet_runtime_socket members metrics_directory no_proxy proxy python
         signing_key join_pin join_record""",
     "bcd_converge": """allow_older_generation fail_on force_leave generation ignore_rollout join_token keep_units known
-        label max_disruption mode node_id only overrides secrets signed_spec site take_over target units wire_units""",
+        label max_disruption mode node_id only overrides secrets signed_spec site spare_driver take_over target
+        units wire_units""",
     "bcd_device_plugin": "api gpu_resource grpcio_package kubelet_services mig_resource slot_resource state",
     "bcd_devices": """allow_older_generation assignments events_ca_path events_headers events_url fail_on generation
         ignore_rollout instances max_cdi_version max_disruption node_id passthrough signed_spec signing_key

@@ -105,6 +105,15 @@ argument_specs:
           - The agent still removes the units that a signed spec lacks.
         type: bool
         version_added: 1.2.0
+      bcd_converge_spare_driver:
+        description:
+          - Whether to leave a working driver alone if only a reboot could load the requested one, as when the GPUs are
+            in use. The unit then waits with the reason V(Busy), and the role prints the rollout that makes the change.
+          - Defaults to V(false), which installs the packages. C(nvidia-smi) and new GPU programs then fail until the
+            reboot.
+          - A host still gets its first driver, and idle GPUs a new one. The playbook C(rollout) ignores this variable.
+        type: bool
+        version_added: 1.6.0
       bcd_converge_target:
         description:
           - V(image) prepares a container, a chroot or an image builder's virtual machine, and leaves the running kernel

@@ -13,7 +13,6 @@ from ...engine.plan import Unit
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ...formats.playbook_commands import COMMAND
-from ...nvidia.driver import library_version, loaded_driver
 from ...system.rollout_record import ROLLED_BACK
 from ...system.rollout_status import PLANNED
 from ...units import registry
@@ -22,10 +21,7 @@ from ..run.maintenance_status import rollout_status
 from ..run.order import Catalog
 from ..run.ownership import OMITTED, waiting_units
 
-NEEDS_ROLLOUT = (
-    f"{NVIDIA_DRIVER}: The driver change waits, because GPU programs would fail until a reboot, and the agent never "
-    f"reboots. Run {COMMAND}rollout."
-)
+NEEDS_ROLLOUT = f"The agent never reboots. Run {COMMAND}rollout."
 NEEDS_RESTART = (
     f"{MIG_LAYOUT}: The new layout waits, because NVIDIA's device plugin or slurmd would keep handing out the old "
     f"devices, and the agent cannot restart them. Run {COMMAND}rollout."
@@ -57,9 +53,9 @@ def limited_units(host: Host, maintenance: str) -> Catalog:
         if name in waiting_units(StateFiles(host), OMITTED):
             return unit.with_hook(HoldBackPlans(partial(is_disruptive, name), f"{name}: {NEEDS_SECTION}"))
         if name == NVIDIA_DRIVER:
-            from ...units.nvidia_driver.switch import needs_reboot
+            from ...units.nvidia_driver.sparing import SpareDriver
 
-            return unit.with_hook(HoldBackPlans(lambda step: needs_reboot(step) and _driver_works(host), NEEDS_ROLLOUT))
+            return unit.with_hook(SpareDriver("HeldBack", NEEDS_ROLLOUT))
         if name == MIG_LAYOUT:
             from ...units.mig_layout.plan import outdates_daemons
 
@@ -67,8 +63,3 @@ def limited_units(host: Host, maintenance: str) -> Catalog:
         return unit
 
     return load
-
-
-def _driver_works(host: Host) -> bool:
-    loaded = loaded_driver(host)
-    return loaded is not None and loaded.version == library_version(host)

@@ -49,7 +49,7 @@ def roll_back(
 ) -> tuple[list[UnitResult], tuple[str, ...]]:
     """Make the earlier section, or the signed spec, the accepted input, and apply it. Return results and warnings."""
     options = from_kept(SectionOptions, record.accepted["host"])
-    options = options._replace(max_disruption=params["max_disruption"], ignore_rollout=True)
+    options = options._replace(max_disruption=params["max_disruption"], ignore_rollout=True, spare_driver=False)
     if params["signed_spec"] is None:
         kept = set() if params["remove_units"] else _unfinished_removals(record, records)
         units = _restore_section(record, params["remove_units"], kept, host, records)

@@ -84,6 +84,7 @@ class SectionOptions(NamedTuple):
     force_leave: bool = False
     ignore_rollout: bool = False
     keep_units: bool = False
+    spare_driver: Annotated[bool, Option(kept=True, sparse=True)] = False
     target: Annotated[Literal["host", "image"], Option(local=True)] = "host"
     secrets: Annotated[Optional[Mapping[str, Any]], Option(local=True, spec={"no_log": True})] = None
     node_id: Annotated[Optional[str], KEPT] = None

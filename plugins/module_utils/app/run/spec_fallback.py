@@ -25,6 +25,7 @@ def with_accepted_units(options: SectionOptions, host: Host, records: StateFiles
     replay = accepted._replace(
         only=options.only,
         keep_units=options.keep_units,
+        spare_driver=options.spare_driver,
         secrets=options.secrets,
         label=options.label,
     )

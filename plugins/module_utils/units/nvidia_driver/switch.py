@@ -231,11 +231,6 @@ def _predict_impact(
     return InstallImpact(driver_effects(observed.gpus, LOADED, loads=True), disruption)
 
 
-def needs_reboot(step: Step) -> bool:
-    """Return whether the step installs a driver that only a reboot can load."""
-    return any(effect.value in (REBOOTED, NEW_KERNEL) for effect in step.effects)
-
-
 def _plan_reload(builder: PlanBuilder, target: Target, observed: State, history: History) -> None:
     """Load the driver that is on disk, in place of the loaded one."""
     installs = not is_installed(target, observed)

@@ -25,10 +25,11 @@ from ..report.progress import Narrator
 from .keeper import run_process
 from .ledger import Ledger
 
-# A rollout never forces a worker out of its cluster. The plan after a reboot applies nothing, so it has no generation.
+# A rollout never forces a worker out of its cluster, and makes the change that spare_driver leaves to it.
+# The plan after a reboot applies nothing, so it has no generation.
 WITHOUT = {
-    "rollout": ["force_leave", "only"],
-    "reboot": ["force_leave", "only", "generation", "allow_older_generation"],
+    "rollout": ["force_leave", "only", "spare_driver"],
+    "reboot": ["force_leave", "only", "spare_driver", "generation", "allow_older_generation"],
 }
 
 

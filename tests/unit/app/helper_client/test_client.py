@@ -608,7 +608,7 @@ def test_client_and_helper_have_the_same_fields_and_limits(helper: Server) -> No
     info_result()
     for asked in helper.asked:
         opt_in = {"force_leave", "exclusive", "remove", "allow_older_generation", "ignore_rollout", "keep_units"}
-        opt_in |= {"complete", "planned_changes", "rejected", "node_spec", "take_over"}
+        opt_in |= {"complete", "planned_changes", "rejected", "node_spec", "take_over", "spare_driver"}
         assert set(asked) == {"op", *request.OPS[asked["op"]]} - opt_in
         request.parse_request(json.dumps(asked).encode())
     assert set(helper.ops()) == {"file.write", "host.unit", "host.section", "devices", "host.info"}

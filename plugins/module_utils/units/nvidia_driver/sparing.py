@@ -1,0 +1,48 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Spare a working driver: install no packages under it that only a reboot can load."""
+
+from __future__ import annotations
+
+from ...engine.codes import WaitReason
+from ...engine.outcome import Pending
+from ...engine.plan import Hook, Plan
+from ...engine.step import Step
+from ...engine.unit_names import NVIDIA_DRIVER
+from .reload import blocking_users
+from .settings import Settings
+from .state import State
+from .switch import NEW_KERNEL, REBOOTED
+
+
+class SpareDriver(Hook):
+    """Waits in place of such a plan. A host without a driver, or with one that is broken already, goes on."""
+
+    def __init__(self, reason: WaitReason, advice: str = "") -> None:
+        self._reason = reason
+        self._advice = advice
+        self._observed: State | None = None
+
+    def after_probe(self, settings: Settings | None, observed: State) -> State:
+        self._observed = observed
+        return observed
+
+    def revise_plan(self, plan: Plan) -> Plan:
+        observed = self._observed
+        if observed is None or not _driver_works(observed) or not any(map(_needs_reboot, plan.steps)):
+            return plan
+        message = f"{NVIDIA_DRIVER}: Driver {observed.library} stays, because a change would break it until a reboot."
+        if observed.usage and (users := blocking_users(observed.usage)):
+            message += f" Blocked by: {'; '.join(users)}."
+        wait = Pending(self._reason, f"{message} {self._advice}".rstrip())
+        return plan._replace(steps=(), pending=(*plan.pending, wait))
+
+
+def _driver_works(observed: State) -> bool:
+    return observed.loaded is not None and observed.loaded.version == observed.library
+
+
+def _needs_reboot(step: Step) -> bool:
+    """Return whether the step installs a driver that only a reboot can load."""
+    return any(effect.value in (REBOOTED, NEW_KERNEL) for effect in step.effects)

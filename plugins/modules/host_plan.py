@@ -159,6 +159,12 @@ reboot_required:
   description: Whether any unit is waiting for a reboot.
   returned: always
   type: bool
+state:
+  description: RV(section.state) in the lower case of a unit's module.
+  returned: always
+  type: str
+  choices: [converged, progressing, failed]
+  version_added: 1.6.0
 section:
   description: The overall status of the section.
   returned: always

@@ -57,7 +57,10 @@ def lacks_node_spec(refusal: str) -> bool:
 
 
 def add_newer_keys(answer: dict[str, Any]) -> None:
-    """Add `refused_by_config` and `known_after` to a helper's answer and its units, where they apply and are absent."""
+    """Add `state`, `refused_by_config` and `known_after` to a helper's answer, where they apply and are absent."""
+    if "unconverged" in answer and isinstance(answer.get("section"), dict):
+        for status in (answer, *(answer.get("ansible_facts") or {}).values()):
+            status.setdefault("state", str(answer["section"].get("state")).lower())
     for result in (answer, *_entries(answer, "units")):
         if result.get("reason") == "Refused" and any(name in str(result.get("msg")) for name in CONFIG_NAMES):
             result.setdefault("refused_by_config", True)

@@ -17,7 +17,7 @@ STATUS = "bcd_converge_status"
 UNSAVED_FACTS = "discovered"  # the key of a failed result for the facts of discovery
 STATUS_KEYS = (
     *("agent", "changed", "health", "inventory", "msg", "reboot_required", "removed", "removing", "secrets_needed"),
-    *("section", "todo", "unconverged", "units"),
+    *("section", "state", "todo", "unconverged", "units"),
 )
 
 

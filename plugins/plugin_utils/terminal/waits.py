@@ -112,7 +112,7 @@ def describe_for_task(
         if layout := result.get("ansible_facts", {}).get(WAITS):
             units.append({"unit": MIG_LAYOUT, "steps": [], "pending": [{"reason": "NotReady", "message": layout}]})
         result = {**result, "units": [unit for unit in units if not _is_left_out(unit, only)]}
-    return [sanitize(line) for line in describe_result(result, host, planned, describe_remedy)]
+    return [sanitize(line) for line in describe_result(result, host, planned, describe_remedy, caller.is_role)]
 
 
 def _is_left_out(unit: UnitResult, only: Collection[str] | None) -> bool:

@@ -19,9 +19,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result i
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome, Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.released_wording import add_newer_keys
 from ansible_collections.bettercompute.bcd.plugins.modules import rollout_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import describe_progress
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.passes import status_of
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import Caller, describe_for_task
 from tests.cluster.control_plane import TOKEN
 from tests.pki import ControlPlane
 from tests.unit.app.helper.helped import CONFIG, SECTION, UNIT, ask, stand_in
@@ -107,8 +109,36 @@ def test_a_section_takes_over_a_unit_by_listing_it(host):
     role(VFIO)
     assert pass_through(gpus=[{"select": {"index": 7}}])["reason"] == "Refused"
     result = role(SYSCTL)
-    assert describe_for_task(result, "one") == ["one: Removed vfio, which the section does not list."]
+    [warning] = describe_for_task(result, "one")
+    assert warning.startswith("one: Removed vfio, which the section does not list.")
     assert "warnings" not in result
+
+
+def test_the_warning_of_a_removal_lets_two_includes_share_the_host(host):
+    role(SYSCTL)
+    removal = role({"cpu": UNITS["cpu"]})
+    assert "set bcd_converge_keep_units: true for each" in describe_for_task(removal, "one")[0]
+    assert "set keep_units: true for each" in describe_for_task(removal, "one", Caller(is_role=False))[0]
+
+    assert_quiet(host, lambda: role(SYSCTL, keep_units=True), lambda: role({"cpu": UNITS["cpu"]}, keep_units=True))
+    assert set(StateFiles(host).applied()) == {"sysctl", "cpu"}
+
+
+@pytest.mark.parametrize(
+    ("units", "state"),
+    [(SYSCTL, "converged"), ({"sysctl": {"net.no.such_key": 1}}, "progressing"), ({"tpu-driver": {}}, "failed")],
+)
+def test_a_section_has_the_state_of_a_module_also_from_an_older_helper(host, units, state):
+    result = role(units, fail_on="never")
+    assert result["state"] == state
+    assert status_of(result)["state"] == state
+
+    status = result["ansible_facts"]["bcd_converge_status"]
+    assert status.pop("state") == state
+    del result["state"]
+    add_newer_keys(result)
+    assert result["state"] == state
+    assert status["state"] == state
 
 
 @pytest.mark.parametrize(

@@ -49,7 +49,7 @@ def test_a_skipped_driver_is_a_warning_until_its_settings_are_applied(bare):
 def test_a_removal_says_what_remains(bare):
     bare.converge({"hugepages": {"pages2m": 16}})
     lines = said(bare.converge({}))
-    assert lines[0] == "a: Removed hugepages, which the section does not list."
+    assert lines[0].startswith("a: Removed hugepages, which the section does not list.")
     assert "pools are unchanged" in lines[1]
     assert said(bare.converge({})) == []
 

@@ -19,10 +19,12 @@ Result = Mapping[str, Any]
 DescribeRemedy = Callable[[Any, Any], str]  # (a wait's reason, its unit's result) -> how to end the wait, or ""
 
 
-def describe_result(result: Result, host: str, planned: bool, remedy: DescribeRemedy | None = None) -> list[str]:
+def describe_result(
+    result: Result, host: str, planned: bool, remedy: DescribeRemedy | None = None, is_role: bool = False
+) -> list[str]:
     """Return the warnings on a result. Each names the host, because Ansible prints equal warnings only once."""
     units = units_of(result)
-    messages = list(_removals(result, planned))
+    messages = list(_removals(result, planned, "bcd_converge_keep_units" if is_role else "keep_units"))
     for unit in units:
         if not result.get("msg"):  # otherwise the task fails with them
             messages += [f"{unit['unit']} failed: {text}" for text in describe_failures(unit)]
@@ -64,8 +66,10 @@ def needs_attention(note: str, unit: Result, result: Result) -> bool:
     return note in unit.get("advice", ()) or note in warnings or named(unit.get("unit", ""), note) in warnings
 
 
-def _removals(result: Result, planned: bool) -> Iterator[str]:
-    why = ", which the section does not list" if "units" in result else ""
+def _removals(result: Result, planned: bool, keep_option: str) -> Iterator[str]:
+    why = ""
+    if "units" in result:
+        why = f", which the section does not list. If several sections share the host, set {keep_option}: true for each"
     for removal, verb in (("done", "Removed"), ("planned", "Would remove")):
         if names := [unit["unit"] for unit in units_of(result) if unit.get("removal") == removal]:
             yield f"{verb} {', '.join(names)}{why}."

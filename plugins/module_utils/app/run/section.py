@@ -437,6 +437,7 @@ def report(
     health = finished.health or {"changed": False, "conditions": []}
     status: dict[str, Any] = {
         "changed": may_change and any(result["changed"] for result in (*results, health)),
+        "state": finished.state.lower(),
         "units": results,
         **_unit_lists(results, by_unit.values()),
         "secrets_needed": needed,

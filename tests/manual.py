@@ -62,6 +62,13 @@ def commands(place: str, program: str) -> list[list[str]]:
     return [shlex.split(line, comments=True) for line in lines if line.startswith(f"{program} ")]
 
 
+def readme_command(playbook: str) -> list[str]:
+    """Return the README's command for one of bcd's playbooks, or for a file."""
+    names = {playbook, f"bettercompute.bcd.{playbook}"}
+    [command] = [words for words in commands("README", "ansible-playbook") if names.intersection(words)]
+    return command
+
+
 def units_of(inventory: str) -> dict[str, Any]:
     """Return the section of one of the manual's inventories."""
     return yaml.safe_load(FILES[inventory])["all"]["vars"]["bcd_converge_units"]

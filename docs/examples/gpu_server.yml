@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 
 # Turns a bare Ubuntu or Debian host into a GPU server, with the README's inventory. See docs/getting-started.md.
-# It skips a host that has workloads, never replaces a loaded driver, and reboots only to load the first one.
+# It skips a host that has workloads, never replaces a driver that is in use, and reboots only to load the first one.
 ---
 - name: Install Docker, the driver and the container toolkit
   hosts: all
@@ -15,7 +15,7 @@
     architecture: "{{ ansible_facts.architecture | replace('aarch64', 'sbsa') }}"
     cuda_repository: "{{ cuda_repositories }}/{{ ubuntu if is_ubuntu else debian }}/{{ architecture }}"
     had_driver: "{{ before.ansible_facts.bcd.driver.loaded is not none }}"
-    use_rollout: To apply the inventory, repeat your command with bettercompute.bcd.rollout as the playbook.
+    bcd_converge_spare_driver: true
   tasks:
     - name: Require the units
       when: "'nvidia-driver' not in bcd_converge_units | default({}, true)"
@@ -54,7 +54,7 @@
       ansible.builtin.debug:
         msg:
           - "Skipped, because the host is in use: {{ workloads | join('; ') }}."
-          - "{{ use_rollout }}"
+          - To apply the inventory, repeat your command with bettercompute.bcd.rollout as the playbook.
           - To install Docker, CUDA or DCGM, stop the workloads and run this playbook again.
 
     - name: Skip a host that is in service
@@ -97,23 +97,10 @@
       until: *unlocked
       retries: 180
 
-    - name: Apply the units, but keep the loaded driver
-      when: had_driver and hostvars[inventory_hostname].bcd_converge_max_disruption | default('gpu') == 'gpu'
-      ansible.builtin.include_role: &converge
+    - name: Apply the units
+      ansible.builtin.import_role:
         name: bettercompute.bcd.bcd_converge
         rolespec_validate: false
-      vars:
-        bcd_converge_max_disruption: service
-
-    # This also follows a complete run of the task above, because the host remembers that limit.
-    - name: Apply the units
-      when: not had_driver or not bcd_converge_status.unconverged | default([])
-      ansible.builtin.include_role: *converge
-
-    - name: Report the units that wait
-      when: had_driver and bcd_converge_status.unconverged | length > 0
-      ansible.builtin.debug:
-        msg: "Not applied: {{ bcd_converge_status.unconverged | join(', ') }}. {{ use_rollout }}"
 
     - name: Select a host whose first driver needs a reboot, or whose reboot an interrupted run has not verified
       vars:

@@ -16,7 +16,7 @@ import pytest
 import yaml
 
 from tests.cluster.control_plane import Cluster
-from tests.manual import FILES, commands, texts
+from tests.manual import FILES, commands, readme_command, texts
 from tests.shown_output import assert_shown, excerpt
 from tests.sim import controller, fleet
 from tests.sim.few_hosts import build
@@ -156,7 +156,7 @@ def test_units_work_as_modules(reader: Reader) -> None:
 def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -> None:
     host = reader.simulate("gpu")
     reader.save("gpus.yml", "holds.yml")
-    plan, converge, *_maintenance = commands("README", "ansible-playbook")
+    plan, converge = map(readme_command, ("plan", "converge"))
     planned = reader.play(plan)
     assert "known after" in " ".join(planned.split())
     default = controller.playbook(str(reader.folder), *converge[2:], "-i", SIMULATED["gpus.yml"])

@@ -19,7 +19,7 @@ from tests.lab.server import archive
 from tests.real.container import ansible_environment
 
 INVENTORY = "gpus.yml"
-PLAN, CONVERGE, *_MAINTENANCE = manual.commands("README: Example", "ansible-playbook")
+PLAN, CONVERGE = map(manual.readme_command, ("plan", "converge"))
 [PATCH_DAY] = manual.commands("reference/maintenance: Requests", "ansible-playbook")
 REBOOT = ["ansible-playbook", "-i", INVENTORY, "bettercompute.bcd.reboot"]
 

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.manual import FILES, commands
+from tests.manual import FILES, commands, readme_command
 from tests.real import install
 from tests.real.busybox import archive
 from tests.real.container import (
@@ -41,7 +41,7 @@ from tests.real.systemd.nvidia_packages import MODULES, OPEN, Contents, Driver
 
 EXAMPLE = "docs/examples/gpu_server.yml"
 PREVIEW, SET_UP = commands("getting-started: Set up a GPU server", "ansible-playbook")
-PLAN, CONVERGE, _ROLLOUT_PREVIEW, ROLLOUT, *_PATCH = commands("README", "ansible-playbook")
+PLAN, CONVERGE, ROLLOUT = map(readme_command, ("plan", "converge", "rollout"))
 IMAGE = "localhost/gpus"
 ADVICE = "repeat your command with bettercompute.bcd.rollout"
 LOCK = "import fcntl, time; lock = open('/var/lib/dpkg/lock-frontend', 'w'); fcntl.lockf(lock, 2); time.sleep(900)"
@@ -94,7 +94,8 @@ def bare_host(tmp_path, binds=None, root=None):
     """A host with a GPU and a mirror. Docker, once it is installed, gets an image instead of a registry."""
     publish_cuda(tmp_path / "debian13/x86_64")
     binds = {"/srv/repository": debian_archive(), "/srv/mirror": tmp_path, **(binds or {})}
-    with Container(binds=binds, root=root, covered={"/proc/devices": gpu_container.DEVICES}, cgroup_v2=True) as bare:
+    covered = {"/proc/devices": gpu_container.DEVICES, "/proc/sys/vm/max_map_count": "65530\n"}
+    with Container(binds=binds, root=root, covered=covered, cgroup_v2=True) as bare:
         gpu_container.plug_in(bare)
         bare.write("/usr/local/sbin/shutdown", SHUTDOWN, 0o755)
         bare.run("ln -sf /usr/local/sbin/shutdown /usr/sbin/shutdown")
@@ -121,9 +122,10 @@ def host(tmp_path):
 class Project:
     """A directory with the README's inventory and the example. host_vars has the connection and the mirror."""
 
-    def __init__(self, folder, host):
+    def __init__(self, folder, host, **environment):
         self.folder = folder
         self.host = host
+        self.environment = {**ansible_environment(), "PYTHONUNBUFFERED": "1", **environment}
         source = {"repository": {"url": URL, "key": key("mirror"), "fingerprint": fingerprint("mirror")}}
         variables = {
             **host.variables(),
@@ -148,10 +150,9 @@ class Project:
     @contextmanager
     def start(self, command):
         """Start a command, and kill it at the end if it still runs."""
-        environment = {**ansible_environment(), "PYTHONUNBUFFERED": "1"}
         with (self.folder / "log").open("w") as log:
             streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
-            process = subprocess.Popen(command, cwd=self.folder, env=environment, process_group=0, **streams)
+            process = subprocess.Popen(command, cwd=self.folder, env=self.environment, process_group=0, **streams)
         try:
             yield process
         finally:
@@ -194,13 +195,13 @@ def start_training(host, *options):
 def assert_serves(host, driver):
     assert_installed(host, driver)
     assert host.run("nvidia-smi --query-gpu=driver_version").stdout.strip() == driver.version
-    [command] = commands("README", "docker")
+    [command] = commands("gpus: Install or change the driver", "docker")
     assert host.run(*(IMAGE if word == "ubuntu" else word for word in command)).stdout == "/dev/nvidia0\n"
     assert unit_property(host, "nvidia-dcgm", "ActiveState") == "active"
     assert "install ok installed" in host.run("dpkg --status cuda-toolkit-13-2").stdout
 
 
-def test_the_first_hour_downgrades_and_ends_nothing(host, project):
+def test_the_first_hour_ends_nothing(host, project):
     assert not host.exists("/usr/bin/docker")
     first_boot = boot_id(host)
     assert "/dev/nvidia0" in project.run(SET_UP)
@@ -210,11 +211,10 @@ def test_the_first_hour_downgrades_and_ends_nothing(host, project):
     before = snapshot(host)
     project.run(PLAN)
     assert "changed=0" in project.run(CONVERGE)
-    project.set_branch("610")
-    assert ADVICE in project.run(SET_UP)
     assert snapshot(host) == before
-
-    project.run(ROLLOUT)
+    project.set_branch("610")
+    project.run(SET_UP)  # the GPU is idle
+    assert boot_id(host) == first_boot
     assert_serves(host, NEXT_BRANCH)
 
     start_training(host, "--gpus=all")
@@ -245,8 +245,6 @@ def test_one_run_replaces_nouveau_and_a_second_changes_nothing(host, project):
     assert boot_id(host) != first_boot
 
     assert "changed=0" in project.run(SET_UP)
-    accepted = json.loads(host.read("/var/lib/bcd-hostconfig/asked.json"))
-    assert accepted["host"]["max_disruption"] == "gpu"  # a lower limit would bind the agent
     host.run("apt-get --yes dist-upgrade")
     assert_serves(host, DRIVER)
 

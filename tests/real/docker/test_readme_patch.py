@@ -13,7 +13,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.manual import commands
+from tests.manual import readme_command
 from tests.real.container import CHECKOUT, REBOOT_REQUEST, root_with
 from tests.real.docker.test_gpu_server import (
     DRIVER,
@@ -29,7 +29,8 @@ from tests.real.docker.test_gpu_server import (
 )
 from tests.real.systemd.nvidia_packages import OPEN, Driver
 
-PREVIEW, PATCH = (words for words in commands("README", "ansible-playbook") if "bettercompute.bcd.patch" in words)
+PATCH = readme_command("patch")
+PREVIEW = [*PATCH, "--check"]
 UPDATE = Driver("595.71.05", OPEN)
 DCGM = "4.5.3-1"
 SERVERS = {"model": ("--gpus=all", "--label=bcd.dev/workload=server", "--restart=unless-stopped"), "database": ()}

@@ -1,0 +1,95 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The README's play, which reboots with Ansible's own module, finishes the specification's two worked examples."""
+
+from __future__ import annotations
+
+import json
+import re
+
+import pytest
+import yaml
+
+from tests.manual import FILES, texts
+from tests.sim import controller, fleet
+from tests.sim.host import SimulatedHost
+from tests.sim.marks import in_namespace
+from tests.sim.test_manual import LARGE
+from tests.sim.tree import PROFILES
+from tests.tarball import install_tarball
+from tests.tools.markdown import FENCE
+from tests.tools.paths import TOP
+
+pytestmark = pytest.mark.newest_core
+SANDBOX_POLICY = {
+    "kernelModules": {"load": ["kvm_intel", "vhost_net", "tun", "br_netfilter"], "options": {"kvm_intel": "nested=1"}},
+    "hugepages": {"size": "1Gi", "count": 64, "perNuma": True},
+    "cpu": {"governor": "performance", "isolate": "4-63,68-127"},
+}
+SANDBOX = {"sysctl": {"net.bridge.bridge-nf-call-iptables": 0, "net.bridge.bridge-nf-call-ip6tables": 0}}
+GPU = {
+    "nvidia-driver": {"branch": "580", "open": True},
+    "fabric-manager": {},
+    "mig-layout": {"from": "pool"},
+    "container-toolkit": {"cdi": True},
+}
+FLEET = {
+    "plugin": "bettercompute.bcd.fleet",
+    "version": 1,
+    "profiles": [{"name": "sandbox", "hostConfig": SANDBOX}, {"name": "gpu", "hostConfig": GPU}],
+    "pools": [
+        {"name": "sandbox-fra", "site": "fra", "class": "vps-host", "profile": "sandbox", "policy": SANDBOX_POLICY},
+        {
+            "name": "gpu-fra",
+            "site": "fra",
+            "class": "gpu-host",
+            "profile": "gpu",
+            "policy": {"migLayout": "all-1g.10gb"},
+        },
+    ],
+}
+
+
+def boot_id(host):
+    return host.read("/proc/sys/kernel/random/boot_id")
+
+
+def test_every_page_has_the_same_recipe():
+    [guide] = texts("configuration: Use the role or a module", "yaml")[1:]
+    [(_indent, _language, role)] = FENCE.findall((TOP / "roles/bcd_converge/README.md").read_text("utf-8"))
+    [readme] = yaml.safe_load(FILES["site.yml"])
+    for text in (guide, role):
+        [play] = yaml.safe_load(text)
+        assert play["roles"] == readme["roles"]
+        assert play["tasks"] == readme["tasks"]
+
+
+@in_namespace
+def test_one_run_finishes_both_examples_and_a_second_changes_nothing(tmp_path):
+    pools = {"sandbox-01": {"bcd_pool": "sandbox-fra"}, "gpu-01": {"bcd_pool": "gpu-fra"}}
+    kinds = [fleet.Hosts("sandbox", LARGE), fleet.Hosts("gpu", PROFILES["h100-bare"])]
+    inventory = fleet.make(str(tmp_path / "sim"), kinds, hostvars=pools)
+    sandbox, gpu = (SimulatedHost(str(tmp_path / "sim/trees" / name)) for name in pools)
+    (tmp_path / "fleet.yml").write_text(json.dumps(FLEET), encoding="utf-8")
+    (tmp_path / "site.yml").write_text(FILES["site.yml"], encoding="utf-8")
+    installed = install_tarball(tmp_path / "installed")
+
+    def play():
+        played = controller.playbook(str(tmp_path), inventory, "site.yml", "-i", "fleet.yml", variables=installed)
+        assert played.rc == 0, played.out + played.err
+        return played
+
+    sandbox_boot, gpu_boot = boot_id(sandbox), boot_id(gpu)
+    play()
+    assert boot_id(sandbox) != sandbox_boot
+    assert sandbox.read("/sys/devices/system/cpu/isolated") == "4-63,68-127\n"
+    assert sandbox.read("/sys/devices/system/node/node1/hugepages/hugepages-1048576kB/nr_hugepages") == "64\n"
+    assert sandbox.read("/proc/sys/net/bridge/bridge-nf-call-ip6tables") == "0\n"
+    assert boot_id(gpu) == gpu_boot
+    assert re.findall(r"MIG (\S+)", gpu.run("nvidia-smi", "-L").stdout) == ["1g.10gb"] * 14
+    assert "1:6" in {device["name"] for device in json.loads(gpu.read("/etc/cdi/nvidia.json"))["devices"]}
+
+    again = play()
+    assert again.out.count("changed=0") == 2, again.out
+    assert "WARNING" not in again.err

@@ -13,7 +13,8 @@ description:
   - Private to this collection's playbooks, which call it once with their name, in a play's C(hosts).
   - Fails if a FleetConfig among the inventory sources was not read, or if the extra variable C(bcd_hosts) names a
     group or host that does not exist. Warns of variables that AWX kept after they were deleted from the project.
-  - Fails or warns if the playbook would ignore a unit's tag, or the project's C(group_vars) or C(host_vars).
+  - Warns if the playbook would ignore a unit's tag, or a variable in the project's C(group_vars) or C(host_vars). Fails
+    instead if the run would then change hosts.
   - For C(uninstall), also fails unless C(bcd_hosts) or C(--limit) names the hosts.
 author:
   - bettercompute (@bettercompute)
@@ -32,7 +33,6 @@ _raw:
 """
 
 import os
-from pathlib import Path
 from typing import Any
 
 from ansible import context
@@ -51,14 +51,12 @@ from ..plugin_utils.fleet.launch import (
     unread_fleet_error,
 )
 from ..plugin_utils.next_command import adapt_advice
-from ..plugin_utils.roles.names import COLLECTION
-from ..plugin_utils.roles.tags import describe_ignored_tags
-from ..plugin_utils.site_playbooks import importing_folders, shipped_playbook
+from ..plugin_utils.roles.tags import find_ignored_run_tag, find_ignored_skip_tag, is_selected
+from ..plugin_utils.site_playbooks import READ_ONLY, Route, find_routes, shipped_playbook
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 
 NOT_NAMED = f"This playbook needs its hosts named. Add --limit HOST or -e {PATTERN}=PATTERN, which may be all."
-# These change no host and judge none by its variables, so they are still of use without them.
-INSPECTIONS = ("adopt", "doctor", "status")
+PREVIEWS = ("check", "listhosts", "listtags", "listtasks")  # the options with which a run changes nothing
 
 
 class LookupModule(LookupBase):
@@ -82,16 +80,31 @@ class LookupModule(LookupBase):
         if playbook == "uninstall" and pattern is UNSET and not variables.get("ansible_limit"):
             _report(NOT_NAMED, is_fatal=True)
 
-        playbooks = context.CLIARGS.get("args") or ()
-        is_alone = shipped_playbook(playbooks) == playbook  # otherwise another play may obey the tags
-        _report(describe_ignored_tags(playbook, variables, is_alone=is_alone), is_fatal=is_alone)
-        for folder in sorted({folder for typed in playbooks for folder in _project_folders(typed, playbook)}):
+        arguments = context.CLIARGS.get("args") or ()
+        routes = find_routes(arguments, playbook)
+        may_stop = playbook not in READ_ONLY and not any(map(context.CLIARGS.get, PREVIEWS))
+        is_alone = shipped_playbook(arguments) == playbook  # otherwise another play may obey the tags
+        if any("never" not in route.tags for route in routes):
+            ignored = find_ignored_run_tag(playbook, variables, is_alone=is_alone)
+            _report(ignored.message, is_fatal=may_stop and ignored.is_harmful)
+        for route in routes:
+            if is_selected(playbook, route.tags, variables):
+                ignored = find_ignored_skip_tag(playbook, variables, is_alone=is_alone)
+                _report(ignored.message, is_fatal=may_stop and ignored.is_harmful)
+                self._check_project(playbook, route, pattern, variables, shared, may_stop=may_stop)
+        return [True]
+
+    def _check_project(
+        self, playbook: str, route: Route, pattern: Any, variables: Any, shared: Any, *, may_stop: bool
+    ) -> None:
+        """Check the folders of the importing playbooks, or the working directory if ours was typed."""
+        for folder in sorted(set(route.folders) or {os.getcwd()}):
             if has_own_vars(folder, variables):
                 from ..plugin_utils.roles.project_vars import Project
 
-                project = Project(folder, self._loader, variables, shared)
-                _report(project.describe_ignored(self._hosts(pattern, variables)), is_fatal=playbook not in INSPECTIONS)
-        return [True]
+                project = Project(folder, self._loader, Variables(variables, self._templar), shared)
+                missed = project.find_missed(playbook, route, self._hosts(pattern, variables))
+                _report(missed.message, is_fatal=may_stop and missed.is_harmful)
 
     def _hosts(self, pattern: Any, variables: Any) -> list[str]:
         """Return the play's hosts. Until its pattern is rendered, Ansible lists all that --limit allows."""
@@ -99,14 +112,6 @@ class LookupModule(LookupBase):
         if pattern is not UNSET:
             hosts &= set(lookup_loader.get("inventory_hostnames", self._loader).run(pattern, variables))
         return sorted(hosts)
-
-
-def _project_folders(typed: str, playbook: str) -> set[str]:
-    """Return the folders of the site's playbooks that lead to ours, or the working directory if ours was typed."""
-    path = Path(typed)
-    if path.is_file() and not path.resolve().is_relative_to(COLLECTION.resolve() / "playbooks"):
-        return {os.path.abspath(path.parent), *importing_folders(typed, playbook)}
-    return {os.getcwd()}
 
 
 def _report(problem: str, *, is_fatal: bool) -> None:

@@ -6,7 +6,9 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import NamedTuple
 
 import yaml
 from ansible.module_utils.common.yaml import SafeLoader
@@ -14,6 +16,20 @@ from ansible.module_utils.common.yaml import SafeLoader
 from .command_line import PREFIX
 
 IMPORT = "import_playbook"
+PLAYBOOKS = Path(__file__).parents[2] / "playbooks"
+READ_ONLY = ("adopt", "doctor", "health", "plan", "status", "verify")  # they change no host's configuration
+
+
+class Route(NamedTuple):
+    """How a run reaches a playbook: the folders of the importing files, and the imports' tags and `when`.
+
+    A playbook that was typed has no folders.
+    """
+
+    name: str
+    folders: tuple[str, ...] = ()
+    tags: tuple[str, ...] = ()
+    conditions: tuple[str, ...] = ()
 
 
 def shipped_playbook(playbooks: Sequence[str]) -> str:
@@ -26,22 +42,41 @@ def shipped_playbook(playbooks: Sequence[str]) -> str:
     name = playbooks[0]
     plays = _read_plays(name)
     if len(plays) == 1 and plays[0].keys() - {"name"} == {IMPORT}:
-        name = plays[0][IMPORT]
+        name = "".join(plays[0][IMPORT])
     return name.removeprefix(PREFIX).removesuffix(".yml") if name.startswith(PREFIX) else ""
 
 
-def importing_folders(path: str, playbook: str) -> set[str]:
-    """Return the folders of the files through which `path` imports one of the collection's playbooks."""
-    folder = os.path.dirname(os.path.abspath(path))
-    folders = set()
-    for imported in (play[IMPORT] for play in _read_plays(path) if IMPORT in play):
-        nested = importing_folders(os.path.join(folder, imported), playbook)
-        if nested or imported.removesuffix(".yml") == PREFIX + playbook:
-            folders |= {folder, *nested}
-    return folders
+def find_routes(arguments: Sequence[str], playbook: str) -> list[Route]:
+    """Return the routes from a run's arguments to one of the collection's playbooks.
+
+    If no file names it, those that cannot be followed count: a templated name, or another collection's playbook.
+    """
+    routes = [route for argument in arguments for route in _follow(Route(argument), os.getcwd())]
+    named = [route for route in routes if route.name == PREFIX + playbook]
+    return named or [route for route in routes if not route.name.startswith(PREFIX)]
 
 
-def _read_plays(path: str) -> list[dict[str, str]]:
+def _follow(route: Route, folder: str) -> Iterator[Route]:
+    """Yield the route to each playbook that is not a file of the site."""
+    path = Path(os.path.abspath(os.path.join(folder, route.name)))
+    if not os.path.isfile(path):
+        yield route._replace(name=route.name.removesuffix(".yml"))
+    elif path.resolve().parent == PLAYBOOKS.resolve():
+        yield route._replace(name=PREFIX + path.stem)
+    else:
+        for play in _read_plays(str(path)):
+            if IMPORT in play:
+                tags = [tag.strip() for tags in play.get("tags", ()) for tag in tags.split(",")]
+                nested = Route(
+                    name="".join(play[IMPORT]),
+                    folders=(*route.folders, str(path.parent)),
+                    tags=(*route.tags, *tags),
+                    conditions=(*route.conditions, *play.get("when", ())),
+                )
+                yield from _follow(nested, str(path.parent))
+
+
+def _read_plays(path: str) -> list[dict[str, list[str]]]:
     """Return each play's keywords with their scalar values. No value is constructed, so tags such as !vault pass."""
     if not os.path.isfile(path):
         return []
@@ -53,8 +88,10 @@ def _read_plays(path: str) -> list[dict[str, str]]:
     if not isinstance(document, yaml.SequenceNode):
         return []
     plays = (node.value for node in document.value if isinstance(node, yaml.MappingNode))
-    return [{_scalar(key).removeprefix("ansible.builtin."): _scalar(value) for key, value in play} for play in plays]
+    return [{str(key.value).removeprefix("ansible.builtin."): _scalars(value) for key, value in it} for it in plays]
 
 
-def _scalar(node: yaml.Node) -> str:
-    return str(node.value) if isinstance(node, yaml.ScalarNode) else ""
+def _scalars(node: yaml.Node) -> list[str]:
+    if isinstance(node, yaml.SequenceNode):
+        return [scalar for item in node.value for scalar in _scalars(item)]
+    return [str(node.value)] if isinstance(node, yaml.ScalarNode) and node.value else []

@@ -12,3 +12,9 @@ def newest_in_ci(releases):
     """Return a parameter for each release. CI runs the newest, and `make test-matrix` the others too."""
     *older, newest = releases
     return [*(pytest.param(commit, marks=pytest.mark.matrix) for commit in older), newest]
+
+
+def written_for(commit):
+    """Run a test with the fixture `version` as the working tree, and in the matrix as that release."""
+    versions = [pytest.param(None, id="current"), pytest.param(commit, marks=pytest.mark.matrix)]
+    return pytest.mark.parametrize("version", versions, indirect=True)

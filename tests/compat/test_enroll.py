@@ -11,10 +11,16 @@ from tests.compat.versions import simulated
 HOST = "gpu-01"
 
 
+def read_program_source(version):
+    folder = version.source / "plugins/module_utils"
+    return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*.py")}
+
+
 def test_enroll_replaces_the_released_program(release, current, tmp_path):
     fleet = simulated(release.build_fleet(tmp_path, gpu="h100"), {HOST: INSTALL_PROGRAM["vars"]})
     release.play([INSTALL_PROGRAM], fleet)
-    assert current.play([INSTALL_PROGRAM], fleet, "--check").stats[HOST]["changed"]
+    differs = read_program_source(current) != read_program_source(release)  # not in the commits that follow a release
+    assert current.play([INSTALL_PROGRAM], fleet, "--check").stats[HOST]["changed"] or not differs
 
     current.play("enroll", fleet)
 

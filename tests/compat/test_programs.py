@@ -20,24 +20,13 @@ import pytest
 
 from tests.compat.control_planes import WrittenFor13, WrittenFor14, assert_fills_and_empties, through_files
 from tests.compat.hosts import GPU0
-from tests.compat.versions import CHECKOUT, RELEASES, TIMEOUT, Version, controller, extract_release, simulated
+from tests.compat.marks import written_for
+from tests.compat.versions import RELEASES, TIMEOUT, controller, simulated
 from tests.sim.host import SimulatedHost
 
 V1_2, V1_3, V1_4 = RELEASES[3:6]
 UNITS = {"sysctl": {"vm.swappiness": 10}}
 HOLD = {"allocation_id": "job", "binding": "BINDING_HOLD", "devices": [{"id": GPU0}]}
-
-
-def written_for(commit):
-    versions = [pytest.param(None, id="current"), pytest.param(commit, marks=pytest.mark.matrix)]
-    return pytest.mark.parametrize("version", versions, indirect=True)
-
-
-@pytest.fixture
-def version(request, current, tmp_path):
-    if request.param is None:
-        return current
-    return Version(extract_release(request.param, tmp_path / "source"), tmp_path, CHECKOUT / "tests/compat/release.cfg")
 
 
 def launch(version, inventory, *plays):

@@ -34,17 +34,17 @@ def changed(run):
 @pytest.mark.parametrize(
     ("options", "by_release", "now"),
     [
-        pytest.param(["--tags", "sysctl"], ([], ["sysctl"], [], [], [], []), [], id="the site's own tag"),
+        pytest.param(["--tags", "sysctl"], ([], ["sysctl"], []), [], id="the site's own tag"),
         pytest.param(
             ["--skip-tags", "cpu"],
-            (["sysctl", "cpu"], ["sysctl"], ["sysctl"], ["sysctl"], ["sysctl"], ["sysctl"]),
+            (["sysctl", "cpu"], ["sysctl"]),
             ["sysctl"],
             id="skipping it",
         ),
     ],
 )
 def test_a_tag_changes_no_more_than_in_any_release(release, current, tmp_path, options, by_release, now):
-    expected = by_release[RELEASES.index(release.commit)]
+    expected = by_release[: RELEASES.index(release.commit) + 1][-1]  # the last also holds for later releases
     assert changed(plan(release, release.build_fleet(tmp_path, one="debian"), *options)) == expected
     run = plan(current, tmp_path / "trees", *options)
     assert changed(run) == now

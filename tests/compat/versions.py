@@ -27,6 +27,7 @@ RELEASES = [
     "412c3381",  # 1.2.0
     "af9f8aa9",  # 1.3.0
     "2eac9325",  # 1.4.0
+    "a961f051",  # 1.5.0
 ]
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -122,6 +123,11 @@ class Version:
         run = Run(done.returncode, printed["tasks"], printed["stats"], done.stderr)
         assert run.rc == 0 or not check, "\n".join([f"{playbook} of {self.source}", *run.failures(), done.stderr])
         return run
+
+    def run_in_project(self, folder, *arguments):
+        """Run ansible-playbook in a site's folder, with its ansible.cfg if it has one, and return the process."""
+        config = {"ANSIBLE_CONFIG": str(folder / "ansible.cfg")} if (folder / "ansible.cfg").exists() else {}
+        return self._run(["-m", "ansible", "playbook", *arguments], folder, **config)
 
     def kill(self, playbook, inventory, at):
         """Run a playbook of the collection on an inventory mapping, and kill it at the start of a task or stage."""

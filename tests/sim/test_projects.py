@@ -77,13 +77,13 @@ def converge_and_follow_the_commands(project, inventory):
 
 
 @pytest.mark.oldest_core
-def test_misplaced_variables_stop_the_run_until_they_are_moved(tmp_path):
+def test_misplaced_variables_stop_the_run_until_they_are_copied(tmp_path):
     project = Project(tmp_path, "inventories/production/hosts.yml", ".")
-    for playbook in ("site.yml", "bettercompute.bcd.reboot"):
+    for playbook in ("site.yml", "bettercompute.bcd.rollout"):
         output = project.run(f"ansible-playbook -i inventories/production {playbook}", fails=True)
         assert "TASK" not in output
 
-    shutil.move(project.root / "group_vars", re.search(r"group_vars\s+into\s+(\S+),", output)[1])
+    shutil.copytree(project.root / "group_vars", re.search(r"group_vars\s+into\s+(\S+),", output)[1] + "/group_vars")
 
     converge_and_follow_the_commands(project, "inventories/production")
 
@@ -116,7 +116,7 @@ def test_under_ansible_runner(tmp_path):
 
     refusal = project.run("ansible-runner run .. -p site.yml", fails=True)
     assert "add the variable bcd_ignore_project_vars=true" in refusal
-    shutil.move(project.root / "group_vars", re.search(r"group_vars into (\S+),", refusal)[1])
+    Path(re.search(r"group_vars into (\S+),", refusal)[1], "group_vars").symlink_to(project.root / "group_vars")
 
     advice = re.search(
         r"run the reboot playbook,\s+adding(.*?=true)", project.run("ansible-runner run .. -p site.yml"), re.DOTALL

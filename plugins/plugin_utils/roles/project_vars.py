@@ -11,10 +11,12 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import date
 from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 
 from ansible.errors import AnsibleError
 from ansible.inventory.manager import InventoryManager
@@ -23,49 +25,100 @@ from ansible.vars.hostvars import HostVars
 from ansible.vars.manager import VariableManager
 
 from ...module_utils.formats.text import join_first
+from ..fleet.inventory_files import find_other_inventory
 from ..fleet.launch import FOLDERS, inventory_folders
+from ..site_playbooks import READ_ONLY, Route
+from ..templates import as_template
+from ..variables import Variables
 from .names import COLLECTION, TRUE
+from .playbook_inputs import HOLDS, decides_changes, is_dry_run, variables_read
+from .tags import selects_only_units
 
 OVERRIDE = "bcd_ignore_project_vars"
 MAX_NAMES = 5
 
 
+class Missed(NamedTuple):
+    """Which variables a play lacks and how to fix that, and whether a real run would change hosts without them."""
+
+    message: str = ""
+    is_harmful: bool = False
+
+
 class Project:
     """The folder of a site's playbooks, as seen from one of bcd's plays.
 
-    `play` are the play's variables, and `shared` those that AWX has synced for the group all. No value is rendered.
+    `play` are the play's variables, and `shared` those that AWX has synced for the group all. Only the `when` of an
+    import is rendered.
     """
 
-    def __init__(self, folder: str, loader: Any, play: Mapping[str, Any], shared: Mapping[str, Any]) -> None:
+    def __init__(self, folder: str, loader: Any, play: Variables, shared: Mapping[str, Any]) -> None:
         self.folder = folder
         self.loader = loader
-        self.play = play
+        self.play = play.values
+        self.templar = play.templar
         self.shared = shared
 
-    def describe_ignored(self, hosts: Sequence[str]) -> str:
-        """Return which bcd_ variables of these hosts the play lacks and how to fix that, or ""."""
+    def find_missed(self, playbook: str, route: Route, hosts: Sequence[str]) -> Missed:
+        """Return the variables of these hosts that the playbook would read, but does not get."""
         if _is_overridden(self.play):
-            return ""
-        ignored: dict[str, set[str]] = {}
+            return Missed()
+        missed: dict[str, set[str]] = {}
+        is_harmful = False
         for host, paths in self._declared_variables(hosts).items():
-            for name in self._ignored_names(host, list(paths)):
-                ignored.setdefault(paths[name], set()).add(name)
-        if not ignored:
-            return ""
-        files = [f"{path} ({join_first(sorted(names), MAX_NAMES)})" for path, names in sorted(ignored.items())]
-        return (
-            f"bcd's playbooks do not get the variables in {join_first(files, MAX_NAMES)}, because Ansible reads those "
-            f"folders of {self.folder} only for your own plays. {self._describe_move(list(ignored))} "
-            f"To run without these variables, add -e {OVERRIDE}=true."
+            actual = self._hostvars.raw_get(host)
+            values = {**actual, **{name: self.play[name] for name in self._set_by_play if name in self.play}}
+            wanted = self._wanted_names(playbook, route, list(paths), values)
+            for name in self._ignored_names(host, wanted, actual):
+                missed.setdefault(paths[name], set()).add(name)
+                is_harmful = is_harmful or _would_harm(playbook, name, values)
+        if not missed:
+            return Missed()
+
+        files = [f"{path} ({join_first(sorted(names), MAX_NAMES)})" for path, names in sorted(missed.items())]
+        problem = (
+            f"The {playbook} playbook does not get the variables in {join_first(files, MAX_NAMES)}, because Ansible "
+            f"reads those folders of {self.folder} only for your own plays."
+        )
+        other = find_other_inventory(self.folder, self.play.get("ansible_inventory_sources") or ())
+        if not other:
+            override = f"To run without these variables, add -e {OVERRIDE}=true."
+            return Missed(f"{problem} {self._describe_copy(list(missed))} {override}", is_harmful)
+        if not (route.folders and is_harmful):
+            return Missed()
+        # Ansible gives the other inventory's variables to the importing playbook too, and the site may rely on that.
+        return Missed(
+            f"{problem} They belong to the inventory {other}. If this run needs them, set them in its own inventory. "
+            f"Otherwise set {OVERRIDE}: true there."
         )
 
-    def _describe_move(self, paths: list[str]) -> str:
+    def _describe_copy(self, paths: list[str]) -> str:
+        """Never advise a move: the plays of the site's other inventories would lose the variables."""
         folders = " and ".join(name for name in FOLDERS if any(path.startswith(name) for path in paths))
         if "awx_job_id" in self.play:
-            return f"Put {folders} beside the project's inventory file, and sync the inventory."
+            return f"Copy or link {folders} beside the project's inventory file, and sync the inventory."
         if targets := inventory_folders(self.play):
-            return f"Move or merge {folders} into {targets[0]}, beside the inventory."
+            return f"Copy or link {folders} into {targets[0]}, beside the inventory, or add them to the files there."
         return f"List the hosts in an inventory file beside {folders}."
+
+    def _wanted_names(self, playbook: str, route: Route, names: list[str], values: Mapping[str, Any]) -> list[str]:
+        """Return those that the playbook would read on a host with these values, also through a template."""
+        read = variables_read(playbook, values)
+        if selects_only_units(playbook, route.tags, self.play):
+            read -= HOLDS
+        given = _comparable([values[name] for name in read if name in values])
+        in_templates = re.findall(r"bcd_\w+", str(given))
+        wanted = [name for name in names if name in read or name in in_templates]
+        return wanted if wanted and not self._is_skipped(route.conditions, values) else []
+
+    def _is_skipped(self, conditions: Sequence[str], values: Mapping[str, Any]) -> bool:
+        """Return whether the `when` of an import is false for a host. One that cannot be evaluated is not."""
+        for condition in conditions:
+            host = Variables(values, self.templar.copy_with_new_env(available_variables=values))
+            with suppress(Exception):  # ansible-core 2.16 lets a filter's own exceptions through
+                if host.render(as_template(f"{{{{ 'run' if ({condition}) else 'skip' }}}}")) == "skip":
+                    return True
+        return False
 
     def _declared_variables(self, hosts: Sequence[str]) -> dict[str, dict[str, str]]:
         """Return the names that the project sets for each host, each with one of its files."""
@@ -106,10 +159,9 @@ class Project:
             names -= {name for name, default in self._read(str(path)).items() if self.play.get(name) == default}
         return names | set(load_extra_vars(self.loader))
 
-    def _ignored_names(self, host: str, names: list[str]) -> list[str]:
+    def _ignored_names(self, host: str, names: list[str], actual: Mapping[str, Any]) -> list[str]:
         """Return those that the host lacks, or that have another value in the project's own plays."""
-        actual = self._hostvars.raw_get(host)
-        if _is_overridden(actual):
+        if not names or _is_overridden(actual):
             return []
         intended = self._variables_in_own_play(host) or actual
         return [name for name in names if name not in actual or self._differs(name, intended, actual)]
@@ -137,6 +189,10 @@ class Project:
             return self.play["hostvars"]
         inventory = InventoryManager(self.loader, list(self.play.get("ansible_inventory_sources") or ()))
         return HostVars(inventory, VariableManager(self.loader, inventory), self.loader)
+
+
+def _would_harm(playbook: str, name: str, values: Mapping[str, Any]) -> bool:
+    return playbook not in READ_ONLY and decides_changes(playbook, name) and not is_dry_run(playbook, values)
 
 
 def _is_overridden(variables: Mapping[str, Any]) -> bool:

@@ -10,6 +10,7 @@ tagged `always` instead (see the role's tasks/unit_tags.yml), and the option `on
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from difflib import get_close_matches
 from typing import Any, NamedTuple
 
 from ansible import constants
@@ -17,6 +18,7 @@ from ansible.utils.display import Display
 
 from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.units.normalize import normalize_unit_name
+from ..site_playbooks import READ_ONLY
 
 PREFIX = "bcd_"
 ROLE_IS_SELECTED = "bcd_converge_is_selected"  # set in the role's tasks/unit_tags.yml
@@ -88,27 +90,82 @@ def describe_skipped(tags: Selection, read_units: Callable[[], Collection[str]])
     return [f"--skip-tags skips the unit {unit}, so it is not applied." for unit in tags.skipped if unit in units]
 
 
-def describe_ignored_tags(playbook: str, variables: Mapping[str, Any], *, is_alone: bool) -> str:
-    """Return why one of the collection's playbooks cannot obey the run's unit tags, or "".
-
-    Unless the playbook is alone in the run, a tag such as `sysctl` or `bcd_setup` may be the site's own.
-    """
-    for option, variable in (("--tags", "ansible_run_tags"), ("--skip-tags", "ansible_skip_tags")):
-        tags = sorted(map(str, variables.get(variable, ())))
-        if "all" in tags:
-            continue
-        prefixed = [tag for tag in tags if tag.startswith(PREFIX)]
-        units = units_named(tags if is_alone else prefixed)
-        if units and playbook not in OBEYING[option]:
-            return f"The {playbook} playbook cannot select units with {option}. {_advise_selection(playbook, units)}"
-        unknown = [tag for tag in prefixed if not units_named([tag])]
-        if unknown and is_alone:
-            valid = ", ".join(PREFIX + unit.replace("-", "_") for unit in ORDER)
-            return f"{option} {unknown[0]} names no unit. Leave it out, or use one of {valid}."
-    return ""
+def is_selected(playbook: str, tags: Collection[str], variables: Mapping[str, Any]) -> bool:
+    """Return whether Ansible runs the tasks of one of the collection's playbooks, if its import has these tags."""
+    if any("{{" in tag for tag in tags):
+        return True
+    own = set(tags)
+    if selects_only_units(playbook, tags, variables):
+        own.add("always")
+    run_tags = set(variables.get("ansible_run_tags") or ["all"])
+    skip_tags = set(variables.get("ansible_skip_tags", ()))
+    groups = {"all", "tagged"} if own else {"all", "untagged"}  # the reserved tags that stand for these tasks
+    if "all" in skip_tags:
+        return "always" in own and "always" not in skip_tags
+    if skip_tags & (own | groups):
+        return False
+    return "always" in own or bool(run_tags & (own if "never" in own else own | groups))
 
 
-def _advise_selection(playbook: str, units: list[str]) -> str:
+def selects_only_units(playbook: str, tags: Collection[str], variables: Mapping[str, Any]) -> bool:
+    """Return whether --tags narrows the playbook to some units, and so leaves the holds alone."""
+    return playbook in OBEYING["--tags"] and bool(selection(variables, tags).tagged)
+
+
+class IgnoredTag(NamedTuple):
+    """Why a playbook cannot obey a tag, and whether a real run would then do harm or falsely report success."""
+
+    message: str = ""
+    is_harmful: bool = False
+
+
+def find_ignored_run_tag(playbook: str, variables: Mapping[str, Any], *, is_alone: bool) -> IgnoredTag:
+    """Check --tags. Beside other plays, a tag such as `sysctl` or `bcd_setup` may be the site's own."""
+    tags = sorted(map(str, variables.get("ansible_run_tags", ())))
+    if "all" in tags or (playbook in READ_ONLY and not is_alone):
+        return IgnoredTag()
+    is_harmful = is_alone and set(tags) != set(constants.TAGS_RUN)
+    units = units_named(tags if is_alone else _prefixed(tags))
+    if units and playbook not in OBEYING["--tags"]:
+        return IgnoredTag(_describe_unobeyed(playbook, "--tags", units), is_harmful)
+    if is_alone and (unknown := _unknown(tags)):
+        return IgnoredTag(_describe_unknown("--tags", unknown[0]), is_harmful)
+    return IgnoredTag()
+
+
+def find_ignored_skip_tag(playbook: str, variables: Mapping[str, Any], *, is_alone: bool) -> IgnoredTag:
+    """Check --skip-tags. A tag in ansible.cfg is for the whole project, so it need not mean this playbook."""
+    tags = sorted(map(str, variables.get("ansible_skip_tags", ())))
+    typed = [tag for tag in tags if tag not in constants.TAGS_SKIP]
+    if playbook not in OBEYING["--skip-tags"]:
+        units = units_named(typed if is_alone else _prefixed(typed))
+        if not units or (playbook in READ_ONLY and not is_alone):
+            return IgnoredTag()
+        is_harmful = is_alone and playbook != "enroll"  # which neither applies a unit nor reboots for one
+        return IgnoredTag(_describe_unobeyed(playbook, "--skip-tags", units), is_harmful)
+    unknown = _unknown(tags) if is_alone else []
+    if misspelt := [tag for tag in unknown if get_close_matches(tag.removeprefix(PREFIX), ORDER)]:
+        return IgnoredTag(_describe_unknown("--skip-tags", misspelt[0]), any(tag in typed for tag in misspelt))
+    if others := [tag for tag in unknown if tag in typed]:
+        return IgnoredTag(_describe_unknown("--skip-tags", others[0]))
+    return IgnoredTag()
+
+
+def _prefixed(tags: Iterable[str]) -> list[str]:
+    return [tag for tag in tags if tag.startswith(PREFIX)]
+
+
+def _unknown(tags: Iterable[str]) -> list[str]:
+    return [tag for tag in _prefixed(tags) if not units_named([tag])]
+
+
+def _describe_unknown(option: str, tag: str) -> str:
+    valid = ", ".join(PREFIX + unit.replace("-", "_") for unit in ORDER)
+    return f"{option} {tag} names no unit. Leave it out, or use one of {valid}."
+
+
+def _describe_unobeyed(playbook: str, option: str, units: list[str]) -> str:
+    problem = f"The {playbook} playbook cannot select units with {option}."
     if playbook == "rollout":
-        return f"Leave that out, and add -e bcd_converge_only={','.join(units)}."
-    return "Leave that out to run it for all units."
+        return f"{problem} Leave that out, and add -e bcd_converge_only={','.join(units)}."
+    return f"{problem} Leave that out to run it for all units."

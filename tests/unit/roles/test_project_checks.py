@@ -6,6 +6,8 @@
 from __future__ import annotations
 
 import json
+import shutil
+import sys
 
 import pytest
 from ansible import constants, context
@@ -13,14 +15,20 @@ from ansible.errors import AnsibleLookupError
 from ansible.inventory.manager import InventoryManager
 from ansible.parsing.dataloader import DataLoader
 from ansible.parsing.vault import VaultLib, VaultSecret
+from ansible.plugins.loader import vars_loader
+from ansible.template import Templar
 from ansible.utils.display import Display
 
 from ansible_collections.bettercompute.bcd.plugins.lookup._check_hosts import LookupModule
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import SETTABLE
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.playbook_inputs import READS, variables_read
+from tests.tools.paths import TOP
 
 HOSTS = "[gpus]\ngpu-01\ngpu-02\n[web]\nweb-01\n"
 WINDOW = "bcd_maintenance_window: Sat 22:00-04:00 UTC"
 ALWAYS = "bcd_maintenance_window: always"
 LOCKED = VaultLib().encrypt("bcd_converge_join_token: x", VaultSecret(b"unknown")).decode()
+UNITS = "bcd_converge_units: {sysctl: {vm.swappiness: 10}}"
 SITE = "- hosts: all\n- import_playbook: bettercompute.bcd.reboot\n"
 
 
@@ -30,13 +38,16 @@ def check(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(constants, "INVENTORY_ENABLED", ["script", "ini"])
 
-    def run_lookup(files, playbook="reboot", typed="site.yml", inventory="inventories/hosts", **play):
-        for name, text in {inventory: HOSTS, "site.yml": SITE, **files}.items():
+    def run_lookup(files, playbook="reboot", typed="site.yml", inventory="inventories/hosts", options=(), **play):
+        site = SITE.replace("reboot", playbook)
+        for name, text in {inventory: HOSTS, "site.yml": site, **files}.items():
             path = tmp_path / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text)
             path.chmod(0o700 if text.startswith("#!") else 0o600)
-        monkeypatch.setattr(context, "CLIARGS", {"args": (typed,)})
+        monkeypatch.setattr(context, "CLIARGS", {"args": (typed,), **dict.fromkeys(options, True)})
+        known = sys.modules[type(vars_loader.get("host_group_vars")).__module__]
+        known.NAK.clear()  # Ansible remembers the folders that it did not find
         loader = DataLoader()
         loader.set_basedir(str(tmp_path / "collection"))
         sources = [str(tmp_path / inventory)]
@@ -44,10 +55,23 @@ def check(tmp_path, monkeypatch):
         variables = {"ansible_inventory_sources": sources, "groups": groups, "ansible_play_hosts_all": groups["all"]}
         warnings = []
         monkeypatch.setattr(Display(), "warning", warnings.append)
-        LookupModule(loader).run([playbook], {**variables, **play})
+        LookupModule(loader, Templar(loader)).run([playbook], {**variables, "omit": "omitted", **play})
         return warnings
 
     return run_lookup
+
+
+@pytest.fixture
+def verdict(check):
+    """Like `check`, but return "stops", "warns" or "silent"."""
+
+    def judge(*arguments, **options):
+        try:
+            return "warns" if check(*arguments, **options) else "silent"
+        except AnsibleLookupError:
+            return "stops"
+
+    return judge
 
 
 @pytest.mark.quick
@@ -70,6 +94,18 @@ def test_a_lost_variable_stops_the_run(check, tmp_path, files, typed):
     assert f"into {tmp_path}/inventories" in message
     assert "-e bcd_ignore_project_vars=true" in message
     assert "Sat" not in message
+    assert "move" not in message.lower()
+
+
+@pytest.mark.parametrize("follow", [shutil.copytree, lambda source, target: target.symlink_to(source)])
+def test_the_advice_ends_the_stop_and_takes_nothing_from_another_inventory(verdict, tmp_path, follow):
+    files = {"group_vars/all.yml": WINDOW}
+    assert verdict(files, inventory="inventories/staging/hosts") == "stops"
+
+    follow(tmp_path / "group_vars", tmp_path / "inventories/staging/group_vars")
+
+    assert verdict({}, inventory="inventories/staging/hosts") == "silent"
+    assert verdict({}, inventory="inventories/production/hosts") == "stops"
 
 
 @pytest.mark.parametrize(
@@ -114,9 +150,157 @@ def test_a_roles_default_does_not_hide_a_lost_variable(check):
         check({"group_vars/all.yml": "bcd_converge_fail_on: never"}, "converge", bcd_converge_fail_on="failed")
 
 
-def test_status_only_warns(check):
-    (warning,) = check({"group_vars/all.yml": WINDOW}, "status")
-    assert "bcd_maintenance_window" in warning
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("production.yml", "all:\n  hosts:\n    gpu-01: {ansible_become_password: !vault x}"),
+        ("production.json", '{"gpus": {"hosts": {"gpu-01": null}}}'),
+        ("production", "# ours\n[gpus]\ngpu-[01:04] ansible_user=ubuntu\n[gpus:vars]\nntp = a b"),
+        ("production", "gpus:\n  children: {h100: }"),
+        ("production.ini", "gpu-01.example.com:2222\ngpu-02"),
+        ("hosts", "gpu-01"),
+        ("hosts.ini", HOSTS),
+        ("hosts.production", HOSTS),
+        ("hosts.yml", LOCKED),
+        ("inventory", HOSTS),
+        ("aws_ec2.yml", "plugin: amazon.aws.aws_ec2"),
+        ("cmdb.py", "#!/usr/bin/python3\nif sys.argv[1] == '--list':"),
+        ("fleet.json", '{"version": 1, "pools": []}'),
+    ],
+)
+def test_a_folder_beside_another_inventory_is_that_inventorys(check, name, text):
+    files = {name: text, "group_vars/all.yml": WINDOW}
+    assert check(files, typed="bettercompute.bcd.reboot") == []
+
+    (warning,) = check(files)  # the site's own plays get the variable
+
+    assert f"belong to the inventory {name}." in warning
+    assert "move" not in warning.lower()
+    assert check({"inventories/group_vars/all.yml": "bcd_ignore_project_vars: true"}) == []
+
+
+@pytest.mark.quick
+def test_a_projects_ordinary_files_are_no_inventory(verdict, tmp_path):
+    files = {
+        "group_vars/all.yml": WINDOW,
+        "ansible.cfg": "[defaults]\ninventory = inventories",
+        "tox.ini": "[tox]\nenvlist=lint",
+        "pytest.ini": "[pytest]",
+        "requirements.yml": "collections:\n- name: bettercompute.bcd",
+        "requirements.txt": "ansible-core\njmespath",
+        "vars.yml": "backup: {hosts: [a], keep: 3}",
+        "vault.yml": LOCKED,
+        "vault_password": "hunter2\n",
+        "inventory.yml": "- hosts: all",
+        "hosts.j2": "127.0.0.1 localhost",
+        "inventory.md": "The hosts are in inventories.",
+        "Makefile": "all:\n\tansible-playbook site.yml",
+        "LICENSE": (TOP / "LICENSE").read_text(),
+        "deploy.sh": "#!/bin/sh\nansible-playbook site.yml --list-hosts",
+        "production.yml": "- import_playbook: site.yml",
+        "site.retry": "gpu-01\ngpu-02",
+    }
+    (tmp_path / "hosts").symlink_to("inventories/hosts")
+    assert verdict(files) == "stops"
+
+
+SPECS = {"bcd_node_spec_dir": "specs"}
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("playbook", "variable", "play", "expected"),
+    [
+        ("converge", UNITS, {}, "stops"),
+        ("converge", UNITS, SPECS, "silent"),
+        ("converge", UNITS, {"options": ["check"]}, "warns"),
+        ("converge", UNITS, {"options": ["listtasks"]}, "warns"),
+        ("converge", UNITS, {"ansible_run_tags": ["bcd_sysctl"]}, "stops"),
+        ("converge", "bcd_converge_overrides: {cpu: }", SPECS, "stops"),
+        ("converge", "bcd_converge_spare_driver: true", {}, "stops"),
+        ("converge", "bcd_node_spec_dir: specs", {}, "stops"),
+        ("converge", "bcd_devices_assignments: []", {}, "stops"),
+        ("converge", "bcd_devices_assignments: []", {"ansible_run_tags": ["bcd_sysctl"]}, "silent"),
+        ("converge", WINDOW, {}, "silent"),
+        ("converge", "bcd_pool: a", {}, "silent"),
+        ("converge", "bcd_labels: {rack: a}", {}, "silent"),
+        ("converge", "bcd_labels: {rack: a}", {"bcd_pool_config": {}}, "stops"),
+        ("converge", "bcd_own: 1", {}, "silent"),
+        ("converge", "bcd_own: 1", {"bcd_converge_units": {"cpu": "{{ bcd_own | default({}) }}"}}, "stops"),
+        ("node_specs", UNITS, {"bcd_node_specs_base64": "e30="}, "silent"),
+        ("rollout", UNITS, {}, "stops"),
+        ("rollout", "bcd_converge_spare_driver: true", {}, "silent"),
+        ("rollout", "bcd_reboot_window: always", {}, "silent"),
+        ("rollout", "bcd_reboot_timeout: 900", {}, "stops"),
+        ("reboot", UNITS, {}, "silent"),
+        ("reboot", UNITS, {"bcd_converge_wire_units": []}, "warns"),
+        ("reboot", "bcd_converge_max_disruption: none", {}, "stops"),
+        ("reboot", "bcd_pool: a", {}, "stops"),
+        ("reboot", "bcd_patch_exclude: slurm*", {}, "silent"),
+        ("reboot", WINDOW, {"bcd_reboot_window": "always"}, "silent"),
+        ("reboot", WINDOW, {"bcd_reboot_dry_run": "true"}, "warns"),
+        ("reboot", WINDOW, {"bcd_reboot_dry_run": "false", "bcd_maintenance_dry_run": "true"}, "stops"),
+        ("patch", "bcd_patch_exclude: slurm*", {}, "stops"),
+        ("patch", "bcd_reboot_window: always", {}, "stops"),
+        ("patch", UNITS, {}, "warns"),
+        ("reset", WINDOW, {}, "stops"),
+        ("reset", UNITS, {}, "silent"),
+        ("enroll", "bcd_config_members: [ops]", {}, "stops"),
+        ("enroll", UNITS, {}, "silent"),
+        ("uninstall", "bcd_maintenance_dry_run: true", {"bcd_hosts": "all"}, "stops"),
+        ("uninstall", UNITS, {"bcd_hosts": "all"}, "silent"),
+        ("plan", UNITS, {}, "warns"),
+        ("plan", "bcd_converge_spare_driver: true", {}, "warns"),
+        ("verify", "bcd_verify_expected_gpus: 8", {}, "warns"),
+        ("health", "bcd_health_expected_gpus: 8", {}, "warns"),
+        ("status", "bcd_pool: a", {}, "warns"),
+        *((playbook, UNITS, {}, "silent") for playbook in ("adopt", "doctor", "health", "status", "verify")),
+    ],
+)
+def test_only_a_variable_that_decides_a_change_stops_the_run(verdict, playbook, variable, play, expected):
+    assert verdict({"group_vars/all.yml": variable}, playbook, **play) == expected
+
+
+def test_each_playbook_and_each_variable_is_accounted_for():
+    assert READS.keys() == {path.stem for path in TOP.glob("playbooks/*.yml")} - {"awx_setup"}
+    hosts = ({}, {"bcd_pool_config": {}, **SPECS})
+    read = {name for playbook in READS for host in hosts for name in variables_read(playbook, host)}
+    unread = {name for name in SETTABLE - read if not name.startswith("bcd_awx_")}
+    assert unread == {"bcd_hosts", "bcd_node_specs_base64", "bcd_ignore_project_vars"}  # options of the launch
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("keywords", "run", "skip", "expected"),
+    [
+        ("tags: [never, reboot]", "reboot", "", "stops"),
+        ("tags: [never, reboot]", "all", "", "silent"),
+        ("tags: never, reboot", "tagged", "", "silent"),
+        ("tags: [never, reboot]", "bcd_sysctl", "bcd_cpu", "silent"),
+        ("tags: reboot", "all", "", "stops"),
+        ("tags: reboot", "tagged", "", "stops"),
+        ("tags: reboot", "web", "", "silent"),
+        ("tags: reboot", "all", "reboot", "silent"),
+        ("tags: reboot", "all", "tagged", "silent"),
+        ("tags: always", "web", "all", "stops"),
+        ("tags: always", "web", "always", "silent"),
+        ("tags: '{{ chosen }}'", "web", "", "stops"),
+        ("name: Reboot", "web", "", "silent"),
+        ("name: Reboot", "untagged", "web", "stops"),
+        ("when: may_reboot | default(false) | bool", "all", "", "silent"),
+        ("when: [true, \"'web' in group_names\"]", "all", "", "stops"),
+        ("when: [true, \"'slurm' in group_names\"]", "all", "", "silent"),
+        ("when: undefined_name", "all", "", "stops"),
+    ],
+)
+@pytest.mark.parametrize("imported", ["bettercompute.bcd.reboot", "nested.yml", "'{{ name }}'"])
+def test_only_a_selected_import_stops_the_run(verdict, imported, keywords, run, skip, expected):
+    files = {
+        "group_vars/all.yml": WINDOW,
+        "site.yml": f"- hosts: all\n- import_playbook: {imported}\n  {keywords}",
+        "nested.yml": SITE,
+    }
+    assert verdict(files, ansible_run_tags=[run], ansible_skip_tags=skip.split()) == expected
 
 
 def test_variables_that_awx_has_synced_raise_no_alarm(check):
@@ -140,7 +324,8 @@ def test_variables_that_awx_has_synced_raise_no_alarm(check):
     ("playbook", "option", "tag", "error"),
     [
         ("rollout", "run", "bcd_sysctl", "add -e bcd_converge_only=sysctl"),
-        ("status", "run", "sysctl", "cannot select units with --tags"),
+        ("reboot", "skip", "cpu", "cannot select units with --skip-tags"),
+        ("converge", "run", "bcd_driver", "bcd_driver names no unit"),
         ("uninstall", "skip", "bcd_cpu", "cannot select units with --skip-tags"),
         ("converge", "skip", "bcd_driver", "bcd_driver names no unit"),
     ],
@@ -152,10 +337,34 @@ def test_a_tag_that_would_be_ignored_is_refused(check, playbook, option, tag, er
             check(files, playbook, typed, bcd_hosts="all", **{f"ansible_{option}_tags": [tag]})
 
 
+@pytest.mark.parametrize(
+    ("playbook", "option", "tag", "if_typed", "if_configured"),
+    [
+        ("status", "skip", "bcd_k8s_join", "warns", "silent"),
+        ("status", "run", "sysctl", "warns", "warns"),
+        ("enroll", "skip", "bcd_k8s_join", "warns", "silent"),
+        ("patch", "skip", "bcd_k8s_join", "stops", "silent"),
+        ("patch", "skip", "bcd_slow", "silent", "silent"),
+        ("rollout", "run", "bcd_sysctl", "stops", "warns"),
+        ("converge", "skip", "bcd_driver", "stops", "warns"),
+        ("converge", "skip", "bcd_slow", "warns", "silent"),
+        ("plan", "skip", "bcd_driver", "warns", "warns"),
+    ],
+)
+def test_a_tag_in_the_configuration_stops_nothing(verdict, monkeypatch, playbook, option, tag, if_typed, if_configured):
+    tags = {f"ansible_{option}_tags": [tag]}
+    assert verdict({}, playbook, f"bettercompute.bcd.{playbook}", **tags) == if_typed
+
+    monkeypatch.setattr(constants, f"TAGS_{option.upper()}", [tag])
+
+    assert verdict({}, playbook, f"bettercompute.bcd.{playbook}", **tags) == if_configured
+
+
 def test_beside_other_plays_only_a_units_own_tag_gets_a_warning(check):
     (warning,) = check({}, ansible_run_tags=["bcd_sysctl"])
     assert warning.startswith("The reboot playbook cannot select units")
     assert check({}, ansible_run_tags=["sysctl", "bcd_setup"]) == []
+    assert check({}, "verify", ansible_run_tags=["bcd_sysctl"], ansible_skip_tags=["bcd_cpu"]) == []
 
 
 @pytest.mark.parametrize(("playbook", "option"), [("converge", "run"), ("plan", "run"), ("rollout", "skip")])

@@ -57,6 +57,9 @@ notes:
     C(net.ipv4.ip_local_port_range).
   - If a later C(sysctl.d) file, ufw or Apport overrides a managed parameter at boot, the module sets the live value and
     waits until you change that. If only C(sysctl --system) reads the other value, RV(notes) names the file.
+  - A boot skips the parameters of a module that loads late, such as C(nf_conntrack), C(br_netfilter) or C(sunrpc). The
+    module warns until C(modules-load.d) loads it, or a udev rule or C(install) command runs C(sysctl) for it.
+  - It also warns of values that the kubelet or kube-proxy replaces, and of common ones that containers do not inherit.
 author:
   - bettercompute (@bettercompute)
 """

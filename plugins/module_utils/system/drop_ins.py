@@ -8,7 +8,7 @@ from __future__ import annotations
 from ..engine.host import Host
 
 
-def drop_ins(host: Host, directories: tuple[str, ...]) -> list[str]:
-    """Return the .conf files in reading order. A file hides those of the same name in later directories."""
+def drop_ins(host: Host, directories: tuple[str, ...], suffix: str = ".conf") -> list[str]:
+    """Return the files in reading order. A file hides those of the same name in later directories."""
     paths = {name: f"{folder}/{name}" for folder in reversed(directories) for name in host.names(folder)}
-    return [path for name, path in sorted(paths.items()) if name.endswith(".conf")]
+    return [path for name, path in sorted(paths.items()) if name.endswith(suffix)]

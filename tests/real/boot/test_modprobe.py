@@ -78,6 +78,35 @@ def test_an_unknown_name_fails_with_the_message_of_modprobe(host):
     assert "Module nonesuch not found" in host.converge("kernel_modules", {"load": ["nonesuch"]}).error
 
 
+def test_sysctl_warns_unless_systemd_loads_the_module_at_boot(host):
+    host.write("/etc/modprobe.d/site.conf", "install nf_conntrack touch /run/loaded\n")  # nothing reaches the kernel
+    host.write("/sys/module/nf_conntrack/refcnt", "1\n")
+
+    def is_loaded_at_boot():
+        host.shell("rm -f /run/loaded; setpriv --bounding-set -sys_module /usr/lib/systemd/systemd-modules-load")
+        return "loaded" in host.run("ls", "/run").split()
+
+    def warns():
+        outcome = host.converge("sysctl", {"net.netfilter.nf_conntrack_tcp_be_liberal": 1})
+        return any("{load: [nf_conntrack]}" in note for note in outcome.notes)
+
+    for path, text, is_loaded in (
+        ("/etc/modules", "# nf_conntrack\n", False),
+        ("/etc/modules", "nf-conntrack\n", True),
+        ("/etc/modules-load.d/site.conf", "nf_conntrack hashsize=4096\n", False),
+        ("/usr/lib/modules-load.d/site.conf", " ip_conntrack\n", True),
+    ):
+        host.write(path, text)
+        assert is_loaded_at_boot() == is_loaded, text
+        assert warns() != is_loaded, text
+        host.write(path, "")
+        host.shell("rm -f /etc/modules-load.d/site.conf")
+
+    host.converge("kernel_modules", {"load": ["nf_conntrack"]})
+    assert is_loaded_at_boot()
+    assert not warns()
+
+
 @pytest.mark.parametrize("kind", ["real", "simulated"])
 def test_contract_resolve_alias_prints_the_module_and_loads_nothing(request, tmp_path, kind):
     machine = request.getfixturevalue("host") if kind == "real" else Simulated(tmp_path / "host", "debian")

@@ -15,6 +15,7 @@ from ...system.kernel.modprobe import parse_modprobe, split_options
 from ...system.kernel.parameters import PROC_SYS, parse_file
 from ...tenants.libvirt import HOSTDEV
 from ...units.k8s_join.swap.sources import MARK, starts_swap
+from ...units.sysctl.late_modules import hooked_modules
 from ..slurm_gres.files import BLOCK, PROLOG
 from .placeholders import Placeholders
 
@@ -81,9 +82,14 @@ def modprobe_file(text: str, hidden: Placeholders) -> str:
         kept = [word for word in options if is_public_argument(f"{module}.{word}") and "=" in word]
         kept += [word for word in options if word not in kept and hidden.is_setting(word)]
         if command == "install":
-            kept = re.findall(r"^[\w/]*\b(?:true|false)$", rest.strip())
+            kept = re.findall(r"^[\w/]*\b(?:true|false)$|sysctl", rest.strip())
         lines.append(" ".join((command, module, *kept)))
     return "\n".join(lines)
+
+
+def udev_rules(text: str, _hidden: Placeholders) -> str:
+    """Keep the names of the modules whose loading applies the sysctls."""
+    return "".join(f'KERNEL=="{module}" sysctl\n' for module in hooked_modules(text))
 
 
 def sysctl_file(text: str, hidden: Placeholders) -> str:

@@ -62,6 +62,8 @@ FILES: Rules = (
     (r".*/loader/entries/.*", command_lines.boot_text),
     (r".*/kernel/install\.conf|/etc/mkinitcpio\.d/.*", with_keys(r"layout|\w+_uki|\w+_efi_image")),
     (r".*/modprobe\.d/.*", lines.modprobe_file),
+    (r".*/modules-load\.d/.*", matching(r"^[ \t]*[\w-]+[ \t]*$")),
+    (r".*/udev/rules\.d/.*", lines.udev_rules),
     (r".*/sysctl\.(conf|d/.*)", lines.sysctl_file),
     (r"/etc/(default/(ufw|apport)|ufw/ufw\.conf)", with_keys("ENABLED|enabled|IPT_SYSCTL")),
     (r".*/tuned\.conf", with_keys("include|enabled|governor|transparent_hugepages?")),

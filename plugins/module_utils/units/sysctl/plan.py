@@ -29,6 +29,7 @@ from ...system.kernel.parameters import (
     shortened,
 )
 from ...trust.sysctl_policy import weakens_hardening
+from .caveats import Caveats, report_caveats
 from .ordering import write_order
 from .settings import Settings
 
@@ -43,6 +44,7 @@ class State(NamedTuple):
     live: Mapping[str, LiveValue | None]  # by path; None if this kernel lacks the parameter
     overrides: tuple[Override, ...] = ()  # settings of the same parameters in other files, in reading order
     allowed: frozenset[tuple[str, ...]] = frozenset()  # path parts of the keys that root allows to be lowered
+    caveats: Caveats = Caveats()
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -83,6 +85,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         builder.advise(*override_notes(settings.keys, observed.overrides, FILE))
         for message in lost_at_boot(settings.keys, observed.overrides, FILE):
             builder.wait_for_site(message)
+    report_caveats(builder, settings.keys, observed.caveats)
     return builder.plan()
 
 

@@ -34,7 +34,7 @@ class Module(NamedTuple):
 
     `refcnt` and `holders` are read only if a module may have to be unloaded. `record` is its LoadedWith state file.
     If `name` is an alias, `target` is the loaded or built-in module behind it. `missing` means that modprobe does not
-    know the name.
+    know the name. `unknown` has the requested parameters that the loaded module does not have.
     """
 
     name: str
@@ -46,6 +46,7 @@ class Module(NamedTuple):
     record: File | None = None
     target: str = ""
     missing: bool = False
+    unknown: tuple[str, ...] = ()
 
 
 class State(NamedTuple):
@@ -123,7 +124,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             _plan_record_removal(builder, observed.modules[name], history)
     if history.is_image and (settings.options or settings.blacklist):
         builder.defer(f"Put {MANAGED_CONF} into effect")
-    builder.advise(*_built_in_notes(settings, observed))
+    builder.warn(*_ignored_options(settings, observed))
     _report_other_files(builder, settings, observed)
     return builder.plan()
 
@@ -420,18 +421,33 @@ def _plan_reload(
     builder.add(_modprobe_step(name, settings, "service"))
 
 
-def _built_in_notes(settings: Settings, observed: State) -> list[str]:
-    """Return notes on options of built-in modules that cannot be verified and that modprobe.d does not set."""
-    notes = []
+def _ignored_options(settings: Settings, observed: State) -> list[str]:
+    """Return warnings on options that a module does not have, and on hidden ones of a built-in module."""
+    warnings = []
     for name, line in sorted(settings.options.items()):
         module = observed.modules[name]
-        keys = [key for key, _value in parse_options(line) if module.parameters.get(key) is None]
-        if module.builtin and keys:
-            notes.append(
-                f"{name} is built into this kernel and does not expose {', '.join(keys)}. modprobe.d options do not "
-                f"apply to it: set {name}.{keys[0]}= on the kernel command line."
+        if module.unknown:
+            warnings.append(
+                f"{name} has no parameter {', '.join(module.unknown)}, so the kernel ignores it. Correct or remove the "
+                f"option; modinfo -p {name} lists the valid ones."
             )
-    return notes
+        if module.builtin and (arguments := _missing_arguments(name, line, observed)):
+            warnings.append(
+                f"{name} is built into this kernel, so modprobe.d options do not apply. Add {' '.join(arguments)} to "
+                "the kernel-arguments unit, and reboot."
+            )
+    return warnings
+
+
+def _missing_arguments(name: str, line: str, observed: State) -> list[str]:
+    """Return the kernel arguments for those hidden options of a built-in module that the command line lacks."""
+    given = (other.rest for other in observed.overrides if other.path == COMMAND_LINE and other.module == name)
+    booted_with = dict(parse_options(" ".join(given)))
+    return [
+        f"{name}.{key}={value}"
+        for key, value in parse_options(line)
+        if observed.modules[name].parameters.get(key) is None and key not in booted_with
+    ]
 
 
 def _overridden_options(name: str, settings: Settings, observed: State) -> list[tuple[str, str, str]]:

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from ...engine.host import Host
 from ...engine.plan import History
-from ...engine.predicted_host import deferred
+from ...engine.predicted_host import deferred, is_known
+from ...errors import NotKnownYet, StepFailed
 from ...nvidia.driver import is_selected_file
 from ...system.kernel import bridge_filter
 from ...system.kernel.initramfs import probe_initramfs
@@ -19,6 +20,7 @@ from .settings import LOAD, Settings, named, parameters_of
 
 # Every use of NV_DEFINE_PARAMS_TABLE_ENTRY_CUSTOM_NAME in the driver's nv-reg.h, from branch 515 to 595.
 REPORTED_AS = {"NVreg_RestrictProfilingToAdminUsers": "RmProfilingAdminOnly"}
+COMMON_PARAMETERS = ("async_probe", "dyndbg")  # the kernel accepts these for every module
 
 
 def probe(host: Host, settings: Settings | None, history: History) -> State:
@@ -52,6 +54,8 @@ def _read_state(host: Host, settings: Settings) -> State:
     for name in {*settings.load, *settings.options}:
         if is_selected_file(host, name):
             modules[name] = _first_present(host, modules[name], [kernel_name(name)])
+    for name in settings.options:
+        modules[name] = modules[name]._replace(unknown=_unknown_parameters(host, modules[name]))
     return State(
         load_file=host.file(LOAD),
         probe_file=host.file(MANAGED_CONF),
@@ -81,6 +85,21 @@ def _read_parameter(host: Host, name: str, key: str) -> str | None:
     if text is None and name == "nvidia" and key.startswith("NVreg_"):
         return parse_nvidia_params(host.read(NVIDIA_PARAMS) or "").get(REPORTED_AS.get(key, key[len("NVreg_") :]))
     return None if text is None else text.strip()
+
+
+def _unknown_parameters(host: Host, module: Module) -> tuple[str, ...]:
+    """Return the parameters that a loaded module neither exposes nor declares. Each list alone is incomplete."""
+    hidden = [key for key, value in module.parameters.items() if is_known(value) and value is None]
+    if not (module.loaded and hidden):
+        return ()
+    try:
+        answer = host.ask(("modinfo", "-F", "parm", module.name))
+    except (NotKnownYet, StepFailed):
+        return ()
+    if answer.rc != 0 or not answer.out:
+        return ()
+    declared = {line.partition(":")[0].replace("-", "_") for line in answer.out.splitlines()}
+    return tuple(key for key in hidden if key not in declared and key not in COMMON_PARAMETERS)
 
 
 def resolve_alias(host: Host, current: Module) -> Module:

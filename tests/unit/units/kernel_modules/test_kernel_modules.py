@@ -420,10 +420,38 @@ def test_the_state_file_is_removed_with_the_options(left: dict[str, Any] | None)
     assert converge_modules(host, left).changed is False
 
 
-def test_a_hidden_option_of_a_built_in_module_is_noted() -> None:
-    notes = converge_modules(debian(), {"options": {"ext4": "unseen=1"}}).notes
-    assert len(notes) == 1
-    assert "ext4 is built into this kernel and does not expose unseen" in notes[0]
+def test_a_hidden_option_of_a_built_in_module_is_a_warning_until_the_command_line_has_it() -> None:
+    host = debian()
+    settings = {"options": {"ext4": "unseen=1"}}
+    for _run in range(2):
+        [warning] = converge_modules(host, settings).warnings
+        assert "Add ext4.unseen=1 to the kernel-arguments unit" in warning
+    host.put("/proc/cmdline", "ro ext4.unseen=1\n")
+    assert converge_modules(host, settings).notes == ()
+
+
+@pytest.mark.parametrize(
+    ("module", "option", "is_ignored"),
+    [
+        ("softdog", "soft_nobot", True),
+        ("softdog", "soft_noboot", False),
+        ("softdog", "dyndbg", False),
+        ("nf_conntrack", "hashsize", False),
+    ],
+)
+def test_an_option_that_the_module_does_not_have_is_a_warning(module: str, option: str, is_ignored: bool) -> None:
+    declared = {  # from Debian's Linux 6.1, whose nf_conntrack exposes hashsize without declaring it
+        "softdog": "soft_noboot:Softdog action, set to 1 to ignore reboots, 0 to reboot (default=0) (int)\n",
+        "nf_conntrack": "expect_hashsize: (uint)\n",
+    }
+    host = debian()
+    host.programs["modinfo"] = lambda _host, argv: Answer(0, declared[argv[-1]])
+    settings = {"load": [module], "options": {module: f"{option}=1"}}
+    converge_modules(host, settings)
+    host.files.pop("/sys/module/softdog/parameters/dyndbg", None)
+    outcome = converge_modules(host, settings)
+    assert outcome.state == "converged"
+    assert any(f"{module} has no parameter {option}" in text for text in outcome.warnings) == is_ignored
 
 
 # -- the initramfs

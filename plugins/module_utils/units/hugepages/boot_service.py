@@ -46,6 +46,7 @@ class Mount(NamedTuple):
     line: str = ""
     text: str = ""
     by_site: bool = False  # the site mounts these pages itself, perhaps with an owner and a mode
+    libvirt: str = ""  # its running daemon; read only if the pages are about to be mounted
 
 
 def mount_point(size: Size) -> str:
@@ -187,8 +188,15 @@ def plan_mount(builder: PlanBuilder, observed: Mount, wanted: bool, in_use: bool
 
 def start_mount(builder: PlanBuilder, observed: Mount) -> None:
     """Start the mount unit if nothing is mounted."""
-    if _check_mount_point(builder, observed):
-        builder.add(systemd.control("start", observed.unit.name, effects=_mounted(observed)))
+    if not _check_mount_point(builder, observed):
+        return
+    step = systemd.control("start", observed.unit.name, effects=_mounted(observed))
+    if observed.libvirt:
+        step = step._replace(
+            warning=f"libvirt finds {mount_point(observed.size)} only when it starts. Run systemctl restart "
+            f"{observed.libvirt}, which stops no guest."
+        )
+    builder.add(step)
 
 
 def mount_without_systemd(builder: PlanBuilder, observed: Mount) -> None:

@@ -44,6 +44,7 @@ class State(NamedTuple):
     available_kib: int = 0  # MemAvailable, or 0 if it is unknown or no pool has to grow
     sysctl_override: str = ""  # a message if vm.nr_hugepages resizes a pool at boot
     tuned_override: str = ""  # a message if tuned sets another transparent policy at boot
+    kubelet: str = ""  # the service of a running kubelet; read only if a pool has to change
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -57,8 +58,14 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         )
     supported = {size: by_node for size, by_node in wanted.items() if observed.pools[size].host is not None}
     withheld = _withhold_growth(builder, supported, observed)
-    steps = page_pools.resize_steps(supported, observed.pools, history)
-    builder.add(*(step for step in steps if step.group not in withheld))
+    steps = [step for step in page_pools.resize_steps(supported, observed.pools, history) if step.group not in withheld]
+    if steps and observed.kubelet:
+        warning = (
+            "The kubelet counts huge pages only when it starts. For pods to see the new pools, run systemctl restart "
+            f"{observed.kubelet}."
+        )
+        steps[0] = steps[0]._replace(warning=warning)
+    builder.add(*steps)
     history = history._replace(failed=history.failed | withheld)  # these pools fall short, as after a rejected write
     if settings.transparent and settings.transparent != observed.transparent:
         builder.add(_set_transparent(settings.transparent, observed.transparent))

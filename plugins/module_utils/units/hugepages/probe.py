@@ -9,6 +9,7 @@ from ...engine.file_steps import HEADER
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.unit_names import HUGEPAGES
+from ...errors import BcdError, NotKnownYet
 from ...system import tuned
 from ...system.boot.probe import probe_boot
 from ...system.kernel import memory
@@ -23,6 +24,7 @@ from .plan import State, falls_short
 from .settings import Settings
 
 NR_HUGEPAGES = "/proc/sys/vm/nr_hugepages"
+LIBVIRT_DAEMONS = ("virtqemud", "libvirtd")
 
 
 def probe(host: Host, settings: Settings | None, _history: History) -> State:
@@ -41,6 +43,9 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     mounts = tuple(_read_mount(host, manager, size, targets) for size in large)
     is_short = falls_short(targets, pools) or (SIZE_2M in targets and pools[SIZE_2M].host is None)
     grows = any(pools[size].at(None).persistent < sum(by_node.values()) for size, by_node in targets.items())
+    differs = any(
+        pools[size].at(node).persistent != count for size, by_node in targets.items() for node, count in by_node.items()
+    )
     policy = settings.transparent if settings else ""
     return State(
         memory=host_memory,
@@ -56,7 +61,22 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         available_kib=memory.parse_available(meminfo) if grows else 0,
         sysctl_override=_describe_sysctl_override(host, targets, default_size(command_line, native)),
         tuned_override=tuned.describe_override(host, "vm", "transparent_hugepages", policy),
+        kubelet=_kubelet_service(host) if differs and not host.is_image else "",
     )
+
+
+def _kubelet_service(host: Host) -> str:
+    """Return the service of the running kubelet, or ""."""
+    from ...system.kubernetes.kubelet import find_kubelet  # not for a converged pass
+
+    try:
+        kubelet = find_kubelet(host)
+    except (BcdError, NotKnownYet):
+        return ""
+    if kubelet is None or not kubelet.pid:
+        return ""
+    running = (name for name in kubelet.services if name in (host.read(f"/proc/{kubelet.pid}/cgroup") or ""))
+    return next(running, kubelet.services[0])
 
 
 def _describe_sysctl_override(host: Host, targets: Wanted, default_kib: int | None) -> str:
@@ -94,7 +114,9 @@ def _read_mount(host: Host, manager: Systemd, size: Size, targets: Wanted) -> bo
     will_change = size in targets and bool(line) != any(targets[size].values())
     table = (host.read(boot_service.MOUNTS) or "") if will_change else ""
     by_site = (host.is_image or boot_service.mounts_pages(line, size)) and _site_mounts_at_boot(host, unit, size)
-    return boot_service.Mount(size, unit, line, table, by_site)
+    is_new = will_change and not line
+    libvirt = next((name for name in LIBVIRT_DAEMONS if is_new and host.exists(f"/run/{name}.pid")), "")
+    return boot_service.Mount(size, unit, line, table, by_site, libvirt)
 
 
 def _site_mounts_at_boot(host: Host, unit: UnitFile, size: Size) -> bool:

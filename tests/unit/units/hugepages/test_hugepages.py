@@ -99,6 +99,26 @@ def test_host_pools_are_allocated_now_and_restored_at_boot() -> None:
     assert quiet(host, {"pages2m": 1024, "pages1g": 6, "transparent": "never"}).state == "converged"
 
 
+@pytest.mark.parametrize("check", [False, True])
+def test_a_running_kubelet_and_libvirt_are_to_be_restarted_after_a_change(check: bool) -> None:
+    settings = {"pages2m": 512, "pages1g": 1, "perNuma": True}
+    host = HugeHost()
+    host.put("/var/lib/rancher/k3s/agent/kubelet.kubeconfig", "")
+    assert converge_hugepages(host, settings, check=True).warnings == ()
+
+    host.put("/sys/fs/cgroup/system.slice/k3s.service/cgroup.procs", "812\n")
+    host.put("/proc/812/comm", "k3s-server\n")
+    host.put("/proc/812/status", "Uid:\t0\t0\t0\t0\n")
+    host.put("/proc/812/cgroup", "0::/system.slice/k3s.service\n")
+    host.put("/run/libvirtd.pid", "790")
+    kubelet, libvirt = converge_hugepages(host, settings, check=check).warnings
+    assert "systemctl restart k3s.service" in kubelet
+    assert "systemctl restart libvirtd" in libvirt
+
+    converge_hugepages(host, settings)
+    assert converge_hugepages(host, {**settings, "transparent": "never"}).warnings == ()
+
+
 def test_per_node_pools_are_allocated() -> None:
     host = HugeHost()
     passes(host, {"pages2m": 512, "pages1g": 3, "perNuma": True})

@@ -9,7 +9,8 @@ module: cpu
 short_description: Manage the CPU frequency governor and CPU isolation
 version_added: 0.1.0
 description:
-  - Sets the frequency governor on every CPU that supports one. Virtual machines without cpufreq are left unchanged.
+  - Sets the frequency governor on every CPU that supports one. A host without cpufreq is left unchanged, with a
+    warning. A virtual machine gets that warning only when the settings change.
   - Isolates CPUs from the scheduler, the timer tick and RCU callbacks with the kernel arguments C(isolcpus),
     C(nohz_full) and C(rcu_nocbs). The module reports that a reboot is required until the kernel shows exactly these
     CPUs as isolated.

@@ -13,7 +13,7 @@ description:
     for how each boot loader is configured.
   - Supports Intel, AMD and Hygon CPUs, and Arm CPUs, whose SMMU is enabled by default. Other vendors are refused.
   - If the kernel already shows an IOMMU with groups, no reboot is requested. The arguments are still written, and
-    RV(notes) reports that they take effect at the next boot.
+    the module warns until a reboot puts a change of O(passthrough) into effect.
   - With O(state=absent), the kernel arguments that the module added are removed.
   - The removal of C(intel_iommu=on) waits while a running QEMU guest, or one that libvirt defines, has a PCI device.
 options:

@@ -49,6 +49,7 @@ class State(NamedTuple):
     systemd: bool = False  # whether systemd is running
     boot_override: str = ""  # a message if a service sets another governor at boot
     has_energy_preference: bool = False  # only then does power-profiles-daemon set the governor
+    is_bare_metal: bool = False  # read only if no CPU has a governor
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -129,6 +130,7 @@ def _plan_governor(builder: PlanBuilder, governor: str, observed: State) -> None
         )
     elif not observed.policies:
         ensure_absent(builder, TMPFILES_CONFIG, observed.tmpfiles_config, group=TMPFILES_CONFIG)
+    _report_unapplied_governor(builder, governor, observed)
     _report_governor_services(builder, governor, observed)
 
 
@@ -153,6 +155,19 @@ def _set_governor(policy: Policy, governor: str) -> Step:
         group=f"cpu{first_cpu}",
         effects=tuple(Effect("file", f"{CPUS}/cpu{cpu}/cpufreq/scaling_governor", governor + "\n") for cpu in siblings),
     )
+
+
+def _report_unapplied_governor(builder: PlanBuilder, governor: str, observed: State) -> None:
+    """Report a governor that cannot be set or restored. That is normal for a virtual machine, so it warns only once."""
+    if observed.policies:
+        if not observed.systemd:
+            builder.advise(f"{UNIT}: systemd is not running, so the governor is lost at each boot until the next pass.")
+        return
+    problem = f"{UNIT}: The governor {governor} is not set, because no CPU has a frequency driver."
+    if observed.is_bare_metal:
+        builder.warn(f"{problem} Let the operating system control the frequency in the firmware, or remove governor.")
+    else:
+        builder.advise(f"{problem} In a virtual machine, set it on the hypervisor.")
 
 
 def _report_governor_services(builder: PlanBuilder, governor: str, observed: State) -> None:
@@ -194,7 +209,8 @@ def _report_pending_isolation(builder: PlanBuilder, cpus: str, observed: State, 
             else:
                 detail = f'reports nohz_full "{observed.nohz_full}"'
             builder.advise(
-                f"{UNIT}: The kernel booted with nohz_full={cpus} but {detail}, so those CPUs keep their timer tick."
+                f"{UNIT}: The kernel booted with nohz_full={cpus} but {detail}, so those CPUs keep their timer tick. "
+                "To stop it, boot a kernel with CONFIG_NO_HZ_FULL."
             )
         return
     if is_isolated:

@@ -26,8 +26,9 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     governor = settings.governor if settings else ""
     isolate = settings.isolate if settings else ""
     needs_boot_loader = bool(isolate) or host.exists(record_path(CPU))
+    policies = read_policies(host, governor) if governor else ()
     return State(
-        policies=read_policies(host, governor) if governor else (),
+        policies=policies,
         present=read_cpu_list(host, "present") if isolate else (),
         online=read_cpu_list(host, "online") if isolate else (),
         isolated=read_attribute(host, "isolated") or "",
@@ -39,7 +40,14 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         systemd=host.exists(SYSTEMD_RUN_DIR),
         boot_override=describe_override(host, governor) if governor else "",
         has_energy_preference=host.exists(f"{CPUS}/cpu0/cpufreq/energy_performance_preference"),
+        is_bare_metal=bool(governor) and not policies and _is_bare_metal(host),
     )
+
+
+def _is_bare_metal(host: Host) -> bool:
+    """Return whether the CPU reports that it has no hypervisor. Only x86 tells."""
+    flags = next((line for line in (host.read("/proc/cpuinfo") or "").splitlines() if line.startswith("flags")), "")
+    return bool(flags) and "hypervisor" not in flags.split()
 
 
 def read_policies(host: Host, governor: str) -> tuple[Policy, ...]:

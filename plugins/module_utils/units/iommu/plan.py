@@ -18,6 +18,7 @@ from .settings import Settings
 INTEL_ON = "intel_iommu=on"  # the other vendors' IOMMUs are enabled without an argument
 X86_PASSTHROUGH = "iommu=pt"
 ARM_PASSTHROUGH = "iommu.passthrough=1"
+PASSTHROUGH = frozenset((X86_PASSTHROUGH, ARM_PASSTHROUGH))
 # The arguments by the CPU's vendor_id. An Arm CPU has no vendor_id, and its SMMU is enabled by default.
 VENDOR_ARGUMENTS = {
     "GenuineIntel": (INTEL_ON,),
@@ -36,6 +37,7 @@ class State(NamedTuple):
     command_line: str  # of the running kernel
     boot: Boot
     guests: tuple[str, ...] = ()  # the virtual machines with PCI devices; read only for a removal
+    is_passthrough: bool = False  # devices bypass the IOMMU, by an argument or by the kernel's default
 
     @property
     def is_enabled(self) -> bool:
@@ -51,7 +53,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if not boot_arguments.loader or STEP_GROUP in history.failed:
         return builder.plan()  # the boot loader is unknown or was not updated, so a reboot would not help
     if observed.is_enabled:
-        _note_next_boot(builder, wanted, boot_arguments)
+        _report_next_boot(builder, wanted, boot_arguments, observed)
         return builder.plan()
     message = (
         f"{UNIT}: the IOMMU is on from the next boot ({' '.join(wanted) or 'no argument needed'}): reboot the node; "
@@ -88,11 +90,7 @@ def absent(observed: State, history: History) -> Plan:
             "Busy",
         )
         return builder.plan()
-    if set(words(observed.command_line)) & {
-        X86_PASSTHROUGH,
-        ARM_PASSTHROUGH,
-        *flatten_groups(VENDOR_ARGUMENTS.values()),
-    }:
+    if set(words(observed.command_line)) & {*PASSTHROUGH, *flatten_groups(VENDOR_ARGUMENTS.values())}:
         builder.advise(f"{UNIT}: The IOMMU is unchanged at least until the next boot.")
     ensure_arguments(builder, UNIT, (), observed.boot, history)
     return builder.plan()
@@ -109,14 +107,23 @@ def iommu_arguments(settings: Settings, vendor: str) -> tuple[str, ...]:
     return (*VENDOR_ARGUMENTS[vendor], *((passthrough,) if settings.passthrough else ()))
 
 
-def _note_next_boot(builder: PlanBuilder, wanted: tuple[str, ...], boot_arguments: Arguments) -> None:
+def _report_next_boot(
+    builder: PlanBuilder, wanted: tuple[str, ...], boot_arguments: Arguments, observed: State
+) -> None:
+    """Report the arguments that an enabled IOMMU lacks. It is a warning only if the next boot changes the mode."""
+    running = PASSTHROUGH.intersection(words(observed.command_line))
+    coming = PASSTHROUGH.intersection((*wanted, *words(" ".join(boot_arguments.lines))))
+    if running and boot_arguments.lines and not coming:
+        builder.warn(f"{UNIT}: {min(running)} stays in effect until you reboot.")
     if boot_arguments.active:
         return
     arguments = " ".join(wanted)
     if boot_arguments.booted_without:
-        builder.advise(
+        builder.warn(
             f"{UNIT}: The kernel booted without the argument {arguments}, although {boot_arguments.loader} was "
             "configured before this boot. Check which boot loader and entry the node uses."
         )
+    elif PASSTHROUGH.intersection(wanted) and not observed.is_passthrough:
+        builder.warn(f"{UNIT}: The IOMMU is enabled, but {wanted[-1]} is not in effect until you reboot.")
     else:
         builder.note(f"{UNIT}: The IOMMU is enabled. {arguments} takes effect at the next boot.")

@@ -23,6 +23,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         command_line=running_cmdline(host),
         boot=probe_boot(host, IOMMU),
         guests=deferred(_passthrough_guests, host) if settings is None else (),
+        is_passthrough=_is_passthrough(host),
     )
 
 
@@ -38,6 +39,11 @@ def read_cpu_vendor(host: Host) -> str:
 def has_iommu_groups(host: Host) -> bool:
     """Return whether the kernel has at least one IOMMU group."""
     return bool(host.names("/sys/kernel/iommu_groups"))
+
+
+def _is_passthrough(host: Host) -> bool:
+    """Return whether the first group has an identity mapping. Some kernels are built with that default."""
+    return (host.read("/sys/kernel/iommu_groups/0/type") or "").strip() == "identity"
 
 
 def _passthrough_guests(host: Host) -> tuple[str, ...]:

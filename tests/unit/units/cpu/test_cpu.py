@@ -127,9 +127,22 @@ def test_a_governor_that_a_driver_lacks_is_refused_before_anything_is_written() 
     assert not any(call.startswith("set ") for call in host.calls)
 
 
-def test_a_machine_without_cpufreq_has_nothing_to_set() -> None:
+@pytest.mark.parametrize(("flags", "is_repeated"), [("fpu vme", True), ("fpu hypervisor lahf_lm", False)])
+def test_a_machine_without_cpufreq_converges_with_a_warning(flags: str, is_repeated: bool) -> None:
     host = FakeHost({f"{SYS}/online": "0-3\n", f"{SYS}/cpu0/topology/core_id": "0\n"})
-    assert converge_cpu(host, {"governor": "performance"}).state == "converged"
+    host.put("/proc/cpuinfo", f"processor\t: 0\nflags\t\t: {flags}\n")
+    first = converge_cpu(host, {"governor": "performance"})
+    assert first.state == "converged"
+    [message] = (*first.warnings, *first.advice)
+    assert "The governor performance is not set" in message
+    again = converge_cpu(host, {"governor": "performance"})
+    assert bool(again.warnings or again.advice) == is_repeated
+    assert converge_cpu(host, {}).notes == ()
+
+
+def test_a_governor_that_no_boot_restores_is_reported() -> None:
+    [advice] = converge_cpu(scaling(2), {"governor": "performance"}).advice
+    assert "systemd is not running" in advice
 
 
 def test_an_offline_cpu_is_left_alone() -> None:

@@ -131,7 +131,7 @@ def test_an_enabled_iommu_gets_the_arguments_without_a_reboot() -> None:
     assert first.state == "converged"
     assert first.pending == ()
     assert first.changed is True
-    assert "iommu: The IOMMU is enabled. amd_iommu=on iommu=pt takes effect at the next boot." in first.notes
+    assert first.warnings == ("iommu: The IOMMU is enabled, but iommu=pt is not in effect until you reboot.",)
     assert "amd_iommu=on iommu=pt" in (host.text(DROP_IN) or "")
     again = converge_iommu(host, {})
     assert again.state == "converged"
@@ -139,7 +139,27 @@ def test_an_enabled_iommu_gets_the_arguments_without_a_reboot() -> None:
     assert again.notes == first.notes
     line = (host.text("/proc/cmdline") or "").strip()
     reboot(host, line=line)
-    assert any("booted without the argument" in note for note in converge_iommu(host, {}).notes)
+    assert any("booted without the argument" in text for text in converge_iommu(host, {}).warnings)
+
+
+@pytest.mark.parametrize("loader", LOADERS)
+def test_a_change_of_passthrough_is_a_warning_until_the_reboot(loader: str) -> None:
+    host = machine(loader)
+    turn_on(host)
+    for passthrough in (True, False):
+        settings = {"passthrough": passthrough}
+        [warning] = converge_iommu(host, settings).warnings
+        assert "iommu=pt" in warning
+        reboot(host, f"boot-{passthrough}")
+        assert converge_iommu(host, settings).notes == ()
+
+
+@pytest.mark.parametrize(("passthrough", "mapping"), [(True, "identity"), (False, "DMA-FQ")])
+def test_arguments_that_change_nothing_are_no_warning(passthrough: bool, mapping: str) -> None:
+    host = machine("grub")
+    turn_on(host)
+    host.put("/sys/kernel/iommu_groups/0/type", f"{mapping}\n")
+    assert converge_iommu(host, {"passthrough": passthrough}).warnings == ()
 
 
 def test_an_iommu_without_groups_is_not_enabled() -> None:
@@ -170,7 +190,7 @@ def test_arm_replaces_the_x86_argument_of_the_first_release_without_asking_for_a
     outcome = converge_iommu(host, {})
     assert outcome.state == "converged"
     assert outcome.pending == ()
-    assert outcome.notes == ("iommu: The IOMMU is enabled. iommu.passthrough=1 takes effect at the next boot.",)
+    assert outcome.notes == ("iommu: The IOMMU is enabled, but iommu.passthrough=1 is not in effect until you reboot.",)
     assert [word for word in next_line(host).split() if "iommu" in word] == ["iommu.passthrough=1"]
     reboot(host, "third-boot")
     assert converge_iommu(host, {}).notes == ()

@@ -64,7 +64,8 @@ def test_only_the_end_of_a_long_output_is_quoted():
 
 @pytest.mark.parametrize("tries", ["", "reset"])
 def test_no_secret_is_quoted_or_stored(tries):
-    host = host_printing(f"Get:1 https://me:hunter22@mirror.example/t0ken/Release\n{TOKEN}", "site.key=opensesame")
+    login = "me:hunter22@"
+    host = host_printing(f"Get:1 https://{login}mirror.example/t0ken/Release\n{TOKEN}", "site.key=opensesame")
     shown = repr((run_pass(host, tries), host.files))
     assert "mirror.example" in shown
     assert [word for word in ("hunter22", "t0ken", "0123456789abcdef", "opensesame") if word in shown] == []

@@ -11,11 +11,13 @@ version_added: 0.1.0
 description:
   - With O(mode=mps), runs the CUDA MPS daemon as C(bcd-mps.service) for every GPU that is not in MIG mode. Each client
     gets an equal share of a GPU's streaming multiprocessors (SMs) and memory.
+  - MPS serves one user at a time, on all GPUs together. The clients of a second user ID, also in a container, wait
+    until the first one's have ended. Run all clients under one user ID, or use O(mode=timeslice).
   - The GPUs are in the EXCLUSIVE_PROCESS compute mode while the service runs, so that clients cannot bypass it, and
     return to DEFAULT when it stops. Drift in a limit or compute mode is corrected without a restart.
   - RV(conditions) has V(MPSDown) until the daemon responds with the configured limits.
   - With O(mode=timeslice) or O(state=absent), the service is stopped and removed, and the compute modes are reset. Time
-    slicing is the driver's default behavior.
+    slicing is the driver's default behavior. A GPU that you have put in EXCLUSIVE_PROCESS mode gets a warning.
   - The service is not changed while an allocation holds one of its GPUs or a process computes on one. The unit waits
     and names the users. A stopped service is still started for the slots that need it.
 options:
@@ -28,7 +30,7 @@ options:
   replicas:
     description:
       - The number of clients per GPU, from 1 to 48. With MPS, each client is limited to that fraction of the SMs and
-        memory. With time slicing, the value changes nothing on the host.
+        memory. With time slicing, the value changes nothing on the host, nor in NVIDIA's device plugin.
       - Defaults to 10 for MPS and 4 for time slicing.
     type: int
 extends_documentation_fragment:

@@ -46,6 +46,12 @@ def state(result):
     return result["section"]["state"]
 
 
+@on("kubernetes")
+def test_time_slicing_names_the_plugins_setting_although_the_toolkit_repeats_the_unit(host, admin):
+    units = {"gpu-sharing": {"mode": "timeslice"}, "container-toolkit": {"cdiOnly": False}}
+    assert "sharing.timeSlicing" in printed(admin.converge(units))
+
+
 @on("docker", "kubernetes", "slurm")
 def test_workloads_get_the_devices_of_each_new_layout(host, admin):
     for units, count in ((SEVENTHS, 7), (HALVES, 2)):

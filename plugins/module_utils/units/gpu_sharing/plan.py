@@ -32,6 +32,10 @@ DOWN_CONDITION: Final = "MPSDown"
 FIRST_START = f"first start {SERVICE}"  # a follow-up
 
 HOW_TO_SHARE = f"Workloads can then share a GPU only with a slot, or with CUDA_MPS_PIPE_DIRECTORY={mps.PIPE}."
+ONE_USER = (
+    "MPS serves one user at a time: another user's clients wait until the first one's have ended. Run all clients "
+    f"under one user ID, or set mode: {TIMESLICE}."
+)
 MEMORY_LIMIT = re.compile(rf"set_{MEMORY} (\d+) (\d+)M")
 
 
@@ -47,7 +51,9 @@ class DesiredService(NamedTuple):
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Run the MPS service on every GPU without MIG or, for time slicing, remove it."""
-    if settings.mode == TIMESLICE or _is_all_for_guests(observed, history):
+    if settings.mode == TIMESLICE:
+        return _plan_time_slicing(observed, history)
+    if _is_all_for_guests(observed, history):
         return absent(observed, history)
 
     builder = PlanBuilder()
@@ -63,6 +69,23 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         builder.advise(_other_daemon_note(other))
     with builder.group(SERVICE):
         _plan_service(builder, settings.replicas, observed, history)
+    return builder.plan()
+
+
+def _plan_time_slicing(observed: State, history: History) -> Plan:
+    """Remove the service, and report the site's own settings that keep a GPU from being shared."""
+    builder = PlanBuilder()
+    _remove_service(builder, observed, history)
+    if indexes := ",".join(str(gpu.index) for gpu in observed.exclusive_gpus):
+        builder.warn(
+            f"{UNIT}: GPU(s) {indexes} are in {EXCLUSIVE.upper()} mode, so a second client fails. Run nvidia-smi -i "
+            f"{indexes} -c {DEFAULT.upper()}, and remove any command that sets the mode at boot."
+        )
+    if observed.has_unshared_plugin:
+        builder.advise(
+            "NVIDIA's device plugin does not read replicas, and still gives each GPU to one pod. Set "
+            "sharing.timeSlicing in its configuration."
+        )
     return builder.plan()
 
 
@@ -350,7 +373,9 @@ def _start(builder: PlanBuilder, observed: State, desired: DesiredService, needs
     restart = observed.runs or observed.state == "activating"
     step = start_service(observed.gpus, desired.shares, desired.percentage, restart=restart)
     if needs_restart and not restart:
-        step = step._replace(warning=f"{UNIT}: MPS puts the GPUs in {EXCLUSIVE.upper()} mode. {HOW_TO_SHARE}")
+        step = step._replace(
+            warning=f"{UNIT}: MPS puts the GPUs in {EXCLUSIVE.upper()} mode. {HOW_TO_SHARE} {ONE_USER}"
+        )
     builder.add(step._replace(completes=(*step.completes, FIRST_START)))
 
 

@@ -11,7 +11,8 @@ from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import Unknown, deferred, is_known
 from ...errors import NotKnownYet, StepFailed, Unreadable
-from ...nvidia.gpu import MODES
+from ...nvidia.driver import VERSION_FILE
+from ...nvidia.gpu import MODES, Gpu
 from ...nvidia.gpu_index import remaining_gpus
 from ...nvidia.mps import PIPE, SERVICE, WANTED_BY, Limits, Programs, is_managed_unit, served_gpus
 from ...nvidia.pci import has_taken_all
@@ -23,19 +24,46 @@ from ...tenants.account import read_tenants
 from ...tenants.table import Action
 from .daemon import CONTROL, CONTROL_COMMAND, limit_queries
 from .plan import may_disrupt
-from .settings import MPS, Settings
-from .state import QUERIED, GpuReadings, ObservedGpu, OtherDaemon, State
+from .settings import MPS, TIMESLICE, Settings
+from .state import EXCLUSIVE, QUERIED, GpuReadings, ObservedGpu, OtherDaemon, State
 
 TIMEOUT = 10.0  # seconds; a healthy daemon answers in milliseconds
 
 COMM = CONTROL[:15]  # the kernel truncates a process name to 15 characters
 
+DEVICE_PLUGINS = "/var/lib/kubelet/device-plugins"  # as in kubelet.py, which is slow to import
 DEFAULT_PIPE = "/tmp/nvidia-mps"  # noqa: S108 - the daemon's default; only reported
 # Stands in for the GPUs' users when the probe skips them, so that a plan that needs them fails.
 NOT_PROBED: Any = Unknown(StepFailed("The GPUs' users were not probed, because no change was expected. Run again."))
 
 
 def probe(host: Host, settings: Settings | None, history: History) -> State:
+    """Read the service. For time slicing, once the service is gone, also read what else prevents sharing."""
+    observed = _probe_service(host, settings, history)
+    if settings is None or settings.mode != TIMESLICE or observed.unit.file is not None:
+        return observed
+    exclusive = deferred(_exclusive_gpus, host)
+    return observed._replace(
+        exclusive_gpus=exclusive if is_known(exclusive) else (),
+        has_unshared_plugin=deferred(_has_unshared_plugin, host) is True,
+    )
+
+
+def _exclusive_gpus(host: Host) -> tuple[Gpu, ...]:
+    if not host.exists(VERSION_FILE):  # nvidia-smi would load the driver
+        return ()
+    return tuple(gpu for gpu, readings in _read_gpus(host) if is_known(readings) and readings.compute == EXCLUSIVE)
+
+
+def _has_unshared_plugin(host: Host) -> bool:
+    if not host.exists(DEVICE_PLUGINS):
+        return False
+    from ...nvidia.pods import nvidia_plugin_sockets  # only on a Kubernetes node
+
+    return bool(nvidia_plugin_sockets(host)) and not _plugin_shares(host)
+
+
+def _probe_service(host: Host, settings: Settings | None, history: History) -> State:
     """Read the service, the GPUs if MPS is requested or must be stopped, and their users if the plan may disrupt
     them.
     """

@@ -55,7 +55,7 @@ def compute_shares(
             "enforces no limits."
         )
     if with_mig:
-        builder.note(f"MPS skips GPU(s) {', '.join(with_mig)}, where MIG is enabled or requested.")
+        builder.advise(f"MPS skips GPU(s) {', '.join(with_mig)}, where MIG is enabled or requested.")
     return tuple(shares), tuple(dead)
 
 

@@ -68,6 +68,9 @@ class State(NamedTuple):
     mig: Mapping[str, str] = {}
     all_taken: bool = False  # by the vfio unit
     plugin_shares: frozenset[str] = frozenset()  # the GPUs that NVIDIA's device plugin gives to several pods
+    # Read only for time slicing
+    exclusive_gpus: tuple[Gpu, ...] = ()  # in the compute mode EXCLUSIVE, although bcd's service is gone
+    has_unshared_plugin: bool = False  # NVIDIA's device plugin offers no replicas
 
     @property
     def runs(self) -> bool:

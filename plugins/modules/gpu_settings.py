@@ -39,7 +39,7 @@ options:
     description:
       - Settings for specific GPUs. Each GPU uses the first entry whose O(gpus[].select) matches it. Settings that the
         entry omits come from the top-level options.
-      - An entry that matches no GPU is refused.
+      - An entry that matches no GPU is refused. One that an earlier entry hides gets a warning.
     type: list
     elements: dict
     suboptions:

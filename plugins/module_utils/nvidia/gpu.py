@@ -12,13 +12,16 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..engine.settings import Field
 from ..errors import NotReady, Refused, StepFailed
 from ..formats.coercion import to_int
 from ..formats.gpu_selector import ALL, ANY_MODEL, UUID, selector_advice, to_address, to_selector
 from ..formats.pci_address import normalize_pci_address
+
+if TYPE_CHECKING:
+    from ..engine.plan import PlanBuilder
 
 # nvidia-smi's placeholders for a missing value. A query prints them in brackets, and -q -x without.
 NO_VALUE = frozenset(
@@ -156,6 +159,22 @@ def matches(select: Select, gpu: Gpu) -> bool:
 def first_match(selects: tuple[Select, ...], gpu: Gpu) -> int | None:
     """Return the position of the first selector that matches the GPU, or None."""
     return next((at for at, select in enumerate(selects) if matches(select, gpu)), None)
+
+
+def report_unused_entries(builder: PlanBuilder, unit: str, selects: tuple[Select, ...], gpus: Sequence[Gpu]) -> None:
+    """Report the entries of `gpus` that no GPU uses. Each must match one of these GPUs, or one that vfio has taken."""
+    for number, select in enumerate(selects):
+        used = [first_match(selects, gpu) or 0 for gpu in gpus if matches(select, gpu)]
+        if not used:
+            builder.advise(f"Skipped gpus[{number}] ({select}): the vfio unit has taken its GPUs for virtual machines.")
+            continue
+        earlier = selects[used[0]]
+        is_for_other_hosts = select.kind == "model" and earlier not in (select, EVERY_GPU)
+        if number not in used and not is_for_other_hosts:
+            builder.warn(
+                f"{unit}: Ignored gpus[{number}] ({select}), because a GPU uses only the first entry that matches it, "
+                f"gpus[{used[0]}] ({earlier}). Put the narrower entry first, or merge the two."
+            )
 
 
 def missing_value_error(unit: str, gpu: Gpu, what: str, text: str) -> StepFailed:

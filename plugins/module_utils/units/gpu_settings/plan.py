@@ -16,7 +16,15 @@ from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import NotReady, Refused
 from ...nvidia import persistence
 from ...nvidia.boot_service import WANTED_BY, BootService, plan_boot_service
-from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_unmatched, matches, missing_value_error
+from ...nvidia.gpu import (
+    MODES,
+    NOT_SUPPORTED,
+    Gpu,
+    describe_unmatched,
+    matches,
+    missing_value_error,
+    report_unused_entries,
+)
 from ...nvidia.site_commands import LIMIT_OPTION, SiteCommand
 from ...nvidia.smi import client as smi
 from ...nvidia.smi.client import SETTINGS_FIELDS
@@ -68,6 +76,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             "unit."
         )
     _validate(settings, observed)
+    selects = tuple(entry.select for entry in settings.gpus)
+    report_unused_entries(builder, UNIT, selects, [each.gpu for each in observed.gpus])
     # The driver forgets the limit of an idle GPU without persistence mode, so that comes first.
     persists = history.applied.get(NVIDIA_DRIVER, {}).get(persistence.SETTING) is not False
     limited = [each for each in observed.gpus if _is_limited(settings, each)]

@@ -18,7 +18,7 @@ from ...engine.unit_names import GPU_SHARING
 from ...engine.unit_names import MIG_LAYOUT as UNIT
 from ...errors import NotKnownYet, NotReady, Refused, StepFailed
 from ...nvidia.blockers import ResetBlockers, restore_reset_blockers, stop_reset_blockers
-from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_unmatched, is_gpu, is_slot, matches
+from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_unmatched, is_gpu, is_slot, matches, report_unused_entries
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.mig.model import matches_layout
 from ...tenants.model import HOLDS, Tenant
@@ -57,6 +57,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             "unit."
         )
     _validate_selectors(settings, observed)
+    selects = tuple(entry.select for entry in settings.gpus)
+    report_unused_entries(builder, UNIT, selects, [each.gpu for each in observed.gpus])
     scheduled = _prepare_resets(builder, settings, observed, history)
     results = GpuResults({}, {}, [], [])
     for observed_gpu in observed.gpus:

@@ -128,7 +128,8 @@ def test_hold_false_explains_the_lock_on_nvidias_fabric_manager(host, admin):
 
 def test_a_hold_kernel_that_the_driver_overrules_is_reported(host, admin):
     fabric = {"fabric-manager": {"holdKernel": False}}
-    assert "holdKernel has no effect" in printed(admin.converge({**driver(), **fabric}))
+    for _run in range(2):
+        assert "holdKernel has no effect" in printed(admin.converge({**driver(), **fabric}))
     assert "holdKernel" not in printed(admin.converge({**driver(holdKernel=False), **fabric}))
     assert host.apt.held.isdisjoint(KERNEL_LOCKS)
 

@@ -27,7 +27,14 @@ from ...system.containerd.model import Containerd, Parts
 
 
 def plan_containerd(
-    builder: PlanBuilder, observed: Containerd, history: History, *, cdi: bool, named: bool, default_runtime: bool
+    builder: PlanBuilder,
+    observed: Containerd,
+    history: History,
+    *,
+    cdi: bool,
+    named: bool,
+    default_runtime: bool,
+    serves_docker: bool = False,
 ) -> None:
     """Plan this unit's part of the drop-in, its import and the restart, if the effective configuration needs them.
 
@@ -36,16 +43,18 @@ def plan_containerd(
     """
     if not go_on(builder, UNIT, observed, history):
         return
+    needs_cri = (named or default_runtime) and not serves_docker  # Docker's packages disable that plugin
     main = toml.parse(observed.text, CONTAINERD_CONFIG)
     if disables_cri(main):
-        builder.note(f"Skipped containerd: disabled_plugins in {CONTAINERD_CONFIG} disables its CRI plugin.")
+        why = f"disabled_plugins in {CONTAINERD_CONFIG} disables its CRI plugin"
+        _report_no_cri(builder, why, "Remove that line", needs_cri)
         return
     refuse_version_1(UNIT, main, ", or remove containerd from runtimes")
     base = dump_site_config(UNIT, observed, history)
     cri = cri_of(base)
     parts = all_parts(observed)
     if cri is None or disables_cri(base):
-        builder.note("Skipped containerd: its CRI plugin is missing or disabled.")
+        _report_no_cri(builder, "its CRI plugin is missing or disabled", "Enable the plugin", needs_cri)
         return
     if cdi and not supports_cdi(cri):
         is_skipped = not (default_runtime or parts.default_runtime)
@@ -60,6 +69,13 @@ def plan_containerd(
         ensure_drop_in(builder, UNIT, observed, own._replace(kube=parts.kube), history)
     else:
         finish_restart(builder, UNIT, observed, history)
+
+
+def _report_no_cri(builder: PlanBuilder, why: str, fix: str, needs_cri: bool) -> None:
+    if needs_cri:
+        builder.warn(f"{UNIT}: Skipped containerd: {why}. {fix}, or leave containerd out of runtimes.")
+    else:
+        builder.note(f"Skipped containerd: {why}.")
 
 
 def refresh_containerd(builder: PlanBuilder, observed: Containerd, history: History) -> None:

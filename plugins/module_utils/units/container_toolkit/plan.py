@@ -170,7 +170,10 @@ def _report_missing_runtime(builder: PlanBuilder, settings: Settings, observed: 
     if settings.runtimes is None and not observed.runtimes:
         builder.advise("No container runtime is installed. If you install one, the next pass configures it.")
     if settings.default_runtime and observed.runtimes.keys().isdisjoint(SERVICES):
-        builder.advise("defaultRuntime has no effect: bcd configures none of Docker, containerd and CRI-O here.")
+        builder.warn(
+            f"{UNIT}: defaultRuntime has no effect: bcd configures none of Docker, containerd and CRI-O here. Install "
+            "one, add it to runtimes if you set that, or remove defaultRuntime."
+        )
 
 
 def absent(observed: State, history: History) -> Plan:
@@ -272,7 +275,13 @@ def _plan_runtime(builder: PlanBuilder, name: str, settings: Settings, observed:
             refresh_containerd(builder, config, history)
     elif name == "containerd":
         plan_containerd(
-            builder, config, history, cdi=settings.cdi, named=named, default_runtime=settings.default_runtime
+            builder,
+            config,
+            history,
+            cdi=settings.cdi,
+            named=named,
+            default_runtime=settings.default_runtime,
+            serves_docker="docker" in observed.runtimes,
         )
     elif name == "docker":
         plan_docker(builder, config, history, cdi=settings.cdi, named=named, default_runtime=settings.default_runtime)

@@ -71,4 +71,4 @@ def report_overruled_setting(builder: PlanBuilder, settings: Settings, history: 
     """Report a `holdKernel: false` that the applied nvidia-driver does not share."""
     driver = history.applied.get(NVIDIA_DRIVER)
     if not settings.hold_kernel and driver is not None and driver.get("holdKernel") is not False:
-        builder.advise(f"holdKernel has no effect beside {NVIDIA_DRIVER}. Set holdKernel: false on that unit.")
+        builder.warn(f"{FABRIC_MANAGER}: holdKernel has no effect beside {NVIDIA_DRIVER}. Move it to that unit.")

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from ...engine.https import USER_AGENT
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Effect, Step, fail, remove
+from ...engine.unit_names import K8S_JOIN as UNIT
 from ...system.kubernetes.changes import cordon_step, label_step
 from ...system.kubernetes.labels import (
     ALLOWED,
@@ -26,6 +27,7 @@ from ...system.kubernetes.labels import (
 from ...system.kubernetes.model import (
     DOMAIN,
     FORMER_NODE_RECORD,
+    KUBELET_CONF,
     KUBELET_CONFIG,
     SERVICE,
     FormerNode,
@@ -94,8 +96,20 @@ def plan(builder: PlanBuilder, settings: Settings, observed: MemberState, histor
             f"{observed.missing_resolv_conf}, which this machine lacks. "
             "Create it (for example by starting systemd-resolved), or set --resolv-conf in KUBELET_EXTRA_ARGS."
         )
+    if _uses_replaced_address(settings, observed):
+        builder.warn(
+            f"{UNIT}: apiServer counts only for a join, so the kubelet still uses {observed.joined.server}. Set "
+            f"server: {settings.api_server} in {KUBELET_CONF}, and restart the kubelet."
+        )
+        settings = settings._replace(api_server=observed.joined.server)  # it stays in the record, for the next pass
     with builder.group(LABELS_GROUP):
         _plan_node(builder, settings, observed, history)
+
+
+def _uses_replaced_address(settings: Settings, observed: MemberState) -> bool:
+    """Return whether the kubelet uses an earlier apiServer. Any other address is the one that the cluster gave it."""
+    server = observed.joined.server
+    return observed.record is not None and observed.record.api_server == server and server != settings.api_server
 
 
 def _describe_days(days: int) -> str:

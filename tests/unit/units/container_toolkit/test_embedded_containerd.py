@@ -79,4 +79,4 @@ def test_k3s_on_the_hosts_own_runtime_needs_no_warning(option):
 )
 def test_a_default_runtime_without_a_daemon_is_reported(installed, settings):
     outcome = converge_unit(UNIT, host_with({}, True, **installed), {**ON, **settings})
-    assert "defaultRuntime has no effect" in " ".join(outcome.advice)
+    assert "defaultRuntime has no effect" in " ".join(outcome.warnings)

@@ -25,3 +25,25 @@ def test_crios_own_crun_has_to_be_named():
     assert "neither runc nor crun" in str(converge_unit(UNIT, host, {}).warnings)
     host.put(RUNTIME, '[nvidia-container-runtime]\nruntimes = ["/usr/libexec/crio/crun"]\n')
     assert "neither runc nor crun" not in str(converge_unit(UNIT, host, {}).warnings)
+
+
+@pytest.mark.parametrize(
+    ("settings", "others", "warns"),
+    [
+        ({"runtimes": ["containerd"]}, {}, True),
+        ({"defaultRuntime": True}, {}, True),
+        ({}, {}, False),
+        ({"runtimes": ["containerd", "docker"], "defaultRuntime": True}, {"docker": "28.5.2"}, False),  # Docker's own
+    ],
+)
+def test_a_setting_for_a_containerd_without_cri_is_a_warning(settings, others, warns):
+    config = "/etc/containerd/config.toml"
+    host = host_with({config: 'disabled_plugins = ["cri"]\n'}, containerd="1.7.27", **others)
+    converge_unit(UNIT, host, settings)
+    assert ("Skipped containerd" in str(converge_unit(UNIT, host, settings).warnings)) is warns
+    if warns:
+        host.put(config, "")
+        outcome = converge_unit(UNIT, host, settings)
+        assert outcome.state == "converged"
+        assert outcome.warnings == ()
+        assert host.text(DROP_IN) is not None

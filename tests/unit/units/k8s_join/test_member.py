@@ -150,6 +150,22 @@ def test_another_address_of_the_same_cluster_is_recorded() -> None:
     assert kube_membership.MEMBERSHIP_FILE.parse(found.steps[0].text) == RECORD
 
 
+@pytest.mark.parametrize("node", [NODE, Unknown(NotReady("No answer."))], ids=["reachable", "unreachable"])
+def test_a_new_address_is_a_warning_while_the_kubelet_uses_the_old_one(node: Any) -> None:
+    found = planned(KEPT._replace(node=node, record=RECORD._replace(api_server=SERVER)))
+    assert found.steps == ()  # so the next pass warns too
+    (warning,) = found.warnings
+    assert f"still uses {SERVER}" in warning
+    assert f"server: {WANT.api_server} in /etc/kubernetes/kubelet.conf" in warning
+
+
+def test_the_new_address_is_recorded_once_the_kubelet_has_it() -> None:
+    moved = JOINED._replace(server=WANT.api_server)
+    found = planned(KEPT._replace(joined=moved, record=RECORD._replace(api_server=SERVER)))
+    assert found.warnings == ()
+    assert kube_membership.MEMBERSHIP_FILE.parse(found.steps[0].text) == RECORD
+
+
 # -- taints
 
 

@@ -581,7 +581,7 @@ def test_missing_packages_match_the_installed_version(distribution: str) -> None
     assert versions(host) == dict.fromkeys(KUBE, HOSTS[distribution][1])
 
 
-def test_a_different_installed_patch_stays_and_is_noted() -> None:
+def test_a_different_installed_patch_stays_with_a_warning() -> None:
     host = machine("debian")
     for name in KUBE:
         host.come(name, "1.31.13-1.1")
@@ -590,7 +590,8 @@ def test_a_different_installed_patch_stays_and_is_noted() -> None:
     assert outcome.state == "converged"
     assert outcome.changed is False
     assert touched(host) == []
-    assert any("1.31.14" in note and "kubelet 1.31.13" in note for note in outcome.notes)
+    assert any("1.31.14" in note and "kubelet 1.31.13" in note for note in outcome.warnings)
+    assert converge_packages(host, {"minor": "1.31"}).warnings == ()
 
 
 def test_a_different_installed_minor_is_refused() -> None:

@@ -293,12 +293,11 @@ def test_without_systemd_only_fstab_and_the_kernel_are_read() -> None:
 def test_swap_enabled_by_hand_is_recorded_and_noted() -> None:
     host = SwapHost({"/mnt/extra": GIB})
     host.turn_on("/mnt/extra", 7)
-    converge_unit(UNIT, host, {})
-    note = (
-        "Swap on /mnt/extra was enabled manually, not by the boot configuration. It stays off until this machine "
-        "leaves its cluster."
-    )
-    assert second_pass_is_quiet(UNIT, host, {}).notes == (note,)
+    (advice,) = converge_unit(UNIT, host, {}).advice
+    assert advice.startswith("Swap on /mnt/extra was not enabled by fstab or systemd.")
+    second = second_pass_is_quiet(UNIT, host, {})
+    assert second.notes == (advice,)
+    assert second.advice == []
     converge_unit(UNIT, host, None)
     assert "/mnt/extra\t\tfile\t\t1048576\t\t0\t\t7\n" in (host.text("/proc/swaps") or "")
 

@@ -24,7 +24,7 @@ def effective_settings(settings: Settings, observed: Software) -> Settings:
 
 
 def check_versions(builder: PlanBuilder, settings: Settings, observed: Software) -> None:
-    """Warn of a member's upgrade, and note a different patch release. Raises Refused for other differences."""
+    """Warn of a member's upgrade, and of a different patch release. Raises Refused for other differences."""
     minors = _installed_minors(observed)
     requested = settings.version or settings.minor
     known = {name: version for name, version in observed.versions.items() if version}
@@ -41,9 +41,9 @@ def check_versions(builder: PlanBuilder, settings: Settings, observed: Software)
             f"{target}, so that new workers get that release too."
         )
     elif settings.version and any(version != settings.version for version in known.values()):
-        builder.advise(
+        builder.warn(
             f"{UNIT}: kubernetesVersion is {settings.version}, but bcd does not upgrade the installed packages "
-            f"({installed}). Install the patch release manually."
+            f"({installed}). Install that release manually, or set it to {settings.minor}."
         )
 
 

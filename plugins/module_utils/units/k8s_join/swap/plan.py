@@ -102,16 +102,12 @@ def plan(builder: PlanBuilder, observed: Swap, allowed: bool, history: History) 
         return
     if not _is_off(observed) or (DAEMON_RELOAD in history.follow_ups and observed.record_file is not None):
         _turn_off(builder, observed, history)
-    builder.note(
-        *(
-            (
-                f"Swap on {area.path} was enabled manually, not by the boot configuration. It stays off until this "
-                "machine leaves its cluster."
+    for area in observed.record.areas:
+        if area.by == HAND:
+            builder.advise(
+                f"Swap on {area.path} was not enabled by fstab or systemd. If a script or a cloud agent enables it at "
+                "boot, turn that off, or the kubelet will not start."
             )
-            for area in observed.record.areas
-            if area.by == HAND
-        )
-    )
 
 
 def _is_off(observed: Swap) -> bool:

@@ -104,7 +104,8 @@ def bare_host(tmp_path, binds=None, root=None):
         bare.write("/etc/systemd/system/gpus.service", BOOT_UNIT)
         bare.write("/etc/systemd/system/mirror.service", SERVICE.format("busybox httpd -f -p 8000 -h /srv/mirror"))
         shell = (base_root() / "usr/bin/busybox").read_bytes()
-        bare.write("/opt/image.tar", archive({"bin/sh": shell, "bin/nvidia-smi": b"#!/bin/sh\nls /dev/nvidia[0-9]\n"}))
+        smi = b"#!/bin/sh\nls /dev/nvidia[0-9]\n"  # it precedes the host's stand-in, which CDI mounts
+        bare.write("/opt/image.tar", archive({"bin/sh": shell, "usr/local/bin/nvidia-smi": smi}))
         bare.write(
             "/etc/systemd/system/docker.service.d/image.conf",
             "[Service]\nExecStartPost=docker import /opt/image.tar localhost/gpus\n",

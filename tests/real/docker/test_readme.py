@@ -35,11 +35,14 @@ IDLE = "trap exit TERM; while :; do sleep 1; done"
 def assert_works(host, driver):
     assert_installed(host, driver)
     assert host.run("nvidia-smi --query-gpu=driver_version").stdout.strip() == driver.version
-    assert host.run(f"docker run --rm {GPU} ubuntu nvidia-smi -L").stdout == "/dev/nvidia0\n"
+    inside = host.run(f"docker run --rm {GPU} ubuntu sh -c 'nvidia-smi -L; cat /proc/mounts'").stdout
+    assert inside.startswith("/dev/nvidia0\n")
+    assert f"libnvidia-ml.so.{driver.version} " in inside
 
 
 def test_the_plays_set_a_host_up_and_converge_leaves_its_busy_driver_to_the_printed_rollout(tmp_path):
     with bare_host(tmp_path) as host:
+        host.run("dpkg --install /srv/mirror/debian13/x86_64/cuda-keyring_1.1-1_all.deb")  # the mirror is not signed
         host.run(f"apt-get update && apt-get install --yes docker.io docker-cli && docker tag {IMAGE} ubuntu")
         host.run(NOUVEAU)
         project = Project(tmp_path / "project", host, **install_tarball(tmp_path / "installed"))

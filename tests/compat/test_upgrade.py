@@ -9,7 +9,6 @@ import json
 from dataclasses import dataclass
 from pathlib import Path
 
-import jsonschema
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -24,7 +23,8 @@ from tests.compat.hosts import (
     read_files,
     write_config,
 )
-from tests.compat.versions import CHECKOUT, RELEASES, Run, controller, simulated
+from tests.compat.versions import RELEASES, Run, controller, simulated
+from tests.output_schemas import FLEET_REPORT
 from tests.unit.fakes.fake_host import FakeHost
 
 ASKED = "/var/lib/bcd-hostconfig/asked.json"
@@ -274,8 +274,7 @@ def test_the_report_history_of_the_release_is_continued(fleet, report, converge)
 
 def test_the_report_of_the_release_is_valid_and_can_be_rendered(current, fleet):
     document = fleet.report / "fleet.json"
-    schema = json.loads((CHECKOUT / "docs/fleet-report.schema.json").read_text())
-    jsonschema.validate(json.loads(document.read_text()), schema)
+    FLEET_REPORT.validate(json.loads(document.read_text()))
     page = f"{{{{ lookup('file', '{document}') | from_json | bettercompute.bcd.fleet_report_page }}}}"
     [result] = current.play([{"ansible.builtin.debug": {"msg": page}}], controller()).results("localhost")
     assert [host for host in fleet.hosts if host not in result["msg"]] == []

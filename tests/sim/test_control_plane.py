@@ -14,10 +14,10 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from jsonschema import Draft202012Validator
 
 from tests import pki
 from tests.manual import texts
+from tests.output_schemas import NODE_STATUS
 from tests.shown_output import assert_shown
 from tests.sim import controller
 from tests.sim.few_hosts import ISOLATED, SYSCTL, build, put_down, state_of
@@ -25,7 +25,6 @@ from tests.sim.profiles import machine
 from tests.sim.tree import PROFILES
 
 TOP = Path(controller.CHECKOUT)
-SCHEMA = Draft202012Validator(json.loads((TOP / "docs/node-status.schema.json").read_bytes()))
 FROM_FILES = ("-e", "bcd_node_spec_dir=specs")
 SWAPPINESS = "/proc/sys/vm/swappiness"
 ENV = ["T={{ 6 * 7 }}", "TEMPLATE={{ .Prompt }}", "TOKEN=5ecret"]
@@ -42,7 +41,7 @@ def send(hosts, playbook, specs, *arguments):
     played = hosts.play(playbook, *FROM_FILES, *arguments)
     statuses = {path.stem[:-3]: json.loads(path.read_bytes()) for path in hosts.scratch.glob("bcd-status/*")}
     for status in statuses.values():
-        SCHEMA.validate(status)
+        NODE_STATUS.validate(status)
     return played, statuses
 
 
@@ -188,7 +187,7 @@ def test_repeated_reordered_and_dropped_protobuf_specs_on_ansible_runner(tmp_pat
         text = (tmp_path / "status/gpu-01.json").read_text()
         with finished.stdout as output:
             assert "5ecret" not in text + output.read()
-        SCHEMA.validate(json.loads(text))
+        NODE_STATUS.validate(json.loads(text))
         return json.loads(text)
 
     first = run(10)

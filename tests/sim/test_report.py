@@ -9,13 +9,11 @@ import json
 from pathlib import Path
 from typing import Any
 
-import jsonschema
 import pytest
 
+from tests.output_schemas import FLEET_REPORT
 from tests.sim.report_fleet import LAYOUT, Fleet, hold
 from tests.unit.report import patches
-
-SCHEMA = Path(__file__).resolve().parents[2] / "docs" / "fleet-report.schema.json"
 
 
 def state_of(hosts: Fleet) -> dict[str, list[str]]:
@@ -50,7 +48,6 @@ def test_plan_and_status_report_the_state_of_every_host(tmp_path: Path) -> None:
     hosts.give("mig", bcd_converge_units={**units, "sysctl": {"vm.swappiness": 10}})
     hosts.take_down("down")
     before = state_of(hosts)
-    schema = jsonschema.Draft202012Validator(json.loads(SCHEMA.read_text(encoding="utf-8")))
     folder = hosts.scratch / "bcd-report"
 
     (folder / "history").mkdir(parents=True)
@@ -58,10 +55,10 @@ def test_plan_and_status_report_the_state_of_every_host(tmp_path: Path) -> None:
 
     planned = hosts.play("plan")
     plan = hosts.document()
-    schema.validate(plan)
+    FLEET_REPORT.validate(plan)
     asked = hosts.play("status", "-e", "bcd_report_keep=2")
     status = hosts.document()
-    schema.validate(status)
+    FLEET_REPORT.validate(status)
     assert state_of(hosts) == before
     assert plan["source"] == "plan"
     assert status["source"] == "status"

@@ -11,13 +11,13 @@ import shutil
 import sys
 
 import pytest
-from jsonschema import Draft202012Validator
 
 from tests import pki
 from tests.awx import server
 from tests.awx.launch import encode_specs, extra_variables
 from tests.awx.objects import filled, named
 from tests.compat.control_planes import WrittenFor13, assert_fills_and_empties
+from tests.output_schemas import NODE_STATUS
 from tests.sim import fleet
 from tests.sim.boot import DOWN
 from tests.sim.host import SimulatedHost
@@ -25,7 +25,6 @@ from tests.sim.test_runner import CHECKOUT, Awx, Job
 from tests.sim.tree import PROFILES
 
 pytestmark = pytest.mark.newest_core
-SCHEMA = Draft202012Validator(json.loads((CHECKOUT / "docs/node-status.schema.json").read_bytes()))
 SPECS = "bcd_node_specs_base64"
 SWAPPINESS = "/proc/sys/vm/swappiness"
 ENV = "PROMPT={{ 6 * 7 }} 5ecret"
@@ -59,7 +58,7 @@ def launch(awx: Awx, specs: dict, options: str = "") -> Job:
 def statuses_of(job: Job) -> dict:
     statuses = job.artifacts()["bcd_node_statuses"]
     for status in statuses.values():
-        SCHEMA.validate(status)
+        NODE_STATUS.validate(status)
     return statuses
 
 

@@ -9,7 +9,6 @@ import json
 import re
 
 import pytest
-from jsonschema import validate
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.service import reapply
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.families import exposition
@@ -22,7 +21,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.hugepages.
 )
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
 from tests.gpu.fake import RELEASE
-from tests.tools.paths import TOP
+from tests.output_schemas import FLEET_REPORT
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, snapshot
@@ -121,7 +120,7 @@ def test_every_output_reports_it_until_the_advice_is_followed(host, admin, site)
     assert problem in outputs["doctor"]
     assert problem in outputs["fleet.html"]
     document = json.loads(outputs["fleet.json"])
-    validate(document, json.loads((TOP / "docs/fleet-report.schema.json").read_text("utf-8")))
+    FLEET_REPORT.validate(document)
     assert document["summary"]["next_boot_broken"] == 1
 
     host.kernels.failing_builds.clear()

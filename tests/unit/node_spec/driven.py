@@ -10,7 +10,6 @@ from contextlib import suppress
 from types import SimpleNamespace
 
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
-from jsonschema import Draft202012Validator
 
 from ansible_collections.bettercompute.bcd.plugins.action import _converge, _devices
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
@@ -18,11 +17,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.requ
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.node_spec import source
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.action import ProgramAction
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
-from tests.tools.paths import TOP
+from tests.output_schemas import NODE_STATUS
 from tests.unit.app.run.guarded import GuardedHost
 from tests.unit.fakes.hold_host import uuids
 
-STATUS = Draft202012Validator(json.loads((TOP / "docs/node-status.schema.json").read_bytes()))
 read_inventory = info.inventory
 ACTIONS = {"host": (_converge, "host_section"), "devices": (_devices, "cdi_holds")}
 
@@ -74,7 +72,7 @@ class DrivenHost(GuardedHost):
         with suppress(source.InvalidSpec):
             self.role(part, check, **variables)
         status = json.loads((folder / "status/node-1.json").read_bytes())
-        STATUS.validate(status)
+        NODE_STATUS.validate(status)
         return status
 
     def send(self, spec, **options):

@@ -9,7 +9,6 @@ import json
 
 import pytest
 from ansible.errors import AnsibleConnectionFailure
-from jsonschema import Draft202012Validator
 
 from ansible_collections.bettercompute.bcd.plugins.modules.cdi_holds import OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.node_spec import source
@@ -21,9 +20,8 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.devices im
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.units import read_section
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
 from tests import pki
-from tests.tools.paths import TOP
+from tests.output_schemas import NODE_STATUS
 
-SCHEMA = Draft202012Validator(json.loads((TOP / "docs/node-status.schema.json").read_bytes()))
 WIRE = [{"unit": "sysctl", "settings": '{"vm.swappiness":10}'}]
 HOLD = {"allocationId": "a4", "binding": "BINDING_HOLD", "devices": [{"id": "0"}], "env": ["T={{ .5ecret }} é"]}
 BOTH = {"generation": 7, "host": WIRE, "devices": [HOLD]}
@@ -44,7 +42,7 @@ def node(tmp_path):
 
 def read_status(tmp_path):
     status = json.loads((tmp_path / "status/one.json").read_bytes())
-    SCHEMA.validate(status)
+    NODE_STATUS.validate(status)
     return status
 
 

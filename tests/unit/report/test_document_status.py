@@ -6,11 +6,9 @@
 from __future__ import annotations
 
 import json
-from functools import cache
 from pathlib import Path
 from typing import Any
 
-import jsonschema
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -19,26 +17,18 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report import do
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report import host_facts
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import places
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
+from tests.output_schemas import FLEET_REPORT
 from tests.unit.examples import examples
 
 from .plans import REBOOT, holds, plan, stuck, unit, waits
 
 SAMPLES = Path(__file__).parent / "samples"
-SCHEMA = Path(__file__).resolve().parents[3] / "docs" / "fleet-report.schema.json"
 CRASHED = {"failed": True, "msg": "no answer"}
-
-
-@cache
-def schema() -> jsonschema.Draft202012Validator:
-    """The published schema, which is one."""
-    found = json.loads(SCHEMA.read_text(encoding="utf-8"))
-    jsonschema.Draft202012Validator.check_schema(found)
-    return jsonschema.Draft202012Validator(found)
 
 
 def whole(document: dict[str, Any]) -> dict[str, Any]:
     """The document, which fits its schema and is JSON that any reader takes."""
-    schema().validate(document)
+    FLEET_REPORT.validate(document)
     assert json.loads(json.dumps(document, allow_nan=False)) == document
     json.dumps(document, ensure_ascii=False).encode("utf-8")
     return document
@@ -246,7 +236,7 @@ def test_pool_site_and_class_come_from_variables_or_are_null() -> None:
 @pytest.mark.parametrize("source", ["plan", "status"])
 def test_the_output_of_a_real_run_matches_the_schema(source: str) -> None:
     document = json.loads((SAMPLES / f"{source}.json").read_text(encoding="utf-8"))
-    schema().validate(document)
+    FLEET_REPORT.validate(document)
     assert document["source"] == source
     assert len(document["hosts"]) == 5
 

@@ -219,10 +219,9 @@ def test_a_host_that_never_used_health_is_not_checked(host):
 
 @pytest.mark.needs_ansible
 def test_a_finding_appears_everywhere_before_any_check_has_saved_it(host):
-    import jsonschema
-
     from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
     from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
+    from tests.output_schemas import FLEET_REPORT
 
     section()
     check()
@@ -238,7 +237,7 @@ def test_a_finding_appears_everywhere_before_any_check_has_saved_it(host):
     assert [warning.partition(":")[0] for warning in section()["warnings"]] == ["GpuUnhealthy"]
     for source, result in (("status", status), ("plan", section())):
         document = fleet_document({"gpu-1": result}, source=source)
-        jsonschema.validate(document, json.loads((TOP / "docs/fleet-report.schema.json").read_text()))
+        FLEET_REPORT.validate(document)
         entry = document["hosts"]["gpu-1"]
         assert [condition["type"] for condition in entry["conditions"]] == ["GpuUnhealthy"]
         assert [finding["code"] for finding in entry["health"]] == ["xid-79"]

@@ -5,10 +5,6 @@
 
 from __future__ import annotations
 
-import json
-from pathlib import Path
-
-import jsonschema
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
@@ -32,12 +28,12 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
+from tests.output_schemas import FLEET_REPORT
 from tests.unit.app.helper import helped
 from tests.unit.app.passes.test_rollout_gate import held_units, set_state
 from tests.unit.fakes.params import SECTION_OPTIONS
 from tests.unit.fakes.whole_host import VERSION, WholeHost
 
-SCHEMA = json.loads((Path(__file__).parents[4] / "docs/fleet-report.schema.json").read_text())
 OLD, NEW = {"sysctl": {"vm.swappiness": 10}}, {"sysctl": {"vm.swappiness": 20}}
 CHANGE, FAILURE = "swappiness: 10 to 20", "Xid 79"
 # The states to record and whether a run is alive; then the label, the host's state and words of the message.
@@ -93,7 +89,7 @@ def test_every_view_has_the_phase_the_reason_and_the_next_step(host, states, is_
 
     for source, result in (("plan", plan), ("status", status)):
         document = fleet_document({"a": result}, source=source)
-        jsonschema.validate(document, SCHEMA)
+        FLEET_REPORT.validate(document)
         assert document["hosts"]["a"]["state"] == state
         assert document["summary"]["converged"] == 0
         assert host_lines(document["hosts"]) == [f"a: {label}"]
@@ -131,7 +127,7 @@ def test_a_damaged_record_is_not_taken_for_none(host):
 def test_a_wait_for_a_rollout_never_points_to_max_disruption(host):
     result = converge(NEW)
     document, table = fleet_document({"a": result}), PassReport()
-    jsonschema.validate(document, SCHEMA)
+    FLEET_REPORT.validate(document)
     table.add("a", result)
     finish, *waits = describe_for_task(result, "a")
     assert "bettercompute.bcd.rollout" in finish

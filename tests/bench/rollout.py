@@ -21,6 +21,7 @@ from pathlib import Path
 from tests.bench.cgroups import Groups
 from tests.bench.fleet import JOIN_GROUPS, TRIVIAL_MODULE
 from tests.bench.measure import Figure, install_release, long_step, medians, progress, report, write_play
+from tests.compat.versions import RELEASES
 from tests.sim import controller, driver_rollout
 from tests.sim.driver_rollout import GOOD, OLD, Pool, section
 from tests.sim.few_hosts import RECORDS
@@ -29,6 +30,9 @@ RESULTS = ("ok:", "changed:", "skipping: [", "included:")
 PATCH = "bettercompute.bcd.patch"
 STATUS = "bettercompute.bcd.status"
 POOL_SIZE = 20  # of the patch run, with which a larger pool is compared
+# The goal is the cost of release 1.3.0, as a multiple of the newest release's. Add each new release: 1.4.0 costs 1.16
+# times as much as 1.3.0, and 1.5.0 costs 0.90 times as much as 1.4.0.
+COST_OF_1_3 = {"a961f051": 0.86 / 0.90}
 ROLLOUT = "bettercompute.bcd.rollout"
 UNATTENDED = {
     "bcd_converge_units": section(OLD),
@@ -110,6 +114,7 @@ def measure(hosts):
 def _against_release(run, scratch, empty):
     """Let the checkout and the newest release each take the same hosts from OLD to GOOD, and from GOOD to OLD."""
     settings = {"checkout": {}, "release": {"ANSIBLE_COLLECTIONS_PATH": install_release(scratch / "release")}}
+    goal = COST_OF_1_3[RELEASES[-1]]
     run(ROLLOUT, OLD, **settings["release"])  # the hosts cache its program
     cpu, lines = Counter(), Counter()
     for name, version in (("release", GOOD), ("checkout", OLD), ("checkout", GOOD), ("release", OLD)):
@@ -117,8 +122,7 @@ def _against_release(run, scratch, empty):
         cpu[name] += seconds - empty
         lines[name] += len(output)
     return [
-        # The goal is the cost of release 1.3.0, and 1.4.0 costs 1.16 times that.
-        Figure("controller CPU for a driver change", cpu["checkout"] / cpu["release"], at_most=0.86, of_release=True),
+        Figure("controller CPU for a driver change", cpu["checkout"] / cpu["release"], at_most=goal, of_release=True),
         Figure("lines of default output", lines["checkout"] / lines["release"], at_most=1, of_release=True),
     ]
 

@@ -26,6 +26,7 @@ APPLIED = "/var/lib/bcd-hostconfig/applied.json"
 RESULT = {
     "changed",
     "diff",
+    "state",
     "units",
     "unconverged",
     "todo",

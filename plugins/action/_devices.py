@@ -27,8 +27,9 @@ VARIABLES = {
     for name in cdi_holds.ActionModule.OPTIONS.keys() - {"acknowledge", "planned_changes", *devices.FROM_NODE_SPEC}
 }
 JOURNAL_FAILED = "Cannot read or update the event journal. To find the cause, run the doctor playbook."
+NOT_MANAGED = "No variable or spec defines holds for this host."
 NOT_IN_IMAGE = "Holds need the running host, so target: image leaves them alone."
-NO_HOLDS = {"assignments": None, "signed_spec": None}  # whatever module_defaults say
+NO_HOLDS = dict.fromkeys(("assignments", "signed_spec", "passthrough", "instances"))  # whatever module_defaults say
 
 
 class ActionModule(cdi_holds.ActionModule):
@@ -75,7 +76,7 @@ class ActionModule(cdi_holds.ActionModule):
         if options is None:
             if not self._task.check_mode and devices.delivers_conditions(host):
                 return self._deliver_conditions(host)
-            return skipped("No variable or spec defines holds for this host.")
+            return add_warnings(skipped(NOT_MANAGED), devices.ignored_variables(host))
         if call.args.get("plan"):
             return self._run_after_units(options, host, "bcd_plan")
         fail_on = devices.read_fail_on(host)

@@ -64,7 +64,7 @@ options:
       limits:
         description:
           - Host resources to reserve with the devices. For V(BINDING_HOLD), the systemd slice
-            C(bcd-alloc-<allocation_id>.slice) enforces them on cgroup v2.
+            C(bcd-alloc-<allocation_id>.slice) enforces them on cgroup v2. Nothing enforces them on pods.
           - The hold is bound only if its memory and huge pages fit beside the other holds and the virtual machines.
             Otherwise it fails with V(resources-exhausted).
         type: dict

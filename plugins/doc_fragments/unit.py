@@ -14,7 +14,7 @@ options:
   state:
     description:
       - V(present) applies the settings. Settings that are omitted are not managed.
-      - V(absent) stops managing the unit and requires no other option. It does not restore the host's earlier
+      - V(absent) stops managing the whole unit and needs no other option. It does not restore the host's earlier
         configuration. RV(ignore:notes) lists anything that is left in place.
       - V(gathered) changes nothing, takes no lock and ignores the other options. It returns the host's current
         settings in RV(ignore:gathered), as options that can be passed back to the module without changing a live value.
@@ -27,7 +27,8 @@ options:
       - If V(true), a section that lacks the unit removes it, such as that of the C(bcd_converge) role. If the removal
         would disturb workloads, it waits until it is asked for by name.
       - If V(false), such a section leaves the unit alone unless it is signed, and only O(state=absent) removes it.
-      - In both cases the task replaces all settings of the unit, and so does a section that lists it.
+      - In both cases the task replaces all settings of the unit, and so does a section that lists it. With V(false),
+        the task warns of those that it drops.
     type: bool
     default: true
     version_added: 1.2.0

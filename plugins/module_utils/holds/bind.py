@@ -314,7 +314,17 @@ class Binder:
             steps[0]._replace(note=others and Advice(f"{name} is bound although {others}.")), *steps[1:]
         )
         finish_bind(context, held)
-        context.note(*env_notes(wanted))
+        context.note(*env_notes(wanted), *_pod_notes(wanted))
+
+
+def _pod_notes(wanted: Assignment) -> list[str]:
+    """Name the parts of a Kubernetes assignment that reach no pod. Its other limits still book memory."""
+    limits = wanted.limits or Limits()
+    given = {"cpus": limits.cpus, "cpu_millis": limits.cpu_millis, "env": wanted.env}
+    keys = [key for key, value in given.items() if value]
+    if wanted.binding != KUBERNETES or not keys:
+        return []
+    return [f"{wanted.allocation}: Pods do not get the hold's {', '.join(keys)}. Use the pod's own spec instead."]
 
 
 class Booking:

@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from ..engine.plan import PlanBuilder
 from ..engine.step import write
 from ..errors import NotKnownYet, NotReady, StepFailed
+from ..formats.text import join_first
 from ..nvidia.gpu import Card, parent_gpu
 from . import cdi_spec, slices
 from .aliases import is_alias
@@ -25,6 +26,10 @@ from .events import Journal, bound_event, failed_event
 from .kubernetes_releases import ReleaseOutcomes
 from .record import DAMAGED_SUFFIX, HOLD_FILES, record_path
 from .state import BINDING, BOUND, Held, State
+
+HOW_TO_CHANGE = (
+    "To change the hold, stop its workload. Then give it a new allocation_id, or remove it from the list for one run."
+)
 
 
 class PlanContext:
@@ -50,6 +55,7 @@ class PlanContext:
         self.wanted = wanted
         self.releases = releases
         self.notes: dict[str, None] = {}
+        self.warnings: list[str] = []  # on input that is not applied, repeated in every pass
         self.failures: list[dict[str, str]] = []
         self._cards: Mapping[str, Card] | None = None
 
@@ -104,7 +110,8 @@ def fill_from_assignment(context: PlanContext, held: Held, assignment: Assignmen
 
 
 def _plan_kept_hold(context: PlanContext, held: Held, assignment: Assignment) -> None:
-    _report_ignored_changes(context, held, assignment)
+    is_edited = _report_ignored_changes(context, held, assignment)
+    _report_passthrough(context, held)
     if unsafe := env_error(held):  # bound by an earlier release
         context.note(f"{held.allocation}: {unsafe} The hold keeps its env file until it is released.")
     plan_slice(context, held)
@@ -121,6 +128,8 @@ def _plan_kept_hold(context: PlanContext, held: Held, assignment: Assignment) ->
         message = f"{held.allocation}: {resolved.message}. The hold is kept and waits for the device to return."
         context.builder.wait("NotReady", message)
         return
+    if not is_edited:
+        _report_unknown_devices(context, held, assignment)
     observed = context.observed
     visible = [device.visible for device in resolved]
     _ensure_file(
@@ -200,8 +209,8 @@ def _restore_env(context: PlanContext, held: Held) -> None:
         _ensure_file(context, path, cdi_spec.render_env_file(held, visible, context.observed.mps), held.env_text, held)
 
 
-def _report_ignored_changes(context: PlanContext, held: Held, wanted: Assignment) -> None:
-    """Add a note, or in a complete spec a failure, if the assignment differs from the hold, which cannot change."""
+def _report_ignored_changes(context: PlanContext, held: Held, wanted: Assignment) -> bool:
+    """Return whether the assignment differs from the hold. That is a warning, or in a complete spec a failure."""
     pairs = {
         "binding": (held.binding, wanted.binding),
         "devices": ({one.id for one in held.devices}, {one.id for one in wanted.devices}),
@@ -213,12 +222,33 @@ def _report_ignored_changes(context: PlanContext, held: Held, wanted: Assignment
         del pairs["devices"]
     changed = [name for name, (bound, requested) in pairs.items() if bound != requested]
     if not changed:
-        return
-    message = (
-        f"The assignment changed its {', '.join(changed)}, but a bound hold cannot change. "
-        "Release it and assign it again."
-    )
+        return False
+    message = f"The assignment changed its {', '.join(changed)}, but a bound hold stays as it is. {HOW_TO_CHANGE}"
     if context.section.complete:
         context.fail(held.allocation, Failure("hold-differs", message))
     else:
-        context.note(f"{held.allocation}: {message}")
+        context.warnings.append(f"{held.allocation}: {message}")
+    return True
+
+
+def _report_unknown_devices(context: PlanContext, held: Held, wanted: Assignment) -> None:
+    """Warn if the hold's devices are present, and yet the assignment's could not be bound."""
+    try:
+        resolved = resolve_devices(wanted.devices, context.cards(), context.section.slots)
+    except (NotKnownYet, NotReady):  # a GPU of another hold does not answer
+        return
+    if isinstance(resolved, Failure):
+        devices = join_first((device.id for device in held.devices), 3)
+        context.warnings.append(
+            f"{held.allocation}: The assignment is not applied: {resolved.message}. The hold keeps {devices}. "
+            "Correct the input, or release the hold."
+        )
+
+
+def _report_passthrough(context: PlanContext, held: Held) -> None:
+    for gpu, instance in context.section.passthrough.items():
+        if any(parent_gpu(device.id) == gpu for device in held.devices):
+            context.warnings.append(
+                f"{held.allocation}: passthrough gives {gpu} to {instance}, but this hold keeps it. "
+                "Release the hold, or remove the GPU from passthrough."
+            )

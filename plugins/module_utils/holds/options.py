@@ -40,6 +40,11 @@ def normalize_options(options: Mapping[str, Any]) -> dict[str, Any]:
     return normalized
 
 
+def ignored_warning(name: str, assignments: str) -> str:
+    """Return the warning for an option or variable that is given without the one named `assignments`."""
+    return f"Ignoring {name}, because {assignments} is not set. Set that to the complete list of holds too."
+
+
 def _normalize_fields(given: Mapping[Any, Any], fields: tuple[Field, ...], where: str) -> dict[Any, Any]:
     by_name = {field.option: field for field in fields}
     normalized = dict(normalize_keys(given, by_name, where))

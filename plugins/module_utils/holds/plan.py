@@ -30,6 +30,7 @@ from .rejected import as_assignment, with_rejected_holds
 from .state import RELEASES, SLICES, Held, State
 
 WELL_FORMED = (*BINDINGS, "BINDING_INSTANCE", "BINDING_NODE")  # the last two are unsupported, but not typos
+NOT_COMPARED = "Without root, the host's holds are neither compared with the list nor released. Set become: true."
 
 
 def plan(section: Section, observed: State, history: History) -> Plan:
@@ -61,6 +62,9 @@ def plan(section: Section, observed: State, history: History) -> Plan:
         journal.settle(builder, section.acknowledge)
     for condition in observed.plugin_conditions:
         builder.condition(condition.type, condition.reason, condition.message)
+    if observed.held and not observed.root:
+        builder.warn(NOT_COMPARED)
+    builder.warn(*context.warnings)
     builder.advise(*context.notes)
     builder.add_result("held", sorted(observed.held))
     builder.add_result("releasing", [release.allocation for release in observed.releases])
@@ -96,7 +100,7 @@ def _protected_holds(section: Section, observed: State, builder: PlanBuilder) ->
     for name, held in observed.held.items():
         culprit = next((malformed[device.id] for device in held.devices if device.id in malformed), None)
         if culprit and name not in settled and not held.error:
-            builder.note(f"Not releasing {name} while the assignment {culprit}, which names its device, is malformed.")
+            builder.warn(f"Not releasing {name}: {culprit} names its device, but is malformed. Correct or remove that.")
             protected[name] = as_assignment(held)
     return protected
 

@@ -11,6 +11,7 @@ from typing import Any
 from ansible.module_utils.parsing.convert_bool import boolean
 
 from ...module_utils.app.run.summary import FAIL_ON
+from ...module_utils.holds.options import ignored_warning
 from ..node_spec.source import read_node_spec, spec_options
 from ..variables import UNSET, InvalidVariable, Variables
 from .options import read_choice
@@ -56,6 +57,20 @@ def _read_options(host: Variables, spec: Mapping[str, Any], without: tuple[str, 
         else:
             values[name] = host.get(PREFIX + name)
     return {name: value for name, value in values.items() if value is not UNSET}
+
+
+def ignored_variables(host: Variables) -> list[str]:
+    """Return the warnings for a host whose holds are not managed. A control plane's next spec may bring some."""
+    name = f"{PREFIX}passthrough"
+    if OWN_SPEC in host.values or SIGNED_SPEC in host.values:
+        return []
+    try:
+        is_ignored = host.get(name) not in (UNSET, None, [], "") and not spec_options(host)
+    except InvalidVariable:  # nothing reads it
+        return []
+    if not is_ignored:
+        return []
+    return [f"{host.values['inventory_hostname']}: {ignored_warning(name, ASSIGNMENTS)}"]
 
 
 def read_acknowledgement(host: Variables) -> dict[str, Any]:

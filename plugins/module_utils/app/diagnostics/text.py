@@ -234,6 +234,8 @@ def _format_devices(result: Result) -> Iterator[str]:
         yield from wrapped(f"  {devices['state'].lower()}: ", devices["message"])
     for condition in (devices or {}).get("conditions", ()):
         yield from wrapped("  ", _describe_condition(condition))
+    for note in (devices or {}).get("advice", ()):
+        yield from wrapped("  warning: ", note)
     for line in describe_releases(devices or {}, planned=True):
         yield from wrapped("  ", line)
 

@@ -296,4 +296,5 @@ def _drop_events_and_retry(options: HoldsOptions) -> dict[str, Any]:
         raise StepFailed(f"{error.message} {note}") from None
     events = [*oldest, *result["events"]]
     journal = {"waiting": len(events), "dropped": len(oldest)}
-    return {**result, "changed": True, "events": events, "journal": journal, "notes": [*result["notes"], note]}
+    messages = {key: [*result.get(key, ()), note] for key in ("notes", "warnings")}
+    return {**result, "changed": True, "events": events, "journal": journal, **messages}

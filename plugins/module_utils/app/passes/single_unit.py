@@ -26,13 +26,19 @@ from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
 from .undone import undone_warnings
 
+GATHERS = "{unit}: state: gathered only reads, and ignores {options}. To apply settings, use state: present."
+REMOVES_ALL = (
+    "{unit}: state: absent removes the whole unit, and ignores {options}. To keep a part, use state: present with "
+    "the settings that stay."
+)
+
 
 def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     """Return the result of a unit's module for its validated options. Never raises BcdError."""
     if params["state"] == "gathered":
         from ..run.gather import gathered_result
 
-        return gathered_result(catalog(unit))
+        return _warn_of_settings(gathered_result(catalog(unit)), unit, params, GATHERS)
 
     exclusive = params.get("exclusive") is not False
     absent = params["state"] == "absent"
@@ -58,8 +64,22 @@ def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_
     if params.get("target") == "image":
         from .image import image_unit_result
 
-        return image_unit_result(unit, catalog, request, check_mode)
-    return unit_result(unit, catalog, request, check_mode)
+        result = image_unit_result(unit, catalog, request, check_mode)
+    else:
+        result = unit_result(unit, catalog, request, check_mode)
+    # Only while there is something to remove: a task whose state is a variable keeps its settings.
+    if absent and exclusive and result.get("removal") in ("done", "planned", "waiting"):
+        return _warn_of_settings(result, unit, params, REMOVES_ALL)
+    return result
+
+
+def _warn_of_settings(result: dict[str, Any], unit: str, params: Mapping[str, Any], message: str) -> dict[str, Any]:
+    """Add a warning if the task has settings. `repository` does not count, because module_defaults often has it."""
+    options = [field.option for field in fields_of(unit) if field.option != "repository"]
+    given = [option for option in options if params.get(option) not in (None, [], {})]
+    if not given:
+        return result
+    return with_warnings(result, [*result.get("warnings", ()), message.format(unit=unit, options=", ".join(given))])
 
 
 def unit_context(params: Mapping[str, Any]) -> RunContext:

@@ -210,7 +210,12 @@ def _plan_host(options: SectionOptions) -> dict[str, Any]:
 def _plan_devices(options: HoldsOptions) -> dict[str, Any]:
 
     result = run_holds(options, True)
-    return {**result["section"], **{key: result[key] for key in DEVICE_KEYS if key in result}}
+    status = {**result["section"], **{key: result[key] for key in DEVICE_KEYS if key in result}}
+    conditions = [condition["message"] for condition in result["conditions"]]
+    warnings = [note for note in result["notes"] if note in result.get("warnings", ())]
+    if advice := [warning for warning in warnings if warning not in conditions]:
+        status["advice"] = advice
+    return status
 
 
 def _worst_state(parts: list[Mapping[str, Any]]) -> str:

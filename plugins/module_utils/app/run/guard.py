@@ -135,7 +135,7 @@ def refuse_older_section(
         elif catalog(unit).takes_gpus and is_stricter(agent_limit(asked), options.max_disruption):
             losses.append(f"raise max_disruption for {unit}")
         elif isinstance(named[unit], Mapping):
-            losses += [f"remove {path}" for path in _dropped(before.get(unit), named[unit], unit)]
+            losses += [f"remove {path}" for path in dropped_settings(before.get(unit), named[unit], unit)]
     _refuse(options, "host", records, losses)
 
 
@@ -147,12 +147,12 @@ def refuse_older_holds(options: HoldsOptions, held: Collection[str], records: St
     _refuse(options, "devices", records, [f"release {name}" for name in sorted(gone)])
 
 
-def _dropped(before: Any, after: Any, path: str) -> Iterator[str]:
+def dropped_settings(before: Any, after: Any, path: str) -> Iterator[str]:
     """Yield the path of each key and list item that the settings `before` have and those `after` lack."""
     if isinstance(before, Mapping) and isinstance(after, Mapping):
         for key, value in before.items():
             if key in after:
-                yield from _dropped(value, after[key], f"{path} {key}")
+                yield from dropped_settings(value, after[key], f"{path} {key}")
             else:
                 yield f"{path} {key}"
     elif isinstance(before, list) and isinstance(after, list):

@@ -25,7 +25,7 @@ from ...holds.assignment import FIELDS, KUBERNETES, RESERVED_VARIABLES
 from ...holds.assignment import check as check_assignments
 from ...holds.cdi_spec import ENV_FILES
 from ...holds.events import failed_event as event
-from ...holds.options import normalize_options
+from ...holds.options import ignored_warning, normalize_options
 from ...holds.probe import read_cards
 from ...holds.probe import read_held as read_holds
 from ...holds.rejected import split_assignments
@@ -161,6 +161,8 @@ def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool
     if options.assignments is not None:
         options, warnings = _admit_input(options, records)
         older = guard.older_warnings(options, "devices", records)
+    else:
+        warnings = _ignored_without_assignments(options)
     selections = Selections(lambda: records.accepted_input().get("selections") or {})
     given = options = _resolved(options, host, selections)
     if options.origin.is_replay:
@@ -203,6 +205,12 @@ def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool
         is_stale=bool(older) and is_refused(outcome),
     )
     return _with_observed_generation(finished, options.generation, host)
+
+
+def _ignored_without_assignments(options: HoldsOptions) -> list[str]:
+    """Warn of virtual machines. The other options may well come from module_defaults."""
+    given = {"passthrough": options.passthrough, "instances": options.instances}
+    return [ignored_warning(name, "assignments") for name, value in given.items() if value]
 
 
 def _admit_input(options: HoldsOptions, records: StateFiles) -> tuple[HoldsOptions, list[str]]:

@@ -144,6 +144,8 @@ class Sharing:
         given: Entries = {}
         if mode == "remove":
             new, warnings = remove(unit, rules, old, settings or {})
+        elif mode == "replace" and settings is None:  # the task removes the whole unit
+            new, warnings = Managed({}, {}, {}), []
         else:
             try:
                 given = self._checked_entries(unit, rules, settings or {}, mode)
@@ -282,6 +284,11 @@ def remove(unit: str, rules: Shareable, old: Managed, given: Mapping[str, Any]) 
     withdrawn = rules.selected(given, old.shared)
     shared = {name: value for name, value in old.shared.items() if name not in withdrawn}
     warnings = []
+    if all(value in ([], {}) for value in given.values()):
+        warnings.append(
+            f"{unit}: Nothing is removed, because the task names no setting. Name those to remove, or set "
+            "exclusive: true to remove the whole unit."
+        )
     if kept := named & old.section.keys():
         warnings.append(f"{unit}: Not removing {_join_names(kept)}, which the host's section (role bcd_converge) sets.")
     return Managed(entries, old.section, shared), warnings

@@ -12,11 +12,12 @@ from ...engine.host import Host
 from ...engine.outcome import Outcome
 from ...engine.state_files import StateFiles
 from ...errors import Refused
+from ...formats.text import join_first
 from ...trust.config import config_warnings
-from .accepted_input import is_accepted, is_left_to_rollout, remember_units, unit_options
+from .accepted_input import is_accepted, is_left_to_rollout, is_refused, remember_units, unit_options
 from .agreement import agreed_node, agreed_unit
 from .gate import apply_gate
-from .guard import admit_signed
+from .guard import admit_signed, dropped_settings
 from .numbering import with_numbering
 from .options import Origin, SingleUnitRequest
 from .order import Catalog, reconcile_unit
@@ -43,6 +44,7 @@ def reconcile_single_unit(
         settings = sharing.for_task(unit, signed[unit], "signed")
     else:
         settings = sharing.for_task(unit, request.settings, _sharing_mode(request))
+    unmerged = _unmerged_warnings(unit, request, catalog, records)
     owners = {} if settings is None else _new_owners(unit, request, catalog)
     records.options(
         lambda name: {**unit_options(request.max_disruption, [name], records), **owners_part(records, owners)}
@@ -55,9 +57,25 @@ def reconcile_single_unit(
     if not (host.predicted or is_held) and is_accepted(unit_request, outcome, records):
         remember_units(request.max_disruption, [unit], records)
         save_owners(records, owners)
+    if is_refused(outcome):
+        unmerged = []
     if unit_request.leaves:
         outcome = as_removal(outcome, was_applied, records, host.predicted)
-    return outcome, [*config_warnings(host), *outcome.warnings, *sharing.finish({unit: outcome})]
+    return outcome, [*config_warnings(host), *outcome.warnings, *unmerged, *sharing.finish({unit: outcome})]
+
+
+def _unmerged_warnings(unit: str, request: SingleUnitRequest, catalog: Catalog, records: StateFiles) -> list[str]:
+    """Warn if a task with `exclusive: false` drops settings, because its unit cannot merge them."""
+    if request.exclusive or request.signed_spec is not None or catalog(unit).sharing:
+        return []
+    dropped = [path.strip() for path in dropped_settings(records.accepted_units().get(unit), request.settings, "")]
+    if not dropped:
+        return []
+    warning = (
+        f"{unit}: This unit does not merge settings, even with exclusive: false, so the task drops "
+        f"{join_first(dropped, 5)}. To keep them, put all its settings in one task."
+    )
+    return [warning]
 
 
 def _sharing_mode(request: SingleUnitRequest) -> str:

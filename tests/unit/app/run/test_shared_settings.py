@@ -107,7 +107,7 @@ def test_a_task_changes_and_removes_only_its_own_keys_in_any_spelling(host):
     sysctl({"vm/swappiness": 5})
     assert lines(host) == [f"{FORWARD} = 1", f"{SWAP} = 5"]
     assert sysctl({SWAP: None}, state="absent")["changed"]
-    assert_quiet(host, lambda: sysctl({SWAP: 5}, state="absent"), lambda: sysctl(None, state="absent"))
+    assert_quiet(host, lambda: sysctl({SWAP: 5}, state="absent"))
     assert lines(host) == [f"{FORWARD} = 1"]
     assert sysctl({FORWARD: 1}, state="absent")["removal"] == "done"
     assert BOOT not in host.files

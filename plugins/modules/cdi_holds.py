@@ -15,8 +15,10 @@ description:
     C(_).
   - Holds that are no longer listed are released before new ones are bound, so a GPU can move between allocations in one
     run.
-  - A hold does not change until it is released. At every boot, C(bcd-holds.service) restores its slice, env file and
-    CDI spec before the container runtimes start. The first hold installs that service, and the last release removes it.
+  - A hold does not change until it is released, and every run warns of an edited assignment. To apply the edit, stop
+    the workload and give the assignment a new C(allocation_id).
+  - At every boot, C(bcd-holds.service) restores a hold's slice, env file and CDI spec before the container runtimes
+    start. The first hold installs that service, and the last release removes it.
   - A new hold waits while Docker runs without CDI and no other runtime could use it.
   - An assignment that cannot be fulfilled is listed in RV(failures), and the others are still bound. Unless O(fail_on)
     is set, the task fails only on invalid options, on an older O(generation) that would release a hold, or if the host
@@ -235,19 +237,20 @@ author:
 """
 
 EXAMPLES = r"""
-- name: Hold a GPU with CPUs and memory
+- name: Hold the first GPU with CPUs and memory
   bettercompute.bcd.cdi_holds:
+    fail_on: failed  # by default, the play goes on after a failed assignment
     generation: 42
     assignments:
       - allocation_id: alloc_01jz8k2v
         reservation_id: rsv_01jz8k1q
         binding: BINDING_HOLD
         devices:
-          - id: GPU-5f1c2a90-0000-4000-8000-000000000001
+          - id: "0"
         limits:
           cpus: 0-15
           mems: "0"
-          memory_bytes: 68719476736
+          memory_bytes: 64G
   register: held
 
 - name: Acknowledge the events
@@ -256,6 +259,7 @@ EXAMPLES = r"""
 
 - name: Release all holds
   bettercompute.bcd.cdi_holds:
+    fail_on: failed
     assignments: []
 """
 
@@ -441,7 +445,8 @@ steps:
   elements: dict
 notes:
   description:
-    - Informational messages that do not affect the state, such as a change that cannot apply until a hold is released.
+    - Messages that do not affect the state. One on input that is not applied, such as an edited assignment, is also a
+      warning.
   returned: always
   type: list
   elements: str

@@ -140,7 +140,12 @@ author:
 """
 
 EXAMPLES = r"""
-- name: Join a GPU worker to a cluster
+- name: Allow the cluster, which gets root access to the host
+  bettercompute.bcd.host_config:
+    allowed_clusters:
+      - https://10.0.0.1:6443#sha256:8a1f0c3e5b7d9f2a4c6e8b0d1f3a5c7e9b2d4f6a8c0e1b3d5f7a9c2e4b6d8f0a
+
+- name: Join a GPU worker to the cluster
   bettercompute.bcd.k8s_join:
     api_server: https://10.0.0.1:6443
     ca_cert_sha256: 8a1f0c3e5b7d9f2a4c6e8b0d1f3a5c7e9b2d4f6a8c0e1b3d5f7a9c2e4b6d8f0a

@@ -63,6 +63,7 @@ UNIT = {
 }
 SECTION = {
     "changed": False,
+    "state": "converged",
     "units": [],
     "unconverged": [],
     "todo": [],

@@ -15,34 +15,34 @@ from .names import INPUTS, NODE_SPECS, TRUE
 from .units import OVERRIDES, SIGNED_SPEC, UNITS, WIRE_UNITS
 
 
-def _named(*prefixes: str) -> set[str]:
-    return {f"{prefix}_{name}" for prefix in prefixes for name in INPUTS[prefix].split()}
+def _named(*subjects: str) -> set[str]:
+    return {f"bcd_{subject}_{name}" for subject in subjects for name in INPUTS[f"bcd_{subject}"].split()}
 
 
 SOURCES = {UNITS, WIRE_UNITS, SIGNED_SPEC}
 SECTION = {*SOURCES, OVERRIDES, *NODE_SPECS}
-HOLDS = _named("bcd_devices") | {"bcd_config_condition_events"}
+HOLDS = _named("devices") | {"bcd_config_condition_events"}
 LABELS = {"bcd_labels", "bcd_fleet_discovery"}
-ROLES = _named("bcd_converge", "bcd_node") | HOLDS | LABELS
-REPORT = _named("bcd_report") | {"bcd_pool", "bcd_site", "bcd_class"}
-MAINTENANCE = _named("bcd_verify") | {"bcd_pool", "bcd_site", "bcd_converge_max_disruption"}
+ROLES = _named("converge", "node") | HOLDS | LABELS
+REPORT = _named("report") | {"bcd_pool", "bcd_site", "bcd_class"}
+MAINTENANCE = _named("verify") | {"bcd_pool", "bcd_site", "bcd_converge_max_disruption"}
 NOT_FOR_ROLLOUT = {f"bcd_converge_{name}" for name in "fail_on force_leave ignore_rollout mode spare_driver".split()}
 # Beside the options in maintenance_settings.py
 READS = {
     "adopt": {"bcd_adopt_file"},
     "converge": ROLES,
-    "doctor": _named("bcd_doctor") | {"bcd_verify_expected_rdma_ports", "bcd_verify_expected_rdma_rate"},
-    "enroll": _named("bcd_enroll", "bcd_config", "bcd_helper", "bcd_agent", "bcd_device_plugin", "bcd_program"),
-    "health": _named("bcd_health") | {"bcd_pool"},
+    "doctor": _named("doctor") | {"bcd_verify_expected_rdma_ports", "bcd_verify_expected_rdma_rate"},
+    "enroll": _named("enroll", "config", "helper", "agent", "device_plugin", "program"),
+    "health": _named("health") | {"bcd_pool"},
     "node_specs": ROLES,
     "patch": MAINTENANCE | SECTION,
     "plan": ROLES | REPORT,
     "reboot": MAINTENANCE | SECTION,
     "reset": MAINTENANCE,
-    "rollout": MAINTENANCE | SECTION | LABELS | (_named("bcd_converge", "bcd_rollout") - NOT_FOR_ROLLOUT),
+    "rollout": MAINTENANCE | SECTION | LABELS | (_named("converge", "rollout") - NOT_FOR_ROLLOUT),
     "status": REPORT,
     "uninstall": {f"{SHARED}dry_run"},
-    "verify": _named("bcd_verify"),
+    "verify": _named("verify"),
 }
 
 

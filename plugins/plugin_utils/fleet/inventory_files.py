@@ -14,6 +14,7 @@ import yaml
 from .sources import EXTENSIONS, SNIFFED_BYTES, has_fleet_name
 
 USUAL_NAMES = ("hosts", "inventory")
+NOT_IN_USE = (".example", ".sample", ".dist", ".template", ".bak", ".old", ".orig", "~")
 GROUP_KEYS = {"hosts", "children", "vars"}
 INI_SECTION = re.compile(r"\[[^:\]\s]+(:children|:vars)?\]\s*([#;].*)?")
 INI_HOST = re.compile(r"[\w.:\[\]-]*[\w\]](\s+(\w+=|#).*)?")
@@ -30,7 +31,7 @@ def find_other_inventory(folder: str, sources: Iterable[str]) -> str:
 
 
 def _is_inventory(path: str) -> bool:
-    if not os.path.isfile(path):
+    if path.endswith(NOT_IN_USE) or not os.path.isfile(path):
         return False
     try:
         with open(path, encoding="utf-8", errors="replace") as file:

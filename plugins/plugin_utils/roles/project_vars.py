@@ -65,13 +65,16 @@ class Project:
             return Missed()
         missed: dict[str, set[str]] = {}
         is_harmful = False
+        lacks_window = False
         for host, paths in self._declared_variables(hosts).items():
             actual = self._hostvars.raw_get(host)
             values = {**actual, **{name: self.play[name] for name in self._set_by_play if name in self.play}}
             wanted = self._wanted_names(playbook, route, list(paths), values)
             for name in self._ignored_names(host, wanted, actual):
                 missed.setdefault(paths[name], set()).add(name)
-                is_harmful = is_harmful or _would_harm(playbook, name, values)
+                if _would_harm(playbook, name, values):
+                    is_harmful = True
+                    lacks_window = lacks_window or (name.endswith("_window") and name not in actual)
         if not missed:
             return Missed()
 
@@ -87,9 +90,11 @@ class Project:
         if not (route.folders and is_harmful):
             return Missed()
         # Ansible gives the other inventory's variables to the importing playbook too, and the site may rely on that.
+        # Only a reboot without any window is too harmful to risk.
         return Missed(
-            f"{problem} They belong to the inventory {other}. If this run needs them, set them in its own inventory. "
-            f"Otherwise set {OVERRIDE}: true there."
+            f"{problem} They may be only for the inventory {other}. If this run needs them, set them in its own "
+            f"inventory. Otherwise set {OVERRIDE}: true there.",
+            is_harmful=lacks_window,
         )
 
     def _describe_copy(self, paths: list[str]) -> str:

@@ -169,14 +169,21 @@ def test_a_roles_default_does_not_hide_a_lost_variable(check):
     ],
 )
 def test_a_folder_beside_another_inventory_is_that_inventorys(check, name, text):
-    files = {name: text, "group_vars/all.yml": WINDOW}
-    assert check(files, typed="bettercompute.bcd.reboot") == []
+    assert check({name: text, "group_vars/all.yml": WINDOW}, typed="bettercompute.bcd.reboot") == []
 
-    (warning,) = check(files)  # the site's own plays get the variable
+    (warning,) = check({"group_vars/all.yml": "bcd_reboot_timeout: 900"})  # the site's own plays get the variable
 
-    assert f"belong to the inventory {name}." in warning
+    assert f"only for the inventory {name}." in warning
     assert "move" not in warning.lower()
     assert check({"inventories/group_vars/all.yml": "bcd_ignore_project_vars: true"}) == []
+
+
+@pytest.mark.parametrize(("own", "then"), [(ALWAYS, "warns"), ("bcd_ignore_project_vars: true", "silent")])
+def test_an_import_without_any_window_stops_beside_another_inventory(check, verdict, own, then):
+    with pytest.raises(AnsibleLookupError, match=r"only for the inventory dev\.ini"):
+        check({"dev.ini": HOSTS, "group_vars/all.yml": WINDOW})
+
+    assert verdict({"inventories/group_vars/all.yml": own}) == then
 
 
 @pytest.mark.quick
@@ -192,6 +199,7 @@ def test_a_projects_ordinary_files_are_no_inventory(verdict, tmp_path):
         "vault.yml": LOCKED,
         "vault_password": "hunter2\n",
         "inventory.yml": "- hosts: all",
+        "hosts.example": HOSTS,
         "hosts.j2": "127.0.0.1 localhost",
         "inventory.md": "The hosts are in inventories.",
         "Makefile": "all:\n\tansible-playbook site.yml",

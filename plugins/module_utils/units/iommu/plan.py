@@ -19,6 +19,8 @@ INTEL_ON = "intel_iommu=on"  # the other vendors' IOMMUs are enabled without an 
 X86_PASSTHROUGH = "iommu=pt"
 ARM_PASSTHROUGH = "iommu.passthrough=1"
 PASSTHROUGH = frozenset((X86_PASSTHROUGH, ARM_PASSTHROUGH))
+# The unit asks for no reboot while the IOMMU is on, so the playbook needs a request.
+UNTIL_REBOOT = "until you reboot, which the playbook reboot does only with a bcd_reboot_request."
 # The arguments by the CPU's vendor_id. An Arm CPU has no vendor_id, and its SMMU is enabled by default.
 VENDOR_ARGUMENTS = {
     "GenuineIntel": (INTEL_ON,),
@@ -114,7 +116,7 @@ def _report_next_boot(
     running = PASSTHROUGH.intersection(words(observed.command_line))
     coming = PASSTHROUGH.intersection((*wanted, *words(" ".join(boot_arguments.lines))))
     if running and boot_arguments.lines and not coming:
-        builder.warn(f"{UNIT}: {min(running)} stays in effect until you reboot.")
+        builder.warn(f"{UNIT}: {min(running)} stays in effect {UNTIL_REBOOT}")
     if boot_arguments.active:
         return
     arguments = " ".join(wanted)
@@ -124,6 +126,6 @@ def _report_next_boot(
             "configured before this boot. Check which boot loader and entry the node uses."
         )
     elif PASSTHROUGH.intersection(wanted) and not observed.is_passthrough:
-        builder.warn(f"{UNIT}: The IOMMU is enabled, but {wanted[-1]} is not in effect until you reboot.")
+        builder.warn(f"{UNIT}: The IOMMU is enabled, but {wanted[-1]} is not in effect {UNTIL_REBOOT}")
     else:
         builder.note(f"{UNIT}: The IOMMU is enabled. {arguments} takes effect at the next boot.")

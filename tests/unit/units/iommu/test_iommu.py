@@ -131,7 +131,9 @@ def test_an_enabled_iommu_gets_the_arguments_without_a_reboot() -> None:
     assert first.state == "converged"
     assert first.pending == ()
     assert first.changed is True
-    assert first.warnings == ("iommu: The IOMMU is enabled, but iommu=pt is not in effect until you reboot.",)
+    [warning] = first.warnings
+    assert "iommu=pt is not in effect until you reboot" in warning
+    assert "bcd_reboot_request" in warning
     assert "amd_iommu=on iommu=pt" in (host.text(DROP_IN) or "")
     again = converge_iommu(host, {})
     assert again.state == "converged"
@@ -190,7 +192,8 @@ def test_arm_replaces_the_x86_argument_of_the_first_release_without_asking_for_a
     outcome = converge_iommu(host, {})
     assert outcome.state == "converged"
     assert outcome.pending == ()
-    assert outcome.notes == ("iommu: The IOMMU is enabled, but iommu.passthrough=1 is not in effect until you reboot.",)
+    [warning] = outcome.notes
+    assert "iommu.passthrough=1 is not in effect until you reboot" in warning
     assert [word for word in next_line(host).split() if "iommu" in word] == ["iommu.passthrough=1"]
     reboot(host, "third-boot")
     assert converge_iommu(host, {}).notes == ()

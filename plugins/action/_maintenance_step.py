@@ -15,7 +15,7 @@ from typing import Any
 from ansible.errors import AnsibleActionFail
 from ansible.utils.display import Display
 
-from ..module_utils.system.maintenance_state import PATCH, REBOOT, RESET, ROLLOUT
+from ..module_utils.system.maintenance.state import PATCH, REBOOT, RESET, ROLLOUT
 from ..plugin_utils.ansible_internals.actions import load_action, remove_temporary_directory
 from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.command_line import typed_words

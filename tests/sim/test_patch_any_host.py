@@ -9,7 +9,7 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.patch_record import PatchRecord
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.patch_record import PatchRecord
 from tests.sim.few_hosts import RECORDS, SYSCTL, build
 from tests.sim.marks import in_namespace
 from tests.sim.test_patch import NEW, OLD, OUTDATED, reboots

@@ -8,7 +8,7 @@ from __future__ import annotations
 import ast
 import re
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import patch_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import patch_record
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model import blocker
 from tests.tools.paths import TOP
 

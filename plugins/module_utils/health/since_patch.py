@@ -10,9 +10,9 @@ from contextlib import suppress
 from ..engine.host import Host
 from ..errors import StepFailed
 from ..nvidia.driver import loaded_driver
-from ..system import patch_record
 from ..system.kernel.modules import running_release
-from ..system.updates import Versions
+from ..system.maintenance import patch_record
+from ..system.maintenance.updates import Versions
 
 
 def save_sickness(host: Host, findings: list[str]) -> None:

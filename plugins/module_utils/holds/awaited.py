@@ -24,7 +24,7 @@ from ..nvidia.mig.layout_syntax import Layout
 from ..nvidia.vfio import wants_vfio
 from ..system.kernel.memory import node_ids
 from ..system.kernel.page_pools import SIZE_1G, SIZE_2M, count_file
-from ..system.rollout_plan import read_mark
+from ..system.maintenance.rollout_plan import read_mark
 from .assignment import Assignment, Limits, Section
 from .conflicts import by_uuid
 from .planned import is_missing_instance

@@ -13,15 +13,15 @@ from ..engine.host import Host
 from ..engine.lease import read_lease
 from ..errors import BcdError
 from ..nvidia.claims import KIND, read_holds
-from ..system import kept_drain
 from ..system.docker import read_containers
 from ..system.kubernetes import cordon
-from ..system.paused import CONTAINER, SERVICE, Entry, read_pause
-from ..system.rollout_record import FAILED, ROLLING_BACK, read_record
+from ..system.maintenance import kept_drain
+from ..system.maintenance.paused import CONTAINER, SERVICE, Entry, read_pause
+from ..system.maintenance.rollout_record import FAILED, ROLLING_BACK, read_record
+from ..system.maintenance.unverified import read_unverified
 from ..system.slurm.model import MAINTENANCE
 from ..system.slurm.probe import find_clients, read_node
 from ..system.systemd.model import property_query
-from ..system.unverified import read_unverified
 from .state import Outage
 
 CDI_NAME = re.compile(rf"{re.escape(KIND)}=([\w-]+)")

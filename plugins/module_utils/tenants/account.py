@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
 from ..errors import BcdError, Unreadable
-from ..system.rollout_record import APPLYING, ROLLING_BACK, read_record
+from ..system.maintenance.rollout_record import APPLYING, ROLLING_BACK, read_record
 from .model import Kind, Tenant, unreadable
 from .survey import Survey
 from .table import Action, kinds_for, without_waived

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from ..engine.lease import read_lease
 from ..nvidia.claims import Hold, read_holds, read_pending_releases
-from ..system.paused import HOLD, read_pause
+from ..system.maintenance.paused import HOLD, read_pause
 from .model import Kind, Tenant
 from .survey import Survey
 from .table import RULES

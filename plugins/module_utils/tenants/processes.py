@@ -21,7 +21,7 @@ from ..nvidia.gpu_users import compute_apps_by_gpu
 from ..nvidia.mps import PIPE
 from ..nvidia.smi.client import IDENTITY_FIELDS, ComputeApp, compute_apps
 from ..nvidia.smi.per_gpu import each_gpu
-from ..system.rollout_record import MID_CHANGE, read_record
+from ..system.maintenance.rollout_record import MID_CHANGE, read_record
 from .activity import is_desktop, may_use_cuda, renders
 from .container_names import ContainerNames
 from .model import Kind, Tenant, ids_of, overlaps_any, unreadable

@@ -9,7 +9,7 @@ from enum import Flag, auto
 
 from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
-from ..system.rollout_record import read_record
+from ..system.maintenance.rollout_record import read_record
 
 
 class Waivers(Flag):

@@ -13,7 +13,7 @@ from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
 from ...module_utils.formats.text import join_first
 from ...module_utils.nvidia.driver import OPEN
-from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
+from ...module_utils.system.maintenance.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
 from ...module_utils.tenants.model import NO_JOB, RESTART_DOCKER_ADVICE, Kind, Tenant, describe
 from ...module_utils.tenants.table import Action, blockers, without_waived
 from ..fleet.gate_names import WAITS

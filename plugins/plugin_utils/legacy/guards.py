@@ -11,7 +11,7 @@ from typing import Any
 from ...module_utils.app.run.summary import waits_for
 from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, K8S_JOIN, NVIDIA_DRIVER
-from ...module_utils.system.rollout_record import FAILED, MID_CHANGE, ROLLING_BACK
+from ...module_utils.system.maintenance.rollout_record import FAILED, MID_CHANGE, ROLLING_BACK
 from ...module_utils.tenants.model import Kind, Tenant, describe
 from ...module_utils.tenants.pods import arriving_pods
 from ...module_utils.tenants.table import Action, Verdict, blockers, with_verdict, without_waived

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ...module_utils.formats import released_wording
-from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE
+from ...module_utils.system.maintenance.rollout_record import DRAINING, MID_CHANGE
 from ...module_utils.system.slurm.model import IN_USE
 from ...module_utils.tenants.model import Kind
 from ...module_utils.tenants.table import Action, blockers

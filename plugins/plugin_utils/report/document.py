@@ -62,7 +62,7 @@ from ...module_utils.app.run.summary import describe_releases, describe_removals
 from ...module_utils.engine.codes import REMOVED, REMOVING, UnitState
 from ...module_utils.engine.results import UnitResult, WaitEntry
 from ...module_utils.engine.unit_names import MIG_LAYOUT
-from ...module_utils.system.rollout_status import state_with_rollout
+from ...module_utils.system.maintenance.rollout_status import state_with_rollout
 from ..fleet.gate_names import WAITS
 from ..roles.signed_spec import value_of
 from .host_facts import (

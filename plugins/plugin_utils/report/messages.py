@@ -22,7 +22,7 @@ from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import Reason, WaitReason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.formats.text import group_similar, join_first, without_cpu_numbers
-from ...module_utils.system.rollout_status import rollout_label
+from ...module_utils.system.maintenance.rollout_status import rollout_label
 
 ALL_UNITS = "all units"
 HOST_PLACEHOLDER = "<host name>"  # replaces the host's name in a message that several hosts share

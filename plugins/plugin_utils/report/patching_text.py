@@ -17,7 +17,7 @@ from ...module_utils.app.diagnostics.text import (
     table,
     wrapped,
 )
-from ...module_utils.system.patch_waits import CANARY_FAILED, IN_PROGRESS, KEPT_DRAIN, UNFINISHED
+from ...module_utils.system.maintenance.patch_waits import CANARY_FAILED, IN_PROGRESS, KEPT_DRAIN, UNFINISHED
 from .messages import mask_host_name, unmask_host_name
 from .patching import EARLIER_CUTOFF, LOST, POOL_STOPPED, TURN, UNKNOWN, UNREACHABLE
 

@@ -17,7 +17,7 @@ from ...module_utils.engine.results import UnitResult, WaitEntry
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.formats.text import join_first
 from ...module_utils.holds.assignment import UNIT as DEVICES
-from ...module_utils.system.rollout_status import state_with_rollout
+from ...module_utils.system.maintenance.rollout_status import state_with_rollout
 from ..next_command import adapt_advice
 from ..report.document import normalize_unit
 from ..report.host_facts import after_release, as_unit, devices_of, is_devices_result, is_events_result, rollout_of

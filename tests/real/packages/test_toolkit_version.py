@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
     restore_toolkit,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import Record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_record import Record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.gpu.model import Machine
 from tests.manual import texts

@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import paused
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import paused
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.plain_lines import format_lines
 from tests.shown_output import assert_shown
 from tests.unit.fakes import sick_host

@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import unverified
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import unverified
 from tests.unit.fakes.rdma_host import add_port
 from tests.unit.fakes.sick_host import xid
 from tests.unit.lived_in.host import NAME, PORT

@@ -18,7 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused, StepFailed
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused import PATH, read_pause
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.paused import PATH, read_pause
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.lived_in.kube_worker import DAEMON_SETS, PLUGIN
 from tests.unit.lived_in.maintenance import PATIENCE

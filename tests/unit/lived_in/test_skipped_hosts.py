@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_plan import read_mark
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_plan import read_mark
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.sections import CONTAINERS, SECOND_GPU, new_driver, on

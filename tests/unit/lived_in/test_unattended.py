@@ -9,7 +9,12 @@ from functools import partial
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused import SERVICE, Entry, Pause, save_pause
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.paused import (
+    SERVICE,
+    Entry,
+    Pause,
+    save_pause,
+)
 from tests.unit.fakes import sick_host
 from tests.unit.lived_in.host import LivedInHost
 from tests.unit.lived_in.long_jobs import JOBS, end_job

@@ -18,7 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused import read_pause
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.paused import read_pause
 from tests.unit.lived_in.kube_worker import PLUGIN
 from tests.unit.lived_in.maintenance import PATIENCE
 from tests.unit.lived_in.sections import HALVES, on

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import unverified
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import unverified
 from tests.gpu.cuda import is_cuda_test
 from tests.unit.fakes.sick_host import xid
 from tests.unit.lived_in.host import FABRIC_MANAGER, MONITOR, NAME

@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import STATE, render
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.patch_status import read_patch_status
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.patch_status import read_patch_status
 from tests.unit.fakes.fake_host import FakeHost
 
 File = tuple[str, str]  # path and text

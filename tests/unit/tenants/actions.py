@@ -18,7 +18,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import Record, save_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_record import (
+    Record,
+    save_record,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.gpu import cuda
 from tests.gpu.model import Machine

@@ -9,7 +9,10 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.unit_files import unit_files_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import Record, save_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_record import (
+    Record,
+    save_record,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.device_rules import cut_off_scopes
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.unit.fakes import kube_passes, promises

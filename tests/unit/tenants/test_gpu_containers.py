@@ -13,7 +13,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.reda
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.tape import TapeHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result import render
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import Record, save_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_record import (
+    Record,
+    save_record,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.decision import decide

@@ -10,7 +10,12 @@ import re
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused import HOLD, Entry, Pause, save_pause
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.paused import (
+    HOLD,
+    Entry,
+    Pause,
+    save_pause,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import SOURCES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import RULES, WORK, Action, Verdict

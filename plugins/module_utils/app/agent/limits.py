@@ -13,8 +13,8 @@ from ...engine.plan import Unit
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ...formats.playbook_commands import COMMAND
-from ...system.rollout_record import ROLLED_BACK
-from ...system.rollout_status import PLANNED
+from ...system.maintenance.rollout_record import ROLLED_BACK
+from ...system.maintenance.rollout_status import PLANNED
 from ...units import registry
 from ..passes.hold_back import HoldBackPlans, is_disruptive
 from ..run.maintenance_status import rollout_status

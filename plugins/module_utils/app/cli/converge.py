@@ -14,7 +14,7 @@ from ...engine import host as machine
 from ...errors import BcdError, StepFailed
 from ...formats.option_names import rename_options
 from ...formats.spec_file import MAX_SPEC_BYTES, TOO_LARGE, parse_spec_file
-from ...system.rollout_status import state_with_rollout
+from ...system.maintenance.rollout_status import state_with_rollout
 from ..exit_status import CONVERGED, FAILED, PROGRESSING, UsageError, status_of
 from ..metrics.export import export_metrics
 from ..passes.holds import run_holds

@@ -11,7 +11,7 @@ from typing import Any
 
 from ...engine import unit_names
 from ...formats.text import group_similar, join_first, printable_text, without_cpu_numbers
-from ...system.rollout_status import rollout_label, state_with_rollout
+from ...system.maintenance.rollout_status import rollout_label, state_with_rollout
 from ..run import summary
 from ..run.notices import describe_conditions, describe_failures, needs_attention, units_of
 from ..run.summary import describe_agent_action, describe_removals, with_removal

@@ -29,8 +29,8 @@ from ...system.kubernetes.kubelet import PROGRAM, Kubelet, find_kubelet
 from ...system.kubernetes.model import KUBELET_CONF, KUBELET_CONFIG, SERVICE, Joined
 from ...system.kubernetes.probe import read_cluster
 from ...system.machine import cpu, hugepages, iommu, numa
-from ...system.rollout_plan import mark_facts, read_mark
-from ...system.rollout_record import read_record, record_facts
+from ...system.maintenance.rollout_plan import mark_facts, read_mark
+from ...system.maintenance.rollout_record import read_record, record_facts
 from ...system.slurm.probe import slurm_facts
 from ...system.systemd.model import SYSTEM_STATE_QUERY, SYSTEMD_RUN_DIR, Service
 from ...system.systemd.probe import has_unit, probe_service

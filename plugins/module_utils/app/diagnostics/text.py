@@ -21,8 +21,8 @@ from ...engine.state_format import is_unix_time
 from ...formats.text import join_first, printable_line
 from ...nvidia.clients import is_service_program
 from ...nvidia.gpu import mig_atom
-from ...system.rollout_status import rollout_label
-from ...system.updates import INTENDED, describe_left_out
+from ...system.maintenance.rollout_status import rollout_label
+from ...system.maintenance.updates import INTENDED, describe_left_out
 from ..health.text import format_health
 from ..run import summary
 from ..run.summary import describe_agent_action, describe_releases, with_removal

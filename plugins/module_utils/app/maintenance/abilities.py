@@ -24,12 +24,12 @@ from ...nvidia.gpu_users import device_holders, program_name
 from ...nvidia.pods import has_dra_driver
 from ...nvidia.smi.client import listed_gpus
 from ...nvidia.smi.per_gpu import query_gpu_rows
-from ...system.abilities import Abilities
 from ...system.docker import read_containers
 from ...system.kubernetes import cordon, dra
 from ...system.kubernetes.kubelet import find_kubelet
 from ...system.kubernetes.model import DOMAIN
 from ...system.kubernetes.probe import read_cluster
+from ...system.maintenance.abilities import Abilities
 from ...system.mounts import read_boot_mounts
 from ...system.slurm.probe import find_clients, read_node
 from ...system.systemd.model import ADMIN_UNIT_DIR

@@ -14,8 +14,8 @@ from ...engine.lock import host_lock
 from ...errors import BcdError, StepFailed
 from ...formats.pci_address import normalize_pci_address
 from ...nvidia.driver import library_version, loaded_driver
-from ...system import unverified
-from ...system.unverified import Baseline, failed_tests
+from ...system.maintenance import unverified
+from ...system.maintenance.unverified import Baseline, failed_tests
 from ..diagnostics.verify.checks import count_gpus, read_bus
 from ..diagnostics.verify.run import Options, verify
 from ..diagnostics.verify.training import Expected, fails

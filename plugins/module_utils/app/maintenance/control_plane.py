@@ -10,7 +10,7 @@ from typing import Any
 
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
-from ...system.rollout_plan import read_mark
+from ...system.maintenance.rollout_plan import read_mark
 from ..run.options import SectionOptions
 from ..run.spec_fallback import with_accepted_units
 

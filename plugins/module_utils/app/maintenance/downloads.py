@@ -14,12 +14,20 @@ from ...engine.lease import read_lease
 from ...engine.step import remove, run
 from ...errors import BcdError
 from ...system.distribution import distribution
+from ...system.maintenance.rollout_record import (
+    APPLYING,
+    DONE,
+    MID_CHANGE,
+    ROLLED_BACK,
+    ROLLING_BACK,
+    Record,
+    read_record,
+)
 from ...system.packages import dnf
 from ...system.packages.backends import backend_for, keeping_downloads
 from ...system.packages.downloads import FILE, PATH, Downloads, read_downloads
 from ...system.packages.mirror import download_packages
 from ...system.packages.probe import detect_manager
-from ...system.rollout_record import APPLYING, DONE, MID_CHANGE, ROLLED_BACK, ROLLING_BACK, Record, read_record
 from ...units.nvidia_driver.source import SOURCE
 
 # The folder is bcd's own, so the download need not wait for another installer or for a repair of dpkg.

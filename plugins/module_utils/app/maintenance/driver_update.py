@@ -24,13 +24,13 @@ from ...nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ...nvidia.next_boot.check import check_next_boot
 from ...nvidia.waiting_kernel import ADD_DRIVER, UPDATE_PRECOMPILED
 from ...system.boot.reboot_causes import newest_of_flavour
+from ...system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Versions
 from ...system.packages.backends import backend_for
 from ...system.packages.index import refresh
 from ...system.packages.locks import foreign_locks
 from ...system.packages.mirror import download_packages, fetch_error
 from ...system.packages.model import Transaction, combined, is_driver_version, version_key
 from ...system.packages.overrides import RefreshedHost
-from ...system.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Versions
 from ...units.nvidia_driver.choice import Installation, newest_choice
 from ...units.nvidia_driver.companions import probe_companions
 from ...units.nvidia_driver.headers import plan_headers

@@ -15,14 +15,14 @@ from ...health.assessment import assess
 from ...health.description import describe
 from ...nvidia.site_commands import find_tuning_files
 from ...nvidia.waiting_kernel import waiting_kernel
-from ...system import kept_drain, patch_record, patch_watch, pool_notes, unverified
 from ...system.boot.reboot_causes import newest_kernel, reboot_causes
 from ...system.kubernetes.kubelet import find_kubelet
 from ...system.kubernetes.node import jobs, with_declarations
 from ...system.kubernetes.probe import find_cluster, pods
-from ...system.paused import read_pause
-from ...system.rollout_plan import read_mark
-from ...system.rollout_record import read_record
+from ...system.maintenance import kept_drain, patch_record, patch_watch, pool_notes, unverified
+from ...system.maintenance.paused import read_pause
+from ...system.maintenance.rollout_plan import read_mark
+from ...system.maintenance.rollout_record import read_record
 from ...tenants.device_rules import describe_cut_off
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..run import reset_record

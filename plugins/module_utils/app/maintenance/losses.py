@@ -9,9 +9,9 @@ from collections.abc import Collection
 
 from ...engine.cached_host import CachedHost
 from ...engine.host import Host
-from ...system import unverified
-from ...system.paused import CONTAINER, SERVICE, Entry
-from ...system.unverified import Workloads
+from ...system.maintenance import unverified
+from ...system.maintenance.paused import CONTAINER, SERVICE, Entry
+from ...system.maintenance.unverified import Workloads
 from .clients.bystanders import find_running
 from .clients.declarations import Declarations
 from .clients.model import read_processes

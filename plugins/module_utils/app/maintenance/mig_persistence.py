@@ -10,7 +10,7 @@ from ...nvidia import gpu_operator
 from ...nvidia.clients import MIG_MANAGER_LABEL
 from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu_users import mig_nodes
-from ...system.paused import read_pause
+from ...system.maintenance.paused import read_pause
 from ...system.systemd.probe import is_enabled_by_link
 from ...units.mig_layout.boot_service import SERVICE
 from ...units.mig_layout.site import read_boot_conflicts

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
+from ...system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Updates
 from ...system.packages.backends import backend_for
 from ...system.packages.duplicates import require_finished_dnf
 from ...system.packages.model import Package, Packages, Transaction, combined
@@ -18,7 +19,6 @@ from ...system.packages.overrides import RefreshedHost, private_folder, private_
 from ...system.packages.probe import query_database
 from ...system.packages.upgrade import Upgrade, upgrade_for
 from ...system.packages.upgrade_resolver import Resolver, resolver_for
-from ...system.updates import KERNEL_LOCK, SITE, Change, LeftOut, Updates
 from . import system_update
 from .driver_update import DriverUpdate, download_driver, follow_branch, forecast_driver
 from .old_kernels import OldKernels, find_old_kernels, remove_old_kernels

@@ -18,9 +18,9 @@ from ...nvidia.driver import OPEN, Loaded
 from ...nvidia.kernel_lock import read_packages
 from ...nvidia.package_names import PIN, driver_sets
 from ...system.distribution import distribution
+from ...system.maintenance.rollout_record import Pinning
 from ...system.packages.locks import existing_locks, record_locks
 from ...system.packages.model import Packages, is_driver_version
-from ...system.rollout_record import Pinning
 from ...units.nvidia_driver.packages import INDEPENDENT
 from ...units.nvidia_driver.pinning import is_exact_pin, plan_pin
 from ...units.nvidia_driver.plan import plan_kernel_lock

@@ -20,7 +20,7 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import StateFile
 from ...errors import BcdError, MirrorOutage, StepFailed
-from ...system import kept_drain, patch_record, patch_watch, pool_notes, unverified
+from ...system.maintenance import kept_drain, patch_record, patch_watch, pool_notes, unverified
 from ..run.options import Limit
 from ..run.ownership import OMITTED, save_owners
 from ..run.result import error_result
@@ -270,8 +270,8 @@ def install_patch(_host: Host, scope: Fields) -> Fields:
 
 
 def _save_changes(host: Host, result: Fields) -> Fields:
-    from ...system import last_update
-    from ...system.updates import describe_changes, list_changes
+    from ...system.maintenance import last_update
+    from ...system.maintenance.updates import describe_changes, list_changes
 
     if result["changed"]:
         updates = result["updates"]

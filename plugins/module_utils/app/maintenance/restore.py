@@ -17,9 +17,9 @@ from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_UNITS, MIG_LAYOUT, NVIDI
 from ...errors import BcdError
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.smi.client import listed_gpus
-from ...system import patch_record
-from ...system.abilities import to_abilities
-from ...system.unverified import UnitBaseline, read_unverified
+from ...system.maintenance import patch_record
+from ...system.maintenance.abilities import to_abilities
+from ...system.maintenance.unverified import UnitBaseline, read_unverified
 from ...units import registry
 from ..passes.features import obeying_rollout, refresh_holds, with_slurm
 from ..run.accepted_input import agent_limit, is_refused

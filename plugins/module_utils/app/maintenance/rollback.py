@@ -19,10 +19,10 @@ from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING,
 from ...errors import Refused, StepFailed
 from ...nvidia.driver import OPEN, library_version, loaded_driver
 from ...nvidia.pci import gpus
-from ...system.abilities import to_abilities
 from ...system.distribution import distribution
-from ...system.rollout_record import ROLLED_BACK, Pinning, Record
-from ...system.unverified import read_unverified
+from ...system.maintenance.abilities import to_abilities
+from ...system.maintenance.rollout_record import ROLLED_BACK, Pinning, Record
+from ...system.maintenance.unverified import read_unverified
 from ...units import registry
 from ...units.container_toolkit.cdi_spec import STAMP as CDI_STAMP
 from ...units.gpu_sharing.settings import MPS

@@ -13,9 +13,9 @@ from ...nvidia.package_choice import Choice
 from ...nvidia.package_lineage import installed_packager
 from ...nvidia.package_names import NVIDIA, driver_globs, ubuntu_packager
 from ...system.distribution import distribution
+from ...system.maintenance.rollout_record import Record
 from ...system.packages.model import upstream
 from ...system.packages.probe import probe_packages
-from ...system.rollout_record import Record
 from ...units.nvidia_driver.successors import FIRMWARE
 from ...units.nvidia_driver.target import INSTALL_FOLLOW_UP
 from .driver_source import find_source

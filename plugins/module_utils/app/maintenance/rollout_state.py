@@ -16,9 +16,8 @@ from ...engine.unit_names import NVIDIA_DRIVER, ORDER
 from ...errors import BcdError, Refused, StepFailed
 from ...limits import check_limits
 from ...nvidia.driver import loaded_driver
-from ...system.packages.repository import check_repository
-from ...system.rollout_plan import Change, Mark, read_mark, save_mark
-from ...system.rollout_record import (
+from ...system.maintenance.rollout_plan import Change, Mark, read_mark, save_mark
+from ...system.maintenance.rollout_record import (
     APPLYING,
     DONE,
     DRAINING,
@@ -30,6 +29,7 @@ from ...system.rollout_record import (
     record_facts,
     save_record,
 )
+from ...system.packages.repository import check_repository
 from ...tenants.processes import idle_clients
 from ...units import registry
 from ..passes.features import export_if_configured

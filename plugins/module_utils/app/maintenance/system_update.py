@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from ...engine.host import Host
 from ...engine.step import run
 from ...errors import Hung, StepFailed
+from ...system.maintenance.updates import CONFLICT, Change, LeftOut, Updates
 from ...system.packages.apt import CONFIGURE
 from ...system.packages.duplicates import require_finished_dnf
 from ...system.packages.locks import packages_with_locks
@@ -18,7 +19,6 @@ from ...system.packages.model import Packages
 from ...system.packages.repair import DPKG_FAILED
 from ...system.packages.upgrade import TIMEOUT, Upgrade, script_warnings, upgrade_for
 from ...system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
-from ...system.updates import CONFLICT, Change, LeftOut, Updates
 from .source_keys import renewed_keys
 from .update_guards import refresh_advice, require_package_manager, require_safe_update
 from .update_reading import changes_between, installed_versions, lock_command, read_updates

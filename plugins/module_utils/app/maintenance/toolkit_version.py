@@ -15,10 +15,10 @@ from ...engine.state_files import StateFiles
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import StepFailed
 from ...system.distribution import distribution
+from ...system.maintenance.rollout_record import Record
 from ...system.packages.index import refresh
 from ...system.packages.locks import locks_of, packages_with_locks
 from ...system.packages.sources import plan_source
-from ...system.rollout_record import Record
 from ...units import registry
 from ...units.container_toolkit.locks import PACKAGES
 from ...units.container_toolkit.plan import SOURCE, State, plan

@@ -14,12 +14,7 @@ from ...nvidia.driver import library_version
 from ...nvidia.kernel_lock import IMAGES
 from ...nvidia.waiting_kernel import waiting_kernel
 from ...system.boot.reboot_causes import newest_kernel, newest_of_flavour
-from ...system.packages import dnf
-from ...system.packages.backends import backend_for
-from ...system.packages.model import Package, Packages, Transaction, is_driver_version, newest, upstream, version_key
-from ...system.packages.preview import KERNELS
-from ...system.packages.upgrade_resolver import Obstacle, Resolution, Resolver
-from ...system.updates import (
+from ...system.maintenance.updates import (
     CONFLICT,
     KERNEL_LOCK,
     OLD_RELEASE,
@@ -31,6 +26,11 @@ from ...system.updates import (
     Updates,
     Versions,
 )
+from ...system.packages import dnf
+from ...system.packages.backends import backend_for
+from ...system.packages.model import Package, Packages, Transaction, is_driver_version, newest, upstream, version_key
+from ...system.packages.preview import KERNELS
+from ...system.packages.upgrade_resolver import Obstacle, Resolution, Resolver
 from ...units.k8s_join.packages.repository import EXCLUDED
 from ...units.k8s_join.packages.state import HELD_FILE, REPO
 

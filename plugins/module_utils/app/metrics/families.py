@@ -20,8 +20,8 @@ from ...installation import VERSION
 from ...nvidia import pci
 from ...nvidia.next_boot.check import check_next_boot
 from ...nvidia.smi.per_gpu import query_gpu_rows
-from ...system import kept_drain, patch_record
-from ...system.rollout_status import PHASES, WAITING
+from ...system.maintenance import kept_drain, patch_record
+from ...system.maintenance.rollout_status import PHASES, WAITING
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, UNKNOWN, Kind
 from ..run.maintenance_status import read_rollout
@@ -195,7 +195,7 @@ def _patch(host: Host) -> Iterator[Family]:
     patched_at = record.patched_at
     overdue_at = None
     if host.exists(PATCH_WATCH):
-        from ...system import patch_watch
+        from ...system.maintenance import patch_watch
 
         if watch := patch_watch.FILE.read(host):
             patched_at = watch.patched_at(record)

@@ -18,7 +18,7 @@ def record_new_devices(outcomes: Sequence[Outcome], host: Host) -> list[str]:
     units = {it.unit for it in outcomes if it.unit in (MIG_LAYOUT, VFIO) and _has_changed_devices(it)}
     if host.predicted or not units:
         return []
-    from ...system.unverified import FILE  # not for a converged pass
+    from ...system.maintenance.unverified import FILE  # not for a converged pass
 
     try:
         record = FILE.read(host)

@@ -21,8 +21,8 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import GPU_SHARING, NVIDIA_DRIVER
-from ...system.rollout_plan import FILE, save_mark
-from ...system.rollout_record import APPLYING, DONE, MID_CHANGE, ROLLING_BACK, read_record
+from ...system.maintenance.rollout_plan import FILE, save_mark
+from ...system.maintenance.rollout_record import APPLYING, DONE, MID_CHANGE, ROLLING_BACK, read_record
 from ..run.accepted_input import is_refused
 from ..run.options import Origin
 from ..run.order import Catalog

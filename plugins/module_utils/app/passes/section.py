@@ -165,7 +165,7 @@ def _is_in_maintenance(host: Host) -> bool:
 
 def _with_rollout(finished: SectionRun, host: Host, plans: bool) -> SectionRun:
     """A missing verification alone does not fail a converge. A plan has it, because the report is made of plans."""
-    from ...system.rollout_status import UNVERIFIED
+    from ...system.maintenance.rollout_status import UNVERIFIED
     from ..run.maintenance_status import rollout_status
 
     status = rollout_status(host)

@@ -25,7 +25,7 @@ from ...nvidia import pci
 from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu import Gpu
 from ...nvidia.vfio import taken_gpus
-from ...system.rollout_status import state_with_rollout
+from ...system.maintenance.rollout_status import state_with_rollout
 from ...tenants.account import read_tenants
 from ...tenants.origins import Origins
 from ...trust.config import ManagedOutside, require_managed_host
@@ -138,7 +138,9 @@ def _status(helper_errors: list[str]) -> dict[str, Any]:
 
 def _add_patch(result: dict[str, Any], host: Host) -> None:
     """Add the patch state, or None and the reason why it is unknown."""
-    from ...system.patch_status import read_patch_status  # the command and the helper import this file for a pass too
+    from ...system.maintenance.patch_status import (
+        read_patch_status,  # the command and the helper import this file for a pass too
+    )
 
     result["patch"] = None
     try:

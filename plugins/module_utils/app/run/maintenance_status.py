@@ -14,13 +14,13 @@ from ...engine.predicted_host import PredictedHost
 from ...errors import BcdError, NotKnownYet, StepFailed
 from ...formats.playbook_commands import COMMAND, RETRY, ROLL_BACK
 from ...nvidia.driver import has_mismatch
-from ...system import kept_drain, patch_record
-from ...system.maintenance_state import ROLLOUT, Maintenance, Need, NextRun, Phase, Records, Symptom
-from ...system.paused import read_pause
-from ...system.rollout_plan import mark_facts, read_mark
-from ...system.rollout_record import APPLYING, FAILED, ROLLED_BACK, ROLLING_BACK, read_record
-from ...system.rollout_status import PAUSED, PHASES, PLANNED, UNKNOWN, UNVERIFIED, WAITING, RolloutStatus
-from ...system.unverified import read_unverified
+from ...system.maintenance import kept_drain, patch_record
+from ...system.maintenance.paused import read_pause
+from ...system.maintenance.rollout_plan import mark_facts, read_mark
+from ...system.maintenance.rollout_record import APPLYING, FAILED, ROLLED_BACK, ROLLING_BACK, read_record
+from ...system.maintenance.rollout_status import PAUSED, PHASES, PLANNED, UNKNOWN, UNVERIFIED, WAITING, RolloutStatus
+from ...system.maintenance.state import ROLLOUT, Maintenance, Need, NextRun, Phase, Records, Symptom
+from ...system.maintenance.unverified import read_unverified
 
 AT_REST = (PLANNED, WAITING, FAILED, ROLLED_BACK)  # the phases in which no run has to be working on the host
 

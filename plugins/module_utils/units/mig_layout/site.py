@@ -110,7 +110,7 @@ def _admits_pods(host: Host) -> bool:
 
 
 def _restarts_plugin(host: Host) -> bool:
-    from ...system.paused import LABEL, POD, read_pause
+    from ...system.maintenance.paused import LABEL, POD, read_pause
 
     pause = read_pause(host)
     return bool(pause.of_kind(POD) or pause.of_kind(LABEL))

@@ -26,12 +26,12 @@ from ...system.distribution import Distribution, distribution
 from ...system.kernel.initramfs import probe_initramfs, with_images
 from ...system.kernel.modules import NVIDIA_PARAMS, parse_nvidia_params, refcnt, running_release
 from ...system.kernel.secure_boot import signature_requirement
+from ...system.maintenance.rollout_record import ROLLING_BACK, read_record
 from ...system.packages.dnf import VERSIONLOCK_LIST
 from ...system.packages.locks import locks_to_record, packages_with_locks, recorded_names
 from ...system.packages.model import Packages, dpkg_query, is_driver_version, newest, parse_dpkg, parse_rpm, rpm_query
 from ...system.packages.probe import probe_packages, query_database
 from ...system.packages.sources import Request, probe_source
-from ...system.rollout_record import ROLLING_BACK, read_record
 from ...system.systemd.probe import has_unit, is_active, probe_service, probe_systemd
 from ...tenants.account import is_in_rollout, read_tenants
 from ...tenants.model import Kind

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from ....module_utils.system.maintenance_state import REBOOT, Maintenance, Need
-from ....module_utils.system.rollout_record import ROLLED_BACK
+from ....module_utils.system.maintenance.rollout_record import ROLLED_BACK
+from ....module_utils.system.maintenance.state import REBOOT, Maintenance, Need
 from ....module_utils.system.slurm.model import GRES, LAYOUT
 from ...roles.maintenance_settings import DrainOptions
 from ..model.facts import Facts, Node, SlurmNode

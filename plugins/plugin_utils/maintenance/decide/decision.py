@@ -8,8 +8,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple
 
-from ....module_utils.system.patch_record import AWAITS_REBOOT
-from ....module_utils.system.paused import HOLD, Client
+from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
+from ....module_utils.system.maintenance.paused import HOLD, Client
 from ...sentences import sentences
 from ..model.blocker import (
     DEVICES_HELD,

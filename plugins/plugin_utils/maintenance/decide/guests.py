@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from fnmatch import fnmatchcase
 
-from ....module_utils.system.abilities import GUESTS, Loss
+from ....module_utils.system.maintenance.abilities import GUESTS, Loss
 from ..model.facts import Facts
 from ..model.options import Options
 from .regressions import baseline_of

@@ -13,7 +13,7 @@ from ....module_utils.formats.text import join_first
 from ....module_utils.nvidia import mps
 from ....module_utils.nvidia.clients import Role, is_among, programs_of
 from ....module_utils.nvidia.smi.client import SMI
-from ....module_utils.system.paused import SERVICE, Guest
+from ....module_utils.system.maintenance.paused import SERVICE, Guest
 from ....module_utils.tenants.model import NO_JOB, Kind, Tenant
 from ....module_utils.tenants.table import Action, blockers
 from ....module_utils.tenants.waivers import Waivers, requested_waivers

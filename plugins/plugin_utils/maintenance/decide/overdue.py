@@ -8,7 +8,7 @@ from __future__ import annotations
 import time
 from typing import NamedTuple
 
-from ....module_utils.system.patch_watch import DAY, PatchWatch
+from ....module_utils.system.maintenance.patch_watch import DAY, PatchWatch
 from ..model.facts import Facts
 from ..model.options import Options
 from ..model.schedule import ALWAYS

@@ -7,9 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ....module_utils.system.packages.model import version_key
-from ....module_utils.system.patch_record import PatchRecord
-from ....module_utils.system.updates import (
+from ....module_utils.system.maintenance.patch_record import PatchRecord
+from ....module_utils.system.maintenance.updates import (
     KERNEL_LOCK,
     KERNEL_NOT_BOOTED,
     NO_MODULE_YET,
@@ -18,6 +17,7 @@ from ....module_utils.system.updates import (
     Updates,
     missing,
 )
+from ....module_utils.system.packages.model import version_key
 from ..model.facts import Facts
 from ..model.work import Request
 from .way_back import left_by_way_back

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
-from ....module_utils.system.abilities import HOLDS, Loss, find_losses, to_abilities
-from ....module_utils.system.unverified import Baseline, Unverified
+from ....module_utils.system.maintenance.abilities import HOLDS, Loss, find_losses, to_abilities
+from ....module_utils.system.maintenance.unverified import Baseline, Unverified
 from ...sentences import sentences
 from ..model.facts import Facts
 from ..model.options import Options

@@ -10,8 +10,8 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from ....module_utils.formats.text import join_first
-from ....module_utils.system.maintenance_state import ROLLOUT, NextRun, Phase
-from ....module_utils.system.paused import CONTAINER, JOB, SERVICE, Client
+from ....module_utils.system.maintenance.paused import CONTAINER, JOB, SERVICE, Client
+from ....module_utils.system.maintenance.state import ROLLOUT, NextRun, Phase
 from ....module_utils.system.slurm.model import GRES, LAYOUT
 from ....module_utils.tenants.model import HOLDS, UNKNOWN, Tenant, describe
 from ...sentences import sentences

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ....module_utils.system.maintenance_state import REBOOT, Need
+from ....module_utils.system.maintenance.patch_record import PATCHED, PatchRecord
+from ....module_utils.system.maintenance.state import REBOOT, Need
+from ....module_utils.system.maintenance.updates import KERNEL_NOT_BOOTED, Versions
 from ....module_utils.system.packages.model import version_key
-from ....module_utils.system.patch_record import PATCHED, PatchRecord
-from ....module_utils.system.updates import KERNEL_NOT_BOOTED, Versions
 from ..model.facts import Facts
 from ..model.trial import Trial
 from ..model.work import Work, WorkKind

@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
 from ....module_utils.system.boot.reboot_causes import KERNEL
+from ....module_utils.system.maintenance.patch_record import PATCHED, PatchRecord
+from ....module_utils.system.maintenance.updates import KERNEL_NOT_BOOTED, SITE, LeftOut, Versions
 from ....module_utils.system.packages.model import version_key
-from ....module_utils.system.patch_record import PATCHED, PatchRecord
-from ....module_utils.system.updates import KERNEL_NOT_BOOTED, SITE, LeftOut, Versions
 from ...sentences import sentences
 from ..model.facts import Facts
 from ..model.options import Options

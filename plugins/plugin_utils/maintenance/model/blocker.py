@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from enum import Enum
 from typing import NamedTuple
 
-from ....module_utils.system.maintenance_state import NextRun
+from ....module_utils.system.maintenance.state import NextRun
 from ...sentences import sentences
 
 # The codes that some decision reads. docs/reference/maintenance.md lists all.

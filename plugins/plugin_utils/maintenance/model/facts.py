@@ -10,18 +10,18 @@ from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple, TypeVar
 
 from ....module_utils.nvidia.gpu import Gpu
-from ....module_utils.system import rollout_record as phases
-from ....module_utils.system.abilities import Abilities
-from ....module_utils.system.kept_drain import KeptDrain
-from ....module_utils.system.maintenance_state import Maintenance, Records, Symptom
-from ....module_utils.system.patch_record import PatchRecord
-from ....module_utils.system.patch_watch import PatchWatch
-from ....module_utils.system.paused import Client, Guest, Proxy, Running
-from ....module_utils.system.paused import Work as UserWork
-from ....module_utils.system.pool_notes import Note
+from ....module_utils.system.maintenance import rollout_record as phases
+from ....module_utils.system.maintenance.abilities import Abilities
+from ....module_utils.system.maintenance.kept_drain import KeptDrain
+from ....module_utils.system.maintenance.patch_record import PatchRecord
+from ....module_utils.system.maintenance.patch_watch import PatchWatch
+from ....module_utils.system.maintenance.paused import Client, Guest, Proxy, Running
+from ....module_utils.system.maintenance.paused import Work as UserWork
+from ....module_utils.system.maintenance.pool_notes import Note
+from ....module_utils.system.maintenance.state import Maintenance, Records, Symptom
+from ....module_utils.system.maintenance.unverified import Unverified
+from ....module_utils.system.maintenance.updates import Versions
 from ....module_utils.system.slurm.model import IN_USE
-from ....module_utils.system.unverified import Unverified
-from ....module_utils.system.updates import Versions
 from ....module_utils.tenants.model import Tenant
 from ....module_utils.units.gpu_sharing.settings import MPS
 from ...sentences import sentences

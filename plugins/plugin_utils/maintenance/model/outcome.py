@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
-from ....module_utils.system.maintenance_state import NextRun
-from ....module_utils.system.updates import LeftOut
+from ....module_utils.system.maintenance.state import NextRun
+from ....module_utils.system.maintenance.updates import LeftOut
 from .blocker import HOST_DROPPED, Blocker, Effect
 from .results import Result
 

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ....module_utils.formats import released_wording
-from ....module_utils.system.abilities import to_abilities
-from ....module_utils.system.kept_drain import KeptDrain
-from ....module_utils.system.patch_record import PatchRecord
-from ....module_utils.system.patch_watch import PatchWatch
-from ....module_utils.system.paused import Client, Guest, Proxy, Running
-from ....module_utils.system.paused import Work as UserWork
-from ....module_utils.system.pool_notes import Note
+from ....module_utils.system.maintenance.abilities import to_abilities
+from ....module_utils.system.maintenance.kept_drain import KeptDrain
+from ....module_utils.system.maintenance.patch_record import PatchRecord
+from ....module_utils.system.maintenance.patch_watch import PatchWatch
+from ....module_utils.system.maintenance.paused import Client, Guest, Proxy, Running
+from ....module_utils.system.maintenance.paused import Work as UserWork
+from ....module_utils.system.maintenance.pool_notes import Note
 from ....module_utils.tenants.model import Kind, Tenant, from_facts, unreadable
 from ...sentences import sentences
 from .facts import (

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from ....module_utils.system.paused import HOLD, POD, Client
-from ....module_utils.system.paused import Work as UserWork
+from ....module_utils.system.maintenance.paused import HOLD, POD, Client
+from ....module_utils.system.maintenance.paused import Work as UserWork
 from ....module_utils.tenants.model import Kind, Tenant
 from ...roles.maintenance_settings import WorkloadOptions
 from .facts import Facts

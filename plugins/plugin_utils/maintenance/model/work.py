@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 from ....module_utils.app.run.summary import steps_left
 from ....module_utils.engine.results import SectionResult, UnitResult
 from ....module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, restorable
-from ....module_utils.system.patch_record import PatchRecord
-from ....module_utils.system.updates import Updates
+from ....module_utils.system.maintenance.patch_record import PatchRecord
+from ....module_utils.system.maintenance.updates import Updates
 from ....module_utils.tenants.model import Kind, Tenant
 from ....module_utils.tenants.table import CLIENTS, POSSIBLE_WORK, Action, blockers
 from ....module_utils.tenants.waivers import Waivers

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ....module_utils.system.maintenance_state import REBOOT, RESET
-from ....module_utils.system.pool_notes import Note
+from ....module_utils.system.maintenance.pool_notes import Note
+from ....module_utils.system.maintenance.state import REBOOT, RESET
 from ..model.blocker import GAVE_WAY, Blocker, Effect
 from ..model.outcome import WORK
 from .canaries import advise_override

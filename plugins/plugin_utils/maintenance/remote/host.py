@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
-from ....module_utils.system.abilities import MOUNTS
-from ....module_utils.system.kept_drain import KeptDrain
-from ....module_utils.system.patch_record import PatchRecord
-from ....module_utils.system.patch_watch import PatchWatch
-from ....module_utils.system.pool_notes import Note
-from ....module_utils.system.unverified import Baseline, Unverified
-from ....module_utils.system.updates import Updates, Versions
+from ....module_utils.system.maintenance.abilities import MOUNTS
+from ....module_utils.system.maintenance.kept_drain import KeptDrain
+from ....module_utils.system.maintenance.patch_record import PatchRecord
+from ....module_utils.system.maintenance.patch_watch import PatchWatch
+from ....module_utils.system.maintenance.pool_notes import Note
+from ....module_utils.system.maintenance.unverified import Baseline, Unverified
+from ....module_utils.system.maintenance.updates import Updates, Versions
 from ...sentences import sentences
 from ..model.blocker import Effect
 from ..model.options import Options

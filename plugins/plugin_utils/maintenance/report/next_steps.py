@@ -10,8 +10,8 @@ from collections.abc import Collection, Sequence
 
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
 from ....module_utils.formats.playbook_commands import ROLL_BACK as ROLLBACK_SETTING
-from ....module_utils.system.maintenance_state import PATCH, REBOOT, RESET, ROLLOUT, NextRun
-from ....module_utils.system.patch_record import AWAITS_REBOOT
+from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
+from ....module_utils.system.maintenance.state import PATCH, REBOOT, RESET, ROLLOUT, NextRun
 from ...command_line import is_launched
 from ...next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from ...roles.maintenance_settings import ALL

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterable
 
 from ....module_utils.engine.unit_names import NVIDIA_DRIVER
-from ....module_utils.system.updates import (
+from ....module_utils.system.maintenance.updates import (
     MAX_NAMES,
     Updates,
     describe_changes,

@@ -8,7 +8,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping, Sequence
 
-from ....module_utils.system.maintenance_state import REBOOT, ROLLOUT
+from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT
 from ...sentences import sentences
 from ..model.blocker import CANNOT_REBOOT_CONTROLLER, POOL_STOPPED, Blocker, Effect
 from ..model.names import first_names, pool_label

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from ....module_utils.system.maintenance_state import NextRun
-from ....module_utils.system.updates import describe_left_out, intended, missing
+from ....module_utils.system.maintenance.state import NextRun
+from ....module_utils.system.maintenance.updates import describe_left_out, intended, missing
 from ..model.blocker import JOBS_RUNNING, PACKAGES_UNAVAILABLE, UPDATE_FAILED, Blocker, Effect
 from ..model.outcome import DROPPED, VERIFY, WORK, Outcome
 from ..pool.admission import Pool

@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterable, Sequence
 
 from ....module_utils.formats.text import join_first
 from ....module_utils.system.container_runtime import WORKLOAD_LABEL
-from ....module_utils.system.paused import HOLD, Client, Proxy, Running
-from ....module_utils.system.paused import Work as UserWork
+from ....module_utils.system.maintenance.paused import HOLD, Client, Proxy, Running
+from ....module_utils.system.maintenance.paused import Work as UserWork
 from ....module_utils.tenants.model import describe
 from ...sentences import sentences
 from ..decide.occupancy import Occupancy, local_jobs

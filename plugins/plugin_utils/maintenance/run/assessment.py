@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 
 from ....module_utils.engine.lease import SECONDS as LEASE_SECONDS
 from ....module_utils.engine.unit_names import MIG_LAYOUT
-from ....module_utils.system import rollout_record as phases
-from ....module_utils.system.patch_watch import DAY
+from ....module_utils.system.maintenance import rollout_record as phases
+from ....module_utils.system.maintenance.patch_watch import DAY
 from ...variables import InvalidVariable
 from ..decide.availability import borrowed_drain, has_unproven_work, is_stranded
 from ..decide.decision import Decision, decide

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ....module_utils.system.maintenance_state import NextRun
-from ....module_utils.system.pool_notes import Note
+from ....module_utils.system.maintenance.pool_notes import Note
+from ....module_utils.system.maintenance.state import NextRun
 from ..decide.overdue import PatchAge
 from ..model.trial import Trial
 from ..model.work import Request

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ....module_utils.engine.unit_names import MIG_LAYOUT
-from ....module_utils.system import rollout_record as phases
+from ....module_utils.system.maintenance import rollout_record as phases
 from ..decide.decision import Decision
 from ..decide.work.plans import judge_pass
 from ..model.blocker import HOST_BROKEN, Blocker, Effect

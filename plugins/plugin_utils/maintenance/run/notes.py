@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from ....module_utils.system.pool_notes import Note, merge_notes
+from ....module_utils.system.maintenance.pool_notes import Note, merge_notes
 from ...roles.maintenance_settings import DrainOptions, PoolOptions
 from ..model.blocker import (
     BUDGET_USED_UP,

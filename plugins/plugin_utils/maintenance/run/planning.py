@@ -10,9 +10,9 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import NamedTuple
 
-from ....module_utils.system.maintenance_state import PATCH, REBOOT, ROLLOUT
-from ....module_utils.system.patch_record import AWAITS_REBOOT
-from ....module_utils.system.patch_watch import DAY
+from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
+from ....module_utils.system.maintenance.patch_watch import DAY
+from ....module_utils.system.maintenance.state import PATCH, REBOOT, ROLLOUT
 from ...roles.maintenance_settings import ChangeOptions, PoolOptions
 from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, Blocker, Effect
 from ..pool.admission import Pool

@@ -8,9 +8,9 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import partial
 
-from ....module_utils.system import rollout_record as phases
-from ....module_utils.system.maintenance_state import ROLLOUT
-from ....module_utils.system.unverified import Unverified
+from ....module_utils.system.maintenance import rollout_record as phases
+from ....module_utils.system.maintenance.state import ROLLOUT
+from ....module_utils.system.maintenance.unverified import Unverified
 from ...roles.maintenance_settings import Playbook
 from ..decide.regressions import failed_since
 from ..decide.way_back import describe_way_back

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from ....module_utils.system.updates import describe_changes
+from ....module_utils.system.maintenance.updates import describe_changes
 from ..decide.decision import Decision, decide
 from ..decide.remedies import next_run_after
 from ..decide.situation import Moment

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from ....module_utils.system.maintenance_state import PATCH, REBOOT, RESET, Need, NextRun
-from ....module_utils.system.patch_record import AWAITS_REBOOT, PATCHED, REBOOT_BY_HAND, PatchRecord
-from ....module_utils.system.patch_watch import DAY
-from ....module_utils.system.updates import missing
+from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT, PATCHED, REBOOT_BY_HAND, PatchRecord
+from ....module_utils.system.maintenance.patch_watch import DAY
+from ....module_utils.system.maintenance.state import PATCH, REBOOT, RESET, Need, NextRun
+from ....module_utils.system.maintenance.updates import missing
 from ..decide.availability import borrowed_drain
 from ..decide.decision import Decision, decide, unfinished_patch
 from ..decide.situation import Moment

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ....module_utils.system.maintenance_state import RESET
+from ....module_utils.system.maintenance.state import RESET
 from ..decide.decision import Decision
 from ..decide.situation import Moment
 from ..decide.work.reset import may_reboot_for_reset

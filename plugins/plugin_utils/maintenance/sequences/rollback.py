@@ -5,8 +5,8 @@
 
 from __future__ import annotations
 
-from ....module_utils.system import rollout_record as phases
-from ....module_utils.system.maintenance_state import Maintenance, Records
+from ....module_utils.system.maintenance import rollout_record as phases
+from ....module_utils.system.maintenance.state import Maintenance, Records
 from ..decide.situation import Moment
 from ..model.blocker import ROLLOUT_FAILED, Blocker, Effect, join_reasons
 from ..model.options import Options

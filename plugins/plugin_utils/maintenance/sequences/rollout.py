@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ....module_utils.system import rollout_record as phases
+from ....module_utils.system.maintenance import rollout_record as phases
 from ...sentences import sentences
 from ..decide.decision import Decision
 from ..decide.situation import Moment

@@ -9,7 +9,7 @@ from typing import Any
 
 from ....module_utils.engine.results import SectionResult, UnitResult
 from ....module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
-from ....module_utils.system import rollout_record as phases
+from ....module_utils.system.maintenance import rollout_record as phases
 from ....module_utils.tenants.model import Kind
 from ....module_utils.tenants.table import GUESTS, LOCAL_WORK
 from ...roles.maintenance_settings import DrainOptions

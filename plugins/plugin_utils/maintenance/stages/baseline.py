@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from ....module_utils.engine.unit_names import restorable
-from ....module_utils.system import rollout_record as phases
-from ....module_utils.system.maintenance_state import Phase
-from ....module_utils.system.unverified import Baseline, Unverified
+from ....module_utils.system.maintenance import rollout_record as phases
+from ....module_utils.system.maintenance.state import Phase
+from ....module_utils.system.maintenance.unverified import Baseline, Unverified
 from ..decide.regressions import known_symptoms
 from ..model.work import WorkKind
 from .context import Context

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ....module_utils.system.updates import Versions
+from ....module_utils.system.maintenance.updates import Versions
 from ..decide.trial import record_with_fault
 from ..decide.way_back import abandoned_kernel, name_pair, refuse_abandoned_kernel, versions_to_boot
 from ..model.blocker import PATCH_UNFINISHED, Blocker, Effect

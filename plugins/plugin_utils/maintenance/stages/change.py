@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from ....module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER, dependents_of, in_order
 from ....module_utils.formats.text import join_first
-from ....module_utils.system import rollout_record as phases
+from ....module_utils.system.maintenance import rollout_record as phases
 from ...roles.maintenance_settings import VerificationOptions
 from ...sentences import sentences
 from ..decide.situation import Moment

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from ....module_utils.system.maintenance_state import Need
-from ....module_utils.system.paused import Work as UserWork
-from ....module_utils.system.updates import Updates
+from ....module_utils.system.maintenance.paused import Work as UserWork
+from ....module_utils.system.maintenance.state import Need
+from ....module_utils.system.maintenance.updates import Updates
 from ..decide.decision import find_blocker
 from ..decide.situation import Moment, Situation
 from ..model.blocker import WINDOW_CLOSED, Blocker

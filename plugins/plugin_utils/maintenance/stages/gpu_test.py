@@ -11,9 +11,9 @@ from typing import Any
 
 from ....module_utils.engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ....module_utils.formats.option_names import rename_options
-from ....module_utils.system.abilities import to_abilities
-from ....module_utils.system.maintenance_state import REBOOT
-from ....module_utils.system.unverified import Baseline, failed_tests
+from ....module_utils.system.maintenance.abilities import to_abilities
+from ....module_utils.system.maintenance.state import REBOOT
+from ....module_utils.system.maintenance.unverified import Baseline, failed_tests
 from ...sentences import sentences
 from ..decide.regressions import baseline_of, known_symptoms, subjects_of
 from ..decide.trial import has_failed_patch

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ....module_utils.system.paused import CONTAINER, INTERRUPTED, NO_AUTOSTART
-from ....module_utils.system.paused import Work as UserWork
+from ....module_utils.system.maintenance.paused import CONTAINER, INTERRUPTED, NO_AUTOSTART
+from ....module_utils.system.maintenance.paused import Work as UserWork
 from ...sentences import sentences
 from ..model.facts import Facts
 from ..model.names import describe_by_clause

@@ -11,9 +11,9 @@ from contextlib import suppress
 from ....module_utils.engine.unit_names import NVIDIA_DRIVER
 from ....module_utils.formats.playbook_commands import IF_NEEDED
 from ....module_utils.system.boot.reboot_causes import KERNEL
-from ....module_utils.system.maintenance_state import REBOOT, ROLLOUT, NextRun
-from ....module_utils.system.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
-from ....module_utils.system.updates import NOT_REQUESTED, LeftOut
+from ....module_utils.system.maintenance.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
+from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT, NextRun
+from ....module_utils.system.maintenance.updates import NOT_REQUESTED, LeftOut
 from ...sentences import sentences
 from ..decide.patch_result import ONLY_DRIVER, finished_record, left_by_driver_update, with_locked_kernel
 from ..decide.regressions import symptoms

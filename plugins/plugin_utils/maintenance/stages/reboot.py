@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 from ....module_utils.app.run.summary import reboot_reasons
 from ....module_utils.engine.results import UnitResult
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
-from ....module_utils.system import rollout_record as phases
-from ....module_utils.system.maintenance_state import REBOOT, ROLLOUT, NextRun
+from ....module_utils.system.maintenance import rollout_record as phases
+from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT, NextRun
 from ..decide.situation import Moment
 from ..decide.work.plans import is_disruptive
 from ..decide.work.reboot import awaited_units

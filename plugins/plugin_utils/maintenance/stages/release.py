@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
-from ....module_utils.system.kept_drain import KeptDrain
-from ....module_utils.system.maintenance_state import PATCH
+from ....module_utils.system.maintenance.kept_drain import KeptDrain
+from ....module_utils.system.maintenance.state import PATCH
 from ...sentences import sentences
 from ..model.blocker import JOBS_RUNNING, NEEDS_OTHER_RUN, Blocker, Effect, join_reasons
 from ..model.outcome import Outcome

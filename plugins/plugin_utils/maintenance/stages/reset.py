@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ....module_utils.system.maintenance_state import GIVEN_UP, REBOOT
+from ....module_utils.system.maintenance.state import GIVEN_UP, REBOOT
 from ....module_utils.system.slurm.model import GRES
 from ..decide.situation import Moment
 from ..model.blocker import GPU_RESET_FAILED, GPU_TEST_FAILED, Blocker, Effect

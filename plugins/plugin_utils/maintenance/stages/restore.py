@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from ....module_utils.engine.results import UnitResult
 from ....module_utils.engine.unit_names import GPU_UNITS, MIG_LAYOUT
-from ....module_utils.system.abilities import UNITS
-from ....module_utils.system.unverified import Baseline
+from ....module_utils.system.maintenance.abilities import UNITS
+from ....module_utils.system.maintenance.unverified import Baseline
 from ...sentences import sentences
 from ..model.blocker import Blocker, Effect
 from ..model.results import Result, problem_of

@@ -8,8 +8,8 @@ from __future__ import annotations
 from contextlib import suppress
 
 from ....module_utils.formats.playbook_commands import AGAIN
-from ....module_utils.system.patch_watch import DAY
-from ....module_utils.system.unverified import Failure
+from ....module_utils.system.maintenance.patch_watch import DAY
+from ....module_utils.system.maintenance.unverified import Failure
 from ..model.blocker import PATCH_UNFINISHED, Blocker, Effect, Reason, Remedy
 from ..remote.stops import Stop
 from .context import Context

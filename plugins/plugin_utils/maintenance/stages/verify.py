@@ -7,7 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from ....module_utils.system.abilities import GUESTS, MOUNTS, RDMA, Loss, lost_mounts_and_ports, to_abilities
+from ....module_utils.system.maintenance.abilities import (
+    GUESTS,
+    MOUNTS,
+    RDMA,
+    Loss,
+    lost_mounts_and_ports,
+    to_abilities,
+)
 from ...sentences import sentences
 from ..decide.guests import lost_servers
 from ..decide.regressions import (

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ....module_utils.system.patch_record import PatchRecord
+from ....module_utils.system.maintenance.patch_record import PatchRecord
 from ..decide.overdue import expected_watch
 from ..model.blocker import CANARY_FAILED, WINDOW_CLOSED, Blocker
 from ..model.facts import Facts

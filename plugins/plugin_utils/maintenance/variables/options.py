@@ -17,7 +17,7 @@ from ....module_utils.errors import Refused
 from ....module_utils.formats.duration import to_seconds
 from ....module_utils.formats.option_names import rename_options
 from ....module_utils.limits import check_verify_options
-from ....module_utils.system.maintenance_state import PATCH, REBOOT
+from ....module_utils.system.maintenance.state import PATCH, REBOOT
 from ....modules.gpu_verify import OPTIONS as VERIFY_SPEC
 from ...node_spec.source import read_node_spec
 from ...roles.maintenance_settings import SETTINGS, SHARED, ChangeOptions, PatchOptions, Playbook, VerificationOptions

@@ -17,8 +17,8 @@ from ....module_utils.errors import Refused
 from ....module_utils.formats.duration import parse_seconds
 from ....module_utils.formats.gpu_selector import to_selectors
 from ....module_utils.nvidia.gpu import Select, parse_selects
-from ....module_utils.system.abilities import KINDS as LOSSES
-from ....module_utils.system.patch_watch import MAX_DAYS
+from ....module_utils.system.maintenance.abilities import KINDS as LOSSES
+from ....module_utils.system.maintenance.patch_watch import MAX_DAYS
 from ...roles.maintenance_settings import SETTINGS
 from ...roles.maintenance_settings import Kind as SettingKind
 from ...variables import UNSET, InvalidVariable, Variables, empty_error, is_empty

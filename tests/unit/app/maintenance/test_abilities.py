@@ -11,7 +11,10 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.abilities import read_abilities
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.abilities import Abilities, find_losses
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.abilities import (
+    Abilities,
+    find_losses,
+)
 from tests.kubelet.pods import field
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.fake_host import FakeHost

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.abilities import read_abilities
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.abilities import find_losses
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.abilities import find_losses
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.mounts import read_boot_mounts
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.rdma_host import add_port

@@ -14,7 +14,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import ROLLOUT_PLAN, render
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_plan import mark_facts, read_mark
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_plan import (
+    mark_facts,
+    read_mark,
+)
 from ansible_collections.bettercompute.bcd.plugins.modules.rollout_state import OPTIONS
 from tests.unit.app.run.guarded import MIG, GuardedHost
 

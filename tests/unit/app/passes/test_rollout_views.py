@@ -21,7 +21,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import render
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import rollout_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import rollout_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import host_lines

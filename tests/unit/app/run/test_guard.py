@@ -18,7 +18,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_fil
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_plan import Change, Mark, save_mark
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_plan import (
+    Change,
+    Mark,
+    save_mark,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.pki import ControlPlane
 from tests.unit.app.run.guarded import MIG, STATE, UNITS, GuardedHost

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused import HOLD, Client
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.paused import HOLD, Client
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.blocker import Effect
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.options import Options

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import patch_watch
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import patch_watch
 from tests.unit.maintenance.support.machine import HOLD
 from tests.unit.maintenance.support.timer import Timer
 

@@ -12,7 +12,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import patch
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.patch_status import read_patch_status
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.patch_status import read_patch_status
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.schedule import period_start
 from tests.unit.maintenance.support.fleet import FAILURE, Fleet, Run, at
 from tests.unit.maintenance.support.machine import OLD

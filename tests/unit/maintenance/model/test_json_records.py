@@ -10,7 +10,7 @@ from dataclasses import asdict
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance_state import NextRun
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.state import NextRun
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.blocker import Blocker, Effect, Remedy
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.budget import Limit
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.json_records import from_json

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import patch_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import patch_record
 from tests.unit.maintenance.support.fleet import FAILURE, at
 from tests.unit.maintenance.support.timer import Timer
 

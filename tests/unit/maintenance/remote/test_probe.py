@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import request
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import unverified
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import unverified
 from ansible_collections.bettercompute.bcd.plugins.modules import _maintenance
 from tests.unit.app.helper import helped
 from tests.unit.fakes import hold_host, sick_host

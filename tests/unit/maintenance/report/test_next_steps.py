@@ -13,7 +13,7 @@ import pytest
 from ansible.cli.playbook import PlaybookCLI
 from ansible.parsing.splitter import parse_kv
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import paused
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import paused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
 from tests.unit.maintenance.support.fleet import FAILURE, TASKS, Fleet, at, change
 from tests.unit.maintenance.support.machine import CONTAINER, HOLD, NEW, REBOOT_REASON, XID, tenant

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.unverified import read_unverified
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.unverified import read_unverified
 from tests.unit.fakes.sweeps import OUTSIDE_CI, sample
 from tests.unit.maintenance.support.faults import FAULTS, kill_after, lose_after
 from tests.unit.maintenance.support.fleet import NEW_DRIVER, SYSCTL, TASKS, Fleet

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import paused
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import paused
 from tests.unit.maintenance.support.fleet import FAILURE, SYSCTL, Fleet, at, both, change, kill
 from tests.unit.maintenance.support.machine import GUEST, NEW, POD, PROCESS, REBOOT_REASON, XID
 from tests.unit.maintenance.support.timer import DAY, Timer

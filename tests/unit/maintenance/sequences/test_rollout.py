@@ -10,7 +10,7 @@ import base64
 import pytest
 import yaml
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import read_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_record import read_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, unreadable
 from tests.manual import FILES
 from tests.unit.maintenance.support.fleet import FAILURE, NEW_DRIVER, SYSCTL, TASKS, Fleet, at, both, change, kill

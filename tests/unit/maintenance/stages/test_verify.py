@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.abilities import Abilities
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.abilities import Abilities
 from tests.unit.maintenance.support.fleet import Fleet, at, change, kill
 from tests.unit.maintenance.support.machine import NEW, REBOOT_REASON, XID
 

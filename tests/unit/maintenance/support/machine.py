@@ -32,14 +32,20 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import s
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease, state_format
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.driver import VERSION_FILE
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import (
     paused,
     rollout_record,
     unverified,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.abilities import Abilities
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_plan import mark_facts, read_mark
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import read_record, record_facts
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.abilities import Abilities
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_plan import (
+    mark_facts,
+    read_mark,
+)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_record import (
+    read_record,
+    record_facts,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import Action, blockers
 from ansible_collections.bettercompute.bcd.plugins.modules import _maintenance

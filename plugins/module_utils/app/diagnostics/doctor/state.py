@@ -274,7 +274,7 @@ class Snapshot(NamedTuple):
     operator: Operator = Operator()
     holds: Holds = Holds()
     records: Records = Records()
-    rollout: Mapping[str, Any] | None = None  # see system/rollout_status.py
+    rollout: Mapping[str, Any] | None = None  # see system/maintenance/rollout_status.py
     files: Files = Files()
     disks: tuple[Disk, ...] = ()
     lock: Lock = Lock()

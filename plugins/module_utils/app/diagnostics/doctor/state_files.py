@@ -13,10 +13,10 @@ from ....engine.state_format import StateFile
 from ....errors import StepFailed
 from ....health import record as health_record
 from ....holds import kubernetes_releases, record
-from ....system import kept_drain, patch_record, paused, rollout_plan, rollout_record, unverified
 from ....system.boot import arguments
 from ....system.containerd import restart
 from ....system.kubernetes import cordon
+from ....system.maintenance import kept_drain, patch_record, paused, rollout_plan, rollout_record, unverified
 from ....system.packages import locks
 from ....tenants import guests
 from ....trust import accepted_spec

@@ -14,7 +14,7 @@ from ....engine.host import Host
 from ....engine.step import run
 from ....errors import BcdError
 from ....system.docker import Container
-from ....system.paused import CONTAINER, Address, Client, Entry, Proxy, read_pause
+from ....system.maintenance.paused import CONTAINER, Address, Client, Entry, Proxy, read_pause
 from .containers import members_of, running_containers
 from .model import Process, read_processes, read_status
 

@@ -11,7 +11,7 @@ from ....engine.host import Host
 from ....holds.maintenance import unheld_devices
 from ....system import podman
 from ....system.docker import PACKAGE, SNAP, Container
-from ....system.paused import BYSTANDER, CONTAINER, SERVER, Entry, Pause, Running
+from ....system.maintenance.paused import BYSTANDER, CONTAINER, SERVER, Entry, Pause, Running
 from ....system.systemd.probe import is_enabled
 from . import containers
 from .declarations import Declarations, has_invalid_label

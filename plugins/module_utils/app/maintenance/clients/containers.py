@@ -19,7 +19,7 @@ from ....holds.maintenance import unheld_devices
 from ....nvidia.smi.client import listed_gpus
 from ....system import podman
 from ....system.docker import SNAP, Container, is_healthy, read_containers
-from ....system.paused import CONTAINER, JOB, Client, Entry, advise_drain
+from ....system.maintenance.paused import CONTAINER, JOB, Client, Entry, advise_drain
 from ....system.systemd.probe import is_enabled
 from ....system.systemd.steps import control
 from .declarations import Declarations

@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from ....system.docker import Container
-from ....system.paused import JOB, SERVER
+from ....system.maintenance.paused import JOB, SERVER
 
 
 class Declarations(NamedTuple):

@@ -15,8 +15,8 @@ from ....errors import BcdError, StepFailed
 from ....holds.maintenance import missing_devices
 from ....holds.restore import restore_holds
 from ....nvidia.claims import read_holds
-from ....system.paused import HOLD, Client, Entry
-from ....system.rollout_record import FAILED, read_record
+from ....system.maintenance.paused import HOLD, Client, Entry
+from ....system.maintenance.rollout_record import FAILED, read_record
 
 
 class HoldMissing(StepFailed):

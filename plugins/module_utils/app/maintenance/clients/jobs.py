@@ -13,7 +13,7 @@ from collections.abc import Sequence
 
 from ....engine.host import Host
 from ....system.docker import Container
-from ....system.paused import JOB, SERVER
+from ....system.maintenance.paused import JOB, SERVER
 from ....tenants.gpu_containers import INITS
 from .commands import (
     APPLICATION_SERVER,

@@ -16,7 +16,7 @@ from ....nvidia.clients import Role, is_among, is_service_program, programs_of
 from ....nvidia.containers import find_containers
 from ....nvidia.gpu_users import program_name
 from ....nvidia.smi.client import compute_apps
-from ....system.paused import Client
+from ....system.maintenance.paused import Client
 from ....tenants.container_names import CONTAINER_ID
 from ....tenants.gpu_containers import INITS
 from ....tenants.origins import SERVICE as SERVICE_CGROUP

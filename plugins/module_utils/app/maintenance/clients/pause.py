@@ -17,10 +17,8 @@ from ....nvidia.clients import DEPLOY
 from ....nvidia.driver import DRIVER, has_mismatch
 from ....nvidia.gpu_operator import TOOLKIT
 from ....nvidia.smi.client import listed_gpus
-from ....system.abilities import lost_mounts, to_abilities
-from ....system.maintenance_state import ROLLOUT
-from ....system.mounts import read_boot_mounts
-from ....system.paused import (
+from ....system.maintenance.abilities import lost_mounts, to_abilities
+from ....system.maintenance.paused import (
     BYSTANDER,
     CONTAINER,
     HOLD,
@@ -33,7 +31,9 @@ from ....system.paused import (
     read_pause,
     save_pause,
 )
-from ....system.unverified import read_unverified
+from ....system.maintenance.state import ROLLOUT
+from ....system.maintenance.unverified import read_unverified
+from ....system.mounts import read_boot_mounts
 from ....units.mig_layout.site import outdated_plugins
 from . import bystanders, compose, containers, holds, pods, services
 from .addresses import Proxies, in_address_order, read_addresses

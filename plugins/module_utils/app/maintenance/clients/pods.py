@@ -24,7 +24,7 @@ from ....system.kubernetes.kubelet import find_kubelet
 from ....system.kubernetes.model import Joined
 from ....system.kubernetes.node import Pod, objects_in, parse_pods, pods_url
 from ....system.kubernetes.probe import own_node, read_cluster
-from ....system.paused import POD, Client
+from ....system.maintenance.paused import POD, Client
 from ....units.mig_layout.site import PLUGIN, outdated_plugins
 from .model import Process, client_of, has_gpu, read_processes
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from ....engine.host import Host
 from ....system.docker import is_healthy
-from ....system.paused import SERVER, SERVICE, Client, Entry
+from ....system.maintenance.paused import SERVER, SERVICE, Client, Entry
 from . import containers, service_status, services
 from .jobs import training_runs
 from .model import Selection, WorkloadStatus, read_processes

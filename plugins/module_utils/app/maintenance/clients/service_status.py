@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from ....engine.host import Host
 from ....errors import StepFailed
-from ....system.paused import Entry
+from ....system.maintenance.paused import Entry
 from ....system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, show_query
 from .model import Process, WorkloadStatus
 from .services import RUNNING_STATES

@@ -17,7 +17,7 @@ from ....engine.step import remove, write
 from ....errors import StepFailed
 from ....nvidia.clients import Role, services_of
 from ....system.kubernetes.layouts import LAYOUTS
-from ....system.paused import JOB, SERVER, SERVICE, Client, Entry
+from ....system.maintenance.paused import JOB, SERVER, SERVICE, Client, Entry
 from ....system.systemd.model import (
     ACTIVE_STATES,
     ADMIN_UNIT_DIR,

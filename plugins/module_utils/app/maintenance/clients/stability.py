@@ -15,7 +15,7 @@ from typing import NamedTuple
 from ....engine.cached_host import CachedHost
 from ....engine.host import Host
 from ....errors import BcdError
-from ....system.paused import SERVICE, Entry
+from ....system.maintenance.paused import SERVICE, Entry
 from . import containers
 from .model import LOOP_SECONDS, WorkloadStatus
 from .readiness import read_status

@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection, Sequence
 
 from ....engine.host import Host
-from ....system.paused import BY_HAND, INTERRUPTED, JOB, NO_AUTOSTART, OF_USER, Guest, Work
+from ....system.maintenance.paused import BY_HAND, INTERRUPTED, JOB, NO_AUTOSTART, OF_USER, Guest, Work
 from ....tenants.container_names import ContainerNames
 from ....tenants.libvirt import DOMAINS
 from ....tenants.origins import LAUNCHERS

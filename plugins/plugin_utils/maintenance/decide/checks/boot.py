@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from .....module_utils.engine.codes import DRIVER_PROBLEMS
 from .....module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from .....module_utils.formats.playbook_commands import IF_NEEDED
-from .....module_utils.system.abilities import DEVICES
-from .....module_utils.system.maintenance_state import REBOOT, NextRun
-from .....module_utils.system.patch_record import REBOOT_BY_HAND
+from .....module_utils.system.maintenance.abilities import DEVICES
+from .....module_utils.system.maintenance.patch_record import REBOOT_BY_HAND
+from .....module_utils.system.maintenance.state import REBOOT, NextRun
 from .....module_utils.tenants.model import describe
 from ....roles.maintenance_settings import BootOptions
 from ....sentences import sentences

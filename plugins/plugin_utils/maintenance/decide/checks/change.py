@@ -12,10 +12,10 @@ from collections.abc import Sequence
 
 from .....module_utils.engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER
 from .....module_utils.nvidia.mig.layout_syntax import wants_mig
-from .....module_utils.system import rollout_record as phases
-from .....module_utils.system.abilities import UNITS
-from .....module_utils.system.maintenance_state import REBOOT
-from .....module_utils.system.paused import HOLD
+from .....module_utils.system.maintenance import rollout_record as phases
+from .....module_utils.system.maintenance.abilities import UNITS
+from .....module_utils.system.maintenance.paused import HOLD
+from .....module_utils.system.maintenance.state import REBOOT
 from .....module_utils.tenants.model import RESTART_DOCKER_ADVICE, Kind, Tenant, describe
 from .....module_utils.tenants.pods import arriving_pods
 from .....module_utils.tenants.table import Action, Verdict, blockers, with_verdict, without_waived

@@ -10,7 +10,7 @@ from collections.abc import Collection
 
 from .....module_utils.engine.unit_names import NVIDIA_DRIVER
 from .....module_utils.formats.text import join_first
-from .....module_utils.system.abilities import GUESTS
+from .....module_utils.system.maintenance.abilities import GUESTS
 from ....sentences import sentences
 from ...model.names import MAX_WORKLOADS
 from ...model.work import WorkKind

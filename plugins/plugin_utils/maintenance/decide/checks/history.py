@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 from .....module_utils.formats.playbook_commands import RETRY
-from .....module_utils.system import rollout_record as phases
-from .....module_utils.system.maintenance_state import GIVEN_UP
-from .....module_utils.system.patch_record import PATCHING
+from .....module_utils.system.maintenance import rollout_record as phases
+from .....module_utils.system.maintenance.patch_record import PATCHING
+from .....module_utils.system.maintenance.state import GIVEN_UP
 from ....sentences import sentences
 from ...model.work import WorkKind
 from ..situation import Moment, Situation

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from .....module_utils.system.maintenance_state import ROLLOUT, NextRun
+from .....module_utils.system.maintenance.state import ROLLOUT, NextRun
 from .....module_utils.tenants.model import Kind, Tenant
 from .....module_utils.tenants.table import Action, Verdict, blockers, with_verdict
 from .....module_utils.tenants.waivers import Waivers

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from .....module_utils.system.maintenance_state import Need, Phase
+from .....module_utils.system.maintenance.state import Need, Phase
 from ....sentences import sentences
 from ...model.blocker import Reason, join_reasons
 from ...model.facts import Facts, SlurmNode

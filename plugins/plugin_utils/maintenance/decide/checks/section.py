@@ -9,7 +9,7 @@ from .....module_utils.app.run.summary import PROGRESSING, message_of
 from .....module_utils.engine.results import UnitResult
 from .....module_utils.engine.unit_names import CONTAINER_TOOLKIT, NVIDIA_DRIVER, WITH_BOOT_ARGUMENTS
 from .....module_utils.nvidia.driver import OPEN
-from .....module_utils.system import rollout_record as phases
+from .....module_utils.system.maintenance import rollout_record as phases
 from .....module_utils.units.container_toolkit.settings import asks_for_cdi
 from ....sentences import sentences
 from ...model.options import ROLLBACK_SPEC, Options

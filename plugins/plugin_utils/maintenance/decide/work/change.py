@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from .....module_utils.engine.results import SectionResult
 from .....module_utils.engine.unit_names import CONTAINER_TOOLKIT
-from .....module_utils.system import rollout_record as phases
-from .....module_utils.system.maintenance_state import ROLLOUT, Maintenance, Need, Phase
+from .....module_utils.system.maintenance import rollout_record as phases
+from .....module_utils.system.maintenance.state import ROLLOUT, Maintenance, Need, Phase
 from ....roles.maintenance_settings import ChangeOptions
 from ...model.facts import Facts, RolloutRecord
 from ...model.options import Options

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from .....module_utils.system.boot.reboot_causes import KERNEL
-from .....module_utils.system.patch_record import IDLE, PatchRecord
-from .....module_utils.system.updates import LeftOut, Updates, missing
+from .....module_utils.system.maintenance.patch_record import IDLE, PatchRecord
+from .....module_utils.system.maintenance.updates import LeftOut, Updates, missing
 from ....sentences import sentences
 from ...model.facts import Facts
 from ...model.options import Options

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from .....module_utils.system.paused import CONTAINER, JOB, SERVICE, Client, advise_drain
+from .....module_utils.system.maintenance.paused import CONTAINER, JOB, SERVICE, Client, advise_drain
 from .....module_utils.tenants.model import Kind, Tenant
 from ...model.facts import Facts, UserFacts
 from ...model.options import Options

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from .....module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
 from .....module_utils.system.boot.reboot_causes import KERNEL
-from .....module_utils.system.maintenance_state import PATCH, REBOOT, RESET, ROLLOUT, Maintenance, Need
-from .....module_utils.system.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
+from .....module_utils.system.maintenance.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
+from .....module_utils.system.maintenance.state import PATCH, REBOOT, RESET, ROLLOUT, Maintenance, Need
 from ....sentences import sentences
 from ...model.facts import Facts
 from ...model.options import Options

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 
 from .....module_utils.formats.pci_address import normalize_pci_address
 from .....module_utils.nvidia.gpu import describe_unmatched, matches
-from .....module_utils.system.maintenance_state import RESET, Maintenance, Need
+from .....module_utils.system.maintenance.state import RESET, Maintenance, Need
 from .....module_utils.tenants.model import Kind, Tenant
 from .....module_utils.tenants.table import CLIENTS, Action, blockers, likely_to_fail
 from .....module_utils.tenants.waivers import Waivers

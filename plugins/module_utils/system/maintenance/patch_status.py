@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, TypedDict
 
-from ..engine.host import Host
-from ..engine.lease import read_lease
+from ...engine.host import Host
+from ...engine.lease import read_lease
 from . import kept_drain, last_update, patch_watch, pool_notes
 from .kept_drain import KeptDrain
 from .patch_record import AWAITS_REBOOT, PATCHED, PATCHING, REBOOT_BY_HAND, UNPATCHED, PatchRecord, read_record

@@ -9,7 +9,7 @@ import time
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ..engine.state_format import STATE, Fields, StateFile, is_unix_time
+from ...engine.state_format import STATE, Fields, StateFile, is_unix_time
 
 SHAPE = {"playbook": str, "settings": [str], "awaited": str, "since": int}
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ..engine.host import Host
-from ..engine.state_format import STATE, Fields, StateFile
-from ..engine.step import remove
+from ...engine.host import Host
+from ...engine.state_format import STATE, Fields, StateFile
+from ...engine.step import remove
 
 PATH = f"{STATE}/paused.json"
 

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ..engine.state_format import STATE, Fields, StateFile
+from ...engine.state_format import STATE, Fields, StateFile
 
 SHAPE = {"at": int, "summary": str, "packages": [str], "warnings": [str]}
 FILE: StateFile[Fields] = StateFile(

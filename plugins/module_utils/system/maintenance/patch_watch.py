@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from ..engine.state_format import PATCH_WATCH, Fields, StateFile, is_unix_time
+from ...engine.state_format import PATCH_WATCH, Fields, StateFile, is_unix_time
 from .patch_record import PatchRecord
 
 DAY = 86400

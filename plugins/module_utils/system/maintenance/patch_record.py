@@ -9,10 +9,10 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..engine.state_format import STATE, Fields, StateFile, is_unix_time
+from ...engine.state_format import STATE, Fields, StateFile, is_unix_time
 
 if TYPE_CHECKING:
-    from ..engine.host import Host
+    from ...engine.host import Host
     from .updates import LeftOut, Versions
 
 PATH = f"{STATE}/patch.json"

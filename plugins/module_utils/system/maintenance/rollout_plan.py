@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ..engine.host import Host
-from ..engine.state_format import ROLLOUT_PLAN, Fields, StateFile
-from ..engine.unit_names import in_order
+from ...engine.host import Host
+from ...engine.state_format import ROLLOUT_PLAN, Fields, StateFile
+from ...engine.unit_names import in_order
 
 SHAPE = {
     "reason": str,

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..engine.state_format import STATE, Fields, StateFile
+from ...engine.state_format import STATE, Fields, StateFile
 from .unverified import BASELINE_SHAPE
 
 if TYPE_CHECKING:  # the controller imports this file
-    from ..engine.host import Host
+    from ...engine.host import Host
 
 PATH = f"{STATE}/rollout.json"
 DRAINING, APPLYING, FAILED, ROLLING_BACK, ROLLED_BACK, DONE = PHASES = (

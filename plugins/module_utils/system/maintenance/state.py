@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from enum import Enum
 from typing import NamedTuple
 
-from ..engine.unit_names import ORDER
-from ..formats.pci_address import normalize_pci_address
-from ..formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
+from ...engine.unit_names import ORDER
+from ...formats.pci_address import normalize_pci_address
+from ...formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
 from . import rollout_record as phases
 from .kept_drain import KeptDrain
 from .patch_record import PATCHED, PATCHING, PatchRecord

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, TypedDict
 
-from ..engine.state_format import UNVERIFIED_RECORD, Fields, StateFile
-from ..formats.pci_address import normalize_pci_address
+from ...engine.state_format import UNVERIFIED_RECORD, Fields, StateFile
+from ...formats.pci_address import normalize_pci_address
 from . import abilities
 
 if TYPE_CHECKING:  # the controller imports this file
-    from ..engine.host import Host
+    from ...engine.host import Host
 
 PATH = UNVERIFIED_RECORD
 STANDING_SHAPE = {"shortfalls": [str], "waits": bool, "refusal": str}

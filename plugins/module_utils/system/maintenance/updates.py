@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable
 from typing import TypedDict
 
-from ..formats.text import join_first
+from ...formats.text import join_first
 
 # Why an update is left out. With these causes, the host still counts as patched.
 SITE = "Site"  # its own lock, pin or exclusion

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from ..engine.state_format import STATE, Fields, StateFile, is_unix_time
+from ...engine.state_format import STATE, Fields, StateFile, is_unix_time
 
 SHAPE = {"noted_at": int, "is_in_maintenance": bool, "unpatched_since": int, "gave_way_at": int}
 OPTIONAL_SHAPE = {

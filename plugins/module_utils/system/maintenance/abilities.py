@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ..engine.unit_names import FABRIC_MANAGER, GPU_SETTINGS, K8S_JOIN, MIG_LAYOUT, VFIO
+from ...engine.unit_names import FABRIC_MANAGER, GPU_SETTINGS, K8S_JOIN, MIG_LAYOUT, VFIO
 
 DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS, MOUNTS, RDMA, GUESTS = KINDS = (
     "devices",

@@ -10,12 +10,12 @@ import shutil
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.source_keys import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.source_keys import (
     RPM_KEYS,
     renewed_keys,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.system_update import update_system
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.system import update_system
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed

@@ -9,7 +9,7 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.system_update import update_system
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.system import update_system
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.real.packages.hosts import converge
 from tests.real.packages.managers import KUBERNETES_REPO, on

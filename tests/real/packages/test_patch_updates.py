@@ -10,7 +10,7 @@ import shutil
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.patch import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.patch import (
     Scope,
     install_patch,
     read_patch,

@@ -9,8 +9,8 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.system_update import update_system
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.system import update_system
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.real.packages import test_stock_images

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.system_update import update_system
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.system import update_system
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.patch_status import read_patch_status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.packages.state import HELD, HELD_FILE

@@ -9,7 +9,9 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.way_back import old_kernel_commands
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.way_back import (
+    old_kernel_commands,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import patch_record
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.way_back import describe_way_back

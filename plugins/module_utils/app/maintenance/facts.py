@@ -36,8 +36,8 @@ from .clients.model import Selection
 from .clients.pause import find_clients
 from .clients.work import find_guests, find_work
 from .mig_persistence import mig_returns_at_boot
+from .update.way_back import old_kernel_commands
 from .usable import unusable
-from .way_back import old_kernel_commands
 
 
 def probe_host(

@@ -119,7 +119,7 @@ def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
 
 
 def read_patch(host: Host, scope: Fields, *, refreshes: bool, is_preview: bool) -> Fields:
-    from . import patch
+    from .update import patch
 
     if host.uid() != 0:
         raise StepFailed("Only root can read a host's updates. Set become: true for this play.", retryable=False)
@@ -249,21 +249,21 @@ def check_toolkit(_host: Host, settings: Fields) -> None:
 
 
 def update_driver(_host: Host, *, only_checks: bool) -> Fields:
-    from . import driver_update
+    from .update import driver as driver_update
 
     with open_host(check_mode=False, what="reboot") as (opened, records):
         return driver_update.update_driver(opened, records, only_checks=only_checks, refreshes=only_checks)
 
 
 def update_system(_host: Host, *, only_checks: bool, refreshes: bool = True) -> Fields:
-    from . import system_update
+    from .update import system as system_update
 
     with open_host(check_mode=False, what="reboot") as (opened, _records):
         return _save_changes(opened, system_update.update_system(opened, only_checks=only_checks, refreshes=refreshes))
 
 
 def install_patch(_host: Host, scope: Fields) -> Fields:
-    from . import patch
+    from .update import patch
 
     with open_host(check_mode=False, what="patch") as (opened, records):
         return _save_changes(opened, patch.install_patch(opened, records, patch.Scope(**scope)))

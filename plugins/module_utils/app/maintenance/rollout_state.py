@@ -41,9 +41,9 @@ from ..run.session import open_host
 from ..run.shared_settings import Sharing
 from .downloads import discard_unless_mid_change, follow_phase
 from .driver_source import require_source
-from .pinning import read_pinning
-from .rollback import roll_back, unpin
-from .rollback_driver import choose_driver, describe_choice, read_packager
+from .rollback.driver import choose_driver, describe_choice, read_packager
+from .rollback.pinning import read_pinning
+from .rollback.section import roll_back, unpin
 from .toolkit_version import read_toolkit, restore_toolkit
 from .waiting import is_waiting, reached_units
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.unit.fakes.driver_hosts import NEW, OLD, bare, converge_driver, running, shown

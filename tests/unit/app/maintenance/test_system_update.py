@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.system_update import update_system
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update_reading import kernel_release
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.reading import kernel_release
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.system import update_system
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.distribution import Distribution

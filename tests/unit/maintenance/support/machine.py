@@ -24,10 +24,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance 
     facts,
     request,
     restore,
-    rollback,
     rollout_state,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients import pause
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollback import section as rollback
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session, summary
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease, state_format
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles

@@ -14,7 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
     require_source,
     require_target,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed

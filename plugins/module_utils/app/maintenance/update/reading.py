@@ -8,13 +8,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 
-from ...engine.host import Host
-from ...engine.package_lock import WAIT_SECONDS
-from ...nvidia.driver import library_version
-from ...nvidia.kernel_lock import IMAGES
-from ...nvidia.waiting_kernel import waiting_kernel
-from ...system.boot.reboot_causes import newest_kernel, newest_of_flavour
-from ...system.maintenance.updates import (
+from ....engine.host import Host
+from ....engine.package_lock import WAIT_SECONDS
+from ....nvidia.driver import library_version
+from ....nvidia.kernel_lock import IMAGES
+from ....nvidia.waiting_kernel import waiting_kernel
+from ....system.boot.reboot_causes import newest_kernel, newest_of_flavour
+from ....system.maintenance.updates import (
     CONFLICT,
     KERNEL_LOCK,
     OLD_RELEASE,
@@ -26,13 +26,13 @@ from ...system.maintenance.updates import (
     Updates,
     Versions,
 )
-from ...system.packages import dnf
-from ...system.packages.backends import backend_for
-from ...system.packages.model import Package, Packages, Transaction, is_driver_version, newest, upstream, version_key
-from ...system.packages.preview import KERNELS
-from ...system.packages.upgrade_resolver import Obstacle, Resolution, Resolver
-from ...units.k8s_join.packages.repository import EXCLUDED
-from ...units.k8s_join.packages.state import HELD_FILE, REPO
+from ....system.packages import dnf
+from ....system.packages.backends import backend_for
+from ....system.packages.model import Package, Packages, Transaction, is_driver_version, newest, upstream, version_key
+from ....system.packages.preview import KERNELS
+from ....system.packages.upgrade_resolver import Obstacle, Resolution, Resolver
+from ....units.k8s_join.packages.repository import EXCLUDED
+from ....units.k8s_join.packages.state import HELD_FILE, REPO
 
 NVML_PACKAGES = re.compile(r"libnvidia-(compute.*|(.*-)?ml1?)|nvidia-driver-(NVML|cuda-libs)|nvidia-compute-G0\d")
 INTENDED_MESSAGES = {

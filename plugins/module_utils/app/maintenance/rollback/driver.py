@@ -5,21 +5,21 @@
 
 from __future__ import annotations
 
-from ...engine.host import Host
-from ...engine.state_files import StateFiles
-from ...engine.unit_names import NVIDIA_DRIVER
-from ...nvidia.driver import library_version
-from ...nvidia.package_choice import Choice
-from ...nvidia.package_lineage import installed_packager
-from ...nvidia.package_names import NVIDIA, driver_globs, ubuntu_packager
-from ...system.distribution import distribution
-from ...system.maintenance.rollout_record import Record
-from ...system.packages.model import upstream
-from ...system.packages.probe import probe_packages
-from ...units.nvidia_driver.successors import FIRMWARE
-from ...units.nvidia_driver.target import INSTALL_FOLLOW_UP
-from .driver_source import find_source
-from .rollback import selects
+from ....engine.host import Host
+from ....engine.state_files import StateFiles
+from ....engine.unit_names import NVIDIA_DRIVER
+from ....nvidia.driver import library_version
+from ....nvidia.package_choice import Choice
+from ....nvidia.package_lineage import installed_packager
+from ....nvidia.package_names import NVIDIA, driver_globs, ubuntu_packager
+from ....system.distribution import distribution
+from ....system.maintenance.rollout_record import Record
+from ....system.packages.model import upstream
+from ....system.packages.probe import probe_packages
+from ....units.nvidia_driver.successors import FIRMWARE
+from ....units.nvidia_driver.target import INSTALL_FOLLOW_UP
+from ..driver_source import find_source
+from .section import selects
 
 
 def read_packager(host: Host, version: str) -> str:

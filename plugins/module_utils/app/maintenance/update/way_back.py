@@ -11,14 +11,14 @@ from __future__ import annotations
 
 import re
 
-from ...engine.host import Host
-from ...nvidia.kernel_lock import read_packages, uses_dkms
-from ...nvidia.package_lineage import SIGNED_MODULES
-from ...system.boot.next_kernel import next_kernel
-from ...system.kernel.modules import running_release
-from ...system.maintenance import unverified
-from ...system.maintenance.patch_record import read_record
-from ...system.packages.model import version_key
+from ....engine.host import Host
+from ....nvidia.kernel_lock import read_packages, uses_dkms
+from ....nvidia.package_lineage import SIGNED_MODULES
+from ....system.boot.next_kernel import next_kernel
+from ....system.kernel.modules import running_release
+from ....system.maintenance import unverified
+from ....system.maintenance.patch_record import read_record
+from ....system.packages.model import version_key
 
 SET_ASIDE = "/boot/bad-"  # GRUB lists no image with this prefix
 

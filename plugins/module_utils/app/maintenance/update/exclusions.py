@@ -9,14 +9,14 @@ import re
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
-from ...errors import StepFailed
-from ...nvidia.kernel_lock import is_prebuilt
-from ...nvidia.package_choice import kernel_abi
-from ...system.packages.model import Package, Packages, Transaction, is_driver_version
-from ...system.packages.overrides import excluding
-from ...system.packages.preview import KERNELS
-from ...system.packages.upgrade import Upgrade
-from ...system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
+from ....errors import StepFailed
+from ....nvidia.kernel_lock import is_prebuilt
+from ....nvidia.package_choice import kernel_abi
+from ....system.packages.model import Package, Packages, Transaction, is_driver_version
+from ....system.packages.overrides import excluding
+from ....system.packages.preview import KERNELS
+from ....system.packages.upgrade import Upgrade
+from ....system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
 
 KERNEL_PARTS = re.compile(r"(?!kernel-headers|.*-(libc|tools|perf))(linux-|kernel|proxmox-|pve-).*")
 DRIVER_PARTS = re.compile(r"nv|cuda")

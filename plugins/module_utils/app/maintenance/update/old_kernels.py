@@ -9,18 +9,18 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ...engine.host import Host
-from ...engine.package_lock import WAIT_SECONDS
-from ...engine.step import run
-from ...system.boot.next_kernel import next_kernel
-from ...system.kernel.modules import running_release
-from ...system.packages import apt, dnf, zypper
-from ...system.packages.backends import backend_for
-from ...system.packages.model import Package, Packages, Transaction
-from ...system.packages.overrides import ANY_STATUS
-from ...system.packages.preview import KERNELS
-from .update_exclusions import is_excluded
-from .update_reading import kernel_release
+from ....engine.host import Host
+from ....engine.package_lock import WAIT_SECONDS
+from ....engine.step import run
+from ....system.boot.next_kernel import next_kernel
+from ....system.kernel.modules import running_release
+from ....system.packages import apt, dnf, zypper
+from ....system.packages.backends import backend_for
+from ....system.packages.model import Package, Packages, Transaction
+from ....system.packages.overrides import ANY_STATUS
+from ....system.packages.preview import KERNELS
+from .exclusions import is_excluded
+from .reading import kernel_release
 
 PURGE_KERNELS = (*zypper.NON_INTERACTIVE, "--no-refresh", "--xmlout", "purge-kernels", "--dry-run")
 

@@ -8,19 +8,19 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from ...engine.host import Host
-from ...engine.state_files import StateFiles
-from ...errors import StepFailed, sentence
-from ...nvidia.repositories import driver_repository, toolkit_repository
-from ...system.distribution import Distribution, distribution
-from ...system.packages.keys import Keys, installed_keys, probe_renewal
-from ...system.packages.probe import detect_manager
-from ...system.packages.repository import Repository, check_repository
-from ...system.packages.source_files import ManagedSource, is_key_in_use
-from ...units.container_toolkit.plan import SOURCE as TOOLKIT_SOURCE
-from ...units.k8s_join.packages.repository import source_minor, vendor_repository
-from ...units.k8s_join.packages.state import DEFAULT_SOURCE as KUBERNETES_SOURCE
-from ...units.nvidia_driver.source import SOURCE as DRIVER_SOURCE
+from ....engine.host import Host
+from ....engine.state_files import StateFiles
+from ....errors import StepFailed, sentence
+from ....nvidia.repositories import driver_repository, toolkit_repository
+from ....system.distribution import Distribution, distribution
+from ....system.packages.keys import Keys, installed_keys, probe_renewal
+from ....system.packages.probe import detect_manager
+from ....system.packages.repository import Repository, check_repository
+from ....system.packages.source_files import ManagedSource, is_key_in_use
+from ....units.container_toolkit.plan import SOURCE as TOOLKIT_SOURCE
+from ....units.k8s_join.packages.repository import source_minor, vendor_repository
+from ....units.k8s_join.packages.state import DEFAULT_SOURCE as KUBERNETES_SOURCE
+from ....units.nvidia_driver.source import SOURCE as DRIVER_SOURCE
 
 RPM_KEYS = ("rpm", "-qa", "--qf", "%{DESCRIPTION}\\n", "gpg-pubkey")
 

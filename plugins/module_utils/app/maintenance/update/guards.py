@@ -7,18 +7,18 @@ from __future__ import annotations
 
 import re
 
-from ...engine.host import Host
-from ...engine.package_lock import WAIT_SECONDS
-from ...errors import StepFailed, sentence
-from ...nvidia.kernel_lock import DKMS
-from ...nvidia.package_lineage import SIGNED_MODULES
-from ...system.distribution import distribution
-from ...system.packages import apt
-from ...system.packages.kernel_marks import release_of
-from ...system.packages.model import Packages, Transaction, is_driver_version, name_equals_version
-from ...system.packages.preview import SERVICES
-from ...system.packages.upgrade_resolver import Resolution
-from .update_reading import lock_command
+from ....engine.host import Host
+from ....engine.package_lock import WAIT_SECONDS
+from ....errors import StepFailed, sentence
+from ....nvidia.kernel_lock import DKMS
+from ....nvidia.package_lineage import SIGNED_MODULES
+from ....system.distribution import distribution
+from ....system.packages import apt
+from ....system.packages.kernel_marks import release_of
+from ....system.packages.model import Packages, Transaction, is_driver_version, name_equals_version
+from ....system.packages.preview import SERVICES
+from ....system.packages.upgrade_resolver import Resolution
+from .reading import lock_command
 
 # An update may remove one of these packages only if it brings another of the same pattern.
 PROTECTED = (

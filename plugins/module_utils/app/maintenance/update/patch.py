@@ -9,23 +9,23 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from typing import Any, NamedTuple
 
-from ...engine.host import Host
-from ...engine.state_files import StateFiles
-from ...system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Updates
-from ...system.packages.backends import backend_for
-from ...system.packages.duplicates import require_finished_dnf
-from ...system.packages.model import Package, Packages, Transaction, combined
-from ...system.packages.overrides import RefreshedHost, private_folder, private_index
-from ...system.packages.probe import query_database
-from ...system.packages.upgrade import Upgrade, upgrade_for
-from ...system.packages.upgrade_resolver import Resolver, resolver_for
-from . import system_update
-from .driver_update import DriverUpdate, download_driver, follow_branch, forecast_driver
+from ....engine.host import Host
+from ....engine.state_files import StateFiles
+from ....system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Updates
+from ....system.packages.backends import backend_for
+from ....system.packages.duplicates import require_finished_dnf
+from ....system.packages.model import Package, Packages, Transaction, combined
+from ....system.packages.overrides import RefreshedHost, private_folder, private_index
+from ....system.packages.probe import query_database
+from ....system.packages.upgrade import Upgrade, upgrade_for
+from ....system.packages.upgrade_resolver import Resolver, resolver_for
+from . import system as system_update
+from .driver import DriverUpdate, download_driver, follow_branch, forecast_driver
+from .exclusions import excluded_names, is_excluded, resolve_without
+from .guards import require_package_manager, require_safe_update
 from .old_kernels import OldKernels, find_old_kernels, remove_old_kernels
+from .reading import read_updates
 from .source_keys import renewed_keys
-from .update_exclusions import excluded_names, is_excluded, resolve_without
-from .update_guards import require_package_manager, require_safe_update
-from .update_reading import read_updates
 
 DRIVER_IS_OFF = "The kernel is locked with the driver's prebuilt module. Set bcd_reboot_update_driver=true."
 

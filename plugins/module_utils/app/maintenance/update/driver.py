@@ -13,38 +13,38 @@ from collections.abc import Mapping, Sequence
 from functools import reduce
 from typing import Any, NamedTuple
 
-from ...engine.host import Host
-from ...engine.plan import History, Plan, PlanBuilder
-from ...engine.reconcile import Goal, converge
-from ...engine.state_files import StateFiles
-from ...engine.unit_names import NVIDIA_DRIVER
-from ...errors import StepFailed
-from ...nvidia.driver import library_version
-from ...nvidia.kernel_lock import PRECOMPILED, is_prebuilt
-from ...nvidia.next_boot.check import check_next_boot
-from ...nvidia.waiting_kernel import ADD_DRIVER, UPDATE_PRECOMPILED
-from ...system.boot.reboot_causes import newest_of_flavour
-from ...system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Versions
-from ...system.packages.backends import backend_for
-from ...system.packages.index import refresh
-from ...system.packages.locks import foreign_locks
-from ...system.packages.mirror import download_packages, fetch_error
-from ...system.packages.model import Transaction, combined, is_driver_version, version_key
-from ...system.packages.overrides import RefreshedHost
-from ...units.nvidia_driver.choice import Installation, newest_choice
-from ...units.nvidia_driver.companions import probe_companions
-from ...units.nvidia_driver.headers import plan_headers
-from ...units.nvidia_driver.packages import InstallImpact, plan_install
-from ...units.nvidia_driver.plan import has_nothing_to_do, plan_kernel_lock
-from ...units.nvidia_driver.probe import with_installation
-from ...units.nvidia_driver.settings import Settings
-from ...units.nvidia_driver.state import State, target_of
-from ...units.nvidia_driver.switch import plan_companions
-from ...units.nvidia_driver.target import Target
-from ...units.nvidia_driver.unit import UNIT as DRIVER
+from ....engine.host import Host
+from ....engine.plan import History, Plan, PlanBuilder
+from ....engine.reconcile import Goal, converge
+from ....engine.state_files import StateFiles
+from ....engine.unit_names import NVIDIA_DRIVER
+from ....errors import StepFailed
+from ....nvidia.driver import library_version
+from ....nvidia.kernel_lock import PRECOMPILED, is_prebuilt
+from ....nvidia.next_boot.check import check_next_boot
+from ....nvidia.waiting_kernel import ADD_DRIVER, UPDATE_PRECOMPILED
+from ....system.boot.reboot_causes import newest_of_flavour
+from ....system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Versions
+from ....system.packages.backends import backend_for
+from ....system.packages.index import refresh
+from ....system.packages.locks import foreign_locks
+from ....system.packages.mirror import download_packages, fetch_error
+from ....system.packages.model import Transaction, combined, is_driver_version, version_key
+from ....system.packages.overrides import RefreshedHost
+from ....units.nvidia_driver.choice import Installation, newest_choice
+from ....units.nvidia_driver.companions import probe_companions
+from ....units.nvidia_driver.headers import plan_headers
+from ....units.nvidia_driver.packages import InstallImpact, plan_install
+from ....units.nvidia_driver.plan import has_nothing_to_do, plan_kernel_lock
+from ....units.nvidia_driver.probe import with_installation
+from ....units.nvidia_driver.settings import Settings
+from ....units.nvidia_driver.state import State, target_of
+from ....units.nvidia_driver.switch import plan_companions
+from ....units.nvidia_driver.target import Target
+from ....units.nvidia_driver.unit import UNIT as DRIVER
+from .reading import installed_versions
 from .source_keys import renewed_keys
-from .system_update import probe_all
-from .update_reading import installed_versions
+from .system import probe_all
 
 WITHOUT_UPDATE = "Or patch without bcd_reboot_update_driver."
 

@@ -8,25 +8,25 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from ...engine.host import Host
-from ...engine.outcome import Outcome
-from ...engine.plan import History, Plan, PlanBuilder, Unit
-from ...engine.reconcile import Goal, converge
-from ...engine.state_files import StateFiles
-from ...engine.unit_names import NVIDIA_DRIVER
-from ...nvidia.driver import OPEN, Loaded
-from ...nvidia.kernel_lock import read_packages
-from ...nvidia.package_names import PIN, driver_sets
-from ...system.distribution import distribution
-from ...system.maintenance.rollout_record import Pinning
-from ...system.packages.locks import existing_locks, record_locks
-from ...system.packages.model import Packages, is_driver_version
-from ...units.nvidia_driver.packages import INDEPENDENT
-from ...units.nvidia_driver.pinning import is_exact_pin, plan_pin
-from ...units.nvidia_driver.plan import plan_kernel_lock
-from ...units.nvidia_driver.settings import Settings
-from ...units.nvidia_driver.target import branch_of
-from ...units.nvidia_driver.unlocking import unlock_driver, unlock_with_fabric
+from ....engine.host import Host
+from ....engine.outcome import Outcome
+from ....engine.plan import History, Plan, PlanBuilder, Unit
+from ....engine.reconcile import Goal, converge
+from ....engine.state_files import StateFiles
+from ....engine.unit_names import NVIDIA_DRIVER
+from ....nvidia.driver import OPEN, Loaded
+from ....nvidia.kernel_lock import read_packages
+from ....nvidia.package_names import PIN, driver_sets
+from ....system.distribution import distribution
+from ....system.maintenance.rollout_record import Pinning
+from ....system.packages.locks import existing_locks, record_locks
+from ....system.packages.model import Packages, is_driver_version
+from ....units.nvidia_driver.packages import INDEPENDENT
+from ....units.nvidia_driver.pinning import is_exact_pin, plan_pin
+from ....units.nvidia_driver.plan import plan_kernel_lock
+from ....units.nvidia_driver.settings import Settings
+from ....units.nvidia_driver.target import branch_of
+from ....units.nvidia_driver.unlocking import unlock_driver, unlock_with_fabric
 
 
 def read_pinning(host: Host, version: str) -> Pinning | None:

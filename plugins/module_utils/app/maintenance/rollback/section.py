@@ -12,34 +12,34 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from ...engine.host import Host
-from ...engine.results import UnitResult
-from ...engine.state_files import StateFiles
-from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
-from ...errors import Refused, StepFailed
-from ...nvidia.driver import OPEN, library_version, loaded_driver
-from ...nvidia.pci import gpus
-from ...system.distribution import distribution
-from ...system.maintenance.abilities import to_abilities
-from ...system.maintenance.rollout_record import ROLLED_BACK, Pinning, Record
-from ...system.maintenance.unverified import read_unverified
-from ...units import registry
-from ...units.container_toolkit.cdi_spec import STAMP as CDI_STAMP
-from ...units.gpu_sharing.settings import MPS
-from ...units.nvidia_driver.pinning import is_exact_pin
-from ...units.nvidia_driver.settings import check
-from ...units.nvidia_driver.target import branch_of, flavour_for, host_gpus
-from ..passes.section import converge_section
-from ..run.applied import reconcile_applied
-from ..run.desired import accepted_config, signed_units
-from ..run.option_records import from_kept
-from ..run.options import Origin, SectionOptions
-from ..run.order import EMPTY_CONTEXT, reconcile_unit
-from ..run.ownership import KEPT, TASK, read_owners, save_owners
-from ..run.result import render_unit
-from ..run.summary import UnitRequest
+from ....engine.host import Host
+from ....engine.results import UnitResult
+from ....engine.state_files import StateFiles
+from ....engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
+from ....errors import Refused, StepFailed
+from ....nvidia.driver import OPEN, library_version, loaded_driver
+from ....nvidia.pci import gpus
+from ....system.distribution import distribution
+from ....system.maintenance.abilities import to_abilities
+from ....system.maintenance.rollout_record import ROLLED_BACK, Pinning, Record
+from ....system.maintenance.unverified import read_unverified
+from ....units import registry
+from ....units.container_toolkit.cdi_spec import STAMP as CDI_STAMP
+from ....units.gpu_sharing.settings import MPS
+from ....units.nvidia_driver.pinning import is_exact_pin
+from ....units.nvidia_driver.settings import check
+from ....units.nvidia_driver.target import branch_of, flavour_for, host_gpus
+from ...passes.section import converge_section
+from ...run.applied import reconcile_applied
+from ...run.desired import accepted_config, signed_units
+from ...run.option_records import from_kept
+from ...run.options import Origin, SectionOptions
+from ...run.order import EMPTY_CONTEXT, reconcile_unit
+from ...run.ownership import KEPT, TASK, read_owners, save_owners
+from ...run.result import render_unit
+from ...run.summary import UnitRequest
+from ..source_trial import raise_failure
 from .pinning import restore_pinning
-from .source_trial import raise_failure
 
 SELECTING = ("branch", "version", "open", "hold")  # the settings that say which driver, and keep it
 

@@ -7,21 +7,21 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from ...engine.host import Host
-from ...engine.step import run
-from ...errors import Hung, StepFailed
-from ...system.maintenance.updates import CONFLICT, Change, LeftOut, Updates
-from ...system.packages.apt import CONFIGURE
-from ...system.packages.duplicates import require_finished_dnf
-from ...system.packages.locks import packages_with_locks
-from ...system.packages.mirror import download_packages, fetch_error
-from ...system.packages.model import Packages
-from ...system.packages.repair import DPKG_FAILED
-from ...system.packages.upgrade import TIMEOUT, Upgrade, script_warnings, upgrade_for
-from ...system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
+from ....engine.host import Host
+from ....engine.step import run
+from ....errors import Hung, StepFailed
+from ....system.maintenance.updates import CONFLICT, Change, LeftOut, Updates
+from ....system.packages.apt import CONFIGURE
+from ....system.packages.duplicates import require_finished_dnf
+from ....system.packages.locks import packages_with_locks
+from ....system.packages.mirror import download_packages, fetch_error
+from ....system.packages.model import Packages
+from ....system.packages.repair import DPKG_FAILED
+from ....system.packages.upgrade import TIMEOUT, Upgrade, script_warnings, upgrade_for
+from ....system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
+from .guards import refresh_advice, require_package_manager, require_safe_update
+from .reading import changes_between, installed_versions, lock_command, read_updates
 from .source_keys import renewed_keys
-from .update_guards import refresh_advice, require_package_manager, require_safe_update
-from .update_reading import changes_between, installed_versions, lock_command, read_updates
 
 ROUNDS = 2  # zypper may stop after its own update, and a new package may change a source or a pin
 CONFIG_COPIES = ("find", "/etc", "-regex", r".*\.\(dpkg-dist\|ucf-dist\|rpmnew\|rpmsave\)", "-printf", r"%C@ %p\n")

@@ -111,3 +111,23 @@ def test_a_hold_waits_for_a_device_that_the_same_plan_releases() -> None:
     assert groups(done) == {"old": RELEASE}
     assert done.extra_results["failures"] == []
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "new"), ("NotReady", "after")]
+
+
+UNREADABLE = Held("old", error="Cannot read its state file.")
+BY_MIG_UUID = (Device("MIG-0f1b7064-c96d-5f72-b79f-b5d83f478054"),)
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("old", "assignments"),
+    [
+        pytest.param(UNREADABLE, (NEW,), id="unreadable"),
+        pytest.param(UNREADABLE, (Assignment("old", HOLD, (Device("GPU-gone"),)), NEW), id="cannot-be-bound-again"),
+        pytest.param(OLD._replace(devices=BY_MIG_UUID), (Assignment("old", HOLD, BY_MIG_UUID), NEW), id="mig-uuid"),
+    ],
+)
+def test_no_hold_is_bound_beside_one_whose_gpu_is_unknown(old: Held, assignments: tuple[Assignment, ...]) -> None:
+    done = plan(Section(assignments), State(held={"old": old}, cards=(Card(A), Card(B))), History())
+    refusal = {"allocation_id": "new", "reason": "overlap", "message": f"{B} is assigned to old"}
+    assert refusal in done.extra_results["failures"]
+    assert groups(done)["new"] == ["write"]  # only the event

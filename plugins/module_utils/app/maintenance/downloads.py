@@ -30,9 +30,6 @@ from ...system.packages.mirror import download_packages
 from ...system.packages.probe import detect_manager
 from ...units.nvidia_driver.source import SOURCE
 
-# The folder is bcd's own, so the download need not wait for another installer or for a repair of dpkg.
-WITHOUT_DPKG_LOCK = ("-o", "Debug::NoLocking=1")
-
 
 def downloading_run(host: Host) -> str:
     """Return the run that has the host's lease, or "" if nothing is to be downloaded."""
@@ -66,9 +63,7 @@ def download(host: Host, owner: str, commands: Sequence[tuple[str, ...]], what: 
 def _run_all(host: Host, manager: str, commands: Iterable[tuple[str, ...]], what: str) -> None:
     for command in commands:
         program, *arguments = keeping_downloads(manager, command)
-        if manager == "apt":
-            arguments = [*WITHOUT_DPKG_LOCK, *arguments]
-        download_packages(host, (program, *arguments), what)
+        download_packages(host, (program, *backend_for(manager).download_unlocked, *arguments), what)
 
 
 def resume_downloads(host: Host, owner: str, settings: Mapping[str, Any]) -> None:

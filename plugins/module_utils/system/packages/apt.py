@@ -247,7 +247,11 @@ APT = Backend(
     download_installed=download,
     hold=hold,
     unhold=unhold,
+    remove=lambda names: ("apt-get", "remove", *names),
+    mark_manual=("apt-mark", "manual"),
+    offered_as=lambda name: name,
     overridden_locks=held_names,
     keep_downloads=OWN_ARCHIVES,
+    download_unlocked=("-o", "Debug::NoLocking=1"),  # safe, because the folder is bcd's own
     discard_downloads=("apt-get", *OWN_ARCHIVES, "clean"),
 )

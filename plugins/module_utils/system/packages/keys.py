@@ -14,12 +14,12 @@ from ...engine.plan import PlanBuilder
 from ...engine.step import Step, run, write
 from ...errors import Refused, StepFailed
 from ...formats.openpgp import BEGIN, armour, read_keys, signing_expiries
+from . import dnf
 from .backends import backend_for
 from .repository import Repository, keys_in
 from .source_files import ManagedSource
 
 KEY_TIMEOUT = 20.0  # seconds
-DNF_CACHES = ("/var/cache/dnf", "/var/cache/libdnf5")
 
 Keys = Mapping[str, bytes]  # the packets, by fingerprint
 
@@ -114,7 +114,7 @@ def _replace_steps(source: ManagedSource, manager: str, repository: Repository, 
         run(("rpm", "--import", path), f"Import {path} into rpm"),
     ]
     if repository.signs_metadata and manager != "zypper":
-        delete = ("find", *DNF_CACHES, "-path", f"*/{source.id}-*/*", "-delete")
+        delete = ("find", *dnf.CACHES, "-path", f"*/{source.id}-*/*", "-delete")
         steps.insert(0, run(delete, "Remove the expired key and its index from dnf's cache", ok=(0, 1)))
         steps.append(run(backend_for(manager).refresh_one(source.id), f"Import {path} into dnf", ok=(0, 1)))
     return (*steps[:-1], steps[-1]._replace(barrier=True, completes=(source.follow_up,)))

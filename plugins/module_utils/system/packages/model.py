@@ -175,9 +175,12 @@ class Backend(NamedTuple):
     download_installed: Callable[[tuple[Wanted, ...]], tuple[str, ...]]
     hold: Callable[[tuple[Package, ...]], tuple[str, ...]]
     unhold: Callable[[tuple[str, ...]], tuple[str, ...]]
+    remove: Callable[[Iterable[str]], tuple[str, ...]]  # only for advice, like `mark_manual`
+    mark_manual: tuple[str, ...] = ()  # keeps the packages after it from going as unused dependencies
     installed_ok: tuple[int, ...] = (0,)
     every: tuple[str, ...] = ()  # options that make `offers` include disabled module streams
     nothing: tuple[int, ...] = (0,)
+    offered_as: Callable[[str], str] = lambda name: name.partition(":")[0]  # the index's name of "libcuda1:i686"
     refresh_one: Callable[[str], tuple[str, ...]] = lambda where: ()  # fails if the repository is unavailable
     lift: Callable[[str], tuple[str, ...]] = lambda repository: ()  # options to ignore its excludes
     swaps_renames: bool = False  # a renamed package needs a transaction of its own
@@ -193,7 +196,8 @@ class Backend(NamedTuple):
     read_locks: Callable[[str], list[Lock]] = lambda text: []
     locker: str = ""  # the package that locking requires
     keep_downloads: tuple[str, ...] = ()  # options to keep and use a rollout's downloads, and the index as it is
-    discard_downloads: tuple[str, ...] = ()  # the command that empties the folder which those options name
+    download_unlocked: tuple[str, ...] = ()  # options with which such a download waits for no other installer
+    discard_downloads: tuple[str, ...] = ()  # the command that empties the folder which `keep_downloads` names
 
 
 def newest(packages: Iterable[Package]) -> dict[str, Package]:

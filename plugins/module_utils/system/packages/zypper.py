@@ -12,7 +12,7 @@ from fnmatch import fnmatchcase
 from ...engine.observations import Answer, Ask
 from ...engine.plan import History
 from ...errors import StepFailed
-from .dnf import render
+from .dnf import render, spec
 from .model import (
     Backend,
     Lock,
@@ -206,6 +206,7 @@ ZYPPER = Backend(
     configurations=CONFIGURATIONS,
     hold=hold,
     unhold=unhold,
+    remove=lambda names: ("zypper", "remove", *(spec(name, "") for name in names)),
     installed_ok=INSTALL_OK,
     nothing=(0, NOTHING_FOUND),
     lock_file=LOCK_FILE,

@@ -10,18 +10,12 @@ from fnmatch import fnmatchcase
 from ...engine.plan import History
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_lineage import METAPACKAGES, stem_of
+from ...system.packages.backends import backend_for
 from ...system.packages.inventory import read_inventory
 from ...system.packages.model import Packages
 from .target import branch_of, has_proprietary_module
 
 CUDA = "cuda*"
-# Without the mark, the manager would remove the toolkit and the driver as unused dependencies.
-COMMANDS = {
-    "apt": "apt-mark manual {kept} && apt-get remove {removed}",
-    "dnf": "dnf mark install {kept} && dnf remove {removed}",
-    "dnf5": "dnf mark user {kept} && dnf remove {removed}",
-    "zypper": "zypper remove {removed}",
-}
 
 
 def removal_advice(choice: Choice, packages: Packages, history: History, removed: list[str]) -> str:
@@ -39,5 +33,8 @@ def removal_advice(choice: Choice, packages: Packages, history: History, removed
         changes_flavour = metapackage in map(stem_of, kept) and METAPACKAGES[not is_open] in incoming
         if changes_flavour and has_proprietary_module(branch_of(choice.version)):
             advice += f" To keep its kind of kernel module, set open: {str(is_open).lower()}."
-    command = COMMANDS[packages.manager].format(kept=" ".join(kept), removed=" ".join(removed))
+    backend = backend_for(packages.manager)
+    command = " ".join(backend.remove(removed))
+    if backend.mark_manual:  # or else the toolkit and the driver would go as unused dependencies
+        command = f"{' '.join((*backend.mark_manual, *kept))} && {command}"
     return f"{advice} To remove only them and keep the CUDA toolkit, run: {command}"

@@ -18,6 +18,7 @@ from ...nvidia.companions import COMPANIONS, GLOBS, LIBRARIES
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_lineage import METAPACKAGES, RPM_X_DRIVER, SIGNED_MODULES, successor_names
 from ...nvidia.package_names import NVIDIA, PIN, suse_generation, ubuntu_packager
+from ...system.packages.backends import backend_for
 from ...system.packages.index import offers
 from ...system.packages.inventory import Inventory, read_inventory
 from ...system.packages.model import Offer, Package, Packages, Wanted, is_driver_version, upstream, version_key
@@ -220,10 +221,7 @@ def available_builds(names: list[str], packages: Packages, history: History) -> 
     """Return the offered and the installed builds. Only apt lists those of each architecture separately."""
     if not names:
         return []
-    if packages.manager == "apt":
-        listed_as = {name: name for name in names}
-    else:
-        listed_as = {name: name.partition(":")[0] for name in names}
+    listed_as = {name: backend_for(packages.manager).offered_as(name) for name in names}
     offered = offers(packages, history, tuple(dict.fromkeys(listed_as.values())))
     builds = [Offer(name, offer.version) for name in listed_as for offer in offered if offer.name == listed_as[name]]
     return builds + [Offer(name, package.version) for name, package in packages.installed.items()]
@@ -306,10 +304,7 @@ def not_offered_again(choice: Choice, version: str, is_open: bool, packages: Pac
 
 def describe_losses(lost: list[str], choice: Choice, manager: str) -> str:
     """Explain which installed packages the chosen driver lacks, and how to proceed."""
-    if manager == "apt":
-        command = f"apt-get remove {' '.join(lost)}"
-    else:
-        command = f"{manager} remove {' '.join(lost).replace(':', '.')}"
+    command = " ".join(backend_for(manager).remove(lost))
     fix = "Choose another version, or add them to a repository."
     if any(name.startswith(SIGNED_MODULES) for name in lost):
         fix = "Update the kernel and boot it, and choose the branch's newest driver."

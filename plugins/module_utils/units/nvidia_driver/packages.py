@@ -27,6 +27,7 @@ from ...nvidia.package_names import (
     archive_advice,
     component_packages,
 )
+from ...system.packages.apt import depends_query
 from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import (
@@ -38,18 +39,19 @@ from ...system.packages.install import (
     unlock,
     with_downloads,
 )
+from ...system.packages.inventory import read_inventory
 from ...system.packages.locks import INSTALLED, existing_locks, managed_locks
-from ...system.packages.model import InstallOutcome, Package, Packages, upstream
+from ...system.packages.model import InstallOutcome, Package, Packages, Wanted, upstream, version_key
 from ...system.packages.streams import enable_stream, has_streams, switches_stream
 from .choice import Installation, choose_packages, is_choice_installed, leaves_prebuilt
 from .companions import service_follow_ups, with_companions, with_removed_companions
 from .components import find_components
-from .cuda_packages import removal_advice
-from .dkms_version import with_dkms
 from .pinning import future_preferences, is_exact_pin, plan_pin, with_pin
-from .successors import describe_losses, versions_before_change, with_successors
+from .successors import describe_losses, removal_advice, versions_before_change, with_successors
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, has_proprietary_module, parse_modinfo
 
+DKMS = "dkms"
+DKMS_MINIMUM = re.compile(r"^(?:Pre-)?Depends:(?:.*,)? dkms(?::any)? \(>= ?([^)\s]+)\)", re.MULTILINE)
 DNF_MODULE = "nvidia-driver"  # of dnf
 DOWNLOADED = "downloaded packages"  # in History.targets
 # Packages that have the driver's version on rpm systems but do not depend on the driver.
@@ -120,7 +122,7 @@ def plan_choice(builder: PlanBuilder, target: Target, installation: Installation
     choice = choose_packages(builder, target, installation, history, refreshed)
     choice = choice and _continue_installation(builder, choice, target, installation, history, refreshed)
     choice = choice and with_companions(builder, choice, installation.companions, history, refreshed)
-    choice = choice and with_dkms(builder, choice, packages, history, refreshed)
+    choice = choice and _with_dkms(builder, choice, packages, history, refreshed)
     if choice is None:
         return None
     if installation.needs_dkms and not choice.set.prebuilt and not _offers_dkms(builder, packages, history, refreshed):
@@ -202,6 +204,36 @@ def dkms_build(release: str) -> Step:
     """Return the step that builds the driver for a kernel that is not running."""
     effects = (Effect("answers", f"modinfo -k {release} {MODULE_NAMES[0]}"),)
     return run(("dkms", "autoinstall", "-k", release), f"Build the driver for kernel {release}", effects=effects)
+
+
+def _with_dkms(
+    builder: PlanBuilder, choice: Choice, packages: Packages, history: History, refreshed: str
+) -> Choice | None:
+    """Add the newest dkms if the installed one is too old. Return None, and report why, if none is new enough.
+
+    NVIDIA's drivers need that on Debian 12 and on Ubuntu 22.04 and 24.04. The transaction names the version, because
+    `archive_pin` keeps apt from choosing it.
+    """
+    modules = tuple(want for want in choice.wanted if DKMS in want.name)
+    if not modules or packages.manager != "apt" or choice.set.packager != NVIDIA:
+        return choice
+    installed = read_inventory(packages, history, (DKMS,)).packages.get(DKMS)
+    if installed is None:
+        return choice
+    minimums = DKMS_MINIMUM.findall(history.ask(depends_query(modules)).out)
+    minimum = max((installed.version, *minimums), key=version_key)
+    if minimum == installed.version:
+        return choice
+    fitting = [it for it in offers(packages, history, (DKMS,)) if version_key(it.version) >= version_key(minimum)]
+    if not fitting:
+        message = (
+            f"{UNIT}: Driver {choice.version} needs dkms {minimum} or later, but the host has {installed.version} and "
+            "no repository provides that version. Add the dkms package of NVIDIA's repository to the host's sources."
+        )
+        not_offered(builder, f"Install dkms {minimum}", message, refreshed)
+        return None
+    unlocked = (*choice.unlocked, Wanted(*fitting[0]))
+    return choice._replace(unlocked=unlocked, installed={**choice.installed, DKMS: installed})
 
 
 def _offers_dkms(builder: PlanBuilder, packages: Packages, history: History, refreshed: str) -> bool:

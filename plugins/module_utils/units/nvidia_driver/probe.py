@@ -13,13 +13,14 @@ from ...engine.predicted_host import deferred, is_known
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import NotKnownYet, StepFailed
 from ...nvidia import driver, gpu_operator
+from ...nvidia.chips import PciGpu
 from ...nvidia.device_nodes import UVM_NODES
 from ...nvidia.driver import MODULES, OPEN, driver_gpus, library_version, loaded_driver
 from ...nvidia.kernel_lock import has_kernel_lock, is_prebuilt, read_packages, uses_dkms
 from ...nvidia.package_globs import companion_globs, package_globs
 from ...nvidia.package_lineage import stem_of
 from ...nvidia.package_names import component_packages, driver_sets, mismatched_packages
-from ...nvidia.pci import gpus, has_taken_all
+from ...nvidia.pci import BUS, gpus, has_taken_all
 from ...nvidia.signed_modules import dkms_key_steps, signature_problem
 from ...nvidia.waiting_kernel import probe_last_check
 from ...system.distribution import Distribution, distribution
@@ -32,6 +33,7 @@ from ...system.packages.locks import locks_to_record, packages_with_locks, recor
 from ...system.packages.model import Packages, dpkg_query, is_driver_version, newest, parse_dpkg, parse_rpm, rpm_query
 from ...system.packages.probe import probe_packages, query_database
 from ...system.packages.sources import Request, probe_source
+from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...system.systemd.probe import has_unit, is_active, probe_service, probe_systemd
 from ...tenants.account import is_in_rollout, read_tenants
 from ...tenants.model import Kind
@@ -41,7 +43,6 @@ from .archive_pin import probe_pin
 from .choice import Installation
 from .companions import has_stray_service, is_unfinished, probe_companions
 from .components import missing_components, missing_defaults
-from .desktop import drives_desktop
 from .headers import Kernels, has_module, kernel_globs, probe_kernels
 from .needrestart import probe_needrestart
 from .persistence import probe_persistence
@@ -66,6 +67,8 @@ MODULE_GLOBS = ("*nvidia*dkms*", "linux-modules-nvidia-*", "kmod-nvidia*")
 UNINSTALLER = "/usr/bin/nvidia-uninstall"  # only a .run file installs it
 VGPU_DAEMONS = ("/usr/bin/nvidia-gridd", "/usr/bin/nvidia-vgpu-mgr")  # of a guest, and of a hypervisor
 VGPU_PACKAGES = ("nvidia-linux-grid", "nvidia-vgpu")
+BMC_VENDORS = ("0x1a03", "0x102b", "0x19e5")  # ASPEED, Matrox and Huawei
+FRAMEBUFFER = "/sys/class/graphics/fb0"
 
 
 def probe(host: Host, settings: Settings | None, history: History) -> State:
@@ -172,7 +175,7 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
             )
         observed = observed._replace(on_disk=read_module_file(host), modules=_loaded_modules(host, history))
         if settings.components is None:
-            is_desktop = drives_desktop(host, host_gpus(observed.gpus), has_driver=observed.library is not None)
+            is_desktop = _drives_desktop(host, host_gpus(observed.gpus), has_driver=observed.library is not None)
             observed = observed._replace(drives_desktop=is_desktop)
     except NotKnownYet as error:
         return _after_predicted_install(host, observed, error.after, history)
@@ -441,3 +444,38 @@ def _stopped_services(host: Host, history: History) -> tuple[str, ...]:
     return tuple(
         name for name, service in stopped.items() if name != PERSISTENCED and not (service.runs or service.is_masked)
     )
+
+
+def _drives_desktop(host: Host, cards: tuple[PciGpu, ...], *, has_driver: bool) -> bool:
+    """Return whether the host boots into a graphical login, and one of the GPUs has its monitor."""
+    if host.is_image or not _starts_display_manager(host):
+        return False
+    console = next((address for address in host.names(BUS) if _read_pci(host, f"{address}/boot_vga") == "1"), "")
+    if console and _read_pci(host, f"{console}/vendor") in BMC_VENDORS:
+        return False
+    outputs = [status for gpu in cards for status in _output_statuses(host, gpu)]
+    if outputs:
+        return "connected" in outputs
+    # Without mode setting, the kernel lists no outputs. An installed driver changes only on a sign of a screen.
+    is_console = any(gpu.address == console for gpu in cards)
+    return is_console and (not has_driver or host.exists(FRAMEBUFFER))
+
+
+def _starts_display_manager(host: Host) -> bool:
+    if host.link(f"{ADMIN_UNIT_DIR}/display-manager.service") in (None, "/dev/null"):
+        return False
+    target = host.link(f"{ADMIN_UNIT_DIR}/default.target")
+    return target is None or target.endswith(("graphical.target", "runlevel5.target"))
+
+
+def _output_statuses(host: Host, gpu: PciGpu) -> list[str]:
+    statuses = []
+    for card in host.names(f"{BUS}/{gpu.address}/drm"):
+        folder = f"{gpu.address}/drm/{card}"
+        outputs = [name for name in host.names(f"{BUS}/{folder}") if name.startswith(f"{card}-")]
+        statuses += [_read_pci(host, f"{folder}/{name}/status") for name in outputs]
+    return statuses
+
+
+def _read_pci(host: Host, path: str) -> str:
+    return (host.read(f"{BUS}/{path}") or "").strip()

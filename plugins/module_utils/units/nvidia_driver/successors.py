@@ -11,12 +11,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from ...engine.plan import History, follow_up, follow_ups
 from ...nvidia.companions import COMPANIONS, GLOBS, LIBRARIES
 from ...nvidia.package_choice import Choice
-from ...nvidia.package_lineage import METAPACKAGES, RPM_X_DRIVER, SIGNED_MODULES, successor_names
+from ...nvidia.package_lineage import METAPACKAGES, RPM_X_DRIVER, SIGNED_MODULES, stem_of, successor_names
 from ...nvidia.package_names import NVIDIA, PIN, suse_generation, ubuntu_packager
 from ...system.packages.backends import backend_for
 from ...system.packages.index import offers
@@ -36,6 +37,7 @@ DRIVER_GLOBS = (
     "libxnvctrl*",
     "nv-prefer-*",
 )
+CUDA = "cuda*"
 # Every package set has its own kernel module, and the resolver replaces what belongs to that.
 MODULE = r"dkms|kmod-nvidia|open-kmod|-kmp-(?!meta)|kernel-(source|support|open)|firmware|headless"
 # Every set has these contents, although not under the same names.
@@ -312,3 +314,25 @@ def describe_losses(lost: list[str], choice: Choice, manager: str) -> str:
         f"Driver {choice.version} from {choice.set.repository} has no successor for these installed packages: "
         f"{', '.join(lost)}. {fix} If the host does not need them, run: {command}"
     )
+
+
+def removal_advice(choice: Choice, packages: Packages, history: History, removed: list[str]) -> str:
+    """Return advice on the packages that the choice would remove, or "" unless they are CUDA's metapackages."""
+    if not all(fnmatchcase(name, CUDA) for name in removed):
+        return ""
+    inventory = read_inventory(packages, history, (CUDA, "nvidia-*"))
+    required = {name for package in removed for name in inventory.depends.get(package, ())}
+    kept = sorted(required.intersection(inventory.packages).difference(removed))
+    if not kept:
+        return ""
+    advice = "They depend on the installed driver."
+    incoming = {stem_of(want.name) for want in (*choice.wanted, *choice.unlocked)}
+    for is_open, metapackage in METAPACKAGES.items():
+        changes_flavour = metapackage in map(stem_of, kept) and METAPACKAGES[not is_open] in incoming
+        if changes_flavour and has_proprietary_module(branch_of(choice.version)):
+            advice += f" To keep its kind of kernel module, set open: {str(is_open).lower()}."
+    backend = backend_for(packages.manager)
+    command = " ".join(backend.remove(removed))
+    if backend.mark_manual:  # or else the toolkit and the driver would go as unused dependencies
+        command = f"{' '.join((*backend.mark_manual, *kept))} && {command}"
+    return f"{advice} To remove only them and keep the CUDA toolkit, run: {command}"

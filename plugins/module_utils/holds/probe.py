@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Probe a host's holds, and the GPUs, CDI specs and memory that new holds need."""
+"""Probe a host's holds, and the GPUs, CDI specs, memory and container runtimes that new holds need."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from ..errors import NewerState, StepFailed, Unreadable
 from ..formats.version import Release, release_in
 from ..health.assessment import findings_against_holds
 from ..nvidia.cdi.probe import device_numbers, missing_paths, vendor_specs
-from ..nvidia.cdi.spec import host_path
+from ..nvidia.cdi.spec import highest_cdi_version, host_path
 from ..nvidia.claims import CDI, EVERY_GPU_HELD, RECORD, RECORDS, SPEC
 from ..nvidia.gpu import Card, Gpu, MigDevice
 from ..nvidia.mig.probe import Tables, device_uuids
@@ -28,15 +28,17 @@ from ..nvidia.smi.client import listed_gpus
 from ..nvidia.smi.per_gpu import Row, query_gpu_rows
 from ..nvidia.vfio import taken_gpus
 from ..system.container_runtime import versions
+from ..system.docker import CDI_QUERY, reads_cdi
 from ..system.kernel.memory import node_ids, parse_total
 from ..system.kernel.page_pools import HOST_POOLS_DIR, NODES_DIR, SIZE_1G, SIZE_2M, Size
 from ..system.systemd.model import ADMIN_UNIT_DIR as UNITS
+from ..system.systemd.probe import is_active
 from ..tenants.account import read_tenants
 from ..tenants.guests import read_record
 from ..tenants.model import HOLDS, Kind
 from ..tenants.qemu import running_domains
 from ..tenants.table import Action
-from ..units.container_toolkit.config import CDI_ONLY, CONFIG, parse_toolkit_config
+from ..units.container_toolkit.config import ACCEPT_VARIABLE, CDI_ONLY, CONFIG, parse_toolkit_config
 from .assignment import ALLOCATION, HOLD, KUBERNETES, Assignment, Section
 from .cdi_edits import drop_devices_without_edits
 from .cdi_spec import RELEASING_SPEC, env_path, hold_from_spec, parse_assigned_env, spec_path
@@ -45,7 +47,6 @@ from .kubernetes_releases import pod_users, read_releases, unknown_users
 from .passthrough import gpus_on_vfio
 from .record import DAMAGED_SUFFIX, parse, record_path
 from .rejected import with_rejected_holds
-from .runtimes import docker_obstacle, has_other_runtime
 from .slices import read_controllers, read_slices
 from .state import Held, Memory, Pool, State, Vendor
 
@@ -115,8 +116,8 @@ def _with_bind_obstacles(host: Host, observed: State, history: History, new: Seq
     if any(entry.binding == HOLD for entry in new):
         action = Action.BIND
         observed = observed._replace(
-            docker_obstacle=deferred(docker_obstacle, host, history),
-            has_other_runtime=deferred(has_other_runtime, host, history),
+            docker_obstacle=deferred(_docker_obstacle, host, history),
+            has_other_runtime=deferred(_has_other_runtime, host, history),
         )
     return observed._replace(
         findings=deferred(findings_against_holds, host),
@@ -385,3 +386,37 @@ def _modes(host: Host, spec: Any) -> dict[str, int]:
     nodes = (node for edits in layers for node in edits.get("deviceNodes") or ())
     paths = sorted({host_path(node) for node in nodes if "fileMode" not in node})
     return {path: file.mode for path in paths if (file := host.file(path)) is not None}
+
+
+def _docker_obstacle(host: Host, history: History) -> str:
+    """Return why the running Docker could not give a container a hold, and the fix; or "".
+
+    Its daemon enables CDI only when it starts. A Docker that is not meant to have CDI can use the env file, for as long
+    as the toolkit accepts its variable.
+    """
+    toolkit = history.applied.get(CONTAINER_TOOLKIT)
+    named = (toolkit or {}).get("runtimes")
+    release = release_in(versions(host).get("docker", ""))
+    if not release or (named is not None and "docker" not in named):
+        return ""
+    is_closed = parse_toolkit_config(host.read(CONFIG) or "").get(ACCEPT_VARIABLE) is False
+    supports_cdi = bool(highest_cdi_version("docker", release))
+    awaits_cdi = supports_cdi and toolkit is not None and toolkit.get("cdi") is not False
+    if not (is_closed or awaits_cdi) or not is_active(host, "docker.service"):
+        return ""
+    if not supports_cdi:
+        return "This Docker does not support CDI. Upgrade it, or set cdiOnly: false in container-toolkit."
+    if reads_cdi(host.ask(CDI_QUERY)) is not False:
+        return ""
+    if awaits_cdi:
+        return "The running Docker has CDI off. Restart Docker, or stop its containers, and converge again."
+    return "The running Docker has CDI off. Converge container-toolkit with cdi: true."
+
+
+def _has_other_runtime(host: Host, history: History) -> bool:
+    """Return whether another runtime could use a hold. Docker brings a containerd, which counts only if it is used."""
+    names = {name for name, text in versions(host).items() if highest_cdi_version(name, release_in(text) or ())}
+    named = history.applied.get(CONTAINER_TOOLKIT, {}).get("runtimes") or ()
+    if "containerd" in names and ("containerd" in named or host.which("nerdctl") or host.which("kubelet")):
+        return True
+    return "podman" in names or "crio" in names

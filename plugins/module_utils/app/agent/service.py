@@ -27,8 +27,13 @@ from ...health.record import RECORD as HEALTH_RECORD
 from ...trust.config import ManagedOutside, config_warnings
 from ..console import write_stream
 from ..exit_status import CONVERGED, FAILED, PROGRESSING
+from ..health.check import NAME as HEALTH
+from ..health.check import check_in_pass
+from ..health.text import format_health
 from ..metrics.export import export_metrics
 from ..passes.section import converge_section
+from ..reset.plan import NAME as RESET
+from ..reset.restore import finish_reset
 from ..run import join_token, summary
 from ..run.desired import accepted_config
 from ..run.finished import HOST, Pass
@@ -38,7 +43,6 @@ from ..run.repairs import AGENT, Repair, record_pass
 from ..run.result import as_valid_utf8, render_unit
 from ..run.session import open_host
 from ..run.summary import describe_removals
-from .health import check_health, finish_interrupted_reset
 from .limits import limited_units, maintenance_reason
 
 Logger = Callable[[str], None]
@@ -112,12 +116,27 @@ class _IgnoreSigterm:
 
 def reapply(host: host.Host, records: StateFiles, log: Logger) -> int:
     """Finish an interrupted GPU reset, reapply the sections and check the health. Return the exit status."""
-    finish_interrupted_reset(host, records, log)
+    _finish_interrupted_reset(host, records, log)
     status = _reapply_sections(host, records, log)
-    check_health(host, records, log)
+    _check_health(host, records, log)
     if host.exists(HEALTH_RECORD):
         _export(None, host, log)
     return status
+
+
+def _finish_interrupted_reset(host: host.Host, records: StateFiles, log: Logger) -> None:
+    """Restore the services and settings of a gpu_reset that was killed. That run has allowed the disruption."""
+    for outcome in finish_reset(host, records, "gpu"):
+        problems = [it.message for it in (*outcome.pending, outcome.failure) if it]
+        for line in (*(step.action for step in outcome.steps if step.done), *problems):
+            log(f"{RESET}: {line}")
+
+
+def _check_health(host: host.Host, records: StateFiles, log: Logger) -> None:
+    """Check a monitored host, and only log the result: a sick GPU is not a failure of the agent."""
+    result = check_in_pass(host, records)
+    for line in format_health(result) if result else ():
+        log(f"{HEALTH}: {line}")
 
 
 def _reapply_sections(host: host.Host, records: StateFiles, log: Logger) -> int:

@@ -8,8 +8,11 @@ The service polls, and keeps nothing that it cannot read again, so a restart los
 
 from __future__ import annotations
 
+import os
 import signal
+import socket
 import subprocess
+import sys
 import threading
 from collections.abc import Callable, Iterable
 
@@ -22,7 +25,6 @@ from ...installation import SCRIPT
 from ..agent.service import log_line, reapply_devices
 from ..console import print_error
 from ..exit_status import CONVERGED, FAILED
-from . import handover
 from .dra_driver import DraDriver
 from .inventory import Inventory
 from .probe import read_usable_holds
@@ -35,6 +37,9 @@ from .server import Server
 POLL = 1.0
 REAPER_POLL = 3.0
 HANDOVER_TIMEOUT = 120.0
+
+PREDECESSOR = "BCD_DEVICE_PLUGIN_PREDECESSOR"  # a variable with its process id
+NOTIFY = "NOTIFY_SOCKET"
 
 
 class Log:
@@ -125,7 +130,7 @@ def run(resources: Resources, api: str) -> int:
         print_error(error.message)
         return FAILED
     log.round(plugin.update)
-    if handover.take_over():
+    if _take_over():
         host.sleep(SETTLE)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     registrar = threading.Thread(target=_register, args=(plugin.registrar, stopping))
@@ -139,7 +144,7 @@ def run(resources: Resources, api: str) -> int:
             host.sleep(POLL)
             log.round(plugin.update)
         log_line("Exiting, because another version of bcd was installed.")
-        successor = handover.start_successor(resources, api)
+        successor = _start_successor(resources, api)
         deadline = host.clock() + HANDOVER_TIMEOUT
         while successor and successor.poll() is None and host.clock() < deadline:  # it sends SIGTERM when it is ready
             host.sleep(POLL)
@@ -159,3 +164,33 @@ def run(resources: Resources, api: str) -> int:
             log.round(plugin.driver.withdraw)
         reaper.join()
     return CONVERGED
+
+
+def _start_successor(resources: Resources, api: str) -> subprocess.Popen[bytes] | None:
+    """Start the installed program, or return None if systemd would not follow it. Close its input to let it serve.
+
+    While no plugin is registered, the kubelet fails each new pod that the scheduler has already placed. A restart by
+    systemd would take seconds, so the old process serves until the new one has read its offers.
+    """
+    if NOTIFY not in os.environ:
+        return None
+    names = (f"--{kind}-resource={name}" for kind, name in resources._asdict().items())
+    argv = (SCRIPT, "device-plugin", *names, *([f"--api={api}"] if api == DRA else ()))  # older programs lack --api
+    try:
+        # pylint: disable-next=ansible-bad-function
+        return subprocess.Popen(argv, stdin=subprocess.PIPE, env={**os.environ, PREDECESSOR: str(os.getpid())})
+    except OSError:
+        return None
+
+
+def _take_over() -> bool:
+    """If a predecessor started this process, become the service's main process and wait until it stops serving."""
+    if os.environ.pop(PREDECESSOR, "") != str(os.getppid()):
+        return False
+    predecessor = os.getppid()
+    address = os.environ[NOTIFY]
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.sendto(f"MAINPID={os.getpid()}".encode(), f"\0{address[1:]}" if address[0] == "@" else address)
+    os.kill(predecessor, signal.SIGTERM)
+    sys.stdin.read()
+    return True

@@ -13,6 +13,10 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...health.assessment import assess
 from ...health.description import describe
+from ...nvidia import gpu_operator
+from ...nvidia.clients import MIG_MANAGER_LABEL
+from ...nvidia.driver import driver_gpus
+from ...nvidia.gpu_users import mig_nodes
 from ...nvidia.site_commands import find_tuning_files
 from ...nvidia.waiting_kernel import waiting_kernel
 from ...system.boot.reboot_causes import newest_kernel, reboot_causes
@@ -23,7 +27,10 @@ from ...system.maintenance import kept_drain, patch_record, patch_watch, pool_no
 from ...system.maintenance.paused import read_pause
 from ...system.maintenance.rollout_plan import read_mark
 from ...system.maintenance.rollout_record import read_record
+from ...system.systemd.probe import is_enabled_by_link
 from ...tenants.device_rules import describe_cut_off
+from ...units.mig_layout.boot_service import SERVICE as MIG_SERVICE
+from ...units.mig_layout.site import read_boot_conflicts
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..run import reset_record
 from ..run.desired import accepted_config, unit_names
@@ -35,7 +42,6 @@ from .clients.declarations import Declarations
 from .clients.model import Selection
 from .clients.pause import find_clients
 from .clients.work import find_guests, find_work
-from .mig_persistence import mig_returns_at_boot
 from .update.way_back import old_kernel_commands
 from .usable import unusable
 
@@ -59,7 +65,7 @@ def probe_host(
         "pid_namespace": lambda context: context.host.link("/proc/self/ns/pid") or "",
         "open_reset": lambda context: bool(reset_record.read_record(context.host).gpus),
         "rollout_run": lambda context: rollout_run(context.host),
-        "mig_returns": lambda context: mig_returns_at_boot(context.host),
+        "mig_returns": lambda context: _mig_returns_at_boot(context.host),
         "tuning_files": lambda context: find_tuning_files(context.host),
         "reload_harm": lambda context: describe_cut_off(context.host),
         "clients": lambda context: [client._asdict() for client in find_clients(context.host, selection)],
@@ -94,6 +100,19 @@ def _has_job_pods(context: FactContext, declarations: Declarations) -> bool:
     member = find_cluster(context.host, find_kubelet(context.host))
     listed = pods(context.host, member) if member else ()
     return bool(jobs(with_declarations(listed, declarations.servers, declarations.jobs)))
+
+
+def _mig_returns_at_boot(host: Host) -> bool | None:
+    """Return whether bcd, the site or the GPU Operator creates the MIG devices, or None if there are none.
+
+    A boot destroys them, and so does a reload of the driver.
+    """
+    if not any(mig_nodes(host, gpu.minor) for gpu in driver_gpus(host) if gpu.minor is not None):
+        return None
+    if is_enabled_by_link(host, MIG_SERVICE) or read_boot_conflicts(host, manages_all_gpus=True):
+        return True
+    is_paused = any(entry.name == MIG_MANAGER_LABEL for entry in read_pause(host).entries)
+    return is_paused or gpu_operator.is_active(host, gpu_operator.MIG_MANAGER)
 
 
 def _is_quarantined(facts: Mapping[str, Any]) -> bool:

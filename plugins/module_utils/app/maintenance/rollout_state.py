@@ -11,6 +11,7 @@ from typing import Any
 from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
+from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER, ORDER
 from ...errors import BcdError, Refused, StepFailed
@@ -45,7 +46,6 @@ from .rollback.driver import choose_driver, describe_choice, read_packager
 from .rollback.pinning import read_pinning
 from .rollback.section import roll_back, unpin
 from .toolkit_version import read_toolkit, restore_toolkit
-from .waiting import is_waiting, reached_units
 
 POSTPONED = "postponed"
 ABSENT = "absent"
@@ -188,7 +188,7 @@ def _planned_mark(earlier: Mark, params: Mapping[str, Any], host: Host, records:
     units = {}
     for unit, target in _targets(params["units"], host, records).items():
         first = earlier.units.get(unit) or Change(target, records.accepted_units().get(unit), False)
-        is_unreached = first.was_accepted or target == first.before or is_waiting(unit, host, records)
+        is_unreached = first.was_accepted or target == first.before or _is_waiting(unit, host, records)
         units[unit] = Change(target, first.before, is_unreached)
     reason = (params["reason"] or "")[:MAX_REASON]
     return Mark(units, reason, earlier.run or params.get("run") or "", tuple(params.get("variables") or ()))
@@ -245,9 +245,29 @@ def _accepted_section(host: Host, records: StateFiles) -> dict[str, Any]:
     asked = records.accepted_input()
     newest = {part: number for part, number in asked.get("newest", {}).items() if part == "host"}
     return {
-        "units": reached_units(host, records),
+        "units": _reached_units(host, records),
         "host": asked.get("host", {}),
         "limits": asked.get("limits", {}),
         "newest": newest,
         "owners": asked.get("owners", {}),
     }
+
+
+def _is_waiting(unit: str, host: Host, records: StateFiles) -> bool:
+    """Return whether the unit's accepted settings, or its accepted removal, still need a disruptive step."""
+    settings = records.accepted_units().get(unit)
+    if settings is None and unit not in records.applied():
+        return False
+    predicted = PredictedHost(host)
+    outcome = converge(Goal(registry.unit(unit), settings), predicted, StateFiles(predicted), "none")
+    is_held = any(wait.reason in ("Busy", "HeldBack") for wait in outcome.pending)
+    return is_held or outcome.failure is not None or any(step.later for step in outcome.steps)
+
+
+def _reached_units(host: Host, records: StateFiles) -> dict[str, Any]:
+    """Return the accepted settings, with the earlier ones in place of those that wait."""
+    units = records.accepted_units()
+    for unit, earlier in records.before_waiting().items():
+        if earlier is not None and _is_waiting(unit, host, records):  # an older agent may have ended the wait
+            units[unit] = earlier
+    return units

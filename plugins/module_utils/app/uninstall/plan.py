@@ -8,6 +8,7 @@ There is no daemon-reload, which could cut containers off from their GPUs: syste
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from functools import partial
 
@@ -17,12 +18,16 @@ from ...engine.state_files import APPLIED
 from ...engine.state_format import STATE
 from ...engine.step import Step, remove, run
 from ...errors import Refused, StepFailed
+from ...installation import CONFIG, GROUP
 from ...system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR
 from ...system.systemd.steps import control
 from . import files
-from .account import plan_account
 from .locks import plan_locks
 from .obstacles import find_obstacle
+
+ACCOUNT = "bcd"
+HOME = "/var/lib/bcd"
+NO_SUCH_GROUP = 6  # userdel may have removed it
 
 
 def plan_uninstall(host: Host) -> Plan:
@@ -36,7 +41,7 @@ def plan_uninstall(host: Host) -> Plan:
     builder.note(*locks.notes)
     _remove_services(builder, host, files.BOOT_SERVICES)  # a locked Fabric Manager needs its service
     _remove_trees(builder, host, files.removed_paths(host))
-    plan_account(builder, host)
+    _remove_account(builder, host)
     _remove_trees(builder, host, files.config_paths(host))
     if host.exists(APPLIED.path):  # without the record of locks, this file would make the site's count as bcd's
         builder.add(remove(APPLIED.path, f"Remove {APPLIED.path}"))
@@ -72,3 +77,39 @@ def _remove_tree(step: Step, host: Host) -> None:
 
 def _is_empty_folder(host: Host, path: str) -> bool:
     return host.exists(f"{path}/.") and not host.names(path)
+
+
+def _remove_account(builder: PlanBuilder, host: Host) -> None:
+    """Remove the account and the group that enrolment created.
+
+    The home goes first and the configuration later, so that a repeated run still recognizes both as bcd's.
+    """
+    accounts = _entries(host, "/etc/passwd")
+    own = accounts.pop(ACCOUNT) if accounts.get(ACCOUNT, [])[5:6] == [HOME] else None
+    if own and _has_processes(host, own[2]):
+        builder.note(
+            f"The account {ACCOUNT}, its group and {HOME} stay, because it is logged in. Once it has logged out, run "
+            "uninstall again as another account."
+        )
+        return
+    if own and host.exists(HOME):
+        builder.add(run(("rm", "-rf", HOME), f"Remove {HOME}"))
+    if own:
+        builder.add(run(("userdel", ACCOUNT), f"Remove the account {ACCOUNT}"))
+    group = _entries(host, "/etc/group").get(GROUP)
+    if not group or not (own or host.exists(CONFIG)):
+        return
+    if users := [name for name, fields in accounts.items() if fields[3:4] == group[2:3]]:
+        builder.note(f"The group {GROUP} stays, because it is the primary group of {', '.join(users)}.")
+    else:
+        builder.add(run(("groupdel", GROUP), f"Remove the group {GROUP}", ok=(0, NO_SUCH_GROUP)))
+
+
+def _entries(host: Host, path: str) -> dict[str, list[str]]:
+    rows = (line.split(":") for line in (host.read(path) or "").splitlines())
+    return {fields[0]: fields for fields in rows}
+
+
+def _has_processes(host: Host, uid: str) -> bool:
+    statuses = (host.read(f"/proc/{pid}/status") or "" for pid in host.names("/proc") if pid.isdigit())
+    return any(re.search(rf"^Uid:\s+{re.escape(uid)}\s", status, re.MULTILINE) for status in statuses)

@@ -1,21 +1,28 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Read the CPUs, their frequency governors and their isolation from sysfs."""
+"""Read the CPUs, their frequency governors and their isolation, and the services that also set a governor."""
 
 from __future__ import annotations
+
+import re
 
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.unit_names import CPU
 from ...formats import cpulist
+from ...system import tuned
 from ...system.boot.arguments import record_path
 from ...system.boot.probe import probe_boot, running_cmdline
-from ...system.systemd.model import SYSTEMD_RUN_DIR
+from ...system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR
 from ...system.systemd.probe import has_unit, is_active
-from .boot_governor import describe_override
 from .plan import CPUS, GOVERNOR_SERVICES, TMPFILES_CONFIG, Policy, State
 from .settings import Settings
+
+CPUPOWER_ENABLED = f"{ADMIN_UNIT_DIR}/multi-user.target.wants/cpupower.service"
+CPUPOWER_FILES = ("/etc/sysconfig/cpupower", "/etc/default/cpupower", "/etc/cpupower-service.conf")
+CPUFREQUTILS_FILE = "/etc/default/cpufrequtils"
+GOVERNOR = re.compile(r"""(?im)^[ \t]*(?:GOVERNOR=["']?|CPUPOWER_START_OPTS=[^#\n]* (?:-g *|--governor[ =]))(\w+)""")
 
 
 def probe(host: Host, settings: Settings | None, _history: History) -> State:
@@ -38,7 +45,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         boot=probe_boot(host, CPU) if needs_boot_loader else None,
         tmpfiles_config=host.file(TMPFILES_CONFIG),
         systemd=host.exists(SYSTEMD_RUN_DIR),
-        boot_override=describe_override(host, governor) if governor else "",
+        boot_override=_describe_override(host, governor) if governor else "",
         has_energy_preference=host.exists(f"{CPUS}/cpu0/cpufreq/energy_performance_preference"),
         is_bare_metal=bool(governor) and not policies and _is_bare_metal(host),
     )
@@ -100,3 +107,36 @@ def active_governor_services(host: Host) -> tuple[str, ...]:
     installed = [name for name in GOVERNOR_SERVICES if has_unit(host, f"{name}.service")]
 
     return tuple(name for name in installed if is_active(host, f"{name}.service"))
+
+
+def _describe_override(host: Host, wanted: str) -> str:
+    """Return a message if tuned, cpupower or cpufrequtils sets another governor at boot, or "".
+
+    They run after bcd's tmpfiles.d file.
+    """
+    configured: list[tuple[str, str, str]] = []
+    if host.exists(CPUPOWER_ENABLED):
+        configured += [("cpupower", path, _read_governor(host, path)) for path in CPUPOWER_FILES]
+    if _runs_cpufrequtils(host):
+        configured.append(("cpufrequtils", CPUFREQUTILS_FILE, _read_governor(host, CPUFREQUTILS_FILE) or "ondemand"))
+    for service, path, governor in configured:
+        available = (host.read(f"{CPUS}/cpu0/cpufreq/scaling_available_governors") or "").split()
+        if governor != wanted and governor in available:
+            return (
+                f"{service} sets the governor {governor} at every boot. Set {wanted} in {path}, or run systemctl "
+                f"disable {service}."
+            )
+    return tuned.describe_override(host, "cpu", "governor", wanted)
+
+
+def _runs_cpufrequtils(host: Host) -> bool:
+    if not host.exists("/usr/bin/cpufreq-set"):
+        return False
+    if re.search(r"""(?m)^ENABLE=["']?false""", host.read(CPUFREQUTILS_FILE) or ""):
+        return False
+    return any(re.fullmatch(r"S\d+cpufrequtils", name) for name in host.names("/etc/rc3.d"))
+
+
+def _read_governor(host: Host, path: str) -> str:
+    governors = GOVERNOR.findall(host.read(path) or "")
+    return governors[-1] if governors else ""

@@ -9,33 +9,41 @@ taken for a job only has to be declared, while a job that is taken for a server 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 from ....engine.host import Host
+from ....errors import Unreadable
 from ....system.docker import Container
 from ....system.maintenance.paused import JOB, SERVER
 from ....tenants.gpu_containers import INITS
 from .commands import (
     APPLICATION_SERVER,
+    HELPER,
     KERNEL,
     MODEL_SERVER,
+    NOTEBOOK_PART,
     PASSIVE,
     PLACEHOLDER,
     SCRIPT,
     SHELL,
     TRAINING,
+    VIEWER,
     WRAPPER,
     is_server,
     is_session,
 )
-from .idle import is_idle
-from .model import Process, gpu_work, has_gpu
+from .model import Process, gpu_work, has_gpu, read_status
 from .trees import ContainerTree, Tree
 
 ENDLESS = ("always", "unless-stopped")  # the policies that also repeat a command which has succeeded
 GRADIENT_THREAD = "pt_autograd_"  # PyTorch's, from its first gradient
 RENDEZVOUS_THREAD = "pt_tcpstore"  # which a server on several GPUs has too
 OTHER_FRAMEWORKS = ("/jaxlib/", "/libtensorflow_framework.")  # whose training has no such sign
+
+# In /proc/PID/syscall: the number, then the file descriptor and, as the fourth argument, a timeout of -1.
+ENDLESS_WAIT = re.compile(r"\d+ 0x(?P<descriptor>[0-9a-f]+) \S+ \S+ 0xf{8,} ")
+EPOLL = "anon_inode:[eventpoll]"
 
 
 def find_job(
@@ -83,7 +91,7 @@ def _find_declared_job(tree: Tree, declared: str) -> str:
     if declared == JOB:
         return describe_main(tree)
     kernels = [process for process in tree.members if KERNEL.match(tree.command(process))]
-    busy_kernels = [kernel for kernel in kernels if kernel.uses_cuda or not is_idle(tree, kernel)]
+    busy_kernels = [kernel for kernel in kernels if kernel.uses_cuda or not _is_idle(tree, kernel)]
     return _describe_first(tree, [*started_by_hand(tree), *busy_kernels, *training_runs(tree, SERVER)])
 
 
@@ -102,7 +110,7 @@ def started_by_hand(tree: Tree) -> list[Process]:
     """Return the processes of users that are at work, or have data on a GPU."""
     on_gpu = set(gpu_work(tree.members))
     of_users = [it for it in tree.members if tree.is_by_hand(it) or SHELL.match(tree.command(it))]
-    return [process for process in of_users if process in on_gpu or not is_idle(tree, process)]
+    return [process for process in of_users if process in on_gpu or not _is_idle(tree, process)]
 
 
 def training_runs(tree: Tree, declared: str = "") -> list[Process]:
@@ -169,14 +177,14 @@ def _scripts(tree: Tree) -> list[Process]:
         is_wrapper = process in above and WRAPPER.match(command)
         if SCRIPT.match(command) and not is_wrapper and servers.isdisjoint(tree.line(process)):
             scripts.append(process)
-    return [script for script in scripts if not is_idle(tree, script)]
+    return [script for script in scripts if not _is_idle(tree, script)]
 
 
 def _batch_programs(tree: Tree) -> list[Process]:
     """Beside a server, an unknown program is its proxy or its cache. Alone, it is what the container was run for."""
     if _servers(tree):
         return []
-    commands = {process: tree.command(process) for process in tree.members if not is_idle(tree, process)}
+    commands = {process: tree.command(process) for process in tree.members if not _is_idle(tree, process)}
     return [it for it, text in commands.items() if not (PASSIVE.match(text) or WRAPPER.match(text) or is_session(text))]
 
 
@@ -213,3 +221,38 @@ def _may_train(host: Host, pid: int) -> bool:
         return True
     libraries = host.read(f"/proc/{pid}/maps") or ""
     return any(name in libraries for name in OTHER_FRAMEWORKS)
+
+
+def _is_idle(tree: Tree, process: Process) -> bool:
+    """Return whether ending the process would interrupt no work. Its children may still have some.
+
+    An unknown program counts as working.
+    """
+    command = tree.command(process)
+    if not command or HELPER.match(command):
+        return True
+    if KERNEL.match(command):
+        return _awaits_cell(tree.host, process.pid) and not _is_on_cpu(tree.host, process.pid)
+    if SHELL.match(command):
+        return not _loops(tree, process)
+    parents = filter(tree.is_by_hand, tree.line(process)[1:])  # a container's own `tail` adopts anything
+    return any(VIEWER.match(it) or NOTEBOOK_PART.match(it) for it in (command, *map(tree.command, parents)))
+
+
+def _awaits_cell(host: Host, pid: int) -> bool:
+    """A cell that downloads uses no CPU. But only between cells does ipykernel wait in epoll without a timeout."""
+    try:
+        call = ENDLESS_WAIT.match(host.read(f"/proc/{pid}/syscall") or "")
+    except Unreadable:  # Yama or SELinux may forbid even root to trace
+        return False
+    return call is not None and host.link(f"/proc/{pid}/fd/{int(call['descriptor'], 16)}") == EPOLL
+
+
+def _is_on_cpu(host: Host, pid: int) -> bool:
+    return any(read_status(host, f"/proc/{pid}/task/{it}").is_running for it in host.names(f"/proc/{pid}/task"))
+
+
+def _loops(tree: Tree, shell: Process) -> bool:
+    """The commands of a loop may each be too short to be among the members."""
+    children = (tree.host.read(f"/proc/{shell.pid}/task/{shell.pid}/children") or "").split()
+    return _is_on_cpu(tree.host, shell.pid) or not all(tree.has_running(int(pid)) for pid in children)

@@ -96,8 +96,8 @@ def overridden_groups(line: str, wanted: Iterable[Group]) -> dict[Group, Group]:
     return overridden
 
 
-def conflicting_groups(line: str, wanted: Iterable[Group]) -> tuple[Group, ...]:
-    """Return the line's other groups that contradict a wanted one, and that are safe to remove."""
-    own = tuple(wanted)
-    others = (group for group in dict.fromkeys(groups(words(line))) if group not in own)
-    return tuple(group for group in others if is_single_valued(group) and overridden_groups(" ".join(group), own))
+def conflicting_groups(lines: Iterable[str], wanted: tuple[Group, ...], stale: tuple[Group, ...]) -> tuple[Group, ...]:
+    """Return the lines' groups that contradict a wanted one and are safe to remove, except the stale ones."""
+    present = dict.fromkeys(group for line in lines for group in groups(words(line)))
+    others = (group for group in present if group not in wanted and group not in stale)
+    return tuple(group for group in others if is_single_valued(group) and overridden_groups(" ".join(group), wanted))

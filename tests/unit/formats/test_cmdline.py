@@ -47,7 +47,9 @@ def test_a_pair_is_missing_if_its_arguments_are_not_adjacent() -> None:
 def test_another_page_count_conflicts_but_another_size_does_not() -> None:
     line = "hugepagesz=2M hugepages=512 hugepagesz=1G hugepages=2"
     assert key(PAGES[0]) == "hugepagesz=1G hugepages"
-    assert conflicting_groups(line, PAGES) == (("hugepagesz=1G", "hugepages=2"),)
+    conflict = ("hugepagesz=1G", "hugepages=2")
+    assert conflicting_groups([line, line], PAGES, stale=()) == (conflict,)
+    assert conflicting_groups([line], PAGES, stale=(conflict,)) == ()
 
 
 def test_arguments_given_twice_stay_twice() -> None:

@@ -244,16 +244,11 @@ def _overriding_drop_in(boot: Boot, change: Change) -> str:
 
 def _conflict_notes(boot: Boot, change: Change, drop_in_path: str) -> tuple[str, ...]:
     """Return notes on unmanaged arguments that set the same parameter to another value."""
-    conflicts: dict[Group, None] = {}
-    for menu in boot.made.values():
-        for line in command_lines(menu):
-            conflicts.update(
-                (group, None) for group in conflicting_groups(line, change.wanted) if group not in change.stale
-            )
+    lines = [line for menu in boot.made.values() for line in command_lines(menu)]
     drop_in_file = boot.files.get(drop_in_path)
     managed = drop_in_groups(drop_in_file.text) if drop_in_file else ()
     notes = []
-    for group in conflicts:
+    for group in conflicting_groups(lines, change.wanted, change.stale):
         if group in managed:
             continue
         word = " ".join(group)

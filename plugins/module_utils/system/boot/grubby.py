@@ -125,11 +125,8 @@ def _entry_options(line: str, change: Change) -> tuple[str, ...]:
 
 
 def _conflict_notes(lines: tuple[str, ...], change: Change) -> tuple[str, ...]:
-    conflicts = dict.fromkeys(
-        group for line in lines for group in conflicting_groups(line, change.wanted) if group not in change.stale
-    )
     return tuple(
         f"{change.unit}: A boot entry also has {' '.join(group)}, which bcd does not manage. Only one value takes "
         "effect, so remove that one with grubby --remove-args."
-        for group in conflicts
+        for group in conflicting_groups(lines, change.wanted, change.stale)
     )

@@ -71,8 +71,7 @@ def _plan_deployment(boot: Boot, change: Change) -> LoaderPlan:
     notes = tuple(
         f"{change.unit}: The kernel command line also has {' '.join(group)}, which bcd does not manage. Only one "
         f"value takes effect, so remove that one with rpm-ostree kargs --delete={group[-1]}."
-        for group in conflicting_groups(line, change.wanted)
-        if group not in change.stale
+        for group in conflicting_groups([line], change.wanted, change.stale)
     )
     others = edit_cmdline(line, change.stale, ())
     missing = flatten_groups(missing_groups(others, change.wanted))

@@ -181,13 +181,10 @@ def predicted_list(output: str, names: tuple[str, ...], change: Change) -> str:
 
 
 def _conflict_notes(lines: tuple[str, ...], change: Change) -> tuple[str, ...]:
-    conflicts = dict.fromkeys(
-        group for line in lines for group in conflicting_groups(line, change.wanted) if group not in change.stale
-    )
     return tuple(
         f"{change.unit}: {KERNEL_CMDLINE} or a loader entry also has {' '.join(group)}, which bcd does not manage. "
         "Only one value takes effect, so remove that one."
-        for group in conflicts
+        for group in conflicting_groups(lines, change.wanted, change.stale)
     )
 
 

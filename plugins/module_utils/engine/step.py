@@ -175,11 +175,8 @@ def remove(
     *,
     group: str = "",
     disruption: Disruption = "none",
-    barrier: bool = False,
-    settle: float = 0.0,
     schedules: tuple[str, ...] = (),
     completes: tuple[str, ...] = (),
-    effects: tuple[Effect, ...] = (),
 ) -> Step:
     """Return a step that removes a file. It succeeds if the file is already absent."""
     return Step(
@@ -188,11 +185,8 @@ def remove(
         path=path,
         group=group,
         disruption=disruption,
-        barrier=barrier,
-        settle=settle,
         schedules=schedules,
         completes=completes,
-        effects=effects,
     )
 
 

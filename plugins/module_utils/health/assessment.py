@@ -20,7 +20,7 @@ from ..engine.root_config import read_host_config
 from ..errors import Refused, StepFailed, Unreadable
 from ..formats.pci_address import normalize_pci_address
 from ..formats.text import join_within
-from ..nvidia.driver import library_version, loaded_driver
+from ..nvidia.driver import has_mismatch
 from ..nvidia.pci import BUS, list_display_devices
 from . import kernel_log
 from .description import describe
@@ -131,13 +131,8 @@ def assess(host: Host, expected: int | None = None) -> Health:
     findings = unresolved(_with_readings(_with_events(findings, events, gpus, boot_id), readings, gpus, boot_id))
     position = max((position, *(event.time for event in events)))
     record = Record(boot_id, position, gpus, tuple(findings), last.monitored, expected, link_downs)
-    has_mismatch = bool(readings.errors) and _has_mismatch(host)
-    return Health(record, policy, (*late, *events), errors, tuple(missing), has_mismatch)
-
-
-def _has_mismatch(host: Host) -> bool:
-    loaded = loaded_driver(host)
-    return loaded is not None and library_version(host) not in (None, "", loaded.version)
+    is_mismatched = bool(readings.errors) and has_mismatch(host)
+    return Health(record, policy, (*late, *events), errors, tuple(missing), is_mismatched)
 
 
 def _after(position: int, events: Iterable[LoggedError]) -> tuple[LoggedError, ...]:

@@ -29,7 +29,7 @@ from ..nvidia.smi.per_gpu import Row, query_gpu_rows
 from ..nvidia.vfio import taken_gpus
 from ..system.container_runtime import versions
 from ..system.docker import CDI_QUERY, reads_cdi
-from ..system.kernel.memory import node_ids, parse_total
+from ..system.kernel.memory import node_ids, parse_total, read_count
 from ..system.kernel.page_pools import HOST_POOLS_DIR, NODES_DIR, SIZE_1G, SIZE_2M, Size
 from ..system.systemd.model import ADMIN_UNIT_DIR as UNITS
 from ..system.systemd.probe import is_active
@@ -355,12 +355,7 @@ def _pool(host: Host, size: Size) -> Pool:
 
 
 def _count(host: Host, path: str) -> int:
-    text = host.read(path)
-    if text is None:
-        return 0
-    if not text.strip().isdecimal():
-        raise StepFailed(f"{path} contains {text.strip()!r} instead of a page count. Check the kernel log.")
-    return int(text)
+    return read_count(host, path) or 0
 
 
 def read_vendors(host: Host) -> tuple[Vendor, ...]:

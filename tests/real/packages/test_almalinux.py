@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.real.packages import test_downloads
 from tests.real.packages.hosts import GpuHost, administer, converge
 from tests.real.packages.managers import driver_versions
@@ -17,6 +15,7 @@ from tests.real.packages.stock_archives import red_hat_kernel
 from tests.real.packages.stock_host import SECURE_BOOT
 from tests.real.packages.test_driver_620 import RememberingManager
 from tests.real.packages.upstream_archives import almalinux
+from tests.updates import update_driver
 
 pytestmark = pytest.mark.matrix
 serve = test_downloads.serve
@@ -91,7 +90,7 @@ def test_patch_day_moves_the_held_module_with_the_kernel(tmp_path):
     host.real.upgrade_everything()
     assert host.real.installed() == before
 
-    update_driver(host, StateFiles(host), only_checks=False)
+    update_driver(host, only_checks=False)
     host.boot_kernel(f"{NEXT_KERNEL}.x86_64")
     assert host.running == f"{NEWER} open"
     converge(host, settings)

@@ -10,17 +10,14 @@ import shutil
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.source_keys import (
-    RPM_KEYS,
     renewed_keys,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.system import update_system
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.openpgp import read_keys, signing_expiries
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.repository import Repository
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.upgrade import RPM_KEYS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit import probe as toolkit_probe
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT as TOOLKIT
 from tests.real.packages.hosts import DRIVER, administer, converge
@@ -29,6 +26,7 @@ from tests.real.packages.mirror import GPG, StockManager, key, mirror
 from tests.real.packages.tools import Chroot, stable_tools
 from tests.unit.fakes import promises
 from tests.unit.units.k8s_join import test_packages as kubernetes
+from tests.updates import update_driver, update_system
 
 KEY_URL = "https://mirror.example/key.asc"
 APT_KEY = "/etc/apt/keyrings/bcd-nvidia-driver.asc"
@@ -104,7 +102,7 @@ def test_converge_and_patch_day_renew_only_the_same_key(host, settings, keys):
     assert host.text(APT_KEY) == keys["renewed"]
 
     host.put(APT_KEY, keys["expired"])
-    update_driver(host, StateFiles(host), only_checks=True)
+    update_driver(host, only_checks=True)
     assert host.text(APT_KEY) == keys["renewed"]
 
     host.put(APT_KEY, keys["subkeys"])

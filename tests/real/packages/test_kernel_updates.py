@@ -9,8 +9,6 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.waiting_kernel import INDEX_FOLDERS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.boot_repair import repair_at_boot
 from tests.real.packages import test_stock_images
@@ -23,6 +21,7 @@ from tests.real.packages.test_sources import unattended_command
 from tests.real.packages.test_stock_images import VENDOR, assert_boots_a_new_kernel, example
 from tests.unit.app.run.test_whole_host import run_pass, states
 from tests.unit.fakes import promises
+from tests.updates import update_driver
 
 stock = test_stock_images.stock
 matrix = pytest.mark.matrix
@@ -49,7 +48,7 @@ def signed_ubuntu(stock, **changes):
 def assert_updates_both(host, units):
     locked = host.real.locked()
     for only_checks in (True, False):
-        assert update_driver(host, StateFiles(host), only_checks)["changed"] != only_checks
+        assert update_driver(host, only_checks)["changed"] != only_checks
     assert host.real.locked() >= locked
     assert_boots_a_new_kernel(host, NEWER)
     assert "kept back" not in str(converge_all(host, units))
@@ -156,7 +155,7 @@ def test_the_update_moves_the_locks_of_rpm_systems(host, manager):
     converge(host, {"version": NEW})
     converge(host, {"branch": "580", "hold": True})
     locked = manager.locked()
-    update_driver(host, StateFiles(host), only_checks=False)
+    update_driver(host, only_checks=False)
     assert manager.locked() == locked
     host.boot()
     converge(host, {"branch": "580", "hold": True})

@@ -9,7 +9,6 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.system import update_system
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.real.packages.hosts import converge
 from tests.real.packages.managers import KUBERNETES_REPO, on
@@ -28,6 +27,7 @@ from tests.real.packages.site_repository import (
     write_release,
 )
 from tests.unit.fakes.driver_archives import Deb
+from tests.updates import update_system
 
 RELEASEVER = "/etc/dnf/vars/releasever"
 

@@ -10,13 +10,12 @@ import re
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import diagnose
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.real.packages.ageing_host import AgeingHost
 from tests.real.packages.hosts import DRIVER, converge
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import Killed
+from tests.updates import update_driver
 
 matrix = pytest.mark.matrix
 HELD = {"branch": "580", "hold": True}
@@ -70,14 +69,14 @@ def test_the_driver_update_leaves_only_the_sites_marks(tmp_path):
     host = AgeingHost(tmp_path, "ubuntu", secure_boot=True)
     converge(host, HELD)
     host.begin_month(12)
-    update_driver(host, StateFiles(host), only_checks=False)
+    update_driver(host, only_checks=False)
     assert manual_kernel_packages(host) == set()
 
     host.boot()
     module = f"linux-modules-nvidia-580-server-open-{host.release}"
     host.shell(f"apt-mark manual {module}")
     host.begin_month(13)
-    update_driver(host, StateFiles(host), only_checks=False)
+    update_driver(host, only_checks=False)
     assert dict(host.packages)[module].endswith("+1")
     assert manual_kernel_packages(host) == {module}
 
@@ -121,7 +120,7 @@ def test_the_doctors_advice_removes_the_kernels_that_have_piled_up(tmp_path):
     converge(host, HELD)
     for month in range(1, 5):
         host.begin_month(month)
-        update_driver(host, StateFiles(host), only_checks=False)
+        update_driver(host, only_checks=False)
         host.shell(f"apt-mark manual {' '.join(dict(host.kernel_packages()))}")  # release 1.3.0 left most so
         host.boot()
     held, first, second, previous, running = host.kernels()

@@ -11,12 +11,12 @@ import shutil
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.patch import (
-    Scope,
-    install_patch,
-    read_patch,
+    install_updates,
+    read_updates,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import MirrorOutage, StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import Scope
 from tests.real.packages.ageing_host import AgeingHost
 from tests.real.packages.hosts import ZYPP_CONF, converge
 from tests.real.packages.managers import on
@@ -31,14 +31,14 @@ HELD = {"branch": "580", "hold": True}
 
 
 def read(host, *exclude, is_preview=False):
-    return read_patch(host, StateFiles(host), Scope(exclude), refreshes=True, is_preview=is_preview)
+    return read_updates(host, StateFiles(host), Scope(exclude=exclude), refreshes=True, is_preview=is_preview)
 
 
 def patch(host, *exclude):
     """Patch the host, check that the reading has predicted the result, and return that."""
     expected = read(host, *exclude)
     host.calls.clear()
-    updates = install_patch(host, StateFiles(host), Scope(exclude))["updates"]
+    updates = install_updates(host, StateFiles(host), Scope(exclude=exclude))["updates"]
     assert [call for call in host.calls if call.endswith((" update", "refresh"))] == []
     assert sorted(updates["changes"], key=str) == sorted(expected["changes"], key=str)
     assert updates["left_out"] == expected["left_out"]
@@ -257,6 +257,6 @@ def test_zyppers_rule_chooses_its_old_kernels(host, manager):
             install(host, f"kernel-default={version}.1")
     host.boot_kernel("7.0.1-1-default")
     read(host)
-    result = install_patch(host, StateFiles(host), Scope())
+    result = install_updates(host, StateFiles(host), Scope())
     removals = [change["old"] for change in result["updates"]["changes"] if not change["new"]]
     assert removals == ["7.0.2-1.1"]

@@ -9,7 +9,6 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.system import update_system
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.backends import backend_for
@@ -32,6 +31,7 @@ from tests.real.packages.test_playbook import forwarding
 from tests.sim.few_hosts import BOOT_ID, build
 from tests.sim.tree import PROFILES
 from tests.unit.fakes.driver_archives import Deb
+from tests.updates import update_system
 
 on_each = on(matrix=["ubuntu", "el10", "fedora", "sles"])
 SMI_PACKAGES = {"apt": "nvidia-utils-580-server", "zypper": "nvidia-compute-utils-G06"}

@@ -9,9 +9,6 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.system import update_system
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.real.packages import test_stock_images
 from tests.real.packages.hosts import administer
@@ -19,6 +16,7 @@ from tests.real.packages.repositories import NEW, NEWER, OLD, ubuntu_driver, wri
 from tests.real.packages.test_kernel_updates import converge_all
 from tests.real.packages.test_stock_images import assert_boots_a_new_kernel, driver_versions
 from tests.unit.app.run.test_whole_host import run_pass
+from tests.updates import update_driver, update_system
 
 FABRIC = "nvidia-fabricmanager-580"
 stock = test_stock_images.stock
@@ -51,7 +49,7 @@ def test_an_update_leaves_the_whole_driver_to_patch_day(host, tied, command):
     assert_boots_a_new_kernel(host, NEW)
     assert not converge_all(host, units())["changed"]
 
-    assert update_driver(host, StateFiles(host), only_checks=False)["changed"]
+    assert update_driver(host, only_checks=False)["changed"]
     host.boot()
     converge_all(host, units())
     assert driver_versions(host) == {NEWER}

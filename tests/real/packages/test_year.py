@@ -12,9 +12,6 @@ from pathlib import Path
 import pytest
 import yaml
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.system import update_system
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.patch_status import read_patch_status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.packages.state import HELD, HELD_FILE
 from tests.real.packages.ageing_host import METAPACKAGES, AgeingHost
@@ -24,6 +21,7 @@ from tests.unit.lived_in.administrator import Administrator, printed
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.playbooks import Site
+from tests.updates import update_driver, update_system
 
 EXAMPLE = Path(__file__).parents[3] / "docs/examples/gpu_server.yml"
 MONTHS = range(1, YEAR + 1)
@@ -238,12 +236,12 @@ def test_the_checks_predict_the_versions(make_site, name):
     branch = BRANCHES[name][0]
     host.remove_nvswitches()
     converge(site, {"nvidia-driver": units_for(host, branch, hold=False)["nvidia-driver"]})
-    assert update_driver(host, StateFiles(host), only_checks=True)["versions"] is None
+    assert update_driver(host, only_checks=True)["updates"]["changes"] == []
 
     host.begin_month(1)
     expected = {"kernel": kernel_of(name, 1), "driver": driver_of(branch, 1)}
     assert update_system(host, only_checks=True)["updates"]["versions"] == expected
-    of_driver = update_driver(host, StateFiles(host), only_checks=True)["versions"]
+    of_driver = update_driver(host, only_checks=True)["updates"]["versions"]
     assert of_driver["driver"] == expected["driver"]
     assert update_system(host, only_checks=False)["updates"]["versions"] == expected
 

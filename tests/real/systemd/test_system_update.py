@@ -13,9 +13,12 @@ from tests.real.systemd.host_state import unit_property
 UPDATE = """
 import sys
 sys.path.insert(0, "/opt/plugins")
-from module_utils.app.maintenance.system_update import update_system
+from module_utils.app.maintenance.update.patch import install_updates, read_updates
 from module_utils.engine.host import Host
-print(update_system(Host(), only_checks=False)["update"])
+from module_utils.engine.state_files import StateFiles
+from module_utils.system.maintenance.updates import Scope
+read_updates(Host(), StateFiles(Host()), Scope(), refreshes=True, is_preview=False)
+print(install_updates(Host(), StateFiles(Host()), Scope())["update"])
 """
 POSTINST = "#!/bin/sh -e\nsystemctl enable --now agent.service\n"
 AGENT = "[Service]\nExecStart=/bin/sleep inf\n[Install]\nWantedBy=multi-user.target\n"

@@ -12,6 +12,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.gpu.fake import RELEASE
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.fakes.fake_host import Killed
@@ -28,6 +29,7 @@ from tests.unit.lived_in.system_update import (
     use_prebuilt_modules,
 )
 from tests.unit.lived_in.workstation import Workstation
+from tests.updates import DRIVER, update_driver
 
 KERNEL_LOCKS = {"linux-generic", "linux-image-generic", "linux-modules-nvidia-580-open-generic"}
 
@@ -156,7 +158,7 @@ def test_patch_finishes_the_drivers_killed_transaction(host, admin, site):
     publish_updates(host)
     host.apt.dies = True
     with pytest.raises(Killed):
-        site.run_module("_maintenance", False, {"request": "install_patch", "arguments": {"scope": {}}})
+        site.run_module("_maintenance", False, {"request": "install_updates", "arguments": {"scope": {}}})
     assert_done(site.run("patch"))
     assert_updated(host, admin)
 
@@ -179,7 +181,7 @@ def test_a_killed_update_is_finished_by_the_next(host, admin, site):
     publish_updates(host)
     host.apt.dies = True
     with pytest.raises(Killed):
-        site.run_module("_maintenance", False, {"request": "update_driver", "arguments": {"only_checks": False}})
+        site.run_module("_maintenance", False, {"request": "install_updates", "arguments": {"scope": DRIVER._asdict()}})
     assert_done(update_both(site))
     assert_updated(host, admin)
 
@@ -347,9 +349,8 @@ def test_an_update_that_leaves_the_next_kernel_without_a_module_fails_its_check(
     converge(admin, version="580.105.08", holdKernel=False)
     system_update(host)
 
-    result = site.run_module("_maintenance", False, {"request": "update_driver", "arguments": {"only_checks": True}})
-
-    assert f"kernel {NEW_KERNEL}, which boots next" in result["msg"]
+    with pytest.raises(StepFailed, match=f"kernel {NEW_KERNEL}, which boots next"):
+        update_driver(host, only_checks=True)
 
 
 def test_an_update_of_only_the_driver_is_no_complete_patch(host, admin, site):

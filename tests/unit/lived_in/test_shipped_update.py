@@ -45,12 +45,18 @@ def next_settings(run):
     return dict(re.findall(r"-e bcd_reboot_(\w+)=(\S*)", run.summary.partition("Next:")[2]))
 
 
+def _installations(host):
+    return [call for call in host.calls if "--download-only" not in call]
+
+
 def test_the_driver_comes_first_and_the_sites_tasks_last(host, admin, site):
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
+    host.calls.clear()
     run = site.run("reboot", **PATCH_DAY, update_driver=True, patch_tasks=site.task_file("patch.yml", lambda: None))
 
     assert_done(run)
-    assert re.search("(?s)Updating to driver.*Updating the system.*Running your patch tasks", run.printed)
+    assert re.search("(?s)apt-get .*install .*nvidia.*apt-get .*dist-upgrade", "\n".join(_installations(host)))
+    assert re.search("(?s)Updating the system.*Running your patch tasks", run.printed)
     assert host.kernels.running == NEW_KERNEL
     assert host.machine.loaded == DRIVER_UPDATES[580]
     assert "libnvidia-compute-580" in host.apt.held

@@ -30,20 +30,20 @@ def speed_up(monkeypatch):
     monkeypatch.setattr(keeper, "RENEWAL_SECONDS", 3600)  # no two runs overlap
     probes = Probes()
     monkeypatch.setitem(request.QUERIES, "probe", probes.probe)
-    monkeypatch.setitem(request.QUERIES, "read_patch", partial(_read_patch, {}))
+    monkeypatch.setitem(request.QUERIES, "read_updates", partial(_read_updates, {}))
     monkeypatch.setattr(request, "CachedHost", TracedHost)
     for module in (info, facts):
         monkeypatch.setattr(module, "inventory", probes.inventory)
 
 
-def _read_patch(readings, host, **arguments):
+def _read_updates(readings, host, **arguments):
     """Hosts with the same packages share a reading. One that is about to install makes its own, for the download."""
     apt = host.apt
     offered = sum(map(len, apt.index.values()))
     key = json.dumps([apt.versions(), sorted(apt.held), offered, host.kernels.running, arguments], sort_keys=True)
     is_next = host.exists(lease.PATH) and not host.is_booked
     if is_next or host.is_offline or key not in readings:
-        readings[key] = request.read_patch(host, **arguments)
+        readings[key] = request.read_updates(host, **arguments)
     return readings[key]
 
 

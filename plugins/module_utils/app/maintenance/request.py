@@ -118,19 +118,20 @@ def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
     }
 
 
-def read_patch(host: Host, scope: Fields, *, refreshes: bool, is_preview: bool) -> Fields:
+def read_updates(host: Host, scope: Fields, *, refreshes: bool, is_preview: bool) -> Fields:
+    from ...system.maintenance.updates import Scope
     from .update import patch
 
     if host.uid() != 0:
         raise StepFailed("Only root can read a host's updates. Set become: true for this play.", retryable=False)
     with open_host(check_mode=is_preview, what="patch") as (opened, records):
         real = CachedHost(host) if is_preview else opened  # a preview takes no lock, but writes a private index
-        updates = patch.read_patch(real, records, patch.Scope(**scope), refreshes=refreshes, is_preview=is_preview)
+        updates = patch.read_updates(real, records, Scope(**scope), refreshes=refreshes, is_preview=is_preview)
     return {"updates": updates}
 
 
 # These are answered in check mode too.
-QUERIES = _by_name(probe, read_applied, read_spec_units, forecast_gres, find_losses, check_driver, read_patch)
+QUERIES = _by_name(probe, read_applied, read_spec_units, forecast_gres, find_losses, check_driver, read_updates)
 
 
 def save_unverified(host: Host, record: unverified.Unverified) -> None:
@@ -248,41 +249,16 @@ def check_toolkit(_host: Host, settings: Fields) -> None:
         require_toolkit(settings, opened, records)
 
 
-def update_driver(_host: Host, *, only_checks: bool) -> Fields:
-    from .update import driver as driver_update
-
-    with open_host(check_mode=False, what="reboot") as (opened, records):
-        return driver_update.update_driver(opened, records, only_checks=only_checks, refreshes=only_checks)
-
-
-def update_system(_host: Host, *, only_checks: bool, refreshes: bool = True) -> Fields:
-    from .update import system as system_update
-
-    with open_host(check_mode=False, what="reboot") as (opened, _records):
-        return _save_changes(opened, system_update.update_system(opened, only_checks=only_checks, refreshes=refreshes))
-
-
-def install_patch(_host: Host, scope: Fields) -> Fields:
+def install_updates(host: Host, scope: Fields) -> Fields:
+    from ...system.maintenance import last_update
+    from ...system.maintenance.updates import Scope
     from .update import patch
 
+    wanted = Scope(**scope)
     with open_host(check_mode=False, what="patch") as (opened, records):
-        return _save_changes(opened, patch.install_patch(opened, records, patch.Scope(**scope)))
-
-
-def _save_changes(host: Host, result: Fields) -> Fields:
-    from ...system.maintenance import last_update
-    from ...system.maintenance.updates import describe_changes, list_changes
-
-    if result["changed"]:
-        updates = result["updates"]
-        summary = describe_changes(patch_record.read_record(host).before or updates["versions"], updates)
-        fields = {
-            "at": host.time(),
-            "summary": summary,
-            "packages": list_changes(updates),
-            "warnings": updates["warnings"],
-        }
-        last_update.FILE.save(host, fields)
+        result = patch.install_updates(opened, records, wanted)
+        if result["changed"] and wanted.updates_system:
+            last_update.save_changes(opened, result["updates"], patch_record.read_record(host).before)
     return result
 
 
@@ -307,9 +283,7 @@ CHANGES = _by_name(
     pause_clients,
     restore_clients,
     check_toolkit,
-    update_driver,
-    update_system,
-    install_patch,
+    install_updates,
     restore,
     check_health,
 )

@@ -5,7 +5,9 @@
 
 from __future__ import annotations
 
+from ...engine.host import Host
 from ...engine.state_format import STATE, Fields, StateFile
+from .updates import Updates, Versions, describe_changes, list_changes
 
 SHAPE = {"at": int, "summary": str, "packages": [str], "warnings": [str]}
 FILE: StateFile[Fields] = StateFile(
@@ -15,3 +17,14 @@ FILE: StateFile[Fields] = StateFile(
     encode=dict,
     disposable=True,
 )
+
+
+def save_changes(host: Host, updates: Updates, before: Versions | None) -> None:
+    """Save what an update has done to a host that ran the versions `before`."""
+    fields = {
+        "at": host.time(),
+        "summary": describe_changes(before or updates["versions"], updates),
+        "packages": list_changes(updates),
+        "warnings": updates["warnings"],
+    }
+    FILE.save(host, fields)

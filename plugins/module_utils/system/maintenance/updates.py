@@ -1,13 +1,13 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""One reading of a host's updates. It is plain JSON, because the controller and the state files share it."""
+"""The scope and the reading of an update. They are plain JSON, because the controller and state files share them."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
-from typing import TypedDict
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple, TypedDict
 
 from ...formats.text import join_first
 
@@ -29,6 +29,21 @@ NO_MODULE_YET = (
     "No driver that the settings allow has a prebuilt module for the newest kernel. If version is set, roll out a "
     "newer one with allowNewKernel: true. Otherwise try again once the repositories have the module."
 )
+
+
+class Scope(NamedTuple):
+    """What an update may change. The defaults are those of the playbook patch."""
+
+    updates_system: bool = True  # every package that is not locked
+    follows_driver: bool = True  # within its applied settings, even if bcd has locked it
+    requires_driver: bool = False  # a driver that cannot follow fails the update, instead of being left out
+    removes_old_kernels: bool = True
+    exclude: Sequence[str] = ()  # shell patterns of packages
+
+    @property
+    def subject(self) -> str:
+        """What messages call the packages in this scope."""
+        return "system" if self.updates_system else "driver"
 
 
 class LeftOut(TypedDict):

@@ -28,8 +28,7 @@ ONLY_DRIVER = "Only the driver was updated. Also set bcd_reboot_update_system=tr
 
 def with_locked_kernel(left_out: Sequence[LeftOut], facts: Facts, request: Request) -> list[LeftOut]:
     """Add the kernel that bcd's lock keeps back, which also the site's own tasks cannot install."""
-    is_in_reading = request.cutoff and request.updates_system  # which also knows the exclusions
-    if is_in_reading or not facts.boot.waiting_kernel:
+    if request.updates_system or not facts.boot.waiting_kernel:  # the system's reading has it, and knows the exclusions
         return list(left_out)
     others = [group for group in left_out if group["cause"] != KERNEL_LOCK]
     packages = [name for group in left_out if group["cause"] == KERNEL_LOCK for name in group["packages"]]

@@ -5,8 +5,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from ....module_utils.system.maintenance.patch_record import PATCHED, PatchRecord
 from ....module_utils.system.maintenance.state import REBOOT, Need
 from ....module_utils.system.maintenance.updates import KERNEL_NOT_BOOTED, Versions
@@ -17,14 +15,6 @@ from ..model.work import Work, WorkKind
 from .availability import has_unproven_work
 from .way_back import abandoned_kernel, name_pair, versions_to_boot
 from .work.reboot import HEALTH_CAUSE, reboot_causes
-
-
-def newest_versions(predictions: Sequence[Versions]) -> Versions:
-    """Return the result of several updates, of which each was predicted alone."""
-    return Versions(
-        kernel=max((versions["kernel"] for versions in predictions), key=version_key),
-        driver=max((versions["driver"] for versions in predictions), key=version_key),
-    )
 
 
 def _runs_older(facts: Facts, versions: Versions | None) -> bool:

@@ -13,7 +13,7 @@ from ....module_utils.app.run.summary import steps_left
 from ....module_utils.engine.results import SectionResult, UnitResult
 from ....module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, restorable
 from ....module_utils.system.maintenance.patch_record import PatchRecord
-from ....module_utils.system.maintenance.updates import Updates
+from ....module_utils.system.maintenance.updates import Scope, Updates
 from ....module_utils.tenants.model import Kind, Tenant
 from ....module_utils.tenants.table import CLIENTS, POSSIBLE_WORK, Action, blockers
 from ....module_utils.tenants.waivers import Waivers
@@ -103,9 +103,8 @@ class Request(NamedTuple):
     tasks: str = ""
     updates_system: bool = False
     updates_driver: bool = False
-    # Only under the playbook patch
-    cutoff: int = 0
     exclude: Sequence[str] = ()
+    cutoff: int = 0  # only under the playbook patch
 
     @property
     def is_given(self) -> bool:
@@ -114,12 +113,24 @@ class Request(NamedTuple):
 
     @property
     def has_patch(self) -> bool:
-        return bool(self.tasks) or self.updates_system or self.updates_driver
+        return bool(self.tasks) or self.has_update
 
     @property
-    def updates_driver_apart(self) -> bool:
-        """Whether the driver's update is a step of its own. Under the playbook patch, the system's includes it."""
-        return self.updates_driver and not (self.cutoff and self.updates_system)
+    def has_update(self) -> bool:
+        """Whether bcd itself installs packages, and not only the site's tasks."""
+        return self.updates_system or self.updates_driver
+
+    @property
+    def scope(self) -> Scope:
+        """What the update may change. Only the playbook patch removes kernels, or goes on without the driver."""
+        is_whole_patch = bool(self.cutoff) and self.updates_system
+        return Scope(
+            updates_system=self.updates_system,
+            follows_driver=self.updates_driver,
+            requires_driver=self.updates_driver and not is_whole_patch,
+            removes_old_kernels=is_whole_patch,
+            exclude=list(self.exclude),
+        )
 
     def written_into(self, record: PatchRecord) -> PatchRecord:
         """Return the record with this request."""

@@ -14,13 +14,13 @@ from ....module_utils.system.maintenance.patch_record import PatchRecord
 from ....module_utils.system.maintenance.patch_watch import PatchWatch
 from ....module_utils.system.maintenance.pool_notes import Note
 from ....module_utils.system.maintenance.unverified import Baseline, Unverified
-from ....module_utils.system.maintenance.updates import Updates, Versions
+from ....module_utils.system.maintenance.updates import Scope, Updates
 from ...sentences import sentences
 from ..model.blocker import Effect
 from ..model.options import Options
 from ..model.pause_plan import PausePlan
 from ..model.results import Result, problem_of
-from ..model.work import Packages, Request
+from ..model.work import Packages
 from .journal import Journal
 from .stops import Displaced, stop_if
 
@@ -51,15 +51,6 @@ def readiness_timeouts(options: Options) -> dict[str, Any]:
         "playbook": options.playbook,
         "needs_mounts": MOUNTS not in options.verification.ignore_lost,
     }
-
-
-def _scope(request: Request) -> dict[str, Any]:
-    return {"exclude": list(request.exclude), "follows_driver": request.updates_driver}
-
-
-def _check_failure(result: Result) -> str:
-    """Return the reason code for a failed check of the updates."""
-    return "PackagesUnavailable" if result.get("is_outage") else "UpdateFailed"
 
 
 class RemoteHost(Journal):
@@ -187,29 +178,18 @@ class RemoteHost(Journal):
             return self._send_leased("restore_clients", timeouts=timeouts)
         return self._send("restore_clients", timeouts=timeouts)
 
-    def update_driver(self, *, only_checks: bool) -> tuple[str, Versions | None]:
-        """Install the newest release of the applied driver. Return a description, and the versions of a check."""
-        result = self._send_leased("update_driver", only_checks=only_checks)
-        code = _check_failure(result) if only_checks else "UpdateFailed"
-        stop_if(problem_of(result), code, prefix="Cannot update the driver: ")
-        return str(result["update"]), result.get("versions")
-
-    def read_updates(self, request: Request, *, refreshes: bool, is_preview: bool = False) -> Updates:
-        """Return what the update of the system would do. Raises Stop if it is refused."""
-        if request.cutoff:
-            result = self._send("read_patch", scope=_scope(request), refreshes=refreshes, is_preview=is_preview)
-        else:
-            result = self._send_leased("update_system", only_checks=True, refreshes=refreshes)
-        stop_if(problem_of(result), _check_failure(result), prefix="Cannot update the system: ")
+    def read_updates(self, scope: Scope, *, refreshes: bool, is_preview: bool = False) -> Updates:
+        """Return what an update would do. Raises Stop if it is refused."""
+        result = self._send("read_updates", scope=scope._asdict(), refreshes=refreshes, is_preview=is_preview)
+        code = "PackagesUnavailable" if result.get("is_outage") else "UpdateFailed"
+        stop_if(problem_of(result), code, prefix=f"Cannot update the {scope.subject}: ")
         return cast("Updates", result["updates"])
 
-    def update_system(self, request: Request) -> Updates:
-        """Update every package that is not locked, from the index of the last reading. Print and return the result."""
-        if request.cutoff:
-            result = self._send_leased("install_patch", scope=_scope(request))
-        else:
-            result = self._send_leased("update_system", only_checks=False, refreshes=False)
-        stop_if(problem_of(result), "UpdateFailed", prefix="Cannot update the system: ")
+    def install_updates(self, scope: Scope) -> Updates:
+        """Install an update from the index of the last reading. Print and return the result."""
+        self.say(f"Updating the {scope.subject}")
+        result = self._send_leased("install_updates", scope=scope._asdict())
+        stop_if(problem_of(result), "UpdateFailed", prefix=f"Cannot update the {scope.subject}: ")
         self.say(result["update"])
         for warning in result["updates"]["warnings"]:
             self.say(f"Warning: {warning}")

@@ -85,7 +85,7 @@ def _take_turn(context: Context, decision: Decision, turn: Turn) -> Outcome:
 def _drain_and_reboot(context: Context) -> Outcome:
     try:
         rejected_pods = drain_host(context)
-        driver_update = check_updates(context, is_drained=True)  # hours may have passed
+        check_updates(context, is_drained=True)  # hours may have passed
         record_start(context, context.work.reboot.units)
         record_baseline(context, context.start.stored.applied)
         if context.work.reboot.pauses_clients:
@@ -102,7 +102,7 @@ def _drain_and_reboot(context: Context) -> Outcome:
     way_back = ""
     try:
         if WorkKind.PATCH in context.work.kinds:
-            record = patch_host(context, facts, driver_update)
+            record = patch_host(context, facts)
             facts = await_idle(context)
             if context.options.is_local:
                 return _leave_reboot_to_operator(context, record)

@@ -13,12 +13,12 @@ from ....module_utils.formats.playbook_commands import IF_NEEDED
 from ....module_utils.system.boot.reboot_causes import KERNEL
 from ....module_utils.system.maintenance.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
 from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT, NextRun
-from ....module_utils.system.maintenance.updates import NOT_REQUESTED, LeftOut
+from ....module_utils.system.maintenance.updates import NOT_REQUESTED, LeftOut, Scope, Versions
 from ...sentences import sentences
 from ..decide.patch_result import ONLY_DRIVER, finished_record, left_by_driver_update, with_locked_kernel
 from ..decide.regressions import symptoms
 from ..decide.situation import Moment
-from ..decide.trial import newest_versions, proven_pair
+from ..decide.trial import proven_pair
 from ..decide.way_back import versions_to_boot
 from ..decide.work.patch import refuse_undeclared_driver
 from ..decide.work.reboot import DRIVER_CAUSE, HEALTH_CAUSE, reboot_causes
@@ -33,37 +33,29 @@ from .pause import pause_clients
 from .reboot import REBOOT_AGAIN, STILL_DUE
 
 
-def check_updates(context: Context, *, is_drained: bool) -> str:
-    """Raise Stop unless the requested updates may be installed. Return the description of the driver's, or "".
-
-    A drained host also waits for their canary.
-    """
+def check_updates(context: Context, *, is_drained: bool) -> None:
+    """Raise Stop unless the requested updates may be installed. A drained host also waits for their canary."""
     if WorkKind.PATCH not in context.work.kinds:
-        return ""
+        return
+    versions = _predict_versions(context, is_drained=is_drained)
+    if versions:
+        stop_if(refuse_undeclared_driver(context.start, context.options, versions["driver"]), "UpdateFailed")
+    require_canary(context, versions, waits=is_drained)
+
+
+def _predict_versions(context: Context, *, is_drained: bool) -> Versions | None:
+    """Return the kernel and the driver after the update, or None if only the site's tasks can change them."""
     reboot = context.work.reboot
-    driver_update = ""
-    predictions = []
-    if reboot.request.updates_driver_apart:
-        try:
-            driver_update, versions = context.host.update_driver(only_checks=True)
-        except Stop as stop:
-            raise Stop(stop.blocker.after_run(_run_before_driver_update(context))) from None
-        if versions:
-            predictions.append(versions)
+    request = reboot.request
+    if not request.has_update:
+        return None
     if reboot.reading.updates and not is_drained:  # from the start of this turn
-        predictions.append(reboot.reading.updates["versions"])
-    elif reboot.request.updates_system:
-        try:
-            predictions.append(context.host.read_updates(reboot.request, refreshes=True)["versions"])
-        except Stop as stop:
-            if reboot.open_record or not _is_unhealthy(context.start):
-                raise
-            only_reboot = NextRun(REBOOT, [IF_NEEDED, "bcd_reboot_request=", "bcd_reboot_update_system=false"])
-            raise Stop(stop.blocker.after_run(only_reboot)) from None
-    for predicted in predictions:
-        stop_if(refuse_undeclared_driver(context.start, context.options, predicted["driver"]), "UpdateFailed")
-    require_canary(context, newest_versions(predictions) if predictions else None, waits=is_drained)
-    return driver_update
+        return reboot.reading.updates["versions"]
+    try:
+        updates = context.host.read_updates(request.scope, refreshes=True)
+    except Stop as stop:
+        raise Stop(stop.blocker.after_run(_run_before_update(context))) from None
+    return updates["versions"] if request.updates_system or updates["changes"] else None
 
 
 def _is_unhealthy(facts: Facts) -> bool:
@@ -72,12 +64,18 @@ def _is_unhealthy(facts: Facts) -> bool:
     return bool(facts.maintenance.recovery_action) or HEALTH_CAUSE in causes or DRIVER_CAUSE in causes
 
 
-def _run_before_driver_update(context: Context) -> NextRun | None:
-    """Return the reboot of a sick host, or the rollout of a driver that the host has accepted and lacks."""
-    if _is_unhealthy(context.start):
-        return NextRun(REBOOT, [IF_NEEDED, "bcd_reboot_update_driver=false"])
-    plan = plan_units(context.host, [], has_section=False)
-    return NextRun(ROLLOUT) if NVIDIA_DRIVER in plan.get("unconverged", ()) else None
+def _run_before_update(context: Context) -> NextRun | None:
+    """Return the reboot of a sick host, or the rollout of a required driver that the host has accepted and lacks."""
+    reboot = context.work.reboot
+    requires_driver = reboot.request.scope.requires_driver
+    if _is_unhealthy(context.start) and not reboot.open_record:
+        only_reboot = [IF_NEEDED, "bcd_reboot_request=", "bcd_reboot_update_system=false"]
+        if requires_driver:
+            only_reboot.append("bcd_reboot_update_driver=false")
+        return NextRun(REBOOT, only_reboot)
+    if requires_driver and NVIDIA_DRIVER in plan_units(context.host, [], has_section=False).get("unconverged", ()):
+        return NextRun(ROLLOUT)
+    return None
 
 
 def record_request(context: Context) -> PatchRecord | None:
@@ -89,7 +87,7 @@ def record_request(context: Context) -> PatchRecord | None:
     return record
 
 
-def patch_host(context: Context, facts: Facts, driver_update: str) -> PatchRecord:
+def patch_host(context: Context, facts: Facts) -> PatchRecord:
     """Run the updates and the site's tasks on a host that is idle by these facts. Raises Stop unless it can boot."""
     host = context.host
     context.losses.expect(job for job in facts.users.work if not job.is_in_login)  # an update may restart its services
@@ -105,10 +103,7 @@ def patch_host(context: Context, facts: Facts, driver_update: str) -> PatchRecor
     if not gives_up:  # which may fail too
         host.save_patch(record)
     began_at = int(host.clock())
-    if driver_update:  # first, because the old driver may not build for the new kernel
-        host.say(driver_update)
-        host.update_driver(only_checks=False)
-    left_out = _update_system(context)
+    left_out = _install(context)
 
     pause_clients(context)  # an upgraded package may have started one
     facts = context.probe(health=True)
@@ -126,7 +121,7 @@ def patch_host(context: Context, facts: Facts, driver_update: str) -> PatchRecor
     return record
 
 
-def _update_system(context: Context) -> list[LeftOut]:
+def _install(context: Context) -> list[LeftOut]:
     """Run the shipped update and the site's tasks, and return the updates that are left.
 
     The Stop of a failure also names the damage to the next boot.
@@ -135,9 +130,8 @@ def _update_system(context: Context) -> list[LeftOut]:
     request = context.work.reboot.request
     left_out: list[LeftOut] = []
     try:
-        if request.updates_system:
-            host.say("Updating the system")
-            context.installed.append(host.update_system(request))
+        if request.has_update:
+            context.installed.append(host.install_updates(request.scope))
             left_out = context.installed[-1]["left_out"]
         host.run_tasks("patch", request.tasks, prefix="Your patch tasks failed: ")
     except Stop as stop:
@@ -148,13 +142,14 @@ def _update_system(context: Context) -> list[LeftOut]:
         return _read_other_updates(context)
     if left_out and request.tasks:  # which may have installed them
         with suppress(Stop):
-            left_out = host.read_updates(request, refreshes=False)["left_out"]
+            left_out = host.read_updates(request.scope._replace(requires_driver=False), refreshes=False)["left_out"]
     return left_out
 
 
 def _read_other_updates(context: Context) -> list[LeftOut]:
+    scope = Scope(follows_driver=False, removes_old_kernels=False, exclude=context.work.reboot.request.scope.exclude)
     try:
-        return left_by_driver_update(context.host.read_updates(context.work.reboot.request, refreshes=False))
+        return left_by_driver_update(context.host.read_updates(scope, refreshes=False))
     except Stop:
         return [LeftOut(cause=NOT_REQUESTED, packages=[], message=ONLY_DRIVER)]
 

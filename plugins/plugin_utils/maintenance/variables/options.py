@@ -49,7 +49,10 @@ UNATTENDED = {
 
 def read_options(variables: Variables, playbook: Playbook = "rollout") -> Options:
     """Return the host's options, without its section. Raises InvalidVariable."""
-    return _complete(variables, playbook, read_settings(variables, playbook))
+    given = read_settings(variables, playbook)
+    if not (given.get("update_system") or given.get("update_driver")):
+        given.pop("exclude", None)  # it would keep a plain reboot from an installed kernel
+    return _complete(variables, playbook, given)
 
 
 def read_patch_options(variables: Variables, now: float) -> Options:

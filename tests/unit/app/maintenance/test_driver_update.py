@@ -7,10 +7,9 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.unit.fakes.driver_hosts import NEW, OLD, bare, converge_driver, running, shown
+from tests.updates import update_driver
 
 
 @pytest.fixture
@@ -23,7 +22,7 @@ def host():
 def assert_update_is_refused(host, reason):
     before = shown(host)
     with pytest.raises(StepFailed, match=reason):
-        update_driver(host, StateFiles(host), only_checks=False)
+        update_driver(host, only_checks=False)
     assert shown(host) == before
 
 

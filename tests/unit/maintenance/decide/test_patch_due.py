@@ -60,8 +60,8 @@ class Pool(Fleet):
 @pytest.fixture
 def pool(tmp_path, monkeypatch):
     pool = Pool(tmp_path)
-    monkeypatch.setattr(patch, "read_patch", pool.read)
-    monkeypatch.setattr(patch, "install_patch", pool.install)
+    monkeypatch.setattr(patch, "read_updates", pool.read)
+    monkeypatch.setattr(patch, "install_updates", pool.install)
     return pool
 
 
@@ -167,7 +167,7 @@ def test_a_request_with_other_tasks_does_not_replace_the_months_patch(pool):
 
 
 def test_a_failed_patch_is_finished_by_the_same_command(pool):
-    run = pool.run("patch", argv=COMMAND, hook=at("install_patch", lambda _machine: FAILURE))
+    run = pool.run("patch", argv=COMMAND, hook=at("install_updates", lambda _machine: FAILURE))
     assert "then run ansible-playbook bettercompute.bcd.patch" in run.text
     assert "Update (2): a0, a1: 1 package." in pool.run("patch", check=True).plan["lines"]
     assert "run the patch playbook" in pool.run("reboot").text

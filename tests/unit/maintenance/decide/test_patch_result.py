@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update import system as system_update
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update import patch
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.patch_status import read_patch_status
 from tests.unit.maintenance.support.fleet import Fleet, at
 from tests.unit.maintenance.support.timer import Timer
@@ -21,11 +21,14 @@ def left_out(monkeypatch):
     """The list of updates that the hosts' package manager leaves out."""
     groups = []
 
-    def update_system(_host, **_options):
-        updates = {"changes": [], "left_out": groups[:], "versions": {"kernel": "", "driver": ""}, "warnings": []}
-        return {"changed": True, "update": "Updated 1 package", "updates": updates}
+    def read(*_arguments, **_options):
+        return {"changes": [], "left_out": groups[:], "versions": {"kernel": "", "driver": ""}, "warnings": []}
 
-    monkeypatch.setattr(system_update, "update_system", update_system)
+    def install(*_arguments):
+        return {"changed": True, "update": "Updated 1 package", "updates": read()}
+
+    monkeypatch.setattr(patch, "read_updates", read)
+    monkeypatch.setattr(patch, "install_updates", install)
     return groups
 
 

@@ -56,10 +56,9 @@ def test_the_host_stays_in_service_unchanged(tmp_path, playbook, given, traits, 
 
 def test_a_half_updated_driver_is_not_booted_by_a_run_without_the_update(tmp_path):
     def fail_installation(operation, perform):
-        if operation.name != "update_driver":
-            return perform()
-        only_checks = operation.options["arguments"]["only_checks"]
-        return {"changed": False, "update": "Updating the driver"} if only_checks else FAILURE
+        if operation.name == "read_updates":
+            return {"updates": {"changes": []}}
+        return FAILURE if operation.name == "install_updates" else perform()
 
     fleet = Fleet(tmp_path, 1)
     fleet.run("reboot", **REQUEST, update_driver=True, hook=fail_installation)

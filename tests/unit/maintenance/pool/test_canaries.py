@@ -40,10 +40,9 @@ class KernelPool(Timer):
 
     def _play(self, operation, perform):
         machine = operation.machine
-        is_update = operation.name == "update_system"
-        if operation.name == "patch.yml" or (is_update and not operation.options["arguments"]["only_checks"]):
+        if operation.name in ("patch.yml", "install_updates"):
             machine.facts["newest_kernel"] = self.offered
-        if is_update:
+        if operation.name in ("read_updates", "install_updates"):
             versions = {"kernel": self.offered, "driver": machine.installed}
             return {"update": "", "updates": {"changes": [], "left_out": [], "versions": versions, "warnings": []}}
         if operation.name == "reboot":
@@ -236,7 +235,7 @@ def test_a_kept_drain_outlasts_a_failure_of_the_second_reading(tmp_path):
     pool.patch()
     pool["a0"].tenants = []
 
-    pool.patch(hook=both(at("update_system", lambda _machine: FAILURE, nth=2), pool.settings["hook"]))
+    pool.patch(hook=both(at("read_updates", lambda _machine: FAILURE, nth=2), pool.settings["hook"]))
 
     assert pool.out_of_service == ["a0"]
     assert pool.patch().stats["rebooted"] == ["a0"]

@@ -106,7 +106,7 @@ def test_no_drain_begins_if_the_window_closes_while_the_update_is_checked(tmp_pa
         fleet.clock.sleep(10)
         return {"changed": False, "update": "", "updates": {"versions": {"kernel": "6.8.0-90", "driver": ""}}}
 
-    hook = at("update_system", slow_mirror)
+    hook = at("read_updates", slow_mirror)
     run = fleet.run("reboot", request="2026-12", update_system=True, window=TEN_MINUTES, hook=hook)
 
     assert fleet.most_unavailable == 0
@@ -233,7 +233,7 @@ def test_a_mirror_that_is_down_does_not_end_a_timers_drain(tmp_path):
     pool.patch()
     pool.free("a0")
 
-    run = pool.patch(update_system=True, hook=at("update_system", lambda _machine: FAILURE))
+    run = pool.patch(update_system=True, hook=at("read_updates", lambda _machine: FAILURE))
 
     assert FAILURE["msg"] in run.text
     assert pool.out_of_service == ["a0"]

@@ -14,7 +14,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
     require_source,
     require_target,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.driver import update_driver
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
@@ -41,6 +40,7 @@ from tests.unit.fakes.driver_archives import DGX_OS_7, R580
 from tests.unit.fakes.driver_hosts import converge_driver, reasons
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.units.nvidia_driver.test_successors import converge, refusal
+from tests.updates import update_driver
 
 pytestmark = pytest.mark.slow
 
@@ -65,9 +65,9 @@ def site():
 
     def make(commands, variant="minimum", without="^$"):
         host = SwitchedHost().add_switches()
-        packages = [it._replace(version=it.version.removeprefix("1:")) for it in nvidia_debs(variant)]
+        packages = list(nvidia_debs(variant))
         packages += [it for it in ubuntu_debs() if "nvidia" not in it.name]
-        host.apt = apt = Apt(packages, host.show_packages)
+        host.apt = apt = Apt(host, packages, host.show_packages)
         host.programs.update(apt.programs)
         host.set_up(commands)
         apt.index.clear()
@@ -151,7 +151,7 @@ def test_patch_day_moves_the_held_services_within_the_branch(site, variant):
     settings = {"branch": "620", "hold": True}
     converge(host, settings)
     converge_fabric(host)
-    update_driver(host, StateFiles(host), only_checks=False)
+    update_driver(host, only_checks=False)
     assert host.locked() >= set(companions(host))
     host.boot()
     assert_serves(host, R620_UPDATE)

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""On patch day, install the newest driver that the applied settings allow, with the kernel of a prebuilt module.
+"""The driver's step of an update: install the newest that its settings allow, with the kernel of a prebuilt module.
 
 This is the nvidia-driver unit's own transaction, so the companions move too, and a lifted lock is a follow-up that
 outlasts a failure or a kill. The reboot loads the driver.
@@ -9,8 +9,8 @@ outlasts a failure or a kill. The reboot loads the driver.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from functools import reduce
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial, reduce
 from typing import Any, NamedTuple
 
 from ....engine.host import Host
@@ -23,8 +23,7 @@ from ....nvidia.driver import library_version
 from ....nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ....nvidia.next_boot.check import check_next_boot
 from ....nvidia.waiting_kernel import ADD_DRIVER, UPDATE_PRECOMPILED
-from ....system.boot.reboot_causes import newest_of_flavour
-from ....system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Versions
+from ....system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Scope
 from ....system.packages.backends import backend_for
 from ....system.packages.index import refresh
 from ....system.packages.locks import foreign_locks
@@ -42,11 +41,13 @@ from ....units.nvidia_driver.state import State, target_of
 from ....units.nvidia_driver.switch import plan_companions
 from ....units.nvidia_driver.target import Target
 from ....units.nvidia_driver.unit import UNIT as DRIVER
-from .reading import installed_versions
-from .source_keys import renewed_keys
 from .system import probe_all
 
-WITHOUT_UPDATE = "Or patch without bcd_reboot_update_driver."
+Planner = Callable[[Settings, State, History], Plan]
+
+DRIVER_IS_OFF = "The kernel is locked with the driver's prebuilt module. Set bcd_reboot_update_driver=true."
+OR_WITHOUT = "Or patch without bcd_reboot_update_driver."
+IS_PRECOMPILED = f"bcd installs no precompiled kmod. To update it, {UPDATE_PRECOMPILED}."
 
 
 class DriverUpdate(NamedTuple):
@@ -57,31 +58,58 @@ class DriverUpdate(NamedTuple):
     downloads: Sequence[tuple[str, ...]] = ()
     left_out: Sequence[LeftOut] = ()
     kernel_advice: str = NO_MODULE_YET
+    obstacle: str = ""  # why the driver cannot follow, for a scope that requires it
+    prebuilt_for: str = ""  # the kernel of the prebuilt module
 
 
 class NotUpdatable(StepFailed):
-    """The playbook reboot fails with this, whereas patch goes on with `instead`."""
+    """The driver cannot follow its settings. `cause` is that of its omission."""
 
     def __init__(self, cause: str, reason: str) -> None:
-        super().__init__(f"{reason} {WITHOUT_UPDATE}")
-        self.instead = _omitted(cause, reason)
+        super().__init__(reason)
+        self.cause = cause
 
 
 def _omitted(cause: str, reason: str) -> DriverUpdate:
-    left_out = LeftOut(cause=cause, packages=[], message=f"The driver is not updated. {reason}")
-    return DriverUpdate(left_out=[left_out], kernel_advice="The kernel is locked with the driver's prebuilt module.")
+    return DriverUpdate(
+        left_out=[LeftOut(cause=cause, packages=[], message=f"The driver is not updated. {reason}")],
+        kernel_advice="The kernel is locked with the driver's prebuilt module.",
+        obstacle=reason,
+    )
 
 
-def forecast_driver(host: Host, records: StateFiles) -> DriverUpdate:
-    """Return what `follow_branch` would do with the index as it is."""
+def forecast_driver(host: Host, records: StateFiles, scope: Scope, *, refreshes: bool = False) -> DriverUpdate:
+    """Return what `follow_branch` would do. Raises StepFailed if the scope requires a driver that cannot follow."""
     if NVIDIA_DRIVER not in records.applied():
+        if scope.requires_driver and (version := library_version(host)):
+            raise StepFailed(f"bcd does not manage driver {version}. To update it, first {ADD_DRIVER}. {OR_WITHOUT}")
         return DriverUpdate(kernel_advice=f"The kernel is locked with the driver. To update both, {ADD_DRIVER}.")
+    if not scope.follows_driver:
+        return DriverUpdate(kernel_advice=DRIVER_IS_OFF)
     try:
-        results = _converge(RefreshedHost(host), records.in_memory(), probe=_probe_for_patch, plan=_plan_forecast)
+        results = _converge(host if refreshes else RefreshedHost(host), records.in_memory(), scope, _plan_forecast)
     except StepFailed as error:
+        if scope.requires_driver:
+            raise
         return _omitted(CONFLICT, error.message)
-    forecast: DriverUpdate = results["forecast"]
-    return forecast
+    update: DriverUpdate = results["forecast"]
+    if scope.requires_driver:
+        _require_driver(host, update)
+    return update
+
+
+def _require_driver(host: Host, update: DriverUpdate) -> None:
+    """Also refuse a prebuilt module if a newer kernel would still boot next without one."""
+    if update.obstacle:
+        raise StepFailed(f"{update.obstacle} {OR_WITHOUT}")
+    if not update.prebuilt_for:
+        return
+    boot = check_next_boot(host)
+    if "ModuleMissing" in boot.problems and version_key(boot.release or "") > version_key(update.prebuilt_for):
+        raise StepFailed(
+            f"No driver that the settings allow has a prebuilt module for kernel {boot.release}, which boots next. "
+            "Roll out a newer version or branch, or run this again once the repositories have that module."
+        )
 
 
 def download_driver(host: Host, update: DriverUpdate) -> None:
@@ -90,9 +118,9 @@ def download_driver(host: Host, update: DriverUpdate) -> None:
             download_packages(host, command, "the driver")
 
 
-def follow_branch(host: Host, records: StateFiles) -> None:
+def follow_branch(host: Host, records: StateFiles, scope: Scope) -> None:
     """Update the driver from the index as it is. Raises StepFailed."""
-    _converge(_with_downloads(host), records, probe=_probe_for_patch, plan=_plan)
+    _converge(_with_downloads(host), records, scope, _plan)
 
 
 def _with_downloads(host: Host) -> Host:
@@ -102,78 +130,36 @@ def _with_downloads(host: Host) -> Host:
     return RefreshedHost(host, *options)
 
 
-def _converge(host: Host, records: StateFiles, **functions: Any) -> Mapping[str, Any]:
-    """Run the applied unit with another `probe` and `plan`, and return its results. Raises StepFailed."""
-    unit = DRIVER._replace(guard=None, recorded=False, **functions)
+def _converge(host: Host, records: StateFiles, scope: Scope, plan: Planner) -> Mapping[str, Any]:
+    """Run the applied unit with another planner, and return its results. Raises StepFailed."""
+    unit = DRIVER._replace(guard=None, recorded=False, probe=partial(_probe, scope), plan=plan)
     outcome = converge(Goal(unit, records.applied()[NVIDIA_DRIVER]), host, records)
     if outcome.failure:
         raise fetch_error(outcome.failure.message)
     if not outcome.extra_results:  # the probe waits
         raise StepFailed(" ".join(wait.message for wait in outcome.pending))
-    return {**outcome.extra_results, "changed": outcome.changed}
+    return outcome.extra_results
 
 
-def update_driver(host: Host, records: StateFiles, only_checks: bool, refreshes: bool = True) -> dict[str, Any]:
-    """Return `changed` and a sentence on the `update`. Raises StepFailed.
-
-    A check only refreshes the index, downloads, and predicts the `versions`.
-    """
-    if NVIDIA_DRIVER not in records.applied():
-        if version := library_version(host):
-            raise StepFailed(
-                f"bcd does not manage driver {version}. To update it, first {ADD_DRIVER}. {WITHOUT_UPDATE}"
-            )
-        return {"update": f"No driver to update: {NVIDIA_DRIVER} is not applied", "versions": None}
-    with renewed_keys(host):
-        if only_checks:
-            results = _converge(host, records.in_memory(), probe=_probe, plan=_plan_check)
-            if kernel := results.get("prebuilt_for"):
-                _require_repair(host, kernel)
-            download_driver(host, results["forecast"])
-        else:
-            results = _converge(host if refreshes else _with_downloads(host), records, probe=_probe, plan=_plan)
-    versions = _versions_after(host, results.get("choice"))
-    return {"changed": results["changed"], "update": results["update"], "versions": versions}
-
-
-def _versions_after(host: Host, choice: Versions | None) -> Versions | None:
-    """Return the versions that the host has once the chosen driver is installed, or None if it has them already."""
-    if choice is None:
-        return None
-    installed = installed_versions(host)
-    after = Versions(kernel=newest_of_flavour(installed["kernel"], [choice["kernel"]]), driver=choice["driver"])
-    return None if after == installed else after
-
-
-def _require_repair(host: Host, kernel: str) -> None:
-    """Refuse an update for `kernel` if a newer one would still boot next without a module."""
-    boot = check_next_boot(host)
-    if "ModuleMissing" in boot.problems and version_key(boot.release or "") > version_key(kernel):
-        raise StepFailed(
-            f"No driver that the settings allow has a prebuilt module for kernel {boot.release}, which boots next. "
-            "Roll out a newer version or branch, or run this again once the repositories have that module."
-        )
-
-
-def _probe(host: Host, settings: Settings, history: History) -> State:
+def _probe(scope: Scope, host: Host, settings: Settings, history: History) -> State:
     observed: State = DRIVER.probe(host, settings, history)
     if has_nothing_to_do(observed):
         return observed
     observed = observed._replace(companions=probe_companions(host), usage=None)
-    return with_installation(host, observed, installed=False, history=history)
-
-
-def _probe_for_patch(host: Host, settings: Settings, history: History) -> State:
-    """The system's update brings the next kernel, which may supersede one whose headers are no longer offered."""
-    observed = _probe(host, settings, history)
-    if observed.kernels is None:
+    observed = with_installation(host, observed, installed=False, history=history)
+    if observed.kernels is None or not scope.updates_system:
         return observed
+    # The system's update brings the next kernel, which may supersede one whose headers are no longer offered.
     is_required = observed.kernels.is_required and all(kernel.has_headers for kernel in observed.kernels.newer)
     return observed._replace(kernels=observed.kernels._replace(is_required=is_required, may_add_kernel=False))
 
 
 def _plan_forecast(settings: Settings, observed: State, history: History) -> Plan:
-    return Plan(extra_results={"forecast": _forecast(settings, observed, history)})
+    """Plan only the refresh of an outdated index."""
+    builder = PlanBuilder()
+    if not (observed.installation and refresh(builder, observed.installation.packages, history)):
+        builder.add_result("forecast", _forecast(settings, observed, history))
+    return builder.plan()
 
 
 def _forecast(settings: Settings, observed: State, history: History) -> DriverUpdate:
@@ -182,37 +168,26 @@ def _forecast(settings: Settings, observed: State, history: History) -> DriverUp
     packages = observed.installation.packages
     driver = [name for name in packages.installed if is_driver_version(packages.version(name))]
     if any(map(PRECOMPILED.fullmatch, driver)) and not any(packages.installed[name].held for name in driver):
-        return DriverUpdate()  # the system's update moves it
+        return DriverUpdate(obstacle=IS_PRECOMPILED)  # the system's update moves it
     try:
         plan = _plan(settings, observed._replace(kernel_lock=None), history)
     except NotUpdatable as error:
-        return error.instead
+        return _omitted(error.cause, error.message)
     if failures := [step.text for step in plan.steps if step.kind == "fail"]:
         is_locked = foreign_locks(packages, history, dict.fromkeys(driver, ""))
         return _omitted(SITE if is_locked else CONFLICT, failures[0])
-    return _update_in(plan)
-
-
-def _update_in(plan: Plan) -> DriverUpdate:
-    transaction = reduce(combined, (step.transaction for step in plan.steps if step.transaction), Transaction())
-    downloads = [step.download for step in plan.steps if step.download]
-    return DriverUpdate(is_possible=True, transaction=transaction, downloads=downloads)
-
-
-def _plan_check(settings: Settings, observed: State, history: History) -> Plan:
-    """Plan only the refresh of the index, and the steps that say why there can be no update."""
-    builder = PlanBuilder()
-    if observed.installation and refresh(builder, observed.installation.packages, history):
-        return builder.plan()
-    plan = _plan(settings, observed._replace(kernel_lock=None, kernels=None), history)
-    failures = tuple(step for step in plan.steps if step.kind == "fail")
-    return plan._replace(steps=failures, extra_results={**plan.extra_results, "forecast": _update_in(plan)})
+    return DriverUpdate(
+        is_possible=True,
+        transaction=reduce(combined, (step.transaction for step in plan.steps if step.transaction), Transaction()),
+        downloads=[step.download for step in plan.steps if step.download],
+        prebuilt_for=plan.extra_results["prebuilt_for"],
+    )
 
 
 def _plan(settings: Settings, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     builder.wait("RebootRequired", "The reboot loads the driver.")  # which keeps the unit's follow-ups until then
-    builder.add_result("update", "No driver to update")
+    builder.add_result("prebuilt_for", "")
     if observed.installation is None:
         return builder.plan()
     locks_kernel = observed.kernel_lock and plan_kernel_lock(builder, settings, observed.kernel_lock, history)
@@ -225,12 +200,9 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
     installation = observed.installation._replace(companions=observed.companions)
     _require_updatable(target, installation)
     choice = newest_choice(target, installation, history)
-    kernel = (choice and choice.new_kernel) or installation.release
     if is_prebuilt(installation.packages.installed):
-        builder.add_result("prebuilt_for", kernel)
+        builder.add_result("prebuilt_for", (choice and choice.new_kernel) or installation.release)
     if choice:
-        builder.add_result("update", f"Updating to driver {choice.version} for kernel {kernel}")
-        builder.add_result("choice", Versions(kernel=kernel, driver=choice.version))
         plan_companions(builder, target, observed, history)
         plan_install(builder, target, installation, history, lambda _version, _is_new_kernel: InstallImpact(()))
     elif not (settings.version or must_restore_locks):
@@ -248,7 +220,7 @@ def _require_updatable(target: Target, installation: Installation) -> None:
     if installation.foreign:
         raise NotUpdatable(SITE, installation.foreign)
     if any(map(PRECOMPILED.fullmatch, installation.packages.installed)):
-        raise NotUpdatable(UNIT_LOCK, f"bcd installs no precompiled kmod. To update it, {UPDATE_PRECOMPILED}.")
+        raise NotUpdatable(UNIT_LOCK, IS_PRECOMPILED)
     flavour = installation.on_disk.flavour if installation.on_disk else target.flavour
     if installation.library and not target.accepts(installation.library, flavour):
         raise NotUpdatable(UNIT_LOCK, f"The change to driver {target.description} still waits. Roll it out first.")

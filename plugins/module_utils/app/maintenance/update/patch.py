@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The update of the playbook patch: old kernels go, the driver follows its branch, and then the system is updated."""
+"""Read and install an update: old kernels go, the driver follows its settings, and then the system is updated."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from ....engine.host import Host
 from ....engine.state_files import StateFiles
-from ....system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Updates
+from ....system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Scope, Updates
 from ....system.packages.backends import backend_for
 from ....system.packages.duplicates import require_finished_dnf
 from ....system.packages.model import Package, Packages, Transaction, combined
@@ -19,26 +19,16 @@ from ....system.packages.overrides import RefreshedHost, private_folder, private
 from ....system.packages.probe import query_database
 from ....system.packages.upgrade import Upgrade, upgrade_for
 from ....system.packages.upgrade_resolver import Resolver, resolver_for
-from . import system as system_update
+from . import reading, system
 from .driver import DriverUpdate, download_driver, follow_branch, forecast_driver
 from .exclusions import excluded_names, is_excluded, resolve_without
 from .guards import require_package_manager, require_safe_update
 from .old_kernels import OldKernels, find_old_kernels, remove_old_kernels
-from .reading import read_updates
 from .source_keys import renewed_keys
-
-DRIVER_IS_OFF = "The kernel is locked with the driver's prebuilt module. Set bcd_reboot_update_driver=true."
-
-
-class Scope(NamedTuple):
-    """What a patch may change."""
-
-    exclude: Sequence[str] = ()  # shell patterns of packages
-    follows_driver: bool = True
 
 
 class _Forecast(NamedTuple):
-    """The three steps of a patch, and the `updates` of the last two."""
+    """The three steps of an update, and the `updates` of the last two."""
 
     old_kernels: OldKernels
     driver: DriverUpdate
@@ -46,31 +36,34 @@ class _Forecast(NamedTuple):
     updates: Updates
 
 
-def read_patch(host: Host, records: StateFiles, scope: Scope, *, refreshes: bool, is_preview: bool) -> Updates:
-    """Return what `install_patch` would do. Outside a preview, a refresh also downloads that. Raises StepFailed."""
-    require_package_manager(host)
-    observed = system_update.probe_all(host)
+def read_updates(host: Host, records: StateFiles, scope: Scope, *, refreshes: bool, is_preview: bool) -> Updates:
+    """Return what `install_updates` would do. Outside a preview, a refresh also downloads that. Raises StepFailed."""
+    if scope.updates_system:
+        require_package_manager(host)
+    observed = system.probe_all(host)
     prepares = refreshes and not is_preview
     with private_folder(host) as folder, ExitStack() as stack:
         problems = stack.enter_context(renewed_keys(host)) if prepares else []
         if refreshes and is_preview:
             host = RefreshedHost(host, *private_index(host, observed.manager, folder))
-        if refreshes:
-            system_update.refresh_index(host, upgrade_for(observed.manager))
-        forecast = _forecast(host, records, scope, folder)
+        if refreshes and scope.updates_system:  # which needs every source, whereas the driver needs only its own
+            system.refresh_index(host, upgrade_for(observed.manager))
+        forecast = _forecast(host, records, scope, folder, refreshes_driver=refreshes and not scope.updates_system)
         if prepares and forecast.updates["changes"]:
             download_driver(host, forecast.driver)
-            system_update.download_updates(host, observed, forecast.upgrade)
+            if scope.updates_system:
+                system.download_updates(host, observed, forecast.upgrade)
     forecast.updates["warnings"] += problems
     _add_removals(forecast.updates, forecast.old_kernels.packages)
     _add_repairs(forecast.updates, observed)
     return forecast.updates
 
 
-def install_patch(host: Host, records: StateFiles, scope: Scope) -> dict[str, Any]:
+def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, Any]:
     """Return `changed`, a sentence on the `update`, and the `updates`. Raises StepFailed."""
-    require_package_manager(host)
-    before = system_update.take_snapshot(host)
+    if scope.updates_system:
+        require_package_manager(host)
+    before = system.take_snapshot(host)
     manager = before.packages.manager
     with private_folder(host) as folder:
         forecast = _forecast(host, records, scope, folder)
@@ -78,10 +71,10 @@ def install_patch(host: Host, records: StateFiles, scope: Scope) -> dict[str, An
         remove_old_kernels(host, manager, old.packages)
         host = RefreshedHost(host, *old.options)
         if forecast.driver.is_possible:  # first, because the old driver may not build for the new kernel
-            follow_branch(host, records)
-        warnings = system_update.install_updates(host, forecast.upgrade)
-        remaining = _forecast(host, records, scope, folder).updates
-    updates = system_update.updates_since(host, before, remaining, warnings)
+            follow_branch(host, records, scope)
+        warnings = system.upgrade_system(host, forecast.upgrade) if scope.updates_system else []
+        remaining = _forecast(host, records, scope._replace(requires_driver=False), folder).updates
+    updates = system.updates_since(host, before, remaining, warnings)
 
     backend = backend_for(manager)
     builds = backend.parse(query_database(host, backend.question(("*",))))
@@ -89,27 +82,31 @@ def install_patch(host: Host, records: StateFiles, scope: Scope) -> dict[str, An
     _add_repairs(updates, before.packages)
     if stuck := [f"{package.name} {package.version}" for package in old.packages if package in builds]:
         updates["warnings"].append(f"Cannot remove {', '.join(stuck)}. Remove them manually to free /boot.")
-    return system_update.result_of(host, before, updates)
+    return system.result_of(host, before, updates)
 
 
-def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str) -> _Forecast:
-    """Resolve the patch without the exclusions, and then with them. The difference is the site's omission."""
-    observed = system_update.probe_all(host)
-    require_finished_dnf(host, observed)
+def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str, refreshes_driver: bool = False) -> _Forecast:
+    """Resolve the update without the exclusions, and then with them. The difference is the site's omission."""
+    observed = system.probe_all(host)
     upgrade = upgrade_for(observed.manager)
+    if scope.updates_system:
+        require_finished_dnf(host, observed)
+    offered_driver = forecast_driver(host, records, scope, refreshes=refreshes_driver)
+    if not scope.updates_system:
+        driver = _unless_excluded(offered_driver, excluded_names(observed, offered_driver.transaction, scope.exclude))
+        return _Forecast(OldKernels(), driver, upgrade, reading.predict_updates(host, observed, driver.transaction))
+
     resolver = resolver_for(host, observed, upgrade)
-    driver = forecast_driver(host, records) if scope.follows_driver else DriverUpdate(kernel_advice=DRIVER_IS_OFF)
     resolution = unrestricted = resolver.resolve()
-    offered = combined(driver.transaction, unrestricted.transaction)
+    offered = combined(offered_driver.transaction, unrestricted.transaction)
+    names = excluded_names(observed, offered, scope.exclude)
     if scope.exclude:
-        names = excluded_names(observed, offered, scope.exclude)
         upgrade, resolution = resolve_without(resolver, sorted({*scope.exclude, *names}), folder)
-        if names & driver.transaction.names:
-            driver = DriverUpdate()
+    driver = _unless_excluded(offered_driver, names)
     whole = combined(driver.transaction, resolution.transaction)
     require_safe_update(host, observed, resolution._replace(transaction=whole))
 
-    updates = read_updates(resolver, unrestricted, whole)
+    updates = reading.read_updates(resolver, unrestricted, whole)
     for group in updates["left_out"]:
         if group["cause"] == KERNEL_LOCK:
             group["message"] = driver.kernel_advice
@@ -117,7 +114,13 @@ def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str) -> _Fo
     if scope.exclude:
         left_out = _with_exclusions(left_out, resolver, offered, whole, scope.exclude)
     updates["left_out"] = [*left_out, *driver.left_out]
-    return _Forecast(find_old_kernels(host, observed, whole, scope.exclude), driver, upgrade, updates)
+    old_kernels = find_old_kernels(host, observed, whole, scope.exclude) if scope.removes_old_kernels else OldKernels()
+    return _Forecast(old_kernels, driver, upgrade, updates)
+
+
+def _unless_excluded(driver: DriverUpdate, excluded: set[str]) -> DriverUpdate:
+    """The driver's transaction obeys no exclusion, so it stays back whole if one of its packages has to."""
+    return DriverUpdate() if excluded & driver.transaction.names else driver
 
 
 def _with_exclusions(

@@ -49,15 +49,21 @@ def read_updates(resolver: Resolver, resolution: Resolution, transaction: Transa
     """Return what the transaction would do, and what the resolved update leaves out. Raises StepFailed."""
     host = resolver.host
     observed = resolver.observed
-    updates = Updates(
-        changes=changes_between(observed.installed, _installed_after(observed, transaction)),
-        left_out=_group_by_cause(host, observed, resolver.obstacles(resolution)),
-        versions=_versions_after(host, observed, transaction),
-        warnings=[],
-    )
+    updates = predict_updates(host, observed, transaction)
+    updates["left_out"] = _group_by_cause(host, observed, resolver.obstacles(resolution))
     if observed.distribution.id == "amzn":
         _add_newer_release(updates, resolver, transaction)
     return updates
+
+
+def predict_updates(host: Host, observed: Packages, transaction: Transaction) -> Updates:
+    """Return what the transaction would do, without any omission."""
+    return Updates(
+        changes=changes_between(observed.installed, _installed_after(observed, transaction)),
+        left_out=[],
+        versions=_versions_after(host, observed, transaction),
+        warnings=[],
+    )
 
 
 def changes_between(before: Mapping[str, Package], after: Mapping[str, Package]) -> list[Change]:

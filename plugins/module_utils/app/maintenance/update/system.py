@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""On patch day, update every package that is not locked, and read back what is still offered."""
+"""The system's step of an update: install every package that is not locked, and read back what is still offered."""
 
 from __future__ import annotations
 
@@ -12,16 +12,14 @@ from ....engine.step import run
 from ....errors import Hung, StepFailed
 from ....system.maintenance.updates import CONFLICT, Change, LeftOut, Updates
 from ....system.packages.apt import CONFIGURE
-from ....system.packages.duplicates import require_finished_dnf
 from ....system.packages.locks import packages_with_locks
 from ....system.packages.mirror import download_packages, fetch_error
 from ....system.packages.model import Packages
 from ....system.packages.repair import DPKG_FAILED
-from ....system.packages.upgrade import TIMEOUT, Upgrade, script_warnings, upgrade_for
-from ....system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
-from .guards import refresh_advice, require_package_manager, require_safe_update
-from .reading import changes_between, installed_versions, lock_command, read_updates
-from .source_keys import renewed_keys
+from ....system.packages.upgrade import TIMEOUT, Upgrade, script_warnings
+from ....system.packages.upgrade_resolver import Resolution, resolver_for
+from .guards import refresh_advice, require_safe_update
+from .reading import changes_between, installed_versions, lock_command
 
 ROUNDS = 2  # zypper may stop after its own update, and a new package may change a source or a pin
 CONFIG_COPIES = ("find", "/etc", "-regex", r".*\.\(dpkg-dist\|ucf-dist\|rpmnew\|rpmsave\)", "-printf", r"%C@ %p\n")
@@ -32,42 +30,6 @@ class Snapshot(NamedTuple):
 
     packages: Packages
     config_copies: set[str]
-
-
-def update_system(host: Host, only_checks: bool, refreshes: bool = True) -> dict[str, Any]:
-    """Return `changed`, a sentence on the `update`, and the `updates`. A check only refreshes and downloads.
-
-    Raises StepFailed.
-    """
-    require_package_manager(host)
-    if not refreshes:
-        return _update(host, only_checks, refreshes)
-    with renewed_keys(host) as problems:
-        result = _update(host, only_checks, refreshes)
-    result["updates"]["warnings"] += problems
-    return result
-
-
-def _update(host: Host, only_checks: bool, refreshes: bool) -> dict[str, Any]:
-    observed = probe_all(host)
-    upgrade = upgrade_for(observed.manager)
-    if refreshes:
-        refresh_index(host, upgrade)
-    require_finished_dnf(host, observed)
-    if only_checks:
-        updates = _read(host, upgrade)
-        if refreshes and updates["changes"]:
-            download_updates(host, observed, upgrade)
-        return {"changed": False, "update": "", "updates": updates}
-
-    before = take_snapshot(host)
-    warnings = install_updates(host, upgrade)
-    return result_of(host, before, updates_since(host, before, _read(host, upgrade), warnings))
-
-
-def _read(host: Host, upgrade: Upgrade) -> Updates:
-    resolver, resolution = _resolve_safely(host, upgrade)
-    return read_updates(resolver, resolution, resolution.transaction)
 
 
 def take_snapshot(host: Host) -> Snapshot:
@@ -87,14 +49,14 @@ def refresh_index(host: Host, upgrade: Upgrade) -> None:
         raise fetch_error(f"{error.message} {refresh_advice(error.message)}") from None
 
 
-def _resolve_safely(host: Host, upgrade: Upgrade, may_refresh: bool = False) -> tuple[Resolver, Resolution]:
+def _resolve_safely(host: Host, upgrade: Upgrade, may_refresh: bool = False) -> Resolution:
     resolver = resolver_for(host, probe_all(host), upgrade)
     resolution = resolver.resolve()
     if resolution.transaction.problem and may_refresh:  # dnf has no index yet for a source that the update changed
         refresh_index(host, upgrade)
         resolution = resolver.resolve()
     require_safe_update(host, resolver.observed, resolution)
-    return resolver, resolution
+    return resolution
 
 
 def download_updates(host: Host, observed: Packages, upgrade: Upgrade) -> None:
@@ -102,7 +64,7 @@ def download_updates(host: Host, observed: Packages, upgrade: Upgrade) -> None:
         download_packages(host, upgrade.download, "the updates")
 
 
-def install_updates(host: Host, upgrade: Upgrade) -> list[str]:
+def upgrade_system(host: Host, upgrade: Upgrade) -> list[str]:
     """Return the warnings of the packages' scripts. Raises StepFailed."""
     if probe_all(host).journal:  # apt refuses to run. What dpkg cannot configure yet, the update completes or replaces.
         host.apply(run(CONFIGURE, "Finish the interrupted dpkg run", ok=(0, DPKG_FAILED), timeout=TIMEOUT))
@@ -111,7 +73,7 @@ def install_updates(host: Host, upgrade: Upgrade) -> list[str]:
     for _round in range(ROUNDS):
         answer = host.act(run(upgrade.command, "Install the updates", ok=upgrade.ok, timeout=TIMEOUT))
         warnings += script_warnings(answer)
-        _resolver, resolution = _resolve_safely(host, upgrade, may_refresh=True)
+        resolution = _resolve_safely(host, upgrade, may_refresh=True)
         if not resolution.transaction.incoming:
             break
     return warnings

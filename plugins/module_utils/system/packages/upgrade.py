@@ -10,9 +10,11 @@ from typing import NamedTuple
 
 from ...engine.observations import Answer
 from . import apt, zypper
+from .backends import backend_for
 
 TIMEOUT = 7200.0  # seconds for months of updates, with a DKMS build for each kernel
 ZYPPER_SCRIPT_FAILED = 107  # every package is installed all the same
+RPM_KEYS = ("rpm", "-qa", "--qf", "%{DESCRIPTION}\\n", "gpg-pubkey")
 FAILED_SCRIPTS = (
     r"Error in \S+ scriptlet in rpm package (\S+)",  # dnf 4
     r"[Ee]rror in \S+ scriptlet: (\S+)-[^\s-]+-[^\s-]+",  # dnf 5
@@ -23,12 +25,16 @@ FAILED_SCRIPTS = (
 class Upgrade(NamedTuple):
     """`program` has the options that the update shares with its queries, and `action` has the rest.
 
-    `refresh` fails if any repository is unavailable.
+    `refresh` fails if any repository is unavailable. With the options `keep_cache`, another transaction neither
+    refreshes the index nor deletes the update's downloads.
     """
 
     program: tuple[str, ...]
     action: tuple[str, ...]
     refresh: tuple[str, ...]
+    explain: str  # shows an administrator why the packages after it are kept back
+    keep_cache: tuple[str, ...] = ()
+    imported_keys: tuple[str, ...] = ()  # the query for the manager's own copies of signing keys, if it has any
     ok: tuple[int, ...] = (0,)
 
     @property
@@ -50,12 +56,16 @@ def upgrade_for(manager: str) -> Upgrade:
             program=("apt-get", "-y", "-q", "--fix-broken", *apt.KEEP_CONFFILES),
             action=("dist-upgrade",),
             refresh=("apt-get", "-q", "-o", "APT::Update::Error-Mode=any", "update"),
+            explain="apt-get -s install",
         )
     if manager == "zypper":
         return Upgrade(
             program=(*zypper.NON_INTERACTIVE, "--no-refresh"),
             action=("update", "--auto-agree-with-licenses"),
             refresh=zypper.ZYPPER.refresh,
+            explain="zypper update --dry-run",
+            keep_cache=("--no-refresh",),
+            imported_keys=RPM_KEYS,
             ok=(*zypper.INSTALL_OK, ZYPPER_SCRIPT_FAILED),
         )
     same_index = "--setopt=cacheonly=metadata" if manager == "dnf5" else "--setopt=*.metadata_expire=-1"
@@ -64,6 +74,9 @@ def upgrade_for(manager: str) -> Upgrade:
         program=("dnf", "-y", "--setopt=best=False"),
         action=(same_index, "upgrade"),
         refresh=("dnf", "-y", "--setopt=*.skip_if_unavailable=False", "makecache", "--refresh"),
+        explain="dnf --assumeno --best upgrade",
+        keep_cache=backend_for(manager).keep_downloads,
+        imported_keys=RPM_KEYS,
     )
 
 

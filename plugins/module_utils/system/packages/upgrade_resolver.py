@@ -10,6 +10,7 @@ locks. A package that then moves was kept back by them, directly or through a de
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from enum import Enum
 from typing import NamedTuple
 
@@ -26,6 +27,8 @@ WITHOUT_HOLDS = (*WITHOUT_PHASING, "--ignore-hold", "--allow-change-held-package
 WITHOUT_PINS = (*WITHOUT_HOLDS, "-o", "Dir::Etc::Preferences=/dev/null", "-o", "Dir::Etc::PreferencesParts=/dev/null")
 WITHOUT_EXCLUDES = {"dnf": (*dnf.disable_excludes("all"), *dnf.ALL_VERSIONS), "dnf5": dnf.ALL_VERSIONS5}
 DNF_HAS_UPDATES = 100
+# These debs are wanted even if they came as another's dependency.
+DAEMONS = re.compile(r"(slurm-smd-)?slurmd|libvirt-daemon(-system)?|openssh-server")
 
 
 class Obstacle(Enum):
@@ -55,6 +58,10 @@ class Resolver:
     def resolve(self) -> Resolution:
         """Resolve the update as it would run."""
         raise NotImplementedError
+
+    def resolve_keeping(self, names: set[str]) -> tuple[Upgrade, Resolution]:
+        """Resolve it so that these packages stay, if the manager can be told that. Return that update too."""
+        return self.upgrade, self.resolve()
 
     def obstacles(self, actual: Resolution) -> dict[str, Obstacle]:
         """Return why that update leaves each package out."""
@@ -103,6 +110,15 @@ class AptResolver(Resolver):
             phased=listed("due to phasing"),
             pinned_down=listed("DOWNGRADED"),
         )
+
+    def resolve_keeping(self, names: set[str]) -> tuple[Upgrade, Resolution]:
+        """A pin prevents no removal, but naming a package does. --only-upgrade keeps its mark as automatic."""
+        resolution = self.resolve()
+        if names.isdisjoint(resolution.transaction.outgoing):
+            return self.upgrade, resolution
+        builds = (f"{name}={self.observed.version(name)}" for name in sorted(names))
+        upgrade = self.upgrade._replace(action=("--only-upgrade", *self.upgrade.action, *builds))
+        return upgrade, AptResolver(self.host, self.observed, upgrade).resolve()
 
     def obstacles(self, actual: Resolution) -> dict[str, Obstacle]:
         found = dict.fromkeys(actual.phased, Obstacle.PHASING)
@@ -203,3 +219,20 @@ def resolver_for(host: Host, observed: Packages, upgrade: Upgrade) -> Resolver:
     """Return the resolver of a host whose packages are all `observed`."""
     resolvers = {"apt": AptResolver, "dnf": DnfResolver, "dnf5": DnfResolver, "zypper": ZypperResolver}
     return resolvers[observed.manager](host, observed, upgrade)
+
+
+def lost_packages(host: Host, manager: str, transaction: Transaction, names: Sequence[str]) -> set[str]:
+    """Return those of the outgoing packages that were installed on purpose, and that nothing replaces.
+
+    Only apt's update removes packages to solve a conflict.
+    """
+    if manager != "apt" or not names:
+        return set()
+    wanted = {*host.ask(apt.manual_query(names)).out.split(), *filter(DAEMONS.fullmatch, names)}
+    if not (wanted and transaction.incoming):
+        return wanted
+    records = host.ask(apt.depends_query(transaction.incoming_builds), timeout=WAIT_SECONDS).out
+    provides = ",".join(re.findall(r"^Provides: (.*)", records, re.MULTILINE))
+    replaces = ",".join(re.findall(r"^Replaces: (.*)", records, re.MULTILINE))
+    replaced_whole = map(str.strip, replaces.split(","))  # one with a version takes over only some files
+    return wanted.difference(re.findall(r"(?:^|,) *([\w.+-]+)", provides), replaced_whole)

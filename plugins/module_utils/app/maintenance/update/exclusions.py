@@ -47,12 +47,7 @@ def resolve_without(resolver: Resolver, patterns: Sequence[str], folder: str) ->
     observed = resolver.observed
     spared = {name for name in observed.installed if any(fnmatchcase(name, pattern) for pattern in patterns)}
     upgrade = excluding(host, observed, resolver.upgrade, patterns, folder)
-    resolution = resolver_for(host, observed, upgrade).resolve()
-    if observed.manager == "apt" and spared.intersection(resolution.transaction.outgoing):
-        # A pin prevents no removal, but naming a package does. --only-upgrade keeps its mark as automatic.
-        builds = (f"{name}={observed.version(name)}" for name in sorted(spared))
-        upgrade = upgrade._replace(action=("--only-upgrade", *upgrade.action, *builds))
-        resolution = resolver_for(host, observed, upgrade).resolve()
+    upgrade, resolution = resolver_for(host, observed, upgrade).resolve_keeping(spared)
     if lost := sorted(spared.intersection(resolution.transaction.outgoing)):
         raise StepFailed(f"The update would replace {', '.join(lost)}. Add the replacement to bcd_patch_exclude too.")
     return upgrade, resolution

@@ -8,16 +8,14 @@ from __future__ import annotations
 import re
 
 from ....engine.host import Host
-from ....engine.package_lock import WAIT_SECONDS
 from ....errors import StepFailed, sentence
 from ....nvidia.kernel_lock import DKMS
 from ....nvidia.package_lineage import SIGNED_MODULES
 from ....system.distribution import distribution
-from ....system.packages import apt
 from ....system.packages.kernel_marks import release_of
 from ....system.packages.model import Packages, Transaction, is_driver_version, name_equals_version
 from ....system.packages.preview import SERVICES
-from ....system.packages.upgrade_resolver import Resolution
+from ....system.packages.upgrade_resolver import Resolution, lost_packages
 from .reading import lock_command
 
 # An update may remove one of these packages only if it brings another of the same pattern.
@@ -28,8 +26,6 @@ PROTECTED = (
     re.compile(r"nvidia-container-toolkit"),
     *SERVICES.values(),
 )
-# These debs are wanted even if they came as another's dependency.
-DAEMONS = re.compile(r"(slurm-smd-)?slurmd|libvirt-daemon(-system)?|openssh-server")
 USE_OWN_TASKS = "Turn bcd_reboot_update_system off for this host, and update it in bcd_reboot_patch_tasks."
 OR_OWN_TASKS = "Or turn bcd_reboot_update_system off, and update the host in bcd_reboot_patch_tasks."
 
@@ -64,7 +60,7 @@ def require_safe_update(host: Host, observed: Packages, resolution: Resolution) 
             f"A pin in apt's preferences would downgrade {', '.join(names)}. Follow it with `apt-get install "
             f"{builds}`, or keep the installed version with `{lock_command(observed, names)}`."
         )
-    if lost := sorted({*_lost_protected(observed, transaction), *_lost_debs(host, observed, transaction)}):
+    if lost := sorted({*_lost_protected(observed, transaction), *_lost_others(host, observed, transaction)}):
         raise StepFailed(
             f"The update would remove {', '.join(lost)}. Fix the package sources, or keep that part of the update "
             f"back with `{lock_command(observed, lost)}`. If a package is not needed, remove it first."
@@ -82,23 +78,10 @@ def _lost_protected(observed: Packages, transaction: Transaction) -> list[str]:
     return lost
 
 
-def _lost_debs(host: Host, observed: Packages, transaction: Transaction) -> set[str]:
-    """Return the packages that were installed on purpose, and that apt removes without a replacement.
-
-    The updates of dnf and zypper remove nothing to solve a conflict.
-    """
+def _lost_others(host: Host, observed: Packages, transaction: Transaction) -> set[str]:
     removed = [observed.installed[name] for name in transaction.outgoing if name in observed.installed]
     names = [package.name for package in removed if not _has_own_rule(package.name, package.version)]
-    if observed.manager != "apt" or not names:
-        return set()
-    wanted = {*host.ask(apt.manual_query(names)).out.split(), *filter(DAEMONS.fullmatch, names)}
-    if not (wanted and transaction.incoming):
-        return wanted
-    records = host.ask(apt.depends_query(transaction.incoming_builds), timeout=WAIT_SECONDS).out
-    provides = ",".join(re.findall(r"^Provides: (.*)", records, re.MULTILINE))
-    replaces = ",".join(re.findall(r"^Replaces: (.*)", records, re.MULTILINE))
-    replaced_whole = map(str.strip, replaces.split(","))  # one with a version takes over only some files
-    return wanted.difference(re.findall(r"(?:^|,) *([\w.+-]+)", provides), replaced_whole)
+    return lost_packages(host, observed.manager, transaction, names)
 
 
 def _has_own_rule(name: str, version: str) -> bool:

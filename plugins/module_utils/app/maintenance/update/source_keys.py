@@ -17,12 +17,11 @@ from ....system.packages.keys import Keys, installed_keys, probe_renewal
 from ....system.packages.probe import detect_manager
 from ....system.packages.repository import Repository, check_repository
 from ....system.packages.source_files import ManagedSource, is_key_in_use
+from ....system.packages.upgrade import upgrade_for
 from ....units.container_toolkit.plan import SOURCE as TOOLKIT_SOURCE
 from ....units.k8s_join.packages.repository import source_minor, vendor_repository
 from ....units.k8s_join.packages.state import DEFAULT_SOURCE as KUBERNETES_SOURCE
 from ....units.nvidia_driver.source import SOURCE as DRIVER_SOURCE
-
-RPM_KEYS = ("rpm", "-qa", "--qf", "%{DESCRIPTION}\\n", "gpg-pubkey")
 
 
 @contextmanager
@@ -64,6 +63,7 @@ def _renew_all(host: Host, distro: Distribution) -> list[str]:
 def _keys_in_effect(host: Host, source: ManagedSource, manager: str, repository: Repository) -> Keys:
     """rpm's copy may be older than the file. Kubernetes' default source has no other."""
     imported: Keys = {}
-    if manager != "apt" and repository.fingerprint:
-        imported = installed_keys(host.ask(RPM_KEYS).out, repository.fingerprint)
+    query = upgrade_for(manager).imported_keys
+    if query and repository.fingerprint:
+        imported = installed_keys(host.ask(query).out, repository.fingerprint)
     return imported or installed_keys(host.read(source.key_path(manager)) or "")

@@ -24,12 +24,12 @@ from ....nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ....nvidia.next_boot.check import check_next_boot
 from ....nvidia.waiting_kernel import ADD_DRIVER, UPDATE_PRECOMPILED
 from ....system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Scope
-from ....system.packages.backends import backend_for
 from ....system.packages.index import refresh
 from ....system.packages.locks import foreign_locks
 from ....system.packages.mirror import download_packages, fetch_error
 from ....system.packages.model import Transaction, combined, is_driver_version, version_key
 from ....system.packages.overrides import RefreshedHost
+from ....system.packages.upgrade import upgrade_for
 from ....units.nvidia_driver.choice import Installation, newest_choice
 from ....units.nvidia_driver.companions import probe_companions
 from ....units.nvidia_driver.headers import plan_headers
@@ -125,9 +125,7 @@ def follow_branch(host: Host, records: StateFiles, scope: Scope) -> None:
 
 def _with_downloads(host: Host) -> Host:
     """Return the host on which a transaction neither refreshes the index nor deletes the system's downloads."""
-    manager = probe_all(host).manager
-    options = {"apt": (), "zypper": ("--no-refresh",)}.get(manager, backend_for(manager).keep_downloads)
-    return RefreshedHost(host, *options)
+    return RefreshedHost(host, *upgrade_for(probe_all(host).manager).keep_cache)
 
 
 def _converge(host: Host, records: StateFiles, scope: Scope, plan: Planner) -> Mapping[str, Any]:

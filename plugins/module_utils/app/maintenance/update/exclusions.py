@@ -13,20 +13,13 @@ from ....errors import StepFailed
 from ....nvidia.kernel_lock import is_prebuilt
 from ....nvidia.package_choice import kernel_abi
 from ....system.packages.model import Package, Packages, Transaction, is_driver_version
-from ....system.packages.overrides import excluding
+from ....system.packages.overrides import excluding, is_excluded
 from ....system.packages.preview import KERNELS
 from ....system.packages.upgrade import Upgrade
 from ....system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
 
 KERNEL_PARTS = re.compile(r"(?!kernel-headers|.*-(libc|tools|perf))(linux-|kernel|proxmox-|pve-).*")
 DRIVER_PARTS = re.compile(r"nv|cuda")
-
-
-def is_excluded(package: Package, patterns: Sequence[str]) -> bool:
-    """A pattern matches NAME or NAME-VERSION, since all of rpm's kernels have the same name."""
-    name = package.name.partition(":")[0]
-    build = f"{name}-{package.version.rpartition(':')[2]}"
-    return any(fnmatchcase(name, pattern) or fnmatchcase(build, pattern) for pattern in patterns)
 
 
 def excluded_names(observed: Packages, update: Transaction, patterns: Sequence[str]) -> set[str]:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Remove the kernels that the package manager no longer wants, before an update needs their space in /boot."""
+"""Name the release of a kernel's package, and remove old kernels before an update needs their space in /boot."""
 
 from __future__ import annotations
 
@@ -17,10 +17,8 @@ from ....system.kernel.modules import running_release
 from ....system.packages import apt, dnf, zypper
 from ....system.packages.backends import backend_for
 from ....system.packages.model import Package, Packages, Transaction
-from ....system.packages.overrides import ANY_STATUS
+from ....system.packages.overrides import ANY_STATUS, is_excluded
 from ....system.packages.preview import KERNELS
-from .exclusions import is_excluded
-from .reading import kernel_release
 
 PURGE_KERNELS = (*zypper.NON_INTERACTIVE, "--no-refresh", "--xmlout", "purge-kernels", "--dry-run")
 
@@ -28,6 +26,20 @@ PURGE_KERNELS = (*zypper.NON_INTERACTIVE, "--no-refresh", "--xmlout", "purge-ker
 class OldKernels(NamedTuple):
     packages: Sequence[Package] = ()
     options: tuple[str, ...] = ()  # which keep the update from removing any other
+
+
+def kernel_release(kernel: Package, observed: Packages) -> str:
+    """Return what `uname -r` prints under the kernel of this package."""
+    if observed.manager == "apt":
+        return re.sub(r"^\D+|-(un)?signed$", "", kernel.name)
+    version = kernel.version.rpartition(":")[2]
+    flavour = kernel.name.partition("-")[2].removesuffix("-core").removesuffix("-base")
+    if observed.manager == "zypper":
+        build = re.sub(r"\.\d{6}\..*", "", version)  # kernel-default-base appends a release of its own
+        return f"{build.rpartition('.')[0]}-{flavour}"  # without the rebuild counter
+    release = f"{version}.{observed.distribution.arch}"
+    is_variant = flavour in ("64k", "debug", "rt") and f".{flavour}" not in version
+    return f"{release}+{flavour}" if is_variant else release
 
 
 def find_old_kernels(host: Host, observed: Packages, update: Transaction, exclude: Sequence[str]) -> OldKernels:

@@ -15,13 +15,13 @@ from ....system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, S
 from ....system.packages.backends import backend_for
 from ....system.packages.duplicates import require_finished_dnf
 from ....system.packages.model import Package, Packages, Transaction, combined
-from ....system.packages.overrides import RefreshedHost, private_folder, private_index
+from ....system.packages.overrides import RefreshedHost, is_excluded, private_folder, private_index
 from ....system.packages.probe import query_database
 from ....system.packages.upgrade import Upgrade, upgrade_for
 from ....system.packages.upgrade_resolver import Resolver, resolver_for
 from . import reading, system
 from .driver import DriverUpdate, download_driver, follow_branch, forecast_driver
-from .exclusions import excluded_names, is_excluded, resolve_without
+from .exclusions import excluded_names, resolve_without
 from .guards import require_package_manager, require_safe_update
 from .old_kernels import OldKernels, find_old_kernels, remove_old_kernels
 from .source_keys import renewed_keys

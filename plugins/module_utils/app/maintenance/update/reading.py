@@ -30,9 +30,11 @@ from ....system.packages import dnf
 from ....system.packages.backends import backend_for
 from ....system.packages.model import Package, Packages, Transaction, is_driver_version, newest, upstream, version_key
 from ....system.packages.preview import KERNELS
+from ....system.packages.upgrade import upgrade_for
 from ....system.packages.upgrade_resolver import Obstacle, Resolution, Resolver
 from ....units.k8s_join.packages.repository import EXCLUDED
 from ....units.k8s_join.packages.state import HELD_FILE, REPO
+from .old_kernels import kernel_release
 
 NVML_PACKAGES = re.compile(r"libnvidia-(compute.*|(.*-)?ml1?)|nvidia-driver-(NVML|cuda-libs)|nvidia-compute-G0\d")
 INTENDED_MESSAGES = {
@@ -40,7 +42,6 @@ INTENDED_MESSAGES = {
     UNIT_LOCK: "Kept back by a unit's lock.",
     PHASING: "Kept back until a phased update reaches the host.",
 }
-EXPLAIN_CONFLICT = {"apt": "apt-get -s install", "zypper": "zypper update --dry-run"}
 RELEASEVER_FILES = ("/etc/dnf/vars/releasever", "/etc/yum/vars/releasever")
 RELEASE_PACKAGE = "system-release"
 
@@ -109,20 +110,6 @@ def _versions_after(host: Host, observed: Packages, transaction: Transaction) ->
     )
 
 
-def kernel_release(kernel: Package, observed: Packages) -> str:
-    """Return what `uname -r` prints under the kernel of this package."""
-    if observed.manager == "apt":
-        return re.sub(r"^\D+|-(un)?signed$", "", kernel.name)
-    version = kernel.version.rpartition(":")[2]
-    flavour = kernel.name.partition("-")[2].removesuffix("-core").removesuffix("-base")
-    if observed.manager == "zypper":
-        build = re.sub(r"\.\d{6}\..*", "", version)  # kernel-default-base appends a release of its own
-        return f"{build.rpartition('.')[0]}-{flavour}"  # without the rebuild counter
-    release = f"{version}.{observed.distribution.arch}"
-    is_variant = flavour in ("64k", "debug", "rt") and f".{flavour}" not in version
-    return f"{release}+{flavour}" if is_variant else release
-
-
 def _group_by_cause(host: Host, observed: Packages, obstacles: Mapping[str, Obstacle]) -> list[LeftOut]:
     causes = _lock_causes(host, observed, obstacles)
     causes.update({name: PHASING for name, obstacle in obstacles.items() if obstacle is Obstacle.PHASING})
@@ -174,7 +161,7 @@ def _locked_by_units(host: Host, observed: Packages) -> set[str]:
 
 
 def _describe_conflict(observed: Packages, names: list[str]) -> str:
-    explain = EXPLAIN_CONFLICT.get(observed.manager, "dnf --assumeno --best upgrade")
+    explain = upgrade_for(observed.manager).explain
     return (
         f"Kept back by a dependency conflict, which `{explain} {' '.join(names)}` shows. Update or remove the package "
         f"that is in the way, or accept the old versions with `{lock_command(observed, names)}`."

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.old_kernels import kernel_release
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.distribution import Distribution
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.kernels import kernel_release
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.model import Package, Packages
 from tests.unit.fakes.package_machine import Shelf, dnf, dnf_host
 from tests.updates import update_system

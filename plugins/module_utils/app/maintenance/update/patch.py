@@ -14,6 +14,7 @@ from ....engine.state_files import StateFiles
 from ....system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Scope, Updates
 from ....system.packages.backends import backend_for
 from ....system.packages.duplicates import require_finished_dnf
+from ....system.packages.kernels import OldKernels, find_old_kernels, remove_old_kernels
 from ....system.packages.model import Package, Packages, Transaction, combined
 from ....system.packages.overrides import RefreshedHost, is_excluded, private_folder, private_index
 from ....system.packages.probe import query_database
@@ -23,7 +24,6 @@ from . import reading, system
 from .driver import DriverUpdate, download_driver, follow_branch, forecast_driver
 from .exclusions import excluded_names, resolve_without
 from .guards import require_package_manager, require_safe_update
-from .old_kernels import OldKernels, find_old_kernels, remove_old_kernels
 from .source_keys import renewed_keys
 
 

@@ -28,13 +28,13 @@ from ....system.maintenance.updates import (
 )
 from ....system.packages import dnf
 from ....system.packages.backends import backend_for
+from ....system.packages.kernels import kernel_release
 from ....system.packages.model import Package, Packages, Transaction, is_driver_version, newest, upstream, version_key
 from ....system.packages.preview import KERNELS
 from ....system.packages.upgrade import upgrade_for
 from ....system.packages.upgrade_resolver import Obstacle, Resolution, Resolver
 from ....units.k8s_join.packages.repository import EXCLUDED
 from ....units.k8s_join.packages.state import HELD_FILE, REPO
-from .old_kernels import kernel_release
 
 NVML_PACKAGES = re.compile(r"libnvidia-(compute.*|(.*-)?ml1?)|nvidia-driver-(NVML|cuda-libs)|nvidia-compute-G0\d")
 INTENDED_MESSAGES = {

@@ -9,16 +9,16 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ....engine.host import Host
-from ....engine.package_lock import WAIT_SECONDS
-from ....engine.step import run
-from ....system.boot.next_kernel import next_kernel
-from ....system.kernel.modules import running_release
-from ....system.packages import apt, dnf, zypper
-from ....system.packages.backends import backend_for
-from ....system.packages.model import Package, Packages, Transaction
-from ....system.packages.overrides import ANY_STATUS, is_excluded
-from ....system.packages.preview import KERNELS
+from ...engine.host import Host
+from ...engine.package_lock import WAIT_SECONDS
+from ...engine.step import run
+from ..boot.next_kernel import next_kernel
+from ..kernel.modules import running_release
+from . import apt, dnf, zypper
+from .backends import backend_for
+from .model import Package, Packages, Transaction
+from .overrides import ANY_STATUS, is_excluded
+from .preview import KERNELS
 
 PURGE_KERNELS = (*zypper.NON_INTERACTIVE, "--no-refresh", "--xmlout", "purge-kernels", "--dry-run")
 

@@ -8,13 +8,19 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
+from ...engine.host import Host
 from ...engine.observations import Answer
+from ...engine.package_lock import WAIT_SECONDS
+from ...errors import StepFailed
 from . import apt, zypper
 from .backends import backend_for
+from .model import Packages, version_key
 
 TIMEOUT = 7200.0  # seconds for months of updates, with a DKMS build for each kernel
 ZYPPER_SCRIPT_FAILED = 107  # every package is installed all the same
 RPM_KEYS = ("rpm", "-qa", "--qf", "%{DESCRIPTION}\\n", "gpg-pubkey")
+# dnf leaves kernels and other installonly packages out.
+DUPLICATES = ("repoquery", "--duplicates", "--queryformat", "%{name}|%{arch}|%{epoch}:%{version}-%{release}\n")
 FAILED_SCRIPTS = (
     r"Error in \S+ scriptlet in rpm package (\S+)",  # dnf 4
     r"[Ee]rror in \S+ scriptlet: (\S+)-[^\s-]+-[^\s-]+",  # dnf 5
@@ -90,3 +96,22 @@ def script_warnings(answer: Answer) -> list[str]:
         f"A scriptlet of {name} failed. Find the cause in the package manager's log, and reinstall the package."
         for name in names
     ]
+
+
+def require_finished_dnf(host: Host, observed: Packages) -> None:
+    """Raise StepFailed if a killed dnf has left old versions beside the new ones, which its next run ignores."""
+    if observed.manager not in ("dnf", "dnf5"):
+        return
+    query = ("dnf", "-q", "-C", "--disablerepo=*", *DUPLICATES)
+    rows = re.findall(r"^(\S+)\|(\w+)\|(\d+:\S+)$", host.ask(query, timeout=WAIT_SECONDS).out, re.MULTILINE)
+    builds: dict[str, list[str]] = {}
+    for name, arch, version in sorted(rows, key=lambda row: (row[0], version_key(row[2]))):
+        builds.setdefault(f"{name}.{arch}", []).append(f"{name}-{version}.{arch}")
+    doubled = {name: versions for name, versions in builds.items() if len(versions) > 1}
+    if doubled:
+        old = " ".join(build for versions in doubled.values() for build in versions[:-1])
+        raise StepFailed(
+            "An interrupted dnf has left packages installed twice, with their last scriptlets not run. Repair them "
+            f"with `rpm -e --nodeps {old} && dnf -y reinstall {' '.join(doubled)}`. If you keep several versions on "
+            "purpose, add their names to installonlypkgs in /etc/dnf/dnf.conf."
+        )

@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Any
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, Ask
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused, StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats import toml
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.toml import render
@@ -39,7 +39,6 @@ SPEC = "/etc/cdi/nvidia.json"
 STAMP = "/var/lib/bcd-hostconfig/cdi-nvidia.stamp"
 REFRESH = "/usr/lib/systemd/system/nvidia-cdi-refresh.service"
 REFRESH_ENV = "/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env"
-PRIVATE = "/private"  # where a question's files lie
 
 OLD, NEW = "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.runtime"
 IMAGES = "io.containerd.cri.v1.images"
@@ -123,18 +122,6 @@ class ContainerHost(GpuHost):
         if refresh:
             self.put(REFRESH, "[Service]\nExecStart=/usr/bin/nvidia-ctk cdi generate\n")
             self.put(REFRESH_ENV, ENVIRONMENT)
-
-    def answer(self, question: Ask) -> Answer:
-        """A question with its files at hand, and gone after it."""
-        argv = question.argv
-        for name, text in question.files:
-            self.put(f"{PRIVATE}/{name}", text)
-            argv = tuple(word.replace(f"{{{name}}}", f"{PRIVATE}/{name}") for word in argv)
-        try:
-            return self.ask(argv)
-        finally:
-            for name, _text in question.files:
-                del self.files[f"{PRIVATE}/{name}"]
 
     def serve(self, method: str, _message: bytes) -> bytes:
         """containerd's socket, with the words of the real one and of the client."""

@@ -15,6 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed, Unreadable
 
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
+PRIVATE = "/private"  # the folder of a question's files
 Program = Callable[["FakeHost", tuple[str, ...]], Answer]
 Kernel = Callable[["FakeHost", str, str], Optional[str]]
 Server = Callable[[str, bytes], bytes]
@@ -162,7 +163,16 @@ class FakeHost(Host):
         return self._call(argv)
 
     def answer(self, question: Ask) -> Answer:
-        return self.ask(question.argv)
+        """The question's files exist only while its program runs."""
+        argv = question.argv
+        for name, text in question.files:
+            self.put(f"{PRIVATE}/{name}", text)
+            argv = tuple(word.replace(f"{{{name}}}", f"{PRIVATE}/{name}") for word in argv)
+        try:
+            return self.ask(argv)
+        finally:
+            for name, _text in question.files:
+                del self.files[f"{PRIVATE}/{name}"]
 
     def unary(self, path: str, method: str, message: bytes = b"", timeout: float = 10.0) -> bytes:
         self._see(path)

@@ -39,7 +39,7 @@ class RockyNode(SlurmNode):
 
     def __init__(self, folder):
         super().__init__(folder)
-        for program in (*self.apt.programs.keys() - {"find"}, "update-initramfs"):
+        for program in (*self.apt.programs, "update-initramfs"):
             del self.programs[program]
         self.apt.installed = {name: it for name, it in self.apt.installed.items() if name.startswith("linux-")}
         self.files = {path: file for path, file in self.files.items() if not path.startswith("/etc/apt/")}

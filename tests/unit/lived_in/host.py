@@ -19,7 +19,7 @@ from tests.gpu.fake_systemd import CLIENTS, Services
 from tests.gpu.model import Machine
 from tests.unit.fakes import container_host
 from tests.unit.fakes.deb_apt import Apt
-from tests.unit.fakes.driver_archives import PIN_FILE, VERSIONS, Deb, canonical_driver, ubuntu_archive
+from tests.unit.fakes.driver_archives import VERSIONS, Deb, canonical_driver, ubuntu_archive
 from tests.unit.fakes.fake_host import remove_tree
 from tests.unit.fakes.rdma_host import add_port
 from tests.unit.fakes.sick_host import KMSG
@@ -94,7 +94,8 @@ class LivedInHost(WholeHost):
         self.programs["rm"] = remove_tree
         self.programs["stat"] = self._stat
         self._systemctl, self.programs["systemctl"] = self.programs["systemctl"], self._watch_runtimes
-        self.apt = Apt([*ubuntu_archive(), *kernel_packages(RELEASE), *repository, TOOLKIT], self._follow_packages)
+        packages = [*ubuntu_archive(), *kernel_packages(RELEASE), *repository, TOOLKIT]
+        self.apt = Apt(self, packages, self._follow_packages)
         self.programs.update(self.apt.programs)
         self.apt.set_up([["linux-generic"], *installations])
         self.machine.reload()
@@ -133,9 +134,6 @@ class LivedInHost(WholeHost):
         return next((installed[name].partition("-")[0] for name in installed if re.match(pattern, name)), None)
 
     def _follow_packages(self, _versions):
-        for package in self.apt.installed.values():
-            if PIN_FILE in package.files:
-                self.put(PIN_FILE, package.files[PIN_FILE])
         machine = self.machine
         machine.library = self.version_of("libnvidia-compute")
         self.kernels.follow_packages()

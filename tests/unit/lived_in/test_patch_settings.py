@@ -41,6 +41,26 @@ def test_a_version_stays_although_no_run_has_applied_it(host, admin, site):
     assert host.machine.loaded == "580.105.08"
 
 
+@pytest.mark.parametrize("pattern", ["openssl", "open*"])
+def test_an_excluded_package_stays_while_the_rest_is_updated(host, site, pattern):
+    publish_updates(host, driver=False)
+
+    assert_done(site.run("patch", bcd_patch_exclude=[pattern]))
+
+    assert host.apt.versions()["openssl"] == "1"
+    assert host.kernels.running == NEW_KERNEL
+
+
+def test_an_excluded_kernel_stays_back_whole(host, site):
+    publish_updates(host, driver=False)
+    before = host.apt.versions()
+
+    assert_done(site.run("patch", bcd_patch_exclude=[f"linux-image-{NEW_KERNEL}"]))
+
+    assert host.apt.versions() == {**before, "openssl": "2"}
+    assert host.kernels.running == RELEASE
+
+
 def test_an_excluded_kernel_does_not_boot_although_it_is_installed(host, site):
     system_update(host, driver=False)
     host.apt.offer([Deb("openssl", "3")])

@@ -9,7 +9,6 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.unit.app.maintenance.test_downloads import set_phase
-from tests.unit.fakes.deb_apt import Apt
 from tests.unit.fakes.driver_archives import R580_UPDATE, R595, nvidia_repository, ubuntu_archive
 from tests.unit.lived_in.administrator import Administrator
 from tests.unit.units.nvidia_driver import test_successors
@@ -23,7 +22,8 @@ def host(site):
 
 
 def offer(host, *packages):
-    host.apt.index = Apt(packages, host.show_packages).index
+    host.apt.index.clear()
+    host.apt.offer(packages)
 
 
 @pytest.mark.parametrize("archive", [(R580_UPDATE, R595), (R580_UPDATE,)], ids=["ubuntus 595", "nvidias 595"])

@@ -49,7 +49,8 @@ def site():
     def make(commands, without="^$"):
         host = PackagedHost()
         packages = [*ubuntu_archive(), *nvidia_repository(), *site_packages()]
-        host.apt = Apt([it for it in packages if not re.search(without, f"{it.name}={it.version}")], host.show_packages)
+        offered = [it for it in packages if not re.search(without, f"{it.name}={it.version}")]
+        host.apt = Apt(host, offered, host.show_packages)
         host.programs.update(host.apt.programs)
         return host.set_up(commands)
 

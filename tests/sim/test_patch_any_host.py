@@ -9,7 +9,10 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.patch_record import PatchRecord
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.patch_record import (
+    from_fields,
+    to_fields,
+)
 from tests.sim.few_hosts import RECORDS, SYSCTL, build
 from tests.sim.marks import in_namespace
 from tests.sim.test_patch import NEW, OLD, OUTDATED, reboots
@@ -19,7 +22,7 @@ LOADED = "/proc/driver/nvidia/version"
 SPEC = {"generation": 1, "complete": True, "host": {"nvidia-driver": {"branch": "580", "hold": True}, **SYSCTL}}
 # YAML reads these as a date and a time. The hosts' last patch was on 2026-03-10 at 12:00 UTC.
 SINCE = {"unmanaged": "2026-03-12", "gpuless": "2026-03-10T12:30:00Z", "recent": "2026-03-10 13:30:00+02:00"}
-RECORD = {"version": 1, **PatchRecord(patched_at=1773144000)._asdict()}
+RECORD = {"version": 1, **to_fields(from_fields({"patched_at": 1773144000}))}
 
 
 def test_it_takes_unmanaged_gpuless_and_owned_hosts_unless_their_patch_is_recent(tmp_path):

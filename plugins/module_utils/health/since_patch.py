@@ -19,7 +19,7 @@ def save_sickness(host: Host, findings: list[str]) -> None:
     """Record the findings, each named "ADDRESS CODE". An error must not fail the health check or the reset."""
     with suppress(StepFailed):
         record = patch_record.read_record(host)
-        if record.phase != patch_record.IDLE or record.after is None:  # an open record belongs to its run
+        if record.attempt.phase != patch_record.IDLE or record.last.after is None:  # an open record belongs to its run
             return
         driver = loaded_driver(host)
         running = Versions(kernel=running_release(host), driver=driver.version if driver else "")

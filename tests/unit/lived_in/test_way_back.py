@@ -205,7 +205,7 @@ def test_an_rpm_host_gets_its_own_command_and_pattern(tool, old, new, command, p
     for release in (old, new):
         host.put(f"/boot/vmlinuz-{release}", "image")
         host.put(f"/lib/modules/{release}/modules.dep", "")
-    record = patch_record.PatchRecord(before={"kernel": old, "driver": ""}, after={"kernel": new, "driver": ""})
+    record = patch_record.from_fields({"before": {"kernel": old, "driver": ""}, "after": {"kernel": new, "driver": ""}})
     patch_record.FILE.save(host, record)
     boot = BootFacts(old_kernel_commands=old_kernel_commands(host))
 

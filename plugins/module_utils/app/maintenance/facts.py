@@ -56,7 +56,7 @@ def probe_host(
     facts = info_result(True, labels, host)["ansible_facts"]["bcd"]
     readers: dict[str, FactReader] = {
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
-        "patch": lambda context: patch_record.read_record(context.host)._asdict(),
+        "patch": lambda context: patch_record.to_fields(patch_record.read_record(context.host)),
         "kept_drain": lambda context: list(kept_drain.FILE.read(context.host) or ()),
         "patch_watch": lambda context: list(patch_watch.FILE.read(context.host) or ()),
         "pool_notes": _pool_notes,

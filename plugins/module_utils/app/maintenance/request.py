@@ -139,7 +139,7 @@ def save_unverified(host: Host, record: unverified.Unverified) -> None:
 
 
 def save_patch(host: Host, record: Fields) -> None:
-    patch_record.FILE.save(host, patch_record.PatchRecord(**record))
+    patch_record.FILE.save(host, patch_record.from_fields(record))
     if record["phase"] == patch_record.IDLE:
         _export_metrics(host)
 
@@ -182,7 +182,7 @@ def _clear_unverified(host: Host) -> None:
     """Remove the record, together with a requested reboot that was skipped or that another run has verified."""
     _remove(host, unverified.FILE)
     patch = patch_record.read_record(host)
-    if patch.phase == patch_record.UNPATCHED:
+    if patch.attempt.phase == patch_record.UNPATCHED:
         patch_record.FILE.save(host, patch.history())
 
 
@@ -258,7 +258,7 @@ def install_updates(host: Host, scope: Fields) -> Fields:
     with open_host(check_mode=False, what="patch") as (opened, records):
         result = patch.install_updates(opened, records, wanted)
         if result["changed"] and wanted.updates_system:
-            last_update.save_changes(opened, result["updates"], patch_record.read_record(host).before)
+            last_update.save_changes(opened, result["updates"], patch_record.read_record(host).last.before)
     return result
 
 

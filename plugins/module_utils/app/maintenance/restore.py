@@ -117,7 +117,7 @@ def _earlier_unit_baselines(host: Host, units: Collection[str]) -> dict[str, Uni
     if record and "baseline" in record:
         before = record["baseline"].get("units") or {}
     names = [name for name in restorable(units) if record and (name in before or name in GPU_UNITS)]
-    if NVIDIA_DRIVER in units and patch_record.read_record(host).updates_driver:  # which leaves it follow-ups
+    if NVIDIA_DRIVER in units and patch_record.read_record(host).attempt.updates_driver:  # which leaves it follow-ups
         names.append(NVIDIA_DRIVER)
     waiting = StateFiles(host).before_waiting()
     # A converge between a failed run and this one may have brought new settings, which a restore must not begin.

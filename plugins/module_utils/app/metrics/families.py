@@ -192,7 +192,7 @@ def _rollout(host: Host) -> Iterator[Family]:
 
 def _patch(host: Host) -> Iterator[Family]:
     record = patch_record.read_record(host)
-    patched_at = record.patched_at
+    patched_at = record.complete_as_of.any_patch
     overdue_at = None
     if host.exists(PATCH_WATCH):
         from ...system.maintenance import patch_watch
@@ -203,7 +203,7 @@ def _patch(host: Host) -> Iterator[Family]:
     yield Family(
         "bcd_last_request_timestamp_seconds",
         "When the host finished its last bcd_reboot_request, or 0 if the date is unknown.",
-        [({"request": record.last_request}, record.finished_at)] if record.last_request else [],
+        [({"request": record.requests.last}, record.requests.finished_at)] if record.requests.last else [],
     )
     yield Family(
         "bcd_last_patch_timestamp_seconds", "When the host was last patched.", [({}, patched_at)] if patched_at else []

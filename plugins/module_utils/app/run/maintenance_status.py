@@ -59,7 +59,7 @@ def read_rollout(host: Host) -> RolloutStatus | None:
     """Return the status of unfinished or failed maintenance, or of a leftover pause. Raises StepFailed."""
     state = read_maintenance(host)
     status = _status(state, host)
-    if status and state.records.patch.awaits_manual_reboot(state.records.boot_id):
+    if status and state.records.patch.attempt.awaits_manual_reboot(state.records.boot_id):
         return {**status, "state": "progressing", "interrupted": False, "message": patch_record.REBOOT_BY_HAND}
     pause = read_pause(host)
     if not pause.entries or read_lease(host):

@@ -6,8 +6,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...engine.state_format import STATE, Fields, StateFile, is_unix_time
 
@@ -49,6 +49,8 @@ RESULT_SHAPE = {
     "abandoned_kernel": (str, None),
     "is_ignored": (bool, None),
 }
+# The file's keys for the fields that have another name.
+KEYS = {"verified_at": "updated_at", "any_patch": "patched_at", "system_update": "system_patched_at"}
 PLAIN = re.compile(r"[\w./:+-]+", re.ASCII)  # Ansible would evaluate or split other values of -e
 AWAITS_REBOOT = "AwaitsReboot"
 REBOOT_BY_HAND = (
@@ -58,84 +60,28 @@ REBOOT_BY_HAND = (
 IF_REMOVED = "the host then repeats a finished bcd_reboot_request, and may return to service half patched"
 
 
-class PatchRecord(NamedTuple):
-    """`boot_id` is the boot in which the phase began. `driver` was loaded before the work. The reboot must remove the
-    `causes`. `finished` are the names of the latest requests for which the host was verified. `tasks` is the
-    path of the patch tasks on the controller.
-    """
+class Attempt(NamedTuple):
+    """The requested reboot that is in progress, with its patch. The phase is IDLE if there is none."""
 
     phase: str = IDLE
     request: str = ""
-    boot_id: str = ""
-    driver: str = ""
-    causes: Sequence[str] = ()
-    finished: Sequence[str] = ()
-    tasks: str = ""
+    boot_id: str = ""  # in which the phase began
+    driver: str = ""  # loaded before the work
+    causes: Sequence[str] = ()  # which the reboot must remove
+    tasks: str = ""  # the path of the patch tasks on the controller
     updates_driver: bool = False
     updates_system: bool = False
     is_of_patch_playbook: bool = False
     is_reboot_manual: bool = False  # the host is the controller
-    # Unix times, or 0 if unknown, as in a record of release 1.3.0
-    finished_at: int = 0  # of the last request in `finished`
-    patched_at: int = 0  # as of which the host had all updates
-    system_patched_at: int = 0  # the same, but the site's own tasks do not count
-    installed_at: int = 0  # of the last patch, complete or not
-    updated_at: int = 0  # of its verification, which may be days later
-    reboots: Sequence[str] = ()  # the requests in `finished` since the last patch, none of which had one
-    unfinished: str = ""  # a request whose kept drain the last patch has ended
-    # Of the last patch
-    left_out: Sequence[LeftOut] = ()
-    before: Versions | None = None  # running
-    after: Versions | None = None  # installed
-    known: Sequence[str] = ()  # the symptoms that predate it
-    # The host as a canary
-    failed: Versions | None = None  # it fell sick with these, or went back from them
-    sickness: str = ""
-    abandoned_kernel: str = ""  # it went back from this one, or has it although it is excluded
-    is_ignored: bool = False  # by bcd_reboot_ignore_failed, until its next patch
 
     @property
     def has_installed(self) -> bool:
-        """Whether the request in progress has run its update or its tasks."""
+        """Whether it has run its update or its tasks."""
         return self.phase == PATCHED and bool(self.tasks or self.updates_system or self.updates_driver)
-
-    @property
-    def last_request(self) -> str:
-        """The name of the last finished request, or ""."""
-        return self.finished[-1] if self.finished else ""
 
     def awaits_manual_reboot(self, boot_id: str) -> bool:
         """Return whether a run has updated its own machine, which nobody has rebooted since."""
         return self.is_reboot_manual and self.boot_id == boot_id
-
-    def has_booted_patch(self, boot_id: str) -> bool:
-        """Return whether the host has rebooted since it installed `after`."""
-        if self.after is None or self.phase == PATCHING:
-            return False
-        return self.phase != PATCHED or self.boot_id != boot_id
-
-    def with_sickness(self, running: Versions, findings: Sequence[str]) -> PatchRecord:
-        """Return the record with the first new finding under the patch's versions. Each is named "ADDRESS CODE"."""
-        new = [name for name in findings if name not in self.known]
-        is_recorded = self.sickness and self.failed == running
-        if not new or running != self.after or is_recorded:
-            return self
-        return self._replace(failed=running, sickness=new[0].strip())
-
-    def history(self) -> PatchRecord:
-        """Return the record without its request in progress."""
-        return self._replace(
-            phase=IDLE,
-            request="",
-            boot_id="",
-            driver="",
-            causes=(),
-            tasks="",
-            updates_driver=False,
-            updates_system=False,
-            is_of_patch_playbook=False,
-            is_reboot_manual=False,
-        )
 
     def settings(self) -> list[str]:
         """Return NAME=VALUE for each variable that the reboot playbook needs to finish this patch."""
@@ -162,12 +108,97 @@ class PatchRecord(NamedTuple):
         return settings
 
 
+class LastPatch(NamedTuple):
+    """The last patch, complete or not."""
+
+    installed_at: int = 0
+    verified_at: int = 0
+    before: Versions | None = None  # running
+    after: Versions | None = None  # installed
+    left_out: Sequence[LeftOut] = ()
+    known: Sequence[str] = ()  # the symptoms that predate it
+
+
+class CompleteDates(NamedTuple):
+    """When the host last lacked no update."""
+
+    any_patch: int = 0
+    system_update: int = 0  # the site's own tasks do not count
+
+
+class FinishedRequests(NamedTuple):
+    """The latest requests for which the host was verified."""
+
+    finished: Sequence[str] = ()
+    finished_at: int = 0  # of the last one
+    reboots: Sequence[str] = ()  # those since the last patch, none of which had one
+    unfinished: str = ""  # a request whose kept drain the last patch has ended
+
+    @property
+    def last(self) -> str:
+        """The name of the last one, or ""."""
+        return self.finished[-1] if self.finished else ""
+
+
+class CanaryResult(NamedTuple):
+    """What the host has shown to be wrong with a kernel or a driver."""
+
+    failed: Versions | None = None  # it fell sick with these, or went back from them
+    sickness: str = ""
+    abandoned_kernel: str = ""  # it went back from this one, or has it although it is excluded
+    is_ignored: bool = False  # by bcd_reboot_ignore_failed, until its next patch
+
+
+class PatchRecord(NamedTuple):
+    """The parts of the file. Its dates are Unix times, or 0 if unknown, as in a record of release 1.3.0."""
+
+    attempt: Attempt = Attempt()
+    last: LastPatch = LastPatch()
+    complete_as_of: CompleteDates = CompleteDates()
+    requests: FinishedRequests = FinishedRequests()
+    canary: CanaryResult = CanaryResult()
+
+    def has_booted_patch(self, boot_id: str) -> bool:
+        """Return whether the host has rebooted since it installed its last patch."""
+        if self.last.after is None or self.attempt.phase == PATCHING:
+            return False
+        return self.attempt.phase != PATCHED or self.attempt.boot_id != boot_id
+
+    def with_sickness(self, running: Versions, findings: Sequence[str]) -> PatchRecord:
+        """Return the record with the first new finding under the patch's versions. Each is named "ADDRESS CODE"."""
+        new = [name for name in findings if name not in self.last.known]
+        is_recorded = self.canary.sickness and self.canary.failed == running
+        if not new or running != self.last.after or is_recorded:
+            return self
+        return self._replace(canary=self.canary._replace(failed=running, sickness=new[0].strip()))
+
+    def history(self) -> PatchRecord:
+        """Return the record without its attempt."""
+        return self._replace(attempt=Attempt())
+
+
+def to_fields(record: PatchRecord) -> Fields:
+    """Return the record as the flat mapping of the file, which the controller and the host also exchange."""
+    return {KEYS.get(name, name): value for part in record for name, value in part._asdict().items()}
+
+
+def from_fields(fields: Mapping[str, Any]) -> PatchRecord:
+    """Return the record for a flat mapping, which may lack any key."""
+
+    def read(part: Any) -> Any:
+        values = {name: fields.get(KEYS.get(name, name)) for name in part._fields}
+        return part._replace(**{name: value for name, value in values.items() if value is not None})
+
+    return PatchRecord(*map(read, PatchRecord()))
+
+
 def _decode(fields: Fields) -> PatchRecord:
-    record = PatchRecord(**{name: fields[name] for name in PatchRecord._fields if fields.get(name) is not None})
+    record = from_fields(fields)
+    requests = record.requests
     # In a record of release 1.4.0, only the dates show that the last request had no patch.
-    was_reboot = record.finished_at > max(record.patched_at, record.updated_at)
-    if was_reboot and record.last_request not in record.reboots:
-        return record._replace(reboots=[*record.reboots, record.last_request])
+    was_reboot = requests.finished_at > max(record.complete_as_of.any_patch, record.last.verified_at)
+    if was_reboot and requests.last not in requests.reboots:
+        return record._replace(requests=requests._replace(reboots=[*requests.reboots, requests.last]))
     return record
 
 
@@ -176,7 +207,7 @@ def _is_valid(fields: Fields) -> bool:
 
 
 def _encode(record: PatchRecord) -> Fields:
-    return {name: value for name, value in record._asdict().items() if value or name in SHAPE}
+    return {name: value for name, value in to_fields(record).items() if value or name in SHAPE}
 
 
 FILE = StateFile(

@@ -61,19 +61,19 @@ def read_patch_status(host: Host) -> PatchStatus:
     drain = kept_drain.FILE.read(host)
     watch = patch_watch.FILE.read(host) or patch_watch.PatchWatch(since=0, overdue_days=0)
     overdue_at = watch.overdue_at(record)
-    requests = {record.request, record.unfinished, drain.request if drain else "", watch.request}
+    requests = {record.attempt.request, record.requests.unfinished, drain.request if drain else "", watch.request}
     return {
-        "last_request": record.last_request or None,
-        "finished_at": record.finished_at or None,
+        "last_request": record.requests.last or None,
+        "finished_at": record.requests.finished_at or None,
         "patched_at": watch.patched_at(record) or None,
         "overdue_at": overdue_at,
         "overdue": overdue_at is not None and host.time() >= overdue_at,
-        "finished": list(record.finished),
-        "reboots": list(record.reboots),
-        "left_out": list(record.left_out),
+        "finished": list(record.requests.finished),
+        "reboots": list(record.requests.reboots),
+        "left_out": list(record.last.left_out),
         "cutoff": watch.cutoff or None,
         "last_update": last_update.FILE.read(host),
-        "pending": sorted(requests - {"", *record.finished}),
+        "pending": sorted(requests - {"", *record.requests.finished}),
         "wait": _wait(host, record, drain, watch),
         "leased": read_lease(host) is not None,
         "pool_notes": _read_pool_notes(host, watch.overdue_days),
@@ -98,10 +98,10 @@ def _read_pool_notes(host: Host, overdue_days: int) -> dict[str, PoolNote]:
 
 
 def _wait(host: Host, record: PatchRecord, drain: KeptDrain | None, watch: patch_watch.PatchWatch) -> Wait | None:
-    if record.awaits_manual_reboot(host.boot_id()):
+    if record.attempt.awaits_manual_reboot(host.boot_id()):
         return Wait(code=AWAITS_REBOOT, message=REBOOT_BY_HAND, request=None)
-    is_rebooting = record.phase == UNPATCHED and read_unverified(host) is not None
-    if is_rebooting or record.phase in (PATCHING, PATCHED):
+    is_rebooting = record.attempt.phase == UNPATCHED and read_unverified(host) is not None
+    if is_rebooting or record.attempt.phase in (PATCHING, PATCHED):
         if lease := read_lease(host):
             return Wait(code=IN_PROGRESS, message=f"A run is working on the host ({lease.holder}).", request=None)
         return Wait(code=UNFINISHED, message="The patch or its reboot failed or was interrupted.", request=None)

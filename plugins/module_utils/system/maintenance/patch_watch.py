@@ -29,13 +29,17 @@ class PatchWatch(NamedTuple):
 
     def patched_at(self, record: PatchRecord) -> int:
         """Return the Unix time of the host's last patch, or 0 if it has no date."""
-        return record.patched_at if self.expects_patch else max(record.patched_at, record.finished_at)
+        return (
+            record.complete_as_of.any_patch
+            if self.expects_patch
+            else max(record.complete_as_of.any_patch, record.requests.finished_at)
+        )
 
     def is_met(self, record: PatchRecord) -> bool:
         """Return whether the host has had its turn for the request, or else since the cutoff."""
         if self.request:
-            return self.request in record.finished
-        return max(record.patched_at, record.installed_at) >= self.cutoff
+            return self.request in record.requests.finished
+        return max(record.complete_as_of.any_patch, record.last.installed_at) >= self.cutoff
 
     def overdue_at(self, record: PatchRecord) -> int | None:
         """Return the Unix time from which the host is overdue, or None for never."""

@@ -184,7 +184,7 @@ class Maintenance(NamedTuple):
         records = self.records
         if records.phase in (phases.FAILED, phases.ROLLING_BACK):
             return Phase.FAILED
-        if records.phase == phases.APPLYING or records.patch.phase == PATCHING:
+        if records.phase == phases.APPLYING or records.patch.attempt.phase == PATCHING:
             return Phase.CHANGING
         if records.phase == phases.DRAINING and self.begun_by == ROLLOUT and not self._has_open_patch:
             return Phase.DRAINING
@@ -226,11 +226,11 @@ class Maintenance(NamedTuple):
         if need is Need.CHANGE:
             return self._rollout_run()._replace(reason=reason)
         playbook = PLAYBOOK_FOR.get(need, self.begun_by)
-        if playbook == REBOOT and self.records.patch.is_of_patch_playbook:
+        if playbook == REBOOT and self.records.patch.attempt.is_of_patch_playbook:
             playbook = PATCH
         settings = []
         if need in (Need.REBOOT, Need.PATCH) and self._has_open_patch:
-            settings += self.records.patch.settings_to_repeat()
+            settings += self.records.patch.attempt.settings_to_repeat()
         is_unrepaired = need is Need.VERIFICATION and self.begun_by == REBOOT and self.records.has_mismatch
         if need is Need.REBOOT or is_unrepaired:
             settings += [IF_NEEDED, AGAIN] if self.has_rebooted else [IF_NEEDED]
@@ -259,7 +259,7 @@ class Maintenance(NamedTuple):
 
     @property
     def _has_open_patch(self) -> bool:
-        return self.records.patch.phase in (PATCHING, PATCHED)
+        return self.records.patch.attempt.phase in (PATCHING, PATCHED)
 
     def _is_subject(self, symptom: Symptom) -> bool:
         address = normalize_pci_address(symptom.pci) or symptom.pci  # a finding of the whole host has none

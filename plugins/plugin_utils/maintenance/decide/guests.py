@@ -22,7 +22,7 @@ def is_server(guest: str, options: Options) -> bool:
 def lost_servers(facts: Facts, options: Options) -> list[Loss]:
     """Return the declared guests that ran before a patch and do not now, whichever playbook verifies it."""
     baseline = baseline_of(facts)
-    is_patch = options.cutoff or facts.stored.patch.is_of_patch_playbook
+    is_patch = options.cutoff or facts.stored.patch.attempt.is_of_patch_playbook
     if not (is_patch and baseline and "workloads" in baseline):
         return []
     running = {guest.name for guest in facts.users.guests}

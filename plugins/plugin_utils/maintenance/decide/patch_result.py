@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ....module_utils.system.maintenance.patch_record import PatchRecord
+from ....module_utils.system.maintenance.patch_record import Attempt, CompleteDates, FinishedRequests, PatchRecord
 from ....module_utils.system.maintenance.updates import (
     KERNEL_LOCK,
     KERNEL_NOT_BOOTED,
@@ -46,23 +46,32 @@ def left_by_driver_update(updates: Updates) -> list[LeftOut]:
 
 def finished_record(record: PatchRecord, facts: Facts, request: Request, now: int) -> PatchRecord:
     """Return the record of a host that has passed the verification of its request."""
-    history = record.history()
-    if record.request and record.request not in record.finished:
-        finished = [*record.finished, record.request][-REMEMBERED_REQUESTS:]
-        reboots = [name for name in record.reboots if name in finished]
-        if not record.has_installed:
-            reboots.append(record.request)
-        history = history._replace(finished=finished, finished_at=now, reboots=reboots)
-    if not record.has_installed:
+    attempt = record.attempt
+    history = record.history()._replace(requests=_with_request(record.requests, attempt, now))
+    if not attempt.has_installed:
         return history
-    installed = record.after["kernel"] if record.after else ""
-    abandoned = left_by_way_back(facts, installed, record.left_out, request.exclude)
-    left_out = [*(abandoned or unbooted_kernel(installed, facts.boot.kernel)), *record.left_out]
-    history = history._replace(left_out=left_out, updated_at=now, reboots=[])
+    last = record.last
+    installed = last.after["kernel"] if last.after else ""
+    abandoned = left_by_way_back(facts, installed, last.left_out, request.exclude)
+    left_out = [*(abandoned or unbooted_kernel(installed, facts.boot.kernel)), *last.left_out]
+    history = history._replace(
+        last=last._replace(left_out=left_out, verified_at=now), requests=history.requests._replace(reboots=[])
+    )
     if missing(left_out):
         return history
-    history = history._replace(patched_at=record.installed_at or now)
-    return history._replace(system_patched_at=history.patched_at) if record.updates_system else history
+    as_of = last.installed_at or now
+    of_system = as_of if attempt.updates_system else record.complete_as_of.system_update
+    return history._replace(complete_as_of=CompleteDates(any_patch=as_of, system_update=of_system))
+
+
+def _with_request(requests: FinishedRequests, attempt: Attempt, now: int) -> FinishedRequests:
+    if not attempt.request or attempt.request in requests.finished:
+        return requests
+    finished = [*requests.finished, attempt.request][-REMEMBERED_REQUESTS:]
+    reboots = [name for name in requests.reboots if name in finished]
+    if not attempt.has_installed:
+        reboots.append(attempt.request)
+    return requests._replace(finished=finished, finished_at=now, reboots=reboots)
 
 
 def unbooted_kernel(installed: str, running: str) -> list[LeftOut]:

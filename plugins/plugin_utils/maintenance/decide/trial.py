@@ -29,28 +29,31 @@ def record_with_fault(facts: Facts) -> PatchRecord:
     record = facts.stored.patch
     if not record.has_booted_patch(facts.boot.id):
         return record
-    boots_old_by_default = any(group["cause"] == KERNEL_NOT_BOOTED for group in record.left_out)
+    boots_old_by_default = any(group["cause"] == KERNEL_NOT_BOOTED for group in record.last.left_out)
     if abandoned := abandoned_kernel(facts):
-        record = record._replace(abandoned_kernel=abandoned)
+        record = record._replace(canary=record.canary._replace(abandoned_kernel=abandoned))
         boots_old_by_default = False
-    if _runs_older(facts, record.after) and not boots_old_by_default and record.failed != record.after:
-        return record._replace(failed=record.after, sickness="")
+    installed = record.last.after
+    if _runs_older(facts, installed) and not boots_old_by_default and record.canary.failed != installed:
+        return record._replace(canary=record.canary._replace(failed=installed, sickness=""))
     findings = [f"{finding.pci} {finding.code}" for finding in facts.nvidia.findings or ()]
     return record.with_sickness(facts.running_versions, findings)
 
 
 def _describe_fault(facts: Facts, record: PatchRecord) -> str:
-    if _runs_older(facts, record.failed):
+    canary = record.canary
+    before = record.last.before
+    if _runs_older(facts, canary.failed):
         return f"went back to {name_pair(facts.running_versions)}"
-    if record.sickness and record.failed == facts.running_versions:
-        earlier = f"; it had {name_pair(record.before)}" if record.before and record.before != record.failed else ""
-        return f"fell sick: {record.sickness}{earlier}"
+    if canary.sickness and canary.failed == facts.running_versions:
+        earlier = f"; it had {name_pair(before)}" if before and before != canary.failed else ""
+        return f"fell sick: {canary.sickness}{earlier}"
     return ""
 
 
 def proven_pair(facts: Facts, record: PatchRecord) -> str:
     """Return the pair that a host has shown to work by passing the verification of its patch, or ""."""
-    if _runs_older(facts, record.after) or _describe_fault(facts, record):
+    if _runs_older(facts, record.last.after) or _describe_fault(facts, record):
         return ""
     return name_pair(facts.running_versions)
 
@@ -62,13 +65,14 @@ def needs_recovery_reboot(facts: Facts, work: Work) -> bool:
 
 def awaits_patch_reboot(facts: Facts) -> bool:
     """Return whether the host has installed a patch, and still runs its old versions."""
-    return facts.stored.patch.phase == PATCHED and facts.stored.patch.boot_id == facts.boot.id
+    attempt = facts.stored.patch.attempt
+    return attempt.phase == PATCHED and attempt.boot_id == facts.boot.id
 
 
 def has_failed_patch(facts: Facts) -> bool:
     """Return whether the host has a patch that has not passed its verification."""
     unverified = facts.stored.unverified
-    if unverified and unverified["playbook"] == REBOOT and not unverified["boot_id"] and facts.stored.patch.after:
+    if unverified and unverified["playbook"] == REBOOT and not unverified["boot_id"] and facts.stored.patch.last.after:
         return True  # a probe between two waves has taken it out
     return Need.PATCH in facts.maintenance.needs and not facts.awaits_manual_reboot
 
@@ -82,14 +86,14 @@ def read_trial(facts: Facts, work: Work) -> Trial:
     pair = "" if has_unproven_work(facts) else name_pair(facts.running_versions)
     updates = work.reboot.reading.updates
     return Trial(
-        pair=name_pair(record.failed) if record.failed and fault else pair,
+        pair=name_pair(record.canary.failed) if record.canary.failed and fault else pair,
         fault=fault,
         has_failed_patch=has_failed_patch(facts),
-        is_ignored=record.is_ignored,
+        is_ignored=record.canary.is_ignored,
         is_saved=record == facts.stored.patch,
-        request=record.request or record.last_request,
-        installed=name_pair(record.after) if record.after else "",
-        updated_at=record.updated_at,
+        request=record.attempt.request or record.requests.last,
+        installed=name_pair(record.last.after) if record.last.after else "",
+        updated_at=record.last.verified_at,
         awaits_patch=WorkKind.PATCH in work.kinds and Need.PATCH not in facts.maintenance.needs,
         predicted=name_pair(versions_to_boot(facts, updates["versions"])) if updates else "",
         needs_recovery=needs_recovery_reboot(facts, work),

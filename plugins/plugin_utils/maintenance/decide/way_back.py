@@ -24,8 +24,8 @@ def name_pair(versions: Versions) -> str:
 
 def describe_way_back(facts: Facts) -> str:
     """Name the versions that the host's last patch has changed, and say how to return to the earlier ones."""
-    before = facts.stored.patch.before
-    after = facts.stored.patch.after
+    before = facts.stored.patch.last.before
+    after = facts.stored.patch.last.after
     if not (before and after):
         return ""
     if before == after:
@@ -56,13 +56,13 @@ def _rpm_version(kernel: str) -> str:
 def abandoned_kernel(facts: Facts) -> str:
     """Return the kernel that a patch has made the default if the host has since booted an older one, or ""."""
     record = facts.stored.patch
-    kernel = record.abandoned_kernel
-    if record.phase == PATCHED:
-        was_default = KERNEL in record.causes
+    kernel = record.canary.abandoned_kernel
+    if record.attempt.phase == PATCHED:
+        was_default = KERNEL in record.attempt.causes
     else:
-        was_default = all(group["cause"] != KERNEL_NOT_BOOTED for group in record.left_out)
-    if record.after and was_default and record.has_booted_patch(facts.boot.id):
-        kernel = max(kernel, record.after["kernel"], key=version_key)
+        was_default = all(group["cause"] != KERNEL_NOT_BOOTED for group in record.last.left_out)
+    if record.last.after and was_default and record.has_booted_patch(facts.boot.id):
+        kernel = max(kernel, record.last.after["kernel"], key=version_key)
     return kernel if kernel and version_key(facts.boot.kernel) < version_key(kernel) else ""
 
 
@@ -77,10 +77,11 @@ def record_with_exclusion(facts: Facts, patterns: Sequence[str]) -> PatchRecord:
     A pattern that also matches the running kernel leaves all kernels to someone else, and condemns none.
     """
     boot = facts.boot
+    record = facts.stored.patch
     is_newer = version_key(boot.newest_kernel) > version_key(boot.kernel)
     if is_newer and _is_excluded(boot.newest_kernel, patterns) and not _is_excluded(boot.kernel, patterns):
-        return facts.stored.patch._replace(abandoned_kernel=boot.newest_kernel)
-    return facts.stored.patch
+        return record._replace(canary=record.canary._replace(abandoned_kernel=boot.newest_kernel))
+    return record
 
 
 def versions_to_boot(facts: Facts, installed: Versions) -> Versions:

@@ -261,7 +261,7 @@ class Facts(NamedTuple):
 
     @property
     def awaits_manual_reboot(self) -> bool:
-        return self.stored.patch.awaits_manual_reboot(self.boot.id)
+        return self.stored.patch.attempt.awaits_manual_reboot(self.boot.id)
 
     @property
     def has_unverified_boot(self) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from ....module_utils.formats import released_wording
 from ....module_utils.system.maintenance.abilities import to_abilities
 from ....module_utils.system.maintenance.kept_drain import KeptDrain
-from ....module_utils.system.maintenance.patch_record import PatchRecord
+from ....module_utils.system.maintenance.patch_record import from_fields
 from ....module_utils.system.maintenance.patch_watch import PatchWatch
 from ....module_utils.system.maintenance.paused import Client, Guest, Proxy, Running
 from ....module_utils.system.maintenance.paused import Work as UserWork
@@ -118,7 +118,7 @@ def _stored(values: Result) -> StoredFacts:
         rollout_run=RolloutRun.parse(values.get("rollout_run")) or RolloutRun(),
         is_marked=bool(values.get("rollout_planned")),
         unverified=values.get("unverified") or None,
-        patch=PatchRecord(**values.get("patch") or {}),
+        patch=from_fields(values.get("patch") or {}),
         has_open_reset=bool(values.get("open_reset")),
         kept_drain=KeptDrain(*values["kept_drain"]) if values.get("kept_drain") else None,
         patch_watch=PatchWatch(*values["patch_watch"]) if values.get("patch_watch") else None,

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from ....module_utils.app.run.summary import steps_left
 from ....module_utils.engine.results import SectionResult, UnitResult
 from ....module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, restorable
-from ....module_utils.system.maintenance.patch_record import PatchRecord
+from ....module_utils.system.maintenance.patch_record import Attempt, PatchRecord
 from ....module_utils.system.maintenance.updates import Scope, Updates
 from ....module_utils.tenants.model import Kind, Tenant
 from ....module_utils.tenants.table import CLIENTS, POSSIBLE_WORK, Action, blockers
@@ -132,9 +132,9 @@ class Request(NamedTuple):
             exclude=list(self.exclude),
         )
 
-    def written_into(self, record: PatchRecord) -> PatchRecord:
-        """Return the record with this request."""
-        return record._replace(
+    def written_into(self, attempt: Attempt) -> Attempt:
+        """Return the attempt with this request."""
+        return attempt._replace(
             request=self.name,
             tasks=self.tasks,
             updates_system=self.updates_system,

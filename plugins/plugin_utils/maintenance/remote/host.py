@@ -10,7 +10,7 @@ from typing import Any, cast
 
 from ....module_utils.system.maintenance.abilities import MOUNTS
 from ....module_utils.system.maintenance.kept_drain import KeptDrain
-from ....module_utils.system.maintenance.patch_record import PatchRecord
+from ....module_utils.system.maintenance.patch_record import PatchRecord, to_fields
 from ....module_utils.system.maintenance.patch_watch import PatchWatch
 from ....module_utils.system.maintenance.pool_notes import Note
 from ....module_utils.system.maintenance.unverified import Baseline, Unverified
@@ -142,7 +142,7 @@ class RemoteHost(Journal):
 
     def save_patch(self, record: PatchRecord) -> None:
         """Record how far a requested reboot has come."""
-        result = self._send("save_patch", record=record._asdict())
+        result = self._send("save_patch", record=to_fields(record))
         stop_if(problem_of(result), "RecordFailed", prefix="Cannot record the request on the host: ")
 
     def save_patch_watch(self, watch: PatchWatch) -> Result:

@@ -109,16 +109,16 @@ def _patch_notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
     """Say why the playbook patch leaves a host alone."""
     record = facts.stored.patch
     notes = {}
-    if reboot.reading.updates and intended(record.left_out):
-        notes[LEFT_OUT] = describe_left_out(intended(record.left_out))
-    if missing(record.left_out):
-        return {**notes, NOT_FULLY_PATCHED: describe_left_out(missing(record.left_out))}
+    if reboot.reading.updates and intended(record.last.left_out):
+        notes[LEFT_OUT] = describe_left_out(intended(record.last.left_out))
+    if missing(record.last.left_out):
+        return {**notes, NOT_FULLY_PATCHED: describe_left_out(missing(record.last.left_out))}
     if reboot.reading.updates:
         return {"Up to date": "It has nothing to install.", **notes}
     watch = facts.stored.patch_watch
-    if watch and watch.cutoff > max(record.patched_at, reboot.request.cutoff):
+    if watch and watch.cutoff > max(record.complete_as_of.any_patch, reboot.request.cutoff):
         notes[LACKS_URGENT] = f"An earlier run had bcd_patch_since={format_moment(watch.cutoff)}."
-    elif record.patched_at >= reboot.request.cutoff:
+    elif record.complete_as_of.any_patch >= reboot.request.cutoff:
         since = format_moment(reboot.request.cutoff)
         notes[NOT_DUE] = f"It has been patched since {since}, so its updates were not read."
     return notes
@@ -151,11 +151,11 @@ def _notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
     record = facts.stored.patch
     if request.cutoff:
         notes = _patch_notes(facts, reboot)
-    elif request.has_patch and missing(record.left_out):
-        notes[NOT_FULLY_PATCHED] = describe_left_out(missing(record.left_out))
+    elif request.has_patch and missing(record.last.left_out):
+        notes[NOT_FULLY_PATCHED] = describe_left_out(missing(record.last.left_out))
     elif request.is_given and facts.boot.waiting_kernel:
         notes[KERNEL_WAITS] = facts.boot.waiting_kernel
-    if request.has_patch and request.name in record.reboots:
+    if request.has_patch and request.name in record.requests.reboots:
         notes[NOT_PATCHED] = f"Request {request.name} has only rebooted the host, and installed no updates."
     elif request.name:
         notes["Already finished"] = f"Request {request.name} is done. To repeat it, use a new name."

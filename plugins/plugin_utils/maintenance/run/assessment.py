@@ -178,7 +178,7 @@ def _entry(identity: Identity, facts: Facts, options: Options, decision: Decisio
         fails_if_skipped=_why_skip_fails(facts, options),
         files=options.task_files,
         request=decision.work.reboot.request,
-        finished_requests=facts.stored.patch.finished,
+        finished_requests=facts.stored.patch.requests.finished,
         trial=read_trial(facts, decision.work),
         pool_notes=facts.stored.pool_notes,
     )
@@ -220,8 +220,8 @@ def _with_dates(member: Member, facts: Facts, options: Options) -> Member:
     """Return the host with the dates by which a pool with kept drains takes turns."""
     if options.patch.request or options.cutoff:
         record = facts.stored.patch
-        patched_at = max(record.patched_at, record.updated_at) or record.finished_at
-        last_round = record.last_request
+        patched_at = max(record.complete_as_of.any_patch, record.last.verified_at) or record.requests.finished_at
+        last_round = record.requests.last
         if options.cutoff:
             last_round = str(period_start(options.patch.every or "month", patched_at))
         member = member._replace(last_request=last_round, patched_at=patched_at)

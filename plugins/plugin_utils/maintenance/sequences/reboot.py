@@ -106,7 +106,7 @@ def _drain_and_reboot(context: Context) -> Outcome:
             facts = await_idle(context)
             if context.options.is_local:
                 return _leave_reboot_to_operator(context, record)
-        if record and record.has_installed:
+        if record and record.attempt.has_installed:
             way_back = describe_way_back(facts)
         reboot_host(context, facts, _purpose(record, facts))
         return _verify_and_return(context, WORK, record, rejected_pods)
@@ -116,7 +116,7 @@ def _drain_and_reboot(context: Context) -> Outcome:
 
 
 def _leave_reboot_to_operator(context: Context, record: PatchRecord) -> Outcome:
-    context.host.save_patch(record._replace(is_reboot_manual=True))
+    context.host.save_patch(record._replace(attempt=record.attempt._replace(is_reboot_manual=True)))
     keep_paused(context)
     return Outcome(Blocker(AWAITS_REBOOT, Effect.WAIT, REBOOT_BY_HAND), is_unavailable=True)
 
@@ -161,7 +161,7 @@ def _purpose(record: PatchRecord | None, facts: Facts) -> str:
     """Return the request that a reboot is for, or "" if it is for the host's units."""
     if record is None or facts.boot.reasons:
         return ""
-    return record.request or "maintenance"
+    return record.attempt.request or "maintenance"
 
 
 def _finish_earlier_run(context: Context, decision: Decision, turn: Turn) -> Outcome:
@@ -246,7 +246,7 @@ def _outcome_of_return(
             condition=returned.condition,
         )
     failure = returned.failure.after_run(next_run)
-    if record and record.has_installed:
+    if record and record.attempt.has_installed:
         failure = failure.followed_by(describe_way_back(context.probe()))
     if record or request.is_given:  # an update that breaks the kubelet would break the next host's too
         return Outcome(failure.with_effect(Effect.STOP_POOL), is_unavailable=True)
@@ -256,13 +256,13 @@ def _outcome_of_return(
 def _with_patch_result(context: Context, outcome: Outcome, begun: PatchRecord, finished: PatchRecord) -> Outcome:
     cutoff = context.options.cutoff
     if cutoff == ALWAYS:
-        cutoff = finished.updated_at - DAY
-    if begun.has_installed and begun.installed_at < cutoff and not outcome.next_run:
+        cutoff = finished.last.verified_at - DAY
+    if begun.attempt.has_installed and begun.last.installed_at < cutoff and not outcome.next_run:
         outcome = outcome._replace(
             next_run=NextRun(PATCH, reason="Its patch is an earlier one, so it may lack updates.")
         )
-    if begun.has_installed:
-        return outcome._replace(is_patched=not missing(finished.left_out), left_out=finished.left_out)
+    if begun.attempt.has_installed:
+        return outcome._replace(is_patched=not missing(finished.last.left_out), left_out=finished.last.left_out)
     site_updates_itself = not context.work.reboot.request.has_patch
     return outcome._replace(is_patched=site_updates_itself, waiting_kernel=context.start.boot.waiting_kernel)
 
@@ -277,7 +277,7 @@ def _with_lost_pods(outcome: Outcome, pods: list[str]) -> Outcome:
 
 
 def _hand_over_to_rollout(context: Context, record: PatchRecord | None) -> Outcome:
-    if record and record.phase == PATCHED:  # unverified, so the next host must not become a second canary
+    if record and record.attempt.phase == PATCHED:  # unverified, so the next host must not become a second canary
         return hand_over(context, "It was rebooted.", Effect.STOP_POOL)
     if record:
         finish_request(context, record)

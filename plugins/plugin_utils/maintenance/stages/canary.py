@@ -50,7 +50,7 @@ def save_fault(host: RemoteHost, facts: Facts, *, is_ignored: bool = False) -> b
     """Record the fault of a patched host before a reset or a reboot hides it. Return whether the record changed."""
     record = record_with_fault(facts)
     if is_ignored:
-        record = record._replace(is_ignored=True)
+        record = record._replace(canary=record.canary._replace(is_ignored=True))
     if record == facts.stored.patch or not facts.is_probed or facts.other_run or facts.error("patch"):
         return False
     try:

@@ -11,7 +11,14 @@ from contextlib import suppress
 from ....module_utils.engine.unit_names import NVIDIA_DRIVER
 from ....module_utils.formats.playbook_commands import IF_NEEDED
 from ....module_utils.system.boot.reboot_causes import KERNEL
-from ....module_utils.system.maintenance.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
+from ....module_utils.system.maintenance.patch_record import (
+    PATCHED,
+    PATCHING,
+    UNPATCHED,
+    Attempt,
+    CanaryResult,
+    PatchRecord,
+)
 from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT, NextRun
 from ....module_utils.system.maintenance.updates import NOT_REQUESTED, LeftOut, Scope, Versions
 from ...sentences import sentences
@@ -92,14 +99,10 @@ def patch_host(context: Context, facts: Facts) -> PatchRecord:
     host = context.host
     context.losses.expect(job for job in facts.users.work if not job.is_in_login)  # an update may restart its services
     record = _new_record(context)
-    if record.phase == UNPATCHED:
-        record = record._replace(before=facts.running_versions, after=None, known=list(symptoms(context.start)))
-        drain = context.start.stored.kept_drain
-        record = record._replace(unfinished=drain.request if drain else "")
-        if record.is_ignored:
-            record = record._replace(is_ignored=False, failed=None, sickness="")
-    record = record._replace(phase=PATCHING)
-    gives_up = context.start.stored.patch.phase == PATCHING and not context.work.reboot.request.is_given
+    if record.attempt.phase == UNPATCHED:
+        record = _begin_patch(record, context.start, facts.running_versions)
+    record = record._replace(attempt=record.attempt._replace(phase=PATCHING))
+    gives_up = context.start.stored.patch.attempt.phase == PATCHING and not context.work.reboot.request.is_given
     if not gives_up:  # which may fail too
         host.save_patch(record)
     began_at = int(host.clock())
@@ -108,17 +111,33 @@ def patch_host(context: Context, facts: Facts) -> PatchRecord:
     pause_clients(context)  # an upgraded package may have started one
     facts = context.probe(health=True)
     context.require(Moment.PATCHED, facts)
-    record = record._replace(phase=PATCHED, boot_id=facts.boot.id, causes=_causes_to_remove(context, facts))
+    attempt = record.attempt._replace(phase=PATCHED, boot_id=facts.boot.id, causes=_causes_to_remove(context, facts))
     if context.options.gives_up_patch:  # so that it does not count as the host's last patch
-        record = record._replace(tasks="")
+        record = record._replace(attempt=attempt._replace(tasks=""))
     else:
-        left_out = with_locked_kernel(left_out, facts, context.work.reboot.request)
-        after = versions_to_boot(facts, facts.installed_versions)
-        record = record._replace(left_out=left_out, after=after, installed_at=began_at)
+        last = record.last._replace(
+            installed_at=began_at,
+            after=versions_to_boot(facts, facts.installed_versions),
+            left_out=with_locked_kernel(left_out, facts, context.work.reboot.request),
+        )
+        record = record._replace(attempt=attempt, last=last)
     host.save_patch(record)
     if not context.options.gives_up_patch:
         hold_reboot(context, facts.installed_versions)
     return record
+
+
+def _begin_patch(record: PatchRecord, start: Facts, running: Versions) -> PatchRecord:
+    """Return the record with what the host had before a new patch. A fault that the site has ignored is forgotten."""
+    drain = start.stored.kept_drain
+    canary = record.canary
+    if canary.is_ignored:
+        canary = CanaryResult(abandoned_kernel=canary.abandoned_kernel)
+    return record._replace(
+        last=record.last._replace(before=running, after=None, known=list(symptoms(start))),
+        requests=record.requests._replace(unfinished=drain.request if drain else ""),
+        canary=canary,
+    )
 
 
 def _install(context: Context) -> list[LeftOut]:
@@ -158,10 +177,11 @@ def _new_record(context: Context) -> PatchRecord:
     """Return the record with which a requested reboot begins or resumes."""
     start = context.start
     reboot = context.work.reboot
-    fresh = start.stored.patch.history()._replace(phase=UNPATCHED, driver=start.nvidia.driver.loaded or "")
-    record = reboot.open_record or fresh
-    record = reboot.request.written_into(record)
-    return record._replace(boot_id=start.boot.id, causes=_causes_to_remove(context, start), is_reboot_manual=False)
+    fresh = Attempt(UNPATCHED, driver=start.nvidia.driver.loaded or "")
+    record = reboot.open_record or start.stored.patch._replace(attempt=fresh)
+    attempt = reboot.request.written_into(record.attempt)
+    attempt = attempt._replace(boot_id=start.boot.id, causes=_causes_to_remove(context, start), is_reboot_manual=False)
+    return record._replace(attempt=attempt)
 
 
 def _causes_to_remove(context: Context, facts: Facts) -> list[str]:
@@ -176,14 +196,14 @@ def _causes_to_remove(context: Context, facts: Facts) -> list[str]:
 
 def require_causes_gone(context: Context, record: PatchRecord) -> None:
     """Raise Stop unless the reboot has removed the causes that it was requested for."""
-    if not record.causes:
+    if not record.attempt.causes:
         return
     facts = context.probe(health=True)
     stop_if(facts.probe_error, UNREACHABLE)
     causes = reboot_causes(facts)
     if facts.boot.id != context.start.boot.id:  # in the run's own reboot, nobody has chosen the older kernel
         causes.update(facts.boot.causes)
-    left = {cause: text for cause, text in causes.items() if cause in record.causes}
+    left = {cause: text for cause, text in causes.items() if cause in record.attempt.causes}
     if list(left) == [HEALTH_CAUSE]:
         message = f"The reboot did not recover the GPU: {left[HEALTH_CAUSE]}"
         raise Stop(Blocker(GPU_STILL_UNHEALTHY, Effect.FAIL, message).after_run(REBOOT_AGAIN))
@@ -199,11 +219,12 @@ def finish_request(context: Context, record: PatchRecord, known: Sequence[str] =
     """
     pair = ""
     facts = context.start
-    if record.has_installed:
+    if record.attempt.has_installed:
         facts = context.probe()
         stop_if(facts.probe_error, UNREACHABLE)
         pair = proven_pair(facts, record)
-        record = record._replace(known=known, is_ignored=record.is_ignored and not pair)
+        canary = record.canary._replace(is_ignored=record.canary.is_ignored and not pair)
+        record = record._replace(last=record.last._replace(known=known), canary=canary)
     finished = finished_record(record, facts, context.work.reboot.request, int(context.host.clock()))
     context.host.save_patch(finished)
     return finished, pair

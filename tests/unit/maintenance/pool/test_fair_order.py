@@ -25,7 +25,7 @@ def test_a_new_month_begins_with_the_hosts_that_the_last_one_missed(tmp_path):
 def test_records_without_a_date_are_ordered_by_their_request(tmp_path):
     pool = Timer(tmp_path, 3)
     for host, month in {"a0": "2026-12", "a1": "2026-10"}.items():
-        patch_record.FILE.save(pool[host].disk, patch_record.PatchRecord(finished=[month]))
+        patch_record.FILE.save(pool[host].disk, patch_record.from_fields({"finished": [month]}))
 
     assert pool.patch().stats["rebooted"] == ["a2", "a1", "a0"]
 

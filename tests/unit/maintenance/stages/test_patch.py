@@ -196,7 +196,7 @@ def test_a_failed_attempt_to_give_a_patch_up_keeps_its_request(tmp_path):
 
 def test_the_advice_for_an_unnamed_patch_does_not_finish_the_months_request(tmp_path):
     fleet = Fleet(tmp_path, 1)
-    record = patch_record.PatchRecord(patch_record.PATCHING, tasks=f"{tmp_path}/fix.yml")
+    record = patch_record.PatchRecord(patch_record.Attempt(patch_record.PATCHING, tasks=f"{tmp_path}/fix.yml"))
     fleet["a0"].disk.put(patch_record.PATH, patch_record.FILE.render(record))
     run = fleet.run("reboot", **PATCH, argv=[*COMMAND, "-e", "bcd_reboot_request=2026-12"])
     command = run.text.partition("Next:")[2].partition("Then:")[0]
@@ -207,7 +207,9 @@ def test_the_advice_for_an_unnamed_patch_does_not_finish_the_months_request(tmp_
 
 def test_the_advice_asks_for_a_task_file_whose_path_it_cannot_print(tmp_path):
     fleet = Fleet(tmp_path, 1)
-    record = patch_record.PatchRecord(patch_record.PATCHING, request="upgrade", tasks="/my site/upgrade.yml")
+    record = patch_record.PatchRecord(
+        patch_record.Attempt(patch_record.PATCHING, request="upgrade", tasks="/my site/upgrade.yml")
+    )
     fleet["a0"].disk.put(patch_record.PATH, patch_record.FILE.render(record))
     run = fleet.run("reboot", **PATCH, argv=COMMAND)
     assert "-e bcd_reboot_patch_tasks=ITS_TASK_FILE" in run.text.partition("Next:")[2]

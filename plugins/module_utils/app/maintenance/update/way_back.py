@@ -26,17 +26,17 @@ SET_ASIDE = "/boot/bad-"  # GRUB lists no image with this prefix
 def old_kernel_commands(host: Host) -> list[str]:
     """Return the commands that make it the default, or none if it is that already, or is gone. Raises StepFailed."""
     record = read_record(host)
-    if not (record.before and record.after):
+    if not (record.last.before and record.last.after):
         return _commands_to_stay(host)
-    old = record.before["kernel"]
+    old = record.last.before["kernel"]
     has_passed = running_release(host) != old and not host.exists(unverified.PATH)
     if has_passed:
         return _commands_to_stay(host)
     if not host.exists(f"/boot/vmlinuz-{old}") or next_kernel(host) == old:
         return []
     commands = _default_commands(host, old)
-    if commands and record.before["driver"] != record.after["driver"]:
-        return [*_module_commands(host, old, record.after["kernel"]), *commands]
+    if commands and record.last.before["driver"] != record.last.after["driver"]:
+        return [*_module_commands(host, old, record.last.after["kernel"]), *commands]
     return commands
 
 

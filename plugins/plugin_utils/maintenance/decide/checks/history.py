@@ -62,24 +62,24 @@ def earlier_rollout_failed(situation: Situation) -> str:
 
 def run_differs_from_unfinished_patch(situation: Situation) -> str:
     """The host's patch has failed, and this run has another one."""
-    record = situation.facts.stored.patch
-    if record.phase != PATCHING or situation.options.gives_up_patch:
+    attempt = situation.facts.stored.patch.attempt
+    if attempt.phase != PATCHING or situation.options.gives_up_patch:
         return ""
     request = situation.work.reboot.request
-    corrects_tasks = request.tasks and request.is_given and request.name == record.request
-    omits_tasks = record.tasks and record.tasks != request.tasks and not corrects_tasks
-    omits_update = record.updates_system and not request.updates_system
+    corrects_tasks = request.tasks and request.is_given and request.name == attempt.request
+    omits_tasks = attempt.tasks and attempt.tasks != request.tasks and not corrects_tasks
+    omits_update = attempt.updates_system and not request.updates_system
     if not (omits_tasks or omits_update):
         return ""
-    settings = " ".join(f"-e {setting}" for setting in record.settings_to_repeat())
-    if record.is_of_patch_playbook:
+    settings = " ".join(f"-e {setting}" for setting in attempt.settings_to_repeat())
+    if attempt.is_of_patch_playbook:
         settings = f"the playbook patch {settings}".strip()
     return sentences(PATCH_FAILED, f"This run would not finish it. First repeat its own request: {settings}.", GIVE_UP)
 
 
 def run_omits_unfinished_patch(situation: Situation) -> str:
     """The host's patch has failed, and this run has none."""
-    if situation.facts.stored.patch.phase != PATCHING or WorkKind.PATCH in situation.work.kinds:
+    if situation.facts.stored.patch.attempt.phase != PATCHING or WorkKind.PATCH in situation.work.kinds:
         return ""
     return sentences(PATCH_FAILED, "Run again with bcd_reboot_patch_tasks or bcd_reboot_update_driver.", GIVE_UP)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from .....module_utils.system.boot.reboot_causes import KERNEL
-from .....module_utils.system.maintenance.patch_record import IDLE, PatchRecord
+from .....module_utils.system.maintenance.patch_record import IDLE, CompleteDates, PatchRecord
 from .....module_utils.system.maintenance.updates import LeftOut, Updates, missing
 from ....sentences import sentences
 from ...model.facts import Facts
@@ -20,10 +20,10 @@ from ..way_back import abandoned_kernel, left_by_way_back
 
 def is_before_cutoff(facts: Facts, request: Request) -> bool:
     """Return whether the host's last complete patch is too old. Only such a host reads its updates."""
-    record = facts.stored.patch
-    patched_at = record.patched_at
-    if request.updates_system and record.system_patched_at:  # later tasks may have upgraded only the kubelet
-        patched_at = record.system_patched_at
+    dates = facts.stored.patch.complete_as_of
+    patched_at = dates.any_patch
+    if request.updates_system and dates.system_update:  # later tasks may have upgraded only the kubelet
+        patched_at = dates.system_update
     return facts.is_probed and request.has_patch and patched_at < request.cutoff
 
 
@@ -32,7 +32,7 @@ def patch_reason(facts: Facts, request: Request, reading: Reading, reboot_causes
     if not is_before_cutoff(facts, request):
         return ""
     updates = reading.updates
-    has_had_its_turn = facts.stored.patch.installed_at >= request.cutoff
+    has_had_its_turn = facts.stored.patch.last.installed_at >= request.cutoff
     if has_had_its_turn and not (updates and _can_catch_up(facts, request, updates)):
         return ""
     if updates is None:  # the site's tasks install them, or the reading has failed
@@ -44,7 +44,7 @@ def patch_reason(facts: Facts, request: Request, reading: Reading, reboot_causes
 
 def _can_catch_up(facts: Facts, request: Request, updates: Updates) -> bool:
     """Return whether another patch would bring something that the last one lacked."""
-    lacked = {name for group in missing(facts.stored.patch.left_out) for name in group["packages"]}
+    lacked = {name for group in missing(facts.stored.patch.last.left_out) for name in group["packages"]}
     if any(change["name"] in lacked for change in updates["changes"]):
         return True
     return not missing(expected_left_out(facts, request, updates))
@@ -85,9 +85,15 @@ def record_after_reading(facts: Facts, reboot: Reboot, now: int) -> PatchRecord:
     record = facts.stored.patch
     updates = reboot.reading.updates
     is_unknown = facts.error("patch") or facts.error("reboot_causes")
-    if updates is None or reboot.request_reason or record.phase != IDLE or is_unknown:
+    if updates is None or reboot.request_reason or record.attempt.phase != IDLE or is_unknown:
         return record
+    left_out = expected_left_out(facts, reboot.request, updates)
     record = record._replace(
-        left_out=expected_left_out(facts, reboot.request, updates), abandoned_kernel=abandoned_kernel(facts)
+        last=record.last._replace(left_out=left_out),
+        canary=record.canary._replace(abandoned_kernel=abandoned_kernel(facts)),
     )
-    return record if missing(record.left_out) else record._replace(patched_at=now, system_patched_at=now, reboots=())
+    if missing(left_out):
+        return record
+    return record._replace(
+        complete_as_of=CompleteDates(any_patch=now, system_update=now), requests=record.requests._replace(reboots=())
+    )

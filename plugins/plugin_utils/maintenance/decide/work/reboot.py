@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from .....module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
 from .....module_utils.system.boot.reboot_causes import KERNEL
-from .....module_utils.system.maintenance.patch_record import PATCHED, PATCHING, UNPATCHED, PatchRecord
+from .....module_utils.system.maintenance.patch_record import PATCHED, PATCHING, UNPATCHED, Attempt, PatchRecord
 from .....module_utils.system.maintenance.state import PATCH, REBOOT, RESET, ROLLOUT, Maintenance, Need
 from ....sentences import sentences
 from ...model.facts import Facts
@@ -52,9 +52,9 @@ def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False,
 def _drain_settings(request: Request, options: Options) -> list[str]:
     """Return NAME=VALUE for each variable with which a later run takes the host as this one does."""
     if not request.cutoff:
-        return request.written_into(PatchRecord(PATCHING)).settings() if request.is_given else []
+        return request.written_into(Attempt(PATCHING)).settings() if request.is_given else []
     patch = options.patch
-    settings = request.written_into(PatchRecord(PATCHING)).settings_to_repeat()
+    settings = request.written_into(Attempt(PATCHING)).settings_to_repeat()
     if request.name:
         settings.append(f"bcd_reboot_request={request.name}")
     if patch.since == request.cutoff:
@@ -74,7 +74,7 @@ def _may_end_drain(state: Maintenance, reboot: Reboot, settings: list[str]) -> b
     request = reboot.request
     if reboot.request_reason and (request.has_patch or request.name):
         return True
-    is_up_to_date = reboot.reading.updates is not None or state.records.patch.patched_at > drain.since
+    is_up_to_date = reboot.reading.updates is not None or state.records.patch.complete_as_of.any_patch > drain.since
     if request.has_patch and is_up_to_date:
         return True
     return state.owns_drain(REBOOT, settings) and drain.request in ("", request.name)
@@ -103,9 +103,9 @@ def _read_reboot(occupancy: Occupancy, reading: Reading, *, repeats_reboot: bool
 
 def _may_have_lost_patch(facts: Facts, request: Request) -> bool:
     """Return whether the host awaits the verification of a patch that this run would give to the next host."""
-    if facts.stored.patch.phase != PATCHED or facts.maintenance.has_partial_change or facts.boot.reasons:
+    if facts.stored.patch.attempt.phase != PATCHED or facts.maintenance.has_partial_change or facts.boot.reasons:
         return False
-    if facts.stored.patch.is_reboot_manual or abandoned_kernel(facts):
+    if facts.stored.patch.attempt.is_reboot_manual or abandoned_kernel(facts):
         return False
     return request.is_given and request.has_patch
 
@@ -133,7 +133,7 @@ def request_for(facts: Facts, options: Options) -> Request:
     )
     state = facts.maintenance
     is_unhealthy_in_rollout = (
-        state.has_partial_change and state.recovery_action and facts.stored.patch.phase != PATCHING
+        state.has_partial_change and state.recovery_action and facts.stored.patch.attempt.phase != PATCHING
     )
     if request.is_given and is_unhealthy_in_rollout:  # it gets only its reboot
         return Request(if_needed=True)
@@ -142,7 +142,8 @@ def request_for(facts: Facts, options: Options) -> Request:
 
 def _request_reason(facts: Facts, request: Request, reading: Reading, *, force: bool) -> str:
     """Return why this run's request, or an unfinished one, takes the host, or ""."""
-    begun = _open_record(facts)
+    record = _open_record(facts)
+    begun = record.attempt if record else None
     if begun and (begun.phase == PATCHING or begun.boot_id == facts.boot.id):
         return "An earlier run did not finish its patch."
     if force and facts.has_unverified_boot and (request.is_given or facts.nvidia.findings):
@@ -157,7 +158,7 @@ def _request_reason(facts: Facts, request: Request, reading: Reading, *, force: 
 
 
 def _new_request_reason(facts: Facts, request: Request, reading: Reading) -> str:
-    if request.name and request.name not in facts.stored.patch.finished:
+    if request.name and request.name not in facts.stored.patch.requests.finished:
         return f"A reboot is requested for {request.name}."
     causes = reboot_causes(facts)
     if causes and request.if_needed and not facts.maintenance.is_given_up:
@@ -179,7 +180,7 @@ def _open_record(facts: Facts) -> PatchRecord | None:
     record = facts.stored.patch
     if Need.PATCH in facts.maintenance.needs:
         return record
-    if record.phase == UNPATCHED and facts.stored.unverified and record.boot_id != facts.boot.id:
+    if record.attempt.phase == UNPATCHED and facts.stored.unverified and record.attempt.boot_id != facts.boot.id:
         return record
     return None
 
@@ -189,7 +190,7 @@ def _can_resume(facts: Facts, reboot: Reboot, *, force: bool) -> bool:
     state = facts.maintenance
     is_requested = bool(reboot.request_reason)
     if state.has_partial_change:  # a reboot cannot verify that, so it only recovers a GPU or repeats its own patch
-        return is_requested and bool(state.recovery_action or facts.stored.patch.phase == PATCHING)
+        return is_requested and bool(state.recovery_action or facts.stored.patch.attempt.phase == PATCHING)
     if state.is_given_up and not force:  # as the canary, it would stop its pool
         return False
     if state.begun_by in ("", REBOOT) or Need.PATCH in state.needs:

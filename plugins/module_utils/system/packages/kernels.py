@@ -6,18 +6,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from ...engine.host import Host
 from ...engine.package_lock import WAIT_SECONDS
 from ...engine.step import run
-from ..boot.next_kernel import next_kernel
-from ..kernel.modules import running_release
 from . import apt, dnf, zypper
-from .backends import backend_for
 from .model import Package, Packages, Transaction
-from .overrides import ANY_STATUS, is_excluded
+from .overrides import ANY_STATUS
 from .preview import KERNELS
 
 PURGE_KERNELS = (*zypper.NON_INTERACTIVE, "--no-refresh", "--xmlout", "purge-kernels", "--dry-run")
@@ -42,17 +39,10 @@ def kernel_release(kernel: Package, observed: Packages) -> str:
     return f"{release}+{flavour}" if is_variant else release
 
 
-def find_old_kernels(host: Host, observed: Packages, update: Transaction, exclude: Sequence[str]) -> OldKernels:
-    """The running kernel, the default one, and any that is locked or excluded stay. Without an update, all do."""
-    if not update.incoming and all(package.whole for package in observed.installed.values()):
-        return OldKernels()
-    needed = (running_release(host), next_kernel(host))
-
-    def must_stay(package: Package) -> bool:
-        if KERNELS.fullmatch(package.name) and kernel_release(package, observed) in needed:
-            return True
-        return backend_for(observed.manager).locked(observed.locks, package) or is_excluded(package, exclude)
-
+def unused_kernels(
+    host: Host, observed: Packages, update: Transaction, must_stay: Callable[[Package], bool]
+) -> OldKernels:
+    """Return the kernels that the package manager no longer wants, except for those with a package that must stay."""
     if observed.manager == "apt":
         kernels = [kernel for kernel in _unused_deb_kernels(host, observed) if not any(map(must_stay, kernel))]
         return OldKernels([package for kernel in kernels for package in kernel])

@@ -5,9 +5,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
-from fnmatch import fnmatchcase
 from uuid import uuid4
 
 from ...engine.cached_host import CachedHost
@@ -80,13 +79,6 @@ def private_index(host: Host, manager: str, folder: str) -> tuple[str, ...]:
     # With the old index, apt downloads less, and notices a changed label.
     host.apply(run(("cp", "-a", "/var/lib/apt/lists/.", f"{folder}/lists"), "Copy the package index", ok=ANY_STATUS))
     return (f"--config-file={configuration}",)
-
-
-def is_excluded(package: Package, patterns: Sequence[str]) -> bool:
-    """A pattern matches NAME or NAME-VERSION, since all of rpm's kernels have the same name."""
-    name = package.name.partition(":")[0]
-    build = f"{name}-{package.version.rpartition(':')[2]}"
-    return any(fnmatchcase(name, pattern) or fnmatchcase(build, pattern) for pattern in patterns)
 
 
 def excluding(host: Host, observed: Packages, upgrade: Upgrade, patterns: Collection[str], folder: str) -> Upgrade:

@@ -1,7 +1,10 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Apply bcd_patch_exclude to an update. A kernel or a driver stays back whole, because a part of one does not work."""
+"""Decide what an update leaves alone: the packages in bcd_patch_exclude, and the old kernels that the host needs.
+
+A kernel or a driver stays back whole, because a part of one does not work.
+"""
 
 from __future__ import annotations
 
@@ -9,17 +12,29 @@ import re
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
+from ....engine.host import Host
 from ....errors import StepFailed
 from ....nvidia.kernel_lock import is_prebuilt
 from ....nvidia.package_choice import kernel_abi
+from ....system.boot.next_kernel import next_kernel
+from ....system.kernel.modules import running_release
+from ....system.packages.backends import backend_for
+from ....system.packages.kernels import OldKernels, kernel_release, unused_kernels
 from ....system.packages.model import Package, Packages, Transaction, is_driver_version
-from ....system.packages.overrides import excluding, is_excluded
+from ....system.packages.overrides import excluding
 from ....system.packages.preview import KERNELS
 from ....system.packages.upgrade import Upgrade
 from ....system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
 
 KERNEL_PARTS = re.compile(r"(?!kernel-headers|.*-(libc|tools|perf))(linux-|kernel|proxmox-|pve-).*")
 DRIVER_PARTS = re.compile(r"nv|cuda")
+
+
+def is_excluded(package: Package, patterns: Sequence[str]) -> bool:
+    """A pattern matches NAME or NAME-VERSION, since all of rpm's kernels have the same name."""
+    name = package.name.partition(":")[0]
+    build = f"{name}-{package.version.rpartition(':')[2]}"
+    return any(fnmatchcase(name, pattern) or fnmatchcase(build, pattern) for pattern in patterns)
 
 
 def excluded_names(observed: Packages, update: Transaction, patterns: Sequence[str]) -> set[str]:
@@ -44,3 +59,17 @@ def resolve_without(resolver: Resolver, patterns: Sequence[str], folder: str) ->
     if lost := sorted(spared.intersection(resolution.transaction.outgoing)):
         raise StepFailed(f"The update would replace {', '.join(lost)}. Add the replacement to bcd_patch_exclude too.")
     return upgrade, resolution
+
+
+def find_old_kernels(host: Host, observed: Packages, update: Transaction, exclude: Sequence[str]) -> OldKernels:
+    """The running kernel, the default one, and any that is locked or excluded stay. Without an update, all do."""
+    if not update.incoming and all(package.whole for package in observed.installed.values()):
+        return OldKernels()
+    needed = (running_release(host), next_kernel(host))
+
+    def must_stay(package: Package) -> bool:
+        if KERNELS.fullmatch(package.name) and kernel_release(package, observed) in needed:
+            return True
+        return backend_for(observed.manager).locked(observed.locks, package) or is_excluded(package, exclude)
+
+    return unused_kernels(host, observed, update, must_stay)

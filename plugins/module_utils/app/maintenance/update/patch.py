@@ -13,15 +13,15 @@ from ....engine.host import Host
 from ....engine.state_files import StateFiles
 from ....system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Scope, Updates
 from ....system.packages.backends import backend_for
-from ....system.packages.kernels import OldKernels, find_old_kernels, remove_old_kernels
+from ....system.packages.kernels import OldKernels, remove_old_kernels
 from ....system.packages.model import Package, Packages, Transaction, combined
-from ....system.packages.overrides import RefreshedHost, is_excluded, private_folder, private_index
+from ....system.packages.overrides import RefreshedHost, private_folder, private_index
 from ....system.packages.probe import query_database
 from ....system.packages.upgrade import Upgrade, require_finished_dnf, upgrade_for
 from ....system.packages.upgrade_resolver import Resolver, resolver_for
 from . import reading, system
 from .driver import DriverUpdate, download_driver, follow_branch, forecast_driver
-from .exclusions import excluded_names, resolve_without
+from .exclusions import excluded_names, find_old_kernels, is_excluded, resolve_without
 from .guards import require_package_manager, require_safe_update
 from .source_keys import renewed_keys
 

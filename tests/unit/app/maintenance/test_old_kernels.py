@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.exclusions import (
+    find_old_kernels,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.distribution import Distribution
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.kernels import find_old_kernels
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.model import (
     Package,
     Packages,

@@ -93,7 +93,8 @@ def test_a_predicted_repair_ends_no_condition(monkeypatch, also):
     admin = Administrator(WholeHost(), monkeypatch)
     assert "MPSDown" not in " ".join(said(admin.converge(UNITS, check=True)))
     admin.converge(UNITS)
-    assert said(admin.converge(UNITS)) == []
+    [warning] = said(admin.converge(UNITS))
+    assert "iommu=pt is not in effect" in warning
     for service in SERVICES:
         admin.host.programs["systemctl"](admin.host, ("systemctl", "stop", service))
     if also == "lost instances":

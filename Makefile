@@ -46,9 +46,9 @@ LATEST_CORE := $(BUILD)/latest-core
 # Tests of the code that runs on managed hosts, where Ansible is not installed.
 HOST_TESTS := $(addprefix tests/unit/,formats engine system nvidia tenants trust units health holds app hosts)
 # These also drive the controller's code, which imports Ansible.
-HOST_TESTS += $(addprefix --ignore=tests/unit/,tenants/test_guards.py tenants/test_table.py units/test_null_settings.py \
+CONTROLLER_TESTS := $(addprefix tests/unit/,tenants/test_guards.py tenants/test_table.py units/test_null_settings.py \
   tenants/test_device_rules.py tenants/test_gpu_containers.py app/passes/test_rollout_views.py \
-  app/uninstall/test_uninstalled_files.py app/maintenance/test_rollback_driver.py)
+  app/uninstall/test_uninstalled_files.py app/maintenance/test_rollback_driver.py app/run/test_ignored_input.py)
 # A simulated host cannot write bytecode next to the simulator's code, so it would recompile that code on every call.
 COMPILE_SIMULATOR := compileall -q -x /test_ tests/sim tests/gpu tests/cluster
 
@@ -205,7 +205,8 @@ oldest-core: $(BUILD)/old-core/.ready  ## Part of test-slow: a few playbook test
 
 .PHONY: oldest-python
 oldest-python: $(BUILD)/host-oldest/.ready  ## Part of test-slow: the engine and whole passes on Python 3.9, without Ansible
-	@$(BUILD)/host-oldest/bin/python -m $(PYTEST) -m "$(OLDEST_PYTHON_TESTS) and not needs_ansible" $(OLDEST_PYTHON_PATHS)
+	@$(BUILD)/host-oldest/bin/python -m $(PYTEST) -m "$(OLDEST_PYTHON_TESTS) and not needs_ansible" \
+	  $(addprefix --ignore=,$(CONTROLLER_TESTS)) $(OLDEST_PYTHON_PATHS)
 
 .PHONY: portable
 portable: venv  ## Part of test-slow: the demo as an ordinary user, without namespaces or git, in a path with a space

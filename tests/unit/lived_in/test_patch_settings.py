@@ -12,7 +12,7 @@ import pytest
 from tests.gpu.fake import RELEASE
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.lived_in.maintenance import assert_done, snapshot
-from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates, system_update
+from tests.unit.lived_in.system_update import DRIVER_UPDATES, NEW_KERNEL, publish_updates, system_update
 from tests.unit.lived_in.test_way_back import fail_patch, follow
 from tests.unit.lived_in.workstation import Workstation
 
@@ -59,6 +59,43 @@ def test_an_excluded_kernel_stays_back_whole(host, site):
 
     assert host.apt.versions() == {**before, "openssl": "2"}
     assert host.kernels.running == RELEASE
+
+
+def test_the_update_of_reboot_obeys_the_exclusion_too(host, site):
+    publish_updates(host, driver=False)
+    exclusion = {"bcd_patch_exclude": [f"linux-image-{NEW_KERNEL}*"]}
+
+    run = site.run("reboot", request="2027-01", update_system=True, **exclusion)
+
+    assert_done(run)
+    assert run.stats["not_patched"] == {}
+    assert host.kernels.running == RELEASE
+    assert host.apt.versions()["openssl"] == "2"
+
+
+def test_a_reboot_without_an_update_ignores_the_exclusion(host, site):
+    system_update(host, driver=False)
+    assert_done(site.run("reboot", request="2027-01", bcd_patch_exclude=[f"linux-image-{NEW_KERNEL}*"]))
+    assert host.kernels.running == NEW_KERNEL
+
+
+@pytest.mark.parametrize(
+    ("playbook", "given"), [("patch", {}), ("reboot", {"request": "2027-01", "update_driver": True})]
+)
+def test_the_driver_stays_back_if_it_needs_an_excluded_package(host, admin, site, playbook, given):
+    """The package is no part of the driver, so only the driver's transaction shows that it would move."""
+    admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
+    before = host.apt.versions()
+    packages = host.driver_packages(DRIVER_UPDATES[580])
+    [tools] = [package for package in packages if package.name == "nvidia-utils-580"]
+    packages.remove(tools)
+    host.apt.offer([*packages, tools._replace(depends=f"{tools.depends}, openssl (>= 2)")])
+
+    assert not site.run(playbook, bcd_patch_exclude=["openssl"], **given).has_failed
+
+    assert host.apt.versions() == before
+    assert not site.run(playbook, **{**given, "request": "2027-02"}).has_failed
+    assert host.machine.loaded == DRIVER_UPDATES[580]
 
 
 def test_an_excluded_kernel_does_not_boot_although_it_is_installed(host, site):

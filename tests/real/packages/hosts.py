@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_dri
 from tests.real.packages.managers import driver_versions, kernel_module
 from tests.unit.fakes import promises
 from tests.unit.fakes.driver_machine import STAMP, DriverMachine
-from tests.unit.fakes.driver_packages import find
+from tests.unit.fakes.fake_host import find_file
 
 ZYPP_CONF = "/etc/zypp/zypp.conf"
 CHANGES_PACKAGES = {"install", "swap", "remove", "purge"}
@@ -43,7 +43,7 @@ def attach(host, manager, on_change=lambda installed: None):
         argv = tuple(re.sub(r"\{([\w.]+)\}$", r"/tmp/\1", word) if question.files else word for word in question.argv)
         return program(host, argv) if question.files else host.ask(argv)
 
-    host.programs.update(dict.fromkeys(manager.programs, program), find=find)
+    host.programs.update(dict.fromkeys(manager.programs, program), find=find_file)
     host.answer = answer
     _share_files(host, manager, program)
     if manager.name == "zypper":

@@ -24,7 +24,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.toml imp
 from tests.gpu.fake import GpuHost, nvidia_ctk
 from tests.gpu.fake_systemd import systemctl as gpu_systemctl
 from tests.gpu.model import Machine
-from tests.unit.fakes.fake_host import FakeHost
+from tests.unit.fakes.fake_host import FakeHost, find_file
+from tests.unit.fakes.package_machine import APT, Shelf
 from tests.unit.fakes.shown_units import shown_units
 
 Table = dict[str, Any]
@@ -33,6 +34,7 @@ CONFIG = "/etc/containerd/config.toml"
 DROP_IN = "/etc/containerd/conf.d/99-zz-bcd.toml"
 BEFORE = "/var/lib/bcd-hostconfig/containerd-before.json"
 SOCKET, VERSION = "/run/containerd/containerd.sock", "/runtime.v1.RuntimeService/Version"
+PACKAGE, BUILD = "nvidia-container-toolkit", "1.18.1-1"
 DAEMON = "/etc/docker/daemon.json"
 RUNTIME = "/etc/nvidia-container-runtime/config.toml"
 SPEC = "/etc/cdi/nvidia.json"
@@ -99,8 +101,8 @@ class ContainerHost(GpuHost):
         self.journal: list[str] = []
         self.put("/etc/os-release", 'ID=debian\nVERSION_ID="12"\nVERSION_CODENAME=bookworm\n')
         self.put("/proc/sys/kernel/arch", "x86_64\n")
-        self.offered = "1.18.1-1"  # of the toolkit, in apt's index
-        self.programs.update({"stat": stat, "systemctl": systemctl, "journalctl": journalctl, **APT})
+        self.shelf = Shelf({PACKAGE: [BUILD]}, ignores_sources=True)
+        self.programs.update({"stat": stat, "systemctl": systemctl, "journalctl": journalctl, "find": find_file, **APT})
         programs = {"containerd": containerd, "docker": dockerd, "crio": silent, "podman": silent}
         for name in self.versions:
             self.programs["dockerd" if name == "docker" else name] = programs[name]
@@ -113,8 +115,19 @@ class ContainerHost(GpuHost):
         if toolkit:
             self.unpack()
 
+    def come(self, package: str, version: str) -> None:
+        """Install a package, as apt does or somebody else would."""
+        self.shelf.add(package, version)
+        self.bring(package)
+
+    def bring(self, package: str) -> None:
+        """Add the files, programs and services of a package."""
+        if package == PACKAGE:
+            self.unpack(refresh=True)
+
     def unpack(self, refresh: bool = False) -> None:
         """Install the toolkit, with nvidia-cdi-refresh or from before it."""
+        self.shelf.installed.setdefault(PACKAGE, BUILD)
         self.programs["nvidia-ctk"] = nvidia_ctk
         self.put("/usr/bin/nvidia-ctk", "")
         if self.text(RUNTIME) is None:
@@ -392,37 +405,6 @@ def journalctl(host: FakeHost, _argv: tuple[str, ...]) -> Answer:
     return Answer(0, "".join(f"{line}\n" for line in of(host).journal))
 
 
-# -- apt
-
-
-def find(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    """find PATH -mmin -N: the path, when it is there."""
-    return Answer(0, f"{argv[1]}\n") if argv[1] in host.files else Answer(1, "", "find: no such file\n")
-
-
-def dpkg_query(host: FakeHost, _argv: tuple[str, ...]) -> Answer:
-    """The toolkit, when it is installed."""
-    there = "nvidia-ctk" in host.programs
-    return Answer(0 if there else 1, f"ii |{PACKAGE}|{of(host).offered}\n" if there else "")
-
-
-def apt_cache(host: FakeHost, _argv: tuple[str, ...]) -> Answer:
-    """What the index offers of the toolkit."""
-    offered = of(host).offered
-    return Answer(0, f" {PACKAGE} | {offered} | https://nvidia.example stable Packages\n" if offered else "")
-
-
-def apt_get(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    """apt-get update, and install, also on paper."""
-    if "install" in argv and "-s" in argv:
-        return Answer(0, f"Inst {PACKAGE} ({of(host).offered} x [amd64])\n")
-    if "install" in argv:
-        of(host).unpack(refresh=of(host).offered >= "1.18")
-    return Answer(0, "")
-
-
-PACKAGE = "nvidia-container-toolkit"
-APT = {"find": find, "dpkg-query": dpkg_query, "apt-cache": apt_cache, "apt-get": apt_get}
 ENVIRONMENT = """# This file can be used to override the configuration of the
 #   nvidia-ctk cdi generate
 # command.

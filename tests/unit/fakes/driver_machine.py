@@ -11,12 +11,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from tests.unit.fakes.fake_host import FakeHost, Program
-from tests.unit.fakes.package_machine import Shelf
+from tests.unit.fakes.deb_apt import JOURNAL
+from tests.unit.fakes.fake_host import FakeHost, Killed, Program, find_file
+from tests.unit.fakes.package_machine import APT, Shelf, dnf, rpm, zypper, zypper_without_locks
 from tests.unit.fakes.shown_units import shown_units
 
 KERNEL = "6.8.0-88-generic"
@@ -47,6 +47,11 @@ KERNELS = {
     "sles": "6.4.0-150600.23.47-default",
 }
 MANAGERS = {"ubuntu": "apt", "debian": "apt", "rocky9": "dnf", "rocky10": "dnf", "sles": "zypper", "arch": ""}
+PACKAGE_PROGRAMS = {
+    "apt": APT,
+    "dnf": {"rpm": rpm, "dnf": dnf},
+    "zypper": {"rpm": rpm, "zypper": zypper, "env": zypper_without_locks},
+}
 Repo = Mapping[str, tuple[str, ...]]
 
 
@@ -126,7 +131,7 @@ class DriverMachine(FakeHost):
         self.packages: dict[str, str] = {}
         self.held: set[str] = set()
         self.broken: set[str] = set()  # unpacked, and not configured
-        self.killed_after = 0  # packages of a transaction, for once
+        self.killed_after = 0  # so many packages, dpkg dies
         self.loaded: dict[str, str] = {}  # module -> what stands below it
         self.running = ""  # of the loaded driver: "580.95.05 open"
         self.module_files: dict[str, str] = {}  # by kernel release
@@ -203,15 +208,21 @@ class DriverMachine(FakeHost):
 
     @property
     def shelf(self) -> Shelf:
-        """This host's packages, as the dnf and zypper of package_machine take them."""
-        shelf = Shelf(self.repo)
+        """This host's packages, as the package managers of package_machine take them."""
+        shelf = Shelf(self.repo, ignores_sources=True)
         shelf.installed, shelf.held, shelf.streams = self.packages, self.held, self.streams
+        shelf.broken = self.broken
         kmods = ("kmod-nvidia-open-dkms", "kmod-nvidia-latest-dkms")
         shelf.conflicts = {kmods[0]: kmods[1:], kmods[1]: kmods[:1]}
         return shelf
 
     def come(self, name: str, version: str) -> None:
         self.unpack(name, version)
+        self.killed_after -= 1
+        if self.killed_after == 0:
+            self.broken.add(name)
+            self.put(f"{JOURNAL}/0001", "")
+            raise Killed(f"dpkg: {name}")
 
     def unpack(self, name: str, version: str) -> None:
         """What a package brings to the disk."""
@@ -348,8 +359,6 @@ def _files(distribution: str, gpus: tuple[str, ...]) -> dict[str, str]:
 
 
 def _programs(manager: str) -> dict[str, Program]:
-    from tests.unit.fakes import driver_packages
-
     tool = "update-initramfs" if manager == "apt" else "dracut"
     return {
         "modprobe": modprobe,
@@ -357,7 +366,8 @@ def _programs(manager: str) -> dict[str, Program]:
         "modinfo": modinfo,
         "systemctl": systemctl,
         tool: initramfs,
-        **driver_packages.PROGRAMS.get(manager, {}),
+        "find": find_file,
+        **PACKAGE_PROGRAMS.get(manager, {}),
     }
 
 
@@ -443,8 +453,3 @@ def systemctl(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     elif verb == "stop":
         host.stop(service)
     return Answer(0, "")
-
-
-def matching(names: Iterable[str], globs: Iterable[str]) -> list[str]:
-    """The names that are, or fit, one of the globs."""
-    return sorted({name for name in names for glob in globs if fnmatchcase(name, glob)})

@@ -34,6 +34,11 @@ def remove_tree(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     return Answer(0, "")
 
 
+def find_file(host: FakeHost, argv: tuple[str, ...]) -> Answer:
+    """`find PATH TEST...`, where every test holds."""
+    return Answer(0, f"{argv[1]}\n") if argv[1] in host.files else Answer(1, "", "find: no such file\n")
+
+
 class FakeHost(Host):
     """A host that tests set up and inspect through its attributes.
 

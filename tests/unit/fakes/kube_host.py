@@ -34,7 +34,7 @@ from tests.gpu.model import Machine
 from tests.unit.fakes import container_host, kube_https
 from tests.unit.fakes.container_host import ContainerHost
 from tests.unit.fakes.fake_host import FakeHost, Killed
-from tests.unit.fakes.package_machine import PackageHost, Shelf, apt_host
+from tests.unit.fakes.package_machine import Shelf
 from tests.unit.fakes.package_sources import KEY, Repository
 
 UNIT = "kubelet.service"
@@ -109,24 +109,21 @@ class KubeHost(ContainerHost):
         if machine.library is None:
             del self.programs["nvidia-smi"]
         self.worker = HostWorker(self)
-        shelf = Shelf({name: list(versions) for name, versions in OFFERED.items()})
-        self.apt: PackageHost = apt_host(shelf, "debian", on_install=lambda _apt, package: self.bring(package))
-        for program in ("dpkg-query", "apt-cache", "apt-get", "apt-mark", "dpkg"):
-            self.programs[program] = _of_apt
+        self.shelf = Shelf({name: list(versions) for name, versions in OFFERED.items()})
         self.programs.update({"systemctl": systemctl, "journalctl": journalctl, "modprobe": modprobe})
         self.programs.update(
             {"swapoff": swapoff, "swapon": swapon, "rm": rm, "grep": grep, "losetup": nothing, "mount": nothing}
         )
         for package in KUBE if installed else ():
-            self.apt.come(package, f"{version}-1.1")
+            self.come(package, f"{version}-1.1")
         if containerd:
-            self.apt.come("containerd", f"{containerd}~ds1-6+b4")
+            self.come("containerd", f"{containerd}~ds1-6+b4")
         for minor in range(24, 41):
             address = f"https://pkgs.k8s.io/core:/stable:/v1.{minor}/deb"
             self.sites[f"{address}/Release.key"] = Answer(200, KEY, "OK")
             own = [version] if version.startswith(f"1.{minor}.") else []
             carried = {name: [f"{one}-1.1" for one in (f"1.{minor}.0", *own)] for name in KUBE}
-            shelf.net[address] = Repository(carried)
+            self.shelf.net[address] = Repository(carried)
 
     # -- what tests ask and do
 
@@ -403,13 +400,6 @@ def containerd(host: FakeHost, argv: tuple[str, ...]) -> Answer:
         of(host).running.add("containerd")
         return Answer(0, "")
     return container_host.containerd(host, argv)
-
-
-def _of_apt(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    """apt over the shelf, and the repositories that the files of this host name."""
-    apt = of(host).apt
-    apt.files, apt.links = host.files, host.links
-    return apt.programs[argv[0]](apt, argv)
 
 
 def rm(host: FakeHost, argv: tuple[str, ...]) -> Answer:

@@ -16,7 +16,8 @@ from typing import Optional
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.sim import previews
-from tests.unit.fakes import package_sources
+from tests.unit.fakes import deb_apt, package_sources
+from tests.unit.fakes.driver_archives import Deb
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.package_sources import Repository
 
@@ -38,11 +39,12 @@ class Shelf:
     `carried` becomes the index at a refresh, and what those of `net` carry (repositories by address) which a file of
     the host names. `conflicts` are names that go when one comes; `exact` what a package depends on at its own version;
     `streams` of the dnf module nvidia-driver map to the marks that a listing shows; `needs_stream` says which stream a
-    package is only offered by.
+    package is only offered by. With `ignores_sources`, apt does not read the host's source files.
     """
 
-    def __init__(self, carried: dict[str, list[str]], fresh: bool = True) -> None:
+    def __init__(self, carried: dict[str, list[str]], fresh: bool = True, ignores_sources: bool = False) -> None:
         self.carried = carried
+        self.ignores_sources = ignores_sources
         self.index = {name: list(versions) for name, versions in carried.items()} if fresh else {}
         self.fresh = fresh
         self.installed: dict[str, str] = {}
@@ -58,6 +60,11 @@ class Shelf:
         self.lies = False  # exit 0, nothing done
         self.net: dict[str, Repository] = {}
         self.read: set[str] = set()  # the addresses whose index is there
+
+    def add(self, name: str, version: str) -> None:
+        self.installed[name] = version
+        self.broken.discard(name)
+        self.left.pop(name, None)
 
     def refresh(self, whole: bool) -> None:
         """Take what was read into the index, and all that is `carried` too."""
@@ -86,9 +93,7 @@ class PackageHost(FakeHost):
 
     def come(self, name: str, version: str) -> None:
         """Install a package as somebody else would."""
-        self.shelf.installed[name] = version
-        self.shelf.broken.discard(name)
-        self.shelf.left.pop(name, None)
+        self.shelf.add(name, version)
         if name in self.shelf.conffiles:
             self.put(*self.shelf.conffiles[name])
         if self.on_install:
@@ -111,169 +116,63 @@ def age(host: PackageHost) -> None:
     host.shelf.fresh = False
 
 
+def _transact(host: FakeHost, come: dict[str, str], gone: list[str]) -> None:
+    shelf = of(host)
+    if shelf.lies:
+        return
+    for name in gone:
+        shelf.installed.pop(name, None)
+        shelf.held.discard(name)
+    for name, version in come.items():
+        host.come(name, version)
+
+
 # -- apt
 
 
 def apt_host(shelf: Shelf, distribution: str = "ubuntu", on_install: Installing = None) -> PackageHost:
     """A host of the Debian family."""
     host = PackageHost(shelf, distribution, on_install)
-    host.programs.update(
-        {"dpkg-query": dpkg_query, "apt-cache": apt_cache, "apt-get": apt_get, "apt-mark": apt_mark, "dpkg": dpkg}
-    )
+    host.programs.update(APT)
     return host
 
 
-def dpkg_query(host: FakeHost, argv: tuple[str, ...]) -> Answer:
+def apt(host: FakeHost, argv: tuple[str, ...]) -> Answer:
+    """Run a program of `deb_apt` on the host's shelf."""
     shelf = of(host)
-    globs = argv[4:] if argv[1] == "-W" else ("*",)
-    rows, unknown = [], False
-    for glob in globs:
-        names = [name for name in sorted(shelf.installed) if fnmatchcase(name, glob)]
-        unknown = unknown or (not names and argv[1] == "-W")
-        for name in names:
-            state = ("h" if name in shelf.held else "i") + ("F" if name in shelf.broken else "i")
-            rows.append(f"{state} |{name}|{shelf.installed[name]}\n")
-        left = [name for name in sorted(shelf.left) if fnmatchcase(name, glob)]
-        rows += [f"rc |{name}|{shelf.left[name]}\n" for name in left]
-    err = "dpkg-query: no packages found matching something\n" if unknown else ""
-    return Answer(1 if unknown else 0, "".join(dict.fromkeys(rows)), err)
-
-
-def apt_cache(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    shelf = of(host)
-    broken = package_sources.conflict(host)
-    if broken:
-        return broken
-    if argv[1] == "show":
-        out = ""
-        for spec in argv[2:]:
-            name, _equals, version = spec.partition("=")
-            depends = ", ".join(f"{below} (= {version})" for below in shelf.exact.get(name, ()))
-            out += (
-                f"Package: {name}\nVersion: {version}\n{f'Depends: {depends}' if depends else ''}\nDescription: x\n\n"
-            )
-        return Answer(0, out)
-    where = "http://archive.example/ubuntu noble/restricted amd64 Packages"
-    rows = [f"{name:>30} | {version} | {where}\n" for name in argv[2:] for version in shelf.index.get(name, [])[::-1]]
-    return Answer(0, "".join(rows))
-
-
-def apt_get(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    shelf = of(host)
-    broken = package_sources.conflict(host)
-    if broken:
-        return broken
-    if "update" in argv:
-        answer = package_sources.apt_update(host, argv, shelf.net, shelf.read)
+    reads_index = argv[0] in ("apt-get", "apt-cache")
+    if reads_index and not shelf.ignores_sources and (refusal := package_sources.conflict(host)):
+        return refusal
+    if argv[-1] == "update":
+        answer = (
+            Answer(0, "") if shelf.ignores_sources else package_sources.apt_update(host, argv, shelf.net, shelf.read)
+        )
         shelf.refresh(whole="SourceList" not in " ".join(argv))
         return answer
-    if "--download-only" in argv or "clean" in argv:
-        return Answer(0, "")
-    return _purge(host, argv) if "purge" in argv else _apt_install(host, argv)
+
+    def store(versions: dict[str, str]) -> None:
+        come = {name: it.version for name, it in tool.installed.items() if shelf.installed.get(name) != it.version}
+        shelf.left = {name: package.version for name, package in tool.left.items()}
+        _transact(host, come, [name for name in shelf.installed if name not in versions])
+
+    offered = (_deb(shelf, name, version) for name, versions in shelf.index.items() for version in versions)
+    tool = deb_apt.Apt(host, offered if reads_index else (), on_change=store)
+    tool.installed = {name: _deb(shelf, name, version) for name, version in shelf.installed.items()}
+    tool.left = {name: _deb(shelf, name, version) for name, version in shelf.left.items()}
+    tool.held, tool.broken, tool.locked = shelf.held, shelf.broken, shelf.locked
+    return tool.programs[argv[0]](host, argv)
 
 
-def _purge(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    shelf = of(host)
-    for name in argv[argv.index("purge") + 1 :]:
-        assert name in shelf.left, name
-        del shelf.left[name]
-        host.files.pop(shelf.conffiles[name][0])
-    return Answer(0, "")
+APT = dict.fromkeys(deb_apt.PROGRAMS, apt)
 
 
-def _apt_install(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    shelf = of(host)
-    on_paper = "-s" in argv
-    if shelf.locked and not on_paper:
-        return Answer(100, "", f"E: Could not get lock /var/lib/dpkg/lock-frontend. It is held by {shelf.locked}\n")
-    if any(name.isdigit() for name in host.names("/var/lib/dpkg/updates")) and not on_paper:
-        return Answer(100, "", "E: dpkg was interrupted, you must manually run 'dpkg --configure -a'\n")
-    come, gone, problem = _resolve(shelf, argv[argv.index("install") + 1 :], "--ignore-hold" in argv)
-    if problem:
-        unmet = f"The following packages have unmet dependencies:\n {problem}\n"
-        return Answer(100, "", f"E: {problem}\n") if problem.startswith("Version") else Answer(100, unmet, HELD_BROKEN)
-    if any(_is_older(shelf, *one) for one in come.items()) and "--allow-downgrades" not in argv:  # on paper too
-        return Answer(100, "The following packages will be DOWNGRADED:\n", DOWNGRADED)
-    if on_paper:
-        lines = [f"Remv {name} [{shelf.installed[name]}]" for name in gone]
-        olds = {name: f" [{version}]" for name, version in shelf.installed.items()}
-        lines += [f"Inst {name}{olds.get(name, '')} ({version} x:1/y [amd64])" for name, version in come.items()]
-        return Answer(0, "NOTE: This is only a simulation!\n" + "".join(f"{line}\n" for line in lines))
-    touched = shelf.held & {*come, *gone}
-    if touched and "--allow-change-held-packages" not in argv:
-        result = "E: Held packages were changed and -y was used without --allow-change-held-packages.\n"
-        return Answer(100, "", result)
-    _transact(host, come, gone)
-    return Answer(0, "")
-
-
-DOWNGRADED = "E: Packages were downgraded and -y was used without --allow-downgrades.\n"
-HELD_BROKEN = "E: Unable to correct problems, you have held broken packages.\n"
-
-
-def _is_older(shelf: Shelf, name: str, version: str) -> bool:
-    """Whether a version comes before the installed one on the shelf, which has the oldest first."""
-    known = shelf.index[name]
-    have = shelf.installed.get(name, "")
-    return have in known and known.index(version) < known.index(have)
-
-
-def _resolve(shelf: Shelf, specs: tuple[str, ...], free: bool) -> tuple[dict[str, str], list[str], str]:
-    """As apt does: the newest of each dependency that is not named, and no conflict resolved against a hold."""
-    come: dict[str, str] = {}
-    gone = [spec[:-1] for spec in specs if spec.endswith("-")]
-    for spec in specs:
-        name, _equals, version = spec.partition("=")
-        if spec.endswith("-"):
-            continue
-        if name not in shelf.index or (version and version not in shelf.index[name]):
-            return {}, [], f"Version '{version}' for '{name}' was not found"
-        come[name] = version or shelf.index[name][-1]
-    for name in list(come):
-        for below in shelf.exact.get(name, ()):
-            have = come.get(below) or shelf.installed.get(below)
-            if have != come[name]:
-                picked = come.get(below) or shelf.index[below][-1]
-                if picked != come[name]:
-                    return {}, [], f"{name} : Depends: {below} (= {come[name]}) but {picked} is to be installed"
-                come[below] = picked
-    for name in come:
-        for other in shelf.conflicts.get(name, ()):
-            if other in shelf.installed and other not in gone:
-                if other in shelf.held and not free:
-                    return {}, [], f"{name} : Conflicts: {other} but it is to be installed"
-                gone.append(other)
-                gone += [above for above, belows in shelf.exact.items() if other in belows and above in shelf.installed]
-    changed = {name: version for name, version in come.items() if shelf.installed.get(name) != version}
-    return changed, list(dict.fromkeys(gone)), ""
-
-
-def _transact(host: FakeHost, come: dict[str, str], gone: list[str]) -> None:
-    shelf = of(host)
-    if shelf.lies:
-        return
-    for name in gone:
-        version = shelf.installed.pop(name, None)
-        shelf.held.discard(name)
-        if version and name in shelf.conffiles:
-            shelf.left[name] = version
-    for name, version in come.items():
-        host.come(name, version)
-
-
-def apt_mark(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    shelf = of(host)
-    if argv[1] in ("hold", "unhold"):
-        (shelf.held.update if argv[1] == "hold" else shelf.held.difference_update)(argv[2:])
-    return Answer(0, "")
-
-
-def dpkg(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    assert argv[-2:] == ("--configure", "-a"), argv
-    of(host).broken.clear()
-    for name in host.names("/var/lib/dpkg/updates"):
-        host.files.pop(f"/var/lib/dpkg/updates/{name}")
-    return Answer(0, "")
+def _deb(shelf: Shelf, name: str, version: str) -> Deb:
+    depends = ", ".join(f"{below} (= {version})" for below in shelf.exact.get(name, ()))
+    package = Deb(name, version, depends, fields={"Conflicts": ", ".join(shelf.conflicts.get(name, ()))})
+    if name not in shelf.conffiles:
+        return package
+    path, text = shelf.conffiles[name]
+    return package._replace(files={path: text, deb_apt.CONFFILES: path})
 
 
 # -- rpm
@@ -513,6 +412,13 @@ def _solvable(status: str, name: str, edition: str, repository: str) -> str:
         f'<solvable status="{status}" name="{name}" kind="package" edition="{edition}" arch="x86_64" '
         f'repository="{repository}"/>\n'
     )
+
+
+def _is_older(shelf: Shelf, name: str, version: str) -> bool:
+    """Whether a version comes before the installed one on the shelf, which has the oldest first."""
+    known = shelf.index[name]
+    have = shelf.installed.get(name, "")
+    return have in known and known.index(version) < known.index(have)
 
 
 def _zypper_install(host: FakeHost, argv: tuple[str, ...], specs: list[str], has_locks: bool) -> Answer:

@@ -9,7 +9,6 @@ boot_machines and apt from package_machine. It adds the effects of installing ea
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
@@ -19,7 +18,7 @@ from tests.gpu.model import Machine
 from tests.unit.fakes import boot_machines, package_machine
 from tests.unit.fakes.container_host import ContainerHost
 from tests.unit.fakes.fake_host import FakeHost
-from tests.unit.fakes.package_machine import PackageHost, Shelf, apt_host
+from tests.unit.fakes.package_machine import Shelf
 
 VERSION = "550.163.01"
 BUILD = "-0ubuntu0.24.04.1"
@@ -72,7 +71,7 @@ UNITS: dict[str, Any] = {
 
 
 class WholeHost(ContainerHost):
-    """The combined host. `apt` holds its packages.
+    """The combined host. `shelf` holds its packages.
 
     With `fresh`, the package index was refreshed a minute ago. Without `switched`, the board has no NVSwitches.
     """
@@ -84,7 +83,7 @@ class WholeHost(ContainerHost):
         self._furnish(fresh)
 
     def _furnish(self, fresh: bool) -> None:
-        self.apt: PackageHost = apt_host(Shelf(OFFERED, fresh), on_install=lambda _apt, name: self.bring(name))
+        self.shelf = Shelf(OFFERED, fresh, ignores_sources=True)
         if fresh:
             self.put(package_machine.STAMP, "The package index was refreshed when this file was written.\n")
         booted = boot_machines.machine("grub")
@@ -101,8 +100,6 @@ class WholeHost(ContainerHost):
             self.programs.pop(name, None)
         self.programs.update(booted.programs)
         self.programs.update({"modprobe": load, "update-initramfs": rebuild, "lsinitramfs": inside})
-        for name in ("dpkg-query", "apt-cache", "apt-get", "apt-mark"):
-            self.programs[name] = _of_apt(self.apt.programs[name])
 
     def sync(self) -> None:
         """On an NVSwitch board, the GPUs join the fabric while Fabric Manager runs."""
@@ -138,16 +135,6 @@ def without_driver(gpus: int) -> Machine:
     machine.unload()
     machine.library = machine.disk = None
     return machine
-
-
-def whole(host: FakeHost) -> WholeHost:
-    """Narrow the type of `host` to `WholeHost`."""
-    assert isinstance(host, WholeHost)
-    return host
-
-
-def _of_apt(program: Callable[[FakeHost, tuple[str, ...]], Answer]) -> Callable[[FakeHost, tuple[str, ...]], Answer]:
-    return lambda host, argv: program(whole(host).apt, argv)
 
 
 def load(host: FakeHost, argv: tuple[str, ...]) -> Answer:

@@ -18,10 +18,10 @@ class WholeWorker(WholeHost, KubeHost):
     def __init__(self, cluster: Cluster) -> None:
         self.switched = True
         KubeHost.__init__(self, cluster, machine=without_driver(2), files={**FRESH, **NVSWITCH, **BARE})
-        installed = self.apt.shelf.installed
+        installed = self.shelf.installed
         self._furnish(fresh=False)
         for package in (*KUBE, "containerd"):
-            self.apt.come(package, installed[package])
+            self.come(package, installed[package])
         self.programs["modprobe"] = _modprobe
 
     def bring(self, package: str) -> None:

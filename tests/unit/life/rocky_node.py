@@ -35,8 +35,6 @@ def repository(*versions):
 
 
 class RockyNode(SlurmNode):
-    shelf = None
-
     def __init__(self, folder):
         super().__init__(folder)
         for program in (*self.apt.programs, "update-initramfs"):
@@ -55,7 +53,7 @@ class RockyNode(SlurmNode):
         self._follow_packages({})
 
     def version_of(self, pattern):
-        if self.shelf is None:
+        if "dnf" not in self.programs:
             return super().version_of(pattern)
         if pattern.startswith("nvidia-driver-pinning-"):  # the enabled stream does that job
             return "[e]" in self.shelf.streams[f"{pattern[-3:]}-open"]

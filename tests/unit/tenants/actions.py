@@ -170,8 +170,8 @@ def with_driver(switched=False):
 
 def install_driver(request, host=None):
     host = host or with_driver()
-    host.apt.shelf.index["nvidia-headless-580-server-open"] = [f"580.95.05{BUILD}"]
-    host.apt.shelf.index["nvidia-utils-580-server"] = host.apt.shelf.index["nvidia-compute-utils-580-server"] = [
+    host.shelf.index["nvidia-headless-580-server-open"] = [f"580.95.05{BUILD}"]
+    host.shelf.index["nvidia-utils-580-server"] = host.shelf.index["nvidia-compute-utils-580-server"] = [
         f"580.95.05{BUILD}"
     ]
     yield tenants_of(host, request)
@@ -202,14 +202,14 @@ def reload_module(request):
 def stop_fabric_manager(request):
     """On Ubuntu, Fabric Manager's package depends on one exact driver, so apt removes it with that driver."""
     host = with_driver(switched=True)
-    host.apt.shelf.conflicts["nvidia-utils-580-server"] = (FABRIC_MANAGER,)
-    host.apt.shelf.index["nvidia-fabricmanager-580"] = [f"580.95.05{BUILD}"]
+    host.shelf.conflicts["nvidia-utils-580-server"] = (FABRIC_MANAGER,)
+    host.shelf.index["nvidia-fabricmanager-580"] = [f"580.95.05{BUILD}"]
     return install_driver(request, host)
 
 
 def restart_fabric_manager(request):
     host = with_driver(switched=True)
-    host.apt.shelf.installed[FABRIC_MANAGER] = f"550.144.03{BUILD}"
+    host.shelf.installed[FABRIC_MANAGER] = f"550.144.03{BUILD}"
     yield tenants_of(host, request)
     yield attempt(host, "fabric-manager", {}, f"{FABRIC_MANAGER}={VERSION}")
 

@@ -388,7 +388,7 @@ def test_a_postponed_driver_change_leaves_the_package_locks(request):
     tenants = next(steps)
     tenants.process()
     assert not next(steps)[0]
-    assert actions.FABRIC_MANAGER in tenants.host.apt.shelf.held
+    assert actions.FABRIC_MANAGER in tenants.host.shelf.held
     tenants.card.processes.clear()
     assert actions.attempt(tenants.host, "nvidia-driver", {"branch": "580"}, "apt-mark unhold")[0]
 

@@ -59,7 +59,7 @@ def live_values(host: Any) -> dict[str, Any]:
     if isinstance(host, (WholeHost, KubeHost)):
         values["services"] = {unit for unit, state in host.services.state.items() if state == "active"}
         values["containerd"] = (host.running, list(host.restarts))
-        values["packages"] = dict(host.apt.shelf.installed)
+        values["packages"] = dict(host.shelf.installed)
     if isinstance(host, WholeHost):
         values["gpus"] = [repr(vars(card)) for card in host.machine.cards]
         values["mps"] = repr(host.machine.mps)
@@ -118,7 +118,7 @@ def test_a_host_that_bcd_configured_returns_its_section() -> None:
 def test_a_gpu_host_that_was_configured_by_hand() -> None:
     host = gpu_host(**{"gpu-sharing": None})
     forget_bcd(host)
-    host.apt.shelf.held.clear()
+    host.shelf.held.clear()
     host.machine.cards[1].power = 400
     first, second = ({"pci": card.pci} for card in host.machine.cards)
     units, _notes = adopt(host)
@@ -154,7 +154,7 @@ def test_a_driver_is_held_only_if_its_packages_are(is_held: bool) -> None:
     host = gpu_host(**{"nvidia-driver": {"branch": "550", "hold": True}, "gpu-sharing": None})
     forget_bcd(host)
     if not is_held:
-        host.apt.shelf.held.clear()
+        host.shelf.held.clear()
     units, notes = adopt(host)
     assert units["nvidia-driver"].get("hold") is (True if is_held else None)
     assert "nvidia-driver" not in notes

@@ -28,10 +28,10 @@ from tests.unit.fakes.container_host import (
     RUNTIME,
     SPEC,
     ContainerHost,
-    apt_get,
 )
 from tests.unit.fakes.container_host import PACKAGE as TOOLKIT
 from tests.unit.fakes.fake_host import FakeHost, Killed
+from tests.unit.fakes.package_machine import Shelf, apt
 from tests.unit.fakes.promises import (
     a_kill_loses_nothing,
     check_is_truthful,
@@ -147,7 +147,7 @@ def test_the_containerd_of_rke2_and_k3s_is_left_alone(distribution: str, runtime
 
 def test_a_toolkit_that_no_repository_offers_is_a_failed_step() -> None:
     host = everything()
-    host.offered = ""
+    host.shelf = Shelf({})
     failed = converge_unit(UNIT, host, {})
     assert failed.failure is not None
     assert failed.failure.retryable is True
@@ -166,10 +166,11 @@ class Dpkg:
 
     def apt(self, host: FakeHost, argv: tuple[str, ...]) -> Answer:
         if "install" not in argv or "-s" in argv:
-            return apt_get(host, argv)
+            return apt(host, argv)
         self.installs += 1
-        apt_get(host, argv)
+        apt(host, argv)
         if self.installs == 1:
+            del host.shelf.installed[TOOLKIT]
             self.states = dict(self.left)
             raise Killed("apt-get")
         self.states[TOOLKIT] = "i"

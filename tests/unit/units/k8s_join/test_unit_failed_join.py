@@ -315,7 +315,7 @@ def test_one_pin_of_a_bundle_is_enough(cluster: Cluster) -> None:
 
 def test_while_the_packages_wait_for_their_repository_nothing_is_joined(cluster: Cluster) -> None:
     host = KubeHost(cluster, installed=False)
-    net = host.apt.shelf.net
+    net = host.shelf.net
     gone = {address: net.pop(address) for address in list(net)}
     done = passed(host)
     assert done.state == "progressing"

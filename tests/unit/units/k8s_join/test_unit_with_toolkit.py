@@ -39,7 +39,7 @@ def machine(cluster: Cluster) -> KubeHost:
     """Two GPUs with their driver, the toolkit's and Kubernetes' packages, swap, and nothing set up."""
     host = KubeHost(cluster, machine=Machine.from_products(["NVIDIA H100 80GB HBM3"] * 2, "550.163.01"))
     host.unpack()
-    host.apt.come("nvidia-container-toolkit", "1.18.1-1")
+    host.come("nvidia-container-toolkit", "1.18.1-1")
     host.swap_on()
     return host
 

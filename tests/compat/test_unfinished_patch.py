@@ -1,0 +1,47 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The command in a host's status finishes the update that a release has left in the middle."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.compat.test_maintenance import HOST, follow_status
+from tests.compat.versions import RELEASES, simulated
+from tests.sim import slurm
+from tests.sim.few_hosts import build
+from tests.sim.test_patch import NEW, OUTDATED
+
+pytestmark = pytest.mark.matrix
+
+V1_4, V1_5 = RELEASES[5:7]
+RECIPE = {"bcd_reboot_request": "may", "bcd_reboot_update_system": True}
+
+
+def patch_record(host):
+    return json.loads(host.read("/var/lib/bcd-hostconfig/patch.json"))
+
+
+@pytest.mark.parametrize(("stage", "phase"), [("Updating the system", "patching"), ("Rebooting", "patched")])
+@pytest.mark.parametrize(
+    ("release", "playbook", "variables"),
+    [(V1_4, "reboot", RECIPE), (V1_5, "reboot", RECIPE), (V1_5, "patch", {})],
+    indirect=["release"],
+)
+def test_it_is_finished(release, current, tmp_path, playbook, variables, stage, phase):
+    host = build(tmp_path, {"gpu": None}, {"gpu": OUTDATED}).host("gpu")
+    slurm.install(host.tree, HOST)
+    release.kill(playbook, simulated(tmp_path / "trees", {HOST: variables}), at=stage)
+    assert patch_record(host)["phase"] == phase
+    assert slurm.node(host.tree)["drain"]
+    host.reboot()  # which also ends the lease
+
+    assert follow_status(current, simulated(tmp_path / "trees", {HOST: {}})) == playbook
+
+    assert NEW in host.read("/proc/driver/nvidia/version")
+    assert not slurm.node(host.tree)["drain"]
+    assert patch_record(host)["phase"] == "idle"
+    assert patch_record(host)["patched_at"]

@@ -80,12 +80,10 @@ class Apt:
         globs = argv[4:]
         if globs:
             known = {name: Deb(name, "") for name in self.held} | known
-        stems = {package.name for package in known.values()}
-        matches = {glob: fnmatch.filter(stems, glob) for glob in globs}
-        shown = set().union(*matches.values()) if globs else stems
+        shown, unmatched = _match(frozenset(package.name for package in known.values()), globs)
         row = argv[3].replace("db:Status-Abbrev", "Status").replace("$", "").replace("\\n", "\n")
         out = "".join(self._show(name, known[name], row) for name in sorted(known) if known[name].name in shown)
-        err = "".join(f"dpkg-query: no packages found matching {glob}\n" for glob in globs if not matches[glob])
+        err = "".join(f"dpkg-query: no packages found matching {glob}\n" for glob in unmatched)
         return Answer(1 if err else 0, out, err)
 
     def _show(self, name, package, row):
@@ -153,8 +151,9 @@ class Apt:
         purged = specs if verb == "purge" else ()
         outdated = []
         if verb == "dist-upgrade":
-            frozen = frozen | {spec.partition("=")[0] for spec in specs}
-            outdated = self._outdated(preferences)
+            named = {spec.partition("=")[0] for spec in specs}
+            frozen = frozen | named
+            outdated = [name for name in self._outdated(preferences) if name not in named]
             specs = [*specs, *self._choose_updates(preferences, frozen)]
         elif verb != "install":
             specs = [f"{name}-" for name in specs]
@@ -186,9 +185,9 @@ class Apt:
             raise Killed(" ".join(argv))
 
     def _commit(self, after, purged=()):
-        """Of the packages' files, the host gets only those that configure apt."""
+        """A package that changes loses its hold. Of the packages' files, the host gets only those that configure apt."""
         for name, package in self.installed.items():
-            if name not in after:
+            if package != after.get(name):
                 self.held.discard(name)
             if name not in after and CONFFILES in package.files:
                 self.left[name] = package
@@ -300,6 +299,13 @@ class Apt:
 
 def _operands(argv):
     return [word for before, word in zip(argv, argv[1:]) if before != "-o" and not word.startswith("-")]
+
+
+@cache
+def _match(names, globs):
+    """Return the names that a glob matches, or all without a glob, and the globs that match none."""
+    matches = {glob: fnmatch.filter(names, glob) for glob in globs}
+    return set().union(*matches.values()) if globs else names, [glob for glob in globs if not matches[glob]]
 
 
 def _listing(heading, names):

@@ -185,7 +185,7 @@ class Apt:
             raise Killed(" ".join(argv))
 
     def _commit(self, after, purged=()):
-        """A package that changes loses its hold. Of the packages' files, the host gets only those that configure apt."""
+        """A package that changes loses its hold. Of its files, the host gets only those that configure apt."""
         for name, package in self.installed.items():
             if package != after.get(name):
                 self.held.discard(name)

@@ -17,7 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from tests.sim.bls import sourced
 from tests.sim.pages import boot_counts
 from tests.unit.fakes.fake_host import FakeHost
-from tests.unit.fakes.shown_units import shown_units
+from tests.unit.fakes.systemd import Systemd
 
 SMALL, LARGE = "hugepages-2048kB", "hugepages-1048576kB"
 MIB = {SMALL: 2, LARGE: 1024}
@@ -47,12 +47,12 @@ class HugeHost(FakeHost):
     def __init__(
         self, nodes: tuple[Node, ...] = (Node(), Node()), release: str = "6.12.48-amd64", is_64k: bool = False
     ) -> None:
-        super().__init__(programs={"systemctl": systemctl, "update-grub": update_grub, "mount": mount, "mkdir": mkdir})
+        super().__init__(programs={"update-grub": update_grub, "mount": mount, "mkdir": mkdir})
         self.nodes = dict(enumerate(nodes))
         self.sizes, self.native = (MIB_64K, "524288kB") if is_64k else (MIB, "2048kB")
         self.mounts = {f"dev-hugepages{name}.mount": size for name, size in MOUNTED.items() if size in self.sizes}
         self.pools = {(node, size): [0, 0, 0] for node in self.nodes for size in self.sizes}
-        self.loaded: dict[str, str] = {}  # unit files as systemd has them in memory
+        self.services = Systemd(self, self._mount_unit, execute=self._echo)
         self.boots = 1
         self.put("/proc/cmdline", "BOOT_IMAGE=/boot/vmlinuz root=/dev/vda1 ro quiet\n")
         self.put("/proc/sys/kernel/osrelease", release + "\n")
@@ -108,11 +108,10 @@ class HugeHost(FakeHost):
         self.put("/proc/mounts", "proc /proc proc rw 0 0\n")
         self.put(THP, "always [madvise] never\n")
         self.pools = {key: [0, 0, 0] for key in self.pools}
-        self.loaded = {name: self.text(f"{SYSTEM}/{name}") or "" for name in (*self.mounts, SERVICE)}
         for size, count in boot_counts(result, self.native).items():
             self._reserve(f"hugepages-{size}", count)
         self.show()
-        self._start_at_boot()
+        self.services.boot()
 
     def _reserve(self, size: str, said: str) -> None:
         """The kernel's own reading of hugepages=: a total in turn over the nodes, or node:count pairs (since 5.16)."""
@@ -129,24 +128,26 @@ class HugeHost(FakeHost):
                     self.pools[node, size][0] += 1
                     left -= 1
 
-    def _start_at_boot(self) -> None:
-        if f"{SYSTEM}/sysinit.target.wants/{SERVICE}" in self.files:
-            for value, path in re.findall(
-                r"^ExecStart=-/bin/sh -c 'echo (\S+) >(\S+)'$", self.text(f"{SYSTEM}/{SERVICE}") or "", re.MULTILINE
-            ):
-                self._echo(path, value)
-        for name in self.mounts:
-            if f"{SYSTEM}/sysinit.target.wants/{name}" in self.files:
-                systemctl(self, ("systemctl", "start", name))
-
-    def _echo(self, path: str, value: str) -> None:
-        """A shell's write, whose failure the service ignores."""
+    def _echo(self, argv, _environment):
+        """Run the boot service's `sh -c 'echo VALUE >PATH'`."""
+        _echo, value, path = argv[2].replace(">", "").split()
         try:
             shown = self.kernel[path](self, path, value)
         except OSError:
-            return
+            return False
         if shown is not None:
             self.put(path, shown)
+        return True
+
+    def _mount_unit(self, unit, runs):
+        if unit not in self.mounts:
+            return
+        settings = dict(re.findall(r"(?m)^(\w+)=(.*)$", self.services.loaded[unit]))
+        point = settings["Where"]
+        if runs:
+            mount(self, ("mount", "-t", settings["Type"], "-o", settings["Options"], settings["What"], point))
+        else:
+            self.put("/proc/mounts", re.sub(rf"(?m)^\S+ {point} .*\n", "", self.text("/proc/mounts")))
 
     # -- the kernel
 
@@ -213,42 +214,6 @@ def resize(host: FakeHost, path: str, value: str) -> str | None:
 
 
 # -- programs
-
-
-def systemctl(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    """The verbs that unit files of ours need."""
-    assert isinstance(host, HugeHost)
-    verb, name = argv[1], argv[-1]
-    on_disk = host.text(f"{SYSTEM}/{name}")
-    if verb == "daemon-reload":
-        host.loaded = {unit: host.text(f"{SYSTEM}/{unit}") or "" for unit in (*host.mounts, SERVICE)}
-    elif verb == "enable":
-        if on_disk is None:
-            return Answer(1, "", f"Failed to enable unit: Unit file {name} does not exist.")
-        target = re.search(r"^WantedBy=(\S+)$", on_disk, re.MULTILINE)
-        assert target is not None
-        host.put(f"{SYSTEM}/{target.group(1)}.wants/{name}", "")
-    elif verb == "show":
-        is_stale = host.loaded.get(name, on_disk) != on_disk
-        return shown_units(argv, lambda _name: "inactive", lambda _name: is_stale)
-    elif verb in ("start", "stop") and name in host.mounts:
-        return _mount_unit(host, verb, name)
-    else:
-        return Answer(1, "", f"systemctl {' '.join(argv[1:])} is not played")
-    return Answer(0, "")
-
-
-def _mount_unit(host: HugeHost, verb: str, name: str) -> Answer:
-    text = host.loaded.get(name) or host.text(f"{SYSTEM}/{name}") or ""
-    point = "/" + name.removesuffix(".mount").replace("-", "/")
-    if verb == "stop":
-        if any(host.pools[node, host.mounts[name]][1] for node in host.nodes):
-            return Answer(1, "", f"umount: {point}: target is busy.")
-        kept = [line for line in (host.text("/proc/mounts") or "").splitlines() if point not in line]
-        host.put("/proc/mounts", "".join(line + "\n" for line in kept))
-        return Answer(0, "")
-    result = dict(line.split("=", 1) for line in text.splitlines() if "=" in line and not line.startswith("#"))
-    return mount(host, ("mount", "-t", result["Type"], "-o", result["Options"], result["What"], result["Where"]))
 
 
 def mount(host: FakeHost, argv: tuple[str, ...]) -> Answer:

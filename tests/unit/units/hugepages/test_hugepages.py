@@ -55,9 +55,11 @@ def quiet(host: HugeHost, settings: dict[str, Any]) -> Outcome:
     return again
 
 
-def host_files(host: HugeHost) -> dict[str, File]:
-    """All files, less what the runner keeps for itself."""
-    return {path: file for path, file in host.files.items() if f"write {path}" not in KEPT_BY_THE_RUNNER}
+def host_files(host: HugeHost) -> dict[str, File | str]:
+    """All files and links, less what the runner keeps for itself."""
+    return {
+        path: file for path, file in {**host.files, **host.links}.items() if f"write {path}" not in KEPT_BY_THE_RUNNER
+    }
 
 
 def waits(outcome: Outcome) -> list[tuple[str, str]]:
@@ -150,8 +152,8 @@ def test_the_mount_unit_is_as_specified() -> None:
     for line in ("What=hugetlbfs", "Where=/dev/hugepages1G", "Type=hugetlbfs", "Options=pagesize=1G",
                  "DefaultDependencies=no", "Before=sysinit.target", "WantedBy=sysinit.target"):  # fmt: skip
         assert f"\n{line}\n" in text
-    assert f"{WANTS}/{MOUNT}" in host.files
-    assert f"{WANTS}/{SERVICE}" in host.files
+    assert f"{WANTS}/{MOUNT}" in host.links
+    assert f"{WANTS}/{SERVICE}" in host.links
     assert host.calls.count("systemctl daemon-reload") == 1  # one for both files
 
 
@@ -294,7 +296,7 @@ def test_the_pass_rebalances_nodes_if_the_service_did_not_run() -> None:
     host = HugeHost(release="5.15.0-91-generic")
     host.finds(at_runtime=0)
     converge_hugepages(host, {"pages1g": [1, 3]})
-    del host.files[f"{WANTS}/{SERVICE}"]
+    host.services.disable(SERVICE)
     host.finds(at_runtime=99)
     host.boot()
     assert host.by_node(LARGE) == [2, 2]
@@ -412,10 +414,10 @@ def test_a_short_pool_that_was_shrunk_further_is_restored() -> None:
 def test_a_deleted_file_is_restored(path: str) -> None:
     host = HugeHost()
     passes(host, {"pages1g": 2})
-    kept = dict(host.files)
-    del host.files[path]
+    kept = {**host.files, **host.links}
+    host.remove(path)
     assert converge_hugepages(host, {"pages1g": 2}).changed
-    assert host.files == kept
+    assert {**host.files, **host.links} == kept
 
 
 @pytest.mark.parametrize("path", [f"{SYSTEM}/{MOUNT}", f"{SYSTEM}/{SERVICE}"])
@@ -443,7 +445,7 @@ def test_foreign_lines_in_an_edited_service_are_dropped() -> None:
 def test_a_missing_mount_is_started_without_a_reload() -> None:
     host = HugeHost()
     passes(host, {"pages1g": 2})
-    host.put("/proc/mounts", "")
+    host.services.stop(MOUNT)
     calls = len(host.calls)
     assert converge_hugepages(host, {"pages1g": 2}).changed
     assert host.calls[calls:] == [f"systemctl start {MOUNT}"]
@@ -639,8 +641,8 @@ def test_a_pass_killed_anywhere_is_finished_by_the_next(
         assert waits(again) == waits(expected), at
         assert host_files(host) == host_files(whole), at
         quiet(host, settings)
-        assert host.loaded.get(MOUNT, host.text(f"{SYSTEM}/{MOUNT}")) == (host.text(f"{SYSTEM}/{MOUNT}") or ""), at
-        assert host.loaded.get(SERVICE) == (host.text(f"{SYSTEM}/{SERVICE}") or ""), at
+        for unit in (MOUNT, SERVICE):
+            assert host.services.loaded.get(unit) == host.text(f"{SYSTEM}/{unit}"), at
 
 
 @pytest.mark.parametrize(("section", "state"), [("vm", "progressing"), ("vm.thunderx", "converged")])

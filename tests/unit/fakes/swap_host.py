@@ -9,11 +9,10 @@ import re
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from tests.unit.fakes.fake_host import FakeHost
-from tests.unit.fakes.shown_units import shown_units
+from tests.unit.fakes.systemd import ETC, GENERATOR, MASKED, Systemd
 
 TITLES = "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n"
-SWAPS, FSTAB, ETC = "/proc/swaps", "/etc/fstab", "/etc/systemd/system"
-USR, GENERATOR, LATE = "/usr/lib/systemd/system", "/run/systemd/generator", "/run/systemd/generator.late"
+SWAPS, FSTAB = "/proc/swaps", "/etc/fstab"
 WANTS = f"{ETC}/swap.target.wants"
 OVERRIDE = "/etc/systemd/zram-generator.conf.d/zz-bcd-k8s.conf"
 
@@ -21,21 +20,19 @@ OVERRIDE = "/etc/systemd/zram-generator.conf.d/zz-bcd-k8s.conf"
 class SwapHost(FakeHost):
     """`sizes` has the areas that can be on, in KiB by path; `used` what is in use of them, in KiB.
 
-    `by_service` maps a service to the area that it turns on; `active` are the units that are up. What systemd has in
-    memory of masks, it learns by a daemon-reload only: `known`.
+    `by_service` maps a service to the area that it turns on.
     """
 
     def __init__(self, sizes: dict[str, int], files: dict[str, str] | None = None) -> None:
         super().__init__(files or {})
         self.sizes, self.used = sizes, dict.fromkeys(sizes, 0)
         self.by_service: dict[str, str] = {}
-        self.active: set[str] = set()
-        self.known: set[str] = set()  # masked, as the manager has it
-        self.reloads = 0
+        self.services = Systemd(self, self._switch, generate=self.generate)
+        self.services.add("swap.target", "[Unit]\n")
         self.put("/run/systemd/system/x", "")
         self.put(SWAPS, TITLES)
         self.put("/proc/meminfo", "MemTotal: 8388608 kB\nMemFree: 100 kB\nMemAvailable:  4194304 kB\n")
-        self.programs.update({"systemctl": systemctl, "swapoff": swapoff, "swapon": swapon, "grep": grep})
+        self.programs.update({"swapoff": swapoff, "swapon": swapon, "grep": grep})
         for path in sizes:
             self.put(path, "")
 
@@ -52,45 +49,26 @@ class SwapHost(FakeHost):
         self.put(SWAPS, (self.text(SWAPS) or TITLES) + shown)
 
     def turn_off(self, path: str) -> None:
-        """As the kernel does."""
+        """As the kernel does. systemd notices it."""
+        self.services.state.pop(unit_of(path), None)
         lines = (self.text(SWAPS) or TITLES).splitlines(keepends=True)
         self.put(SWAPS, "".join(line for line in lines if line.split()[0] != path))
 
     # -- units
 
-    def masked(self, name: str) -> bool:
-        """By /etc, as the next boot or daemon-reload sees it."""
-        return self.links.get(f"{ETC}/{name}") == "/dev/null"
-
-    def place(self, name: str) -> str:
-        """The path of a unit's file; empty where there is none."""
-        return next((f"{f}/{name}" for f in (ETC, USR, GENERATOR, LATE) if f"{f}/{name}" in self.files), "")
-
-    def enabled(self, name: str) -> str:
-        """What is-enabled prints."""
-        if self.masked(name):
-            return "masked"
-        path = self.place(name)
-        if path.startswith("/run/"):
-            return "generated"
-        linked = any(link.endswith(f".wants/{name}") for link in (*self.links, *self.files))
-        return ("enabled" if linked else "disabled") if path else "not-found"
+    @property
+    def known(self) -> set[str]:
+        """The units that are masked in systemd's memory."""
+        return {unit for unit, text in self.services.loaded.items() if text == MASKED}
 
     def boot(self) -> None:
-        """A boot, by what is on disk: generators, then swap.target with what it wants, then services."""
+        """A boot, by what is on disk. swap.target also wants the generated units."""
         self.reboot()
         self.put(SWAPS, TITLES)
-        self.active.clear()
-        self.known = {path.rpartition("/")[2] for path, target in self.links.items() if target == "/dev/null"}
-        self.generate()
-        names = {path.rpartition("/")[2] for path in self.files if path.endswith(".swap")}
-        if "swap.target" not in self.known:
-            for name in sorted(names - self.known):
-                if self.enabled(name) in ("enabled", "generated"):
-                    self.start(name)
-        for name in self.by_service:
-            if self.enabled(name) == "enabled":
-                self.start(name)
+        self.services.boot()
+        for unit in sorted({path.rpartition("/")[2] for path in self.files if path.endswith(".swap")}):
+            if "swap.target" not in self.known and self.services.enablement(unit) == "generated":
+                self.services.start(unit)
 
     def generate(self) -> None:
         """What the generators for fstab and zram leave in /run."""
@@ -108,19 +86,17 @@ class SwapHost(FakeHost):
                 self.put(f"{GENERATOR}/dev-{device}.swap", f"[Swap]\nWhat=/dev/{device}\n")
                 self.put(f"/dev/{device}", "")
 
-    def start(self, name: str) -> bool:
-        """Start a unit, unless it is masked or what it names is not there."""
-        if name in self.known or not self.place(name):
-            return False
-        area = self.by_service.get(name) or dict(
-            re.findall(r"(?m)^(What)=(.*)$", self.files[self.place(name)].text)
-        ).get("What", "")
-        if area not in self.files:
-            return False
-        if area not in self.on():
+    def _switch(self, unit: str, runs: bool) -> None:
+        """Turn a unit's area on or off. A masked unit has no ExecStop any more."""
+        if unit in self.known:
+            return
+        area = self.by_service.get(unit) or re.findall(r"(?m)^What=(.*)$", self.services.loaded[unit])[0]
+        if not runs:
+            self.turn_off(area)
+        elif area not in self.files:
+            self.services.state[unit] = "failed"
+        elif area not in self.on():
             self.turn_on(area)
-        self.active.add(name)
-        return True
 
 
 def unit_of(path: str) -> str:
@@ -128,53 +104,11 @@ def unit_of(path: str) -> str:
     return path.strip("/").replace("/", "-") + ".swap"
 
 
-def systemctl(fake: FakeHost, argv: tuple[str, ...]) -> Answer:
-    assert isinstance(fake, SwapHost)
-    host, verb, name = fake, argv[1], argv[-1]
-    if verb == "show":
-        return shown_units(argv, lambda one: "active" if one in host.active else "inactive")
-    if verb == "is-enabled":
-        shown = host.enabled(name)
-        return Answer(0 if shown in ("enabled", "generated") else 1, shown + "\n")
-    if verb == "is-active":
-        return Answer(0, "active\n") if name in host.active else Answer(3, "inactive\n")
-    if verb == "daemon-reload":
-        host.reloads += 1
-        host.known = {path.rpartition("/")[2] for path, target in host.links.items() if target == "/dev/null"}
-        host.generate()
-        return Answer(0, "")
-    if verb == "start":
-        return Answer(0, "") if host.start(name) else Answer(1, "", f"Failed to start {name}: Unit {name} is masked.")
-    if verb == "stop":
-        host.active.discard(name)
-        if name not in host.known:  # one that is masked has no ExecStop any more
-            host.turn_off(host.by_service.get(name, ""))
-        return Answer(0, "")
-    assert "--no-reload" in argv, argv
-    return _next_boot(host, verb, name)
-
-
-def _next_boot(host: SwapHost, verb: str, name: str) -> Answer:
-    path, link = f"{ETC}/{name}", f"{WANTS}/{name}"
-    if verb == "mask":
-        if path in host.files:
-            return Answer(1, "", f"Failed to mask unit: File {path} already exists.")
-        host.links[path] = "/dev/null"
-    elif verb == "unmask":
-        assert host.links.pop(path) == "/dev/null"
-    elif verb == "disable":
-        host.links.pop(link, None)
-    elif verb == "enable":
-        host.links[link] = path
-    else:
-        return Answer(1, "", f"Unknown command verb {verb}.")
-    return Answer(0, "")
-
-
 def swapoff(fake: FakeHost, argv: tuple[str, ...]) -> Answer:
     assert isinstance(fake, SwapHost)
     assert argv == ("swapoff", "-a")
-    fake.put(SWAPS, TITLES)
+    for path in fake.on():
+        fake.turn_off(path)
     return Answer(0, "")
 
 

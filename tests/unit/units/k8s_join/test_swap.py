@@ -31,7 +31,8 @@ from tests.unit.fakes.promises import (
     lines,
     second_pass_is_quiet,
 )
-from tests.unit.fakes.swap_host import ETC, FSTAB, GENERATOR, LATE, OVERRIDE, USR, WANTS, SwapHost, with_mode
+from tests.unit.fakes.swap_host import FSTAB, OVERRIDE, WANTS, SwapHost, with_mode
+from tests.unit.fakes.systemd import ETC, GENERATOR, LATE, USR
 
 RECORD = "/var/lib/bcd-hostconfig/k8s-swap.json"
 CONFIG = "/var/lib/kubelet/config.yaml"
@@ -256,7 +257,7 @@ def test_a_service_is_stopped_before_it_is_masked() -> None:
     converge_unit(UNIT, host, {})
     calls = own_calls(host)
     assert calls.index("systemctl stop zramswap.service") < calls.index("systemctl mask --no-reload zramswap.service")
-    assert "zramswap.service" not in host.active
+    assert "zramswap.service" not in host.services.active
 
 
 def test_a_machine_without_any_swap_is_left_as_it_is() -> None:

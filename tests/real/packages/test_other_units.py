@@ -23,14 +23,8 @@ from tests.unit.fakes.fake_host import FakeHost
 
 
 def nvswitch_server(manager):
-    board = nvswitch_host.Board()
-    server = nvswitch_host.nvswitch(version=OLD, board=board)
-
-    def show_service(_installed):
-        board.installed = True
-        server.put(f"/usr/lib/systemd/system/{nvswitch_host.SERVICE}", "[Service]\n")
-
-    return attach(server, manager, show_service)
+    server = nvswitch_host.nvswitch(version=OLD)
+    return attach(server, manager, lambda _installed: server.services.add(nvswitch_host.SERVICE))
 
 
 @on(matrix=["el10", "fedora", "sles"])

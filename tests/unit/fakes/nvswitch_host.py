@@ -10,10 +10,9 @@ import json
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.package_machine import PackageHost, Shelf, apt_host, dnf_host, zypper_host
-from tests.unit.fakes.shown_units import shown_units
+from tests.unit.fakes.systemd import Systemd
 
 SERVICE = "nvidia-fabricmanager.service"
-REPAIR = "bcd-fabric-manager.service"
 VERSION = "/proc/driver/nvidia/version"
 BUILD = "-0ubuntu0.24.04.1"
 
@@ -27,15 +26,11 @@ class Board:
 
     def __init__(self, state: str = "Completed, Success") -> None:
         self.active = False
-        self.enabled = False
-        self.masked = False
-        self.installed = False
         self.starts = True
         self.state = state
         self.joins_after = 0
         self.mig: set[str] = set()
         self.apps: list[str] = []
-        self.restarts = 0
 
 
 def nvswitch(
@@ -49,14 +44,16 @@ def nvswitch(
     """A host with two GPUs on an NVSwitch board, whose driver is loaded at `version`."""
     made = board or Board()
     shelf = Shelf(packages_of(kind) if carried is None else carried)
-    host = _hosts(kind, shelf, made)
-    host.programs.update(
-        {
-            "systemctl": lambda host, argv: _enable_repair(host) if argv[-1] == REPAIR else systemctl(made, argv),
-            "nvidia-smi": lambda host, argv: nvidia_smi(made, argv),
-            "modprobe": modprobe,
-        }
-    )
+    host = _hosts(kind, shelf)
+
+    def run_service(unit: str, runs: bool) -> None:
+        if unit == SERVICE:
+            made.active = runs and made.starts
+            if not made.starts:
+                host.services.state[unit] = "inactive"
+
+    host.services = Systemd(host, run_service)
+    host.programs.update({"nvidia-smi": lambda host, argv: nvidia_smi(made, argv), "modprobe": modprobe})
     host.put("/run/systemd/system/x", "")
     if switches:
         host.put("/sys/bus/pci/devices/0000:05:00.0/vendor", "0x10de\n")
@@ -68,11 +65,10 @@ def nvswitch(
     return host
 
 
-def _hosts(kind: str, shelf: Shelf, board: Board) -> PackageHost:
+def _hosts(kind: str, shelf: Shelf) -> PackageHost:
     def brings(host: PackageHost, name: str) -> None:
         if name.startswith(("nvidia-fabricmanager", "nvidia-fabric-manager")):
-            board.installed = True
-            host.put(f"/usr/lib/systemd/system/{SERVICE}", "[Service]\n")
+            host.services.add(SERVICE)
 
     if kind in ("ubuntu", "debian"):
         return apt_host(shelf, kind, brings)
@@ -137,31 +133,6 @@ def hold(host: FakeHost, allocation: str) -> None:
         "devices": [{"name": gpu, "containerEdits": {"env": ["A=b"]}}],
     }
     host.put(f"/etc/cdi/bcd-{allocation}.json", json.dumps(spec))
-
-
-def _enable_repair(host: FakeHost) -> Answer:
-    host.put(f"/etc/systemd/system/multi-user.target.wants/{REPAIR}", "")
-    return Answer(0, "")
-
-
-def systemctl(board: Board, argv: tuple[str, ...]) -> Answer:
-    verb = argv[1]
-    if verb == "show":
-        return shown_units(argv, lambda name: "active" if board.active and name == SERVICE else "inactive")
-    if verb == "is-active":
-        state = "active" if board.active else "inactive"
-        return Answer(0 if board.active else 3 if board.installed else 4, f"{state}\n")
-    if verb == "is-enabled":
-        state = "masked" if board.masked else "enabled" if board.enabled else "disabled"
-        return Answer(0 if state == "enabled" else 1, f"{state}\n" if board.installed else "not-found\n")
-    if not board.installed:
-        return Answer(5, "", f"Failed to {verb} {SERVICE}: Unit {SERVICE} not found.\n")
-    if verb == "enable":
-        board.enabled = True
-    elif verb in ("start", "restart"):
-        board.restarts += verb == "restart"
-        board.active = board.starts
-    return Answer(0, "")
 
 
 GPUS = ("GPU-5f1c2a90-0000-4000-8000-000000000001", "GPU-5f1c2a90-0000-4000-8000-000000000002")

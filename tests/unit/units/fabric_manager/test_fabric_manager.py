@@ -31,6 +31,7 @@ from tests.unit.fakes.package_machine import PackageHost, age
 HEADER = "# Managed by bettercompute.bcd: local edits are replaced.\n"
 LOAD = "/etc/modules-load.d/bcd-fabric-manager.conf"
 RELEASING = "/var/lib/bcd-hostconfig/releasing.json"
+RESTART = ("restart", planner.SERVICE)
 DOWN = ("FabricManagerDown", "true", "NotRunning")
 KINDS = {
     "ubuntu": ("nvidia-fabricmanager-580", "580.95.05-0ubuntu0.24.04.1"),
@@ -122,7 +123,7 @@ def test_the_exact_driver_version_is_installed_held_and_started(kind: str) -> No
     board = Board()
     host = nvswitch(kind, board=board)
     first = converge_fabric_manager(host)
-    assert board.enabled is True
+    assert host.services.enabled(planner.SERVICE)
     assert board.active is True
     name, version = KINDS[kind]
     assert first.state == "converged"
@@ -210,7 +211,7 @@ def test_the_repair_at_boot_moves_the_package_and_its_lock_and_queues_the_start(
     host = nvswitch(kind, old, board=board)
     converge_fabric_manager(host)
     load(host, "580.95.05")
-    board.active = False
+    host.services.stop(planner.SERVICE)
     assert repair_at_boot(host) == 0
     assert commands(host)[-1] == "systemctl start --no-block nvidia-fabricmanager.service"
     assert step_actions(converge_fabric_manager(host)) == []
@@ -359,7 +360,7 @@ def test_nothing_changes_if_compute_processes_cannot_be_listed() -> None:
     assert commands(host) == []
     host.programs["nvidia-smi"] = answers
     assert converge_fabric_manager(host).state == "converged"
-    assert board.restarts == 1
+    assert host.services.jobs.count(RESTART) == 1
 
 
 def test_a_converged_board_is_not_queried_for_processes() -> None:
@@ -389,7 +390,7 @@ def test_a_running_service_is_not_changed_while_gpus_are_in_use(busy: Callable[[
     for path in ("/etc/cdi/bcd-alloc7.json", RELEASING):
         host.files.pop(path, None)
     assert converge_fabric_manager(host).state == "converged"
-    assert board.restarts == 1
+    assert host.services.jobs.count(RESTART) == 1
 
 
 def test_a_change_is_held_back_if_gpu_disruption_is_not_allowed() -> None:
@@ -410,10 +411,10 @@ def test_a_pending_restart_waits_for_new_users() -> None:
     hold(host, "alloc9")
     outcome = converge_fabric_manager(host)
     assert [wait.reason for wait in outcome.pending] == ["Busy"]
-    assert board.restarts == 0
+    assert host.services.jobs.count(RESTART) == 0
     del host.files["/etc/cdi/bcd-alloc9.json"]
     assert converge_fabric_manager(host).state == "converged"
-    assert board.restarts == 1
+    assert host.services.jobs.count(RESTART) == 1
 
 
 def _killed_before(at: int) -> bool:
@@ -430,7 +431,7 @@ def test_a_stopped_service_is_started_even_if_gpus_are_held() -> None:
     board = Board()
     host = nvswitch(board=board)
     converge_fabric_manager(host)
-    board.active = False
+    host.services.stop(planner.SERVICE)
     hold(host, "alloc7")
     outcome = converge_fabric_manager(host)
     assert outcome.state == "converged"
@@ -452,7 +453,8 @@ def test_a_masked_service_is_not_unmasked() -> None:
     board = Board()
     host = nvswitch(board=board)
     converge_fabric_manager(host)
-    board.active, board.masked = False, True
+    host.services.stop(planner.SERVICE)
+    host.services.mask(planner.SERVICE)
     outcome = converge_fabric_manager(host)
     assert outcome.failure is not None
     assert "systemctl unmask nvidia-fabricmanager.service" in outcome.failure.message

@@ -84,8 +84,7 @@ class DebianHost(RealCommands):
         super().__init__("debian", {}, debian, PROGRAMS, REAL_PATHS)
         self.inserted = {}
         self.programs["modprobe"] = lambda _host, argv: self._modprobe(argv)
-        self.put("/usr/lib/systemd/system/nvidia-persistenced.service", "")
-        self.enabled["nvidia-persistenced"] = "enabled"
+        self.add_service("nvidia-persistenced", "enabled")
 
     def _modprobe(self, argv):
         self.debian.write(OPTIONS, self.text(OPTIONS) or "")

@@ -164,8 +164,7 @@ class Server(GpuHost):
             self.put(f"/var/lib/dpkg/info/{name}.list", "")
             service = re.sub(r"-\d+$", "", name).replace("fabric-", "fabric")
             if service in (FABRIC, IMEX):
-                self.put(f"/usr/lib/systemd/system/{service}.service", "")
-                self.enabled.setdefault(service, "disabled")
+                self.add_service(service, "disabled")
 
     def companions(self):
         return {name: version for name, version in self.real.installed() if re.search("fabric|imex|nvlsm", name)}

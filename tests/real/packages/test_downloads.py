@@ -177,8 +177,7 @@ def test_rpm_managers_need_no_mirror_after_the_drain(manager, serve):
     converge(host, {"version": OLD})
     command = "zypper --non-interactive install {}={}" if manager.name == "zypper" else "dnf -y install {}-{}"
     administer(host, command.format(fabric_manager(OLD), OLD))
-    host.put("/usr/lib/systemd/system/nvidia-fabricmanager.service", "")
-    host.enabled["nvidia-fabricmanager"] = "disabled"
+    host.add_service("nvidia-fabricmanager", "disabled")
     change_and_roll_back(host, mirror, {"version": NEW}, NEW)
     assert (fabric_manager(OLD), f"{OLD}-1") in manager.installed()
 

@@ -94,14 +94,12 @@ class Switched:
 
     def show_services(self):
         for service in SERVICES:
-            path = f"/usr/lib/systemd/system/{service}.service"
             if any(name.startswith(service) for name in self.packages):
-                self.put(path, "")
-                self.enabled.setdefault(service, "enabled")
-            else:
-                self.files.pop(path, None)
-                self.enabled.pop(service, None)
+                self.add_service(service, "enabled")
+            elif self.enablement(service) != "not-found":
                 self.stop(service)
+                self.services.disable(f"{service}.service")
+                del self.files[f"/usr/lib/systemd/system/{service}.service"]
 
     def can_start(self, service):
         daemon = self.packages.get(f"{service}-direct")

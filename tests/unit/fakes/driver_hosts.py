@@ -43,8 +43,8 @@ def running(version: str = OLD, flavour: str = "", gpus: tuple[str, ...] = ("233
     package = f"{version}-0ubuntu0.24.04.1"
     host.install(f"nvidia-headless-{server}{flavour}={package}", f"nvidia-utils-{server}={package}")
     host.install(f"nvidia-compute-utils-{server}={package}")
-    host.load("nvidia", "nvidia_uvm").serve("nvidia-persistenced")
-    host.enabled["nvidia-persistenced"] = "static"
+    host.load("nvidia", "nvidia_uvm")
+    assert host.services.start("nvidia-persistenced.service").rc == 0
     return host
 
 

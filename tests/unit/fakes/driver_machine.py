@@ -17,7 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from tests.unit.fakes.deb_apt import JOURNAL
 from tests.unit.fakes.fake_host import FakeHost, Killed, Program, find_file
 from tests.unit.fakes.package_machine import APT, Shelf, dnf, rpm, zypper, zypper_without_locks
-from tests.unit.fakes.shown_units import shown_units
+from tests.unit.fakes.systemd import SERVICE, Systemd
 
 KERNEL = "6.8.0-88-generic"
 DKMS = "/lib/modules/{kernel}/updates/dkms/nvidia.ko"
@@ -29,6 +29,9 @@ BELOW = {
     "gdrdrv": "nvidia",
     "nvidia_fs": "nvidia",
 }
+# bcd adds no drop-in to a unit that runs a wrapper. tests/gpu/persistenced.py has the packaged units.
+UNIT = SERVICE.format("wrapper {}")
+PERSISTENCED = "nvidia-persistenced"
 STAMP = "/var/lib/bcd-hostconfig/package-index"
 VERSION = "/proc/driver/nvidia/version"
 OPEN_LINE = "NVRM version: NVIDIA UNIX Open Kernel Module for x86_64  {}  Release Build  (a@b)  Tue Sep 23 2025\n"
@@ -136,8 +139,6 @@ class DriverMachine(FakeHost):
         self.running = ""  # of the loaded driver: "580.95.05 open"
         self.module_files: dict[str, str] = {}  # by kernel release
         self.processes: dict[int, Process] = {}
-        self.active: set[str] = set()
-        self.enabled: dict[str, str] = {}
         self.streams: dict[str, str] = {}
         self.fails: dict[str, Answer] = {}
         self.breaks_dkms = self.signs = self.rejects = False
@@ -145,6 +146,7 @@ class DriverMachine(FakeHost):
         self.uvm_major = 511  # the next that the kernel gives
         self.loads_instead = ""
         super().__init__(_files(distribution, tuple(gpus)), _programs(self.manager))
+        self.services = Systemd(self, self._run_service, execute=self._execute)
         self.put("/proc/sys/kernel/osrelease", f"{self.release}\n")
         self.put(f"/lib/modules/{self.release}/build/Makefile", "")
 
@@ -166,9 +168,7 @@ class DriverMachine(FakeHost):
     def serve(self, *services: str) -> DriverMachine:
         """Have services installed, enabled and running."""
         for service in services:
-            self.put(f"/usr/lib/systemd/system/{service}.service", "")
-            self.enabled[service] = "enabled"
-            self.start(service)
+            self.services.add(f"{service}.service", UNIT.format(service), active=True)
         return self
 
     def open_nodes(self, pid: int, program: str, *nodes: str) -> None:
@@ -187,8 +187,6 @@ class DriverMachine(FakeHost):
         for path in [path for path in self.files if path.startswith("/dev/")]:
             del self.files[path]
         self.processes.clear()
-        for service in sorted(self.active):
-            self.stop(service)
         self.loaded.clear()
         self.running = ""
         nouveau = (
@@ -200,9 +198,9 @@ class DriverMachine(FakeHost):
         self.show()
         if self.release in self.module_files and not nouveau:
             self.load("nvidia", "nvidia_uvm")
-        for service, state in self.enabled.items():
-            if state in ("enabled", "static") and self.can_start(service):
-                self.start(service)
+        self.services.boot()
+        if self.enablement(PERSISTENCED) == "static":  # a udev rule starts it
+            self.services.start(f"{PERSISTENCED}.service")
 
     # -- packages
 
@@ -246,8 +244,7 @@ class DriverMachine(FakeHost):
             self.links[f"{folder}/libnvidia-ml.so.1"] = f"libnvidia-ml.so.{driver}"
             self.put(f"{folder}/libnvidia-ml.so.{driver}", "")
         if re.search(r"persistenced|compute-utils", name):
-            self.put("/usr/lib/systemd/system/nvidia-persistenced.service", "")
-            self.enabled.setdefault("nvidia-persistenced", "static" if self.manager == "apt" else "disabled")
+            self.add_service(PERSISTENCED, "static" if self.manager == "apt" else "disabled")
 
     def erase(self, name: str) -> None:
         """A package goes."""
@@ -256,22 +253,44 @@ class DriverMachine(FakeHost):
 
     # -- services
 
+    @property
+    def active(self) -> set[str]:
+        return {unit.removesuffix(".service") for unit in self.services.active}
+
+    def enablement(self, service: str) -> str:
+        return self.services.enablement(f"{service}.service")
+
+    def add_service(self, service: str, enablement: str) -> None:
+        """Install a service as enabled, disabled or static. An installed one stays as it is."""
+        if self.enablement(service) == "not-found":
+            text = UNIT.format(service)
+            self.services.add(f"{service}.service", text.partition("[Install]")[0] if enablement == "static" else text)
+            if enablement == "enabled":
+                self.services.enable(f"{service}.service")
+
     def can_start(self, service: str) -> bool:
         """Fabric Manager and IMEX abort unless the loaded driver has their version."""
         names = [name for name in self.packages if re.fullmatch(rf"{service}(-\d+)?", name.replace("c-m", "cm"))]
         versions = {self.packages[name].partition("-")[0] for name in names if service != "nvidia-persistenced"}
-        return bool(self.running) and versions <= {self.running.split()[0]} and self.enabled.get(service) != "masked"
-
-    def start(self, service: str) -> None:
-        """Run a service; it opens its nodes."""
-        self.active.add(service)
-        self.open_nodes(700 + sorted(SERVICES).index(service), *_flat(SERVICES[service]))
+        return bool(self.running) and versions <= {self.running.split()[0]}
 
     def stop(self, service: str) -> None:
-        """End it."""
-        self.active.discard(service)
-        self.processes.pop(700 + sorted(SERVICES).index(service), None)
-        self.show()
+        self.services.stop(f"{service}.service")
+
+    def _execute(self, argv: tuple[str, ...], _environment: Mapping[str, str]) -> bool:
+        """A daemon also needs the library of the loaded driver. Other commands have no effect."""
+        if argv[0] != "/usr/bin/wrapper":
+            return True
+        return self.can_start(argv[1]) and self.running.split()[0] in " ".join(self.links.values())
+
+    def _run_service(self, unit: str, runs: bool) -> None:
+        service = unit.removesuffix(".service")
+        if service in SERVICES:
+            pid = 700 + sorted(SERVICES).index(service)
+            self.processes.pop(pid, None)
+            if runs:
+                self.processes[pid] = SERVICES[service]
+            self.show()
 
     # -- the kernel
 
@@ -330,10 +349,6 @@ class DriverMachine(FakeHost):
         return self.act_as(argv) or super()._call(argv)
 
 
-def _flat(process: Process) -> tuple[str, ...]:
-    return (process.program, *process.nodes)
-
-
 def _owner(node: str) -> str:
     """The module that has a device node."""
     return {
@@ -364,7 +379,6 @@ def _programs(manager: str) -> dict[str, Program]:
         "modprobe": modprobe,
         "rmmod": rmmod,
         "modinfo": modinfo,
-        "systemctl": systemctl,
         tool: initramfs,
         "find": find_file,
         **PACKAGE_PROGRAMS.get(manager, {}),
@@ -427,29 +441,4 @@ def modinfo(host: FakeHost, argv: tuple[str, ...]) -> Answer:
 
 def initramfs(host: FakeHost, _argv: tuple[str, ...]) -> Answer:
     host.put("/initramfs", host.text("/etc/modprobe.d/bcd-nouveau.conf") or "")
-    return Answer(0, "")
-
-
-def systemctl(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    assert isinstance(host, DriverMachine)
-    verb, service = argv[1], argv[-1].replace(".service", "")
-    if verb == "show":
-        return shown_units(argv, lambda name: "active" if name.partition(".")[0] in host.active else "inactive")
-    if verb == "is-active":
-        return Answer(0, "active\n") if service in host.active else Answer(3, "inactive\n")
-    if verb == "is-enabled":
-        state = host.enabled.get(service, "disabled")
-        return Answer(0 if state in ("enabled", "static") else 1, state + "\n")
-    if verb == "enable" and service == "bcd-fabric-manager":
-        host.put(f"/etc/systemd/system/multi-user.target.wants/{argv[-1]}", "")
-    elif verb == "enable" and host.enabled.get(service) == "disabled":
-        host.enabled[service] = "enabled"
-    elif verb == "disable" and host.enabled.get(service) == "enabled":
-        host.enabled[service] = "disabled"
-    elif verb == "start":
-        if not host.can_start(service) or host.running.split()[0] not in " ".join(host.links.values()):
-            return Answer(1, "", f"Job for {service}.service failed\n")
-        host.start(service)
-    elif verb == "stop":
-        host.stop(service)
     return Answer(0, "")

@@ -42,8 +42,7 @@ class PackagedHost(DriverMachine):
                 self.links["/usr/lib64/libnvidia-ml.so.1"] = f"libnvidia-ml.so.{driver}"
                 self.put(f"/usr/lib64/libnvidia-ml.so.{driver}", "")
             if name.startswith("nvidia-fabricmanager"):
-                self.put("/usr/lib/systemd/system/nvidia-fabricmanager.service", "")
-                self.enabled.setdefault("nvidia-fabricmanager", "enabled")
+                self.add_service("nvidia-fabricmanager", "enabled")
 
     def locked(self):
         return set(re.findall(r"(?m)^h. (\S+)", self.shell(r"dpkg-query -W -f ${db:Status-Abbrev}${Package}\n")))

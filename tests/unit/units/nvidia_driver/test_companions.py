@@ -28,8 +28,9 @@ class Scripted(DriverMachine):
 
     def unpack(self, name, version):
         service = re.sub(r"-\d+$", "", name)
-        if service in COMPANIONS and self.enabled.get(service) in ("enabled", "disabled"):
-            self.enabled[service] = "disabled" if self.enabled[service] == "enabled" else "enabled"
+        flip = {"enabled": self.services.disable, "disabled": self.services.enable}.get(self.enablement(service))
+        if service in COMPANIONS and flip:
+            flip(f"{service}.service")
         if service in COMPANIONS:
             self.stop(service)
         super().unpack(name, version)
@@ -57,7 +58,7 @@ def test_a_companion_follows_an_idle_driver_there_and_back(service):
         assert host.running.split()[0] == version
         assert companions(host) == {f"{service}-{version[:3]}": version}
         assert service in host.active
-        assert host.enabled[service] == "enabled"
+        assert host.enablement(service) == "enabled"
         promises.second_pass_is_quiet(UNIT, host, settings)
 
 
@@ -100,12 +101,12 @@ def test_a_companion_starts_at_the_boot_that_a_busy_driver_needs(service):
 @pytest.mark.parametrize(("state", "runs"), [("masked", False), ("masked", True), ("disabled", False)])
 def test_imex_that_something_else_starts_gets_the_version_and_stays_off(state, runs):
     host = site(IMEX)
-    host.enabled[IMEX] = state
+    host.ask(("systemctl", "mask" if state == "masked" else "disable", IMEX))
     if not runs:
         host.stop(IMEX)
     assert converge_driver(host, TO_580).state == "converged"
     assert companions(host) == {f"{IMEX}-580": NEWER}
-    assert host.enabled[IMEX] == state
+    assert host.enablement(IMEX) == state
     assert IMEX not in host.active
 
 
@@ -138,7 +139,7 @@ def test_a_companion_that_was_left_behind_catches_up_once_the_job_ends():
     assert promises.check_is_truthful(UNIT, lambda: host, TO_580).state == "converged"
     assert companions(host) == {f"{IMEX}-580": NEW}
     assert IMEX in host.active
-    assert host.enabled[IMEX] == "enabled"
+    assert host.enablement(IMEX) == "enabled"
 
 
 @pytest.mark.parametrize(("held", "expected"), [(set(), "2025.10.12-1"), ({"nvlsm"}, "2025.03.1-1")])
@@ -174,7 +175,12 @@ def test_the_unit_can_be_removed_before_the_reboot():
     "machine", [lambda: site(*COMPANIONS), lambda: site(IMEX, driver=NEW, at=OLD)], ids=["change", "left behind"]
 )
 def test_a_kill_loses_no_companion(machine):
-    assert promises.a_kill_loses_nothing(UNIT, machine, TO_580, lambda host: (shown(host), host.enabled)) > 2
+    assert (
+        promises.a_kill_loses_nothing(
+            UNIT, machine, TO_580, lambda host: (shown(host), [*map(host.enablement, COMPANIONS)])
+        )
+        > 2
+    )
 
 
 def test_the_libraries_and_the_metapackage_of_the_fabric_follow_too():

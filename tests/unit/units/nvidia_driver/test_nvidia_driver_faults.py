@@ -471,15 +471,15 @@ def test_unified_memory_is_loaded_beside_a_correct_driver() -> None:
 def test_persistenced_is_enabled_and_started() -> None:
     host = running(NEW, "-open")
     host.stop("nvidia-persistenced")
-    host.enabled["nvidia-persistenced"] = "disabled"
+    host.services.add("nvidia-persistenced.service")
     done = converge_driver(host, TO_580)
     assert [line for line in lines(done) if "persistenced" in line] == [
         "Enable nvidia-persistenced",
         "Start nvidia-persistenced",
     ]
-    assert host.enabled["nvidia-persistenced"] == "enabled"
+    assert host.enablement("nvidia-persistenced") == "enabled"
     host.stop("nvidia-persistenced")
-    host.enabled["nvidia-persistenced"] = "masked"
+    host.services.mask("nvidia-persistenced.service")
     done = converge_driver(host, TO_580)
     assert done.state == "converged"
     assert done.steps == ()

@@ -19,9 +19,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Hung
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.boot_repair import repair_at_boot
 from tests.unit.fakes.fake_host import FakeHost
+from tests.unit.fakes.systemd import Systemd
 
 from . import cuda, nodes, tools
-from .fake_systemd import Services, systemctl
 from .model import Hang, Machine
 from .not_played import NotPlayed
 
@@ -37,6 +37,13 @@ HERE = {
 TRIES = re.compile(r"for \w+ in ([^;]+); do (.+?) && exit 0; sleep \d+; done; exit 1")
 # Modules of the driver, leaf first.
 MODULES = ("nvidia_drm", "nvidia_modeset", "nvidia_uvm", "nvidia")
+# Packaged services that hold the GPUs while they run, and the program that does.
+CLIENTS = {
+    "nvidia-persistenced.service": "nvidia-persistenced",
+    "nvidia-dcgm.service": "nv-hostengine",
+    "nvidia-imex.service": "nvidia-imex",
+    "nvidia-fabricmanager.service": "nv-fabricmanager",
+}
 
 
 class GpuHost(FakeHost):
@@ -45,9 +52,12 @@ class GpuHost(FakeHost):
     def __init__(self, machine: Machine, files: Mapping[str, str] | None = None) -> None:
         super().__init__({**HERE, **(files or {})}, dict(PROGRAMS))
         self.machine = machine
-        self.services = Services(self)
         self._own: set[str] = set()
         self._shown: Seen = ()
+        self.services = Systemd(self, self.run_service, execute=self._execute)
+        for unit, program in CLIENTS.items():
+            if program in machine.clients:
+                self.services.add(unit, active=True)
         self.sync()
 
     def sync(self) -> None:
@@ -80,6 +90,27 @@ class GpuHost(FakeHost):
         self.links = {path: target for path, target in self.links.items() if not path.startswith("/dev/char/")}
         self.coldplug()
         self.services.boot()
+
+    def run_service(self, unit: str, runs: bool) -> None:
+        """A service starts or ends. A subclass adds its own services."""
+        machine, program = self.machine, CLIENTS.get(unit)
+        if program in machine.clients:
+            machine.clients.remove(program)
+        if program and runs:
+            machine.clients.append(program)
+        if program == "nvidia-persistenced":
+            machine.run_persistenced(" ".join(self.services.setting(unit, "ExecStart")) if runs else None)
+        if unit == "bcd-mps.service" and not runs:
+            machine.mps.pop(self.services.environment(unit).get("CUDA_MPS_PIPE_DIRECTORY"), None)
+            self.sync()
+
+    def _execute(self, argv: Argv, environment: Mapping[str, str]) -> bool:
+        if "Run slurm_gres" in argv[-1]:  # slurmd's start check needs a real shell
+            return True
+        try:
+            return self.play(argv, "", environment).rc == 0
+        except Hang:
+            return False  # systemd kills it at its timeout
 
     def coldplug(self) -> None:
         """udev at boot: what its rules run when the driver and the module of unified memory are there."""
@@ -273,10 +304,9 @@ PROGRAMS = {
     "nvidia-smi": nvidia_smi,
     "nvidia-ctk": nvidia_ctk,
     "ln": ln,
-    "nvidia-persistenced": lambda host, argv: Answer(0, "", ""),  # `Services` plays its effect
+    "nvidia-persistenced": lambda host, argv: Answer(0, "", ""),  # `run_service` plays its effect
     "nvidia-cuda-mps-control": lambda host, argv: Answer(0, "", ""),  # `play` sees to it, with what it reads
     "modprobe": modprobe,
     "rmmod": modprobe,
     "modinfo": modinfo,
-    "systemctl": systemctl,
 }

@@ -91,7 +91,7 @@ class StandIn:
         self.host.run_pod(name, owner="ReplicaSet" if kind == "Deployment" else kind, tolerant=tolerant)
 
     def stop_containerd(self):
-        self.host.running.discard("containerd")
+        self.host.services.stop("containerd.service")
 
 
 @pytest.fixture(scope="module", params=["stand-in", "real"])

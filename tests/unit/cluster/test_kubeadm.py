@@ -286,15 +286,15 @@ def test_the_container_runtime_must_be_running(cluster: Cluster) -> None:
     assert refused(host) == {"CRI"}
     assert "unknown service runtime.v1.RuntimeService" in join(host).err
     host.put("/etc/containerd/config.toml", "version = 2\n")
-    host.running.discard("containerd")
+    host.services.stop("containerd.service")
     assert refused(host) == {"CRI"}
-    host.running.add("containerd")
+    host.services.start("containerd.service")
     assert join(host).rc == 0
 
 
 def test_a_running_kubelet_occupies_the_port(cluster: Cluster) -> None:
     host = machine(cluster)
-    host.kubelet = "active"
+    host.services.state["kubelet.service"] = "active"
     assert refused(host) == {"Port-10250"}
 
 

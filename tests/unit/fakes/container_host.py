@@ -22,11 +22,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Re
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats import toml
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.toml import render
 from tests.gpu.fake import GpuHost, nvidia_ctk
-from tests.gpu.fake_systemd import systemctl as gpu_systemctl
 from tests.gpu.model import Machine
 from tests.unit.fakes.fake_host import FakeHost, find_file
 from tests.unit.fakes.package_machine import APT, Shelf
-from tests.unit.fakes.shown_units import shown_units
 
 Table = dict[str, Any]
 TOMLLIB: Any = importlib.import_module("tomllib") if importlib.util.find_spec("tomllib") else None  # since 3.11
@@ -41,6 +39,7 @@ SPEC = "/etc/cdi/nvidia.json"
 STAMP = "/var/lib/bcd-hostconfig/cdi-nvidia.stamp"
 REFRESH = "/usr/lib/systemd/system/nvidia-cdi-refresh.service"
 REFRESH_ENV = "/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env"
+RUNTIMES = {f"{name}.service": name for name in ("containerd", "docker", "crio")}
 
 OLD, NEW = "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.runtime"
 IMAGES = "io.containerd.cri.v1.images"
@@ -76,10 +75,8 @@ DEBIAN = f"""version = 2
 class ContainerHost(GpuHost):
     """`runtimes` maps containerd, docker, crio and podman to their versions; those that are named are installed.
 
-    `running` are the services that run, `restarts` what was restarted, in order; `state` and `enabled` are systemd's
-    words of those that do not run, and of the next boot. `breaks` says what keeps containerd from serving its CRI with
-    the files as they are at its start: "dies", "mute" (it runs without the plugin), "" for nothing; `silent` is what
-    did at the last one. `journal` is what containerd logs.
+    `breaks` says what keeps containerd from serving its CRI with the files as they are at its start: "dies", "mute" (it
+    runs without the plugin), "" for nothing; `silent` is what did at the last one. `journal` is what containerd logs.
     """
 
     def __init__(
@@ -92,25 +89,20 @@ class ContainerHost(GpuHost):
         super().__init__(machine, files)
         self.links["/var/run"] = "/run"
         self.versions = dict(runtimes or {})
-        self.running = set(self.versions) - {"podman"}
-        self.restarts: list[str] = []
-        self.state: dict[str, str] = {}
-        self.enabled: dict[str, str] = {}
         self.breaks: Callable[[ContainerHost], str] = lambda _host: ""
         self.silent = ""
         self.journal: list[str] = []
         self.put("/etc/os-release", 'ID=debian\nVERSION_ID="12"\nVERSION_CODENAME=bookworm\n')
         self.put("/proc/sys/kernel/arch", "x86_64\n")
         self.shelf = Shelf({PACKAGE: [BUILD]}, ignores_sources=True)
-        self.programs.update({"stat": stat, "systemctl": systemctl, "journalctl": journalctl, "find": find_file, **APT})
+        self.programs.update({"stat": stat, "journalctl": journalctl, "find": find_file, **APT})
         programs = {"containerd": containerd, "docker": dockerd, "crio": silent, "podman": silent}
         for name in self.versions:
             self.programs["dockerd" if name == "docker" else name] = programs[name]
             if name != "podman":
-                self.put(f"/usr/lib/systemd/system/{name}.service", "[Service]\n")
+                self.services.add(f"{name}.service", active=True)
         if "containerd" in self.versions:
             self.servers[SOCKET] = self.serve
-            self.silent = served(self)
         del self.programs["nvidia-ctk"]
         if toolkit:
             self.unpack()
@@ -124,6 +116,23 @@ class ContainerHost(GpuHost):
         """Add the files, programs and services of a package."""
         if package == PACKAGE:
             self.unpack(refresh=True)
+
+    @property
+    def running(self) -> frozenset[str]:
+        """The runtimes that run."""
+        return frozenset(name for unit, name in RUNTIMES.items() if self.services.state_of(unit) == "active")
+
+    @property
+    def restarts(self) -> list[str]:
+        """The runtimes that systemctl was to start, stop, restart or reload, in order."""
+        return [RUNTIMES[unit] for _verb, unit in self.services.jobs if unit in RUNTIMES]
+
+    def run_service(self, unit: str, runs: bool) -> None:
+        super().run_service(unit, runs)
+        if unit == "containerd.service" and runs:
+            self.silent = served(self)
+            if self.silent == "dies":
+                self.services.state[unit] = "failed"
 
     def unpack(self, refresh: bool = False) -> None:
         """Install the toolkit, with nvidia-cdi-refresh or from before it."""
@@ -339,44 +348,6 @@ def stat(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     there = [path for path in paths if host.exists(path)]
     missing = [f"stat: cannot statx '{path}': No such file or directory\n" for path in paths if path not in there]
     return Answer(1 if missing else 0, "".join(f"{path}\n" for path in there), "".join(missing))
-
-
-def shown(host: FakeHost, argv: tuple[str, ...], ask: Callable[[FakeHost, tuple[str, ...]], Answer]) -> Answer:
-    """`show` of several units, of which `ask` tells the state; unit files that are newer are the GPU host's."""
-    stale = ("systemctl", "show", "--property=NeedDaemonReload", "--value")
-    return shown_units(
-        argv,
-        lambda unit: ask(host, ("systemctl", "is-active", unit)).out.strip(),
-        lambda unit: gpu_systemctl(host, (*stale, unit)).out == "yes\n",
-    )
-
-
-def systemctl(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    """is-active, is-enabled, enable, start and restart of the runtimes."""
-    if argv[1] == "show" and "--" in argv:
-        return shown(host, argv, systemctl)
-    machine = of(host)
-    name = argv[-1].partition(".service")[0]
-    if name not in ("containerd", "docker", "crio"):
-        return gpu_systemctl(host, argv)
-    if "is-active" in argv:
-        there = name in machine.running
-        return Answer(0 if there else 3, f"{'active' if there else machine.state.get(name, 'inactive')}\n")
-    if "is-enabled" in argv:
-        word = machine.enabled.get(name, "enabled")
-        return Answer(0 if word == "enabled" else 1, f"{word}\n")
-    if "enable" in argv:
-        machine.enabled[name] = "enabled"
-        return Answer(0, "")
-    machine.restarts.append(name)
-    machine.running.add(name)
-    if name == "containerd":
-        machine.silent = served(machine)
-        if machine.silent == "dies":
-            machine.running.discard(name)
-            machine.state[name] = "failed"
-            return Answer(1, "", "Job for containerd.service failed\n")
-    return Answer(0, "")
 
 
 def served(host: ContainerHost) -> str:

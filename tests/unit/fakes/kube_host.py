@@ -29,13 +29,13 @@ from tests.cluster.kubeadm import Answer as Said
 from tests.cluster.kubeadm import kubeadm as run_kubeadm
 from tests.cluster.kubectl import kubectl as run_kubectl
 from tests.gpu.fake import RELEASE
-from tests.gpu.fake_systemd import systemctl as gpu_systemctl
 from tests.gpu.model import Machine
 from tests.unit.fakes import container_host, kube_https
 from tests.unit.fakes.container_host import ContainerHost
 from tests.unit.fakes.fake_host import FakeHost, Killed
 from tests.unit.fakes.package_machine import Shelf
 from tests.unit.fakes.package_sources import KEY, Repository
+from tests.unit.fakes.systemd import SERVICE
 
 UNIT = "kubelet.service"
 KUBE = ("kubeadm", "kubelet", "kubectl")
@@ -64,7 +64,6 @@ BARE = {
     "/var/lib/etcd/somebody-elses": "data",
     "/etc/cni/net.d/87-podman.conflist": "{}",
 }
-SERVICE = "[Service]\nExecStart=/usr/bin/{}\n[Install]\nWantedBy=multi-user.target\n"
 
 
 class KubeHost(ContainerHost):
@@ -89,7 +88,6 @@ class KubeHost(ContainerHost):
     ) -> None:
         self.cluster = cluster
         self.version = version
-        self.kubelet = "inactive"
         self.journal: list[str] = []
         self.dies_at = ""
         self.typed: list[tuple[str, ...]] = []
@@ -110,7 +108,7 @@ class KubeHost(ContainerHost):
             del self.programs["nvidia-smi"]
         self.worker = HostWorker(self)
         self.shelf = Shelf({name: list(versions) for name, versions in OFFERED.items()})
-        self.programs.update({"systemctl": systemctl, "journalctl": journalctl, "modprobe": modprobe})
+        self.programs.update({"journalctl": journalctl, "modprobe": modprobe})
         self.programs.update(
             {"swapoff": swapoff, "swapon": swapon, "rm": rm, "grep": grep, "losetup": nothing, "mount": nothing}
         )
@@ -141,12 +139,11 @@ class KubeHost(ContainerHost):
             self.programs[package] = kubeadm if package == "kubeadm" else kubectl
         elif package == "containerd":
             self.versions.setdefault("containerd", "1.7.24")
-            self.running.add("containerd")
-            self.programs["containerd"] = containerd
+            self.programs["containerd"] = container_host.containerd
             self.servers[container_host.SOCKET] = self.serve
-            self.services.add("containerd.service", SERVICE.format("containerd"), active=True)
             if self.text(container_host.CONFIG) is None:
                 self.put(container_host.CONFIG, container_host.DEBIAN)
+            self.services.add("containerd.service", active=True)
 
     def swap_on(self, path: str = "/swap.img") -> None:
         """Have swap, of /etc/fstab."""
@@ -197,32 +194,30 @@ class KubeHost(ContainerHost):
         found = [path for path, file in sorted(self.files.items()) if secret in file.text]
         return [*found, *(call for call in [*self.calls, *map(shlex.join, self.asked)] if secret in call)]
 
-    def boot(self) -> None:
-        """Reboot."""
-        self.kubelet = "inactive"
-        enabled = self.services.enabled(UNIT)
-        super().boot()
-        if enabled:
-            self.start_kubelet()
-
     # -- the kubelet
+
+    @property
+    def kubelet(self) -> str:
+        return self.services.state_of(UNIT)
+
+    def run_service(self, unit: str, runs: bool) -> None:
+        super().run_service(unit, runs)
+        if unit == UNIT and runs:
+            self.start_kubelet()
 
     def start_kubelet(self) -> None:
         """Its service starts: it stays up, or is started again and again."""
-        self._kubelet("active" if kubelet.start(self.worker) else "activating")
+        self.services.state[UNIT] = "active" if kubelet.start(self.worker) else "activating"
         self.tick()
 
     def stop_kubelet(self) -> None:
         """Its service stops."""
-        self._kubelet("inactive")
-
-    def _kubelet(self, state: str) -> None:
-        self.kubelet = self.services.state[UNIT] = state
+        self.services.state[UNIT] = "inactive"
 
     def tick(self) -> None:
         """Time goes by for the kubelet."""
         if self.kubelet == "activating" and kubelet.start(self.worker):
-            self._kubelet("active")
+            self.services.state[UNIT] = "active"
         if self.kubelet == "active":
             kubelet.sync(self.worker)
 
@@ -394,14 +389,6 @@ def nothing(_host: FakeHost, _argv: tuple[str, ...]) -> Answer:
     return Answer(0, "")
 
 
-def containerd(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    """The daemon, as its service starts it, and what it tells of its configuration."""
-    if argv == ("containerd",):
-        of(host).running.add("containerd")
-        return Answer(0, "")
-    return container_host.containerd(host, argv)
-
-
 def rm(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     """rm -f -- PATH..."""
     for path in argv[argv.index("--") + 1 :]:
@@ -531,46 +518,3 @@ def grep(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     """grep -c TEXT PATH: how many lines have it."""
     count = sum(argv[-2] in line for line in (host.text(argv[-1]) or "").split("\n"))
     return Answer(0 if count else 1, f"{count}\n")
-
-
-def systemctl(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    """The kubelet's service is the kubelet; containerd's is that of ContainerHost; units can be masked."""
-    if argv[1] == "show" and "--" in argv:
-        return container_host.shown(host, argv, systemctl)
-    words = [word for word in argv[1:] if not word.startswith("-")]
-    verb, unit = words[0], (words[1] if "." in words[-1] else f"{words[-1]}.service") if len(words) > 1 else ""
-    mask = f"/etc/systemd/system/{unit}"
-    if verb in ("mask", "unmask"):
-        if verb == "mask":
-            host.links[mask] = "/dev/null"
-        else:
-            host.links.pop(mask, None)
-        return Answer(0, "")
-    if host.links.get(mask) == "/dev/null" and verb in ("is-enabled", "start", "restart", "enable"):
-        result = "" if verb == "is-enabled" else f"Failed to {verb} {unit}: Unit {unit} is masked.\n"
-        return Answer(1, "" if result else "masked\n", result)
-    if unit == UNIT and verb in ("start", "restart", "stop"):
-        return _control(of(host), verb)
-    if unit == "containerd.service" and verb in ("is-active", "start", "restart"):
-        return _containerd(of(host), verb)
-    if unit == "swap.target" or unit.endswith(".swap"):
-        return Answer(0, "static\n") if verb == "is-enabled" else Answer(0, "")
-    return gpu_systemctl(host, argv)
-
-
-def _control(host: KubeHost, verb: str) -> Answer:
-    if host.services.text(UNIT) is None:
-        return Answer(5, "", f"Failed to {verb} {UNIT}: Unit {UNIT} not found.\n")
-    if verb == "stop":
-        host.stop_kubelet()
-    else:
-        host.start_kubelet()
-    return Answer(0, "")
-
-
-def _containerd(host: KubeHost, verb: str) -> Answer:
-    if verb == "is-active":
-        runs = "containerd" in host.running
-        return Answer(0 if runs else 3, "active\n" if runs else "inactive\n")
-    host.running.add("containerd")
-    return container_host.systemctl(host, ("systemctl", "restart", "containerd"))

@@ -10,13 +10,13 @@ controller.
 
 from __future__ import annotations
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.cpulist import parse, render
 from tests.unit.fakes.fake_host import FakeHost, Kernel
+from tests.unit.fakes.systemd import CONTROL, Systemd
 
 ROOT = "/sys/fs/cgroup"
 TREE = (ROOT, f"{ROOT}/bcd.slice", f"{ROOT}/bcd.slice/bcd-alloc.slice")
-CONTROL = "/run/systemd/system.control"
 CONTROLLERS = "cpuset cpu io memory hugetlb pids rdma misc"
 HUGE = {"hugetlb.2MB": 2 << 20, "hugetlb.1GB": 1 << 30}
 SHOWN = {"AllowedCPUs": "cpuset.cpus", "AllowedMemoryNodes": "cpuset.mems", "CPUQuota": "cpu.max"}
@@ -26,19 +26,13 @@ def add_slices(
     host: FakeHost, cpus: str = "0-15", mems: str = "0-1", controllers: str = CONTROLLERS, page: int = 4096
 ) -> None:
     """Give a host its systemd and its cgroups; `page` is the kernel's page size in bytes."""
-    systemd = _Systemd(cpus, mems, page)
+    cgroups = _Cgroups(host, cpus, mems, page)
     host.put("/run/systemd/system/marker", "")
     host.put(f"{ROOT}/cgroup.controllers", f"{controllers}\n")
-    systemd.grow(host, ROOT)
-    before = host.programs.get("systemctl")
-
-    def systemctl(machine: FakeHost, argv: tuple[str, ...]) -> Answer:
-        answer = systemd.answer(machine, argv)
-        if answer is None:
-            return before(machine, argv) if before else Answer(1, "", f"no answer to {argv}")
-        return answer
-
-    host.programs["systemctl"] = systemctl
+    cgroups.grow(host, ROOT)
+    if not hasattr(host, "services"):
+        host.services = Systemd(host)
+    host.services.listeners.append(cgroups.run_slice)
 
 
 def slice_folder(allocation: str) -> str:
@@ -56,6 +50,7 @@ def reboot_slices(host: FakeHost) -> None:
     for path in gone:
         del host.files[path]
     host.put(f"{ROOT}/cgroup.subtree_control", "memory pids\n")
+    host.services.state = {unit: it for unit, it in host.services.state.items() if not unit.endswith(".slice")}
     host.reboot()
 
 
@@ -64,29 +59,20 @@ def _rounded_to(each: int) -> Kernel:
     return lambda _host, _path, value: f"{int(value) // each * each}\n"
 
 
-class _Systemd:
-    def __init__(self, cpus: str, mems: str, page: int) -> None:
+class _Cgroups:
+    def __init__(self, host: FakeHost, cpus: str, mems: str, page: int) -> None:
+        self.host = host
         self.there = {"AllowedCPUs": frozenset(parse(cpus)), "AllowedMemoryNodes": frozenset(parse(mems))}
         self.page = page
 
-    def answer(self, host: FakeHost, argv: tuple[str, ...]) -> Answer | None:
-        words = [word for word in argv[1:] if word not in ("--runtime", "--no-reload")]
-        if words[0] == "list-units":
-            return Answer(0, "".join(f"{name} loaded active active {name}\n" for name in self.names(host)))
-        name = words[1] if len(words) > 1 else ""
-        if not name.startswith("bcd-alloc-"):
-            return None
-        if words[0] == "start":
-            self.start(host, name)
-        elif words[0] == "set-property":
-            return self.set_properties(host, name, words[2:])
-        elif words[0] == "stop":
-            self.drop(host, f"{TREE[-1]}/{name}")
-        elif words[0] == "revert":
-            self.drop(host, f"{CONTROL}/{name}.d")
+    def run_slice(self, unit: str, runs: bool) -> None:
+        if not unit.startswith("bcd-alloc-"):
+            return
+        if runs:
+            self.start(self.host, unit)
         else:
-            return None
-        return Answer(0, "")
+            for file in self.host.names(f"{TREE[-1]}/{unit}"):
+                del self.host.files[f"{TREE[-1]}/{unit}/{file}"]
 
     def names(self, host: FakeHost) -> list[str]:
         return [name for name in host.names(TREE[-1]) if name.endswith(".slice")]
@@ -98,8 +84,8 @@ class _Systemd:
         if f"{folder}/cgroup.events" not in host.files:
             host.put(f"{folder}/cgroup.events", "populated 0\nfrozen 0\n")
             self.limits_of_pages(host, folder)
-            for file in host.names(f"{CONTROL}/{name}.d"):
-                self.realize(host, folder, (host.text(f"{CONTROL}/{name}.d/{file}") or "").splitlines()[-1])
+        for file in host.names(f"{CONTROL}/{name}.d"):
+            self.realize(host, folder, (host.text(f"{CONTROL}/{name}.d/{file}") or "").splitlines()[-1])
 
     def grow(self, host: FakeHost, folder: str) -> None:
         path = f"{folder}/cgroup.subtree_control"
@@ -125,15 +111,6 @@ class _Systemd:
             host.files.setdefault(f"{folder}/{size}.current", File("0\n"))
             host.kernel[f"{folder}/{size}.max"] = _rounded_to(each)
 
-    def set_properties(self, host: FakeHost, name: str, properties: list[str]) -> Answer:
-        if "CPUQuota=0%" in properties:
-            return Answer(1, "", "CPU quota too small.")
-        for given in properties:
-            host.put(f"{CONTROL}/{name}.d/50-{given.partition('=')[0]}.conf", f"[Slice]\n{given}\n")
-            if host.names(f"{TREE[-1]}/{name}"):
-                self.realize(host, f"{TREE[-1]}/{name}", given)
-        return Answer(0, "")
-
     def realize(self, host: FakeHost, folder: str, given: str) -> None:
         key, value = given.split("=", maxsplit=1)
         if key in self.there:
@@ -146,7 +123,3 @@ class _Systemd:
         else:
             file = {"MemoryMax": "memory.max", "MemoryHigh": "memory.high"}[key]
             host.put(f"{folder}/{file}", f"{int(value) // self.page * self.page}\n")
-
-    def drop(self, host: FakeHost, folder: str) -> None:
-        for file in host.names(folder):
-            del host.files[f"{folder}/{file}"]

@@ -14,8 +14,7 @@ import re
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from tests.gpu import nodes, persistenced
-from tests.gpu.fake import PROGRAMS, RELEASE
-from tests.gpu.fake_systemd import CLIENTS, Services
+from tests.gpu.fake import CLIENTS, PROGRAMS, RELEASE
 from tests.gpu.model import Machine
 from tests.unit.fakes import container_host
 from tests.unit.fakes.deb_apt import Apt
@@ -53,15 +52,6 @@ CGROUP_OF = {program: File(f"0::/system.slice/{unit}\n") for program, unit in UN
 SERVICE = "[Service]\nExecStart=/usr/bin/{}\n[Install]\nWantedBy=multi-user.target\n"
 
 
-class SiteServices(Services):
-    """Tells the host when one of its daemons starts or stops."""
-
-    def _client(self, unit, runs):
-        super()._client(unit, runs)
-        if unit in self.host.daemons:
-            self.host.daemons[unit](runs)
-
-
 class LivedInHost(WholeHost):
     """A subclass initializes its base fake, calls `move_in`, and adds its workloads.
 
@@ -81,7 +71,7 @@ class LivedInHost(WholeHost):
         """Run `apt-get install` with each of `installations`, from Ubuntu's archive and the `repository`."""
         self.daemons, self.paused, self.pids, self._next_pid = {}, [], {}, itertools.count(2000)
         self.interrupted, self.working, self.boots = [], set(), 0
-        self.services = SiteServices(self)
+        self.services.listeners.append(self._run_daemon)
         self._furnish(fresh=True)
         self.kernels = Kernels(self)
         for path, text in {**FRESH, **SECRET_FILES, "/proc/sys/kernel/hostname": f"{NAME}\n"}.items():
@@ -93,7 +83,6 @@ class LivedInHost(WholeHost):
         self.programs["nv-fabricmanager"] = self._start_fabric_manager
         self.programs["rm"] = remove_tree
         self.programs["stat"] = self._stat
-        self._systemctl, self.programs["systemctl"] = self.programs["systemctl"], self._watch_runtimes
         packages = [*ubuntu_archive(), *kernel_packages(RELEASE), *repository, TOOLKIT]
         self.apt = Apt(self, packages, self._follow_packages)
         self.programs.update(self.apt.programs)
@@ -166,7 +155,7 @@ class LivedInHost(WholeHost):
 
     def add_daemon(self, unit, on_change):
         self.daemons[unit] = on_change
-        self.services.add(unit, SERVICE.format("true"), active=True)
+        self.services.add(unit, active=True)
 
     def _stat(self, host, argv):
         if argv[1:3] == ("-c", "%Y"):
@@ -176,17 +165,12 @@ class LivedInHost(WholeHost):
     def _start_fabric_manager(self, _host, _argv):
         return Answer(int(self.version_of("nvidia-fabricmanager") != self.machine.loaded), "")
 
-    def _watch_runtimes(self, host, argv):
-        """The base fake only records that it restarted a container runtime."""
-        before = len(self.restarts)
-        answer = self._systemctl(host, argv)
-        for name in self.restarts[before:]:
-            self.restart(f"{name}.service")
-        return answer
+    def _run_daemon(self, unit, runs):
+        if unit in self.daemons:
+            self.daemons[unit](runs)
 
     def restart(self, unit):
-        self.services.stop(unit)
-        self.services.start(unit)
+        self.services.restart(unit)
 
     def spawn(self, program, *opened, environment=(), **more):
         """Start the one process of this program, and return its PID."""
@@ -296,7 +280,7 @@ class LivedInHost(WholeHost):
     def site_state(self):
         """Return what the site has set up, and maintenance must leave as it was."""
         units = [unit for unit in (*self.daemons, *CLIENTS) if self.services.text(unit)]
-        return {unit: (self.services.state.get(unit), self.services.enabled(unit)) for unit in units}
+        return {unit: (self.services.state_of(unit), self.services.enabled(unit)) for unit in units}
 
     def workload_faults(self):
         raise NotImplementedError

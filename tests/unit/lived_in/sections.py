@@ -28,7 +28,8 @@ def on(*hosts):
 
 def add_site_service(host, command):
     """It runs after bcd's service, as the usual After=multi-user.target makes it."""
-    host.put(SITE_UNIT, f"[Unit]\nAfter=bcd-power-limits.service\n[Service]\nType=oneshot\nExecStart={command}\n")
+    service = f"[Service]\nType=oneshot\nExecStart={command}\n[Install]\nWantedBy=multi-user.target\n"
+    host.put(SITE_UNIT, f"[Unit]\nAfter=bcd-power-limits.service\n{service}")
     host.play(("systemctl", "enable", "gpu-setup.service"))
 
 

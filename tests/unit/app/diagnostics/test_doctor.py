@@ -36,7 +36,7 @@ from tests.unit.examples import examples
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.member_host import member
-from tests.unit.fakes.shown_units import shown_units
+from tests.unit.fakes.systemd import Systemd
 
 STATE = "/var/lib/bcd-hostconfig"
 UNITS = "/etc/systemd/system"
@@ -46,18 +46,6 @@ FAILED = Answer(0, "ActiveState=failed\nNeedDaemonReload=no\n")
 RUNS = ("bcd-helper.socket", "bcd-agent.timer")
 MIB = 1 << 20
 PLANE = ControlPlane()
-
-
-def systemctl(_host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    """The helper's socket and the agent's timer are up and enabled; the agent ended five minutes ago."""
-    name = argv[-1]
-    if "--" in argv:
-        return shown_units(argv, lambda unit: "active" if unit in RUNS else "inactive")
-    if argv[1] == "show":
-        return Answer(0, "86100000000\n")
-    if argv[1] == "is-enabled":
-        return Answer(0, "enabled\n") if name in RUNS else Answer(1, "static\n")
-    return Answer(0, "active\n") if name in RUNS else Answer(3, "inactive\n")
 
 
 def df(_host: FakeHost, argv: tuple[str, ...]) -> Answer:
@@ -78,10 +66,10 @@ def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
             "/run/systemd/system": "",
             CONFIG: PLANE.config(join=True),
             JOIN_RECORD_FILE: json.dumps(PLANE.join_response("node-1", 1, [PLANE.root])),
-            **{
-                f"{UNITS}/bcd-{name}": ""
-                for name in ("helper.socket", "helper.service", "agent.timer", "agent.service")
-            },
+            f"{UNITS}/bcd-helper.socket": "[Install]\nWantedBy=sockets.target\n",
+            f"{UNITS}/bcd-helper.service": "[Service]\n",
+            f"{UNITS}/bcd-agent.timer": "[Install]\nWantedBy=timers.target\n",
+            f"{UNITS}/bcd-agent.service": "[Service]\n",
             SOCKET: "",
             "/usr/local/sbin/bcd": SCRIPT.format(VERSION),
             **{f"/usr/lib/bcd/{version}/program.sha256": "" for version in (VERSION, "0.0.9+aa")},
@@ -90,8 +78,11 @@ def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
             "/boot/vmlinuz": "",
             f"{STATE}/lock": "",
         },
-        programs={"systemctl": systemctl, "getent": getent, "df": df, "timedatectl": lambda *_: Answer(0, "yes\n")},
+        programs={"getent": getent, "df": df, "timedatectl": lambda *_: Answer(0, "yes\n")},
     )
+    enrolled.services = Systemd(enrolled)
+    enrolled.ask(("systemctl", "enable", "--now", *RUNS))
+    says("systemctl", Answer(0, "86100000000\n"), "ExecMainExit")(enrolled)  # five minutes ago
     monkeypatch.setattr(machine, "open_machine", lambda: enrolled)
     return enrolled
 
@@ -175,7 +166,7 @@ BY_ANOTHER = json.dumps(ControlPlane().join_response("node-1", 1, []))
         ),
         (without(JOIN_RECORD_FILE), "node-binding", "No join record binds this host to a node"),
         (says("systemctl", DOWN, "-- bcd-helper.socket"), "helper", "is inactive. Run systemctl"),
-        (says("systemctl", Answer(1, "disabled\n"), "is-enabled bcd-helper.socket"), "helper", "is disabled, so"),
+        (lambda host: host.services.disable("bcd-helper.socket"), "helper", "is disabled, so"),
         (says("systemctl", FAILED, "-- bcd-helper.service"), "helper", "service has failed"),
         (without(SOCKET), "helper", "/run/bcd/helper.sock is missing"),
         (says("getent", Answer(2, "")), "helper", "Group bcd does not exist"),

@@ -120,7 +120,8 @@ def test_a_held_back_restart_stays_pending() -> None:
 
 def test_a_stopped_runtime_is_not_started() -> None:
     host = everything(toolkit=True)
-    host.running = {"docker"}
+    host.services.stop("containerd.service")
+    host.services.stop("crio.service")
     assert converge_unit(UNIT, host, {}).state == "converged"
     assert host.restarts == ["docker"]
     second_pass_is_quiet(UNIT, host, {})

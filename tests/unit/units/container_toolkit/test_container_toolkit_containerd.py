@@ -223,7 +223,7 @@ def test_a_first_configuration_starts_from_containerds_defaults_with_systemds_cg
     assert host.cri()["containerd"]["runtimes"]["runc"]["options"]["SystemdCgroup"] is True
     other = host_with(version, {})
     del other.files["/run/systemd/system"]
-    other.running = set()
+    other.services.stop("containerd.service")
     converge_unit(UNIT, other, ONLY)
     assert other.cri()["containerd"]["runtimes"]["runc"]["options"]["SystemdCgroup"] is False
 

@@ -12,7 +12,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.runtimes import check_runtimes
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
-from tests.unit.fakes.container_host import CONFIG, DAEMON, DEBIAN, OLD, read_toml, silent, systemctl
+from tests.unit.fakes.container_host import CONFIG, DAEMON, DEBIAN, OLD, read_toml, silent
 from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, converge_unit, second_pass_is_quiet
 from tests.unit.units.container_toolkit.docker_hosts import OPEN, docker_host, tenants_of
 
@@ -33,7 +33,7 @@ def site(default="crun", docker="28.5.2", containerd="1.7.24", applied=None):
     def control(_host, argv):
         if argv[-1] == "docker.service" and argv[1] in ("reload", "restart"):
             host.loaded = json.loads(host.text(DAEMON))["default-runtime"]
-        return Answer(0, "") if argv[1] == "reload" else systemctl(host, argv)
+        return Answer(0, "") if argv[1] == "reload" else host.services.systemctl(host, argv)
 
     def client(_host, argv):
         return Answer(0, f"{host.loaded}\n") if "DefaultRuntime" in argv[-1] else info(host, argv)
@@ -41,7 +41,7 @@ def site(default="crun", docker="28.5.2", containerd="1.7.24", applied=None):
     host.programs.update(systemctl=control, docker=client, crun=silent)
     if applied:
         assert converge_unit(UNIT, host, applied).state == "converged"
-        host.restarts.clear()
+        host.services.jobs.clear()
         host.calls.clear()
     return host
 

@@ -9,7 +9,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
-from tests.unit.fakes.container_host import DAEMON, stat, systemctl
+from tests.unit.fakes.container_host import DAEMON, stat
 from tests.unit.fakes.promises import check_is_truthful, converge_unit
 from tests.unit.units.container_toolkit.docker_hosts import CONFIGURED, OPEN, docker_host, tenants_of
 
@@ -31,7 +31,7 @@ def running_docker(version, installed=EARLIER, updated=EARLIER, loads_on=("reloa
             host.verbs.append(argv[1])
         if "restart" in host.verbs:
             host.mtimes[PID_FILE] = NOW
-        return systemctl(host, argv)
+        return host.services.systemctl(host, argv)
 
     def docker(_host, argv):
         if "Runtimes" in argv[-1] and set(host.verbs).isdisjoint(loads_on):

@@ -132,18 +132,11 @@ def test_the_sites_crio_runtime_is_restored():
 
 
 def fail_to_start(host, service, is_broken):
-    working = host.programs["systemctl"]
+    def fail(unit, runs):
+        if unit == f"{service}.service" and runs and is_broken():
+            host.services.state[unit] = "failed"
 
-    def systemctl(_host, argv):
-        if argv[1] == "reset-failed":
-            return Answer(0, "")
-        if argv[1] in ("start", "restart") and argv[-1] == f"{service}.service" and is_broken():
-            host.running.discard(service)
-            host.state[service] = "failed"
-            return Answer(1, "", f"Job for {service}.service failed")
-        return working(host, argv)
-
-    host.programs["systemctl"] = systemctl
+    host.services.listeners.append(fail)
 
 
 def test_a_crio_that_does_not_start_runs_without_the_drop_in_until_its_files_change():

@@ -23,7 +23,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.cpu.settin
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.cpu.unit import UNIT
 from tests.unit.fakes.boot_machines import machine, reboot, show_cpus
 from tests.unit.fakes.fake_host import FakeHost
-from tests.unit.fakes.shown_units import shown_units
+from tests.unit.fakes.systemd import Systemd
 
 SYS = "/sys/devices/system/cpu"
 PSTATE = "performance powersave"
@@ -189,16 +189,12 @@ def test_read_back_detects_a_governor_that_did_not_change() -> None:
 def test_another_governor_service_is_reported(active: str, named: bool) -> None:
     host = scaling(1, "performance")
     host.put("/run/systemd/system/x", "")
+    services = Systemd(host)
     for name in ("tuned", "power-profiles-daemon"):
-        host.put(f"/usr/lib/systemd/system/{name}.service", "[Service]\n")
-
-    def systemctl(_host: FakeHost, argv: tuple[str, ...]) -> Answer:
-        assert argv[1] == "show"
-        return shown_units(argv, lambda unit: "active" if unit == f"{active}.service" else "inactive")
-
-    host.programs["systemctl"] = systemctl
+        services.add(f"{name}.service", active=name == active)
     outcome = converge_cpu(host, {"governor": "performance"})
     assert outcome.state == "converged"
+    assert services.jobs == []
     assert any(f"{active} is active and also sets governors" in note for note in outcome.notes) == named
     assert converge_cpu(host, {}).notes == ()
 
@@ -419,8 +415,7 @@ def test_the_unit_waits_for_a_service_that_sets_another_governor_at_boot(files, 
 def test_power_profiles_daemon_is_a_warning_where_it_sets_the_governor():
     host = scaling(1)
     host.put("/run/systemd/system/x", "")
-    host.put("/usr/lib/systemd/system/power-profiles-daemon.service", "[Service]\n")
-    host.programs["systemctl"] = lambda _host, argv: shown_units(argv, lambda _unit: "active")
+    Systemd(host).add("power-profiles-daemon.service", active=True)
     assert converge_cpu(host, {"governor": "performance"}).warnings == ()
     host.put(f"{SYS}/cpu0/cpufreq/energy_performance_preference", "performance\n")
     assert "systemctl mask --now" in converge_cpu(host, {"governor": "performance"}).warnings[0]

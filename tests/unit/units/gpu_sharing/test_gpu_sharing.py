@@ -30,7 +30,6 @@ from tests.unit.fakes.promises import (
     lines,
     second_pass_is_quiet,
 )
-from tests.unit.fakes.shown_units import shown_units
 
 FILE = "/etc/systemd/system/bcd-mps.service"
 LINK = "/etc/systemd/system/multi-user.target.wants/bcd-mps.service"
@@ -557,10 +556,7 @@ def test_an_unresponsive_daemon_is_down_even_if_its_service_runs() -> None:
 
 def test_a_service_that_systemd_is_starting_is_waited_for() -> None:
     host = shared()
-    real = host.programs["systemctl"]
-    host.programs["systemctl"] = lambda seen, argv: (
-        shown_units(argv, lambda _name: "activating") if argv[1] == "show" else real(seen, argv)
-    )
+    host.services.state["bcd-mps.service"] = "activating"
     outcome = converge_unit(UNIT, host, MPS)
     assert reasons(outcome) == ["NotReady"]
     assert outcome.steps == ()

@@ -641,8 +641,8 @@ def test_a_runtime_with_a_lost_import_is_restored_and_reported(version: str) -> 
 def test_a_stopped_containerd_is_started_and_enabled() -> None:
     def stopped() -> ContainerHost:
         host = host_with("1.7.24", {CONFIG: DEBIAN})
-        host.running.discard("containerd")
-        host.enabled["containerd"] = "disabled"
+        host.services.stop("containerd.service")
+        host.services.disable("containerd.service")
         return host
 
     done = check_is_truthful(KUBE, stopped, {})
@@ -650,18 +650,20 @@ def test_a_stopped_containerd_is_started_and_enabled() -> None:
     host = stopped()
     converge_unit(KUBE, host, {})
     assert host.running == {"containerd"}
-    assert host.enabled["containerd"] == "enabled"
+    assert host.services.enabled("containerd.service")
     assert host.restarts == ["containerd"]
-    host.running.discard("containerd")
+    host.services.stop("containerd.service")
     assert lines(converge_unit(KUBE, host, {})) == ["Start containerd"]
     check_is_truthful(KUBE, _stopped_later, {})
-    a_kill_loses_nothing(KUBE, stopped, {}, lambda host: (etc(host), of(host).running, of(host).enabled))
+    a_kill_loses_nothing(
+        KUBE, stopped, {}, lambda host: (etc(host), of(host).running, host.services.enabled("containerd.service"))
+    )
 
 
 def _stopped_later() -> ContainerHost:
     host = host_with("1.7.24", {CONFIG: DEBIAN})
     converge_unit(KUBE, host, {})
-    host.running.discard("containerd")
+    host.services.stop("containerd.service")
     host.calls.clear()
     return host
 
@@ -682,8 +684,9 @@ def test_a_missing_cri_plugin_is_reported() -> None:
 def test_a_masked_or_missing_service_is_reported() -> None:
     host = host_with("1.7.24", {CONFIG: DEBIAN})
     converge_unit(KUBE, host, {})
-    host.enabled["containerd"] = "masked"
+    host.services.mask("containerd.service")
     assert "is masked. Run systemctl unmask" in failure(converge_unit(KUBE, host, {}), "StepFailed")
+    host.services.unmask("containerd.service")
     del host.files["/usr/lib/systemd/system/containerd.service"]
     assert "containerd.service does not exist" in failure(converge_unit(KUBE, host, {}), "StepFailed")
 
@@ -758,10 +761,9 @@ class Brief(ContainerHost):
     def sleep(self, seconds: float) -> None:
         super().sleep(seconds)
         if self.text(DROP_IN) and seconds >= 2:
-            self.running.discard("containerd")
-            self.state["containerd"] = "activating" if self.again else "failed"
+            self.services.state["containerd.service"] = "activating" if self.again else "failed"
         elif self.again:  # systemd's
-            self.running.add("containerd")
+            self.services.state["containerd.service"] = "active"
 
 
 @UNITS
@@ -773,7 +775,7 @@ def test_a_crash_after_the_restart_restores_the_previous_files(name: str, again:
     before = etc(host)
     said = failure(converge_unit(unit, host, settings), "StepFailed")
     assert "containerd did not respond with the configuration" in said
-    assert f"its service is {host.state['containerd']}" in said
+    assert f"its service is {'activating' if again else 'failed'}" in said
     assert etc(host) == before
     assert host.running == {"containerd"}
     assert host.restarts == ["containerd"] * 2
@@ -850,7 +852,7 @@ def test_a_removed_unit_finishes_its_pending_change(change: str) -> None:
 
 def test_a_containerd_stopped_meanwhile_does_not_cause_a_rollback() -> None:
     host = killed_before(f"remove {BEFORE}", TOOLKIT, lambda: host_with("1.7.24", {CONFIG: DEBIAN}), ONLY)
-    host.running.discard("containerd")
+    host.services.stop("containerd.service")
     assert converge_unit(TOOLKIT, host, ONLY).failure is None
     assert host.text(DROP_IN) is not None
     assert host.text(BEFORE) is not None

@@ -69,7 +69,7 @@ def test_a_pod_in_a_terminal_phase_holds_no_device(host, cluster, is_listed, pha
 
 def test_leaving_starts_containerd_to_stop_the_pods(host):
     host.run_pod("agent", owner="DaemonSet")
-    host.running.discard("containerd")
+    host.services.stop("containerd.service")
     planned = promises.converge_unit(k8s_join.UNIT, host, None, check=True)
     outcome = leave(host)
     assert outcome.state == "converged"
@@ -81,7 +81,7 @@ def test_leaving_starts_containerd_to_stop_the_pods(host):
 def test_a_containerd_that_does_not_start_blocks_leaving_only_with_pods(host, has_pods):
     if has_pods:
         host.run_pod("agent", owner="DaemonSet")
-    host.running.discard("containerd")
+    host.services.stop("containerd.service")
     systemctl = host.programs["systemctl"]
     host.programs["systemctl"] = lambda here, argv: Answer(1, "") if "start" in argv else systemctl(here, argv)
     assert leave(host).state == ("progressing" if has_pods else "converged")

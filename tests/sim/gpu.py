@@ -247,6 +247,11 @@ def nvidia_smi(root: str, argv: list[str]) -> Answer:
     return rc, text, ""
 
 
+def may_hang(root: str) -> bool:
+    """Whether nvidia-smi may never return: a test has asked for that, or has put the real one into the tree."""
+    return there(root, REAL_SMI) or '"hang"' in (read(root, STATE) or "")
+
+
 def cuda_test(root: str, argv: tuple[str, ...]) -> Answer | None:
     """Answer for the collection's CUDA test process, or return None if it hangs."""
     from tests.gpu import cuda

@@ -25,15 +25,22 @@ import signal
 import sys
 import time
 import types
+from itertools import dropwhile
 from types import SimpleNamespace
 from typing import Any
 
 from . import gpu, kernel, kube_repository, kubernetes, standins
-from .machine import append, drop, put, read
+from .machine import append, at, drop, put, read, there
 from .mapped.host import map_rootfs, mapped_host
 
 MUTATIONS = "/var/log/sim/mutations.jsonl"
 LOOPBACK = r"https://(127\.0\.0\.1|localhost)[:/]"
+# Stand-ins whose queries use neither standard streams nor the environment, and start no program.
+QUERIED = (
+    *("apt-cache", "apt-get", "apt-mark", "dnf", "dpkg", "dpkg-query", "rpm"),
+    *("journalctl", "modinfo", "systemctl", "systemd-detect-virt", "uname"),
+    *("containerd", "nvidia-ctk", "nvidia-smi", "podman", "scontrol", "squeue"),
+)
 
 
 def stand_behind(module: types.ModuleType, root: str) -> None:
@@ -64,6 +71,9 @@ def played(module: Any, root: str) -> Any:
 
         def ask(self, argv: tuple[str, ...], timeout: float = 60.0, stdin: str = "") -> Any:
             """Run a query. The simulated GPUs answer the CUDA test, unless the tree has a compiled libcuda."""
+            words = _without_env(argv)
+            if not stdin and _needs_no_process(root, self.which(words[0])):
+                return module.Answer(*_play_here(root, words))
             if "libcuda.so.1" not in stdin or read(root, gpu.REAL_CUDA) is not None:
                 return super().ask(argv, timeout, stdin)
             answer = gpu.cuda_test(root, argv)
@@ -123,6 +133,34 @@ def played(module: Any, root: str) -> Any:
             return answers[-1]
 
     return Host
+
+
+def _without_env(argv: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(dropwhile(lambda word: "=" in word, argv[1:])) if argv[0] == "env" else argv
+
+
+def _needs_no_process(root: str, program: str | None) -> bool:
+    """Whether a query may call its stand-in as a function, which takes a tenth of the time of starting Python.
+
+    A program that can hang or fail on request gets a process, so that the collection's own timeouts and retries run.
+    """
+    if program is None or os.path.basename(program) not in QUERIED:
+        return False
+    if root == "/" and not there(root, "/.sim/brief"):  # a benchmark, whose other side has no such shortcut
+        return False
+    link = at(root, program)
+    if not os.path.islink(link) or os.readlink(link) != standins.DISPATCHER:  # a test's own script
+        return False
+    return not standins.faults(root) and not gpu.may_hang(root)
+
+
+def _play_here(root: str, argv: tuple[str, ...]) -> standins.Answer:
+    try:
+        return standins.play(root, os.path.basename(argv[0]), list(argv[1:]))
+    except Exception:  # noqa: BLE001  (as its process would end)
+        import traceback
+
+        return 1, "", traceback.format_exc()
 
 
 def _failure(module: Any) -> Any:

@@ -24,6 +24,7 @@ StandIn = Callable[[str, list[str]], Answer]
 JOURNAL = "/var/log/sim/calls.jsonl"
 FAULTS = "/etc/sim/faults.json"
 HANG = "/run/sim/hang"
+DISPATCHER = "/.sim/standin"
 
 # Which function plays a program: those of the kernel, of the boot, of the system, and of each concern.
 KERNEL = {
@@ -165,4 +166,4 @@ def install(root: str, programs_present: tuple[str, ...]) -> None:
     os.makedirs(folder, exist_ok=True)
     for name in programs_present:
         if name not in names(root, "/usr/local/sbin"):
-            os.symlink("/.sim/standin", f"{folder}/{name}")
+            os.symlink(DISPATCHER, f"{folder}/{name}")

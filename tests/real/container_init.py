@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import socket
 import stat
 import subprocess
@@ -79,9 +80,11 @@ def mount_root(folder, base, name):
     first_boot = not (folder / "upper").exists()
     for part in ("upper", "overlay", *PLAIN_DIRECTORIES):
         (folder / part).mkdir(parents=True, exist_ok=True)
-    mount(
-        "overlay", folder / "root", f"lowerdir={base},upperdir={folder}/upper,workdir={folder}/overlay,redirect_dir=on"
-    )
+    # A volatile overlay does not wait for the disk. It leaves a mark that prevents the next mount.
+    if not first_boot:
+        shutil.rmtree(folder / "overlay/work/incompat")
+    layers = f"lowerdir={base},upperdir={folder}/upper,workdir={folder}/overlay"
+    mount("overlay", folder / "root", f"{layers},redirect_dir=on,volatile")
     os.chdir(folder / "root")
     for path in PLAIN_DIRECTORIES:
         bind(folder / path, path, "rw")

@@ -23,7 +23,9 @@ endif
 # Real programs share the kernel's limits and have timeouts, so their tests do not grow with the cores.
 REAL_JOBS ?= 2
 PYTEST = pytest -q -n $(JOBS) --dist worksteal --durations 10
-REAL_PYTEST = pytest -q -n $(REAL_JOBS) --dist loadfile --durations 10
+# By default, files with few tests come last. Those are the slowest, so one worker would finish alone.
+BY_FILE := --dist loadfile --no-loadscope-reorder
+REAL_PYTEST = pytest -q -n $(REAL_JOBS) $(BY_FILE) --durations 10
 # Runs two parts at a time, groups the output by part, and starts no further part after a failure.
 TOGETHER = --no-print-directory --jobs $(if $(filter 1,$(JOBS)),1,2) --output-sync=recurse
 timed = $(addprefix timed-,$(1))
@@ -32,6 +34,7 @@ LINTER := HOME="$(CURDIR)/$(BUILD)/home" PATH="$(CURDIR)/$(VENV)/bin:$$PATH"
 
 QUICK_PLAYBOOK_TESTS = $(shell grep -l mark.quick tests/sim/test_*.py)
 CLUSTER_TESTS := tests/real/kubernetes tests/real/slurm
+PACKAGE_MANAGER_TESTS := tests/real/packages
 OLDEST := $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready
 REAL_SUBJECTS := $(patsubst tests/real/%/,%,$(sort $(dir $(wildcard tests/real/*/test_*.py))))
 ALL_SUBJECTS := unit sim compat oldest-core oldest-python portable sanity galaxy $(REAL_SUBJECTS) browser lab
@@ -127,10 +130,10 @@ test-package: venv  ## Check what is shipped: ansible-lint, sanity tests, the do
 test-slow: venv  ## As root: run the other unit and playbook tests, upgrades, ansible-core 2.16 and Python 3.9
 	@$(MAKE) $(TOGETHER) $(call timed,remainder oldest-python oldest-core portable)
 
-# The lab and the clusters often wait, so they run together. The last part can use the cores alone.
+# Clusters and containers often wait, so a part with one busy process runs beside them: first the lab, then the managers.
 .PHONY: test-real
 test-real: venv $(OLDEST)  ## As root: test with real Docker, Kubernetes, systemd, nvidia-smi, package managers, a browser and a kernel
-	@$(MAKE) $(TOGETHER) $(call timed,lab clusters real)
+	@$(MAKE) $(TOGETHER) $(call timed,lab clusters real package-managers)
 
 .PHONY: test-matrix
 test-matrix: venv  ## As root: run every version, distribution and variant, or only those of SUBJECTS="docker slurm"
@@ -142,7 +145,7 @@ test-latest-core: $(LATEST_CORE)/.ready  ## Run a few playbook tests on the newe
 	@$(LATEST_CORE)/bin/pip install --quiet --disable-pip-version-check --upgrade --ignore-requires-python ansible-core
 	@$(LATEST_CORE)/bin/pip freeze | grep ^ansible-core
 	@$(LATEST_CORE)/bin/python -m $(COMPILE_SIMULATOR)
-	@$(LATEST_CORE)/bin/python -m $(PYTEST) --dist loadfile -m "not matrix" $(LATEST_CORE_TESTS)
+	@$(LATEST_CORE)/bin/python -m $(PYTEST) $(BY_FILE) -m "not matrix" $(LATEST_CORE_TESTS)
 
 timed-%:
 	@trap 'echo "make $* took $$SECONDS s"' EXIT; $(MAKE) --no-print-directory $*
@@ -156,9 +159,11 @@ quick: $(VENV)/.quick  ## Part of test: the unit tests, with fewer cases and gen
 types: $(VENV)/.quick  ## Part of test: mypy
 	@$(VENV)/bin/mypy $(COLLECTION)/plugins
 
+# It starts ansible-playbook for each playbook, role and example, and the tests' hook halves the time of a start.
 .PHONY: lint-ansible
 lint-ansible: venv  ## Part of test-package: ansible-lint
-	@$(LINTER) ansible-lint --offline --profile production --strict < /dev/null
+	@$(LINTER) PYTHONPATH="$(CURDIR)/tests/sim/controller_hook" \
+	  ansible-lint --offline --profile production --strict < /dev/null
 
 .PHONY: lint-docs
 lint-docs: venv  ## Part of test-package: the changelog and the plugins' documentation
@@ -187,7 +192,13 @@ clusters: venv  ## Part of test-real: real Kubernetes and Slurm in namespaces
 real: venv $(OLDEST)  ## Part of test-real: the other real programs in namespaces, and the report in Chromium
 	@$(RUN) $(COMPILE_SIMULATOR)
 	@$(RUN) tests.browser.chromium
-	@$(RUN) $(REAL_PYTEST) -m "not matrix" $(addprefix --ignore=,$(CLUSTER_TESTS)) tests/real tests/browser
+	@$(RUN) $(REAL_PYTEST) -m "not matrix" $(addprefix --ignore=,$(CLUSTER_TESTS) $(PACKAGE_MANAGER_TESTS)) \
+	  tests/real tests/browser
+
+.PHONY: package-managers
+package-managers: venv  ## Part of test-real: real apt, dnf and zypper in chroots
+	@$(RUN) $(COMPILE_SIMULATOR)
+	@$(RUN) pytest -q --durations 10 -m "not matrix" $(PACKAGE_MANAGER_TESTS)
 
 .PHONY: lab
 lab: venv  ## Part of test-real: a Debian guest with its own kernel, in QEMU
@@ -196,12 +207,12 @@ lab: venv  ## Part of test-real: a Debian guest with its own kernel, in QEMU
 .PHONY: remainder
 remainder: venv  ## Part of test-slow: the unit, playbook and compatibility tests that `make test` leaves out
 	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) $(PYTEST) --dist loadfile -m "(not quick or hypothesis) and not matrix" tests/compat tests/sim tests/unit
+	@$(RUN) $(PYTEST) $(BY_FILE) -m "(not quick or hypothesis) and not matrix" tests/compat tests/sim tests/unit
 
 .PHONY: oldest-core
 oldest-core: $(BUILD)/old-core/.ready  ## Part of test-slow: a few playbook tests on ansible-core 2.16
 	@$(BUILD)/old-core/bin/python -m $(COMPILE_SIMULATOR)
-	@$(BUILD)/old-core/bin/python -m $(PYTEST) --dist loadfile -m "$(OLDEST_CORE_TESTS)" tests/sim
+	@$(BUILD)/old-core/bin/python -m $(PYTEST) $(BY_FILE) -m "$(OLDEST_CORE_TESTS)" tests/sim
 
 .PHONY: oldest-python
 oldest-python: $(BUILD)/host-oldest/.ready  ## Part of test-slow: the engine and whole passes on Python 3.9, without Ansible
@@ -225,7 +236,7 @@ $(addprefix matrix-,$(REAL_SUBJECTS)): matrix-%: venv $(OLDEST)
 
 matrix-unit matrix-sim matrix-compat: matrix-%: venv
 	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) $(PYTEST) --dist loadfile tests/$*
+	@$(RUN) $(PYTEST) $(BY_FILE) tests/$*
 
 matrix-browser: venv
 	@$(RUN) tests.browser.chromium

@@ -117,12 +117,14 @@ def test_one_pass_converges_a_fresh_host() -> None:
         },
         "held": {"nvidia-fabricmanager-550"},
         "active": {
+            "containerd.service",
             "nvidia-persistenced.service",
             "nvidia-fabricmanager.service",
             "bcd-mps.service",
             "bcd-cdi-watch.path",
         },
         "enabled": {
+            "containerd.service",
             "nvidia-persistenced.service",
             "nvidia-fabricmanager.service",
             "bcd-cdi.service",

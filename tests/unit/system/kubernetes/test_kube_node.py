@@ -438,12 +438,14 @@ def test_a_node_that_is_not_ready_is_uncordoned_and_awaited(host: KubeHost, clus
 def test_a_node_is_not_ready_until_its_kubelet_runs_and_reports_in_this_boot(host, cluster, reboots):
     set_node_state(host, "cordoned")
     host.stop_kubelet()
+    host.tick = lambda: None  # the kubelet has not reported yet
     if reboots:
         host.reboot()
         host.services.state["kubelet.service"] = "active"
     assert cluster.nodes[NODE]["status"]["conditions"][0]["status"] == "True"
     assert [wait.reason for wait in set_node_state(host, "schedulable").pending] == ["NotReady"]
     assert facts(host)["node"]["ready"] is False
+    del host.tick
     host.start_kubelet()
     assert set_node_state(host, "schedulable").state == "converged"
 

@@ -13,7 +13,7 @@ from tests.unit.fakes.gres_host import DEFAULTS
 from .inventory import DRIVER
 from .terminal import PREFIX
 
-ARGUMENTS = r"(?: (?:-e|--limit) \S*\w)*"
+ARGUMENTS = r"(?: (?:-e|--limit) \S*[\w=])*"
 COMMAND = re.compile(rf"ansible-playbook(?: -i \S+)? bettercompute\.bcd\.(?!status)\w+{ARGUMENTS}")
 REPEAT = re.compile(rf"run (?:again with:|the same command again, adding)({ARGUMENTS})")
 

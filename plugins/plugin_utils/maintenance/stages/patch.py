@@ -75,11 +75,13 @@ def _run_before_update(context: Context) -> NextRun | None:
     """Return the reboot of a sick host, or the rollout of a required driver that the host has accepted and lacks."""
     reboot = context.work.reboot
     requires_driver = reboot.request.scope.requires_driver
-    if _is_unhealthy(context.start) and not reboot.open_record:
-        only_reboot = [IF_NEEDED, "bcd_reboot_request=", "bcd_reboot_update_system=false"]
-        if requires_driver:
-            only_reboot.append("bcd_reboot_update_driver=false")
-        return NextRun(REBOOT, only_reboot)
+    without_update = []
+    if reboot.request.updates_system and not reboot.open_record:
+        without_update += ["bcd_reboot_request=", "bcd_reboot_update_system=false"]
+    if requires_driver:
+        without_update.append("bcd_reboot_update_driver=false")
+    if without_update and _is_unhealthy(context.start):
+        return NextRun(REBOOT, [IF_NEEDED, *without_update])
     if requires_driver and NVIDIA_DRIVER in plan_units(context.host, [], has_section=False).get("unconverged", ()):
         return NextRun(ROLLOUT)
     return None

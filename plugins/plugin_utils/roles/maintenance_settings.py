@@ -156,7 +156,7 @@ class PatchOptions(Group):
     # The playbook patch has these, and all options of reboot under their names.
     every = Setting("period", "patch", default="")
     since = Setting("moment", "patch", default=0)
-    exclude: Setting[Names] = Setting("packages", "reboot", default=(), variable="bcd_patch_exclude")
+    exclude: Setting[Names] = Setting("packages", "patch", default=())
 
 
 class BootOptions(Group):

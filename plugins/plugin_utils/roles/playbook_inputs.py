@@ -56,8 +56,8 @@ def variables_read(playbook: str, values: Mapping[str, Any]) -> set[str]:
         names -= {"bcd_node_status_dir"}
         if playbook == "reboot" and SOURCES.isdisjoint(values):  # it verifies the host's last applied section
             names -= {*SOURCES, OVERRIDES}
-    if playbook == "reboot" and UPDATES.isdisjoint(values):
-        names -= {"bcd_patch_exclude"}
+    if playbook == "reboot" and not UPDATES.isdisjoint(values):
+        names |= {"bcd_patch_exclude"}
     if "bcd_pool_config" not in values:
         names -= LABELS
     return names

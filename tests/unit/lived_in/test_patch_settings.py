@@ -12,7 +12,13 @@ import pytest
 from tests.gpu.fake import RELEASE
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.lived_in.maintenance import assert_done, snapshot
-from tests.unit.lived_in.system_update import DRIVER_UPDATES, NEW_KERNEL, publish_updates, system_update
+from tests.unit.lived_in.system_update import (
+    DRIVER_UPDATES,
+    NEW_KERNEL,
+    publish_updates,
+    system_update,
+    use_prebuilt_modules,
+)
 from tests.unit.lived_in.test_way_back import fail_patch, follow
 from tests.unit.lived_in.workstation import Workstation
 
@@ -73,9 +79,36 @@ def test_the_update_of_reboot_obeys_the_exclusion_too(host, site):
     assert host.apt.versions()["openssl"] == "2"
 
 
-def test_a_reboot_without_an_update_ignores_the_exclusion(host, site):
+@pytest.mark.quick
+@pytest.mark.parametrize("also", ["patch_tasks", "update_system", "if_needed"])
+def test_an_excluded_kernel_is_not_blamed_on_its_prebuilt_module(host, admin, site, also):
+    use_prebuilt_modules(host)
+    admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
+    publish_updates(host)
+    given = {also: site.task_file("patch.yml", lambda: None) if also == "patch_tasks" else True}
+
+    run = site.run("reboot", request="2027-01", update_driver=True, bcd_patch_exclude=["linux-image-*"], **given)
+
+    assert "Kept back by bcd_patch_exclude" in run.summary
+    assert "prebuilt module" not in run.summary
+    assert host.kernels.running == RELEASE
+
+
+def test_a_reboot_that_leaves_a_locked_kernel_names_both_ways_on(host, admin, site):
+    use_prebuilt_modules(host)
+    admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
+    publish_updates(host)
+
+    [message] = site.run("reboot", request="2027-01", update_system=True).stats["not_patched"].values()
+
+    assert "bettercompute.bcd.patch" in message
+    assert "holdKernel: false" in message
+
+
+@pytest.mark.parametrize("pattern", [f"linux-image-{NEW_KERNEL}*", "^invalid.*$"])
+def test_a_reboot_without_an_update_ignores_the_exclusion(host, site, pattern):
     system_update(host, driver=False)
-    assert_done(site.run("reboot", request="2027-01", bcd_patch_exclude=[f"linux-image-{NEW_KERNEL}*"]))
+    assert_done(site.run("reboot", request="2027-01", bcd_patch_exclude=[pattern]))
     assert host.kernels.running == NEW_KERNEL
 
 

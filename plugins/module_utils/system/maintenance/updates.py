@@ -88,6 +88,11 @@ def missing(left_out: Iterable[LeftOut]) -> list[LeftOut]:
     return [group for group in left_out if group["cause"] not in INTENDED]
 
 
+def has_kernel(group: LeftOut) -> bool:
+    """Return whether a package of a kernel is among these updates."""
+    return any(re.match(KERNEL_PACKAGES, name) for name in group["packages"])
+
+
 def describe_left_out(left_out: Iterable[LeftOut], max_names: int = MAX_NAMES) -> str:
     """Name the packages of each group, with its message."""
     parts = []

@@ -13,8 +13,10 @@ from ....module_utils.system.maintenance.updates import (
     KERNEL_NOT_BOOTED,
     NO_MODULE_YET,
     NOT_REQUESTED,
+    SITE,
     LeftOut,
     Updates,
+    has_kernel,
     missing,
 )
 from ....module_utils.system.packages.model import version_key
@@ -28,7 +30,9 @@ ONLY_DRIVER = "Only the driver was updated. Also set bcd_reboot_update_system=tr
 
 def with_locked_kernel(left_out: Sequence[LeftOut], facts: Facts, request: Request) -> list[LeftOut]:
     """Add the kernel that bcd's lock keeps back, which also the site's own tasks cannot install."""
-    if request.updates_system or not facts.boot.waiting_kernel:  # the system's reading has it, and knows the exclusions
+    is_in_reading = request.cutoff and request.updates_system  # whose advice is for the playbook patch
+    is_excluded = request.exclude and any(group["cause"] == SITE and has_kernel(group) for group in left_out)
+    if is_in_reading or is_excluded or not facts.boot.waiting_kernel:
         return list(left_out)
     others = [group for group in left_out if group["cause"] != KERNEL_LOCK]
     packages = [name for group in left_out if group["cause"] == KERNEL_LOCK for name in group["packages"]]

@@ -87,7 +87,8 @@ def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
     if is_patch and reboot.request.updates_driver and NVIDIA_DRIVER in occupancy.facts.stored.applied:
         lines.append(("Update", f"{NVIDIA_DRIVER}, within its settings."))
     if is_patch and reboot.request.updates_system:
-        lines.append(("Update the system", "every package that is not locked."))
+        spared = "locked or in bcd_patch_exclude" if reboot.request.exclude else "locked"
+        lines.append(("Update the system", f"every package that is not {spared}."))
     return lines
 
 

@@ -152,8 +152,10 @@ def _install(context: Context) -> list[LeftOut]:
     left_out: list[LeftOut] = []
     try:
         if request.has_update:
-            context.installed.append(host.install_updates(request.scope))
-            left_out = context.installed[-1]["left_out"]
+            installed = host.install_updates(request.scope)
+            left_out = installed["left_out"]
+            if request.updates_system or installed["changes"]:
+                context.installed.append(installed)
         host.run_tasks("patch", request.tasks, prefix="Your patch tasks failed: ")
     except Stop as stop:
         boot = context.probe().boot.next

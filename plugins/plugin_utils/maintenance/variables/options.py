@@ -50,8 +50,8 @@ UNATTENDED = {
 def read_options(variables: Variables, playbook: Playbook = "rollout") -> Options:
     """Return the host's options, without its section. Raises InvalidVariable."""
     given = read_settings(variables, playbook)
-    if not (given.get("update_system") or given.get("update_driver")):
-        given.pop("exclude", None)  # it would keep a plain reboot from an installed kernel
+    if given.get("update_system") or given.get("update_driver"):  # a plain reboot ignores the exclusions
+        given.update(read_settings(variables, PATCH, only="exclude"))
     return _complete(variables, playbook, given)
 
 

@@ -44,12 +44,12 @@ EMPTY: dict[SettingKind, Any] = {
 }
 
 
-def read_settings(variables: Variables, playbook: str) -> dict[str, Any]:
+def read_settings(variables: Variables, playbook: str, only: str = "") -> dict[str, Any]:
     """Return the options that are set. Raises InvalidVariable, also for a shared variable that has no effect now."""
     given = {}
     for setting in SETTINGS:
         shared = _read(variables, setting.shared_name, setting.kind) if setting.shared_name else UNSET
-        if playbook not in setting.playbooks:
+        if playbook not in setting.playbooks or only not in ("", setting.option):
             continue
         may_be_empty = playbook == "reboot" and setting.kind in ("flag", "time", "timeout")
         own = _read(variables, setting.own_name(playbook), setting.kind, may_be_empty=may_be_empty)

@@ -92,8 +92,12 @@ def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str, refres
         require_finished_dnf(host, observed)
     offered_driver = forecast_driver(host, records, scope, refreshes=refreshes_driver)
     if not scope.updates_system:
-        driver = _unless_excluded(offered_driver, excluded_names(observed, offered_driver.transaction, scope.exclude))
-        return _Forecast(OldKernels(), driver, upgrade, reading.predict_updates(host, observed, driver.transaction))
+        names = excluded_names(observed, offered_driver.transaction, scope.exclude)
+        driver = _unless_excluded(offered_driver, names)
+        updates = reading.predict_updates(host, observed, driver.transaction)
+        if names:
+            updates["left_out"] = [_excluded(names)]
+        return _Forecast(OldKernels(), driver, upgrade, updates)
 
     resolver = resolver_for(host, observed, upgrade)
     resolution = unrestricted = resolver.resolve()
@@ -133,8 +137,11 @@ def _with_exclusions(
             names |= excluded_names(resolver.observed, resolver.without_locks(), patterns) & set(group["packages"])
     if not names:
         return left_out
-    excluded = LeftOut(cause=SITE, packages=sorted(names), message="Kept back by bcd_patch_exclude.")
-    return [*_without(left_out, names), excluded]
+    return [*_without(left_out, names), _excluded(names)]
+
+
+def _excluded(names: set[str]) -> LeftOut:
+    return LeftOut(cause=SITE, packages=sorted(names), message="Kept back by bcd_patch_exclude.")
 
 
 def _without(left_out: list[LeftOut], names: set[str]) -> list[LeftOut]:

@@ -94,6 +94,16 @@ def test_an_excluded_kernel_is_not_blamed_on_its_prebuilt_module(host, admin, si
     assert host.kernels.running == RELEASE
 
 
+def test_an_excluded_driver_is_not_blamed_on_its_lock(host, admin, site):
+    admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
+    publish_updates(host)
+
+    run = site.run("reboot", request="2027-01", update_driver=True, bcd_patch_exclude=["nvidia-utils*"])
+
+    assert "Kept back by bcd_patch_exclude" in run.summary
+    assert "a unit's lock" not in run.summary
+
+
 def test_a_reboot_that_leaves_a_locked_kernel_names_both_ways_on(host, admin, site):
     use_prebuilt_modules(host)
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})

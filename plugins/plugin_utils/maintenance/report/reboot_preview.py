@@ -85,7 +85,8 @@ def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
     if is_patch and reboot.reading.updates:
         return [lines[0], *_update_lines(occupancy, reboot.request, reboot.reading.updates), *lines[1:]]
     if is_patch and reboot.request.updates_driver and NVIDIA_DRIVER in occupancy.facts.stored.applied:
-        lines.append(("Update", f"{NVIDIA_DRIVER}, within its settings."))
+        limits = "its settings and bcd_patch_exclude" if reboot.request.exclude else "its settings"
+        lines.append(("Update", f"{NVIDIA_DRIVER}, within {limits}."))
     if is_patch and reboot.request.updates_system:
         spared = "locked or in bcd_patch_exclude" if reboot.request.exclude else "locked"
         lines.append(("Update the system", f"every package that is not {spared}."))

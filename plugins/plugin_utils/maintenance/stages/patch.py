@@ -162,15 +162,17 @@ def _install(context: Context) -> list[LeftOut]:
         problems = boot.menu_problems or boot.problems  # a kernel that failed to install is not in the menu yet
         raise Stop(stop.blocker.followed_by(*problems.values())) from None
     if not (request.updates_system or request.tasks):
-        return _read_other_updates(context)
+        return _read_other_updates(context, left_out)
     if left_out and request.tasks:  # which may have installed them
         with suppress(Stop):
             left_out = host.read_updates(request.scope._replace(requires_driver=False), refreshes=False)["left_out"]
     return left_out
 
 
-def _read_other_updates(context: Context) -> list[LeftOut]:
-    scope = Scope(follows_driver=False, removes_old_kernels=False, exclude=context.work.reboot.request.scope.exclude)
+def _read_other_updates(context: Context, excluded: list[LeftOut]) -> list[LeftOut]:
+    """Return what the host lacks after an update of only its driver, which has left out the `excluded` packages."""
+    patterns = [*context.work.reboot.request.exclude, *(name for group in excluded for name in group["packages"])]
+    scope = Scope(follows_driver=False, removes_old_kernels=False, exclude=patterns)
     try:
         return left_by_driver_update(context.host.read_updates(scope, refreshes=False))
     except Stop:

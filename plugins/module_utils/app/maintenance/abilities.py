@@ -34,6 +34,7 @@ from ...system.mounts import read_boot_mounts
 from ...system.slurm.probe import find_clients, read_node
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...tenants.pods import OWN_PLUGIN
+from .control_node import working_programs
 from .usable import read_healthy_devices
 
 GPU_RESOURCE = re.compile(r"gpu|nvidia|\bmig\b", re.IGNORECASE)
@@ -51,7 +52,7 @@ def read_abilities(real: Host) -> Abilities:
     host = CachedHost(real)
     found = Abilities()
     of_gpus = (_with_gpus, _with_devices, _with_kubelet, _with_node, _with_dra, _with_slurm, _with_clients)
-    for add in (*of_gpus, _with_mounts, _with_ports):
+    for add in (*of_gpus, _with_mounts, _with_ports, _with_control):
         try:
             found = add(host, found)
         except BcdError as error:
@@ -68,6 +69,10 @@ def _with_ports(host: Host, found: Abilities) -> Abilities:
     ports = {f"{port.adapter}/{port.number}": port for port in read_ports(host)}
     active = {key: port.name for key, port in ports.items() if port.is_active}
     return found._replace(active_ports=active, inactive_ports=[key for key in ports if key not in active])
+
+
+def _with_control(host: Host, found: Abilities) -> Abilities:
+    return found._replace(control=working_programs(host))
 
 
 def _with_gpus(host: Host, found: Abilities) -> Abilities:

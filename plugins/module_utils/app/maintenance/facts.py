@@ -42,6 +42,7 @@ from .clients.declarations import Declarations
 from .clients.model import Selection
 from .clients.pause import find_clients
 from .clients.work import find_guests, find_work
+from .control_node import control_facts
 from .update.way_back import old_kernel_commands
 from .usable import unusable
 
@@ -60,6 +61,7 @@ def probe_host(
         "kept_drain": lambda context: list(kept_drain.FILE.read(context.host) or ()),
         "patch_watch": lambda context: list(patch_watch.FILE.read(context.host) or ()),
         "pool_notes": _pool_notes,
+        "control": lambda context: control_facts(context.host),
         "old_kernel_commands": lambda context: old_kernel_commands(context.host),
         "has_debs": lambda context: bool(context.host.which("apt-get")),
         "pid_namespace": lambda context: context.host.link("/proc/self/ns/pid") or "",

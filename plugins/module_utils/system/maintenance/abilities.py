@@ -35,6 +35,7 @@ SHAPE = {
     "mounts": ({str: bool}, None),
     "active_ports": ({str: str}, None),
     "inactive_ports": ([str], None),
+    "control": ([str], None),
 }
 
 
@@ -55,6 +56,7 @@ class Abilities(NamedTuple):
     mounts: Mapping[str, bool] | None = None  # for each mount point of a boot: whether it is mounted. None if unknown
     active_ports: Mapping[str, str] = {}  # the names of RDMA ports, by adapter and number
     inactive_ports: Sequence[str] = ()
+    control: Sequence[str] = ()  # the programs of a control node
     is_worker: bool = True  # false only if the host is known to be in no cluster
     errors: Sequence[str] = ()  # of the sources that could not be read, and count as empty
 
@@ -79,6 +81,9 @@ def to_abilities(fields: Mapping[str, Any] | None) -> Abilities:
 def find_losses(before: Abilities, after: Abilities, units: Collection[str] = ()) -> Iterator[Loss]:
     """Yield what the host has lost, except what a change of these `units` intends."""
     yield from lost_mounts_and_ports(before, after)
+    for program in before.control:
+        if program not in after.control:
+            yield Loss(CLIENTS, f"{program} ran on this control node before, and is down now. Check its log.")
     has_moved = VFIO in units and after.passed_through != before.passed_through
     has_new_devices = has_moved or (MIG_LAYOUT in units and _layout(after) != _layout(before))
     # libvirt moves a GPU to vfio-pci and back with its guest, so only the sum lasts.

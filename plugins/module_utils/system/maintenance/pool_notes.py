@@ -19,7 +19,12 @@ OPTIONAL_SHAPE = {
     "idle_since": (int, None),
     "outage_since": (int, None),
     "claimed_at": (int, None),
+    "role": (str, None),
 }
+# The roles. A control node has the name of its scheduler.
+KUBERNETES = "Kubernetes"
+SLURM = "Slurm"
+WORKER = "worker"
 
 
 class Note(NamedTuple):
@@ -33,6 +38,7 @@ class Note(NamedTuple):
     idle_since: int = 0  # bcd keeps it drained, although it has no job
     outage_since: int = 0  # of its package sources
     claimed_at: int = 0  # it is sick, and the run that would cure it found no place in the budget
+    role: str = ""  # only in a pool with control nodes
 
 
 def merge_notes(copies: Iterable[Mapping[str, Note]]) -> dict[str, Note]:

@@ -119,6 +119,17 @@ def boot_time(host: Host) -> int:
     return int(kernel[1]) + int(fields[19]) // TICKS_PER_SECOND if kernel and len(fields) > 19 else 0
 
 
+def is_controller_down(host: Host) -> bool:
+    """Return whether a ping shows that no slurmctld answers. Without scontrol or slurm.conf, it shows nothing."""
+    if not host.which("scontrol"):
+        return False
+    try:
+        output = host.ask(Clients().scontrol("ping"), PING_TIMEOUT).out
+    except Hung:
+        return True
+    return " is DOWN" in output and " is UP" not in output
+
+
 def _ping(host: Host, clients: Clients) -> bool:
     """Return false if Slurm is not configured. Unlike other requests, a ping is not retried, so it fails quickly."""
     try:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from ....module_utils.system.maintenance.pool_notes import WORKER
 from ....module_utils.system.maintenance.rollout_record import ROLLED_BACK
 from ....module_utils.system.maintenance.state import REBOOT, Maintenance, Need
 from ....module_utils.system.slurm.model import GRES, LAYOUT
@@ -132,6 +133,22 @@ def _recorded_outage(facts: Facts) -> str:
     if Need.PATCH in facts.maintenance.needs:
         return "its patch is unfinished"
     return "a rollout drained it" if facts.stored.rollout.drained else ""
+
+
+def read_role(facts: Facts) -> str:
+    """Return the scheduler of a control node, WORKER for any other host, or "" if that is unknown."""
+    if facts.control.scheduler:
+        return facts.control.scheduler
+    return WORKER if facts.is_probed and not facts.error("node") else ""
+
+
+def control_outage(facts: Facts) -> str:
+    """Return why the host could not stand in for another control node, or "". A cordon is no reason."""
+    if facts.control.stopped:
+        return f"its {facts.control.stopped[0]} is down"
+    if facts.error("node") or (facts.node and not facts.node.ready):
+        return "its Node is not ready"
+    return _host_outage(facts)
 
 
 def has_unproven_work(facts: Facts) -> bool:

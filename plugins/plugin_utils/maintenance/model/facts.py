@@ -87,6 +87,14 @@ class SlurmNode(Fact):
 
 
 @dataclass(frozen=True)
+class Control(Fact):
+    """The scheduler of which the host is a control node, and the control programs that should run and do not."""
+
+    scheduler: str = ""
+    stopped: Sequence[str] = ()
+
+
+@dataclass(frozen=True)
 class Driver(Fact):
     """The versions of NVIDIA's loaded module and installed library."""
 
@@ -241,6 +249,7 @@ class Facts(NamedTuple):
     stored: StoredFacts = StoredFacts()
     node: Node | None = None
     slurm_node: SlurmNode | None = None
+    control: Control = Control()
 
     @property
     def probe_error(self) -> str:

@@ -19,6 +19,7 @@ from ....module_utils.tenants.model import Kind, Tenant, from_facts, unreadable
 from ...sentences import sentences
 from .facts import (
     BootFacts,
+    Control,
     Driver,
     Facts,
     Finding,
@@ -61,6 +62,7 @@ def parse_facts(probed: Result) -> Facts:
         stored=_stored(values),
         node=Node.parse(values.get("node")),
         slurm_node=SlurmNode.parse(values.get("slurm_node")),
+        control=Control.parse(values.get("control")) or Control(),
     )
 
 

@@ -59,6 +59,7 @@ class Pool:
     reserved: list[str] = field(default_factory=list)  # the sick hosts that get the next free places
     anchors: list[str] = field(default_factory=list)  # the hosts that carry the pool's lease
     earlier: list[str] = field(default_factory=list)  # changed by the interrupted rollout that this run resumes
+    control_nodes: list[str] = field(default_factory=list)
     is_unattended: bool = False
     # Why it has stopped
     culprit: str = ""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from ....module_utils.system.maintenance.pool_notes import WORKER
 from ..model.blocker import ROLLOUT_FAILED, Blocker, Effect
 from ..model.budget import Limit
 from ..model.outcome import ROLL_BACK, UNCORDON, VERIFY, WORK, Turn
@@ -45,6 +46,14 @@ class Member(NamedTuple):
     is_stranded: bool = False  # it is out of service until a run recovers or finishes it
     is_exempt_from_budget: bool = False  # its work takes nothing more out of service
     claims_place: bool = False  # for its cure, so that no patch takes the next free one
+    # Its place in the cluster
+    role: str = WORKER  # "" if it is unknown
+    control_outage: str = ""  # why it could not stand in for another control node
+    is_disruptive: bool = True  # its work needs a drain
+
+    @property
+    def is_control(self) -> bool:
+        return self.role not in ("", WORKER)
 
     @property
     def effect(self) -> Effect | None:
@@ -71,6 +80,11 @@ class Member(NamedTuple):
         if self.blocker is None or self.effect is not Effect.STOP_POOL:
             return False
         return self.is_target or self.blocker.code == ROLLOUT_FAILED
+
+    @property
+    def returns_to_service(self) -> bool:
+        """Whether the host gets a turn that can end its outage."""
+        return self.is_target and self.turn is not None and not self.stays_unavailable
 
     @property
     def turn(self) -> Turn | None:

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import zip_longest
+from itertools import groupby, zip_longest
 from typing import NamedTuple
 
 from ..model.outcome import WORK, Turn
@@ -30,7 +30,13 @@ def order_waves(targets: list[Member], turns: Mapping[str, Turn], sizes: Iterato
     due = [member for member in targets if turns.get(member.host) == WORK and not member.goes_last]
     waves += _chunks(_by_rank([member for member in due if member.unavailable]), sizes)
     waves += _chunks(_by_rank([member for member in due if not member.unavailable]), sizes)
-    return waves
+    control_nodes = {member.host for member in targets if member.is_control}
+    return [part for wave in waves for part in _isolate(wave, control_nodes)]
+
+
+def _isolate(wave: list[str], control_nodes: set[str]) -> list[list[str]]:
+    """Split a wave so that each control node has one of its own."""
+    return [list(hosts) for _key, hosts in groupby(wave, key=lambda host: host if host in control_nodes else "")]
 
 
 class Rank(NamedTuple):
@@ -43,6 +49,7 @@ class Rank(NamedTuple):
     can_wait: bool
     waiting_since: int
     last_request: str  # for the records of release 1.3.0, which have no date
+    is_working_control_node: bool
     has_jobs: bool
 
 
@@ -69,6 +76,7 @@ def _rank(member: Member, waiting_since: int) -> Rank:
         can_wait=not member.is_sick or has_given_way,
         waiting_since=waiting_since,
         last_request=member.last_request,
+        is_working_control_node=member.is_control and not member.control_outage,
         has_jobs=member.has_jobs,
     )
 

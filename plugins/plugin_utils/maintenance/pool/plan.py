@@ -36,11 +36,12 @@ class Plan:
     pools: dict[str, PoolPlan] = field(default_factory=dict)
     blockers: dict[str, Blocker] = field(default_factory=dict)  # of the hosts that do not get their work
     taken: list[str] = field(default_factory=list)  # the pools of another run
+    control_nodes: dict[str, str] = field(default_factory=dict)  # with their scheduler, also outside the run
     is_dry: bool = False
     is_patch: bool = False  # the run is of that playbook, and `playbook` is "reboot"
     # For the plays
     files: list[str] = field(default_factory=list)  # the site's task files
-    ends_with_controller: bool = False
+    alone: list[str] = field(default_factory=list)  # no other host is in progress during their turns
     is_lockstep: bool = False
     in_play: list[str] = field(default_factory=list)
     lease: dict[str, str] = field(default_factory=dict)  # the options run and holder of _maintenance

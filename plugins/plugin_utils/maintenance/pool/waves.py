@@ -5,8 +5,9 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable, Mapping
-from itertools import chain, zip_longest
+from itertools import chain
 
 from ....module_utils.formats.text import join_first
 from ..model.blocker import BUDGET_USED_UP, Blocker, Effect
@@ -29,14 +30,25 @@ def plan_waves(members: Iterable[Member], playbook: str) -> Plan:
     plan = Plan(playbook)
     for name, hosts in pools.items():
         _add_pool(plan, name, hosts)
-    side_by_side = zip_longest(*(pool.waves for pool in plan.pools.values()), fillvalue=())
-    plan.waves = [list(chain(*waves)) for waves in side_by_side]
+    plan.control_nodes = {member.host: member.role for member in chain(*pools.values()) if member.is_control}
+    plan.alone = [host for host in plan.control_nodes if host in plan.turns]
+    plan.waves = _merge_pools([pool.waves for pool in plan.pools.values()], plan.alone)
     for member in chain(*pools.values()):
         if member.goes_last and plan.turns.get(member.host) == WORK:
             plan.pools[member.pool].waves.append([member.host])
             plan.waves.append([member.host])
-            plan.ends_with_controller = True
+            plan.alone.append(member.host)
     return plan
+
+
+def _merge_pools(pools: list[list[list[str]]], alone: list[str]) -> list[list[str]]:
+    """Put the pools' waves side by side. One of the hosts `alone` follows when no pool can go on without one."""
+    queues = [deque(waves) for waves in pools]
+    merged = []
+    while waiting := [queue for queue in queues if queue]:
+        together = [queue for queue in waiting if queue[0][0] not in alone]
+        merged.append([host for queue in together or waiting[:1] for host in queue.popleft()])
+    return merged
 
 
 def pool_budget(members: list[Member]) -> int:
@@ -95,12 +107,7 @@ def _assign_turns(
 
 def _lasting_outages(members: list[Member]) -> dict[str, str]:
     """Return the unavailable hosts that no turn brings back, with the reasons."""
-    outages = {}
-    for member in members:
-        returns = member.is_target and member.turn and not member.stays_unavailable
-        if member.unavailable and not returns:
-            outages[member.host] = member.unavailable
-    return outages
+    return {it.host: it.unavailable for it in members if it.unavailable and not it.returns_to_service}
 
 
 def _canary_size(targets: list[Member], pool_size: int) -> int:

@@ -26,7 +26,7 @@ class Preview(NamedTuple):
 
 def preview_run(plan: Plan, hosts: Mapping[str, HostPreview], waits: Mapping[str, Blocker]) -> Preview:
     """Return the preview. `waits` are those that a dry run has ignored."""
-    head = _describe_turns(plan, hosts) + _describe_waves(plan)
+    head = _describe_turns(plan, hosts) + _describe_control_nodes(plan) + _describe_waves(plan)
     skipped = [f"Skipping {line}" for line in describe_groups("", plan.messages(Effect.WAIT, Effect.SKIP))]
     failed = [f"Failed {line}" for line in describe_groups("", plan.messages(Effect.FAIL, Effect.STOP_POOL))]
     if not (head or skipped or failed):
@@ -65,6 +65,11 @@ def _describe_turns(plan: Plan, hosts: Mapping[str, HostPreview]) -> list[str]:
                 texts = groups.setdefault(label, {})
                 texts[host] = sentences(texts[host], text) if host in texts else text
     return [line for label, texts in groups.items() for line in describe_groups(label, texts)]
+
+
+def _describe_control_nodes(plan: Plan) -> list[str]:
+    rule = "It goes while no other host is in progress, and not while another control node of its pool is unavailable."
+    return describe_groups("Control node", {host: rule for host in plan.queue if host in plan.control_nodes})
 
 
 def _describe_waves(plan: Plan) -> list[str]:

@@ -15,7 +15,7 @@ from ....module_utils.engine.unit_names import MIG_LAYOUT
 from ....module_utils.system.maintenance import rollout_record as phases
 from ....module_utils.system.maintenance.patch_watch import DAY
 from ...variables import InvalidVariable
-from ..decide.availability import borrowed_drain, has_unproven_work, is_stranded
+from ..decide.availability import borrowed_drain, control_outage, has_unproven_work, is_stranded, read_role
 from ..decide.decision import Decision, decide
 from ..decide.occupancy import Occupancy
 from ..decide.overdue import read_patch_age
@@ -212,6 +212,9 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
         stays_unavailable=decision.stays_unavailable,
         is_stranded=is_stranded(facts, availability.state),
         is_exempt_from_budget=availability.is_included,
+        role=read_role(facts),
+        control_outage=control_outage(facts),
+        is_disruptive=work.needs_drain,
     )
     return _with_dates(member, facts, options) if options.drain.keep_draining else member
 

@@ -80,6 +80,10 @@ class Ledger:
     def entry(self, host: str) -> Entry:
         return from_json(Entry, self.read("entry", host))
 
+    def visited(self, host: str) -> Member:
+        """Return a host as the last visit has found it."""
+        return from_json(Member, self.read("visited", host))
+
     def marks(self, pool: str) -> PoolMarks:
         return PoolMarks(*self.read("marks", pool))
 

@@ -24,6 +24,7 @@ from ..model.blocker import (
 )
 from ..model.outcome import Outcome
 from ..pool.admission import QUEUED
+from ..pool.member import Member
 from .entry import Entry
 
 WITNESSES = 3
@@ -93,6 +94,14 @@ class PoolNotes:
         if since > note.unpatched_since:
             self._update(member.host, now, unpatched_since=since)
 
+    def note_roles(self, members: list[Member], now: float) -> None:
+        """Note which hosts are control nodes, if the pool has or had any."""
+        has_control_node = any(member.is_control for member in members)
+        for member in members:
+            noted = self.of(member.host).role
+            if (noted or has_control_node) and member.role not in ("", noted):
+                self._update(member.host, now, role=member.role)
+
     def _update(self, host: str, now: float, **fields: Any) -> None:
         note = self.of(host)
         self.hosts[host] = note._replace(noted_at=max(int(now), note.noted_at + 1), **fields)
@@ -112,6 +121,7 @@ def read_notes(entries: list[Entry], now: float) -> PoolNotes:
         notes.witnesses = [entry.member.host for entry in witnesses]
     for entry in entries:
         notes.observe(entry, now)
+    notes.note_roles([entry.member for entry in entries], now)
     return notes
 
 

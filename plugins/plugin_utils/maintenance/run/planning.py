@@ -17,6 +17,7 @@ from ...roles.maintenance_settings import ChangeOptions, PoolOptions
 from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, Blocker, Effect
 from ..pool.admission import Pool
 from ..pool.canaries import canary_dates
+from ..pool.control_nodes import protect_control_nodes
 from ..pool.member import Member
 from ..pool.outages import end_long_drains, judge_unreachable
 from ..pool.plan import Plan
@@ -152,7 +153,8 @@ def _members(
         if is_dry and member.effect is Effect.WAIT and not awaits_reboot:  # it shows what the window will bring
             member = member._replace(blocker=None)
         members.append(member)
-    return end_long_drains(judge_unreachable(members, notes.hosts, playbook), playbook, now)
+    members = judge_unreachable(members, notes.hosts, playbook)
+    return end_long_drains(protect_control_nodes(members, notes.hosts), playbook, now)
 
 
 def _left_to_other_run(member: Member, blocker: Blocker) -> Member:
@@ -246,6 +248,7 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str],
         soak=max(PoolOptions(entry.options).soak for entry in entries),
         unavailable=dict(planned.unavailable),
         releasable=planned.releasable,
+        control_nodes=[host for host in trials if host in plan.control_nodes],
         anchors=[] if name in plan.taken else _anchors(list(turns), entries, witnesses),
         earlier=[entry.member.host for entry in entries if entry.earlier.returned.get("run") in unfinished_runs],
         is_unattended=_is_unattended(entries),

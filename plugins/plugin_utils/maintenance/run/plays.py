@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from itertools import groupby
+
 from ..model.blocker import HOST_DROPPED
 from ..model.outcome import WORK
 from ..pool.plan import Plan
@@ -25,12 +27,11 @@ def wave_hosts(ledger: Ledger) -> list[str]:
 
 
 def batch_sizes(ledger: Ledger) -> list[int | str]:
-    """Return the batches of the play. Only the controller, and hosts that go in lockstep, need more than one."""
+    """Return the batches of the play. Ansible begins one only when all hosts of the last one have ended."""
     plan = ledger.plan()
-    earlier = [len(wave) for wave in plan.waves[:-1]]
-    if plan.is_lockstep:
-        return [*earlier, "100%"]
-    return [sum(earlier), "100%"] if earlier and plan.ends_with_controller else ["100%"]
+    batches = groupby(plan.waves, key=lambda wave: wave if plan.is_lockstep or wave[0] in plan.alone else None)
+    sizes = [sum(map(len, waves)) for _key, waves in batches]
+    return [*sizes[:-1], "100%"]
 
 
 def has_work(ledger: Ledger, host: str) -> bool:

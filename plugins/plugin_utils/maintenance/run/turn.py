@@ -12,9 +12,10 @@ from typing import Any, NamedTuple
 from ..model.blocker import Blocker
 from ..model.json_records import from_json
 from ..model.options import Options
-from ..model.outcome import DROPPED, UNCORDON, Outcome, Turn
+from ..model.outcome import DROPPED, UNCORDON, WORK, Outcome, Turn
 from ..model.trial import PairRequest
-from ..pool.admission import Admission
+from ..pool.admission import GO, Admission
+from ..pool.control_nodes import peer_blocker
 from ..remote.host import RemoteHost
 from ..remote.journal import Link
 from ..remote.stops import CanaryDue, TaskFileDue
@@ -43,6 +44,7 @@ class Progress:
     refusal: Blocker | None = None  # why it is only uncordoned instead of getting its work
     journal: list[Any] = field(default_factory=list)
     awaits_tasks: bool = False
+    has_visited_peers: bool = False  # as a control node that its pool has admitted
     roll_calls: int = 0
     is_over: bool = False
 
@@ -86,7 +88,10 @@ class TurnRunner:
         return step
 
     def _begin(self) -> Next:
-        admission = self._await_admission()
+        admission = self._check_peers() if self.progress.has_visited_peers else self._await_admission()
+        if admission.verdict == "go" and not self.progress.has_visited_peers and (peers := self._peers()):
+            self.progress.has_visited_peers = True
+            return Next(visits=peers)
         if admission.verdict in ("wait", "probe"):
             return Next(visits=admission.hosts)
         pool = self.ledger.pool(self.pool)
@@ -99,6 +104,19 @@ class TurnRunner:
         if self.host not in pool.anchors:
             self.keep_lease()
         return self._run(self.progress.turn)
+
+    def _peers(self) -> tuple[str, ...]:
+        """Return the other control nodes of the pool if this is one. They may have gone down since the plan."""
+        if self.host not in self.plan.control_nodes or self.plan.turns[self.host] != WORK:
+            return ()
+        return tuple(host for host in self.ledger.pool(self.pool).control_nodes if host != self.host)
+
+    def _check_peers(self) -> Admission:
+        """Return whether an admitted control node may begin, after the visits to its peers."""
+        pool = self.ledger.pool(self.pool)
+        peers = [self.ledger.visited(host)._replace(role=self.plan.control_nodes[host]) for host in self._peers()]
+        blocker = pool.stop_blocker if pool.has_stopped else peer_blocker(self.ledger.entry(self.host).member, peers)
+        return Admission("leave", blocker=blocker) if blocker else GO
 
     def _run(self, turn: Turn) -> Next:
         try:

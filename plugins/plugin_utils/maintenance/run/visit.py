@@ -1,7 +1,10 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Probe a changed host before the next wave, because a bad change may show only after a while."""
+"""Probe a changed host before the next wave, because a bad change may show only after a while.
+
+A control node is also probed before the turn of another, even if it is unchanged.
+"""
 
 from __future__ import annotations
 
@@ -37,18 +40,24 @@ def visit_host(ledger: Ledger, host: RemoteHost, entry: Entry, playbook: Playboo
     member = entry.member
     options = Options(playbook, entry.options)
     before = entry.earlier.returned
-    if member.host in ledger.pool(member.pool).ended:
+    pool = ledger.pool(member.pool)
+    if member.host in pool.ended:
         before = ledger.outcome(member.host).condition or before
+    is_changed = pool.canary and member.host in (*pool.earlier, *pool.passed())  # a reset has no canary to judge
 
     def failure_in(probed: Result) -> str:
-        return failed_since(parse_facts(probed), before, options)
+        return failed_since(parse_facts(probed), before, options) if is_changed else ""
 
     probed = host.poll(partial(host.probe_without_lease, health=True), failure_in, RECHECK_SECONDS)
     facts = parse_facts(probed)
     failure = failure_in(probed)
+    present = passive_entry(Identity(member.host), facts, options).member
+    ledger.write("visited", member.host, present)
+    if not is_changed:
+        return
     message = f"The host has failed since its change: {failure}"
     if not failure:
-        _recount(ledger, member, passive_entry(Identity(member.host), facts, options).member.unavailable)
+        _recount(ledger, member, present.unavailable)
     elif not member.is_target:
         ledger.stop_pool(member, Blocker(FAILED_OUTSIDE_RUN, Effect.STOP_POOL, f"{message} Include it in the run."))
     else:

@@ -127,7 +127,9 @@ def test_a_node_that_cannot_be_queried_is_unavailable_unless_cordoning_is_off() 
     assert found.unavailable == "its Node cannot be queried"
     assert found.effect is Effect.FAIL
     assert "https://10.0.0.1:6443 does not answer. To reboot without a cordon" in found.blocker.message
-    assert one(away, kubernetes="ignore") == Member("one", "")
+    ignored = one(away, kubernetes="ignore")
+    assert ignored.blocker is None
+    assert ignored.unavailable == ""
     drains = read_options(Variables({"bcd_reboot_cordon": False, "bcd_reboot_drain": True}, None), "reboot")
     assert decide_reboot(away, drains).stays_unavailable
 

@@ -25,6 +25,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.mode
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run.keeper import Keeper
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run.ledger import Ledger
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run.plays import (
+    batch_sizes,
     has_work,
     last_hosts,
     wave_hosts,
@@ -253,6 +254,12 @@ class Run:
 
     def _run_waves(self) -> None:
         queue = wave_hosts(self.ledger)
+        for size in batch_sizes(self.ledger)[:-1]:
+            self._run_batch(queue[:size])
+            del queue[:size]
+        self._run_batch(queue)
+
+    def _run_batch(self, queue: list[str]) -> None:
         if self.forks == 1:
             self._fork(queue)
         else:

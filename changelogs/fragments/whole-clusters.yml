@@ -2,3 +2,7 @@
 bugfixes:
   - patch, reboot, rollout, reset - a budget above one took several control plane nodes down at once, and Slurm's
     controller rebooted during a worker's turn. A control node now goes alone, and not while another is unavailable.
+  - patch, reboot, rollout, reset - a server that boots in over ten minutes failed with "Timed out waiting for last boot
+    time check". ``bcd_reboot_timeout`` is now 30 minutes by default.
+  - patch, reboot - the timer rebooted a host in every run if its boot outlasted the timeout. A host that still has its
+    patch is now only verified.

@@ -165,7 +165,7 @@ class BootOptions(Group):
     without_driver = Setting("flag", default=False, variable="bcd_reboot_without_driver")
     ignore_next_boot = Setting("flag", default=False, variable="bcd_reboot_ignore_next_boot")
     again = Setting("flag", default=False, variable="bcd_reboot_again")
-    reboot_timeout = Setting("timeout", default=600, variable="bcd_reboot_timeout")
+    reboot_timeout = Setting("timeout", default=1800, variable="bcd_reboot_timeout")
 
 
 class ResetOptions(Group):

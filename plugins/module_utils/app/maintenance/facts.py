@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Mapping
 from typing import Any
 
@@ -27,6 +28,7 @@ from ...system.maintenance import kept_drain, patch_record, patch_watch, pool_no
 from ...system.maintenance.paused import read_pause
 from ...system.maintenance.rollout_plan import read_mark
 from ...system.maintenance.rollout_record import read_record
+from ...system.packages.probe import probe_packages
 from ...system.systemd.probe import is_enabled_by_link
 from ...tenants.device_rules import describe_cut_off
 from ...units.mig_layout.boot_service import SERVICE as MIG_SERVICE
@@ -84,6 +86,7 @@ def probe_host(
     if health:
         readers["waiting_kernel"] = lambda context: waiting_kernel(context.host)
         readers["newest_kernel"] = lambda context: newest_kernel(context.host)
+        readers["packages_digest"] = lambda context: _packages_digest(context.host)
         readers["accepted"] = lambda context: unit_names(accepted_config(context.host).host)
         readers["reboot_causes"] = lambda context: reboot_causes(context.host)
         readers["fragile_cdi_specs"] = lambda context: fragile_cdi_specs(context.host)
@@ -96,6 +99,15 @@ def probe_host(
 
 def _pool_notes(context: FactContext) -> dict[str, list[object]]:
     return {name: list(note) for name, note in (pool_notes.FILE.read(context.host) or {}).items()}
+
+
+def _packages_digest(host: Host) -> str:
+    """Return a digest of the installed packages during a patch, or else ""."""
+    if patch_record.read_record(host).attempt.phase not in (patch_record.PATCHING, patch_record.PATCHED):
+        return ""
+    installed = probe_packages(host, ("*",), "patch").installed.values()
+    builds = sorted(f"{package.name} {package.version}" for package in installed)
+    return hashlib.sha256("\n".join(builds).encode()).hexdigest()
 
 
 def _has_job_pods(context: FactContext, declarations: Declarations) -> bool:

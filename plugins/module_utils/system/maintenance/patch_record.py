@@ -28,6 +28,7 @@ TASKS_SHAPE = {
     "updates_system": (bool, None),
     "is_of_patch_playbook": (bool, None),
     "is_reboot_manual": (bool, None),
+    "packages_digest": (str, None),
 }
 DATES_SHAPE = {
     "finished_at": (int, None),
@@ -73,6 +74,7 @@ class Attempt(NamedTuple):
     updates_system: bool = False
     is_of_patch_playbook: bool = False
     is_reboot_manual: bool = False  # the host is the controller
+    packages_digest: str = ""  # after the patch, if that is to show whether a repair has undone it
 
     @property
     def has_installed(self) -> bool:

@@ -181,6 +181,7 @@ class BootFacts(NamedTuple):
     newest_kernel: str = ""  # that is installed; needs `health`
     old_kernel_commands: Sequence[str] = ()  # they make the kernel from before the last patch the default
     has_debs: bool = False
+    packages_digest: str = ""  # during a patch; needs `health`
     going_down: str = ""
     next: NextBoot = NextBoot()
     is_required: bool | None = None

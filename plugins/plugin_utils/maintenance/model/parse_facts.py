@@ -74,6 +74,7 @@ def _boot(values: Result) -> BootFacts:
         newest_kernel=values.get("newest_kernel") or "",
         old_kernel_commands=values.get("old_kernel_commands") or (),
         has_debs=bool(values.get("has_debs")),
+        packages_digest=values.get("packages_digest") or "",
         going_down=values.get("going_down") or "",
         next=_next_boot(values),
         is_required=values.get("reboot_required"),

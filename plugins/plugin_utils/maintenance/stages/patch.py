@@ -114,6 +114,9 @@ def patch_host(context: Context, facts: Facts) -> PatchRecord:
     facts = context.probe(health=True)
     context.require(Moment.PATCHED, facts)
     attempt = record.attempt._replace(phase=PATCHED, boot_id=facts.boot.id, causes=_causes_to_remove(context, facts))
+    # The site's tasks may change more than packages, so a timer repeats them once before it trusts the digest.
+    trusts_digest = context.work.reboot.repeats_patch or not attempt.tasks
+    attempt = attempt._replace(packages_digest=facts.boot.packages_digest if trusts_digest else "")
     if context.options.gives_up_patch:  # so that it does not count as the host's last patch
         record = record._replace(attempt=attempt._replace(tasks=""))
     else:

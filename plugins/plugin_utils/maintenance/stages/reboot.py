@@ -13,6 +13,7 @@ from ....module_utils.engine.results import UnitResult
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
 from ....module_utils.system.maintenance import rollout_record as phases
 from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT, NextRun
+from ...sentences import sentences
 from ..decide.situation import Moment
 from ..decide.work.plans import is_disruptive
 from ..decide.work.reboot import awaited_units
@@ -27,6 +28,7 @@ from .pause import await_idle, note_clients, pause_clients
 from .restore import require_restored, restore_units
 
 STILL_DUE = "The host rebooted, but still needs a reboot: "
+SLOW_BOOT = "Check its console. If it is only slow, raise bcd_reboot_timeout, and go on once it is up."
 NOT_VERIFIABLE = "Cannot verify the reboot: "
 REBOOT_AGAIN = NextRun(REBOOT, [IF_NEEDED, AGAIN])  # without those, a run only verifies the host
 
@@ -38,7 +40,9 @@ def reboot_host(context: Context, facts: Facts, purpose: str = "") -> None:
     purpose = purpose or ", ".join(facts.boot.reasons or facts.boot.rebooted_for)
     context.losses.expect(all_jobs(facts))
     host.say(f"Rebooting for {purpose}")
-    stop_if(problem_of(host.reboot(f"Rebooted for {purpose}", context.options.boot.reboot_timeout)), "RebootFailed")
+    result = host.reboot(f"Rebooted for {purpose}", context.options.boot.reboot_timeout)
+    if problem := problem_of(result):
+        stop_if(sentences(problem, SLOW_BOOT if result.get("rebooted") else ""), "RebootFailed")
     after = context.probe()
     if not after.is_probed:
         stop_if(after.failure or NO_ANSWER, "RebootFailed", prefix="Cannot probe the host after the reboot: ")

@@ -26,7 +26,6 @@ def cluster(folder, pools=6, control=("a0", "a1", "a2"), scheduler="Kubernetes",
 def watch(fleet, moments):
     def hook(_operation, perform):
         moments.append(set(fleet.having(is_unavailable=True)))
-        fleet.clock.sleep(0.1)
         return perform()
 
     return hook

@@ -6,3 +6,6 @@ bugfixes:
     time check". ``bcd_reboot_timeout`` is now 30 minutes by default.
   - patch, reboot - the timer rebooted a host in every run if its boot outlasted the timeout. A host that still has its
     patch is now only verified.
+  - patch, reboot - ``bcd_reboot_ignore_failed`` was forgotten when its host was switched off or on.
+  - patch, reboot - a healthy canary that its administrator had drained and switched off stopped its pool with
+    ``CanaryFailed``.

@@ -45,6 +45,7 @@ from .clients.model import Selection
 from .clients.pause import find_clients
 from .clients.work import find_guests, find_work
 from .control_node import control_facts
+from .other_nodes import drained_by_others
 from .update.way_back import old_kernel_commands
 from .usable import unusable
 
@@ -83,6 +84,9 @@ def probe_host(
         readers["has_job_pods"] = lambda context: _has_job_pods(context, selection.declarations)
     if diagnoses and (host.exists(unverified.PATH) or _is_quarantined(facts)):
         readers["findings"] = _findings
+    is_witness = host.exists(pool_notes.FILE.path) and (facts.get("node") or facts.get("slurm_node"))
+    if health and diagnoses and is_witness:  # so only a few hosts of a pool ask, and not during their turn
+        readers["drained_nodes"] = lambda context: drained_by_others(context.host)
     if health:
         readers["waiting_kernel"] = lambda context: waiting_kernel(context.host)
         readers["newest_kernel"] = lambda context: newest_kernel(context.host)

@@ -20,6 +20,10 @@ OPTIONAL_SHAPE = {
     "outage_since": (int, None),
     "claimed_at": (int, None),
     "role": (str, None),
+    "node": (str, None),
+    "is_sick": (bool, None),
+    "is_drained": (bool, None),
+    "is_ignored": (bool, None),
 }
 # The roles. A control node has the name of its scheduler.
 KUBERNETES = "Kubernetes"
@@ -39,6 +43,11 @@ class Note(NamedTuple):
     outage_since: int = 0  # of its package sources
     claimed_at: int = 0  # it is sick, and the run that would cure it found no place in the budget
     role: str = ""  # only in a pool with control nodes
+    # A host with a pair, when it last answered
+    node: str = ""  # its name in its scheduler
+    is_sick: bool = False  # since it got that pair
+    is_drained: bool = False  # by its administrator
+    is_ignored: bool = False  # by bcd_reboot_ignore_failed, until its next patch; also without a pair
 
 
 def merge_notes(copies: Iterable[Mapping[str, Note]]) -> dict[str, Note]:

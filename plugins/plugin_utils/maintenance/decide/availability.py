@@ -85,6 +85,13 @@ def borrowed_drain(facts: Facts, drain: DrainOptions) -> str:
     return ""
 
 
+def is_drained_by_others(facts: Facts) -> bool:
+    """Return whether an administrator has drained or cordoned the host. Slurm sets a silent node DOWN by itself."""
+    slurm_node = facts.slurm_node or SlurmNode()
+    is_drained = slurm_node.drained_by == "others" and "DRAIN" in slurm_node.state
+    return is_drained or (facts.node or Node()).cordoned_by == "others"
+
+
 def _has_own_drain(node: Node, slurm_node: SlurmNode) -> bool:
     if node.cordoned_by == "us":
         return True

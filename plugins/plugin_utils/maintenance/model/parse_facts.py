@@ -63,6 +63,7 @@ def parse_facts(probed: Result) -> Facts:
         node=Node.parse(values.get("node")),
         slurm_node=SlurmNode.parse(values.get("slurm_node")),
         control=Control.parse(values.get("control")) or Control(),
+        drained_nodes=values.get("drained_nodes") or (),
     )
 
 

@@ -23,6 +23,10 @@ class Trial(NamedTuple):
     predicted: str = ""  # the pair of that patch, if the host has read its updates
     needs_recovery: bool = False
 
+    @property
+    def has_failed(self) -> bool:
+        return bool(self.fault) or self.has_failed_patch
+
 
 class PairRequest(NamedTuple):
     """A host's question whether it may get a kernel and a driver."""

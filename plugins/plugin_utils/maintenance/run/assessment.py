@@ -15,7 +15,14 @@ from ....module_utils.engine.unit_names import MIG_LAYOUT
 from ....module_utils.system.maintenance import rollout_record as phases
 from ....module_utils.system.maintenance.patch_watch import DAY
 from ...variables import InvalidVariable
-from ..decide.availability import borrowed_drain, control_outage, has_unproven_work, is_stranded, read_role
+from ..decide.availability import (
+    borrowed_drain,
+    control_outage,
+    has_unproven_work,
+    is_drained_by_others,
+    is_stranded,
+    read_role,
+)
 from ..decide.decision import Decision, decide
 from ..decide.occupancy import Occupancy
 from ..decide.overdue import read_patch_age
@@ -181,6 +188,9 @@ def _entry(identity: Identity, facts: Facts, options: Options, decision: Decisio
         finished_requests=facts.stored.patch.requests.finished,
         trial=read_trial(facts, decision.work),
         pool_notes=facts.stored.pool_notes,
+        node=(facts.slurm_node or facts.node or SlurmNode()).name,
+        is_drained_by_others=is_drained_by_others(facts),
+        drained_nodes=facts.drained_nodes,
     )
 
 

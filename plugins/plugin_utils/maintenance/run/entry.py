@@ -72,6 +72,9 @@ class Entry(NamedTuple):
     trial: Trial = Trial()
     patch_age: PatchAge | None = None
     pool_notes: Mapping[str, Note] = {}  # its copy
+    node: str = ""  # its name in its scheduler
+    is_drained_by_others: bool = False
+    drained_nodes: Sequence[str] = ()  # those of its cluster for which that is so
 
 
 class PoolMarks(NamedTuple):

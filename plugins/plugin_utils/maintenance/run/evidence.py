@@ -8,6 +8,7 @@ from __future__ import annotations
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
+from ....module_utils.system.maintenance.pool_notes import Note
 from ...roles.maintenance_settings import PatchOptions, PoolOptions
 from ..model.blocker import Blocker, Effect
 from ..model.trial import Trial
@@ -51,8 +52,9 @@ class Evidence(NamedTuple):
 
 
 def collect_evidence(entries: list[Entry], notes: PoolNotes, now: float) -> Evidence:
-    """Return a pool's evidence. An ignored host that is down becomes an ordinary outage in the notes."""
-    patterns = {pattern for entry in entries for pattern in PatchOptions(entry.options).ignore_failed}
+    """Return a pool's evidence, after adding the operator's overrides to its notes."""
+    named = _named_hosts(entries)
+    drained_nodes = {node for entry in entries for node in entry.drained_nodes}
     has_waiting_host = any(entry.trial.awaits_patch for entry in entries)
     trials = {}
     failed_outside = []
@@ -60,25 +62,42 @@ def collect_evidence(entries: list[Entry], notes: PoolNotes, now: float) -> Evid
     unsaved = []
     for entry in entries:
         host = entry.member.host
+        if host in named or entry.trial.is_ignored:
+            notes.ignore(host, now)
         note = notes.of(host)
-        is_down = not entry.member.is_probed
-        trial = Trial(note.pair, fault="does not answer") if is_down and note.pair else entry.trial
-        is_lost = is_down and note.is_in_maintenance
-        is_named = any(fnmatchcase(host, pattern) for pattern in patterns)
+        trial = entry.trial if entry.member.is_probed else _trial_while_down(note, drained_nodes)
         if trial.is_ignored:
             ignored.append(host)
-        elif is_named and is_down and (is_lost or note.pair):
-            ignored.append(host)
-            notes.ignore_loss(host, now)
-        elif is_named and (trial.fault or trial.has_failed_patch):
+        elif entry.member.is_probed and note.is_ignored and trial.has_failed:
             ignored.append(host)
             unsaved.append(host)
         else:
             trials[host] = trial
-            if (is_lost or trial.has_failed_patch) and not entry.member.is_target:
+            if trial.has_failed_patch and not entry.member.is_target:
                 failed_outside.append(host)
             if has_waiting_host and not trial.is_saved:
                 unsaved.append(host)
+            if has_waiting_host and entry.trial.fault:
+                notes.note_sickness(host, now)
     proven, failed_pairs = judge_pairs(trials)
     expected = expected_pair(trials, {entry.request.name for entry in entries} - {""})
     return Evidence(proven, failed_pairs, expected, failed_outside, ignored, unsaved)
+
+
+def _named_hosts(entries: list[Entry]) -> set[str]:
+    """Return the hosts of ignore_failed. A wildcard covers no healthy host, which has to remain a canary."""
+    patterns = {pattern for entry in entries for pattern in PatchOptions(entry.options).ignore_failed}
+    failed = [entry.member.host for entry in entries if entry.trial.has_failed or not entry.member.is_probed]
+    return patterns | {host for host in failed for pattern in patterns if fnmatchcase(host, pattern)}
+
+
+def _trial_while_down(note: Note, drained_nodes: set[str]) -> Trial:
+    """Return the trial of a host that does not answer. If it was drained while healthy, it is off on purpose."""
+    is_drained = note.is_drained or note.node in drained_nodes
+    is_excused = note.is_ignored or (is_drained and not note.is_sick)
+    return Trial(
+        note.pair,
+        fault="does not answer" if note.pair else "",
+        has_failed_patch=note.is_in_maintenance,
+        is_ignored=is_excused and not note.is_in_maintenance,
+    )

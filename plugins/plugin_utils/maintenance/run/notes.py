@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from ....module_utils.system.maintenance.pool_notes import Note, merge_notes
-from ...roles.maintenance_settings import DrainOptions, PoolOptions
+from ...roles.maintenance_settings import DrainOptions, PatchOptions, PoolOptions
 from ..model.blocker import (
     BUDGET_USED_UP,
     DRAIN_FAILED,
@@ -53,11 +53,13 @@ class PoolNotes:
         host = entry.member.host
         has_failed = outcome.has_failed and outcome.is_unavailable
         is_unproven = entry.member.has_unproven_work and outcome.blocker is not None
-        self._update(host, now, is_in_maintenance=has_failed or is_unproven)
+        if outcome.proven_pair or (has_failed and not entry.member.has_unproven_work):  # no override covers new work
+            self._update(host, now, is_ignored=False)
+        self._update(host, now, is_in_maintenance=(has_failed or is_unproven) and not self.of(host).is_ignored)
         if outcome.is_patched and entry.patch_age:
             self._update(host, now, unpatched_since=int(now))
         if outcome.proven_pair:
-            self._update(host, now, pair=outcome.proven_pair)
+            self._update(host, now, pair=outcome.proven_pair, node=entry.node, is_sick=False)
         if blocker and blocker.code in NOT_EMPTIED:
             self._update(host, now, gave_way_at=int(now))
 
@@ -78,16 +80,24 @@ class PoolNotes:
         if applies != bool(getattr(self.of(host), name)):
             self._update(host, now, **{name: int(now) if applies else 0})
 
-    def ignore_loss(self, host: str, now: float) -> None:
-        """Note that bcd's work is not the reason why a host is down."""
-        self._update(host, now, is_in_maintenance=False, pair="")
+    def ignore(self, host: str, now: float) -> None:
+        """Note that bcd's work is not the reason why a host is sick or down, or will be."""
+        self._set(host, now, is_in_maintenance=False, is_ignored=True)
+
+    def note_sickness(self, host: str, now: float) -> None:
+        """Note that a canary has failed, so that switching it off does not let its pair through."""
+        self._set(host, now, is_sick=True)
 
     def observe(self, entry: Entry, now: float) -> None:
         """Note what a host's first probe has shown."""
         member = entry.member
         note = self.of(member.host)
-        if member.is_probed and note.is_in_maintenance != member.has_unproven_work:
-            self._update(member.host, now, is_in_maintenance=member.has_unproven_work)
+        if member.is_probed:
+            is_ignored = note.is_ignored and not note.is_in_maintenance  # a killed run may have begun new work
+            is_in_maintenance = member.has_unproven_work and not is_ignored
+            self._set(member.host, now, is_in_maintenance=is_in_maintenance, is_ignored=is_ignored)
+        if member.is_probed and note.pair:
+            self._set(member.host, now, node=entry.node, is_drained=entry.is_drained_by_others)
         if entry.is_in_window or not entry.is_idle:
             self._date(member.host, "idle_since", now, applies=entry.is_idle)
         since = entry.patch_age.unpatched_since(note.unpatched_since) if entry.patch_age else 0
@@ -98,9 +108,13 @@ class PoolNotes:
         """Note which hosts are control nodes, if the pool has or had any."""
         has_control_node = any(member.is_control for member in members)
         for member in members:
-            noted = self.of(member.host).role
-            if (noted or has_control_node) and member.role not in ("", noted):
-                self._update(member.host, now, role=member.role)
+            if member.role and (has_control_node or self.of(member.host).role):
+                self._set(member.host, now, role=member.role)
+
+    def _set(self, host: str, now: float, **fields: Any) -> None:
+        """Update a note only if that changes it, so that a run without news writes nothing."""
+        if self.of(host)._replace(**fields) != self.of(host):
+            self._update(host, now, **fields)
 
     def _update(self, host: str, now: float, **fields: Any) -> None:
         note = self.of(host)
@@ -127,7 +141,9 @@ def read_notes(entries: list[Entry], now: float) -> PoolNotes:
 
 def _needs_notes(entry: Entry) -> bool:
     pool = PoolOptions(entry.options)
-    return pool.unattended or pool.skip_unreachable or bool(DrainOptions(entry.options).max_drain_days)
+    if pool.unattended or pool.skip_unreachable:
+        return True
+    return bool(DrainOptions(entry.options).max_drain_days or PatchOptions(entry.options).ignore_failed)
 
 
 def _choose_witnesses(entries: list[Entry], newest: Mapping[str, Note]) -> list[Entry]:

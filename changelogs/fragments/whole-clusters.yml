@@ -9,3 +9,6 @@ bugfixes:
   - patch, reboot - ``bcd_reboot_ignore_failed`` was forgotten when its host was switched off or on.
   - patch, reboot - a healthy canary that its administrator had drained and switched off stopped its pool with
     ``CanaryFailed``.
+  - patch, reboot, rollout - a Node that its administrator had cordoned could not be maintained. Setting
+    ``bcd_reboot_skip_drained=false`` or ``bcd_rollout_include_drained=true`` now works as on Slurm, and the cordon
+    stays.

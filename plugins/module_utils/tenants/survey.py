@@ -12,7 +12,9 @@ from functools import cached_property
 from typing import NamedTuple
 
 from ..engine.host import Host
+from ..engine.lease import read_lease
 from ..engine.predicted_host import deferred
+from ..engine.state_format import UNVERIFIED_RECORD
 from ..errors import BcdError
 from ..nvidia.driver import DRIVER, DriverGpu, driver_gpus
 from ..nvidia.gpu import mig_atom
@@ -111,13 +113,15 @@ class Survey:
 
     @cached_property
     def is_cordoned(self) -> bool:
-        """Whether the API server shows bcd's own cordon now. Someone else's may end at any moment."""
+        """Whether the API server shows a cordon now. Someone else's counts only while a playbook is watching it."""
         from ..system.kubernetes import cordon  # like the sources, not for a converged pass
 
         with suppress(BcdError):
-            if self.host.exists(cordon.RECORD) or self.host.exists(cordon.HEALTH_RECORD):
+            is_in_turn = self.host.exists(UNVERIFIED_RECORD) and read_lease(self.host) is not None
+            if is_in_turn or self.host.exists(cordon.RECORD) or self.host.exists(cordon.HEALTH_RECORD):
                 state = cordon.probe(self.host, None)
-                return cordon.cordoned_by(state.node, state.record, state.health_record) in (cordon.US, cordon.HEALTH)
+                owner = cordon.cordoned_by(state.node, state.record, state.health_record)
+                return is_in_turn if owner == cordon.OTHERS else owner is not None
         return False
 
     def pod_of(self, pid: int) -> str:

@@ -114,6 +114,11 @@ class DrainOptions(Group):
     def evicts(self) -> bool:
         return self.kubernetes == "drain"
 
+    @property
+    def takes_cordoned(self) -> bool:
+        """Whether the run may take a Node that someone else has cordoned. The default of skip_drained is no consent."""
+        return self.include_drained or self.given.get("skip_drained") is False
+
 
 class WorkloadOptions(Group):
     """What happens to the users of the GPUs that no scheduler moves."""

@@ -113,7 +113,7 @@ RESIDUE = {
     rf"{STATE}/patch.json (before|after|known|failed|sickness)\.": "Later runs judge the host as a canary by these.",
     rf"{STATE}/patch.json left_out\.": "The status names what the last patch has left out, until the next one.",
     rf"{STATE}/pool-notes.json hosts\.\S+\.noted_at\.": "An empty note outdates a sick host's claim on the budget.",
-    rf"{STATE}/pool-notes.json hosts\.\S+\.(pair|node|is_sick)\.": "Later runs judge a canary by these while it is down.",
+    rf"{STATE}/pool-notes.json hosts\.\S+\.(pair|node|is_sick)\.": "They stand in for a canary that is down.",
     rf"{STATE}/rollout.json (returned|phase.(idle|done))": "That rollout is over.",
     rf"{STATE}/rollout.json (accepted|driver|clients|pinning|is_retry)": "The next rollout replaces this record.",
     rf"{STATE}/rollout.json (packager|substitute|toolkit)": "So it does these.",

@@ -215,6 +215,12 @@ def omit_units(host: Host, units: list[str]) -> None:
         save_owners(StateFiles(host), dict.fromkeys(units, OMITTED))
 
 
+def change_cordoned_node(_host: Host, options: Fields) -> Fields:
+    from .kube_node import node_result
+
+    return node_result({"timeout": 0, **options, "borrows_cordon": True}, check_mode=False)
+
+
 def pause_clients(host: Host, selection: Fields, playbook: str) -> Fields:
     from .clients import pause
     from .clients.model import selection_of
@@ -280,6 +286,7 @@ CHANGES = _by_name(
     save_baseline,
     save_ended,
     omit_units,
+    change_cordoned_node,
     pause_clients,
     restore_clients,
     check_toolkit,

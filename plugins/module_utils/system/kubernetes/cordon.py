@@ -55,6 +55,7 @@ class Settings(NamedTuple):
     evict_at_once: bool = False  # even while a pod is protected
     servers: tuple[str, ...] = ()  # patterns of pods
     jobs: tuple[str, ...] = ()
+    borrows_cordon: bool = False  # drain the Node even under someone else's cordon, which stays theirs
 
     def jobs_among(self, listed: Iterable[Pod]) -> tuple[Pod, ...]:
         """Return the unfinished jobs, by the site's declarations."""
@@ -103,6 +104,7 @@ def check(options: Mapping[str, Any]) -> Settings:
         evict_at_once=bool(options.get("evict_at_once")),
         servers=tuple(options.get("servers") or ()),
         jobs=tuple(options.get("jobs") or ()),
+        borrows_cordon=bool(options.get("borrows_cordon")),
     )
 
 
@@ -199,7 +201,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         builder.note(f"This machine {status}, so there is nothing to cordon.")
     elif settings.state == SCHEDULABLE:
         _plan_uncordon(builder, observed, observed.joined, observed.node, owner)
-    elif owner == OTHERS:
+    elif owner == OTHERS and not settings.borrows_cordon:
         builder.wait(
             "Busy",
             f"Node {observed.node.name} was cordoned by someone else, so bcd leaves it unchanged. Have them run "
@@ -226,7 +228,8 @@ def _plan_cordon(
         return
     # Outside a step group, so that nothing is changed if the pods cannot be listed.
     found = node_api.evictable(observed.pods) if not node.unschedulable else ()
-    plan_record(builder, node, observed.record, f"Record that bcd cordoned node {node.name}", FILE)
+    if cordoned_by(node, observed.record, observed.health_record) != OTHERS:
+        plan_record(builder, node, observed.record, f"Record that bcd cordoned node {node.name}", FILE)
     if not node.unschedulable:
         cordon = cordon_step(joined, node, True, f"Cordon node {node.name}")
         # List the pods again once the Node is cordoned.

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import NamedTuple
 
 from ....module_utils.system.maintenance.pool_notes import WORKER
@@ -23,10 +24,12 @@ class Schedulers(NamedTuple):
     node_error: str
     slurm_node: SlurmNode | None
     slurm_error: str
+    borrows_cordon: bool
 
     @property
     def has_foreign_cordon(self) -> bool:
-        return self.node is not None and self.node.cordoned_by not in (None, "", "us", "health")
+        """Whether someone else has cordoned the Node, and the run leaves it alone."""
+        return self.node is not None and self.node.cordoned_by == "others" and not self.borrows_cordon
 
 
 class Availability(NamedTuple):
@@ -53,35 +56,51 @@ def read_availability(facts: Facts, drain: DrainOptions, kinds: WorkKind) -> Ava
     slurm_node = schedulers.slurm_node or SlurmNode()
     state = facts.derive_state(counts_cordon=schedulers.node is not None)
     outage = _host_outage(facts) or _slurm_outage(schedulers, state) or _node_outage(schedulers)
-    is_included = drain.include_drained and slurm_node.stays_empty
+    includes_slurm_node = drain.include_drained and slurm_node.stays_empty
     return Availability(
         schedulers,
         state,
         outage=outage,
         unavailable=outage or _recorded_outage(facts),
         is_unknown=bool(_host_outage(facts) or schedulers.node_error or schedulers.slurm_error),
-        has_foreign_drain=slurm_node.drained_by == "others" and not is_included,
-        is_included=is_included,
+        has_foreign_drain=slurm_node.drained_by == "others" and not includes_slurm_node,
+        is_included=includes_slurm_node or (drain.include_drained and schedulers.borrows_cordon),
         has_own_drain=_has_own_drain(schedulers.node or Node(), slurm_node),
     )
 
 
 def _read_schedulers(facts: Facts, drain: DrainOptions, *, is_reboot: bool) -> Schedulers:
-    # A reboot takes a Node down even without a cordon, and may take a Slurm node that the site has emptied for it.
-    is_emptied = is_reboot and borrowed_drain(facts, drain)
+    # A reboot takes a Node down even without a cordon, and may take a node that the site has emptied for it.
+    is_emptied = is_reboot and _borrows_slurm_drain(facts, drain)
+    node = facts.node if drain.cordons or is_reboot else None
+    if node and is_reboot and borrows_cordon(facts, drain):
+        node = replace(node, cordoned_by=None, remembered=False)
     return Schedulers(
-        node=facts.node if drain.cordons or is_reboot else None,
+        node=node,
         node_error=facts.error("node") if drain.cordons else "",
         slurm_node=facts.slurm_node if drain.slurm and not is_emptied else None,
         slurm_error=facts.error("slurm_node") if drain.slurm else "",
+        borrows_cordon=borrows_cordon(facts, drain),
     )
+
+
+def borrows_cordon(facts: Facts, drain: DrainOptions) -> bool:
+    """Return whether the run may take the host under someone else's cordon, which then stays."""
+    is_cordoned = (facts.node or Node()).cordoned_by == "others"
+    has_jobs = facts.users.has_job_pods or facts.error("has_job_pods")
+    return is_cordoned and drain.takes_cordoned and not has_jobs
+
+
+def _borrows_slurm_drain(facts: Facts, drain: DrainOptions) -> bool:
+    return (facts.slurm_node or SlurmNode()).was_emptied_by_others and not drain.skip_drained
 
 
 def borrowed_drain(facts: Facts, drain: DrainOptions) -> str:
     """Describe someone else's drain under which the reboot playbook may take the host, or return ""."""
-    node = facts.slurm_node
-    if node and node.was_emptied_by_others and not drain.skip_drained:
-        return f"{node.describe_foreign_drain()}."
+    if facts.slurm_node and _borrows_slurm_drain(facts, drain):
+        return f"{facts.slurm_node.describe_foreign_drain()}."
+    if facts.node and borrows_cordon(facts, drain):
+        return f"Node {facts.node.name} was cordoned outside bcd."
     return ""
 
 

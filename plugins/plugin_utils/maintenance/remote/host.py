@@ -168,6 +168,10 @@ class RemoteHost(Journal):
 
     # Changes
 
+    def change_cordoned_node(self, options: Result) -> Result:
+        """Return the result of kube_node, which this once also drains a Node that someone else has cordoned."""
+        return self._send_leased("change_cordoned_node", options=options)
+
     def pause_clients(self, selection: Result, playbook: str) -> Result:
         """Stop the selected clients, also for the next boots."""
         return self._send_leased("pause_clients", selection=selection, playbook=playbook)

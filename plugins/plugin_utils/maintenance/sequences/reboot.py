@@ -310,7 +310,7 @@ def _failed(context: Context, cause: Blocker, way_back: str, *, is_cordoned: boo
     failure = cause.with_effect(Effect.FAIL if cause.code == GPU_STILL_UNHEALTHY else Effect.STOP_POOL)
     if failure.effect is Effect.STOP_POOL:
         failure = failure.followed_by(way_back)
-    if is_cordoned and context.start.node:
+    if is_cordoned and context.start.node and not context.borrows_cordon:
         failure = failure.followed_by(f"Node {context.start.node.name} stays cordoned until a run verifies the host.")
     if is_drained:
         failure = failure.followed_by("Its Slurm node stays drained until a run verifies the host.")

@@ -12,6 +12,7 @@ from functools import partial
 from ....module_utils.system.maintenance.paused import Work as UserWork
 from ....module_utils.system.maintenance.state import Need
 from ....module_utils.system.maintenance.updates import Updates
+from ..decide.availability import borrows_cordon
 from ..decide.decision import find_blocker
 from ..decide.situation import Moment, Situation
 from ..model.blocker import WINDOW_CLOSED, Blocker
@@ -58,6 +59,10 @@ class Context:
     def cordons(self) -> bool:
         """Whether the run cordons a Node of this host."""
         return self.options.drain.cordons and self.start.node is not None
+
+    @property
+    def borrows_cordon(self) -> bool:
+        return borrows_cordon(self.start, self.options.drain)
 
     @property
     def has_slurm(self) -> bool:

@@ -15,7 +15,6 @@ from ..model.blocker import JOBS_RUNNING, POOL_STOPPED, Blocker, Effect, Reason,
 from ..model.names import first_names
 from ..model.results import Result, problem_of
 from ..model.work import WorkKind
-from ..remote.host import RemoteHost
 from ..remote.stops import Stop, stop_if
 from .context import Context
 from .pause import await_idle
@@ -33,8 +32,9 @@ def drain_host(context: Context) -> list[str]:
     if context.drains_slurm and start.slurm_node:
         _empty_slurm_node(context, start.slurm_node.jobs)
     if context.cordons and start.node:
-        context.host.say(f"Cordoning Node {start.node.name}")
-        cordoned = _change_node(context.host, state="cordoned", **_declarations(context))
+        if not context.borrows_cordon:
+            context.host.say(f"Cordoning Node {start.node.name}")
+        cordoned = _change_node(context, state="cordoned", **_declarations(context))
         rejected_pods = cordoned.get("rejected_pods") or []
         _empty_node(context, cordoned)
     if context.work.leftovers.owns_drain:
@@ -101,7 +101,7 @@ def _empty_node(context: Context, listed: Result) -> None:
         context.host.say(f"Draining Node {name}" + _named(", and waiting for pod", listed.get("pods") or []))
         # The cordon stays after a failure, because the host may be unverified.
         _change_node(
-            context.host,
+            context,
             state="drained",
             keep_cordon=True,
             timeout=drain.drain_timeout,
@@ -154,9 +154,10 @@ def _require_useful_eviction(context: Context) -> None:
         await_idle(context, only_local_jobs=True)
 
 
-def _change_node(host: RemoteHost, **options: Any) -> Result:
+def _change_node(context: Context, **options: Any) -> Result:
     """Run kube_node. A wait for pods, or for someone else's cordon, skips the host, and any other error fails it."""
-    result = host.module("kube_node", **options)
+    host = context.host
+    result = host.change_cordoned_node(options) if context.borrows_cordon else host.module("kube_node", **options)
     has_failed = result.get("failed") or result.get("node", "") is None
     stop_if(problem_of(result), "DrainFailed", Effect.FAIL if has_failed else Effect.SKIP)
     if not result.get("node"):

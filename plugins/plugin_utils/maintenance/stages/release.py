@@ -72,7 +72,8 @@ def _rejoin_schedulers(context: Context, condition: Result | None) -> Returned:
         condition = {**condition, "ready": list({*condition["ready"], *ready})}
     counts_foreign_drain = context.options.drain.include_drained or context.options.drain.skip_drained
     has_foreign_drain = counts_foreign_drain and context.has_slurm and not context.drains_slurm
-    stays_out = bool(node.get("cordoned_by") or slurm.get("drained_by") or has_foreign_drain)
+    has_cordon = node.get("cordoned_by") and (counts_foreign_drain or not context.borrows_cordon)
+    stays_out = bool(has_cordon or slurm.get("drained_by") or has_foreign_drain)
     return Returned(failure, stays_out, node.get("rejected_pods") or (), condition)
 
 
@@ -84,7 +85,7 @@ def _undrain(context: Context) -> tuple[Result, Result]:
     slurm: Result = {}
     was_rebooted = WorkKind.REBOOT in context.work.kinds  # so even without a cordon, its Node must be ready again
     if context.cordons or (was_rebooted and context.start.node):
-        host.say("Uncordoning the Node")
+        host.say("Waiting for the Node to be Ready" if context.borrows_cordon else "Uncordoning the Node")
         node = host.poll(partial(host.module, "kube_node", state="schedulable"), problem_of, timeout)
     if context.drains_slurm:
         host.say("Resuming the Slurm node")

@@ -40,6 +40,7 @@ def test_an_entry():
         mark=Mark({"cpu": {"governor": "performance"}}, "cpu", ["a=1"], ["cpu"], [], []),
         earlier=EarlierRollout(is_marked=True, returned={"run": "first"}),
         next_run=RUN,
+        drained_nodes=[],
         files=["drain.yml"],
         request=Request("2026-12", updates_system=True, exclude=["linux-*"]),
         finished_requests=["2026-11"],

@@ -24,7 +24,9 @@ def cluster(folder, pools=6, control=("a0", "a1", "a2"), scheduler="Kubernetes",
 
 
 def watch(fleet, moments):
-    def hook(_operation, perform):
+    def hook(operation, perform):
+        if operation.name == "gpu_reset":
+            fleet.clock.sleep(1)
         moments.append(set(fleet.having(is_unavailable=True)))
         return perform()
 

@@ -11,7 +11,7 @@ from ...model.blocker import Reason, join_reasons
 from ...model.facts import Facts, SlurmNode
 from ...model.names import first_names
 from ...model.work import WorkKind
-from ..availability import awaits_new_gres, is_out_for_a_change
+from ..availability import awaits_new_gres, borrows_cordon, is_out_for_a_change
 from ..remedies import advise
 from ..situation import Situation
 
@@ -79,10 +79,17 @@ def node_was_cordoned_by_others(situation: Situation) -> str:
     node = situation.facts.node
     if not (node and situation.availability.schedulers.has_foreign_cordon):
         return ""
-    return (
+    message = (
         f"Node {node.name} was cordoned outside bcd, so the host is left alone. Have whoever cordoned it run kubectl "
         f"uncordon {node.name}, then run the playbook again."
     )
+    if situation.options.drain.takes_cordoned:
+        return f"Node {node.name} was cordoned outside bcd, and still has jobs. Run again when they have ended."
+    if WorkKind.REBOOT in situation.work.kinds:  # no remedy: it may ruin their work
+        return f"{message} If it was cordoned for this reboot, set bcd_reboot_skip_drained=false for it."
+    if WorkKind.CHANGE in situation.work.kinds:
+        return f"{message} If it was cordoned for this change, set bcd_rollout_include_drained=true for it."
+    return message
 
 
 def host_would_stay_out_of_service(situation: Situation) -> str:
@@ -113,7 +120,8 @@ def drain_was_undone(situation: Situation) -> str:
     """Someone has undone the run's drain, so new work may have reached the host."""
     drain = situation.options.drain
     node = situation.facts.node
-    if drain.cordons and situation.start.node and node and node.cordoned_by != "us":
+    owners = ("us", "others") if borrows_cordon(situation.start, drain) else ("us",)
+    if drain.cordons and situation.start.node and node and node.cordoned_by not in owners:
         return f"Someone uncordoned Node {node.name} after its drain, so it may have new pods. Check who did."
     slurm = situation.facts.slurm_node
     if drain.slurm and situation.start.slurm_node and slurm and (slurm.jobs or not slurm.drained_by):

@@ -29,6 +29,7 @@ def live_year(kind, seed, folder):
     started = time.process_time()
     faults = draw_year(Random(f"{kind} {seed}"))
     with path.open("w") as log, open_pool(kind, HOSTS, faults, seed, lambda text: print(text, file=log)) as pool:
+        pool.become_whole_cluster()
         pool.hold_drivers()
         judge = pool.judge
         for month in range(1, MONTHS + 1):
@@ -39,7 +40,8 @@ def live_year(kind, seed, folder):
     print(
         f"{label}: {'FAILED' if judge.violations else 'passed'} in {time.process_time() - started:.0f} CPU seconds. "
         f"{judge.patches} patches, at most {judge.longest_gap / DAY:.0f} days apart; "
-        f"{judge.failed_runs} of {len(pool.runs)} runs failed; "
+        f"{judge.failed_runs} of {len(pool.runs)} runs failed, and a person had to act on "
+        f"{len(judge.alarm_days)} days; "
         f"{len(pool.faults)} faults, and {len(judge.quiet_months())} months without one.",
         flush=True,
     )

@@ -10,7 +10,7 @@ from math import inf
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes import sick_host
-from tests.unit.lived_in.system_update import NEW_KERNEL
+from tests.unit.lived_in.system_update import NEW_KERNEL, NEXT_KERNEL, kernel_packages
 
 from .dates import DAY, HOUR, start_of
 from .hosts import KERNEL_MONTH, KINDS, PACKAGE, release_of
@@ -154,6 +154,36 @@ class GpuSwap(AdminDrain):
         super().strike(host)
         host.is_sick = True
         sick_host.xid(host, 1, 79)
+
+    def repair(self, host):
+        host.boot()
+        super().repair(host)
+
+
+class CanaryRepair(AdminDrain):
+    """A kernel comes when all workers but one are busy. That one gets it, and is drained and switched off for days."""
+
+    days = 6
+
+    def begin(self, pool):
+        pool.newest_kernel = NEXT_KERNEL
+        for host in pool.hosts.values():
+            host.apt.offer(kernel_packages(NEXT_KERNEL))
+        idle, *busy = [host for host in pool.shuffled() if not (host.fault or host.is_out or host.is_control)]
+        idle.end_job()
+        for host in busy:
+            if not host.is_booked:
+                host.start_job()
+
+    def after_run(self, pool, _run):
+        canaries = [host for host in pool.hosts.values() if host.kernels.running == NEXT_KERNEL and not host.fault]
+        if canaries and not self.hosts:
+            self.claim(canaries[0])
+            self.strike(canaries[0])
+
+    def begin_day(self, _pool):
+        for host in self.hosts:
+            host.power_off()
 
     def repair(self, host):
         host.boot()
@@ -358,4 +388,4 @@ def draw_year(random):
     faults += [LongMirrorOutage(2), UrgentPatch(2, random.randint(5, 22)), Rollout(months[3], day=22)]
     for fault in (DeadHost, PowerCut, Xid119, Xid79, AdminDrain, GpuSwap, ForgottenPod, BlockingBudget, MirrorOutage):
         faults.append(fault(random.choice(months), random.randint(1, fault.latest_day)))
-    return faults
+    return [*faults, CanaryRepair(11)]

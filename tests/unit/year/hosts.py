@@ -12,6 +12,7 @@ from tests.unit.fakes.driver_archives import Deb
 from tests.unit.lived_in.docker_server import DockerServer
 from tests.unit.lived_in.host import NAME, LivedInHost
 from tests.unit.lived_in.kube_worker import TRAINING, KubeWorker
+from tests.unit.lived_in.playbooks import BOOT_SECONDS
 from tests.unit.lived_in.slurm_node import JOB, MIG_MANAGER, SlurmNode
 
 PACKAGE = "linux-firmware"  # it has a release for each month
@@ -32,6 +33,10 @@ class PoolHost:
     fault = None
     is_down = is_booked = is_sick = is_offline = False
     booked_until = 0
+    control_nodes = 0  # of a whole cluster
+    is_control = False
+    boot_seconds = BOOT_SECONDS
+    up_at = 0  # the end of its last boot
 
     def join(self, name):
         self.name = name
@@ -40,6 +45,11 @@ class PoolHost:
         self.apt.set_up([[PACKAGE]])
         self.end_job()
         self.interrupted.clear()
+
+    def become_control_node(self):
+        self.is_control = True
+        self.booked_share = 0
+        self._take_control()
 
     @property
     def release(self):
@@ -81,6 +91,8 @@ class PoolHost:
 
 
 class Slurm(PoolHost, SlurmNode):
+    control_nodes = 2
+
     def __init__(self, folder, _stack):
         super().__init__(folder)
         self.play(("systemctl", "disable", "--now", MIG_MANAGER))
@@ -95,6 +107,10 @@ class Slurm(PoolHost, SlurmNode):
     def scheduler_state(self):
         return self.play(("scontrol", "show", "nodes")).out
 
+    def _take_control(self):
+        self.add_daemon("slurmctld.service", lambda runs: self.spawn("slurmctld") if runs else self.end("slurmctld"))
+        self.restart("slurmctld.service")
+
     def _start_job(self):
         self.node.change(jobs={JOB: None}, jobs_started=self.unix + 1)
         self.machine.occupy(0, self.spawn(PROGRAM, cgroup=f"/system.slice/slurmstepd.scope/job_{JOB}"))
@@ -106,6 +122,7 @@ class Slurm(PoolHost, SlurmNode):
 class Kubernetes(PoolHost, KubeWorker):
     """Each worker has a control plane of its own, because a kubelet sees only its own Node and pods."""
 
+    control_nodes = 3
     reported_boot = None
 
     def __init__(self, _folder, stack):
@@ -122,6 +139,9 @@ class Kubernetes(PoolHost, KubeWorker):
 
     def scheduler_state(self):
         return json.dumps([self.cluster.nodes, list(self.cluster.pods.values())])
+
+    def _take_control(self):
+        self.labels["node-role.kubernetes.io/control-plane"] = ""
 
     def tick(self):
         """The kubelet reports once after each boot, instead of at every request."""

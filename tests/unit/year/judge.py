@@ -8,7 +8,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from tests.unit.lived_in.system_update import DRIVER_UPDATES, NEW_KERNEL
+from tests.unit.lived_in.system_update import DRIVER_UPDATES
 
 from .dates import DAY, HOUR, stamp, start_of
 from .faults import AdminDrain, BadUpdate, ForgottenPod
@@ -41,6 +41,9 @@ class Judge:
         self.violations = {}
         self.idle_since = {}  # of the hosts that bcd keeps drained without a job
         self.failed_at = 0
+        self.failing_timers = set()  # whose last run has failed, as would those of the hours that they skip
+        self.alarm_days = set()  # on which a person had to act
+        self.control_nodes_rebooting = set()
         self.were_sick = []  # before the current run
         self.awaiting_reset = []  # the sick hosts that the last reset has left in service
         self.patches = self.failed_runs = self.most_out = self.longest_gap = 0
@@ -63,6 +66,8 @@ class Judge:
     def watching(self, host):
         """Check one operation of bcd on a host."""
         was_out = host.is_out
+        for other in self.control_nodes_rebooting - {host}:
+            self.report("control nodes", f"{host.name} was in progress while {other.name} rebooted")
         yield
         if host.is_out and not was_out:
             self.taken.setdefault(host, self.last_patch[host].month)
@@ -70,6 +75,8 @@ class Judge:
             self.most_out = max(self.most_out, len(out))
             if len(out) > self.pool.budget:
                 self.report("budget", f"{host.name} was taken out, so that {', '.join(out)} are out")
+            if self._has_peer_out(host):
+                self.report("control nodes", f"{host.name} was taken out beside another control node")
         if host.has_lost_job:
             self.report("jobs", f"the job on {host.name} was ended")
         if host.fault and (harm := host.fault.harm(host)):
@@ -80,7 +87,18 @@ class Judge:
             if len(reached) > 1:
                 self.report("canary", f"a bad update has reached {', '.join(sorted(reached))}")
 
+    def _has_peer_out(self, host):
+        return host.is_control and any(other.is_control and other.is_out for other in self.hosts if other is not host)
+
+    def _can_be_taken(self, host):
+        return host.can_be_taken and not self._has_peer_out(host)
+
+    def note_shutdown(self, host):
+        if host.is_control:
+            self.control_nodes_rebooting.add(host)
+
     def note_boot(self, host):
+        self.control_nodes_rebooting.discard(host)
         month = int(host.release.version.partition(".")[0])
         last = self.last_patch[host]
         if month > last.month and host.release.version not in self.bad_releases:
@@ -93,7 +111,9 @@ class Judge:
         self.were_sick = [host for host in self.hosts if host.is_sick]
         self.taken = {}
         yield
+        self.failing_timers.discard(run.playbook)
         if run.has_failed:
+            self.failing_timers.add(run.playbook)
             self.failed_runs += 1
             self.failed_at = self.pool.clock.now
             self._check_failure(run)
@@ -123,7 +143,7 @@ class Judge:
         return self.pool.budget - sum(host.is_out for host in self.hosts)
 
     def _check_sick_hosts(self):
-        self.awaiting_reset = [host for host in self.hosts if host.is_sick and host.can_be_taken]
+        self.awaiting_reset = [host for host in self.hosts if host.is_sick and self._can_be_taken(host)]
         if self.awaiting_reset and self._free_places() > 0:
             self.report("sick hosts", f"reset has left {self.awaiting_reset[0].name} in service")
 
@@ -142,13 +162,15 @@ class Judge:
             self.report("false alarms", f"{run.playbook} failed with no broken or overdue host: {run.summary}")
 
     def _check_order(self):
-        for waiting in (host for host in self.hosts if host.can_be_taken and not host.fault):
+        for waiting in (host for host in self.hosts if self._can_be_taken(host) and not host.fault):
             for host, month in self.taken.items():
                 if self.last_patch[waiting].month < month and host not in self.were_sick:
                     self.report("fairness", f"{host.name} was taken again while {waiting.name} still waits")
 
     def end_hour(self):
         now = self.pool.clock.now
+        if self.failing_timers:
+            self.alarm_days.add(now // DAY)
         empty = [host for host in self.pool.out_since if not (host.is_booked or host.is_down)]
         idle = [host for host in empty if not isinstance(host.fault, (AdminDrain, ForgottenPod))]
         self.idle_since = {host: self.idle_since.get(host, now) for host in idle}
@@ -175,6 +197,7 @@ class Judge:
         for host in self.hosts:
             if host.is_out or host in self.unpatched():
                 self.report("recovery", f"{host.name} ends unpatched or out of service")
-            is_current = host.kernels.running == NEW_KERNEL and host.machine.loaded in DRIVER_UPDATES.values()
+            has_kernel = host.kernels.running == self.pool.newest_kernel
+            is_current = has_kernel and host.machine.loaded in DRIVER_UPDATES.values()
             if self.pool.month >= KERNEL_MONTH and not is_current:
                 self.report("versions", f"{host.name} ends on {host.kernels.running} with {host.machine.loaded}")

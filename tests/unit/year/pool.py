@@ -19,7 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.requ
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from tests.unit.lived_in.administrator import SECTION_OPTIONS, connect
 from tests.unit.lived_in.playbooks import Site
-from tests.unit.lived_in.system_update import publish_updates
+from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates
 from tests.unit.maintenance.support.controller import controller_side
 
 from .dates import DAY, HOUR, stamp, start_of
@@ -65,6 +65,7 @@ class Pool(Site):
         self.budget = len(hosts) * int(self.recipe["bcd_maintenance_max_unavailable"].removesuffix("%")) // 100
         self.playbook = playbook
         self.month = 0
+        self.newest_kernel = NEW_KERNEL
         self.active_faults = []
         self.out_since = {}
         self.judge = Judge(self)
@@ -88,6 +89,13 @@ class Pool(Site):
     def publish(self, release):
         for host in self.hosts.values():
             host.apt.offer([release])
+
+    def become_whole_cluster(self):
+        """The inventory begins with the control nodes, and its last host boots in 15 minutes."""
+        hosts = list(self.hosts.values())
+        for host in hosts[: self.host.control_nodes]:
+            host.become_control_node()
+        hosts[-1].boot_seconds = 15 * 60
 
     def hold_drivers(self):
         """Converge each host's own branch with `hold: true`, as the README does."""

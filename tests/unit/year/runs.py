@@ -8,7 +8,7 @@ from __future__ import annotations
 import yaml
 
 from tests import manual
-from tests.unit.lived_in.playbooks import BOOT_SECONDS, SiteRun
+from tests.unit.lived_in.playbooks import SiteRun
 from tests.unit.maintenance.support.fleet import TIMEOUTS, UNREACHABLE
 
 from .dates import DAY, request_at
@@ -62,7 +62,7 @@ class TimerRun(SiteRun):
         host = pool.select(name)
         if host.fault:
             host.fault.was_met = True
-        if host.is_down:
+        if host.is_down or pool.clock.now < host.up_at:
             return UNREACHABLE
         if self.is_keeper:
             return perform(pool)
@@ -82,13 +82,16 @@ class TimerRun(SiteRun):
         pool = self.fleet
         with pool.judge.watching(host):
             host.is_down = True
-        pool.clock.sleep(BOOT_SECONDS)
+        started = pool.clock.now
+        host.up_at = started + host.boot_seconds
+        pool.judge.note_shutdown(host)
+        pool.clock.sleep(min(host.boot_seconds, timeout))
         with pool.judge.watching(pool.select(host.name)):
             host.boot()
             for fault in pool.active_faults:
                 fault.after_boot(host)
         pool.judge.note_boot(host)
-        if host.is_down:
-            pool.clock.sleep(timeout)
+        if host.is_down or host.boot_seconds > timeout:
+            pool.clock.sleep(max(0, started + timeout - pool.clock.now))
             return {"failed": True, "rebooted": True, "msg": f"Timed out waiting for last boot time check ({timeout=})"}
         return {"changed": True, "rebooted": True}

@@ -45,6 +45,18 @@ def test_the_properties_hold(kind):
     assert violations(kind, QUARTERS[kind]()) == {}
 
 
+@pytest.mark.parametrize("kind", ["slurm", pytest.param("kubernetes", marks=pytest.mark.matrix)])
+def test_a_whole_cluster_needs_nobody_for_its_slow_host_or_a_canarys_repair(kind):
+    with open_pool(kind, 8, [faults.CanaryRepair(1)], seed=1) as pool:
+        pool.become_whole_cluster()
+        pool.live_month()
+
+    assert pool.judge.violations == {}
+    assert pool.judge.alarm_days == set()
+    assert pool.judge.unpatched() == []
+    assert pool.faults[0].was_met
+
+
 def test_the_properties_hold_under_the_monthly_reboot_request():
     planned = [faults.AdminDrain(2), faults.Xid79(2, day=12), faults.UnbootableUpdate(3)]
     assert violations("slurm", planned, playbook="reboot") == {}

@@ -9,16 +9,18 @@ from typing import Any
 
 from ansible.plugins.action import ActionBase
 
+from ..plugin_utils.roles.cut_values import check_task_values
 from ..plugin_utils.roles.names import check_names
 from ..plugin_utils.variables import Variables
 
 
 class ActionModule(ActionBase):
-    """Warn of misspelt variables, and fail if one asks for a dry run that would not be made."""
+    """Warn of misspelt variables, and fail if one asks for a dry run that would not be made, or if a value is cut."""
 
     _requires_connection = False
 
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         super().run(tmp, task_vars)
         warnings = check_names(Variables(task_vars or {}, self._templar), self._task.check_mode)
+        warnings += check_task_values(self._task.get_path(), task_vars or {}, self._task.check_mode)
         return {"changed": False, "warnings": warnings}

@@ -14,7 +14,7 @@ description:
   - Fails if a FleetConfig among the inventory sources was not read, or if the extra variable C(bcd_hosts) names a
     group or host that does not exist. Warns of variables that AWX kept after they were deleted from the project.
   - Warns if the playbook would ignore a unit's tag, or a variable in the project's C(group_vars) or C(host_vars). Fails
-    instead if the run would then change hosts.
+    instead if the run would then change hosts. The same goes for a value of C(-e) that Ansible has cut at a space.
   - For C(uninstall), also fails unless C(bcd_hosts) or C(--limit) names the hosts.
 author:
   - bettercompute (@bettercompute)
@@ -42,6 +42,7 @@ from ansible.plugins.lookup import LookupBase
 from ansible.utils.display import Display
 from ansible.utils.vars import load_extra_vars
 
+from ..plugin_utils.command_line import LEFT_OVER
 from ..plugin_utils.fleet.launch import (
     PATTERN,
     awx_variables,
@@ -51,6 +52,8 @@ from ..plugin_utils.fleet.launch import (
     unread_fleet_error,
 )
 from ..plugin_utils.next_command import adapt_advice
+from ..plugin_utils.roles.cut_values import describe_cut_values
+from ..plugin_utils.roles.playbook_inputs import is_dry_run, variables_read
 from ..plugin_utils.roles.tags import find_ignored_run_tag, find_ignored_skip_tag, is_selected
 from ..plugin_utils.site_playbooks import READ_ONLY, Route, find_routes, shipped_playbook
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
@@ -91,6 +94,7 @@ class LookupModule(LookupBase):
             if is_selected(playbook, route.tags, variables):
                 ignored = find_ignored_skip_tag(playbook, variables, is_alone=is_alone)
                 _report(ignored.message, is_fatal=may_stop and ignored.is_harmful)
+                _check_cut_values(playbook, variables, may_stop=may_stop)
                 self._check_project(playbook, route, pattern, variables, shared, may_stop=may_stop)
         return [True]
 
@@ -112,6 +116,15 @@ class LookupModule(LookupBase):
         if pattern is not UNSET:
             hosts &= set(lookup_loader.get("inventory_hostnames", self._loader).run(pattern, variables))
         return sorted(hosts)
+
+
+def _check_cut_values(playbook: str, variables: Any, *, may_stop: bool) -> None:
+    if LEFT_OVER not in variables:
+        return
+    names = {PATTERN, *variables_read(playbook, variables)}
+    if playbook == "reboot":  # the inventory, which is unknown here, may turn its updates on
+        names.add("bcd_patch_exclude")
+    _report(describe_cut_values(names, variables), is_fatal=may_stop and not is_dry_run(playbook, variables))
 
 
 def _report(problem: str, *, is_fatal: bool) -> None:

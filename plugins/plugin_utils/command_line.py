@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import yaml
 from ansible.errors import AnsibleError
 from ansible.module_utils.common.yaml import yaml_load
-from ansible.parsing.splitter import parse_kv
+from ansible.parsing.splitter import parse_kv, split_args
 
 from .templates import is_plain
 
@@ -23,6 +23,8 @@ PROGRAM = "ansible-playbook"
 PREFIX = "bettercompute.bcd."
 PLAYBOOK = ""  # the flag of a positional argument
 EXTRA_VARS = ("-e", "--extra-vars")
+LEFT_OVER = "_raw_params"  # where Ansible puts the words of an -e that have no "="
+SWITCH_VALUES = ("true", "false", "yes", "no")  # complete, whatever follows
 SSH_ARGUMENTS = ("--ssh-common-args", "--ssh-extra-args", "--scp-extra-args", "--sftp-extra-args")
 # Ansible's own parser keeps neither the order nor which options were typed. A test compares these lists with it.
 SHORT_OPTIONS = "bCDJkKvc:e:f:i:l:M:t:T:u:"
@@ -70,6 +72,21 @@ class Argument(NamedTuple):
             return dict(yaml_load(self.value) if self.value.startswith("{") else parse_kv(self.value))
         except (AnsibleError, yaml.YAMLError):  # such as the tag !vault
             return {}
+
+    def cut_values(self) -> dict[str, str]:
+        """Return the whole value of each variable that Ansible cuts at a space in this -e."""
+        if not self.value or self.value.startswith("{") or LEFT_OVER not in self.variables():
+            return {}
+        cut = {}
+        name = whole = ""
+        for word in filter(str.strip, split_args(self.value)):
+            [(key, text)] = parse_kv(word.strip()).items()
+            if key != LEFT_OVER:
+                name, whole = key, text
+            elif name and whole.lower() not in SWITCH_VALUES:
+                whole = f"{whole} {text}".strip().replace(", ", ",")  # Ansible's own lists keep such a space
+                cut[name] = whole
+        return cut
 
     def is_printable(self) -> bool:
         """Return whether the argument shows no secret, and works a second time."""

@@ -156,7 +156,7 @@ def _with_playbook(typed: list[Argument], playbook: str, more: list[Argument], s
     for argument in _without(typed, *CHECK, "--step", "--start-at-task", *TAGS, "--skip-tags"):
         if argument.flag == PLAYBOOK:
             arguments = [*_without(arguments, PLAYBOOK), Argument(PLAYBOOK, PREFIX + playbook)]
-        elif variables := argument.variables():
+        elif variables := argument.variables() | argument.cut_values():
             arguments += argument.with_variables(_settings_for(playbook, printable_variables(variables), shared))
         elif argument.is_printable():
             arguments.append(argument)

@@ -14,6 +14,7 @@ from ansible.utils.display import Display
 
 from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC
 from ..next_command import adapt_result, complete_commands
+from ..roles.cut_values import check_task_values
 from ..roles.names import COLLECTION, check_names
 from ..templates import HAS_TRUST_TAGS, as_data
 from ..terminal.changes import describe_changes
@@ -52,10 +53,11 @@ class ModuleAction(ActionBase):
         result["rollout"] = {**result["rollout"], "message": as_data(message)}
 
     def _check_names(self, task_vars: Mapping[str, Any]) -> None:
-        """Warn of misspelt variables, and remember one that asks for a dry run."""
+        """Warn of misspelt variables, and remember one that asks for a dry run or whose value is cut."""
         is_dry = self._task.check_mode or self.MODULE in READ_ONLY_MODULES
         try:
             warnings = check_names(Variables(task_vars, self._templar), is_dry)
+            warnings += check_task_values(self._task.get_path(), task_vars, is_dry)
         except InvalidVariable as error:
             self._refusal = error
             return

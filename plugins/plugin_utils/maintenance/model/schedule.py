@@ -14,6 +14,10 @@ from typing import Any
 
 OVERDUE_DAYS = {"week": 21, "month": 45, "quarter": 106}  # the longest such period, and two weeks for a round
 ALWAYS = 2**33 - 1  # later than any patch
+# fromisoformat alone takes 14.30 for a fraction of a second after 14:00, and the end of 14-15 for a time zone.
+TIME = r"\d\d(?!-)(:?\d\d(:?\d\d([.,]\d+)?)?)?"
+OFFSET = r"[+-](0\d|1[0-4])(:?\d\d)?"
+MOMENT = re.compile(rf"2\d{{3}}-\d\d-\d\d([T ]{TIME}( ?{OFFSET})?)?")
 
 
 def parse_period(value: Any, name: str) -> str:
@@ -27,7 +31,7 @@ def parse_moment(value: Any, name: str) -> int:
     """Return the Unix time of a date or time, which YAML may have parsed already. Raises ValueError."""
     text = re.sub(r"(Z| UTC)$", "+00:00", str(value).strip())
     problem = f"Invalid {name} {str(value)!r}: use a date such as 2027-01-15, or a time such as 2027-01-15T14:30Z."
-    if not re.match(r"2\d{3}-\d\d-\d\d($|[T ])", text):
+    if not MOMENT.fullmatch(text):
         raise ValueError(problem)
     try:
         return int(datetime.fromisoformat(text).timestamp())

@@ -15,7 +15,7 @@ DAILY = "daily"
 DAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 MINUTES_A_DAY = 24 * 60
 FORM = re.compile(r"(?:(.+) )?(\d?\d:\d\d) ?[-\N{EN DASH}] ?(\d?\d:\d\d) (\S+)", re.ASCII)
-EXPECTED = f"use days, hours and a time zone, such as 'Sat,Sun 22:00-04:00 Europe/Berlin' (-e needs JSON), or {ALWAYS}"
+EXPECTED = f"use days, hours and a time zone, such as 'Sat,Sun 22:00-04:00 Europe/Berlin', or {ALWAYS}"
 
 
 class Window(NamedTuple):

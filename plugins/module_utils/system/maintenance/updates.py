@@ -23,7 +23,7 @@ OLD_RELEASE = "OldRelease"  # the distribution offers its updates only under a n
 NOT_REQUESTED = "NotRequested"  # the run has updated only the driver
 KERNEL_NOT_BOOTED = "KernelNotBooted"
 
-KERNEL_PACKAGES = r"linux-(image|headers|modules|generic)|kernel($|-)"
+KERNEL_PACKAGES = r"linux-(image|headers|modules|generic)|kernel($|-)|proxmox-(kernel|headers)-\d"
 MAX_NAMES = 10
 NO_MODULE_YET = (
     "No driver that the settings allow has a prebuilt module for the newest kernel. If version is set, roll out a "

@@ -19,7 +19,9 @@ from .model import parse_dpkg
 
 MARK = "mark-auto"  # a follow-up for each package
 # Not Proxmox's headers, which apt's own rules do not protect.
-KERNEL_PACKAGE = r"linux-(?:image|headers|modules|objects|signatures)-(?:.*?-)??(\d+\.\d+\.\d+[-+].*?)(?:-unsigned)?"
+KERNEL_PACKAGE = (
+    r"linux-(?:image|base|binary|headers|modules|objects|signatures)-(?:.*?-)??(\d+\.\d+\.\d+[-+].*?)(?:-unsigned)?"
+)
 
 
 def release_of(name: str) -> str:

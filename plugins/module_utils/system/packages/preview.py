@@ -26,7 +26,7 @@ from .model import (
 )
 
 KERNELS = re.compile(
-    r"linux-image-(unsigned-)?\d.*|(proxmox|pve)-kernel-\d.*-pve(-signed)?"
+    r"linux-image-(unsigned-)?\d+\.\d+\.\d.*|(proxmox|pve)-kernel-\d.*-pve(-signed)?"
     r"|kernel(\d[\d.]*|-(64k|debug|rt|uek|uek64k|lt|ml))?(-core)?"
     r"|kernel-(default|azure|64kb|coco|kvmsmall|longterm)(-base)?"
 )

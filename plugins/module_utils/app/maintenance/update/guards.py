@@ -20,7 +20,7 @@ from .reading import lock_command
 
 # An update may remove one of these packages only if it brings another of the same pattern.
 PROTECTED = (
-    re.compile(f"{DKMS.pattern}|{SIGNED_MODULES}.*|a?kmod-nvidia(-open)?|nvidia-.*-kmp-.*"),
+    re.compile(rf"{DKMS.pattern}|{SIGNED_MODULES}\d.*|a?kmod-nvidia(-open)?|nvidia-.*-kmp-.*"),
     re.compile(r"libnvidia-compute.*|libcuda1|nvidia-driver-cuda-libs|nvidia-compute-G0\d"),
     re.compile(r"nvidia-utils-.*|nvidia-smi|nvidia-driver(-cuda)?|nvidia-compute-utils-G0\d"),
     re.compile(r"nvidia-container-toolkit"),

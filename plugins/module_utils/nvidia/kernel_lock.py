@@ -30,7 +30,7 @@ PRECOMPILED = re.compile(r"kmod-nvidia(-open)?-\d{3}\.\d.*")  # an rpm for one d
 PREBUILT = re.compile(rf"{SIGNED_MODULES}\d.*|kmod-nvidia-open|{PRECOMPILED.pattern}")
 # The packages whose update brings another kernel, or its module. A deb with a release in its name does not.
 SELECTORS = re.compile(
-    r"linux-(image|modules)(?!.*-\d+\.\d+\.\d+-)-.+|kernel(-64k|-rt)?(-core|-modules.*|-devel-matched|-uki-.+)?"
+    r"linux-(image|modules)(?!.*-\d+\.\d+\.\d+)-.+|kernel(-64k|-rt)?(-core|-modules.*|-devel-matched|-uki-.+)?"
     r"|kmod-nvidia-open|nvidia-open-kmod"
 )
 IMAGES = ("linux-image-", "kernel")  # how those of the kernel itself begin

@@ -40,17 +40,26 @@ class Choice(NamedTuple):
     changes_packager: bool = False
 
 
+def image_suffix(name: str) -> str:
+    """Return the suffix of a kernel's metapackage, such as "aws-6.8" or Debian's "6.12-amd64", or "" for another deb.
+
+    A name with a whole version belongs to one kernel, as linux-image-hmac-6.8.0-38-fips does.
+    """
+    match = re.fullmatch(r"linux-image-(?!unsigned-|.*\d\.\d+\.\d)([a-z0-9.-]+)", name)
+    return match[1] if match else ""
+
+
 def kernel_images(observed: Packages) -> dict[str, str]:
-    """Return the versions of Ubuntu's installed kernel metapackages by suffix: "generic", "aws-6.8".
+    """Return the versions of the installed kernel metapackages by suffix: "generic", "aws-6.8".
 
     Module metapackages use the same suffixes, and "virtual" uses the generic kernel. One that the site holds is
     omitted, because its module metapackage would pull in the next kernel.
     """
     versions = {}
     for name, package in observed.installed.items():
-        image = re.fullmatch(r"linux-image-([a-z][a-z0-9.-]*)", name)
-        if image and not (observed.is_held_by_site(package) or image.group(1).startswith("unsigned-")):
-            versions[re.sub(r"^virtual(?=-|$)", "generic", image.group(1))] = package.version
+        suffix = image_suffix(name)
+        if suffix and not observed.is_held_by_site(package):
+            versions[re.sub(r"^virtual(?=-|$)", "generic", suffix)] = package.version
     return versions
 
 

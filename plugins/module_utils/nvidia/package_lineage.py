@@ -25,7 +25,7 @@ from .package_names import (
     ubuntu_signed_set,
 )
 
-SIGNED_MODULES = "linux-modules-nvidia-"
+SIGNED_MODULES = "linux-modules-nvidia-"  # a branch follows; with "fs", it is GPUDirect Storage's module
 # The names of one rpm at different versions.
 RENAMES = (
     ("libnvidia-fbc", "nvidia-driver-NvFBCOpenGL"),
@@ -68,7 +68,7 @@ def successor_names(name: str, packager: str, branch: str, is_open: bool) -> tup
 def installed_packager(distribution: Distribution, versions: Mapping[str, str]) -> str:
     """Return who packaged the driver among these installed packages, or "" if there is none or no choice."""
     if distribution.is_ubuntu:
-        if not any(re.search("nvidia-(dkms|kernel-source|headless)|modules-nvidia", name) for name in versions):
+        if not any(re.search(r"nvidia-(dkms|kernel-source|headless)|modules-nvidia-\d", name) for name in versions):
             return ""  # programs such as nvtop bring a driver's libraries without its module
         for stem in ("nvidia-kernel-common", "libnvidia-compute", "nvidia-utils"):
             names = [name for name in versions if stem_of(name) == stem]
@@ -109,7 +109,7 @@ def continuing_sets(
         sets.insert(len(sets) if is_headless else 0, compute)
     if is_full:
         sets = [_with_full_metapackage(package_set) for package_set in sets]
-    has_signed = any(name.startswith(SIGNED_MODULES) for name in versions)
+    has_signed = any(re.match(rf"{SIGNED_MODULES}\d", name) for name in versions)
     prebuilt = (has_signed or signed) and "nvidia-dkms" not in stems
     sets.sort(key=lambda it: (it.packager != packager, it.packager == NVIDIA, it.desktop, it.prebuilt != prebuilt))
     return tuple(sets)

@@ -151,7 +151,7 @@ class StockHost(WholeHost):
         """Return the releases of the installed kernels, the newest last."""
         releases = set()
         for name, version in self.packages:
-            if re.match(r"linux-image-\d|proxmox-kernel-.*-pve", name):
+            if re.match(r"linux-image-\d+\.\d+\.|proxmox-kernel-.*-pve", name):
                 releases.add(name.split("-", 2)[2])
             elif name in ("kernel-core", "kernel6.12"):
                 releases.add(f"{version}.x86_64")
@@ -182,7 +182,7 @@ class StockHost(WholeHost):
         for release in self.kernels():
             self.put(f"/lib/modules/{release}/modules.order", "")
         for name, version in installed:
-            if re.match(r"linux-headers-\d|proxmox-headers-.*-pve|kernel.*-devel$", name):
+            if re.match(r"linux-headers-\d+\.\d+\.|proxmox-headers-.*-pve|kernel.*-devel$", name):
                 release = name.split("-", 2)[2] if "headers" in name else f"{version}.x86_64"
                 self.put(f"/lib/modules/{release}/build/Makefile", "")
             if re.match(r"libnvidia-(compute|ml)|nvidia-compute-utils-G06", name):

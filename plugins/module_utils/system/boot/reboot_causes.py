@@ -53,9 +53,13 @@ def newest_kernel(host: Host) -> str:
 
 
 def newest_of_flavour(release: str, others: Iterable[str]) -> str:
-    """Return the newest release that differs from this one only in its numbers."""
-    flavour = re.findall("[a-z]+", release)
-    return max([release, *(other for other in others if re.findall("[a-z]+", other) == flavour)], key=version_key)
+    """Return the newest release that differs from this one only in its version."""
+    return max([release, *(other for other in others if _flavour(other) == _flavour(release))], key=version_key)
+
+
+def _flavour(release: str) -> list[str]:
+    """Debian's "+deb13" and a backport's "bpo12" are part of the version."""
+    return [word for word in re.findall("[a-z]+", release) if word not in ("deb", "bpo")]
 
 
 def _updated_since_boot(host: Host) -> list[str]:

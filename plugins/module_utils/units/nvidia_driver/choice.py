@@ -33,7 +33,7 @@ from .kernel_packages import NewKernel, build_packages, headers_package, is_buil
 from .successors import loses_metapackage, versions_before_change
 from .target import ModuleFile, Target, branch_of
 
-SIGNED_MODULE = re.compile(r"linux-modules-nvidia-.*?-(\d+\.\d+\.\d+-\d+-.+)")
+SIGNED_MODULE = re.compile(r"linux-modules-nvidia-\d.*?-(\d+\.\d+\.\d+-\d+-.+)")
 ALLOW_NEW_KERNEL = "set allow_new_kernel (allowNewKernel in a section) to true"
 
 

@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from ...engine.plan import History
-from ...nvidia.package_choice import kernel_abi
+from ...nvidia.package_choice import image_suffix, kernel_abi
 from ...system.distribution import Distribution
 from ...system.packages.backends import backend_for
 from ...system.packages.index import offers
@@ -23,6 +23,7 @@ from ...system.packages.model import Offer, Package, Packages, Wanted, version_k
 PROXMOX = "-pve"  # the end of its kernels' releases
 MOST_KERNELS = 4  # newer ones to try, since each costs several queries
 DEB_RELEASE = re.compile(r"(\d+\.\d+)\.\d+(?:-\d+)?(?:\+[\w.+]+)?-(.+)")  # the series and the flavour
+DEB_PARTS = re.compile(r"linux-modules-(?!nvidia-\d)|linux-image-hmac-")  # a FIPS kernel has its checksum apart
 RPM_RELEASE = re.compile(r"(.*?)((?:\.x86_64|\.aarch64)?(?:\+(.*))?)")  # the version, the rest, and its flavour
 
 
@@ -167,8 +168,7 @@ def _newer_deb_releases(history: History, running: str, flavour: str) -> dict[st
 def _deb_metapackages(state: Packages, installed: list[Package]) -> list[str]:
     """Return the kernel metapackages that the site does not hold, such as linux-image-generic and linux-generic."""
     names = [package.name for package in installed if not state.is_held_by_site(package)]
-    images = [name for name in names if re.match(r"linux-image-(?!unsigned-)[a-z]", name)]
-    flavours = "|".join(re.escape(name.removeprefix("linux-image-")) for name in images)
+    flavours = "|".join(re.escape(suffix) for suffix in map(image_suffix, names) if suffix)
     return [
         name for name in names if re.fullmatch(f"linux-(image-|headers-|modules-(?!nvidia-\\d).+-)?({flavours})", name)
     ]
@@ -179,9 +179,7 @@ def _deb_module_prefixes(installed: list[Package], running: str) -> list[str]:
     return [
         package.name.removesuffix(running)
         for package in installed
-        if package.name.startswith("linux-modules-")
-        and package.name.endswith(running)
-        and "-nvidia-" not in package.name
+        if DEB_PARTS.match(package.name) and package.name.endswith(running)
     ]
 
 

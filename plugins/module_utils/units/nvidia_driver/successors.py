@@ -51,7 +51,7 @@ MAY_GO = (
     "nvidia-*-common",
     "nvidia-support",
     "libnvidia-egl-*",
-    "linux-*s-nvidia-???-*",
+    "linux-*s-nvidia-[0-9][0-9][0-9]-*",
 )
 FIRMWARE = "nvidia-firmware"
 KEEP = "keep"  # a follow-up for each package of the old driver, which an interrupted transaction may have removed

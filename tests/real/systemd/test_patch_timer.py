@@ -18,6 +18,7 @@ EXAMPLES = CHECKOUT / "docs/examples/systemd"
 SERVICE, TIMER = "bcd-patch.service", "bcd-patch.timer"
 UNITS, PROJECT, PYTHON = "/etc/systemd/system", "/srv/fleet", "/opt/venv/bin/python"
 COLLECTION = "/usr/share/ansible/collections/ansible_collections/bettercompute/bcd"
+FROM_PIPX = "/home/ansible/.local/bin/ansible-playbook"
 CONFIGURATION = f"""\
 [defaults]
 connection_plugins = {COLLECTION}/tests/sim/connection_plugins
@@ -37,7 +38,7 @@ def host():
     with Container("controller", binds) as running:
         running.run("chmod", "o+x", *interpreter.parents)
         running.run(f"useradd --create-home ansible; install -d -o ansible {PROJECT}")
-        running.write("/usr/local/bin/ansible-playbook", f'#!/bin/sh\nexec {PYTHON} -m ansible playbook "$@"\n', 0o755)
+        running.write(FROM_PIPX, f'#!/bin/sh\nexec {PYTHON} -m ansible playbook "$@"\n', 0o755)
         running.write(f"{PROJECT}/ansible.cfg", CONFIGURATION)
         running.run(
             f"cd {COLLECTION}; {PYTHON} -m tests.sim.fleet {PROJECT} --hosts a=rtx --hosts b=rtx", user="ansible"

@@ -206,7 +206,8 @@ class TestARunInWhichHostsFail:
         )
         assert failed(played)["misbooting-01"].endswith(
             ". Not rebooted in pool misbooting (1): after-misbooting-01. Fix the host and run the playbook again, or "
-            "exclude this host with --limit '!misbooting-01' and raise bcd_reboot_max_unavailable by one."
+            "exclude this host with --limit '!misbooting-01' -e bcd_reboot_ignore_failed=misbooting-01 "
+            "and raise bcd_reboot_max_unavailable by one."
         )
 
     def test_a_host_that_does_not_return_with_a_new_boot_id_stops_its_pool(self, hosts, played):

@@ -125,7 +125,7 @@ def _failure_advice(tally: Tally, host: str, limit: str, *, blocks_others: bool)
     advice = "Fix the host and run the playbook again"
     if len(plan.pool_of) > 1:
         advice += f", or exclude this host with --limit {shlex.quote(_limit_without(limit, host))}"
-        if tally.briefing.has_patch and tally.failed[host].effect is Effect.STOP_POOL:
+        if plan.playbook == REBOOT and tally.failed[host].effect is Effect.STOP_POOL:
             advice += f" -e {IGNORE_FAILED}={host}"
     if blocks_others and plan.pools[plan.pool_of.get(host, "")].free_budget <= 1:  # it may still be out of service
         advice += f" and raise bcd_{plan.playbook}_max_unavailable by one"

@@ -52,6 +52,7 @@ class Pool:
     turns: dict[str, Turn]  # in the order of the plan
     budget: int
     free_budget: int  # the budget less the hosts that the run cannot bring back
+    playbook: str = ""
     canary: int = 0  # 0 without a canary
     soak: int = 0
     unavailable: dict[str, str] = field(default_factory=dict)
@@ -78,7 +79,7 @@ class Pool:
     refused: str = ""  # the failed pair that a host of this run would have got
     trying: dict[str, list[str]] = field(default_factory=dict)  # by canary: the predicted pair, and the installed one
     failed_outside: list[str] = field(default_factory=list)  # the hosts outside the run with a failed patch
-    ignored: list[str] = field(default_factory=list)  # the hosts whose failed patch may fail again without a stop
+    ignored: list[str] = field(default_factory=list)  # the hosts whose failed work may fail again without a stop
     only_patched: list[str] = field(default_factory=list)  # the hosts that await a patch, and need no recovery
     # Its waves
     wave: int = 0  # the last one that has begun
@@ -147,7 +148,8 @@ class Pool:
             return QUEUED
         named = ", ".join(f"{host} ({why})" for host, why in self.unavailable.items())
         problem = f"The disruption budget of {pool_label(self.name)} is now used up by {named}."
-        return Blocker(BUDGET_USED_UP, Effect.SKIP, f"{problem} Restore the unavailable hosts.")
+        advice = f"Restore the unavailable hosts, or raise bcd_{self.playbook}_max_unavailable."
+        return Blocker(BUDGET_USED_UP, Effect.SKIP, f"{problem} {advice}")
 
     def _admit_to_wave(self, host: str, now: float) -> Admission:
         passed = self.passed()

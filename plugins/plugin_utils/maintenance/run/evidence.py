@@ -9,6 +9,7 @@ from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from ....module_utils.system.maintenance.pool_notes import Note
+from ....module_utils.system.maintenance.state import REBOOT
 from ...roles.maintenance_settings import PatchOptions, PoolOptions
 from ..model.blocker import Blocker, Effect
 from ..model.trial import Trial
@@ -51,7 +52,7 @@ class Evidence(NamedTuple):
         return None
 
 
-def collect_evidence(entries: list[Entry], notes: PoolNotes, now: float) -> Evidence:
+def collect_evidence(playbook: str, entries: list[Entry], notes: PoolNotes, now: float) -> Evidence:
     """Return a pool's evidence, after adding the operator's overrides to its notes."""
     named = _named_hosts(entries)
     drained_nodes = {node for entry in entries for node in entry.drained_nodes}
@@ -71,6 +72,8 @@ def collect_evidence(entries: list[Entry], notes: PoolNotes, now: float) -> Evid
         elif entry.member.is_probed and note.is_ignored and trial.has_failed:
             ignored.append(host)
             unsaved.append(host)
+        elif playbook == REBOOT and note.is_ignored and _has_failed_otherwise(entry.member):
+            ignored.append(host)
         else:
             trials[host] = trial
             if trial.has_failed_patch and not entry.member.is_target:
@@ -84,10 +87,16 @@ def collect_evidence(entries: list[Entry], notes: PoolNotes, now: float) -> Evid
     return Evidence(proven, failed_pairs, expected, failed_outside, ignored, unsaved)
 
 
+def _has_failed_otherwise(member: Member) -> bool:
+    """Return whether a host that answers would stop its pool even without a patch, as after a failed reboot."""
+    return member.is_probed and (member.has_unproven_work or member.effect is Effect.STOP_POOL)
+
+
 def _named_hosts(entries: list[Entry]) -> set[str]:
     """Return the hosts of ignore_failed. A wildcard covers no healthy host, which has to remain a canary."""
     patterns = {pattern for entry in entries for pattern in PatchOptions(entry.options).ignore_failed}
     failed = [entry.member.host for entry in entries if entry.trial.has_failed or not entry.member.is_probed]
+    failed += [entry.member.host for entry in entries if _has_failed_otherwise(entry.member)]
     return patterns | {host for host in failed for pattern in patterns if fnmatchcase(host, pattern)}
 
 

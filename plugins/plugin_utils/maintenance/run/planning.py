@@ -92,7 +92,7 @@ def plan_run(
     for entry in entries:
         by_pool.setdefault(entry.member.pool, []).append(entry)
     notes = {name: read_notes(of_pool, now) for name, of_pool in by_pool.items()}
-    evidence = {name: collect_evidence(of_pool, notes[name], now) for name, of_pool in by_pool.items()}
+    evidence = {name: collect_evidence(playbook, of_pool, notes[name], now) for name, of_pool in by_pool.items()}
     members = []
     for name, of_pool in by_pool.items():
         members += _members(playbook, of_pool, notes[name], evidence[name], now, is_dry=is_dry)
@@ -239,11 +239,13 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str],
     turns = {host: plan.turns[host] for wave in planned.waves for host in wave}
     unfinished_runs = {entry.earlier.planned_by for entry in entries} - {""}
     trials = {entry.member.host: entry.trial for entry in entries}
+    unproven = {it.member.host for it in entries if it.member.has_unproven_work and plan.playbook == REBOOT}
     return Pool(
         name,
         turns,
         planned.allowed,
         planned.free_budget,
+        playbook=plan.playbook,
         canary=planned.canary,
         soak=max(PoolOptions(entry.options).soak for entry in entries),
         unavailable=dict(planned.unavailable),
@@ -258,7 +260,7 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str],
         failed_pairs=evidence.failed_pairs,
         expected=evidence.expected,
         failed_outside=evidence.failed_outside,
-        ignored=[host for host in evidence.ignored if trials[host].has_failed_patch],
+        ignored=[host for host in evidence.ignored if trials[host].has_failed_patch or host in unproven],
         only_patched=[host for host in turns if trials[host].awaits_patch and not trials[host].needs_recovery],
     )
 

@@ -16,7 +16,7 @@ from .member import Member
 from .waves import pool_budget
 
 LOST = "It went down during its maintenance, which may do the same to other hosts. Restore it."
-EXCLUDE = "If the cause lies elsewhere, remove it from the inventory or exclude it with --limit."
+EXCLUDE = "If the cause lies elsewhere, exclude it with --limit."
 ALL_DOWN = "No other host of its pool answers either."
 
 

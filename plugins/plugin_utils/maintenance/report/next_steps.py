@@ -261,8 +261,7 @@ class NextSteps:
         for option, purpose in PURPOSES.items():
             if option in offered:
                 lines.append(f"Or, to {purpose}, run {self._repeat(f'{prefix}{option}=true')}")
-        overrides = sorted({blocker.remedy.override for blocker in self.blockers.values()} - {""})
-        lines += [f"Or, if the update is not the cause, run {self._repeat(override)}" for override in overrides]
+        lines += self._overrides() if self.playbook == REBOOT else self._without_culprits()
         if self.awaits_window:
             lines.append(f"Or, to begin now, run {self._repeat(f'{prefix}window={ALWAYS}')}")
         if not self.targets.isdisjoint(self.restorable):
@@ -279,6 +278,31 @@ class NextSteps:
             else:
                 lines.append(f"Or, if a reset does not help, reboot {first_names(sick)} yourself.")
         return lines
+
+    def _overrides(self) -> list[str]:
+        """Return the commands that go past failed canaries. Later runs need the larger budget too."""
+        pools = {it.remedy.override: self.tally.plan.pool_of[host] for host, it in self.blockers.items()}
+        lines = []
+        for override in sorted(pools.keys() - {""}):
+            pool = self.tally.pools[pools[override]]
+            lasting = len(pool.unavailable.keys() - {*pool.releasable, *pool.draining()})
+            lead = "run"
+            if lasting >= pool.budget:
+                lead = f"raise bcd_{self.playbook}_max_unavailable to {lasting + 1} in the inventory, and run"
+            lines.append(f"Or, if the update is not the cause, {lead} {self._repeat(override)}")
+        return lines
+
+    def _without_culprits(self) -> list[str]:
+        """Return the way past hosts that cannot be repaired soon. A control node stays, because its peers count it."""
+        plan = self.tally.plan
+        pools = {plan.pool_of[host] for host in self.tally.skipped}
+        culprits = {self.tally.culprit_of(pool) for pool in pools if self.tally.pools[pool].stop_code != POOL_LEASED}
+        hosts = sorted(culprits - {"", *plan.control_nodes})
+        if not hosts:
+            return []
+        them = "it" if len(hosts) == 1 else "them"
+        line = f"Or, if the fault is only in {first_names(hosts)}, take {them} out of the inventory, and run again."
+        return [f"{line} Never take out a control node." if plan.control_nodes else line]  # one that is down is unknown
 
     def _repeat(self, *settings: str) -> str:
         """Return this run's command with more settings."""

@@ -54,7 +54,7 @@ def test_the_rollback_after_a_failed_retry_does_not_retry_and_the_next_retry_doe
 def test_no_retry_is_offered_that_would_leave_the_failed_host_out(tmp_path):
     fleet = Fleet(tmp_path, 2, bad_driver=NEW)
     fleet.run(limit=["a0"])
-    assert fleet.run(limit=["a1"]).end["lines"][-2].startswith("Next: run the rollout on a0 too.")
+    assert fleet.run(limit=["a1"]).end["lines"][-3].startswith("Next: run the rollout on a0 too.")
 
 
 def test_a_failure_outside_the_run_does_not_hide_the_rollback_of_one_inside(tmp_path):
@@ -158,7 +158,7 @@ def test_the_status_command_has_none_of_the_playbooks_settings(tmp_path):
 def test_the_command_of_another_playbook_takes_only_the_sick_host_and_pauses_the_same_clients(tmp_path):
     argv = shlex.split(f"{COMMAND} -l a -e bcd_rollout_pause_services=vllm -e bcd_rollout_canary=1")
     run = Fleet(tmp_path).run(argv=argv, hook=at("gpu_verify", change(findings=[XID])))
-    first, second, _rollback = run.end["lines"][-3:]
+    first, second, *_alternatives = run.end["lines"][-4:]
     reset = "ansible-playbook -i fleet.yml bettercompute.bcd.reset -e bcd_reset_pause_services=vllm --limit a0"
     assert first == f"Next: for a0, run {reset}"
     assert second == f"Then: fix the host or the section, then run {shlex.join(argv)} -e bcd_rollout_retry=true"

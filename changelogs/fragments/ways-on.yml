@@ -1,6 +1,6 @@
 ---
 bugfixes:
-  - patch, reboot - despite ``bcd_reboot_ignore_failed``, a host stopped its pool again if its Node had not become Ready,
+  - patch, reboot - despite ``bcd_reboot_ignore_failed``, a host stopped its pool again if its Node was not Ready,
     its reboot had failed or had no effect, or its state file was unreadable.
   - patch, reboot - with the default budget, the printed command with ``bcd_reboot_ignore_failed`` ended in
     ``BudgetUsedUp``. The advice now includes the budget that the other hosts need.

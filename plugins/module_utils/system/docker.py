@@ -88,6 +88,8 @@ class Container(NamedTuple):
     addresses: Mapping[str, tuple[int, ...]] = {}  # of IPv4, by network
     workload_label: str | None = None
     scheduler: str = ""  # which alone may stop and start it
+    binds: tuple[str, ...] = ()  # paths of the host
+    volumes: tuple[str, ...] = ()  # the names of Docker's local ones
 
 
 def reads_cdi(answer: Answer) -> bool | None:
@@ -145,9 +147,24 @@ def read_containers(host: Host) -> Iterator[Container]:
         yield from _read_containers(host, SNAP)
 
 
-def _read_containers(host: Host, installation: Installation) -> Iterator[Container]:
+def read_data_root(host: Host, installation: Installation) -> str:
+    """Return the folder of a daemon's containers and volumes."""
     root = daemon_option(host, "--data-root", installation.pid_file)
-    root = root or _parse(host.read(installation.config)).get("data-root") or installation.data_root
+    return root or _parse(host.read(installation.config)).get("data-root") or installation.data_root
+
+
+def read_bound_paths(host: Host, container: Container) -> list[str]:
+    """Return the host's paths behind a container's binds and volumes. A volume may itself bind a folder."""
+    paths = list(container.binds)
+    for name in container.volumes:
+        folder = f"{read_data_root(host, container.installation)}/volumes/{name}"
+        options = _parse(host.read(f"{folder}/opts.json"))
+        paths.append(options["MountDevice"] if "bind" in options.get("MountOpts", "") else folder)
+    return paths
+
+
+def _read_containers(host: Host, installation: Installation) -> Iterator[Container]:
+    root = read_data_root(host, installation)
     for identifier in host.names(f"{root}/containers"):
         config = _parse(host.read(f"{root}/containers/{identifier}/config.v2.json"))
         options = _parse(host.read(f"{root}/containers/{identifier}/hostconfig.json"))
@@ -163,6 +180,8 @@ def to_container(
     settings = config.get("Config") or {}
     check = settings.get("Healthcheck") or {}
     labels = settings.get("Labels") or {}
+    of_docker = (config.get("MountPoints") or {}).values()
+    mounts = [*of_docker, *(config.get("Mounts") or ())]
     return Container(
         id=identifier,
         name=config.get("Name", "").removeprefix("/") or identifier[:12],
@@ -189,6 +208,8 @@ def to_container(
         addresses=_addresses(config),
         workload_label=labels.get(WORKLOAD_LABEL),
         scheduler=next((name for label, name in SCHEDULERS.items() if labels.get(label)), ""),
+        binds=tuple(mount["Source"] for mount in mounts if mount.get("Source")),
+        volumes=tuple(mount["Name"] for mount in of_docker if mount.get("Driver") == "local"),
     )
 
 

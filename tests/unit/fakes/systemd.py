@@ -330,6 +330,9 @@ class Systemd:
             "RequiredBy": lambda: " ".join(
                 other for other, text in self.loaded.items() if unit in _words(text, "Unit", "Requires")
             ),
+            "ConsistsOf": lambda: " ".join(
+                other for other, text in self.loaded.items() if unit in _words(text, "Unit", "PartOf")
+            ),
             "MainPID": lambda: "4711" if state == "active" else "0",
             "ExecStart": lambda: " ".join(f"{{ argv[]={line} ; }}" for line in self.setting(unit, "ExecStart")),
             "Environment": lambda: " ".join(self.setting(unit, "Environment")),
@@ -339,7 +342,7 @@ class Systemd:
         }
         if key in properties:
             return properties[key]()
-        if key in ("Job", "BoundBy", "ConsistsOf", "TriggeredBy", "BusName"):
+        if key in ("Job", "BoundBy", "TriggeredBy", "BusName"):
             return ""
         return {"NRestarts": "0", "ConditionTimestampMonotonic": "1", "InactiveExitTimestampMonotonic": "1"}[key]
 

@@ -62,6 +62,7 @@ class Container:
     project: str = ""
     labels: dict = field(default_factory=dict)
     addresses: dict = field(default_factory=dict)  # by network
+    binds: tuple = ()
 
     @property
     def id(self):
@@ -226,6 +227,7 @@ class DockerServer(LivedInHost):
         if container.project:
             config["Config"]["Labels"]["com.docker.compose.project.working_dir"] = container.project
         config["NetworkSettings"] = {"Networks": {name: {"IPAddress": ip} for name, ip in container.addresses.items()}}
+        config["MountPoints"] = {path: {"Type": "bind", "Source": path} for path in container.binds}
         if container.is_crashing:
             config["State"].update(Restarting=True, ExitCode=1, Pid=0)
             self.end(container.program)

@@ -17,6 +17,7 @@ from tests.unit.lived_in.host import NAME, PORT
 from tests.unit.lived_in.maintenance import assert_done, driver_change
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.steering import after
+from tests.unit.lived_in.workloads import line
 
 HALF_RATE = "200 Gb/sec (4X HDR)"
 
@@ -59,6 +60,44 @@ def test_no_server_starts_on_an_empty_mount_point(host, site, fix):
     assert "ollama" in host.pids
     assert host.faults() == []
     assert site.admin.leaks() == set()
+
+
+def bind(host, path):
+    server = host.containers[1]
+    server.binds = (path,)
+    host.start(server)
+    return server
+
+
+@on("docker")
+@pytest.mark.parametrize("path", ["/data/llm", *(pytest.param(it, marks=pytest.mark.slow) for it in ("/", "/models"))])
+def test_only_the_containers_that_bind_a_lost_mount_stay_stopped(host, site, path):
+    host.links["/models"] = "data/llm"
+    bind(host, path)
+    host.run_container("database", "postgres", "", "", binds=("/database",))
+    for _run in range(2):
+        run = reboot(site, partial(host.unmount, "/data"), restart_workloads=True)
+        assert "Still stopped until a run finds /data mounted: container llm-serve-1, serv" in run.stats["failed"][NAME]
+        assert "vllm" not in host.pids
+        assert {"jupyter", "ffmpeg", "postgres"} <= host.pids.keys()
+
+    host.mount("/data", "cifs")
+    assert_done(reboot(site, restart_workloads=True))
+    assert host.faults() == []
+
+
+@on("docker")
+@pytest.mark.parametrize("end", ["lost", *(pytest.param(it, marks=pytest.mark.slow) for it in ("crash", "mounted"))])
+def test_a_mount_by_hand_is_named(host, site, end):
+    host.mount("/mnt", "nfs4")
+    server = bind(host, "/mnt/models")
+    text = "mount /mnt, which fstab does not mount, for container llm-serve-1."
+    assert text in line(reboot(site, restart_workloads=True, check=True), "Will not come back after a reboot")
+
+    effects = {"crash": partial(setattr, server, "lifetime", 1), "mounted": partial(host.mount, "/mnt", "nfs4")}
+    run = reboot(site, effects.get(end, lambda: None), restart_workloads=True)
+    assert run.has_failed is (end == "crash")
+    assert (text in line(run, "Did not come back")) is (end != "mounted")
 
 
 @pytest.mark.slow

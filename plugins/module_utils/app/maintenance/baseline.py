@@ -20,6 +20,9 @@ from ..diagnostics.verify.checks import count_gpus, read_bus
 from ..diagnostics.verify.run import Options, verify
 from ..diagnostics.verify.training import Expected, fails
 from .abilities import read_abilities
+from .clients.declarations import Declarations
+from .clients.servers import find_servers
+from .clients.storage import find_manual_mounts
 from .losses import read_workloads
 from .restore import read_unit_baselines
 
@@ -56,7 +59,12 @@ def met_expectations(host: Host, options: Options) -> Iterator[str]:
 
 
 def add_baseline(
-    host: Host, tests_gpus: bool, spared: list[str], units: list[str], gpu_test: Mapping[str, Any]
+    host: Host,
+    tests_gpus: bool,
+    spared: list[str],
+    units: list[str],
+    gpu_test: Mapping[str, Any],
+    declarations: Declarations,
 ) -> dict[str, Any]:
     """Add the baseline to the record of unverified work, unless it has one. Return it with what is unreadable."""
     record = unverified.read_unverified(host)
@@ -68,7 +76,10 @@ def add_baseline(
         record["baseline"]["met"] = list(met_expectations(CachedHost(host), Options(**gpu_test)))
         record["baseline"]["units"] = read_unit_baselines(units, host)
         try:
-            record["baseline"]["workloads"] = read_workloads(CachedHost(host))
+            moment = CachedHost(host)
+            record["baseline"]["workloads"] = read_workloads(moment)
+            record["baseline"]["servers"] = find_servers(moment, record["baseline"]["workloads"], declarations)
+            record["baseline"]["manual_mounts"] = find_manual_mounts(moment)
         except BcdError as error:
             errors.append(error.message)
         unverified.FILE.save(host, record)

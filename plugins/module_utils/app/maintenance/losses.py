@@ -6,12 +6,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import NamedTuple
 
 from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...system.maintenance import unverified
 from ...system.maintenance.paused import CONTAINER, SERVICE, Entry
 from ...system.maintenance.unverified import Workloads
+from .clients import servers
 from .clients.bystanders import find_running
 from .clients.declarations import Declarations
 from .clients.model import read_processes
@@ -35,28 +37,46 @@ def read_workloads(host: Host) -> Workloads:
     )
 
 
-def find_losses(host: Host, timeouts: ReadinessTimeouts) -> dict[str, str]:
-    """Return the workloads of the baseline that do not work now, each with a clause or "". Raises BcdError.
+class Lost(NamedTuple):
+    """The workloads of the baseline that do not work now."""
+
+    losses: dict[str, str]  # each with a clause or ""
+    servers: dict[str, str]  # the declared ones, each with its error
+
+
+def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
+    """Wait for the workloads of the baseline, and return those that do not work. Raises BcdError.
 
     Without a reboot, one that has ended without an error was not ended by the maintenance.
     """
     record = unverified.read_unverified(host)
     if not record or "workloads" not in record.get("baseline", ()):
-        return {}
+        return Lost(losses={}, servers={})
     before = record["baseline"]["workloads"]
     has_rebooted = record["boot_id"] != host.boot_id()
+    recorded = record["baseline"].get("servers", {})
+    declared = servers.to_entries(recorded)
+    required = [entry for entry in declared if has_rebooted and recorded[entry.title]["is_named"]]
+    if has_rebooted and timeouts.needs_servers:
+        servers.await_start(host, declared, required, timeouts)
     losses = dict.fromkeys(_await_boot(host, before, timeouts) if has_rebooted else (), "")
     entries = [Entry(CONTAINER, name, was_healthy=was_healthy) for name, was_healthy in before["containers"].items()]
     entries += [Entry(SERVICE, name) for name in having_crashed(host, before["services"])]
-    problems = await_stable(host, entries, timeouts)
+    problems = await_stable(host, list(dict.fromkeys([*entries, *declared])), timeouts)
     moment = CachedHost(host)
     for entry in entries:
         status = read_status(moment, entry)
         if status.is_running and entry in problems:
-            losses[f"{entry.kind} {entry.name}"] = f"which {problems[entry]}"
+            losses[entry.title] = f"which {problems[entry]}"
         elif status.has_crashed or (has_rebooted and not status.is_running):
-            losses[f"{entry.kind} {entry.name}"] = "which failed" if entry.kind == SERVICE else ""
-    return losses
+            losses[entry.title] = "which failed" if entry.kind == SERVICE else ""
+    errors = {}
+    for entry in declared:
+        problem = problems.get(entry, "")
+        if error := servers.describe_failure(moment, entry, problem, timeouts.playbook, must_run=entry in required):
+            errors[entry.title] = error
+            losses.setdefault(entry.title, "")
+    return Lost(losses, errors)
 
 
 def _await_boot(host: Host, before: Workloads, timeouts: ReadinessTimeouts) -> list[str]:

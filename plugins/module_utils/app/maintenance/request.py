@@ -101,7 +101,7 @@ def find_losses(host: Host, timeouts: Fields) -> Fields:
     from . import losses
     from .clients.stability import ReadinessTimeouts
 
-    return {"losses": losses.find_losses(host, ReadinessTimeouts(**timeouts))}
+    return losses.find_losses(host, ReadinessTimeouts(**timeouts))._asdict()
 
 
 def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
@@ -198,10 +198,20 @@ RECORDS = _by_name(
 )
 
 
-def save_baseline(host: Host, *, tests_gpus: bool, spared: list[str], units: list[str], gpu_test: Fields) -> Fields:
+def save_baseline(
+    host: Host, *, tests_gpus: bool, spared: list[str], units: list[str], gpu_test: Fields, declarations: Fields
+) -> Fields:
     from .baseline import add_baseline
+    from .clients.declarations import Declarations
 
-    return add_baseline(host, tests_gpus=tests_gpus, spared=spared, units=units, gpu_test=gpu_test)
+    return add_baseline(
+        host,
+        tests_gpus=tests_gpus,
+        spared=spared,
+        units=units,
+        gpu_test=gpu_test,
+        declarations=Declarations(**declarations),
+    )
 
 
 def save_ended(host: Host, jobs: dict[str, str]) -> None:

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from ...engine.unit_names import FABRIC_MANAGER, GPU_SETTINGS, K8S_JOIN, MIG_LAYOUT, VFIO
 
-DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS, MOUNTS, RDMA, GUESTS = KINDS = (
+DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS, MOUNTS, RDMA, GUESTS, SERVERS = KINDS = (
     "devices",
     "fabric",
     "resources",
@@ -21,6 +21,7 @@ DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS, MOUNTS, RDMA, GUESTS =
     "mounts",
     "rdma",
     "guests",
+    "servers",
 )
 STOPPED_BY = {
     "service nvidia-persistenced.service": GPU_SETTINGS,

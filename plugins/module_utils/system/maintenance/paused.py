@@ -20,6 +20,7 @@ LABEL = "label"
 POD = "pod"
 HOLD = "hold"
 BYSTANDER = "bystander"  # a container that keeps running, and is started again if a reboot ends it
+MOUNT = "mount"  # begins the name of such a `Work`
 
 # A site may declare a workload to be one of these.
 SERVER = "server"
@@ -28,6 +29,7 @@ JOB = "job"
 BY_HAND = "which someone started by hand"
 INTERRUPTED = "whose unsaved progress is lost"
 OF_USER = "which a boot starts only if it is enabled and its user lingers"
+NOT_ENABLED = "which is a declared server but is not enabled"
 NO_AUTOSTART = "for which libvirt has no autostart"
 
 ENTRY_SHAPE = {
@@ -102,7 +104,7 @@ class Proxy(NamedTuple):
 
 
 class Work(NamedTuple):
-    """An item of the fact `work`: a program with its children, which a restart would lose."""
+    """An item of the fact `work`: a program with its children, or a mount, which a restart would lose."""
 
     name: str  # "rsync in container notebook"
     pids: Sequence[int]
@@ -135,6 +137,11 @@ class Entry(NamedTuple):
     listened: bool = False  # on a TCP port, which stands in for a health check
     starts_over: str | None = None  # as in `Running`
 
+    @property
+    def title(self) -> str:
+        """Its kind and name, as in a message."""
+        return f"{CONTAINER if self.kind == BYSTANDER else self.kind} {self.name}"
+
 
 class Address(NamedTuple):
     """An address that a proxy may have resolved a container's name to."""
@@ -160,8 +167,7 @@ class Pause(NamedTuple):
 
     def names(self) -> list[str]:
         """Return the entries as messages name them."""
-        names = (f"{CONTAINER if entry.kind == BYSTANDER else entry.kind} {entry.name}" for entry in self.entries)
-        return list(dict.fromkeys(names))  # a boot may have created a container again
+        return list(dict.fromkeys(entry.title for entry in self.entries))  # a boot may have created a container again
 
 
 def advise_drain(scheduler: str) -> str:

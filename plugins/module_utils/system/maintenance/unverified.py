@@ -6,9 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from ...engine.state_format import UNVERIFIED_RECORD, Fields, StateFile
+from ...errors import BcdError
 from ...formats.pci_address import normalize_pci_address
 from . import abilities
 
@@ -24,6 +26,8 @@ BASELINE_SHAPE = (
         "met": ([str], None),
         "units": ({str: STANDING_SHAPE}, None),
         "workloads": ({"containers": {str: bool}, "rootless": [str], "services": [str], "guests": [str]}, None),
+        "servers": ({str: {"is_named": bool, "was_healthy": bool, "listened": bool}}, None),
+        "manual_mounts": ({str: [str]}, None),
     },
     None,
 )
@@ -58,9 +62,19 @@ class Workloads(TypedDict):
     guests: list[str]
 
 
+class Server(TypedDict):
+    """What a declared service or container did, and has to do again."""
+
+    is_named: bool  # one that only "*" declares may end, but not fail
+    was_healthy: bool
+    listened: bool
+
+
 class _WithUnits(TypedDict, total=False):
     units: dict[str, UnitBaseline]  # those that could be planned before the work
     workloads: Workloads
+    servers: dict[str, Server]  # by kind and name: "service nginx.service"
+    manual_mounts: dict[str, list[str]]  # with the containers that bind each
     met: list[str]  # the expectations that held: gpu_verify's options `expected_*`, and the checks in its `require`
 
 
@@ -120,6 +134,15 @@ FILE: StateFile[Unverified] = StateFile(PATH, shape=SHAPE, decode=_decode, encod
 def read_unverified(host: Host) -> Unverified | None:
     """Return the record, if there is one. Raises StepFailed."""
     return FILE.read(host)
+
+
+def saved_baseline(host: Host) -> Baseline:
+    """Return the record's baseline, or an empty one. The verification reports a record that is unreadable."""
+    with suppress(BcdError):
+        record = read_unverified(host)
+        if record and "baseline" in record:
+            return record["baseline"]
+    return Baseline(abilities={}, failed=[])
 
 
 def failed_tests(result: Mapping[str, Any]) -> dict[str, str]:

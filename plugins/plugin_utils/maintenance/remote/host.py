@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
-from ....module_utils.system.maintenance.abilities import MOUNTS
+from ....module_utils.system.maintenance.abilities import MOUNTS, SERVERS
 from ....module_utils.system.maintenance.kept_drain import KeptDrain
 from ....module_utils.system.maintenance.patch_record import PatchRecord, to_fields
 from ....module_utils.system.maintenance.patch_watch import PatchWatch
@@ -50,6 +50,7 @@ def readiness_timeouts(options: Options) -> dict[str, Any]:
         "ready_timeout": options.verification.ready_timeout,
         "playbook": options.playbook,
         "needs_mounts": MOUNTS not in options.verification.ignore_lost,
+        "needs_servers": SERVERS not in options.verification.ignore_lost,
     }
 
 
@@ -95,7 +96,7 @@ class RemoteHost(Journal):
         return self._send("forecast_gres", layout=layout)
 
     def find_losses(self, timeouts: Result) -> Result:
-        """Return the `losses`: the workloads of the baseline that have not come back."""
+        """Return the `losses`: the workloads of the baseline that have not come back, and the errors of `servers`."""
         return self._send("find_losses", timeouts=timeouts)
 
     def check_driver(self, settings: Result, *, downloads: bool) -> Packages:
@@ -124,11 +125,16 @@ class RemoteHost(Journal):
         stop_if(problem_of(self._send("save_ended", jobs=dict(jobs))), "RecordFailed", Effect.SKIP, NOT_RECORDED)
 
     def save_baseline(
-        self, *, tests_gpus: bool, spared: Sequence[str], units: Sequence[str], gpu_test: Result
+        self, *, tests_gpus: bool, spared: Sequence[str], units: Sequence[str], gpu_test: Result, declarations: Result
     ) -> Baseline:
         """Add what the host can do to that record, and return it."""
         result = self._send_leased(
-            "save_baseline", tests_gpus=tests_gpus, spared=spared, units=units, gpu_test=gpu_test
+            "save_baseline",
+            tests_gpus=tests_gpus,
+            spared=spared,
+            units=units,
+            gpu_test=gpu_test,
+            declarations=declarations,
         )
         stop_if(problem_of(result), "RecordFailed", prefix="Cannot record what the host can do: ")
         if result["unreadable"]:

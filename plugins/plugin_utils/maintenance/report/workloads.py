@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from ....module_utils.formats.text import join_first
 from ....module_utils.system.container_runtime import WORKLOAD_LABEL
-from ....module_utils.system.maintenance.paused import HOLD, Client, Proxy, Running
+from ....module_utils.system.maintenance.paused import HOLD, NOT_ENABLED, Client, Proxy, Running
 from ....module_utils.system.maintenance.paused import Work as UserWork
 from ....module_utils.tenants.model import describe
 from ...sentences import sentences
@@ -118,6 +118,8 @@ def _describe_lost(occupancy: Occupancy, pausing: Sequence[Client], *, waits: bo
         texts.append(_describe_jobs(jobs))
     if error := facts.error("containers"):
         texts.append(f"any container, which cannot be listed: {error}")
+    if any(job.why == NOT_ENABLED for job in jobs):
+        advice = sentences(advice, "Enable each such server, or its host fails.")
     return sentences("; ".join(texts), advice)
 
 

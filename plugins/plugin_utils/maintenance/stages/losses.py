@@ -7,13 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ....module_utils.system.maintenance.paused import CONTAINER, INTERRUPTED, NO_AUTOSTART
+from ....module_utils.system.maintenance.abilities import CLIENTS, SERVERS, Loss, to_abilities
+from ....module_utils.system.maintenance.paused import CONTAINER, INTERRUPTED, MOUNT, NO_AUTOSTART
 from ....module_utils.system.maintenance.paused import Work as UserWork
+from ....module_utils.system.maintenance.unverified import Baseline
 from ...sentences import sentences
+from ..decide.regressions import baseline_of
 from ..model.facts import Facts
 from ..model.names import describe_by_clause
 from ..model.options import RESTART_SWITCH, Options
-from ..model.results import problem_of
+from ..model.results import Result, problem_of
 from ..remote.host import RemoteHost, readiness_timeouts
 
 NOT_BACK = "Did not come back"
@@ -46,11 +49,17 @@ class Losses:
             if job.why != INTERRUPTED or not pids.isdisjoint(job.pids):
                 self.ended.pop(job.name, None)
 
-    def count(self, facts: Facts, options: Options, *, has_paused_workloads: bool) -> None:
-        """Ask the verified host what has not come back. Print it too, because the host is about to forget it."""
+    def count(self, facts: Facts, options: Options, *, has_paused_workloads: bool) -> list[Loss]:
+        """Ask the host what has not come back, and return the declared servers among that.
+
+        Print it too, because a verified host is about to forget it.
+        """
         self.drop_survivors(facts)
         has_rebooted = facts.maintenance.has_rebooted
-        if has_rebooted or has_paused_workloads:
+        baseline = baseline_of(facts)
+        has_servers = bool(baseline and baseline.get("servers"))
+        lost: dict[str, str] = {}
+        if has_rebooted or has_paused_workloads or has_servers:
             self._host.say("Waiting for the workloads to stay up", prints=False)
             result = self._host.find_losses(readiness_timeouts(options))
             self._missing = result.get("losses") or {}
@@ -60,9 +69,24 @@ class Losses:
                 self._remark = f"Cannot tell: {problem}"
             elif is_down and has_rebooted and not options.workloads.restart_workloads:
                 self._remark = f"Next time, set {RESTART_SWITCH}: true."
+            if baseline and has_servers:
+                lost = _lost_servers(result, baseline, options)
+            if SERVERS not in options.verification.ignore_lost:  # the failure names them
+                self._missing = {name: clause for name, clause in self._missing.items() if name not in lost}
         if text := describe_by_clause({**self._missing, **self.ended}):
             self._host.say(f"{NOT_BACK}: {text}")
+        return [Loss(SERVERS, error) for error in lost.values()]
 
     def describe(self) -> str:
         """Return the host's text for the summary, or ""."""
-        return sentences(describe_by_clause({**self._missing, **self.ended}), self._remark)
+        has_mount = any(name.startswith(f"{MOUNT} /") for name in self.ended)
+        advice = "Mount it again, then restart its containers." if has_mount else ""
+        return sentences(describe_by_clause({**self._missing, **self.ended}), advice, self._remark)
+
+
+def _lost_servers(result: Result, baseline: Baseline, options: Options) -> dict[str, str]:
+    """Return the errors by server. One with a GPU is a client too, whose loss the site may have accepted as such."""
+    if problem := problem_of(result):
+        return {"": f"Cannot check the declared servers: {problem}"}
+    accepted = to_abilities(baseline["abilities"]).clients if CLIENTS in options.verification.ignore_lost else ()
+    return {name: error for name, error in result["servers"].items() if name not in accepted}

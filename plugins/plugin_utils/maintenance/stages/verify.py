@@ -11,10 +11,12 @@ from ....module_utils.system.maintenance.abilities import (
     GUESTS,
     MOUNTS,
     RDMA,
+    SERVERS,
     Loss,
     lost_mounts_and_ports,
     to_abilities,
 )
+from ....module_utils.system.maintenance.unverified import Baseline
 from ...sentences import sentences
 from ..decide.guests import lost_servers
 from ..decide.regressions import (
@@ -29,6 +31,7 @@ from ..decide.regressions import (
 from ..decide.work.reset import gpu_ids, pci_address
 from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect
 from ..model.facts import Facts
+from ..model.options import Options
 from ..model.results import Result
 from ..remote.stops import Stop, stop_if
 from .context import Context
@@ -56,7 +59,9 @@ def verify_host(context: Context, *, units: Collection[str] = (), recovered_gpus
     context.host.run_tasks("verification", checks.verify_tasks)
     facts = _await_devices(context, tolerated, units)
     has_paused = context.pause.has_clients or bool(start.users.paused)
-    context.losses.count(facts, context.options, has_paused_workloads=has_paused and context.work.pause.has_workloads)
+    has_paused_workloads = has_paused and context.work.pause.has_workloads
+    lost = context.losses.count(facts, context.options, has_paused_workloads=has_paused_workloads)
+    stop_if(describe_regressions(lost, facts, context.options), "VerificationFailed")
     return read_condition(facts)
 
 
@@ -107,6 +112,15 @@ def _await_mounts_and_ports(context: Context) -> None:
     stop_if(describe_regressions(losses(facts), facts, options), "VerificationFailed")
 
 
+def _required_baseline(facts: Facts, options: Options) -> Baseline | None:
+    """A server whose loss is accepted is not required as a GPU client either."""
+    baseline = baseline_of(facts)
+    if not (baseline and SERVERS in options.verification.ignore_lost):
+        return baseline
+    clients = [name for name in baseline["abilities"]["clients"] if name not in baseline.get("servers", ())]
+    return {**baseline, "abilities": {**baseline["abilities"], "clients": clients}}
+
+
 def _await_devices(context: Context, tolerated: Collection[str], units: Collection[str]) -> Facts:
     """Wait until the host has all that it had, and return its facts. Raises Stop."""
     options = context.options
@@ -114,7 +128,9 @@ def _await_devices(context: Context, tolerated: Collection[str], units: Collecti
     def losses(facts: Facts) -> list[Loss]:
         if error := facts.probe_error or facts.error("unverified"):
             return [Loss("", error)]
-        regressions = find_regressions(facts, tolerated, baseline_of(facts), [*subjects_of(facts), *units])
+        regressions = find_regressions(
+            facts, tolerated, _required_baseline(facts, options), [*subjects_of(facts), *units]
+        )
         return regressions + lost_servers(facts, options)
 
     def awaited(facts: Facts) -> str:

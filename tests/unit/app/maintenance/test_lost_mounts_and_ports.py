@@ -5,9 +5,14 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.abilities import read_abilities
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.storage import (
+    find_manual_mounts,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.abilities import find_losses
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.mounts import read_boot_mounts
 from tests.unit.fakes.fake_host import FakeHost
@@ -78,3 +83,25 @@ def test_a_mount_point_may_lie_behind_a_link():
     host = FakeHost({"/etc/fstab": "nas:/x /scratch/x nfs", "/proc/mounts": "nas:/x /data/x nfs rw 0 0\n"})
     host.links["/scratch"] = "data"
     assert read_boot_mounts(host) == {"/scratch/x": True}
+
+
+@pytest.mark.parametrize(
+    ("bound", "mounts", "fstab", "points"),
+    [
+        ("/srv/a/llm", "/dev/sdb /srv/a xfs", "", ["/srv/a"]),
+        ("/srv", "nas:/a /srv/a nfs4", "nas:/a /srv/a nfs4 noauto", ["/srv/a"]),
+        ("/srv/a", "/dev/sdb /srv/a xfs", "LABEL=a /srv/a xfs nofail", []),
+        ("/srv/ab", "/dev/sdb /srv/a xfs", "", []),
+        ("/", "/dev/sdb /srv/a xfs", "", []),
+        ("/tank/a", "tank/a /tank/a zfs", "", []),
+        ("/tmp/a", "tmpfs /tmp tmpfs", "", []),
+        ("/home/a", "auto.home /home autofs\nnas:/a /home/a nfs4", "", []),
+        ("/srv", "nas:/ /srv nfs4\nnas:/a /srv/a nfs4", "nas:/ /srv nfs4", []),
+        ("/var/lib", "/dev/sda /var/lib/docker ext4\n:/a /var/lib/docker/volumes/a/_data nfs", "", []),
+    ],
+)
+def test_which_mounts_of_a_container_will_not_return(bound, mounts, fstab, points):
+    config = {"Name": "/llm", "State": {"Running": True}, "MountPoints": {"/a": {"Source": bound}}}
+    files = {"/etc/fstab": fstab, "/proc/mounts": f"/dev/sda / ext4\n{mounts}"}
+    host = FakeHost({**files, "/var/lib/docker/containers/1/config.v2.json": json.dumps(config)})
+    assert find_manual_mounts(host) == {point: ["llm"] for point in points}

@@ -25,8 +25,11 @@ class Declarations(NamedTuple):
 
     def singles_out_job(self, unit: str) -> bool:
         """Return whether a service is a job by a pattern that, unlike "*", leaves the system's own services out."""
-        patterns = [pattern for pattern in self.jobs if not fnmatchcase("systemd-journald.service", pattern)]
-        return Declarations(jobs=patterns).of_service(unit) == JOB
+        return Declarations(jobs=_selective(self.jobs)).of_service(unit) == JOB
+
+    def of_named_servers(self) -> Declarations:
+        """Return these declarations without the patterns of servers that, like "*", match the system's own services."""
+        return self._replace(servers=_selective(self.servers))
 
     def of_container(self, container: Container, service: str = "") -> str:
         """Return SERVER, JOB or "", by the container's name, its label and the service that runs it."""
@@ -43,6 +46,10 @@ class Declarations(NamedTuple):
             if any(fnmatchcase(name, pattern) for name in names for pattern in patterns):
                 return kind
         return ""
+
+
+def _selective(patterns: Sequence[str]) -> list[str]:
+    return [pattern for pattern in patterns if not fnmatchcase("systemd-journald.service", pattern)]
 
 
 def has_invalid_label(container: Container) -> bool:

@@ -97,6 +97,7 @@ class WorkloadStatus(NamedTuple):
     is_healthy: bool | None = None  # None without a health check
     health_delay: float = 0
     logs: str = ""  # the command that shows them
+    is_starting: bool = False  # systemd has queued or begun its start
 
     @property
     def is_stable(self) -> bool:

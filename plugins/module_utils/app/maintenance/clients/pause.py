@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 
 from ....engine.cached_host import CachedHost
@@ -17,7 +17,6 @@ from ....nvidia.clients import DEPLOY
 from ....nvidia.driver import DRIVER, has_mismatch
 from ....nvidia.gpu_operator import TOOLKIT
 from ....nvidia.smi.client import listed_gpus
-from ....system.maintenance.abilities import lost_mounts, to_abilities
 from ....system.maintenance.paused import (
     BYSTANDER,
     CONTAINER,
@@ -32,10 +31,9 @@ from ....system.maintenance.paused import (
     save_pause,
 )
 from ....system.maintenance.state import ROLLOUT
-from ....system.maintenance.unverified import read_unverified
-from ....system.mounts import read_boot_mounts
+from ....system.maintenance.unverified import read_unverified, saved_baseline
 from ....units.mig_layout.site import outdated_plugins
-from . import bystanders, compose, containers, holds, pods, services
+from . import bystanders, compose, containers, holds, pods, services, storage
 from .addresses import Proxies, in_address_order, read_addresses
 from .model import Selection, read_processes
 from .readiness import with_expectations
@@ -162,46 +160,37 @@ def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, lis
     if not pause.entries:
         pods.end_outdated_plugins(host)
         return pause, []
-    if timeouts.needs_mounts:
-        _require_mounts(host, pause)
     proxies = Proxies(host, pause.addresses)
     local = [*pause.of_kind(CONTAINER), *pause.of_kind(SERVICE)]
     errors = _restore_pods(host, pause)
     if kept := pause.of_kind(HOLD):
         errors.update(holds.restore(host, kept))
     others = bystanders.affected(host, pause)
+    blocked = storage.find_blocked(CachedHost(host), [*local, *others]) if timeouts.needs_mounts else {}
+    errors.update(blocked)
+    local = [entry for entry in local if entry not in blocked]
+    others = [entry for entry in others if entry not in blocked]
     ended = bystanders.not_running(host, others)
     failed = _start_with_bystanders(host, local, ended)
     if started := [entry for entry in (*others, *local) if entry not in failed]:
         failed.update(_watch_all(host, started, timeouts, proxies))
     missing = {entry: holds.describe_missing(host, entry, pause.playbook) for entry in failed}
-    for entry, error in failed.items():
-        errors[entry] = missing[entry] or error
-    _save_unrestored(host, pause, local, errors)
+    accepted = [] if timeouts.needs_servers else _declared_servers(host, [*others, *local])
+    errors.update((entry, missing[entry] or error) for entry, error in failed.items() if entry not in accepted)
+    _save_unrestored(host, pause, local, errors, blocked)
     reloaded = sorted(proxies.reloaded)
     if errors:
         messages = [*dict.fromkeys(errors.values()), *(f"Container {name} was reloaded." for name in reloaded)]
         failure = holds.HoldMissing if any(missing.values()) else StepFailed
         # The API server may return soon. A program that crashes would only pass by chance.
-        raise failure(" ".join(messages), retryable=errors.keys().isdisjoint((*local, *started)))
-    restored = tuple(entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended)
-    return pause._replace(entries=restored), reloaded
+        raise failure(" ".join(messages), retryable=errors.keys().isdisjoint((*local, *started, *blocked)))
+    restarted = [entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended]
+    return pause._replace(entries=tuple(entry for entry in restarted if entry not in failed)), reloaded
 
 
-def _require_mounts(host: Host, pause: Pause) -> None:
-    """Raise StepFailed if a service or container would start on an empty mount point, and write its data there."""
-    if not any(entry.kind in (*LOCAL_KINDS, BYSTANDER) for entry in pause.entries):
-        return
-    lost: list[str] = []
-    with suppress(BcdError):  # the verification reports what is unreadable
-        record = read_unverified(host)
-        if record and "baseline" in record:
-            lost = lost_mounts(to_abilities(record["baseline"]["abilities"]), read_boot_mounts(host))
-    if lost:
-        raise StepFailed(
-            f"They stay paused until a run finds {', '.join(lost)} mounted, or has mounts in "
-            "bcd_maintenance_ignore_lost."
-        )
+def _declared_servers(host: Host, entries: Iterable[Entry]) -> list[Entry]:
+    servers = saved_baseline(host).get("servers", {})
+    return [entry for entry in entries if entry.title in servers]
 
 
 def _start_with_bystanders(host: Host, local: Sequence[Entry], ended: Sequence[Entry]) -> dict[Entry, str]:
@@ -215,9 +204,11 @@ def _start_with_bystanders(host: Host, local: Sequence[Entry], ended: Sequence[E
     return errors
 
 
-def _save_unrestored(host: Host, pause: Pause, local: Sequence[Entry], errors: Mapping[Entry, str]) -> None:
+def _save_unrestored(
+    host: Host, pause: Pause, local: Sequence[Entry], errors: Mapping[Entry, str], untried: Collection[Entry]
+) -> None:
     """Save the pause with only the entries that a later run still has to restore."""
-    remaining = [entry._replace(has_failed=True) for entry in errors]
+    remaining = [entry if entry in untried else entry._replace(has_failed=True) for entry in errors]
     if has_mismatch(host) or _awaits_driver(host, pause):  # these lack their GPUs, so the repair has to restart them
         remaining += [entry for entry in local if entry not in errors]
     save_pause(host, pause._replace(entries=tuple(remaining)))
@@ -275,7 +266,7 @@ def _watch_all(host: Host, entries: Sequence[Entry], timeouts: ReadinessTimeouts
         if entry.kind in LOCAL_KINDS and entry.was_up and entry not in errors:
             errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].require_running, host, entry))
     problems = {entry: problem for entry, problem in problems.items() if entry not in errors}
-    return {**errors, **describe_problems(host, problems, timeouts.playbook)}
+    return {**errors, **describe_problems(host, problems, timeouts.playbook, _declared_servers(host, problems))}
 
 
 def _watch_servers(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:

@@ -36,6 +36,11 @@ def with_expectations(host: Host, entry: Entry, client: Client | None) -> Entry:
     return entry
 
 
+def with_server_expectations(host: Host, entry: Entry) -> Entry:
+    """Do the same for a declared server that need not be a GPU client. Raises BcdError."""
+    return with_expectations(host, entry, _client(host, entry)._replace(declared=SERVER))
+
+
 def _returning_pids(host: Host, client: Client) -> list[int]:
     """Return the processes that a restart brings back: neither a user's programs nor training runs."""
     members = [process for process in read_processes(host) if process.pid in client.pids]

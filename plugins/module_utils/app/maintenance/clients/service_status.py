@@ -59,6 +59,8 @@ def _to_status(host: Host, name: str, values: Mapping[str, str]) -> WorkloadStat
     if state == "inactive" and BOOT_TARGET in values.get("WantedBy", "") and not values.get("Job"):
         has_crashed = values.get("ConditionTimestampMonotonic") == "0"  # it was never tried, for a failed dependency
     status = WorkloadStatus(state in (*RUNNING_STATES, "deactivating"), has_crashed, logs=f"journalctl -u {name}")
+    is_queued = state == "inactive" and bool(values.get("Job"))
+    status = status._replace(is_starting=is_queued or (state == "activating" and not has_crashed))
     if has_crashed or not status.is_running:
         return status
     age = max(host.clock() - int(started) / MICROSECONDS, 0)

@@ -35,6 +35,7 @@ class ReadinessTimeouts(NamedTuple):
     ready_timeout: int
     playbook: str  # whose variables these are
     needs_mounts: bool = True  # false if the site accepts their loss
+    needs_servers: bool = True  # likewise
 
 
 class _Watch:
@@ -133,11 +134,18 @@ def await_stable(
         host.sleep(POLL_SECONDS)
 
 
-def describe_problems(host: Host, problems: Mapping[Entry, str], playbook: str) -> dict[Entry, str]:
-    """Return an error for each, with the advice after the last one."""
+def name_problem(entry: Entry, problem: str) -> str:
+    """Return the words that follow the workload's name."""
+    return "has not opened its port" if problem == UNHEALTHY and entry.listened else problem
+
+
+def describe_problems(
+    host: Host, problems: Mapping[Entry, str], playbook: str, servers: Collection[Entry]
+) -> dict[Entry, str]:
+    """Return an error for each, with the advice after the last one. The `servers` among them are declared."""
     errors = {}
     for entry, problem in problems.items():
-        text = "has not opened its port" if problem == UNHEALTHY and entry.listened else problem
+        text = name_problem(entry, problem)
         errors[entry] = f"{'Service' if entry.kind == SERVICE else 'Container'} {entry.name} {text}."
         try:
             errors[entry] += f" Check {read_status(host, entry).logs}."
@@ -147,5 +155,8 @@ def describe_problems(host: Host, problems: Mapping[Entry, str], playbook: str) 
     for entry in [entry for entry, error in errors.items() if error in last]:
         if UNHEALTHY in problems.values():
             errors[entry] += f" For a slow start, raise bcd_{playbook}_ready_timeout."
-        errors[entry] += f" To skip this check, set bcd_{playbook}_stable_time to 0 for one run."
+        if servers:
+            errors[entry] += f" To go on without a declared server, set bcd_{playbook}_ignore_lost=servers."
+        if len(servers) < len(problems):
+            errors[entry] += f" To skip this check, set bcd_{playbook}_stable_time to 0 for one run."
     return errors

@@ -9,7 +9,17 @@ import re
 from collections.abc import Collection, Sequence
 
 from ....engine.host import Host
-from ....system.maintenance.paused import BY_HAND, INTERRUPTED, JOB, NO_AUTOSTART, OF_USER, Guest, Work
+from ....system.maintenance.paused import (
+    BY_HAND,
+    INTERRUPTED,
+    JOB,
+    NO_AUTOSTART,
+    NOT_ENABLED,
+    OF_USER,
+    SERVER,
+    Guest,
+    Work,
+)
 from ....tenants.container_names import ContainerNames
 from ....tenants.libvirt import DOMAINS
 from ....tenants.origins import LAUNCHERS
@@ -19,6 +29,7 @@ from .declarations import Declarations
 from .jobs import started_by_hand, training_runs
 from .model import Process, read_processes
 from .services import AUTOMATIC, is_started_by_hand
+from .storage import mounts_lost_by_reboot
 from .trees import ContainerTree, LoginTree, Tree
 
 UNDRAINED_LAUNCHERS = re.compile(r"(crond?|atd)\.")
@@ -41,13 +52,13 @@ def find_work(host: Host, declarations: Declarations) -> list[Work]:
         if members[0].login:
             found += _work_in_login(name, LoginTree(host, members))
         else:
-            programs = _work_in_service(name, Tree(host, members), declarations.of_service(name))
+            programs = _work_in_service(name, Tree(host, members), declarations)
             found += _as_declared_job(f"service {name}", programs) if declarations.singles_out_job(name) else programs
     alone = {process.pid for process in processes if not (process.service or process.login)}
     for guest in find_guests(host):
         if guest.pid in alone and not _has_autostart(host, guest.name):
             found.append(Work(f"virtual machine {guest.name}", [guest.pid], outlasts_pause=True, why=NO_AUTOSTART))
-    return found + _users_services(host, processes, declarations)
+    return found + _users_services(host, processes, declarations) + mounts_lost_by_reboot(host)
 
 
 def find_guests(host: Host) -> list[Guest]:
@@ -99,13 +110,14 @@ def _users_services(host: Host, processes: Sequence[Process], declarations: Decl
     return found
 
 
-def _work_in_service(name: str, tree: Tree, declared: str) -> list[Work]:
+def _work_in_service(name: str, tree: Tree, declarations: Declarations) -> list[Work]:
     place = f"service {name}"
     if LAUNCHERS.match(name):
         return _programs(place, tree, training_runs(tree), INTERRUPTED) if UNDRAINED_LAUNCHERS.match(name) else []
-    found = _work_in(place, tree, declared)
+    found = _work_in(place, tree, declarations.of_service(name))
     if is_started_by_hand(tree.host, name):
-        found.append(Work(place, [process.pid for process in tree.members], outlasts_pause=True))
+        why = NOT_ENABLED if declarations.of_named_servers().of_service(name) == SERVER else BY_HAND
+        found.append(Work(place, [process.pid for process in tree.members], outlasts_pause=True, why=why))
     return found
 
 

@@ -1,0 +1,78 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The mounts that containers need: those that a reboot would lose, and those that it has lost."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+
+from ....engine.host import Host
+from ....errors import BcdError
+from ....system.docker import PACKAGE, Container, read_bound_paths, read_data_root
+from ....system.maintenance.abilities import lost_mounts, to_abilities
+from ....system.maintenance.paused import MOUNT, SERVICE, Entry, Work
+from ....system.maintenance.unverified import saved_baseline
+from ....system.mounts import is_mounted, is_within, read_boot_mounts, read_manual_mounts, resolve_links
+from . import containers
+
+
+def find_manual_mounts(host: Host) -> dict[str, list[str]]:
+    """Return the running containers that bind each mount point which no boot mounts. Raises BcdError."""
+    running = [it for it in containers.running_containers(host) if (it.binds or it.volumes) and not it.scheduler]
+    if not running:
+        return {}
+    of_docker = resolve_links(host, [read_data_root(host, PACKAGE)])
+    points = [point for point in read_manual_mounts(host) if not any(is_within(point, root) for root in of_docker)]
+    paths = {it.name: _paths_of(host, it) - {"/"} for it in running}  # a monitor binds the root, and needs no disk
+    users = {point: sorted(name for name in paths if _overlap(paths[name], [point])) for point in sorted(points)}
+    return {point: names for point, names in users.items() if names}
+
+
+def mounts_lost_by_reboot(host: Host) -> list[Work]:
+    """Return those mounts, also if their containers have stopped since the baseline. Raises BcdError."""
+    earlier = saved_baseline(host).get("manual_mounts", {})
+    found = find_manual_mounts(host) | {point: names for point, names in earlier.items() if is_mounted(host, point)}
+    lost = []
+    for point, names in found.items():
+        why = f"which fstab does not mount, for container{'s' if names[1:] else ''} {', '.join(names)}"
+        lost.append(Work(f"{MOUNT} {point}", pids=[], outlasts_pause=True, why=why))
+    return lost
+
+
+def find_blocked(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
+    """Return an error for each workload that could start on an empty mount point, and write its data there.
+
+    The paths of a service are unknown. So are those of a missing container, whose own files may be on that mount.
+    """
+    lost: list[str] = []
+    with suppress(BcdError):  # the verification reports what is unreadable
+        lost = lost_mounts(to_abilities(saved_baseline(host)["abilities"]), read_boot_mounts(host))
+    if not lost:
+        return {}
+    points = resolve_links(host, lost)
+    found = containers.find_all(host, [entry for entry in entries if entry.kind != SERVICE])
+    binding = [entry for entry, container in found.items() if _overlap(_paths_of(host, container), points)]
+    running = [entry for entry in binding if found[entry].is_running]  # by their restart policy
+    stopped = [entry for entry in entries if entry not in found or (entry in binding and entry not in running)]
+    networks = {name for entry in stopped for name in (entry.name, entry.id)} - {""}
+    stopped += [entry for entry, container in found.items() if container.joins in networks]
+    missing = ", ".join(lost)
+    return {
+        **dict.fromkeys(stopped, f"Still stopped until a run finds {missing} mounted: {_names(stopped)}."),
+        **dict.fromkeys(running, f"Running without {missing}: {_names(running)}. Restart each after you mount it."),
+    }
+
+
+def _names(entries: Sequence[Entry]) -> str:
+    return ", ".join(dict.fromkeys(entry.title for entry in entries))
+
+
+def _paths_of(host: Host, container: Container) -> set[str]:
+    return resolve_links(host, read_bound_paths(host, container))
+
+
+def _overlap(paths: Collection[str], points: Collection[str]) -> bool:
+    """A bind includes the mounts below its folder."""
+    return any(is_within(path, point) or is_within(point, path) for path in paths for point in points)

@@ -70,11 +70,11 @@ def bind(host, path):
 
 
 @on("docker")
-@pytest.mark.parametrize("path", ["/data/llm", *(pytest.param(it, marks=pytest.mark.slow) for it in ("/", "/models"))])
+@pytest.mark.parametrize("path", ["/data/llm", pytest.param("/models", marks=pytest.mark.slow)])
 def test_only_the_containers_that_bind_a_lost_mount_stay_stopped(host, site, path):
     host.links["/models"] = "data/llm"
     bind(host, path)
-    host.run_container("database", "postgres", "", "", binds=("/database",))
+    host.run_container("database", "postgres", "", "", binds=("/database", "/"))
     for _run in range(2):
         run = reboot(site, partial(host.unmount, "/data"), restart_workloads=True)
         assert "Still stopped until a run finds /data mounted: container llm-serve-1, serv" in run.stats["failed"][NAME]

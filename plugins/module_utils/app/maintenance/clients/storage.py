@@ -25,7 +25,7 @@ def find_manual_mounts(host: Host) -> dict[str, list[str]]:
         return {}
     of_docker = resolve_links(host, [read_data_root(host, PACKAGE)])
     points = [point for point in read_manual_mounts(host) if not any(is_within(point, root) for root in of_docker)]
-    paths = {it.name: _paths_of(host, it) - {"/"} for it in running}  # a monitor binds the root, and needs no disk
+    paths = {it.name: _paths_of(host, it) for it in running}
     users = {point: sorted(name for name in paths if _overlap(paths[name], [point])) for point in sorted(points)}
     return {point: names for point, names in users.items() if names}
 
@@ -70,7 +70,7 @@ def _names(entries: Sequence[Entry]) -> str:
 
 
 def _paths_of(host: Host, container: Container) -> set[str]:
-    return resolve_links(host, read_bound_paths(host, container))
+    return resolve_links(host, read_bound_paths(host, container)) - {"/"}  # a monitor binds it, and needs no disk
 
 
 def _overlap(paths: Collection[str], points: Collection[str]) -> bool:

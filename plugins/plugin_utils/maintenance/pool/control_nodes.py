@@ -12,8 +12,6 @@ from ..model.blocker import Blocker, Effect
 from ..model.outcome import WORK
 from .member import Member
 
-CODE = "ControlNodeUnavailable"
-
 
 def protect_control_nodes(members: list[Member], notes: Mapping[str, Note]) -> list[Member]:
     """Return a pool's hosts, with a blocker for each control node whose peer no turn brings back."""
@@ -45,7 +43,7 @@ def peer_blocker(member: Member, peers: Iterable[Member]) -> Blocker | None:
         f"It is a control node. {peer.host} {kind}, and is unavailable ({peer.control_outage or peer.unavailable}). "
         f"Bring {peer.host} back. If this host's cluster does not need it, give it another bcd_pool."
     )
-    return Blocker(CODE, Effect.STOP_POOL if member.has_unproven_work else Effect.SKIP, message)
+    return Blocker("ControlNodeUnavailable", Effect.STOP_POOL if member.has_unproven_work else Effect.SKIP, message)
 
 
 def _severity(member: Member) -> int:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from ....module_utils.system.maintenance.abilities import (
+    CLIENTS,
     GUESTS,
     MOUNTS,
     RDMA,
@@ -140,7 +141,7 @@ def _await_devices(context: Context, tolerated: Collection[str], units: Collecti
 
     facts = context.poll_facts(awaited, options.verification.ready_timeout, health=True)
     lost = losses(facts)
-    prefix = "" if all(loss.kind in (MOUNTS, RDMA, GUESTS) for loss in lost) else "The GPUs are not usable: "
+    prefix = "" if all(loss.kind in (MOUNTS, RDMA, GUESTS, CLIENTS) for loss in lost) else "The GPUs are not usable: "
     stop_if(describe_regressions(lost, facts, options), "VerificationFailed", prefix=prefix)
     for loss in lost:
         context.host.say(f"Warning: {loss.message}")

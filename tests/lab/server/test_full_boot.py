@@ -18,6 +18,7 @@ SECURE_BOOT = False
 ARGUMENT = "numa_balancing=disable"
 MENU = "/boot/grub/grub.cfg"
 SAME_BOOT = "/run/same-boot"  # a reboot deletes it
+HOOK = "/etc/apt/apt.conf.d/99fill-boot"
 # This leaves room for a kernel and a menu, but not for an initramfs.
 FILL_BOOT = """
 free=$(df --block-size=1 --output=avail /boot | tail -1)
@@ -45,8 +46,10 @@ def test_after_the_reboot_the_example_converges(server, admin):
 
 @pytest.fixture(scope="module")
 def failed_patch(server, admin):
-    server.run(FILL_BOOT)
+    """/boot fills up when dpkg starts, since bcd would refuse one that is full before."""
     server.offer_newer_kernel()
+    server.run(f"cat >/run/fill-boot <<'END'{FILL_BOOT}rm {HOOK}\nEND")
+    server.run(f"""echo 'DPkg::Pre-Invoke {{"sh /run/fill-boot";}};' >{HOOK}""")
     server.run("touch", SAME_BOOT)
     return admin.run(PATCH_DAY)
 

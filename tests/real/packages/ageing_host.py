@@ -136,8 +136,8 @@ class AgeingHost(StockHost):
             if release not in before:
                 self.put(f"/boot/initrd.img-{release}", "image")
                 self._build(release)
-        newest = self.kernels()[-1]
-        entry = f"\tlinux\t/boot/vmlinuz-{newest} ro\n\tinitrd\t/boot/initrd.img-{newest}\n"
+        default = self.default_kernel()
+        entry = f"\tlinux\t/boot/vmlinuz-{default} ro\n\tinitrd\t/boot/initrd.img-{default}\n"
         self.put("/boot/grub/grub.cfg", f"menuentry 'Linux' {{\n{entry}}}\n")
 
     def _signed_driver(self, package, _release):

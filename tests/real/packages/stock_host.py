@@ -159,9 +159,12 @@ class StockHost(WholeHost):
                 releases.add(f"{version.rpartition('.')[0]}-default")
         return sorted(releases, key=version_key)
 
+    def default_kernel(self):
+        """Return the newest kernel, as the boot loaders do."""
+        return self.kernels()[-1]
+
     def boot(self):
-        """Boot the newest kernel, as the boot loaders do."""
-        self.release = self.kernels()[-1]
+        self.release = self.default_kernel()
         self.put("/proc/sys/kernel/osrelease", f"{self.release}\n")
         self._show_module()
         super().boot()

@@ -13,6 +13,7 @@ PACKAGES = ("linux-image-{}", "linux-image-unsigned-{}", "linux-image-{}-unsigne
 PROXMOX_PACKAGES = ("proxmox-kernel-{}", "proxmox-kernel-{}-signed")
 UNFINISHED = ("half-installed", "unpacked", "half-configured", "triggers-pending")  # Ubuntu's hooks run in a trigger
 INITRAMFS_NAMES = ("initrd.img-{}", "initramfs-{}.img", "initrd-{}", "initrd-{}.img")
+SET_ASIDE = "/boot/bad-"  # GRUB lists no image with this prefix
 ROOTS_FOUND_BY_INITRAMFS = ("root=UUID=", "root=LABEL=", "root=ZFS=", "root=/dev/mapper/")
 
 

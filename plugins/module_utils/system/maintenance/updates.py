@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from fnmatch import fnmatchcase
 from typing import NamedTuple, TypedDict
 
 from ...formats.text import join_first
 
 # Why an update is left out. With these causes, the host still counts as patched.
 SITE = "Site"  # its own lock, pin or exclusion
-UNIT_LOCK = "UnitLock"  # a unit's lock or version, as on the driver or the kubelet
+UNIT_LOCK = "UnitLock"  # a unit's lock or version, as on the driver or the kubelet; or the driver's branch
 PHASING = "Phasing"
 INTENDED = (SITE, UNIT_LOCK, PHASING)
 # With these, it does not.
@@ -91,6 +92,45 @@ def missing(left_out: Iterable[LeftOut]) -> list[LeftOut]:
 def has_kernel(group: LeftOut) -> bool:
     """Return whether a package of a kernel is among these updates."""
     return any(re.match(KERNEL_PACKAGES, name) for name in group["packages"])
+
+
+def is_kernel_excluded(release: str, patterns: Sequence[str], *, has_debs: bool) -> bool:
+    """Return whether a pattern matches the package of this kernel."""
+    if has_debs:
+        names = [_kernel_deb(release)]
+    else:
+        versions = ("", f"-{release}", f"-{_rpm_version(release)}")
+        names = [name + version for name in ("kernel", "kernel-core", "kernel-default") for version in versions]
+    return any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
+
+
+def advise_exclusion(release: str, *, has_debs: bool, of_all_kernels: bool = False) -> str:
+    """Return a clause on how to exclude this kernel, or all."""
+    if of_all_kernels:
+        pattern = _kernel_deb(release).replace(release, "*") if has_debs else "kernel*"
+    else:
+        pattern = f"{_kernel_deb(release)}*" if has_debs else f"kernel*-{_rpm_version(release)}*"
+    return f"add '{pattern}' to bcd_patch_exclude in the inventory"
+
+
+def advise_without_kernel(release: str, commands: Sequence[str], *, has_debs: bool) -> str:
+    """Say how to finish a patch without a kernel that it has installed. The commands keep that from booting."""
+    step = f"run `{' && '.join(commands)}` as root on the host" if commands else "make the running one the default"
+    return f"To go on without kernel {release}, {step}, and {advise_exclusion(release, has_debs=has_debs)}."
+
+
+def kernel_package(release: str, *, has_debs: bool) -> str:
+    """Return the package of a kernel, in a form that ends with its release."""
+    return _kernel_deb(release) if has_debs else f"kernel-{release}"
+
+
+def _kernel_deb(release: str) -> str:
+    return f"proxmox-kernel-{release}" if release.endswith("-pve") else f"linux-image-{release}"
+
+
+def _rpm_version(release: str) -> str:
+    """Drop SUSE's flavour, or else the architecture."""
+    return release.rpartition("-" if release.count("-") > 1 else ".")[0]
 
 
 def describe_left_out(left_out: Iterable[LeftOut], max_names: int = MAX_NAMES) -> str:

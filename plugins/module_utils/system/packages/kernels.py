@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
 from ...engine.host import Host
@@ -37,6 +37,11 @@ def kernel_release(kernel: Package, observed: Packages) -> str:
     release = f"{version}.{observed.distribution.arch}"
     is_variant = flavour in ("64k", "debug", "rt") and f".{flavour}" not in version
     return f"{release}+{flavour}" if is_variant else release
+
+
+def kernel_releases(observed: Packages, packages: Iterable[Package]) -> set[str]:
+    """Return the releases of the kernels among these packages."""
+    return {kernel_release(package, observed) for package in packages if KERNELS.fullmatch(package.name)}
 
 
 def unused_kernels(

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from typing import NamedTuple
 from uuid import uuid4
 
 from ...engine.cached_host import CachedHost
@@ -27,6 +28,14 @@ Dir::Cache "{0}";
 #clear APT::Update::Post-Invoke;
 #clear APT::Update::Post-Invoke-Success;
 """
+APT_PIN = "Package: {name} {name}:any\nPin: version {version}\nPin-Priority: -1\n\n"
+
+
+class Major(NamedTuple):
+    """A major version of a package, with any epoch: "610" or "3:610"."""
+
+    name: str
+    number: str
 
 
 class RefreshedHost(CachedHost):
@@ -81,17 +90,29 @@ def private_index(host: Host, manager: str, folder: str) -> tuple[str, ...]:
     return (f"--config-file={configuration}",)
 
 
-def excluding(host: Host, observed: Packages, upgrade: Upgrade, patterns: Collection[str], folder: str) -> Upgrade:
-    """Return the update that installs no package of these patterns."""
+def excluding(
+    host: Host,
+    observed: Packages,
+    upgrade: Upgrade,
+    patterns: Collection[str],
+    folder: str,
+    majors: Collection[Major] = (),
+) -> Upgrade:
+    """Return the update that installs no package of these patterns, and none of these major versions."""
     if observed.manager == "apt":
-        pins = "".join(f"Package: {it} {it}:any\nPin: version *\nPin-Priority: -1\n\n" for it in patterns)
+        versions = [*((it, "*") for it in patterns), *((it.name, f"{it.number}.*") for it in majors)]
+        pins = "".join(APT_PIN.format(name=name, version=version) for name, version in versions)
         path = _save(host, f"{folder}/preferences", pins + (host.read("/etc/apt/preferences") or ""))
         return upgrade._replace(program=(*upgrade.program, "-o", f"Dir::Etc::Preferences={path}"))
     if observed.manager == "zypper":
-        locks = _save(host, f"{folder}/locks", zypper.lock(observed.locks, tuple(Package(it, "") for it in patterns)))
+        text = zypper.lock(observed.locks, tuple(Package(it, "") for it in patterns))
+        for major in majors:
+            text = zypper.lock(text, (Package(major.name, ""),)) + f"version: >= {major.number}\n"
+        locks = _save(host, f"{folder}/locks", text)
         path = _save(host, f"{folder}/zypp.conf", f"{observed.configuration}\n[main]\nlocksfile.path = {locks}\n")
         return upgrade._replace(program=("env", f"ZYPP_CONF={path}", *upgrade.program))
-    return upgrade._replace(program=(*upgrade.program, f"--exclude={','.join(patterns)}"))
+    specs = (*patterns, *(f"{it.name}-{it.number}.*" for it in majors))
+    return upgrade._replace(program=(*upgrade.program, f"--exclude={','.join(specs)}"))
 
 
 def _save(host: Host, path: str, text: str) -> str:

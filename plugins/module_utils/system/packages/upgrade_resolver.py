@@ -19,6 +19,8 @@ from ...engine.observations import Answer
 from ...engine.package_lock import WAIT_SECONDS
 from ...errors import StepFailed, sentence
 from . import apt, dnf, zypper
+from .backends import backend_for
+from .index import offers_query
 from .model import Package, Packages, Transaction, is_driver_version, upstream, without_zero_epoch
 from .upgrade import Upgrade
 
@@ -70,6 +72,19 @@ class Resolver:
     def without_locks(self) -> Transaction:
         """Resolve it as if nothing were locked."""
         raise NotImplementedError
+
+    def builds_in_index(self, names: Sequence[str]) -> list[Package]:
+        """Return every build of these packages that a source has."""
+        return self._list_builds(offers_query(self.observed.manager, tuple(names)))
+
+    def search(self, pattern: str) -> list[Package]:
+        """Return at least the packages in the index whose names match a shell pattern."""
+        return self.builds_in_index([pattern])
+
+    def _list_builds(self, query: Sequence[str]) -> list[Package]:
+        backend = backend_for(self.observed.manager)
+        offers = backend.read_offers(self._list(*query, ok=backend.nothing))
+        return [Package(offer.name, offer.version) for offer in offers]
 
     def _ask(self, *argv: str) -> Answer:
         return self.host.ask(argv, timeout=WAIT_SECONDS)
@@ -136,6 +151,10 @@ class AptResolver(Resolver):
     def without_locks(self) -> Transaction:
         return self.resolve(*WITHOUT_HOLDS).transaction
 
+    def search(self, pattern: str) -> list[Package]:
+        prefix = re.split(r"[*?]", pattern)[0]
+        return [Package(name, "") for name in self._list("apt-cache", "pkgnames", prefix).split()]
+
     def _pinned(self, actual: Resolution) -> list[str]:
         """Return the packages whose own pin hides an update. The priority of a whole source is no such pin."""
         pins = re.findall(r"^ +(\S+) -> ", self._list("apt-cache", "policy"), re.MULTILINE)
@@ -195,6 +214,9 @@ class ZypperResolver(Resolver):
 
     def without_locks(self) -> Transaction:
         return zypper.parse_preview(self._unlocked())
+
+    def search(self, pattern: str) -> list[Package]:
+        return self._list_builds([word for word in zypper.offers_query((pattern,)) if word != "--match-exact"])
 
     def _candidates(self, names: list[str]) -> list[str]:
         """Drop those whose newer version has another vendor or a lower priority, which zypper does not even try."""

@@ -26,6 +26,8 @@ from ...errors import StepFailed
 from ...nvidia.driver import module_file_names
 from ...nvidia.kernel_lock import uses_dkms
 from ...nvidia.package_choice import kernel_images
+from ...system.boot.kernel_files import SET_ASIDE
+from ...system.boot.next_kernel import next_kernel
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
 from ...system.packages.index import not_offered, offers, refresh
@@ -96,8 +98,29 @@ def _newer_kernels(host: Host, running: str) -> tuple[Kernel, ...]:
     return tuple(
         Kernel(name, host.exists(f"/lib/modules/{name}/build"), deferred(has_module, host, name))
         for name in host.names("/lib/modules")
-        if version_key(name) > version_key(running) and host.exists(f"/lib/modules/{name}/modules.order")
+        if version_key(name) > version_key(running)
+        and host.exists(f"/lib/modules/{name}/modules.order")
+        and not _is_given_up(host, name)
     )
+
+
+def _is_given_up(host: Host, release: str) -> bool:
+    """Return whether the site has set the kernel aside, or a patch has recorded that the host does without it."""
+    from ...system.maintenance.patch_record import read_record  # not for a converged pass
+
+    if host.exists(SET_ASIDE + release):
+        return True
+    with suppress(StepFailed):  # maintenance reports a damaged record
+        record = read_record(host)
+        is_abandoned = version_key(release) <= version_key(record.canary.abandoned_kernel)
+        is_left_out = any(name.endswith(release) for group in record.last.left_out for name in group["packages"])
+        return (is_abandoned or is_left_out) and boots_another(host, release)
+    return False
+
+
+def boots_another(host: Host, release: str) -> bool:
+    """Return whether the default kernel is known not to be this one."""
+    return next_kernel(host) not in (None, release)
 
 
 def plan_headers(builder: PlanBuilder, kernels: Kernels, history: History) -> None:

@@ -16,13 +16,17 @@ from ....module_utils.system.maintenance.updates import (
     SITE,
     LeftOut,
     Updates,
+    Versions,
+    advise_exclusion,
     has_kernel,
+    is_kernel_excluded,
+    kernel_package,
     missing,
 )
 from ....module_utils.system.packages.model import version_key
 from ..model.facts import Facts
 from ..model.work import Request
-from .way_back import left_by_way_back
+from .way_back import abandoned_kernel, left_by_way_back
 
 REMEMBERED_REQUESTS = 20
 ONLY_DRIVER = "Only the driver was updated. Also set bcd_reboot_update_system=true."
@@ -57,7 +61,7 @@ def finished_record(record: PatchRecord, facts: Facts, request: Request, now: in
     last = record.last
     installed = last.after["kernel"] if last.after else ""
     abandoned = left_by_way_back(facts, installed, last.left_out, request.exclude)
-    left_out = [*(abandoned or unbooted_kernel(installed, facts.boot.kernel)), *last.left_out]
+    left_out = [*(abandoned or unbooted_kernel(facts, installed)), *last.left_out]
     history = history._replace(
         last=last._replace(left_out=left_out, verified_at=now), requests=history.requests._replace(reboots=[])
     )
@@ -78,12 +82,35 @@ def _with_request(requests: FinishedRequests, attempt: Attempt, now: int) -> Fin
     return requests._replace(finished=finished, finished_at=now, reboots=reboots)
 
 
-def unbooted_kernel(installed: str, running: str) -> list[LeftOut]:
+def unused_kernel(facts: Facts, exclude: Sequence[str]) -> list[LeftOut]:
+    """Return the newest kernel as the site's omission if that has excluded it, and made an older one the default."""
+    boot = facts.boot
+    default = boot.next.release
+    if not default or version_key(default) >= version_key(boot.newest_kernel):
+        return []
+    is_excluded = is_kernel_excluded(boot.newest_kernel, exclude, has_debs=boot.has_debs)
+    if not is_excluded or boot.newest_kernel == abandoned_kernel(facts):  # which has its own omission
+        return []
+    message = f"Installed, but in bcd_patch_exclude, and kernel {default} is the default."
+    return [LeftOut(cause=SITE, packages=[kernel_package(boot.newest_kernel, has_debs=boot.has_debs)], message=message)]
+
+
+def without_unused_kernel(facts: Facts, versions: Versions, exclude: Sequence[str]) -> Versions:
+    """Return the versions with the default kernel in place of one that the site has left unused."""
+    default = facts.boot.next.release
+    if default and unused_kernel(facts, exclude):
+        return Versions(kernel=min(default, versions["kernel"], key=version_key), driver=versions["driver"])
+    return versions
+
+
+def unbooted_kernel(facts: Facts, installed: str) -> list[LeftOut]:
     """Return the installed kernel as an omission if the host has booted an older one."""
+    running = facts.boot.kernel
     if not installed or version_key(running) >= version_key(installed):
         return []
+    exclusion = advise_exclusion(installed, has_debs=facts.boot.has_debs, of_all_kernels=True)
     message = (
         f"The patch brought kernel {installed}, but the host booted {running}. Make the newer one the default "
-        "boot entry. Or, to stay on the older one, remove the newer one and lock the kernel's packages."
+        f"boot entry. Or, to stay on the older one, {exclusion}."
     )
     return [LeftOut(cause=KERNEL_NOT_BOOTED, packages=[], message=message)]

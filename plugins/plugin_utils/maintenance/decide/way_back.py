@@ -6,11 +6,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from fnmatch import fnmatchcase
 
 from ....module_utils.system.boot.reboot_causes import KERNEL
 from ....module_utils.system.maintenance.patch_record import PATCHED, PatchRecord
-from ....module_utils.system.maintenance.updates import KERNEL_NOT_BOOTED, SITE, LeftOut, Versions
+from ....module_utils.system.maintenance.updates import (
+    KERNEL_NOT_BOOTED,
+    SITE,
+    LeftOut,
+    Versions,
+    advise_exclusion,
+    is_kernel_excluded,
+)
 from ....module_utils.system.packages.model import version_key
 from ...sentences import sentences
 from ..model.facts import Facts
@@ -44,13 +50,7 @@ def describe_way_back(facts: Facts) -> str:
 
 
 def _advise_exclusion(facts: Facts, kernel: str) -> str:
-    pattern = f"linux-image-{kernel}*" if facts.boot.has_debs else f"kernel*-{_rpm_version(kernel)}*"
-    return f"add '{pattern}' to bcd_patch_exclude in the inventory"
-
-
-def _rpm_version(kernel: str) -> str:
-    """Drop SUSE's flavour, or else the architecture."""
-    return kernel.rpartition("-" if kernel.count("-") > 1 else ".")[0]
+    return advise_exclusion(kernel, has_debs=facts.boot.has_debs)
 
 
 def abandoned_kernel(facts: Facts) -> str:
@@ -66,9 +66,8 @@ def abandoned_kernel(facts: Facts) -> str:
     return kernel if kernel and version_key(facts.boot.kernel) < version_key(kernel) else ""
 
 
-def _is_excluded(kernel: str, patterns: Sequence[str]) -> bool:
-    names = (f"linux-image-{kernel}", f"kernel-{kernel}", f"kernel-core-{kernel}")
-    return any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
+def _is_excluded(facts: Facts, kernel: str, patterns: Sequence[str]) -> bool:
+    return is_kernel_excluded(kernel, patterns, has_debs=facts.boot.has_debs)
 
 
 def record_with_exclusion(facts: Facts, patterns: Sequence[str]) -> PatchRecord:
@@ -79,7 +78,11 @@ def record_with_exclusion(facts: Facts, patterns: Sequence[str]) -> PatchRecord:
     boot = facts.boot
     record = facts.stored.patch
     is_newer = version_key(boot.newest_kernel) > version_key(boot.kernel)
-    if is_newer and _is_excluded(boot.newest_kernel, patterns) and not _is_excluded(boot.kernel, patterns):
+    if (
+        is_newer
+        and _is_excluded(facts, boot.newest_kernel, patterns)
+        and not _is_excluded(facts, boot.kernel, patterns)
+    ):
         return record._replace(canary=record.canary._replace(abandoned_kernel=boot.newest_kernel))
     return record
 
@@ -117,7 +120,7 @@ def left_by_way_back(facts: Facts, newest: str, left_out: Sequence[LeftOut], exc
         return []
     message = sentences(f"Kernel {kernel} was given up.", _advise_default(facts, kernel))
     locked = [name for group in left_out if group["cause"] == SITE for name in group["packages"]]
-    if _is_excluded(kernel, exclude) or any(
+    if _is_excluded(facts, kernel, exclude) or any(
         name.startswith(("linux-image-", "kernel-core", "kernel-default")) for name in locked
     ):
         return [LeftOut(cause=SITE, packages=[], message=message)]

@@ -22,7 +22,14 @@ from ....module_utils.system.maintenance.patch_record import (
 from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT, NextRun
 from ....module_utils.system.maintenance.updates import NOT_REQUESTED, LeftOut, Scope, Versions
 from ...sentences import sentences
-from ..decide.patch_result import ONLY_DRIVER, finished_record, left_by_driver_update, with_locked_kernel
+from ..decide.patch_result import (
+    ONLY_DRIVER,
+    finished_record,
+    left_by_driver_update,
+    unused_kernel,
+    with_locked_kernel,
+    without_unused_kernel,
+)
 from ..decide.regressions import symptoms
 from ..decide.situation import Moment
 from ..decide.trial import proven_pair
@@ -113,6 +120,8 @@ def patch_host(context: Context, facts: Facts) -> PatchRecord:
     pause_clients(context)  # an upgraded package may have started one
     facts = context.probe(health=True)
     context.require(Moment.PATCHED, facts)
+    request = context.work.reboot.request
+    installed = without_unused_kernel(facts, facts.installed_versions, request.exclude)
     attempt = record.attempt._replace(phase=PATCHED, boot_id=facts.boot.id, causes=_causes_to_remove(context, facts))
     # The site's tasks may change more than packages, so a timer repeats them once before it trusts the digest.
     trusts_digest = context.work.reboot.repeats_patch or not attempt.tasks
@@ -122,13 +131,13 @@ def patch_host(context: Context, facts: Facts) -> PatchRecord:
     else:
         last = record.last._replace(
             installed_at=began_at,
-            after=versions_to_boot(facts, facts.installed_versions),
-            left_out=with_locked_kernel(left_out, facts, context.work.reboot.request),
+            after=versions_to_boot(facts, installed),
+            left_out=[*unused_kernel(facts, request.exclude), *with_locked_kernel(left_out, facts, request)],
         )
         record = record._replace(attempt=attempt, last=last)
     host.save_patch(record)
     if not context.options.gives_up_patch:
-        hold_reboot(context, facts.installed_versions)
+        hold_reboot(context, installed)
     return record
 
 

@@ -23,7 +23,7 @@ from ....nvidia.driver import library_version
 from ....nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ....nvidia.next_boot.check import check_next_boot
 from ....nvidia.waiting_kernel import ADD_DRIVER, UPDATE_PRECOMPILED
-from ....system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Scope
+from ....system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Scope, is_kernel_excluded
 from ....system.packages.index import refresh
 from ....system.packages.locks import foreign_locks
 from ....system.packages.mirror import download_packages, fetch_error
@@ -32,7 +32,7 @@ from ....system.packages.overrides import RefreshedHost
 from ....system.packages.upgrade import upgrade_for
 from ....units.nvidia_driver.choice import Installation, newest_choice
 from ....units.nvidia_driver.companions import probe_companions
-from ....units.nvidia_driver.headers import plan_headers
+from ....units.nvidia_driver.headers import Kernels, boots_another, plan_headers
 from ....units.nvidia_driver.packages import InstallImpact, plan_install
 from ....units.nvidia_driver.plan import has_nothing_to_do, plan_kernel_lock
 from ....units.nvidia_driver.probe import with_installation
@@ -145,11 +145,22 @@ def _probe(scope: Scope, host: Host, settings: Settings, history: History) -> St
         return observed
     observed = observed._replace(companions=probe_companions(host), usage=None)
     observed = with_installation(host, observed, installed=False, history=history)
-    if observed.kernels is None or not scope.updates_system:
+    if observed.kernels is None:
         return observed
+    return observed._replace(kernels=_kernels_in_scope(host, observed.kernels, scope))
+
+
+def _kernels_in_scope(host: Host, kernels: Kernels, scope: Scope) -> Kernels:
+    """An excluded kernel needs the driver only if it boots all the same."""
+    has_debs = kernels.packages.manager == "apt"
+    excluded = [it.release for it in kernels.newer if is_kernel_excluded(it.release, scope.exclude, has_debs=has_debs)]
+    unused = [release for release in excluded if boots_another(host, release)]
+    kernels = kernels._replace(newer=tuple(kernel for kernel in kernels.newer if kernel.release not in unused))
+    if not scope.updates_system:
+        return kernels
     # The system's update brings the next kernel, which may supersede one whose headers are no longer offered.
-    is_required = observed.kernels.is_required and all(kernel.has_headers for kernel in observed.kernels.newer)
-    return observed._replace(kernels=observed.kernels._replace(is_required=is_required, may_add_kernel=False))
+    is_required = kernels.is_required and all(kernel.has_headers for kernel in kernels.newer)
+    return kernels._replace(is_required=is_required, may_add_kernel=False)
 
 
 def _plan_forecast(settings: Settings, observed: State, history: History) -> Plan:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from fnmatch import fnmatchcase
 
 from ....engine.host import Host
@@ -17,11 +18,13 @@ from ....errors import StepFailed
 from ....nvidia.kernel_lock import is_prebuilt
 from ....nvidia.package_choice import kernel_abi
 from ....system.boot.next_kernel import next_kernel
+from ....system.boot.reboot_causes import newest_of_flavour
 from ....system.kernel.modules import running_release
+from ....system.maintenance.updates import is_kernel_excluded
 from ....system.packages.backends import backend_for
-from ....system.packages.kernels import OldKernels, kernel_release, unused_kernels
+from ....system.packages.kernels import OldKernels, kernel_release, kernel_releases, unused_kernels
 from ....system.packages.model import Package, Packages, Transaction, is_driver_version
-from ....system.packages.overrides import excluding
+from ....system.packages.overrides import Major, excluding
 from ....system.packages.preview import KERNELS
 from ....system.packages.upgrade import Upgrade
 from ....system.packages.upgrade_resolver import Resolution, Resolver, resolver_for
@@ -49,12 +52,41 @@ def excluded_names(observed: Packages, update: Transaction, patterns: Sequence[s
     return names.union(*(family for family in families if family & names))
 
 
-def resolve_without(resolver: Resolver, patterns: Sequence[str], folder: str) -> tuple[Upgrade, Resolution]:
+def warn_of_unmatched(resolver: Resolver, update: Transaction, patterns: Sequence[str]) -> list[str]:
+    """Return a warning for each pattern that matches nothing. A package in the index may be on another host."""
+    known = [*resolver.observed.installed.values(), *update.incoming]
+    warnings = []
+    for pattern in patterns:
+        with suppress(StepFailed):  # a failed search must not stop the update
+            if _matches_any(pattern, known) or _matches_any(pattern, resolver.search(pattern)):
+                continue
+        glob = re.sub(r"(?<!\d)\.[*+]", "*", pattern)
+        fix = "Correct or remove it." if glob == pattern else f"It is a shell pattern, so write '{glob}'."
+        warnings.append(f"'{pattern}' in bcd_patch_exclude matches no installed or available package. {fix}")
+    return warnings
+
+
+def _matches_any(pattern: str, packages: Sequence[Package]) -> bool:
+    return any(is_excluded(package, [pattern]) for package in packages)
+
+
+def kernel_to_boot(
+    host: Host, observed: Packages, newest: str, exclude: Sequence[str], incoming: Sequence[Package] = ()
+) -> str:
+    """Return the newest kernel. If that is excluded, return the default one, or the one that dnf brings instead."""
+    if not is_kernel_excluded(newest, exclude, has_debs=observed.manager == "apt"):
+        return newest
+    return newest_of_flavour(next_kernel(host) or newest, kernel_releases(observed, incoming))
+
+
+def resolve_without(
+    resolver: Resolver, patterns: Sequence[str], folder: str, majors: Sequence[Major]
+) -> tuple[Upgrade, Resolution]:
     """Return the update that leaves these packages alone, and its resolution. Raises StepFailed."""
     host = resolver.host
     observed = resolver.observed
     spared = {name for name in observed.installed if any(fnmatchcase(name, pattern) for pattern in patterns)}
-    upgrade = excluding(host, observed, resolver.upgrade, patterns, folder)
+    upgrade = excluding(host, observed, resolver.upgrade, patterns, folder, majors)
     upgrade, resolution = resolver_for(host, observed, upgrade).resolve_keeping(spared)
     if lost := sorted(spared.intersection(resolution.transaction.outgoing)):
         raise StepFailed(f"The update would replace {', '.join(lost)}. Add the replacement to bcd_patch_exclude too.")

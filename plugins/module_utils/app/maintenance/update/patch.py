@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from ....engine.host import Host
 from ....engine.state_files import StateFiles
+from ....errors import StepFailed
 from ....system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Scope, Updates
 from ....system.packages.backends import backend_for
 from ....system.packages.kernels import OldKernels, remove_old_kernels
@@ -20,18 +21,29 @@ from ....system.packages.probe import query_database
 from ....system.packages.upgrade import Upgrade, require_finished_dnf, upgrade_for
 from ....system.packages.upgrade_resolver import Resolver, resolver_for
 from . import reading, system
+from .boot_space import require_boot_space
+from .branch import keep_branch
 from .driver import DriverUpdate, download_driver, follow_branch, forecast_driver
-from .exclusions import excluded_names, find_old_kernels, is_excluded, resolve_without
+from .exclusions import (
+    excluded_names,
+    find_old_kernels,
+    is_excluded,
+    kernel_to_boot,
+    resolve_without,
+    warn_of_unmatched,
+)
 from .guards import require_package_manager, require_safe_update
 from .source_keys import renewed_keys
+from .way_back import advise_after_failed_build, kernels_set_aside
 
 
 class _Forecast(NamedTuple):
-    """The three steps of an update, and the `updates` of the last two."""
+    """The three steps of an update, and the `transaction` and `updates` of the last two."""
 
     old_kernels: OldKernels
     driver: DriverUpdate
     upgrade: Upgrade
+    transaction: Transaction
     updates: Updates
 
 
@@ -48,11 +60,17 @@ def read_updates(host: Host, records: StateFiles, scope: Scope, *, refreshes: bo
         if refreshes and scope.updates_system:  # which needs every source, whereas the driver needs only its own
             system.refresh_index(host, upgrade_for(observed.manager))
         forecast = _forecast(host, records, scope, folder, refreshes_driver=refreshes and not scope.updates_system)
+        transaction = forecast.transaction
+        if refreshes:
+            outgoing = forecast.old_kernels.packages if scope.removes_old_kernels else transaction.removed_builds
+            require_boot_space(host, observed, transaction.installed, outgoing)
         if prepares and forecast.updates["changes"]:
             download_driver(host, forecast.driver)
             if scope.updates_system:
                 system.download_updates(host, observed, forecast.upgrade)
     forecast.updates["warnings"] += problems
+    versions = forecast.updates["versions"]
+    versions["kernel"] = kernel_to_boot(host, observed, versions["kernel"], scope.exclude, transaction.incoming)
     _add_removals(forecast.updates, forecast.old_kernels.packages)
     _add_repairs(forecast.updates, observed)
     return forecast.updates
@@ -69,11 +87,10 @@ def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, 
         old = forecast.old_kernels
         remove_old_kernels(host, manager, old.packages)
         host = RefreshedHost(host, *old.options)
-        if forecast.driver.is_possible:  # first, because the old driver may not build for the new kernel
-            follow_branch(host, records, scope)
-        warnings = system.upgrade_system(host, forecast.upgrade) if scope.updates_system else []
+        warnings = _install(host, records, scope, forecast)
         remaining = _forecast(host, records, scope._replace(requires_driver=False), folder).updates
     updates = system.updates_since(host, before, remaining, warnings)
+    updates["versions"]["kernel"] = kernel_to_boot(host, before.packages, updates["versions"]["kernel"], scope.exclude)
 
     backend = backend_for(manager)
     builds = backend.parse(query_database(host, backend.question(("*",))))
@@ -84,10 +101,23 @@ def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, 
     return system.result_of(host, before, updates)
 
 
+def _install(host: Host, records: StateFiles, scope: Scope, forecast: _Forecast) -> list[str]:
+    """Return the warnings of the packages' scripts."""
+    try:
+        if forecast.driver.is_possible:  # first, because the old driver may not build for the new kernel
+            follow_branch(host, records, scope)
+        return system.upgrade_system(host, forecast.upgrade) if scope.updates_system else []
+    except StepFailed as error:
+        if advice := advise_after_failed_build(host):
+            raise StepFailed(f"{error.message} {advice}") from None
+        raise
+
+
 def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str, refreshes_driver: bool = False) -> _Forecast:
     """Resolve the update without the exclusions, and then with them. The difference is the site's omission."""
     observed = system.probe_all(host)
     upgrade = upgrade_for(observed.manager)
+    resolver = resolver_for(host, observed, upgrade)
     if scope.updates_system:
         require_finished_dnf(host, observed)
     offered_driver = forecast_driver(host, records, scope, refreshes=refreshes_driver)
@@ -97,14 +127,17 @@ def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str, refres
         updates = reading.predict_updates(host, observed, driver.transaction)
         if names:
             updates["left_out"] = [_excluded(names)]
-        return _Forecast(OldKernels(), driver, upgrade, updates)
+        updates["warnings"] += warn_of_unmatched(resolver, offered_driver.transaction, scope.exclude)
+        return _Forecast(OldKernels(), driver, upgrade, driver.transaction, updates)
 
-    resolver = resolver_for(host, observed, upgrade)
-    resolution = unrestricted = resolver.resolve()
-    offered = combined(offered_driver.transaction, unrestricted.transaction)
+    unrestricted = resolver.resolve()
+    on_branch = keep_branch(resolver, unrestricted, folder)
+    upgrade = on_branch.upgrade
+    resolution = on_branch.resolution
+    offered = combined(offered_driver.transaction, resolution.transaction)
     names = excluded_names(observed, offered, scope.exclude)
     if scope.exclude:
-        upgrade, resolution = resolve_without(resolver, sorted({*scope.exclude, *names}), folder)
+        upgrade, resolution = resolve_without(resolver, sorted({*scope.exclude, *names}), folder, on_branch.barred)
     driver = _unless_excluded(offered_driver, names)
     whole = combined(driver.transaction, resolution.transaction)
     require_safe_update(host, observed, resolution._replace(transaction=whole))
@@ -113,12 +146,13 @@ def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str, refres
     for group in updates["left_out"]:
         if group["cause"] == KERNEL_LOCK:
             group["message"] = driver.kernel_advice
-    left_out = _without(updates["left_out"], driver.transaction.names)
+    left_out = [*_without(updates["left_out"], driver.transaction.names), *on_branch.left_out]
     if scope.exclude:
         left_out = _with_exclusions(left_out, resolver, offered, whole, scope.exclude)
-    updates["left_out"] = [*left_out, *driver.left_out]
+    updates["left_out"] = [*left_out, *driver.left_out, *kernels_set_aside(host, updates["versions"]["kernel"])]
+    updates["warnings"] += warn_of_unmatched(resolver, offered, scope.exclude)
     old_kernels = find_old_kernels(host, observed, whole, scope.exclude) if scope.removes_old_kernels else OldKernels()
-    return _Forecast(old_kernels, driver, upgrade, updates)
+    return _Forecast(old_kernels, driver, upgrade, whole, updates)
 
 
 def _unless_excluded(driver: DriverUpdate, excluded: set[str]) -> DriverUpdate:

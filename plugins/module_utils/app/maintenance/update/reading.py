@@ -28,9 +28,8 @@ from ....system.maintenance.updates import (
 )
 from ....system.packages import dnf
 from ....system.packages.backends import backend_for
-from ....system.packages.kernels import kernel_release
+from ....system.packages.kernels import kernel_releases
 from ....system.packages.model import Package, Packages, Transaction, is_driver_version, newest, upstream, version_key
-from ....system.packages.preview import KERNELS
 from ....system.packages.upgrade import upgrade_for
 from ....system.packages.upgrade_resolver import Obstacle, Resolution, Resolver
 from ....units.k8s_join.packages.repository import EXCLUDED
@@ -101,11 +100,10 @@ def _installed_after(observed: Packages, transaction: Transaction) -> dict[str, 
 
 def _versions_after(host: Host, observed: Packages, transaction: Transaction) -> Versions:
     installed = installed_versions(host)
-    kernels = [package for package in transaction.incoming if KERNELS.fullmatch(package.name)]
     libraries = [package.version for package in transaction.incoming if NVML_PACKAGES.fullmatch(package.name)]
     drivers = map(upstream, filter(is_driver_version, libraries))
     return Versions(
-        kernel=newest_of_flavour(installed["kernel"], (kernel_release(kernel, observed) for kernel in kernels)),
+        kernel=newest_of_flavour(installed["kernel"], kernel_releases(observed, transaction.incoming)),
         driver=max(drivers, key=version_key, default=installed["driver"]),
     )
 

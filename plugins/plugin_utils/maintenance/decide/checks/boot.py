@@ -7,12 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from .....module_utils.engine.codes import DRIVER_PROBLEMS
+from .....module_utils.engine.codes import DRIVER_PROBLEMS, OTHER_MODULE_MISSING
 from .....module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from .....module_utils.formats.playbook_commands import IF_NEEDED
 from .....module_utils.system.maintenance.abilities import DEVICES
 from .....module_utils.system.maintenance.patch_record import REBOOT_BY_HAND
 from .....module_utils.system.maintenance.state import REBOOT, NextRun
+from .....module_utils.system.maintenance.updates import advise_without_kernel
+from .....module_utils.system.packages.model import version_key
 from .....module_utils.tenants.model import describe
 from ....roles.maintenance_settings import BootOptions
 from ....sentences import sentences
@@ -29,7 +31,21 @@ def next_boot_is_broken(situation: Situation) -> str:
     """The default boot entry would not work, or has the kernel that the host went back from."""
     boot = situation.facts.boot.next
     refusal = refuse_abandoned_kernel(situation.facts, situation.options, boot.release)
-    return refusal or describe_boot("The next boot is broken", boot.problems, situation.options.boot)
+    if refusal:
+        return refusal
+    problem = describe_boot("The next boot is broken", boot.problems, situation.options.boot)
+    return sentences(problem, _advise_without_new_kernel(situation)) if problem else ""
+
+
+def _advise_without_new_kernel(situation: Situation) -> str:
+    """Return the way on for an update whose kernel lacks a module, or ""."""
+    boot = situation.facts.boot
+    release = boot.next.release or boot.kernel
+    lacks_module = "ModuleMissing" in boot.next.problems or OTHER_MODULE_MISSING in boot.next.problems
+    is_new = version_key(release) > version_key(boot.kernel)
+    if lacks_module and is_new and situation.work.reboot.request.has_update:
+        return advise_without_kernel(release, boot.old_kernel_commands, has_debs=boot.has_debs)
+    return ""
 
 
 def patch_would_boot_abandoned_kernel(situation: Situation) -> str:

@@ -14,7 +14,7 @@ from ....sentences import sentences
 from ...model.facts import Facts
 from ...model.options import Options
 from ...model.work import Reading, Reboot, Request
-from ..patch_result import unbooted_kernel
+from ..patch_result import unbooted_kernel, unused_kernel, without_unused_kernel
 from ..way_back import abandoned_kernel, left_by_way_back
 
 
@@ -73,11 +73,13 @@ def expected_left_out(facts: Facts, request: Request, updates: Updates) -> list[
     """Return the updates that the host would still lack after this patch."""
     if abandoned := left_by_way_back(facts, updates["versions"]["kernel"], updates["left_out"], request.exclude):
         return [*abandoned, *updates["left_out"]]
+    if unused := unused_kernel(facts, request.exclude):
+        return [*unused, *updates["left_out"]]
     boot = facts.boot
     gets_new_kernel = KERNEL in boot.causes or updates["versions"]["kernel"] != boot.newest_kernel
     if gets_new_kernel:
         return updates["left_out"]
-    return [*unbooted_kernel(boot.newest_kernel, boot.kernel), *updates["left_out"]]
+    return [*unbooted_kernel(facts, boot.newest_kernel), *updates["left_out"]]
 
 
 def record_after_reading(facts: Facts, reboot: Reboot, now: int) -> PatchRecord:
@@ -88,8 +90,11 @@ def record_after_reading(facts: Facts, reboot: Reboot, now: int) -> PatchRecord:
     if updates is None or reboot.request_reason or record.attempt.phase != IDLE or is_unknown:
         return record
     left_out = expected_left_out(facts, reboot.request, updates)
+    after = record.last.after
+    if after:  # or the host would seem to have gone back from that kernel
+        after = without_unused_kernel(facts, after, reboot.request.exclude)
     record = record._replace(
-        last=record.last._replace(left_out=left_out),
+        last=record.last._replace(left_out=left_out, after=after),
         canary=record.canary._replace(abandoned_kernel=abandoned_kernel(facts)),
     )
     if missing(left_out):

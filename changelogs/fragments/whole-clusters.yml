@@ -12,3 +12,5 @@ bugfixes:
   - patch, reboot, rollout - a Node that its administrator had cordoned could not be maintained. Setting
     ``bcd_reboot_skip_drained=false`` or ``bcd_rollout_include_drained=true`` now works as on Slurm, and the cordon
     stays.
+  - patch, reboot - an unattended run repeated a host's failure for a day although ``bcd_reboot_ignore_lost`` or a
+    timeout had been changed as it advised.

@@ -35,7 +35,7 @@ def reboot(site, effect=lambda: None, **given):
 def test_a_node_stays_drained_until_its_port_is_back(host, site):
     run = reboot(site, partial(add_port, host, *PORT, state="INIT"))
     assert "no longer active: mlx5_0/1 (0000:e1:00.0). Check" in run.stats["failed"][NAME]
-    assert "bcd_reboot_ignore_lost=rdma." in run.summary
+    assert "bcd_reboot_ignore_lost=rdma for" in run.summary
     assert host.faults()
 
     add_port(host, *PORT)
@@ -164,3 +164,11 @@ def test_a_baseline_of_release_1_4_is_verified(host, site):
         host.put(unverified.PATH, json.dumps(record))
 
     assert_done(reboot(site, remove_new_fields, bcd_verify_expected_rdma_ports=8))
+
+
+@on("docker")
+def test_the_timer_takes_the_advised_override_at_once(host, site):
+    timer = partial(reboot, site, partial(host.unmount, "/data"), restart_workloads=True, unattended=True)
+    assert "ignore_lost=mounts for this host" in timer().summary
+
+    assert_done(timer(ignore_lost=["mounts"]))

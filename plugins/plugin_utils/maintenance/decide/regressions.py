@@ -66,7 +66,7 @@ def describe_regressions(losses: list[Loss], facts: Facts, options: Options) -> 
         kinds = ",".join(sorted({*options.verification.ignore_lost, *(loss.kind for loss in refused)}))
         texts += [
             *facts.nvidia.abilities.errors,
-            f"If that is intended, set {options.variable('ignore_lost')}={kinds}.",
+            f"If that is intended, set {options.variable('ignore_lost')}={kinds} for this host.",
         ]
     return sentences(*texts)
 

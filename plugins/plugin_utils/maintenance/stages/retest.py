@@ -15,7 +15,7 @@ from ..remote.stops import Stop
 from .context import Context
 
 RETEST = Reason(
-    f"Unattended runs test it again after a boot or a day. To retry at once after a repair, add -e {AGAIN}.",
+    f"Unattended runs test it again after a boot or a day. To reboot and test it at once, add -e {AGAIN}.",
     Remedy([AGAIN]),
 )
 
@@ -27,7 +27,7 @@ def recent_failure(context: Context) -> Blocker | None:
     failure = record.get("failure") if record else None
     if not (failure and options.pool.unattended) or options.boot.again or options.patch.ignore_failed:
         return None
-    is_repeat = failure["attempt"] == [context.start.boot.id, *context.work.drain_settings]
+    is_repeat = failure["attempt"] == _attempt(context, context.start.boot.id)
     if is_repeat and context.host.clock() < failure["at"] + DAY:
         return Blocker(failure["code"], Effect.FAIL, failure["message"])
     return None
@@ -41,8 +41,14 @@ def postpone_retest(context: Context, cause: Blocker) -> Blocker:
         facts = context.probe()
         if facts.stored.unverified is None:
             return cause
-        attempt = [facts.boot.id, *context.work.drain_settings]
+        attempt = _attempt(context, facts.boot.id)
         failure = Failure(attempt=attempt, at=int(context.host.clock()), code=cause.code, message=cause.message)
         with suppress(Stop):
             context.host.save_unverified({**facts.stored.unverified, "failure": failure})
     return cause.followed_by(RETEST)
+
+
+def _attempt(context: Context, boot_id: str) -> list[str]:
+    """Return what has to stay the same for a failure to stand. A failure's advice may be to change a setting."""
+    checks = context.options.subset("ignore_lost", "ready_timeout", "stable_time", "verify_gpus", "without_driver")
+    return [boot_id, *context.work.drain_settings, *(f"{name}={value}" for name, value in checks.items())]

@@ -66,7 +66,8 @@ def test_a_kubernetes_hold_is_kept_and_must_be_allocatable_before_the_uncordon(t
     unusable = at("reboot", change(facts={"unusable": {UUID: "Pods cannot use it."}}))
     run = fleet.run(hook=unusable)
     assert run.stats["failed"] == {
-        "a0": "The GPUs are not usable: Pods cannot use it. If that is intended, set bcd_rollout_ignore_lost=holds."
+        "a0": "The GPUs are not usable: Pods cannot use it. If that is intended, set bcd_rollout_ignore_lost=holds "
+        "for this host."
     }
     assert fleet["a0"].takes_work is False
     run = fleet.run(retry=True, hook=at("gpu_verify", change(facts={})))

@@ -156,7 +156,7 @@ def describe_problems(
         if UNHEALTHY in problems.values():
             errors[entry] += f" For a slow start, raise bcd_{playbook}_ready_timeout."
         if servers:
-            errors[entry] += f" To go on without a declared server, set bcd_{playbook}_ignore_lost=servers."
+            errors[entry] += f" To accept a server's loss, set bcd_{playbook}_ignore_lost=servers for this host."
         if len(servers) < len(problems):
             errors[entry] += f" To skip this check, set bcd_{playbook}_stable_time to 0 for one run."
     return errors

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 
 from ....module_utils.system.maintenance.pool_notes import KUBERNETES, Note
 from ..model.blocker import Blocker, Effect
+from ..model.options import IGNORE_FAILED
 from ..model.outcome import WORK
 from .member import Member
 
@@ -25,28 +26,28 @@ def protect_control_nodes(members: list[Member], notes: Mapping[str, Note]) -> l
 
     protected = []
     for member in members:
-        blocker = peer_blocker(member, lasting) if member.is_control and member.turn == WORK else None
+        blocker = peer_blocker(member, lasting, notes) if member.is_control and member.turn == WORK else None
         protected.append(member._replace(blocker=blocker or member.blocker))
     return protected
 
 
-def peer_blocker(member: Member, peers: Iterable[Member]) -> Blocker | None:
-    """Return why a control node may not have its work, or None.
-
-    Only a peer in a worse state counts, or two nodes that are both cordoned would wait for each other for ever.
-    """
-    peer = next((peer for peer in peers if _severity(peer) > _severity(member)), None)
-    if peer is None or not member.is_disruptive:
+def peer_blocker(member: Member, peers: Iterable[Member], notes: Mapping[str, Note]) -> Blocker | None:
+    """Return why a control node may not have its work, or None."""
+    others = [peer for peer in peers if peer.host != member.host and member.is_disruptive]
+    down = next((peer for peer in others if peer.control_outage), None)
+    drained = next((peer for peer in others if peer.unavailable and not notes.get(peer.host, Note()).is_ignored), None)
+    if down:
+        kind = "is another" if down.is_control else "may be another"
+        message = (
+            f"{down.host} {kind}, and is unavailable ({down.control_outage}). Bring it back. Only if it belongs to "
+            "another cluster, give it another bcd_pool."
+        )
+    elif drained and not member.unavailable:  # or two cordoned nodes would wait for each other for ever
+        message = (
+            f"{drained.host} is another, and is out of service ({drained.unavailable}). Bring it back. If it will stay "
+            f"up during a long repair, run patch or reboot once with -e {IGNORE_FAILED}={drained.host}."
+        )
+    else:
         return None
-    kind = "is another" if peer.is_control else "may be another"
-    message = (
-        f"It is a control node. {peer.host} {kind}, and is unavailable ({peer.control_outage or peer.unavailable}). "
-        f"Bring {peer.host} back. If this host's cluster does not need it, give it another bcd_pool."
-    )
-    return Blocker("ControlNodeUnavailable", Effect.STOP_POOL if member.has_unproven_work else Effect.SKIP, message)
-
-
-def _severity(member: Member) -> int:
-    if member.control_outage:
-        return 2
-    return 1 if member.unavailable else 0
+    effect = Effect.STOP_POOL if member.has_unproven_work else Effect.SKIP
+    return Blocker("ControlNodeUnavailable", effect, f"It is a control node. {message}")

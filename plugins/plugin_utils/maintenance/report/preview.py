@@ -69,6 +69,9 @@ def _describe_turns(plan: Plan, hosts: Mapping[str, HostPreview]) -> list[str]:
 
 def _describe_control_nodes(plan: Plan) -> list[str]:
     rule = "It goes while no other host is in progress, and not while another control node of its pool is unavailable."
+    placed = {(role, plan.pool_of[host]) for host, role in plan.control_nodes.items() if host in plan.pool_of}
+    if len(placed) > len({role for role, _pool in placed}):
+        rule += " Those in other pools do not count, so give all control nodes of a cluster the same bcd_pool."
     return describe_groups("Control node", {host: rule for host in plan.queue if host in plan.control_nodes})
 
 

@@ -9,12 +9,12 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from ..model.blocker import Blocker
+from ..model.blocker import Blocker, Effect
 from ..model.json_records import from_json
 from ..model.options import Options
 from ..model.outcome import DROPPED, UNCORDON, WORK, Outcome, Turn
 from ..model.trial import PairRequest
-from ..pool.admission import GO, Admission
+from ..pool.admission import GO, QUEUED, Admission
 from ..pool.control_nodes import peer_blocker
 from ..remote.host import RemoteHost
 from ..remote.journal import Link
@@ -114,8 +114,13 @@ class TurnRunner:
     def _check_peers(self) -> Admission:
         """Return whether an admitted control node may begin, after the visits to its peers."""
         pool = self.ledger.pool(self.pool)
+        if pool.has_stopped:
+            return Admission("leave", blocker=pool.stop_blocker)
         peers = [self.ledger.visited(host)._replace(role=self.plan.control_nodes[host]) for host in self._peers()]
-        blocker = pool.stop_blocker if pool.has_stopped else peer_blocker(self.ledger.entry(self.host).member, peers)
+        blocker = peer_blocker(self.ledger.entry(self.host).member, peers, self.ledger.notes(self.pool).hosts)
+        draining = [peer.host for peer in peers if peer.host in pool.draining()]
+        if blocker and blocker.effect is Effect.SKIP and draining:
+            blocker = QUEUED._replace(message=f"It is a control node, and follows {draining[0]}, which is draining.")
         return Admission("leave", blocker=blocker) if blocker else GO
 
     def _run(self, turn: Turn) -> Next:

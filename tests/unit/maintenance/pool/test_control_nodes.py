@@ -5,10 +5,12 @@
 
 from __future__ import annotations
 
+from math import inf
+
 import pytest
 
 from tests.unit.maintenance.support.fleet import SYSCTL, Fleet, at, change, kill
-from tests.unit.maintenance.support.machine import XID
+from tests.unit.maintenance.support.machine import POD, XID
 
 pytestmark = pytest.mark.quick
 PATCH = {"request": "2027-01", "patch_tasks": "patch.yml", "max_unavailable": 3, "forks": 6}
@@ -144,3 +146,41 @@ def test_a_ready_node_without_its_etcd_stops_the_pool(tmp_path):
 
     assert "etcd ran on this control node before" in run.stats["failed"]["a0"]
     assert fleet.having(boots=0) == ["a1", "a2"]
+
+
+def test_a_node_that_is_not_ready_may_still_be_needed_for_the_quorum(tmp_path):
+    fleet = cluster(tmp_path, 3)
+    fleet["a0"].is_down = True
+    fleet["a1"].is_ready = False
+
+    fleet.run("reboot", unattended=True, **PATCH)
+
+    assert fleet.having(boots=1) == []
+
+
+def test_the_override_lasts_for_a_cordoned_peer_but_only_while_it_is_up(tmp_path):
+    fleet = cluster(tmp_path, 3)
+    fleet["a0"].cordoned_by = "others"
+    assert "-e bcd_reboot_ignore_failed=a0" in fleet.run("reboot", **PATCH).text
+    fleet.run("reboot", ignore_failed="a0", limit=["a1"], **PATCH)
+
+    fleet["a0"].is_down = True
+    assert fleet.run("reboot", **PATCH).stats["reasons"]["a2"] == SKIPPED
+    fleet["a0"].is_down = False
+    fleet.run("reboot", **PATCH)
+
+    assert fleet.having(boots=1) == ["a1", "a2"]
+
+
+def test_busy_control_nodes_only_wait_for_each_other(tmp_path):
+    fleet = cluster(tmp_path, 3, tenants=[POD], jobs_end_at=inf)
+
+    for _hour in range(2):
+        run = fleet.run("reboot", unattended=True, **PATCH)
+        assert run.stats["reasons"] == {"a0": "JobsRunning", "a1": "Queued", "a2": "Queued"}
+
+
+def test_the_preview_warns_of_control_nodes_in_several_pools(tmp_path):
+    fleet = cluster(tmp_path, {"a": 1, "b": 2}, control=["a0", "b0", "b1"])
+
+    assert "the same bcd_pool" in " ".join(fleet.run("reboot", check=True, **PATCH).plan["lines"])

@@ -67,6 +67,11 @@ def _running_programs(host: Host) -> set[str]:
     for pid in filter(str.isdecimal, host.names("/proc")):
         name = (host.read(f"/proc/{pid}/comm") or "").strip().removesuffix("-wlm")
         is_slurmctld = name == SLURMCTLD and not POD_OR_LOGIN.search(host.read(f"/proc/{pid}/cgroup") or "")
-        if is_slurmctld or name in STATIC_PODS:
+        if is_slurmctld or (name in STATIC_PODS and _has_host_network(host, pid)):
             programs.add(name)
     return programs
+
+
+def _has_host_network(host: Host, pid: str) -> bool:
+    """The control plane's programs have it. An application's etcd, which a drain moves away, has its pod's."""
+    return host.link(f"/proc/{pid}/ns/net") == host.link("/proc/1/ns/net")

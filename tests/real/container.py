@@ -162,10 +162,13 @@ class Container:
 
     def reboot(self):
         """Shut down in order and boot again, with a new boot id, an empty /run and a new network namespace."""
+        self.shut_down()
+        self.start()
+
+    def shut_down(self):
         os.kill(self.pid, signal.SIGRTMIN + 4)  # systemd's signal for poweroff
         wait_until(self._has_shut_down, f"{self.name} to shut down", timeout=300)
         self.stop()
-        self.start()
 
     def remove(self):
         self.stop()

@@ -34,12 +34,12 @@ def workers(control_plane):
             stack.enter_context(member)
             member.write(CONTAINERD, FILES[CONTAINERD].replace("  restrict_", "  enable_cdi = true\n  restrict_"))
             member.run("systemctl restart containerd")
-            trust = (f"--token={control_plane.token}", f"--discovery-token-ca-cert-hash=sha256:{control_plane.pin}")
-            member.run("kubeadm", "join", member.url.removeprefix("https://"), *trust, "--ignore-preflight-errors=all")
+            member.join_by_hand()
             host.plug_in(member, cdi=True)
         holds = {"bettercompute.bcd.cdi_holds": {"assignments": [gpus.HOLD]}}
         run_playbook([{**gpus.PLUGIN_PLAY, "tasks": [holds]}], *members)
         yield members
+        control_plane.kubectl("delete", "deployments", "--all", f"--namespace={members[0].name}")
         print(*(member.run("journalctl --unit=bcd-device-plugin --output=cat").stdout for member in members))
 
 
@@ -88,3 +88,21 @@ def test_pods_get_their_gpus_back_with_the_new_driver(workers, tmp_path):
         assert host.driver(worker) == NEW
         assert worker.run(HOLD_FILES).stdout == before
     wait_for_pods(workers, NEW)
+
+
+@pytest.mark.matrix
+def test_a_worker_with_a_hold_gets_the_driver_under_its_administrators_cordon(workers):
+    first = workers[0]
+    container = {"command": ["/bin/sh", "-c", SHOW_DRIVER], "resources": {"limits": {gpus.RESOURCE: 1}}}
+    first.deploy("Deployment", "train", first.pod_spec(container))
+    wait_for_pods([first], OLD)
+    holds = first.run(HOLD_FILES).stdout
+    first.cluster.kubectl("cordon", first.name)
+
+    end = host.roll_out(first, bcd_rollout_ignore_cdi_specs=True, bcd_rollout_include_drained=True)
+
+    assert end.get("changed") == [first.name], end
+    assert first.node()["spec"]["unschedulable"]
+    assert first.run(HOLD_FILES).stdout == holds
+    first.cluster.kubectl("uncordon", first.name)
+    wait_for_pods([first], NEW)

@@ -14,6 +14,7 @@ from tests.real import install
 from tests.real.busybox import IMAGE, busybox_image
 from tests.real.container import CHECKOUT, Container, run_playbook, wait_until
 from tests.real.kubernetes.control_plane import VERSION, programs
+from tests.real.patching import CODE
 
 KUBELET_CONF = "/etc/kubernetes/kubelet.conf"
 # The kubelet writes these unless they are already so, and a container may not write them.
@@ -94,7 +95,7 @@ class Worker(Container):
         if containerd_2:
             binds.update(containerd_2_binds())
             self._files["/etc/containerd/config.toml"] = CONTAINERD_2_CONFIG
-        super().__init__(name, {**binds, "/opt/bcd/tests": CHECKOUT / "tests"}, KERNEL_PARAMETERS)
+        super().__init__(name, {**binds, **CODE, "/opt/bcd/tests": CHECKOUT / "tests"}, KERNEL_PARAMETERS)
         self.cluster = control_plane
         self.environment = {}  # more variables for the Ansible of play()
         self.url = control_plane.url
@@ -132,6 +133,10 @@ class Worker(Container):
     def join(self, *options, **arguments):
         cluster = {"api_server": self.url, "ca_cert_sha256": self.cluster.pin, "kubernetes_version": VERSION}
         return self.task("k8s_join", *options, **{**cluster, "token": "{{ lookup('env', 'JOIN_TOKEN') }}", **arguments})
+
+    def join_by_hand(self):
+        trust = (f"--token={self.cluster.token}", f"--discovery-token-ca-cert-hash=sha256:{self.cluster.pin}")
+        self.run("kubeadm", "join", self.url.removeprefix("https://"), *trust, "--ignore-preflight-errors=all")
 
     def leave(self, *options, **arguments):
         return self.task("k8s_join", *options, state="absent", **arguments)

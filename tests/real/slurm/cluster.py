@@ -22,6 +22,7 @@ import pytest
 
 from tests.real import install
 from tests.real.container import SHUTDOWN, Container, base_root, run_with_reboots, wait_until
+from tests.real.patching import CODE
 
 PACKAGES = ("slurmctld", "slurmd", "slurm-client")
 SUITES = {"22.05": "bookworm", "24.11": "trixie"}
@@ -71,8 +72,13 @@ class Member(Container):
     """A container with Slurm's packages and the cluster's configuration. Its daemon is stopped until `serve`."""
 
     def __init__(self, name, cluster):
-        super().__init__(name, {"/opt/slurm-packages": packages(SUITES[cluster.version])})
+        super().__init__(name, {"/opt/slurm-packages": packages(SUITES[cluster.version]), **CODE})
         self.cluster = cluster
+
+    def start(self):
+        super().start()
+        if not self.exists("/etc/slurm/slurm.conf"):
+            self.install()
 
     def install(self):
         self.write("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n", 0o755)
@@ -89,6 +95,18 @@ class Member(Container):
         self.run("systemctl", "start", "munge", daemon)
 
 
+class Controller(Member):
+    """It has the cluster's switch. Each boot connects the running nodes and starts slurmctld."""
+
+    def start(self):
+        super().start()
+        self.run("ip link add br0 address 02:00:00:00:00:01 up type bridge; ip address add 10.77.0.1/24 dev br0")
+        for node in self.cluster.nodes:
+            if node.pid:
+                node.connect()
+        self.serve("slurmctld")
+
+
 class Node(Member):
     """A compute node. Each boot connects it to the controller and starts slurmd, unless that is masked."""
 
@@ -99,8 +117,12 @@ class Node(Member):
 
     def start(self):
         super().start()
-        if not self.exists("/etc/slurm/slurm.conf"):
-            self.install()
+        if self.cluster.controller.pid:
+            self.connect()
+        self.run("systemctl start munge; systemctl is-enabled slurmd | grep -q masked || systemctl start slurmd")
+
+    def connect(self):
+        self.run("ip link delete eth0", check=False)  # to the controller's last boot
         link = f"v{secrets.token_hex(4)}"  # the link of the last boot may still exist
         controller = self.cluster.controller
         pair = (link, "netns", controller.pid, "type", "veth", "peer", "eth0", "netns", self.pid)
@@ -108,7 +130,6 @@ class Node(Member):
         controller.run(f"ip link set {link} master br0 up")
         mac = f"02:00:00:00:00:{self.number + 2:02x}"
         self.run(f"ip link set eth0 address {mac} up; ip address add {self.address}/24 dev eth0")
-        self.run("systemctl start munge; systemctl is-enabled slurmd | grep -q masked || systemctl start slurmd")
 
     def show(self):
         return self.cluster.controller.run("scontrol", "show", "node", self.name).stdout
@@ -147,7 +168,7 @@ class Cluster:
     def __init__(self, *names, version="24.11", settings="", node_settings=""):
         self.version = version
         self.key = secrets.token_bytes(128)
-        self.controller = Member("controller", self)
+        self.controller = Controller("controller", self)
         self.nodes = [Node(name, self, number) for number, name in enumerate(names)]
         lines = [f"NodeName={node.name} NodeAddr={node.address} CPUs=2 {node_settings}\n" for node in self.nodes]
         self.configuration = f"{settings}\n{''.join(lines)}{SLURM_CONF}"
@@ -156,11 +177,7 @@ class Cluster:
     def __enter__(self):
         install.system_packages("iproute2")
         with ExitStack() as stack:
-            stack.enter_context(self.controller).install()
-            self.controller.run(
-                "ip link add br0 address 02:00:00:00:00:01 up type bridge; ip address add 10.77.0.1/24 dev br0"
-            )
-            self.controller.serve("slurmctld")
+            stack.enter_context(self.controller)
             for node in self.nodes:
                 stack.enter_context(node)
             wait_until(lambda: all(node.state() == {"IDLE"} for node in self.nodes), "the nodes to register")

@@ -43,7 +43,8 @@ def test_a_failed_patch_fails_the_runs_outside_the_window_too():
         assert patch(pool, after=22 * HOUR).has_failed
         processes = dict(host.pids)
 
-        by_day = patch(pool, after=12 * HOUR)
+        assert patch(pool, after=12 * HOUR).has_failed
+        by_day = patch(pool, after=DAY)  # when the recorded failure no longer stands in for a test
         assert by_day.has_failed
         assert by_day.stats["reasons"] == {host.name: "PatchUnfinished"}
         assert host.pids == processes

@@ -235,6 +235,11 @@ class StoredFacts(NamedTuple):
     patch_watch: PatchWatch | None = None
     pool_notes: Mapping[str, Note] = {}
 
+    @property
+    def has_failed_test(self) -> bool:
+        """Whether an unattended run has recorded a failure of the host's verification."""
+        return self.unverified is not None and "failure" in self.unverified
+
 
 class Facts(NamedTuple):
     """One probe of a host. An unreadable fact has its default here, and an entry in `errors`."""

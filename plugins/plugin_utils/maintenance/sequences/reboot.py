@@ -32,7 +32,7 @@ from ..model.facts import Facts, Node
 from ..model.outcome import UNCORDON, WORK, Outcome, Turn
 from ..model.schedule import ALWAYS
 from ..model.work import WorkKind
-from ..remote.stops import Stop
+from ..remote.stops import OutsideWindow, Stop
 from ..stages.baseline import record_baseline, record_start
 from ..stages.context import Context, raise_blocker
 from ..stages.drain import abort_if_pool_stopped, drain_host, keep_out
@@ -179,6 +179,10 @@ def _finish_earlier_run(context: Context, decision: Decision, turn: Turn) -> Out
         return _leave_untouched(context, decision, blocker)
     try:
         return _verify_and_return(context, turn, context.work.reboot.open_record, rejected_before=())
+    except OutsideWindow as closed:
+        if context.options.pool.unattended and has_failed_patch(start) and start.stored.has_failed_test:
+            return Outcome(unfinished_patch(closed.blocker), is_unavailable=True)  # a wait would hide the stopped pool
+        raise
     except Stop as stop:
         return _still_unverified(context, stop.blocker)
 

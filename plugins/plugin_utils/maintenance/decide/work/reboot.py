@@ -113,8 +113,7 @@ def _may_have_lost_patch(facts: Facts, request: Request) -> bool:
 def _is_on_its_patch(facts: Facts) -> bool:
     """Return whether no repair has undone the host's unverified patch, as when it was only slow to boot."""
     attempt = facts.stored.patch.attempt
-    has_failed_test = facts.stored.unverified is not None and "failure" in facts.stored.unverified
-    if attempt.tasks and has_failed_test:
+    if attempt.tasks and facts.stored.has_failed_test:
         return False
     return bool(attempt.packages_digest) and attempt.packages_digest == facts.boot.packages_digest
 

@@ -44,7 +44,11 @@ class Section(ProgramAction):
     def __init__(self, args=None, answers=(ANSWERED,), become=None, connection=None, **task):
         defaults = {"async_val": 0, "environment": "", "delegate_to": None, "check_mode": False, "tags": []}
         self._task = SimpleNamespace(
-            become=False, no_log=False, args=UNITS if args is None else args, **{**defaults, **task}
+            get_path=lambda: "",
+            become=False,
+            no_log=False,
+            args=UNITS if args is None else args,
+            **{**defaults, **task},
         )
         options = {"has_pipelining": True, "shell": "sh", **(connection or {})}
         self._connection = SimpleNamespace(

@@ -35,7 +35,12 @@ class Section(SectionAction):
     def __init__(self, *results, units=OF_POOL, **options):
         self._connection = SimpleNamespace(transport="ssh")
         self._task = SimpleNamespace(
-            check_mode=False, args={"units": units, **options}, async_val=0, delegate_to=None, tags=[]
+            check_mode=False,
+            args={"units": units, **options},
+            async_val=0,
+            delegate_to=None,
+            tags=[],
+            get_path=lambda: "",
         )
         self._templar = SimpleNamespace(copy_with_new_env=lambda **_options: None)
         self.results, self.calls = list(results), []

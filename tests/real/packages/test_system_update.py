@@ -302,7 +302,7 @@ def test_zypper_runs_again_after_its_own_update_but_not_forever(host, manager):
     real_zypper = host.programs["zypper"]
 
     def zypper(_host, argv):
-        if statuses and "update" in argv and "--dry-run" not in argv:
+        if statuses and "update" in argv and {"--dry-run", "--download-only"}.isdisjoint(argv):
             return Answer(statuses.pop(0), "")
         return real_zypper(host, argv)
 

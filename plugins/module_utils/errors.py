@@ -10,11 +10,16 @@ from __future__ import annotations
 
 
 class BcdError(Exception):
-    """An expected error with a message for the operator. The subclass decides how a pass reacts."""
+    """An expected error with a message for the operator. The subclass decides how a pass reacts.
 
-    def __init__(self, message: str) -> None:
-        super().__init__(message)
-        self.message = message
+    `message` is the `cause` and then the `fix`. Maintenance prints a fix that is given apart on a line of its own.
+    """
+
+    def __init__(self, message: str, *, fix: str = "") -> None:
+        self.cause = message
+        self.fix = fix
+        self.message = join_texts(message, fix)
+        super().__init__(self.message)
 
 
 class Refused(BcdError):
@@ -39,8 +44,8 @@ class StepFailed(BcdError):
     `retryable` is false if trying again cannot help. `declined` means that the kernel rejects the value itself.
     """
 
-    def __init__(self, message: str, retryable: bool = True, declined: bool = False) -> None:
-        super().__init__(message)
+    def __init__(self, message: str, retryable: bool = True, declined: bool = False, *, fix: str = "") -> None:
+        super().__init__(message, fix=fix)
         self.retryable = retryable
         self.declined = declined
 
@@ -80,6 +85,16 @@ class Unreadable(StepFailed):
 def sentence(text: str) -> str:
     """End a text, such as a program's output, with a full stop unless it already has one."""
     return text if text.endswith((".", "!", "?")) else f"{text}."
+
+
+def join_texts(*texts: str) -> str:
+    """Join the texts that are not empty. A program's output has indented lines, and the next text begins a new one."""
+    joined = ""
+    for text in filter(None, texts):
+        if joined:
+            joined += "\n" if joined.rpartition("\n")[2].startswith(" ") else " "
+        joined += text
+    return joined
 
 
 KEY_REJECTED = "Key was rejected by service"  # EKEYREJECTED, as modprobe and insmod print it

@@ -5,8 +5,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 COMMAND = "ansible-playbook bettercompute.bcd."  # the controller adds its inventory
 IF_NEEDED = "bcd_reboot_if_needed=true"
 AGAIN = "bcd_reboot_again=true"
 RETRY = "bcd_rollout_retry=true"
 ROLL_BACK = "bcd_rollout_rollback=true"
+
+
+def variable_name(playbook: str, option: str) -> str:
+    """Return the variable that sets an option for only one playbook."""
+    return f"bcd_{playbook}_{option}".replace("bcd_patch_patch_", "bcd_patch_")
+
+
+def own_settings(playbook: str, settings: Iterable[str]) -> list[str]:
+    """Return each NAME=VALUE under the name that the playbook reads first. Records have reboot's names for patch."""
+    renamed = []
+    for setting in settings:
+        name, _equals, value = setting.partition("=")
+        owner, _underscore, option = name.removeprefix("bcd_").partition("_")
+        if playbook != "patch" or owner not in ("reboot", "maintenance"):
+            renamed.append(setting)
+            continue
+        renamed.append(f"{variable_name(playbook, option)}={value}")
+        if not value:  # an empty variable of patch counts as unset
+            renamed.append(setting)
+    return renamed

@@ -43,10 +43,14 @@ def maintenance_result(params: Fields, check_mode: bool) -> dict[str, Any]:
             return result
         answer = {**QUERIES, **RECORDS, **CHANGES}[request](host, **params["arguments"])
     except MirrorOutage as error:
-        return {**error_result(error), "is_outage": True}
+        return {**_failure(error), "is_outage": True}
     except BcdError as error:
-        return error_result(error)
+        return _failure(error)
     return {**result, **(answer or {})}
+
+
+def _failure(error: BcdError) -> dict[str, Any]:
+    return {**error_result(error), "cause": error.cause, "fix": error.fix}
 
 
 def _update_lease(host: Host, params: Fields) -> Fields | None:
@@ -247,7 +251,7 @@ def restore_clients(host: Host, timeouts: Fields) -> Fields:
     try:
         restored, reloaded = pause.restore_clients(host, ReadinessTimeouts(**timeouts))
     except HoldMissing as error:
-        return {**error_result(error), "lacks_hold": True}
+        return {**_failure(error), "lacks_hold": True}
     intact = restored._replace(entries=tuple(entry for entry in restored.entries if not entry.starts_over))
     started_over = [entry.starts_over for entry in restored.entries if entry.starts_over]
     return {

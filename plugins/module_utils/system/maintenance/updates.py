@@ -40,6 +40,7 @@ class Scope(NamedTuple):
     requires_driver: bool = False  # a driver that cannot follow fails the update, instead of being left out
     removes_old_kernels: bool = True
     exclude: Sequence[str] = ()  # shell patterns of packages
+    playbook: str = "patch"  # whose variables the advice names
 
     @property
     def subject(self) -> str:

@@ -13,6 +13,7 @@ from ....module_utils.app.run.summary import steps_left
 from ....module_utils.engine.results import SectionResult, UnitResult
 from ....module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, restorable
 from ....module_utils.system.maintenance.patch_record import Attempt, PatchRecord
+from ....module_utils.system.maintenance.state import PATCH, REBOOT
 from ....module_utils.system.maintenance.updates import Scope, Updates
 from ....module_utils.tenants.model import Kind, Tenant
 from ....module_utils.tenants.table import CLIENTS, POSSIBLE_WORK, Action, blockers
@@ -130,6 +131,7 @@ class Request(NamedTuple):
             requires_driver=self.updates_driver and not is_whole_patch,
             removes_old_kernels=is_whole_patch,
             exclude=list(self.exclude),
+            playbook=PATCH if self.cutoff else REBOOT,
         )
 
     def written_into(self, attempt: Attempt) -> Attempt:

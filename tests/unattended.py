@@ -14,7 +14,12 @@ from tests.manual import FILES
 
 RECIPE = ("group_vars/all/maintenance.yml", "group_vars/all/reset.yml")
 SERVERS = "group_vars/servers/maintenance.yml"
-[WINDOW] = parse_windows(yaml.safe_load(FILES[SERVERS])["bcd_reboot_window"], "window")
+[WINDOW] = parse_windows(yaml.safe_load(FILES[SERVERS])["bcd_patch_window"], "window")
+
+
+def as_in_1_4_0(text: str) -> str:
+    """Return the recipe with the names that the playbook reboot reads."""
+    return text.replace("bcd_patch_window", "bcd_reboot_window").replace("bcd_patch_", "bcd_maintenance_")
 
 
 def project_files(is_open: bool) -> dict[str, str]:

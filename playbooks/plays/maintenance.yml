@@ -19,36 +19,21 @@
     - name: Plan for all hosts
       run_once: true # noqa: run-once[task] The play is linear.
       block:
-        - name: Find the other hosts of the pools
-          bettercompute.bcd._maintenance_step:
-            step: others
-            named: "{{ query('ansible.builtin.inventory_hostnames', *[bcd_hosts | default('all')] | flatten) }}"
-          register: bcd_run
-
-        - name: Probe the other hosts of the pools
+        - name: Count the unavailable hosts of the pools
           bettercompute.bcd._maintenance_step:
             step: probe
             host: "{{ item }}"
           delegate_to: "{{ item }}"
           delegate_facts: true
-          loop: "{{ bcd_run.hosts }}"
+          loop: >-
+            {{ lookup('bettercompute.bcd._run', 'other_hosts',
+                      named=query('ansible.builtin.inventory_hostnames', *[bcd_hosts | default('all')] | flatten))
+               or [inventory_hostname] }}
 
         - name: Show the waves
           bettercompute.bcd._maintenance_step:
             step: plan
-            others: "{{ bcd_run.hosts }}"
           register: bcd_run
-
-        - name: End a run that has nothing to do
-          ansible.builtin.meta: end_play
-          when: not bcd_run.anchors
-
-        # Ansible ends the run at a task that it cannot load, which must not happen after a drain.
-        - name: Load your task files without running them
-          ansible.builtin.include_tasks:
-            file: "{{ item }}"
-            apply: {when: false, tags: never}
-          loop: "{{ bcd_run.files }}"
 
         - name: Take the lease of each pool
           bettercompute.bcd._maintenance_step:
@@ -57,6 +42,17 @@
           delegate_to: "{{ item }}"
           delegate_facts: true
           loop: "{{ bcd_run.anchors }}"
+
+        - name: End the planning
+          ansible.builtin.meta: end_play
+          when: bcd_run.is_planned
+
+        # Ansible ends the run at a task that it cannot load, which must not happen after a drain.
+        - name: Load your task files without running them
+          ansible.builtin.include_tasks:
+            file: "{{ item }}"
+            apply: {when: false, tags: never}
+          loop: "{{ bcd_run.files }}"
 
     - name: End the planning of a playbook without a section
       ansible.builtin.meta: end_play
@@ -84,17 +80,13 @@
   serial: "{{ lookup('bettercompute.bcd._run', 'serial') }}"
   any_errors_fatal: false # overrides ansible.cfg: one host's failure must not stop other pools
   tasks:
-    - name: Skip the remaining waves if every pool has stopped
-      ansible.builtin.meta: end_play
-      when: lookup('bettercompute.bcd._run', 'is_over')
-
-    - name: Skip the hosts of a pool that has stopped
-      ansible.builtin.meta: end_host
-      when: not lookup('bettercompute.bcd._run', 'has_work')
-
     - name: Take the host through its turn
       ansible.builtin.import_tasks:
         file: ../tasks/turn.yml
+
+    - name: Skip the remaining waves
+      ansible.builtin.meta: end_play
+      when: lookup('bettercompute.bcd._run', 'is_abandoned')
 
 - name: Report the results
   hosts: "{{ lookup('bettercompute.bcd._run', 'last_hosts') }}"
@@ -102,13 +94,17 @@
   strategy: ansible.builtin.linear
   any_errors_fatal: false
   tasks:
-    - name: Collect the results
+    - name: Report the results
       run_once: true # noqa: run-once[task] The play is linear.
       bettercompute.bcd._maintenance_step:
         step: summarize
       register: bcd_run
 
     - name: End the run
+      ansible.builtin.meta: end_play
+      when: bcd_run.is_closed
+
+    - name: Clean up and fail first
       block:
         - name: Remove the marks and pauses of unchanged hosts
           run_once: true # noqa: run-once[task] The play is linear.

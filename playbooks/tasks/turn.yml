@@ -10,11 +10,13 @@
     step: turn
     error: "{{ bcd_task_error | default({}) }}"
   register: bcd_step
+  when: lookup('bettercompute.bcd._run', 'has_work')
 
 - name: End the host's turn
   ansible.builtin.meta: end_host
-  when: not lookup('bettercompute.bcd._run', 'has_work')
+  when: not (lookup('bettercompute.bcd._run', 'has_work') or lookup('bettercompute.bcd._run', 'is_abandoned'))
 
 - name: Continue the turn
   ansible.builtin.include_tasks:
     file: turn_break.yml
+  when: lookup('bettercompute.bcd._run', 'has_work')

@@ -245,7 +245,11 @@ bcd_awx_levels:
            'playbook': bcd_awx_path ~ 'patch.yml', 'job_slice_count': 1, 'become_enabled': true,
            'ask_limit_on_launch': false, 'ask_job_type_on_launch': true, 'ask_diff_mode_on_launch': true}) }}
       credentials: "{{ bcd_awx_attached_for_root }}"
-      survey: ["{{ bcd_awx_question_hosts }}", "{{ bcd_awx_question_unavailable }}", "{{ bcd_awx_question_since }}"]
+      survey:
+        - "{{ bcd_awx_question_hosts }}"
+        - "{{ bcd_awx_question_unavailable | combine({'variable': 'bcd_patch_max_unavailable'}) }}"
+        - "{{ bcd_awx_question_since }}"
+        - "{{ bcd_awx_question_unavailable | combine(bcd_awx_only_for_programs) }}"
 
     - id: template:rollout
       kind: job_templates

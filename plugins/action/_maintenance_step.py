@@ -27,10 +27,10 @@ from ..plugin_utils.maintenance.model.options import Options, Section
 from ..plugin_utils.maintenance.model.parse_facts import parse_facts, published_facts
 from ..plugin_utils.maintenance.model.results import problem_of
 from ..plugin_utils.maintenance.remote.host import RemoteHost, client_selection, readiness_timeouts
-from ..plugin_utils.maintenance.report.lines import NEEDS_SPEC
+from ..plugin_utils.maintenance.report.lines import NEEDS_SPEC, Paragraph, for_people, for_programs
 from ..plugin_utils.maintenance.report.next_steps import NextSteps
 from ..plugin_utils.maintenance.report.preview import describe_abort
-from ..plugin_utils.maintenance.report.summary import host_errors, summary_lines
+from ..plugin_utils.maintenance.report.summary import host_errors, summarize
 from ..plugin_utils.maintenance.run.assessment import (
     Identity,
     assess_host,
@@ -60,17 +60,18 @@ from ..plugin_utils.maintenance.variables.options import (
     read_reboot_section,
     read_rollout_section,
 )
+from ..plugin_utils.next_command import adapt_texts
 from ..plugin_utils.node_spec.source import pin_node_spec
 from ..plugin_utils.roles.failure import wants_brief_failure
-from ..plugin_utils.roles.maintenance_settings import SHARED, ChangeOptions, Playbook, VerificationOptions
+from ..plugin_utils.roles.maintenance_settings import BY_OPTION, ChangeOptions, Playbook, VerificationOptions
 from ..plugin_utils.roles.names import check_names, check_patch_names
 from ..plugin_utils.roles.options import ONLY, read_known_units, read_section_options
 from ..plugin_utils.roles.tags import selection
 from ..plugin_utils.templates import as_data, defuse_templates
-from ..plugin_utils.terminal.plain_lines import SHOWN_ABOVE, show
+from ..plugin_utils.terminal.plain_lines import show
 from ..plugin_utils.transport.action import PROGRAM_PASS, skipped
 from ..plugin_utils.transport.request import Call
-from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
+from ..plugin_utils.variables import UNSET, InvalidVariable, Variables, is_empty
 from . import _section
 
 Result = dict[str, Any]
@@ -203,7 +204,7 @@ class ActionModule(_section.ActionModule):
         try:
             if self.typed_playbook == PATCH:
                 check_patch_names(self.variables)
-            for warning in check_names(self.variables, self._task.check_mode, self.playbook):
+            for warning in check_names(self.variables, self._task.check_mode, self.typed_playbook):
                 Display().warning(warning)
             options = self._read_settings()
             labels = "bcd_pool" in host_vars and needs_discovery(self.variables)
@@ -250,37 +251,16 @@ class ActionModule(_section.ActionModule):
             return entry._replace(preview=entry.preview._replace(notes={NEEDS_SPEC: warning}))
         return entry
 
-    def _step_others(self) -> Result:
-        """Return the hosts outside the run that count towards the budget of a pool with work to do."""
-        values = self.variables.values
-        inside = set(values["ansible_play_hosts_all"])
-        named = set(self.args["named"])
-        unnamed = set(values["groups"]["all"]) - named - inside
-        self.ledger.write("scope", "", {"limited": sorted(named - inside), "unnamed": sorted(unnamed)})
-        entries = [self.ledger.entry(host) for host in values["ansible_play_hosts"]]
-        wanted = {entry.member.pool for entry in entries if entry.member.has_work or entry.earlier.is_marked}
-        wanted |= {entry.member.pool for entry in entries if entry.member.is_skipped_unreachable}  # for their notes
-        if not wanted:
-            return {"hosts": []}
-        peers = {entry.member.pool: entry.member.host for entry in reversed(entries)}
-        hosts = []
-        for host in values["groups"]["all"]:
-            if host in inside:
-                continue
-            pool = str(values["hostvars"][host].get("bcd_pool") or "")
-            if pool in wanted and (pool or host in named):
-                self.ledger.write("peer", host, peers[pool])
-                hosts.append(host)
-        return {"hosts": hosts}
-
     def _step_probe(self) -> Result:
         """Probe a host outside the run, with the options of one in its pool and its own budget."""
         peer = self.ledger.read("peer", self.host)
+        if peer is None:  # it has been assessed
+            return {}
         peer_entry = self.ledger.entry(peer)
         may_be_canary = peer_entry.request.has_patch
-        of_peer = Options(self.playbook, peer_entry.options)
+        of_peer = Options(self.playbook, peer_entry.options, is_patch=self.typed_playbook == PATCH)
         budget = self._budget_outside_run(peer, of_peer)
-        options = Options(self.playbook, {**of_peer.subset(*PEER_OPTIONS), "max_unavailable": budget})
+        options = replace(of_peer, given={**of_peer.subset(*PEER_OPTIONS), "max_unavailable": budget})
         facts = parse_facts(first_probe(self.remote, waits=not self._is_dry(options), health=may_be_canary))
         identity = Identity.from_vars(self.host, self.variables.values["hostvars"][self.host], is_target=False)
         self.ledger.write("entry", self.host, passive_entry(identity, facts, options))
@@ -290,10 +270,10 @@ class ActionModule(_section.ActionModule):
         """Return the host's max_unavailable. It cannot see a play's variable, so the peer's is its default."""
         hostvars = self.variables.values["hostvars"]
         own = hostvars[self.host]
-        name = of_peer.variable("max_unavailable")
-        default = 1 if self.playbook == REBOOT and name in hostvars[peer] else of_peer.pool.max_unavailable
-        if name not in own:
-            name = f"{SHARED}max_unavailable"
+        *own_names, shared_name = BY_OPTION["max_unavailable"].names(self.typed_playbook)
+        is_per_host = self.playbook == REBOOT and any(name in hostvars[peer] for name in own_names)
+        default = 1 if is_per_host else of_peer.pool.max_unavailable
+        name = next((name for name in own_names if not is_empty(own.get(name))), shared_name)
         limit = own.get(name, default)
         try:
             parse_limit(limit, f"{name} of {self.host}")
@@ -305,7 +285,7 @@ class ActionModule(_section.ActionModule):
         """Plan the run and print its preview, or fail it if a precheck failed."""
         values = self.variables.values
         in_play = list(values["ansible_play_hosts"])
-        entries = [self.ledger.entry(host) for host in (*in_play, *self.args["others"])]
+        entries = [self.ledger.entry(host) for host in (*in_play, *self.ledger.read("others"))]
         entries += map(self._lost_entry, sorted({*values["ansible_play_hosts_all"]} - {*in_play}))
         scope = Scope(**self.ledger.read("scope", ""))
         planned = plan_run(
@@ -321,16 +301,19 @@ class ActionModule(_section.ActionModule):
         lines = defuse_templates(planned.preview.lines)
         return {
             "lines": lines,
-            **show(self._task, lines, planned.preview.printed),
+            **show(self._task, lines, planned.preview.first),
             "anchors": planned.hosts_to_prepare,
             "outside": [host for marks in planned.marks.values() for host in marks.outside],
             "files": plan.files,
+            "is_planned": not (planned.hosts_to_prepare and (plan.files or self.playbook == ROLLOUT)),
         }
 
-    def _refuse(self, lines: list[str]) -> Result:
+    def _refuse(self, problems: list[Paragraph]) -> Result:
         if wants_brief_failure():
-            return {**show(self._task, SHOWN_ABOVE, lines), "failed": True}
-        return {"failed": True, "msg": defuse_templates(" ".join(lines))}
+            first = next(problem for problem in problems if problem.text)
+            cause = first._replace(text=first.text.partition("\n")[0]).line
+            return {**show(self._task, defuse_templates(cause), for_people(problems)), "failed": True}
+        return {"failed": True, "msg": defuse_templates(" ".join(for_programs(problems)))}
 
     def _lost_entry(self, host: str) -> Entry:
         """Return the entry of a host that an earlier play lost."""
@@ -393,27 +376,40 @@ class ActionModule(_section.ActionModule):
 
     def _step_visit(self) -> Result:
         """Probe a changed host of the pool."""
-        visit_host(self.ledger, self.remote, self.ledger.entry(self.host), self.playbook)
+        entry = self.ledger.entry(self.host)
+        visit_host(
+            self.ledger,
+            self.remote,
+            entry,
+            Options(self.playbook, entry.options, is_patch=self.typed_playbook == PATCH),
+        )
         return {"changed": self.link.has_changed}
 
     # The end
 
     def _step_summarize(self) -> Result:
-        """Return the summary and publish the statistics."""
+        """Return the summary and the statistics. Close the run unless a host has yet to fail or be cleaned up."""
         values = self.variables.values
         tally = self.ledger.tally()
         selects_units = self.playbook == ROLLOUT and bool(values.get(ONLY) or selection(values).skipped)
-        next_steps = NextSteps(tally, typed_words(sys.argv, values), selects_units=selects_units)
-        lines = summary_lines(tally) + next_steps.lines()
-        errors = host_errors(tally, values.get("ansible_limit") or "", is_brief=wants_brief_failure())
+        now = self.remote.clock()
+        next_steps = NextSteps(tally, typed_words(sys.argv, values), selects_units=selects_units, now=int(now))
+        summary = [*summarize(tally), *map(Paragraph, next_steps.lines())]
+        self.ledger.write("printed", "", [*self.ledger.read("preview"), *for_people(summary)])
+        errors = host_errors(tally, is_brief=wants_brief_failure())
         marked = hosts_to_unmark(self.ledger, tally)
         paused = left_paused(self.ledger, tally.plan)
-        witnesses = note_outcomes(self.ledger, tally, self.remote.clock())
+        witnesses = note_outcomes(self.ledger, tally, now)
         self.ledger.write("leftovers", "", {"marks": marked, "pauses": paused, "notes": witnesses})
-        data = {f"bcd_{self.typed_playbook}": defuse_templates(tally.statistics())}
+        lines = defuse_templates(for_programs(summary))
+        unmark = list(dict.fromkeys([*witnesses, *marked, *paused]))
+        is_closed = not unmark and (not errors or self._task.check_mode)
+        data = {f"bcd_{self.typed_playbook}": defuse_templates(adapt_texts(tally.statistics()))}
         return {
-            "lines": defuse_templates(lines),
-            "unmark": defuse_templates(list(dict.fromkeys([*witnesses, *marked, *paused]))),
+            **(self._close(lines) if is_closed else {"msg": lines}),
+            "is_closed": is_closed,
+            "lines": lines,
+            "unmark": defuse_templates(unmark),
             "errors": defuse_templates(errors),
             "ansible_stats": {"data": data, "per_host": False, "aggregate": False},
         }
@@ -430,12 +426,15 @@ class ActionModule(_section.ActionModule):
         if self.host not in leftovers["pauses"]:
             return {}
         if problem := problem_of(self.remote.restore_clients(self.ledger.read("paused", self.host), is_in_turn=False)):
-            return {"failed": True, "msg": defuse_templates(f"Cannot restore {self.host}'s GPU clients: {problem}")}
+            return {"failed": True, "msg": defuse_templates(f"Cannot start {self.host}'s paused workloads: {problem}")}
         return {"changed": self.link.has_changed}
 
     def _step_close(self) -> Result:
+        return self._close(self.args["lines"])
+
+    def _close(self, lines: list[str]) -> Result:
         """Print the summary, and give up the leases."""
-        shown = show(self._task, self.args["lines"], self.args["lines"])
+        shown = show(self._task, lines, self.ledger.read("printed"))
         dismiss_keepers(self.ledger)
         self.ledger.clear()
         return shown

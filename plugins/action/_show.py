@@ -6,13 +6,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from textwrap import shorten
 from typing import Any
 
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils.roles.failure import wants_brief_failure
-from ..plugin_utils.terminal.plain_lines import SHOWN_ABOVE, of_host, show
+from ..plugin_utils.terminal.plain_lines import of_host, show
 
+MAX_BRIEF = 240  # characters of an error that the playbook has printed in full
 NOT_REPEATED = ("warnings", "deprecations", "exception", "failed_when_result")  # Ansible would act on them again
 
 
@@ -26,7 +28,7 @@ class ActionModule(ActionBase):
         args = self._task.args
         result = {key: value for key, value in args.get("result", {}).items() if key not in NOT_REPEATED}
         if args.get("error") and wants_brief_failure():
-            return {"failed": True, "msg": SHOWN_ABOVE}
+            return {"failed": True, "msg": shorten(args["error"], MAX_BRIEF, placeholder=" ... (see above)")}
         if args.get("error"):
             return {**result, "failed": True, "msg": args["error"]}
         if "msg" not in args:

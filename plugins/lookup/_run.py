@@ -15,10 +15,15 @@ options:
   _terms:
     description:
       - V(wave_hosts) and V(last_hosts) return the hosts of a play, and V(serial) and V(strategy) those keywords.
-      - V(has_work) returns whether the current host's turn goes on, and V(is_over) whether no turn does.
+      - V(other_hosts) returns the hosts outside the run that have to be probed.
+      - V(has_work) returns whether the current host's turn goes on, and V(is_abandoned) whether a stop has ended all.
     type: str
-    choices: [wave_hosts, last_hosts, serial, strategy, has_work, is_over]
+    choices: [wave_hosts, last_hosts, serial, strategy, other_hosts, has_work, is_abandoned]
     required: true
+  named:
+    description: The hosts that C(bcd_hosts) names, for V(other_hosts).
+    type: list
+    elements: str
 author:
   - bettercompute (@bettercompute)
 """
@@ -43,7 +48,14 @@ from typing import Any
 from ansible.plugins.lookup import LookupBase
 
 from ..plugin_utils.maintenance.run.ledger import Ledger
-from ..plugin_utils.maintenance.run.plays import batch_sizes, has_work, is_over, last_hosts, wave_hosts
+from ..plugin_utils.maintenance.run.plays import (
+    batch_sizes,
+    choose_other_hosts,
+    has_work,
+    is_abandoned,
+    last_hosts,
+    wave_hosts,
+)
 
 NO_HOSTS = ["!all"]  # Ansible refuses an empty list, and warns of a name that it does not know
 
@@ -63,6 +75,7 @@ class LookupModule(LookupBase):
             "serial": lambda: batch_sizes(ledger),
             "strategy": lambda: "linear" if ledger.plan().is_lockstep else "host_pinned",
             "has_work": lambda: has_work(ledger, variables["inventory_hostname"]),
-            "is_over": lambda: is_over(ledger),
+            "is_abandoned": lambda: is_abandoned(ledger),
+            "other_hosts": lambda: choose_other_hosts(ledger, variables, kwargs["named"]),
         }
         return [answers[terms[0]]()]  # type: ignore[no-untyped-call]

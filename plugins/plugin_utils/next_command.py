@@ -42,6 +42,7 @@ SHOWN_KEYS = ("msg", "warnings", "lines", "errors")
 MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|patch|reboot|reset|maintenance)_(\w+)")
 HOSTS_COMMAND = re.compile(re.escape(COMMAND) + r"(\w+)((?: -e (?:'[^']*'|[\w@%+=:,./-]*[\w%=]))*)")
 NAMES_WORKLOADS = re.compile(r"bcd_[a-z]+_(pause_services|pause_containers|servers|jobs)=")
+WHERE_TO_SET = "in its survey, or else in the inventory for that one job"  # a template refuses other variables
 ADVISED_LIMIT = re.compile(r"\b(Add|with) --limit")
 ADVISED_SETTINGS = re.compile(r"(?<!\S)-e '?bcd_\S+(?: -e '?bcd_\S+)*")
 
@@ -118,7 +119,7 @@ def adapt_advice(text: str) -> str:
     def name_variables(match: re.Match[str]) -> str:
         settings = match[0].removeprefix("-e ").split(" -e ")
         noun = "variable" if len(settings) == 1 else "variables"
-        return f"the {noun} {' and '.join(settings)}"
+        return f"the survey or inventory {noun} {' and '.join(settings)}"
 
     text = HOSTS_COMMAND.sub(lambda match: playbook_command(match[1], False, shlex.split(match[2])), text)
     return ADVISED_LIMIT.sub(r"\1 the limit", ADVISED_SETTINGS.sub(name_variables, text))
@@ -128,14 +129,15 @@ def adapt_result(result: dict[str, Any]) -> dict[str, Any]:
     """Return a task's result with `adapt_advice` applied to the texts that a job shows."""
     if not is_launched():
         return result
-    return {key: _adapt_texts(value) if key in SHOWN_KEYS else value for key, value in result.items()}
+    return {key: adapt_texts(value) if key in SHOWN_KEYS else value for key, value in result.items()}
 
 
-def _adapt_texts(value: Any) -> Any:
+def adapt_texts(value: Any) -> Any:
+    """Apply `adapt_advice` to every text in a JSON value."""
     if isinstance(value, dict):
-        return {key: _adapt_texts(item) for key, item in value.items()}
+        return {key: adapt_texts(item) for key, item in value.items()}
     if isinstance(value, list):
-        return list(map(_adapt_texts, value))
+        return list(map(adapt_texts, value))
     return as_data(adapt_advice(value)) if isinstance(value, str) else value
 
 
@@ -167,17 +169,16 @@ def _with_playbook(typed: list[Argument], playbook: str, more: list[Argument], s
 
 
 def _settings_for(playbook: str, variables: Mapping[str, Any], shared: Collection[str]) -> dict[str, Any]:
-    prefix = "reboot" if playbook == "patch" else playbook
     kept = {}
     for name, value in variables.items():
         match = MAINTENANCE_SETTING.fullmatch(name)
         if match is None or match[1] == playbook:
             kept[name] = value
         elif match[1] == "maintenance":
-            if prefix in ALL and match[2] != "dry_run":
+            if playbook in (*ALL, "patch") and match[2] != "dry_run":
                 kept[name] = value
         elif match[2] in shared:
-            kept[f"bcd_{prefix}_{match[2]}"] = value
+            kept[f"bcd_{playbook}_{match[2]}"] = value
     return kept
 
 
@@ -217,7 +218,10 @@ def _build(typed: list[Argument], more: list[Argument]) -> str:
 
 
 def _described(command: str, more: list[Argument]) -> str:
-    return f"{command}, adding {describe_arguments(_words(more))}" if more else command
+    if not more:
+        return command
+    described = f"{command}, adding {describe_arguments(_words(more))}"
+    return f"{described} {WHERE_TO_SET}" if is_launched() and _values_of(more, "-e") else described
 
 
 def _additions(settings: Sequence[str], limit: Sequence[str] = ()) -> list[Argument]:

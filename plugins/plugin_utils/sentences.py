@@ -5,7 +5,24 @@
 
 from __future__ import annotations
 
+from ..module_utils.errors import join_texts
+
 
 def sentences(*messages: object) -> str:
     """Join the messages that are not empty. Add the full stop that those of Ansible or of older hosts may lack."""
-    return " ".join(text if text.endswith((".", "?", "!")) else f"{text}." for text in map(str, messages) if text)
+    return join_texts(*(_with_full_stop(str(message).rstrip()) for message in messages))
+
+
+def _with_full_stop(text: str) -> str:
+    ends_in_output = text.rpartition("\n")[2].startswith(" ")
+    return text if not text or ends_in_output or text.endswith((".", "?", "!")) else f"{text}."
+
+
+def one_line(text: str) -> str:
+    """Return a text of several lines as a program gets it."""
+    return " ".join(line.strip() for line in text.splitlines())
+
+
+def join_lines(*texts: str) -> str:
+    """Join the distinct texts that are not empty, each on a line of its own."""
+    return "\n".join(dict.fromkeys(filter(None, texts)))

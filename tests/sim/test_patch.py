@@ -58,7 +58,7 @@ def test_a_failed_upgrade_stops_the_pool_and_the_same_command_finishes_once(tmp_
     hosts = outdated_fleet(tmp_path, "a", "b")
     installation = {"program": "apt-get", "arguments": "--force-confold dist-upgrade"}
     hosts.host("a").fault({**installation, "do": "fail", "rc": 100, "err": "E: Failed to fetch"})
-    assert "Cannot update the system: Cannot install the updates: " in patch(hosts, rc=2)
+    assert "Cannot install the updates: " in patch(hosts, rc=2)
     assert [reboots(hosts.host(name)) for name in "ab"] == [0, 0]
 
     hosts.host("a").fault()

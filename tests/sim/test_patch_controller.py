@@ -30,6 +30,6 @@ def test_the_controller_begins_when_the_other_pool_has_ended(tmp_path):
     played = hosts.play("patch")
 
     assert played.rc == 0, played.out
-    assert played.out.index("b-01: Back in service") < played.out.index("a-01: Wave 1")
+    assert played.out.index("b-01: Back in service") < played.out.index("a-01: Updating")
     assert "Next: reboot a-01 yourself, then run" in played.out
     assert reboots(controller) == 0

@@ -202,23 +202,19 @@ class TestARunInWhichHostsFail:
         assert reboots(hosts, "misbooting", "after-misbooting") == [1, 0]
         assert end(played)["failed"]["misbooting-01"].startswith("The host rebooted, but still needs a reboot: cpu: ")
         assert end(played)["left_out"]["after-misbooting-01"].startswith(
-            "The maintenance of pool misbooting stopped at misbooting-01: The host rebooted, but"
+            "misbooting-01 stopped the pool: The host rebooted, but"
         )
-        assert failed(played)["misbooting-01"].endswith(
-            ". Not rebooted in pool misbooting (1): after-misbooting-01. Fix the host and run the playbook again, or "
-            "exclude this host with --limit '!misbooting-01' -e bcd_reboot_ignore_failed=misbooting-01 "
-            "and raise bcd_reboot_max_unavailable by one."
-        )
+        assert failed(played)["misbooting-01"] == f"misbooting-01: {end(played)['failed']['misbooting-01']}"
 
     def test_a_host_that_does_not_return_with_a_new_boot_id_stops_its_pool(self, hosts, played):
-        assert "Not rebooted in pool stuck (1): after-stuck-01" in failed(played)["stuck-01"]
+        assert end(played)["reasons"]["after-stuck-01"] == "PoolStopped"
         assert reboots(hosts, "after-stuck") == [0]
 
     def test_an_unreachable_host_counts_against_the_budget_and_is_named(self, hosts, played):
         assert failed(played)["gone-01"].startswith("gone-01: Cannot probe the host: ")
         assert end(played)["left_out"]["after-gone-01"] == (
             "The disruption budget of pool gone (1 host) is used up by gone-01 (cannot be probed). "
-            "Bring it back, or raise bcd_reboot_max_unavailable."
+            "Bring it back, or set bcd_reboot_max_unavailable: 2 for the pool."
         )
         assert reboots(hosts, "after-gone") == [0]
 
@@ -282,7 +278,7 @@ def test_the_budget_of_a_limited_dry_run_covers_the_whole_pool(make: Maker) -> N
     assert played.rc == 0, played.out
     assert end(played)["left_out"] == {
         "one-01": "The disruption budget of pool a (2 hosts) is used up by gone-01 (cannot be probed), "
-        "closing-01 (shutting down). Bring them back, or raise bcd_reboot_max_unavailable."
+        "closing-01 (shutting down). Bring them back, or set bcd_reboot_max_unavailable: 3 for the pool."
     }
     assert end(played)["waves"] == [["other-01"]]
     assert reboots(hosts, "one", "other") == [0, 0]

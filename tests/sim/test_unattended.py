@@ -22,7 +22,7 @@ from tests.sim.driver_rollout import MACHINE
 from tests.sim.few_hosts import build
 from tests.sim.marks import in_namespace
 from tests.sim.test_patch import NEW, OUTDATED
-from tests.unattended import project_files
+from tests.unattended import as_in_1_4_0, project_files
 
 pytestmark = [pytest.mark.newest_core, in_namespace]
 
@@ -52,7 +52,8 @@ def text_of(played, rc=0):
 def run_job(hosts, variables, is_open, playbook="patch.yml"):
     """Sync the inventory and run the project's playbook as AWX does, which passes the inventory as a script."""
     project, job = hosts.scratch, hosts.scratch / "job"
-    save(project, project_files(is_open))
+    files = project_files(is_open)
+    save(project, {path: as_in_1_4_0(text) for path, text in files.items()} if playbook == "reboot.yml" else files)
     sync = [sys.executable, "-m", "ansible", "inventory", "-i", hosts.inventory, "--list", "--export"]
     environment = controller.environment(str(project))
     exported = subprocess.run(sync, env=environment, input="", capture_output=True, text=True, check=True).stdout

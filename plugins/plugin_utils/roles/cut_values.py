@@ -51,7 +51,7 @@ def _own_prefixes(task: Path) -> tuple[str, ...]:
 def _describe(name: str, kept: str, whole: str) -> str:
     if not printable_variables({name: whole}):
         return f"Ansible cut {name} at a space. Quote its value: -e '{name}=\"...\"'"
-    if name == "bcd_reboot_request":  # it may have no space, even in quotes
+    if name in ("bcd_reboot_request", "bcd_patch_request"):  # it may have no space, even in quotes
         whole = "-".join(whole.split())
     if " " in whole:
         whole = json.dumps(whole, ensure_ascii=False)

@@ -16,13 +16,16 @@ from typing import Any
 from ansible import constants
 from ansible.utils.display import Display
 
+from ..command_line import is_launched
+
 FOLDED = "The host did not converge. The task 'Fail the host' gives the reason, and -v the whole result."
 NOTICES = ("warnings", "deprecations")
 
 
 def wants_brief_failure() -> bool:
     """Return whether a person reads the output and has not asked for details. A program gets the whole result."""
-    return constants.DEFAULT_STDOUT_CALLBACK.rpartition(".")[2] == "default" and not Display().verbosity
+    is_default = constants.DEFAULT_STDOUT_CALLBACK.rpartition(".")[2] == "default"
+    return is_default and not (Display().verbosity or is_launched())
 
 
 def fold_failure(result: Mapping[str, Any]) -> dict[str, Any]:

@@ -3,14 +3,16 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The one declaration of the options of rollout, reboot and reset, from which all their variables follow.
 
-An option of several playbooks is bcd_maintenance_<option>, which bcd_<playbook>_<option> overrides. The declaration is
-here because every role checks the names of variables.
+An option of several playbooks is bcd_maintenance_<option>, which bcd_<playbook>_<option> overrides. patch has every
+option of reboot, and bcd_patch_<option> overrides both. The declaration is here because every role checks the names.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any, Generic, Literal, TypeVar
+
+from ...module_utils.formats.playbook_commands import variable_name
 
 Playbook = Literal["rollout", "reboot", "reset"]
 Kind = Literal[
@@ -65,7 +67,16 @@ class Setting(Generic[Value]):
 
     def own_name(self, playbook: str) -> str:
         """Return the variable for one playbook."""
-        return self.variable or f"bcd_{playbook}_{self.option}"
+        if self.variable and playbook != "patch":
+            return self.variable
+        return variable_name(playbook, self.option)
+
+    def names(self, playbook: str) -> list[str]:
+        """Return the variables that a playbook reads, the decisive one first."""
+        owners = ["patch", "reboot"] if playbook == "patch" and "reboot" in self.playbooks else [playbook]
+        if owners[-1] not in self.playbooks:
+            return []
+        return list(filter(None, (*map(self.own_name, owners), self.shared_name)))
 
 
 class Group:
@@ -158,7 +169,6 @@ class PatchOptions(Group):
     update_driver = Setting("flag", "reboot", default=False)
     ignore_failed: Setting[Names] = Setting("patterns", "reboot", default=())
     overdue_days: Setting[int | None] = Setting("days", "reboot", default=None)  # 0 for never
-    # The playbook patch has these, and all options of reboot under their names.
     every = Setting("period", "patch", default="")
     since = Setting("moment", "patch", default=0)
     exclude: Setting[Names] = Setting("packages", "patch", default=())
@@ -193,4 +203,5 @@ class VerificationOptions(Group):
 
 SETTINGS = tuple(it for group in Group.__subclasses__() for it in vars(group).values() if isinstance(it, Setting))
 SHARED_NAMES = frozenset(setting.shared_name for setting in SETTINGS) - {""}
-OWN_NAMES = frozenset(setting.own_name(playbook) for setting in SETTINGS for playbook in setting.playbooks)
+OWN_NAMES = frozenset(name for it in SETTINGS for playbook in (*ALL, "patch") for name in it.names(playbook)[:1])
+BY_OPTION = {setting.option: setting for setting in SETTINGS}

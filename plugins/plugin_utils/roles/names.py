@@ -12,7 +12,7 @@ from functools import cache
 from pathlib import Path
 
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
-from .maintenance_settings import ALL, OWN_NAMES, SHARED, SHARED_NAMES
+from .maintenance_settings import ALL, BY_OPTION, OWN_NAMES, SETTINGS, SHARED, SHARED_NAMES
 
 COLLECTION = Path(__file__).parents[3]
 # The variables that a user sets, by prefix. A test compares them with the manual of each release.
@@ -61,6 +61,7 @@ MISSING_DRY_RUNS = tuple(name for name in (f"{prefix}_dry_run" for prefix in INP
 DRY_RUN_SYNONYM = r"(?:check|noop|plan|pretend|preview|simulate|test|whatif)(?:mode|only|run)?"
 SITE_FLAGS = re.compile(r"bcd_(check|plan|simulate|test\w*)")  # as likely to switch a site's own tasks on
 PATCH_PREFIX = "bcd_patch_"
+ONLY_OF_PATCH = [setting.own_name("patch") for setting in SETTINGS if setting.playbooks == ("patch",)]
 TARGET = "bcd_converge_target"
 NODE_SPECS = ("bcd_node_spec_dir", "bcd_node_spec_file", "bcd_node_spec_complete")
 TRUE = ("true", "yes", "on", "1", "y", "t")
@@ -71,7 +72,7 @@ def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[
     """Return warnings about misspelt variables, in the same words for every host and task.
 
     Raise InvalidVariable if one seems to ask for a dry run, but the run would change the host. `playbook` is rollout,
-    reboot or reset, which have a variable for a dry run, and otherwise empty.
+    patch, reboot or reset, which have a variable for a dry run, and otherwise empty.
     """
     warnings = []
     for name in sorted(name for name in map(str, variables.values) if OURS.match(name) or "dry" in name.lower()):
@@ -87,21 +88,22 @@ def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[
 
 
 def check_patch_names(variables: Variables) -> None:
-    """Raise InvalidVariable for a setting that the playbook patch would ignore, such as bcd_patch_window."""
+    """Raise InvalidVariable for a setting that the playbook patch would ignore, such as bcd_patch_windows."""
     own = [known for known in OWN_NAMES if known.startswith(PATCH_PREFIX)]
     for name in sorted(name for name in map(str, variables.values) if OURS.match(name) and name not in KNOWN):
         if is_empty(variables.values[name]) or _is_in_use(variables, name):
             continue
-        if name.startswith(PATCH_PREFIX) or _is_typo(name, own):
-            of_reboot = SETTABLE & {name.replace(PATCH_PREFIX, "bcd_reboot_"), name.replace("bcd_", "bcd_reboot_")}
-            meant = of_reboot or get_close_matches(name, own, 1, 0.8) or own
-            raise _unknown_setting(name, sorted(meant))
+        if name.startswith(PATCH_PREFIX) or _is_typo(name, ONLY_OF_PATCH):
+            like_reboot = name.replace(PATCH_PREFIX, "bcd_reboot_")
+            meant = [it.own_name("patch") for it in SETTINGS if like_reboot in it.names("patch")]
+            raise _unknown_setting(name, meant or get_close_matches(name, own, 1, 0.8) or ONLY_OF_PATCH)
 
 
 def _asks_for_dry_run(variables: Variables, name: str, playbook: str) -> bool:
     if isinstance(variables.values[name], Mapping) or not _resembles_dry_run(name, playbook):
         return False
-    if not OURS.match(name) and f"bcd_{playbook}_dry_run" in variables.values:  # the site's own, which may feed ours
+    has_own_switch = any(switch in variables.values for switch in _dry_run_names(playbook)[:-1])
+    if has_own_switch and not OURS.match(name):  # the site's own, which may feed ours
         return False
     try:
         value = variables.get(name)
@@ -112,15 +114,19 @@ def _asks_for_dry_run(variables: Variables, name: str, playbook: str) -> bool:
     return not (value is UNSET or is_empty(value) or str(value).lower() in FALSE)
 
 
+def _dry_run_names(playbook: str) -> list[str]:
+    return BY_OPTION["dry_run"].names(playbook)
+
+
 def _resembles_dry_run(name: str, playbook: str) -> bool:
-    right = f"bcd_{playbook}_dry_run"
     letters = _letters(name)
     if name in KNOWN:  # an inventory may make every rollout dry, and still converge
-        return bool(playbook) and name.endswith("_dry_run") and name not in (right, f"{SHARED}dry_run")
+        return bool(playbook) and name.endswith("_dry_run") and name not in _dry_run_names(playbook)
     if playbook:
+        sequence = "reboot" if playbook == "patch" else playbook
         prefixes = "rollout|reboot|reset|maintenance|converge"
-        pattern = rf"{playbook}dryrun|bcd.*dryrun.*|bcd({prefixes})?(is)?(dry.*|{DRY_RUN_SYNONYM})"
-        return bool(re.fullmatch(pattern, letters)) or _is_typo(name, [right])
+        pattern = rf"{sequence}dryrun|bcd.*dryrun.*|bcd({prefixes})?(is)?(dry.*|{DRY_RUN_SYNONYM})"
+        return bool(re.fullmatch(pattern, letters)) or _is_typo(name, [f"bcd_{sequence}_dry_run"])
     if not OURS.match(name) or SITE_FLAGS.fullmatch(name):
         return False
     pattern = rf"bcd(converge|devices|enroll|uninstall)?(is)?(dry|dryrun(mode|only|enabled)?|{DRY_RUN_SYNONYM})"
@@ -148,7 +154,7 @@ def _require_dry_run(variables: Variables, name: str, is_dry: bool, playbook: st
         raise InvalidVariable(f"{problem} {override}")
     right = f"bcd_{playbook}_dry_run"
     problem = f"The {playbook} playbook ignores {name}."
-    decisive = right if right in variables.values else f"{SHARED}dry_run"
+    decisive = next((it for it in _dry_run_names(playbook) if it in variables.values), right)
     if is_dry or str(variables.get(decisive)).lower() in TRUE:
         return f"{problem} Did you mean {right}?"
     raise InvalidVariable(f"{problem} For a dry run, set {right}=true or use --check. {override}")

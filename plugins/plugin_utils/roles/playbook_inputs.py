@@ -75,11 +75,10 @@ def is_dry_run(playbook: str, values: Mapping[str, Any]) -> bool:
 
 
 def _maintenance_options(playbook: str, values: Mapping[str, Any]) -> set[str]:
-    owners = ("reboot", "patch") if playbook == "patch" else (playbook,)
     names = set()
     for setting in SETTINGS:
-        for owner in set(owners).intersection(setting.playbooks):
-            names.add(setting.own_name(owner))
-            if setting.shared_name and setting.own_name(owner) not in values:
-                names.add(setting.shared_name)
+        for name in setting.names(playbook):
+            names.add(name)
+            if name in values:  # which overrides the rest
+                break
     return names

@@ -16,8 +16,6 @@ from ..next_command import adapt_advice
 from .layout import wrap
 from .text import sanitize
 
-SHOWN_ABOVE = "The lines above have the reason."
-
 
 def is_for_people() -> bool:
     """Return whether the stdout callback is Ansible's default, or ansible-runner's wrapper of it."""

@@ -16,7 +16,9 @@ from tests.lab.server.workshop import kernels
 pytestmark = pytest.mark.matrix
 SECURE_BOOT = False
 
-PATCH = ["ansible-playbook", "-i", INVENTORY, "bettercompute.bcd.patch", "-e", "bcd_reboot_ready_timeout=5"]
+PATCH = ["ansible-playbook", "-i", INVENTORY, "bettercompute.bcd.patch", "-e", "bcd_patch_ready_timeout=5"]
+# A lost mount alone offers no way back, so the site's own check finds the fault.
+OWN_CHECK = ["-e", "bcd_patch_ignore_lost=mounts", "-e", "bcd_patch_verify_tasks=verify.yml"]
 MOUNT = """
 cat >/etc/systemd/system/san.service <<END
 [Service]
@@ -36,18 +38,19 @@ ADD_KERNEL = "cp /boot/vmlinuz-$(uname -r) /boot/vmlinuz-99.0-amd64; update-grub
 def failure(server, admin):
     server.run(MOUNT.format(bad=kernels()[1]))
     server.offer_newer_kernel()
-    return admin.run(PATCH)
+    (admin.folder / "verify.yml").write_text("- ansible.builtin.command: findmnt /data\n")
+    return admin.run([*PATCH, *OWN_CHECK])
 
 
-def test_the_failure_names_both_kernels(server, failure):
-    older, newer = kernels()
+def test_the_failure_names_the_new_kernel(server, failure):
+    newer = kernels()[1]
     assert server.kernel() == newer
     assert failure.rc != 0
-    assert f"from kernel {older} to kernel {newer}" in failure.text
+    assert f"If kernel {newer} is the cause" in failure.text
 
 
 def test_the_printed_way_back_ends_in_service(server, admin, failure):
-    [command] = re.findall(r"go\s+back\s+with\s+`(.+)`", failure.output)
+    [command] = re.findall(r"cause,\s+run\s+`(.+)`", failure.output)
     [pattern] = re.findall(r"'(\S+)' to bcd_patch_exclude", failure.text)
     server.reboot(command=command)
     inventory = yaml.safe_load((admin.folder / INVENTORY).read_text())

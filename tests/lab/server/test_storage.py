@@ -97,7 +97,7 @@ def test_the_vendors_update_repairs_it_but_a_mount_does_not_return(server, admin
     assert "lab_gpus" in server.modules()
     assert server.run("findmnt /data", check=False).returncode == 1
     assert run.rc != 0
-    assert "No longer mounted: /data. Check" in run.text
+    assert "/data is no longer mounted." in run.text
 
 
 def test_the_host_is_verified_once_it_has_the_mount(server, admin):

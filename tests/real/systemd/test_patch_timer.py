@@ -116,7 +116,7 @@ def test_the_timer_patches_each_host_once_in_the_month(host):
 def test_a_failed_urgent_patch_fails_the_service(host):
     host.run(f"echo bcd_patch_since: $(date --iso-8601=seconds) >{PROJECT}/group_vars/all/urgent.yml")
     host.write(f"{PROJECT}/tasks/patch.yml", "- ansible.builtin.command: /bin/false\n")
-    host.write(f"{PROJECT}/group_vars/all/tasks.yml", "bcd_reboot_patch_tasks: tasks/patch.yml\n")
+    host.write(f"{PROJECT}/group_vars/all/tasks.yml", "bcd_patch_tasks: tasks/patch.yml\n")
     result, journal = start(host)
     assert result == "exit-code"
     assert "Your patch tasks failed" in journal

@@ -21,7 +21,7 @@ def cordoned(host):
 
 
 def test_the_advice_patches_it_and_the_cordon_stays_theirs(host, site):
-    assert "bcd_reboot_skip_drained=false" in site.run("patch").summary
+    assert "bcd_patch_skip_drained=false" in site.run("patch").summary
 
     run = site.run("patch", skip_drained=False)
 

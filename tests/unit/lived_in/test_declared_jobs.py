@@ -122,7 +122,7 @@ def test_the_printed_line_lets_endless_pods_leave(host, site, keeps_drain):
 
     summary = run_job(bcd_maintenance_servers="*").summary
 
-    variables = yaml.safe_load(re.search("For a server, set (.*) in ", summary)[1])
+    variables = yaml.safe_load(re.search("If they are servers, set (.*) in ", summary)[1])
     assert variables == {
         "bcd_maintenance_servers": ["*", "default/share-manager-pvc-1", "default/virt-launcher-web-?????"]
     }

@@ -47,7 +47,7 @@ def test_a_server_that_fails_at_the_boot_stops_its_pool_in_every_run(host, monke
 
     for run in (patch(servers=["nginx"], hook=failing(host, NGINX)), patch()):
         assert "The service nginx.service has failed. Check journalctl -u nginx.service" in run.stats["failed"]["a"]
-        assert "ignore_lost=servers" in run.summary
+        assert "ignore_lost: [servers]" in run.summary
         assert "Did not come back" not in run.summary
     assert other.boots == boots
 
@@ -113,7 +113,7 @@ def test_a_labelled_container_without_a_restart_policy_needs_the_switch(host, re
 def test_one_override_accepts_a_container_that_crashes(host, reboot):
     database = host.run_container("database", "postgres", "", "", labels=LABEL)
     run = reboot(hook=after("reboot", lambda: setattr(database, "lifetime", 1)))
-    assert "ignore_lost=servers" in run.stats["failed"][NAME]
+    assert "ignore_lost: [servers]" in run.stats["failed"][NAME]
     assert "stable_time" not in run.stats["failed"][NAME]
 
     run = reboot(ignore_lost="servers")

@@ -34,7 +34,7 @@ def assert_patched(run):
 
 
 def printed_servers(run):
-    return json.loads(re.search(r"bcd_maintenance_servers: (\[.*?\])", run.stats["left_out"][NAME])[1])
+    return json.loads(re.search(r"bcd_patch_servers: (\[.*?\])", run.stats["left_out"][NAME])[1])
 
 
 @pytest.fixture
@@ -83,7 +83,7 @@ def test_a_server_that_stays_down_fails_its_host_until_it_runs(host, site, patch
 def test_the_loss_of_a_server_can_be_accepted(host, patch):
     start(host)
     run = patch(hook=after("reboot", lambda: end_process(host, PID)), **DECLARED)
-    assert "bcd_reboot_ignore_lost=guests" in run.stats["failed"][NAME]
+    assert "bcd_patch_ignore_lost: [guests]" in run.stats["failed"][NAME]
     assert_patched(patch(ignore_lost="guests", **DECLARED))
 
 

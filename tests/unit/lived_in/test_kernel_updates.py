@@ -363,5 +363,5 @@ def test_an_update_of_only_the_driver_is_no_complete_patch(host, admin, site):
     [message] = site.run("reboot", request="first", update_driver=True).stats["not_patched"].values()
 
     assert "openssl" in message
-    assert "bcd_reboot_update_system=true" in message
+    assert "run patch" in message
     assert site.run("reboot", request="second", update_driver=True, update_system=True).stats["not_patched"] == {}

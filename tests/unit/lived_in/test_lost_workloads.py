@@ -79,7 +79,7 @@ def test_a_broken_database_fails_the_host_until_that_is_accepted(host, site, pol
     job = patch(site, **SWITCH)
     failure = line(job(hook=after("reboot", spoil)), "Failed")
     assert failure.count(text) == 1
-    assert "set bcd_reboot_stable_time to 0" in failure
+    assert "-e bcd_reboot_stable_time=0" in failure
     assert_done(job(bcd_reboot_stable_time=0))
 
 
@@ -103,7 +103,7 @@ def test_what_was_broken_before_is_no_failure(host, site, fault):
 @pytest.mark.parametrize(
     ("start_period", "timeout", "text"),
     [
-        (0, 300, "raise bcd_rollout_ready_timeout"),
+        (0, 300, "set bcd_rollout_ready_timeout: 900"),
         (0, "20m", FINISHED),
         (900, 300, FINISHED),
     ],

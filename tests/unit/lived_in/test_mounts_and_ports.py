@@ -34,8 +34,8 @@ def reboot(site, effect=lambda: None, **given):
 @on("slurm")
 def test_a_node_stays_drained_until_its_port_is_back(host, site):
     run = reboot(site, partial(add_port, host, *PORT, state="INIT"))
-    assert "no longer active: mlx5_0/1 (0000:e1:00.0). Check" in run.stats["failed"][NAME]
-    assert "bcd_reboot_ignore_lost=rdma for" in run.summary
+    assert "no longer active: mlx5_0/1 (0000:e1:00.0)." in run.stats["failed"][NAME]
+    assert "bcd_reboot_ignore_lost: [rdma] for" in run.summary
     assert host.faults()
 
     add_port(host, *PORT)
@@ -49,7 +49,7 @@ def test_no_server_starts_on_an_empty_mount_point(host, site, fix):
     host.add_model_server()
     for _run in range(2):
         run = reboot(site, partial(host.unmount, "/data"), restart_workloads=True)
-        assert "No longer mounted: /data. Check" in run.stats["failed"][NAME]
+        assert "/data is no longer mounted." in run.stats["failed"][NAME]
         assert "ollama" not in host.pids
 
     if fix == "mount":
@@ -77,7 +77,7 @@ def test_only_the_containers_that_bind_a_lost_mount_stay_stopped(host, site, pat
     host.run_container("database", "postgres", "", "", binds=("/database", "/"))
     for _run in range(2):
         run = reboot(site, partial(host.unmount, "/data"), restart_workloads=True)
-        assert "Still stopped until a run finds /data mounted: container llm-serve-1, serv" in run.stats["failed"][NAME]
+        assert "Still stopped for lack of /data: container llm-serve-1, serv" in run.stats["failed"][NAME]
         assert "vllm" not in host.pids
         assert {"jupyter", "ffmpeg", "postgres"} <= host.pids.keys()
 
@@ -129,7 +129,7 @@ def test_other_maintenance_needs_the_mounts_too(host, site, work):
         xid(host, 0, 119)
         job = partial(site.run, "reset")
     run = job(hook=after("save_baseline", partial(host.unmount, "/data")), ready_timeout=10)
-    assert "No longer mounted: /data" in run.stats["failed"][NAME]
+    assert "/data is no longer mounted" in run.stats["failed"][NAME]
     assert not run.stats.get("rolled_back")
 
 
@@ -169,6 +169,6 @@ def test_a_baseline_of_release_1_4_is_verified(host, site):
 @on("docker")
 def test_the_timer_takes_the_advised_override_at_once(host, site):
     timer = partial(reboot, site, partial(host.unmount, "/data"), restart_workloads=True, unattended=True)
-    assert "ignore_lost=mounts for this host" in timer().summary
+    assert "ignore_lost: [mounts] for this host" in timer().summary
 
     assert_done(timer(ignore_lost=["mounts"]))

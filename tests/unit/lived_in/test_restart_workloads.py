@@ -72,7 +72,7 @@ def test_the_manuals_preview(site):
 
 
 def test_the_skipped_run_names_the_switch(site):
-    assert "bcd_maintenance_restart_workloads: true" in driver_change(site)().summary
+    assert driver_change(site)().advice[0] == {"bcd_rollout_restart_workloads": "true"}
 
 
 def test_without_the_switch_a_database_is_named_before_and_after(host, site, database):

@@ -153,7 +153,7 @@ def test_a_host_with_a_lost_unit_stays_out_until_that_is_accepted_or_restored(ho
     refuse_power_limits(host)
     run = JOBS["reboot"](site)
     assert run.has_failed
-    assert "bcd_reboot_ignore_lost=units" in run.summary
+    assert "bcd_reboot_ignore_lost: [units]" in run.summary
     if way == "accept":
         assert_done(site.run("reboot", ignore_lost="units"))
     else:

@@ -78,12 +78,12 @@ def play(pool, words, **more):
 
 
 def canary_and_summary(run):
-    return format_lines([*(line for line in run.said if line.startswith(NAME)), "...", *run.end["lines"]])
+    return "\n".join((format_lines(line for line in run.said if line.startswith(NAME)), "...", run.last_screen))
 
 
 def test_a_rollout_and_then_patch_day(pool):
     preview, rollout = commands(ROLLOUT, "ansible-playbook")
-    assert_shown("rollout-waves", format_lines(play(pool, preview).plan["lines"]))
+    assert_shown("rollout-waves", play(pool, preview).last_screen)
     run = play(pool, rollout)
     assert run.stats["changed"] == list(pool.hosts), run.printed
     assert_shown("rollout-good", canary_and_summary(run))
@@ -91,17 +91,17 @@ def test_a_rollout_and_then_patch_day(pool):
     preview, words = commands("patching: Preview and patch", "ansible-playbook")
     for host in pool.hosts.values():
         publish_updates(host, driver=False)
-    assert_shown("patch-preview", format_lines(play(pool, preview).plan["lines"]))
+    assert_shown("patch-preview", play(pool, preview).last_screen)
     run = play(pool, words)
     assert run.stats["rebooted"] == list(pool.hosts), run.printed
-    assert_shown("patch-day", format_lines(run.end["lines"]))
+    assert_shown("patch-day", run.last_screen)
 
 
 def test_a_bad_driver_stops_at_the_canary_and_converge_holds_it_back(pool):
     canary = pool.hosts[NAME]
     canary.machine.cards[0].cuda = f"46@{canary.next_version}"
     _preview, rollout = commands(ROLLOUT, "ansible-playbook")
-    assert_shown("rollout-stopped", format_lines(play(pool, rollout).end["lines"]))
+    assert_shown("rollout-stopped", play(pool, rollout).last_screen)
 
     pool.select("gpu-02")
     driver, *_others = pool.admin.converge(units_of("gpus.yml"))["units"]
@@ -116,14 +116,14 @@ def test_a_reboot_and_a_reset(pool):
     words = commands("maintenance: Reboot hosts", "ansible-playbook")[-1]
     run = play(pool, words)
     assert run.stats["rebooted"] == [NAME], run.printed
-    assert_shown("reboot-done", excerpt(format_lines(run.end["lines"]), "^Rebooted", "^Next"))
+    assert_shown("reboot-done", excerpt(run.last_screen, "^Rebooted", "^Next"))
 
     pool.select(NAME)
     sick_host.xid(pool.host, 0, 119)
     [words] = commands("maintenance: Reset GPUs", "ansible-playbook")
     run = play(pool, words)
     assert run.stats["reset"] == [NAME], run.printed
-    assert_shown("reset-done", excerpt(format_lines(run.end["lines"]), "^Reset", "^Next"))
+    assert_shown("reset-done", excerpt(run.last_screen, "^Reset", "^Next"))
 
 
 @on("slurm")
@@ -141,7 +141,7 @@ def test_gres_conf_waits_for_slurmctld(tmp_path):
 @on("docker")
 def test_a_model_server_skips_its_host(site):
     run = site.run("rollout", section=units_of("gpus.yml"))
-    assert_shown("rollout-skipped", excerpt(format_lines(run.end["lines"]), "^Skipped", "^Next"))
+    assert_shown("rollout-skipped", excerpt(run.last_screen, "^Skipped", "^Next"))
 
 
 @on("docker")

@@ -43,7 +43,7 @@ def timer(site, *, is_slow=True, **given):
 
 
 def test_a_host_that_has_come_up_late_is_not_rebooted_again(host, site):
-    assert "raise bcd_reboot_timeout" in timer(site).summary
+    assert "set bcd_patch_reboot_timeout: 3600" in timer(site).summary
     boots = host.boots
 
     assert_done(timer(site))

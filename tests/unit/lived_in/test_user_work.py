@@ -79,7 +79,7 @@ def test_work_in_a_gpu_container_keeps_the_host_untouched(host, site, job, kind)
     run_job = job(site)
     BUSY[kind](host)
     before = snapshot(host)
-    assert "In container bench" in run_job(**SWITCH).summary
+    assert "The host is in use: container bench" in run_job(**SWITCH).summary
     assert snapshot(host) == before
 
 

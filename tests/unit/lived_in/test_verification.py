@@ -50,7 +50,7 @@ def test_a_plugin_that_stays_down_fails_the_canary_and_its_retry(host, site):
 @on("kubernetes")
 def test_the_advised_variable_accepts_a_loss(host, site):
     run = reboot(site, host.stop_plugin, drain=True)
-    assert "set bcd_reboot_ignore_lost=clients,resources for" in run.summary
+    assert "set bcd_reboot_ignore_lost: [clients, resources] for" in run.summary
     run = reboot(site, ignore_lost="clients,resources")
     assert run.stats["proved"] == [NAME]
     assert "Warning: The Node offers 0" in run.printed

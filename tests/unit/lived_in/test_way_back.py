@@ -66,7 +66,7 @@ def fail_patch(site, playbook="patch", **given):
 
     def hook(name, perform):
         result = perform()
-        return {"failed": True, "msg": "Timed out."} if name == "reboot" else result
+        return {"failed": True, "rebooted": True, "msg": "Timed out."} if name == "reboot" else result
 
     return site.run(playbook, hook=hook, **given).stats["failed"][NAME]
 
@@ -99,8 +99,10 @@ def publish_openssl(site):
 
 @pytest.mark.parametrize("host", ["dkms", "prebuilt"], indirect=True)
 def test_it_ends_in_service_and_lasts_until_the_next_kernel(host, admin, site):
-    failure = fail_patch(site)
-    assert f"from kernel {RELEASE} with driver {OLD_DRIVER} to kernel {NEW_KERNEL} with driver {NEW_DRIVER}" in failure
+    host.machine.cards[0].cuda = f"46@{NEW_DRIVER}"
+    failure = site.run("patch").stats["failed"][NAME]
+    assert f"If kernel {NEW_KERNEL} is the cause, run `" in failure
+    host.machine.cards[0].cuda = ""
 
     follow(host, failure)
     run = site.run("patch", **exclusion(failure))
@@ -151,6 +153,18 @@ def test_no_later_run_boots_the_bad_kernel(host, site, playbook, given):
     assert site.run(playbook, **given).stats["rebooted"] == [NAME]
     assert host.kernels.running == RELEASE
     assert NAME in site.run("patch").stats["not_patched"]
+
+
+def test_a_kernel_that_hangs_is_given_up_with_the_advice_of_two_runs(host, site):
+    assert f"choose {RELEASE} in the boot menu" in fail_patch(site)
+    choose_old_kernel_at_console(host)
+    [message] = site.run("patch").stats["not_patched"].values()
+
+    follow(host, message)
+
+    assert site.run("patch", **exclusion(message)).stats["not_patched"] == {}
+    host.boot()
+    assert host.kernels.running == RELEASE
 
 
 def test_the_override_tries_the_kernel_again(host, site):

@@ -61,8 +61,8 @@ class Pool(Site):
         super().__init__(next(iter(hosts.values())), modules, folder=None)
         self.hosts, self.faults, self.seed, self.write = hosts, faults, seed, write
         self.machines = {name: SimpleNamespace(name=name, pool="gpus") for name in hosts}
-        self.recipe = read_recipe(has_scheduler=self.host.has_scheduler)
-        self.budget = len(hosts) * int(self.recipe["bcd_maintenance_max_unavailable"].removesuffix("%")) // 100
+        self.recipe = read_recipe(playbook, has_scheduler=self.host.has_scheduler)
+        self.budget = len(hosts) * int(self.recipe["bcd_reset_max_unavailable"].removesuffix("%")) // 100
         self.playbook = playbook
         self.month = 0
         self.newest_kernel = NEW_KERNEL

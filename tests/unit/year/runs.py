@@ -8,6 +8,7 @@ from __future__ import annotations
 import yaml
 
 from tests import manual
+from tests.unattended import as_in_1_4_0
 from tests.unit.lived_in.playbooks import SiteRun
 from tests.unit.maintenance.support.fleet import TIMEOUTS, UNREACHABLE
 
@@ -26,12 +27,14 @@ def patch_variables(playbook, now):
     }
 
 
-def read_recipe(*, has_scheduler):
+def read_recipe(playbook, *, has_scheduler):
     recipe = yaml.safe_load(manual.FILES["group_vars/all/maintenance.yml"])
     recipe |= yaml.safe_load(manual.FILES["group_vars/all/reset.yml"])
     if not has_scheduler:
         recipe |= yaml.safe_load(manual.FILES["group_vars/servers/maintenance.yml"])
-    return recipe
+    if playbook == "patch":
+        return recipe
+    return {as_in_1_4_0(name): value for name, value in recipe.items()}
 
 
 class TimerRun(SiteRun):

@@ -19,12 +19,17 @@ from tests.unit.year.runs import TimerRun
 pytestmark = pytest.mark.slow
 
 
+def set_budget(pool, hosts):
+    pool.budget = hosts
+    pool.recipe.update(bcd_patch_max_unavailable=hosts, bcd_reset_max_unavailable=hosts)
+
+
 @contextmanager
 def round_in_progress(patched):
     """Yield a pool of four, whose other hosts had jobs during the first run."""
     with open_pool("slurm", 4, [], seed=1) as pool:
         pool.clock.now = start_of(1)
-        pool.recipe["bcd_maintenance_max_unavailable"] = pool.budget = 3
+        set_budget(pool, 3)
         hosts = list(pool.hosts.values())
         for host in hosts:
             publish_updates(host)
@@ -33,7 +38,7 @@ def round_in_progress(patched):
         assert len(patch(pool).stats["rebooted"]) == patched
         for host in hosts[patched:]:
             host.end_job()
-        pool.recipe["bcd_maintenance_max_unavailable"] = pool.budget = 4  # a place for the reset
+        set_budget(pool, 4)  # a place for the reset
         yield pool
 
 

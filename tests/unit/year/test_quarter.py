@@ -84,12 +84,12 @@ def test_the_judge_notices_a_patch_in_a_sick_hosts_place(monkeypatch):
 @pytest.mark.parametrize(
     ("violated", "kind", "fault", "variables"),
     [
-        ("budget", "slurm", faults.DeadHost, {"bcd_reboot_max_unavailable": 3}),
+        ("budget", "slurm", faults.DeadHost, {"bcd_patch_max_unavailable": 3}),
         ("jobs", "docker", faults.DeadHost, {"bcd_maintenance_pause_containers": ["train"]}),
-        ("others' work", "slurm", faults.AdminDrain, {"bcd_reboot_skip_drained": False}),
-        ("overdue", "slurm", faults.DeadHost, {"bcd_reboot_overdue_days": 50}),
-        ("false alarms", "slurm", faults.DeadHost, {"bcd_reboot_skip_unreachable": False}),
-        ("quiet months", "slurm", faults.Xid119, {"bcd_reboot_overdue_days": 20}),
+        ("others' work", "slurm", faults.AdminDrain, {"bcd_patch_skip_drained": False}),
+        ("overdue", "slurm", faults.DeadHost, {"bcd_patch_overdue_days": 50}),
+        ("false alarms", "slurm", faults.DeadHost, {"bcd_patch_skip_unreachable": False}),
+        ("quiet months", "slurm", faults.Xid119, {"bcd_patch_overdue_days": 20}),
         ("sick hosts", "docker", faults.Xid79, {"bcd_reset_allow_reboot": False}),
     ],
 )

@@ -119,7 +119,7 @@ def test_each_outage_of_the_mirror_is_a_wait_for_a_day(playbook):
 @pytest.mark.parametrize("playbook", ["patch", "reboot"])
 def test_an_attended_run_fails_at_once_without_its_mirror(playbook):
     with one_host("slurm", playbook) as (pool, host):
-        pool.recipe["bcd_maintenance_unattended"] = False
+        pool.recipe[f"bcd_{playbook}_unattended"] = False
         MirrorOutage(1).begin(pool)
 
         assert patch(pool, after=HOUR).stats["reasons"] == {host.name: "UpdateFailed"}

@@ -66,7 +66,9 @@ class Timer:
 
 
 class PatchTimer(Timer):
-    window_variable = "bcd_reboot_window"
+    @property
+    def window_variable(self):
+        return f"bcd_{self.playbook}_window"
 
     @property
     def playbook(self):

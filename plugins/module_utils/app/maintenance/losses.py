@@ -11,6 +11,7 @@ from typing import NamedTuple
 from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...system.maintenance import unverified
+from ...system.maintenance.abilities import Loss
 from ...system.maintenance.paused import CONTAINER, SERVICE, Entry
 from ...system.maintenance.unverified import Workloads
 from .clients import servers
@@ -41,7 +42,7 @@ class Lost(NamedTuple):
     """The workloads of the baseline that do not work now."""
 
     losses: dict[str, str]  # each with a clause or ""
-    servers: dict[str, str]  # the declared ones, each with its error
+    servers: dict[str, Loss]  # the declared ones
 
 
 def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
@@ -73,7 +74,7 @@ def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
     errors = {}
     for entry in declared:
         problem = problems.get(entry, "")
-        if error := servers.describe_failure(moment, entry, problem, timeouts.playbook, must_run=entry in required):
+        if error := servers.describe_failure(moment, entry, problem, timeouts, must_run=entry in required):
             errors[entry.title] = error
             losses.setdefault(entry.title, "")
     return Lost(losses, errors)

@@ -71,6 +71,7 @@ class Loss(NamedTuple):
 
     kind: str
     message: str
+    fix: str = ""
 
 
 def to_abilities(fields: Mapping[str, Any] | None) -> Abilities:
@@ -84,7 +85,9 @@ def find_losses(before: Abilities, after: Abilities, units: Collection[str] = ()
     yield from lost_mounts_and_ports(before, after)
     for program in before.control:
         if program not in after.control:
-            yield Loss(CLIENTS, f"{program} ran on this control node before, and is down now. Check its log.")
+            yield Loss(
+                CLIENTS, f"{program} ran on this control node before, and is down now.", f"Check {program}'s log."
+            )
     has_moved = VFIO in units and after.passed_through != before.passed_through
     has_new_devices = has_moved or (MIG_LAYOUT in units and _layout(after) != _layout(before))
     # libvirt moves a GPU to vfio-pci and back with its guest, so only the sum lasts.
@@ -106,17 +109,19 @@ def find_losses(before: Abilities, after: Abilities, units: Collection[str] = ()
     for client in before.clients:
         is_intended = STOPPED_BY.get(client) in units or (has_left and client.startswith("pod "))
         if client not in after.running and not is_intended:
-            yield Loss(CLIENTS, f"The {client} ran on the GPUs before, and does not now. Check its log.")
+            yield Loss(
+                CLIENTS, f"The {client} ran on the GPUs before, and does not now.", f"Check the log of the {client}."
+            )
 
 
 def lost_mounts_and_ports(before: Abilities, after: Abilities) -> Iterator[Loss]:
     """Yield the losses that no unit intends."""
     if points := lost_mounts(before, after.mounts):
-        advice = "Check journalctl -b, then mount each or remove its fstab line or unit."
-        yield Loss(MOUNTS, f"No longer mounted: {', '.join(points)}. {advice}")
+        names = ", ".join(points)
+        yield Loss(MOUNTS, f"{names} {'are' if points[1:] else 'is'} no longer mounted.", f"Mount {names}.")
     if ports := _lost_ports(before, after):
         advice = "Check their driver, their links and the subnet manager."
-        yield Loss(RDMA, f"RDMA ports are no longer active: {', '.join(ports)}. {advice}")
+        yield Loss(RDMA, f"RDMA ports are no longer active: {', '.join(ports)}.", advice)
 
 
 def lost_mounts(before: Abilities, mounts: Mapping[str, bool] | None) -> list[str]:
@@ -142,7 +147,7 @@ def _fewer(kind: str, subject: str, before: Mapping[str, int], after: Mapping[st
     lost = [f"{after.get(name, 0)} of its {had} {name}" for name, had in before.items() if after.get(name, 0) < had]
     if not lost:
         return []
-    return [Loss(kind, f"{subject} {', and '.join(lost)}. {advice}")]
+    return [Loss(kind, f"{subject} {', and '.join(lost)}.", advice)]
 
 
 def _lost_resources(before: Abilities, after: Abilities) -> Iterator[Loss]:
@@ -156,8 +161,8 @@ def _unoffered_devices(before: Abilities, after: Abilities) -> Iterator[Loss]:
     missing = [gpu for gpu, is_offered in after.offered.items() if before.offered.get(gpu) and not is_offered]
     sources = ((before.node, after.node), (before.kubelet, after.kubelet), (before.dra, after.dra))
     if missing:
-        yield Loss(RESOURCES, f"Pods are not offered the new devices of {', '.join(missing)}. {CHECK_PLUGIN}")
+        yield Loss(RESOURCES, f"Pods are not offered the new devices of {', '.join(missing)}.", CHECK_PLUGIN)
     elif after.offered and any(had and not has for had, has in sources):
-        yield Loss(RESOURCES, f"The Node no longer offers any GPU. {CHECK_PLUGIN}")
+        yield Loss(RESOURCES, "The Node no longer offers any GPU.", CHECK_PLUGIN)
     elif before.node:
         yield from _fewer(RESOURCES, "The Node offers", after.kubelet, after.node, "Check the kubelet log.")

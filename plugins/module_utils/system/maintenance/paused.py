@@ -57,6 +57,7 @@ IF_REMOVED = (
     "then remove /etc/systemd/system/*.d/bcd-paused.conf, start the paused services and containers, and set the Node's "
     "labels from paused-for-bcd to true"
 )
+NOTEBOOK_KERNEL = "a notebook's kernel"  # as a client's `job`
 
 
 class Client(NamedTuple):

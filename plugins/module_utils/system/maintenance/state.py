@@ -24,7 +24,7 @@ ROLLOUT = "rollout"
 REBOOT = "reboot"
 RESET = "reset"
 PATCH = "patch"  # the sequence of REBOOT with other defaults
-GIVEN_UP = "A reboot has not cured the host's GPU either, so it is not tried again unasked. Check the hardware."
+GIVEN_UP = "A reboot has not cured the host's GPU either, so bcd does not try again. Check the hardware."
 
 
 class Phase(Enum):

@@ -39,7 +39,7 @@ SHAPE = {
     "baseline": BASELINE_SHAPE,
     "takes_holds": (bool, None),
     "given_up": (str, None),
-    "failure": ({"attempt": [str], "at": int, "code": str, "message": str}, None),
+    "failure": ({"attempt": [str], "at": int, "code": str, "message": str, "fix": (str, None)}, None),
     "ended": ({str: str}, None),
 }
 IF_REMOVED = "a later run may then return the host to service without verifying it"
@@ -85,7 +85,11 @@ class Baseline(_WithUnits):
     failed: list[str]
 
 
-class Failure(TypedDict):
+class _WithFix(TypedDict, total=False):
+    fix: str
+
+
+class Failure(_WithFix):
     """How the host has last failed an unattended run. `attempt` is the boot's ID, and the run's settings."""
 
     attempt: list[str]

@@ -80,7 +80,7 @@ def unfinished_patch(cause: Blocker | None) -> Blocker:
     """Return the blocker of a host that keeps part of a patch. The next host must not become a second canary."""
     if cause and cause.code in (PATCH_UNFINISHED, OTHER_PATCH):
         return cause.with_effect(Effect.STOP_POOL)
-    return Blocker(PATCH_UNFINISHED, Effect.STOP_POOL, "The host's patch is unfinished.").followed_by(cause or "")
+    return Blocker(PATCH_UNFINISHED, Effect.STOP_POOL, "Its patch is unfinished.").with_second_cause(cause)
 
 
 def find_blocker(situation: Situation) -> Blocker | None:
@@ -99,8 +99,8 @@ def _first_blocker(situation: Situation) -> Blocker | None:
             continue
         found = rule.check(situation)
         reason = Reason(found) if isinstance(found, str) else found
-        if reason.message:
-            return Blocker(rule.code, rule.effect, sentences(reason.message), reason.remedy)
+        if reason.cause:
+            return Blocker(rule.code, rule.effect, sentences(reason.cause), reason.fix, reason.remedy)
     return None
 
 
@@ -116,7 +116,7 @@ def _with_hold_advice(blocker: Blocker, situation: Situation) -> Blocker:
     if following == blocker:
         return blocker
     advice = advise(situation.options, {"keep_holds": "true"}, "keep them through the work")
-    advised = Blocker(blocker.code, blocker.effect, describe_holds(names)).followed_by(advice)
+    advised = Blocker(blocker.code, blocker.effect, describe_holds(names)).with_fix(advice)
     if following and following.effect is not Effect.WAIT:
-        return advised.followed_by(Reason(following.message, following.remedy._replace(first_run=None)))
+        return advised.with_second_cause(following.after_run(None))
     return advised

@@ -27,4 +27,4 @@ def lost_servers(facts: Facts, options: Options) -> list[Loss]:
         return []
     running = {guest.name for guest in facts.users.guests}
     lost = [name for name in baseline["workloads"]["guests"] if is_server(name, options) and name not in running]
-    return [Loss(GUESTS, f"The virtual machine {name} no longer runs. Start it, then run again.") for name in lost]
+    return [Loss(GUESTS, f"The virtual machine {name} no longer runs.", "Start it.") for name in lost]

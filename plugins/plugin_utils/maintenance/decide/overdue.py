@@ -31,7 +31,7 @@ class PatchAge(NamedTuple):
         if not self.overdue_days or now < since + self.overdue_days * DAY:
             return ""
         date = time.strftime("%Y-%m-%d", time.gmtime(since))
-        return f"It has had no complete patch since {date}, and bcd_reboot_overdue_days is {self.overdue_days}."
+        return f"It has had no complete patch since {date}, and the limit is {self.overdue_days} days."
 
 
 def expected_watch(facts: Facts, options: Options, now: float) -> PatchWatch | None:

@@ -29,7 +29,7 @@ from ..model.work import Request
 from .way_back import abandoned_kernel, left_by_way_back
 
 REMEMBERED_REQUESTS = 20
-ONLY_DRIVER = "Only the driver was updated. Also set bcd_reboot_update_system=true."
+ONLY_DRIVER = "Only the driver was updated. To update the rest, run patch."
 
 
 def with_locked_kernel(left_out: Sequence[LeftOut], facts: Facts, request: Request) -> list[LeftOut]:

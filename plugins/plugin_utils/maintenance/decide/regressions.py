@@ -5,12 +5,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Any
 
 from ....module_utils.system.maintenance.abilities import HOLDS, Loss, find_losses, to_abilities
 from ....module_utils.system.maintenance.unverified import Baseline, Unverified
 from ...sentences import sentences
+from ..model.blocker import Reason
 from ..model.facts import Facts
 from ..model.options import Options
 from ..model.results import Result
@@ -58,17 +59,21 @@ def find_regressions(
     return losses
 
 
-def describe_regressions(losses: list[Loss], facts: Facts, options: Options) -> str:
-    """Describe the losses that the operator has not accepted, or return ""."""
+def describe_regressions(losses: list[Loss], facts: Facts, options: Options) -> Reason:
+    """Describe the losses that the operator has not accepted, if there are any."""
     refused = [loss for loss in losses if loss.kind not in options.verification.ignore_lost]
-    texts = [loss.message for loss in refused]
+    causes = [loss.message for loss in refused]
+    fixes = [loss.fix for loss in refused]
     if refused and all(loss.kind for loss in refused):
-        kinds = ",".join(sorted({*options.verification.ignore_lost, *(loss.kind for loss in refused)}))
-        texts += [
-            *facts.nvidia.abilities.errors,
-            f"If that is intended, set {options.variable('ignore_lost')}={kinds} for this host.",
-        ]
-    return sentences(*texts)
+        causes += facts.nvidia.abilities.errors
+        fixes.append(f"To go on without it, {advise_accepting(options, (loss.kind for loss in refused))}.")
+    return Reason(sentences(*causes), sentences(*dict.fromkeys(fixes)))
+
+
+def advise_accepting(options: Options, kinds: Iterable[str]) -> str:
+    """Return the inventory's line that accepts these kinds of loss too."""
+    accepted = sorted({*options.verification.ignore_lost, *kinds})
+    return f"set {options.variable('ignore_lost')}: [{', '.join(accepted)}] for this host"
 
 
 def read_condition(facts: Facts) -> dict[str, Any]:
@@ -83,10 +88,10 @@ def read_condition(facts: Facts) -> dict[str, Any]:
     }
 
 
-def failed_since(facts: Facts, before: Result, options: Options) -> str:
-    """Return what has gone wrong with a host since its return to service in the condition `before`, or ""."""
+def failed_since(facts: Facts, before: Result, options: Options) -> Reason:
+    """Return what has gone wrong with a host since its return to service in the condition `before`, if anything."""
     if error := facts.probe_error:
-        return error
+        return Reason(error)
     ready = read_condition(facts)["ready"]
     losses = find_regressions(facts, before["known"], before.get("baseline"), ())
     losses += [Loss("", f"{name} is no longer ready") for name in before["ready"] if name not in ready]

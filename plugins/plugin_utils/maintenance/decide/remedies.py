@@ -10,34 +10,35 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from ....module_utils.formats.text import join_first
-from ....module_utils.system.maintenance.paused import CONTAINER, JOB, SERVICE, Client
+from ....module_utils.system.maintenance.paused import CONTAINER, JOB, NOTEBOOK_KERNEL, SERVICE, Client
 from ....module_utils.system.maintenance.state import ROLLOUT, NextRun, Phase
 from ....module_utils.system.slurm.model import GRES, LAYOUT
 from ....module_utils.tenants.model import HOLDS, UNKNOWN, Tenant, describe
 from ...sentences import sentences
 from ..model.blocker import Reason, Remedy, join_reasons
 from ..model.facts import Facts
-from ..model.options import RESTART_SWITCH, Options
+from ..model.options import Options
 from ..model.pause_plan import PausePlan
 from .occupancy import Occupancy
 
 MAX_HOLDS = 10
+MAX_NAMED = 10
 
 
 def advise(options: Options, values: Mapping[str, str], purpose: str) -> Reason:
     """Return the advice to set these options. `purpose` follows "to"."""
     settings = tuple(f"{options.variable(option)}={value}" for option, value in values.items())
     arguments = " ".join(f"-e {setting}" for setting in settings)
-    return Reason(f"Add {arguments} to {purpose}.", Remedy(settings))
+    return Reason(fix=f"Add {arguments} to {purpose}.", remedy=Remedy(settings))
 
 
 def describe_holds(names: list[str]) -> str:
     """Name the allocations that keep a host from maintenance."""
-    return f"Allocations hold the host's devices: {join_first(names, MAX_HOLDS)}"
+    return f"Allocations hold the host's devices: {join_first(names, MAX_HOLDS)}."
 
 
-def describe_owners(owners: Iterable[Tenant], override: str = "") -> str:
-    """Return why holds or virtual machines keep the host up, or "". `override` is the way to go ahead regardless."""
+def describe_owners(owners: Iterable[Tenant], override: str = "") -> Reason:
+    """Return why holds or virtual machines keep the host up, if they do. `override` goes ahead regardless."""
     owners = tuple(owners)
     holds = sorted({owner.name for owner in owners if owner.kind in HOLDS and owner.name != UNKNOWN})
     others = describe(owner for owner in owners if owner.kind not in HOLDS or owner.name == UNKNOWN)
@@ -47,41 +48,41 @@ def describe_owners(owners: Iterable[Tenant], override: str = "") -> str:
     if others:
         reasons.append(f"The host is in use: {others}")
     if not reasons:
-        return ""
-    advice = "Free its GPUs" if others else "Release them"
-    if override:
-        return sentences(*reasons, f"{advice}, or {override}.")
-    return sentences(*reasons, f"{advice}, then run the playbook again.")
+        return Reason()
+    fix = "Free its GPUs" if others else "Release them"
+    return Reason(sentences(*reasons), f"{fix}, or {override}." if override else f"{fix}.")
 
 
 def describe_users(lead: str, users: Sequence[Tenant], occupancy: Occupancy, override: str = "") -> Reason:
     """Name the users, if any, and how to finish despite them. `override` is the option that goes ahead regardless."""
     if not users:
         return Reason()
-    problem = f"{lead}: {describe(users)}."
+    clients = [occupancy.pause.client_of(user) for user in users]
+    names = [f"{client.kind} {client.name}" for client in clients if client]
+    others = describe(user for user, client in zip(users, clients) if not client)
+    problem = Reason(f"{lead}: {'; '.join(filter(None, (join_first(dict.fromkeys(names), MAX_NAMED), others)))}.")
     advice = advise_pause(users, occupancy)
-    if advice.message and all(map(occupancy.pause.client_of, users)):
+    if advice.fix and all(clients):
         return join_reasons(problem, advice)
-    otherwise = "Run again when the others have ended" if advice.message else "Run again when it is free"
+    otherwise = "Run again when the others have ended" if advice.fix else "Run again when it is free"
     if override:
         otherwise += f", or go ahead with -e {occupancy.options.variable(override)}=true"
-    return join_reasons(problem, advice, otherwise)
+    return join_reasons(problem, advice, Reason(fix=f"{otherwise}."))
 
 
 def advise_pause(tenants: Iterable[Tenant], occupancy: Occupancy) -> Reason:
-    """Return what would have these tenants paused. The message is empty if nothing would."""
+    """Return why these tenants are not paused, and what would change that. It is empty if nothing would."""
     options = occupancy.options
     clients = [client for client in map(occupancy.pause.client_of, tenants) if client and not client.pauses]
     possible = [client for client in clients if not client.obstacle]
     jobs = [client for client in possible if client.job]
-    remarks = [
-        *(client.obstacle for client in clients),
-        *map(_describe_job, jobs),
-        _advise_declaration([client.name for client in jobs if client.may_be_server], options),
-        *(_advise_waiting(client, options) for client in jobs if not client.may_be_server),
-    ]
-    servers = [client for client in possible if not client.job]
-    return join_reasons(_advise_settings(servers, occupancy.pause, options), *dict.fromkeys(remarks))
+    return join_reasons(
+        *(Reason(_describe_job(client)) for client in jobs),
+        _advise_settings([client for client in possible if not client.job], occupancy.pause, options),
+        *(Reason(fix=client.obstacle) for client in clients),
+        Reason(fix=_advise_declaration([client.name for client in jobs if client.may_be_server], options)),
+        Reason(fix=_advise_waiting([client for client in jobs if not client.may_be_server], occupancy.pause, options)),
+    )
 
 
 def _advise_settings(clients: list[Client], pause: PausePlan, options: Options) -> Reason:
@@ -89,21 +90,26 @@ def _advise_settings(clients: list[Client], pause: PausePlan, options: Options) 
     values = {}
     if any(client.is_workload for client in clients) and not pause.covers_workloads:
         values["restart_workloads"] = "true"
-    for kind, named in ((SERVICE, pause.services), (CONTAINER, pause.containers)):
-        if names := [client.name for client in clients if client.kind == kind and not client.is_workload]:
-            values[f"pause_{kind}s"] = ",".join(dict.fromkeys([*named, *names]))
+    values.update(_values_to_name([client for client in clients if not client.is_workload], pause))
     if not values:
         return Reason()
-    stopping = ", ".join(dict.fromkeys(client.name for client in clients))
-    advice = advise(options, values, f"pause {stopping} for the work")
-    if "restart_workloads" in values:
-        return join_reasons(advice, f"For every run, set {RESTART_SWITCH}: true in the inventory.")
-    return advice
+    return advise(options, values, f"pause {', '.join(dict.fromkeys(client.name for client in clients))} for the work")
+
+
+def _values_to_name(clients: list[Client], pause: PausePlan) -> dict[str, str]:
+    """Return the options that pause these clients by name, beside those that the run names already."""
+    values = {}
+    for kind, named in ((SERVICE, pause.services), (CONTAINER, pause.containers)):
+        if names := [client.name for client in clients if client.kind == kind]:
+            values[f"pause_{kind}s"] = ",".join(dict.fromkeys([*named, *names]))
+    return values
 
 
 def _describe_job(client: Client) -> str:
     if client.declared == JOB:
         return f"The {client.kind} {client.name} is declared a job."
+    if client.job == NOTEBOOK_KERNEL:
+        return f"A restart of {client.name} would lose {NOTEBOOK_KERNEL} and its data."
     return f"In {client.kind} {client.name}, {client.job} looks like someone's job."
 
 
@@ -113,7 +119,7 @@ def _advise_declaration(names: list[str], options: Options) -> str:
         return ""
     lines = _servers_line(names, options)
     if not options.workloads.restart_workloads:
-        lines += f" and {RESTART_SWITCH}: true"
+        lines += f" and {options.restart_switch}: true"
     return f"Let a job end. For a server, set {lines} in this host's variables."
 
 
@@ -121,7 +127,7 @@ def advise_pod_declaration(patterns: Sequence[str], options: Options) -> str:
     """Return the inventory's line for these pods, or "". Their replacements may run on any host."""
     if not patterns:
         return ""
-    return f"Let a job end. For a server, set {_servers_line(patterns, options)} in the pool's variables."
+    return f"If they are servers, set {_servers_line(patterns, options)} in the pool's variables."
 
 
 def advise_guest_declaration(names: Iterable[str], options: Options) -> str:
@@ -140,9 +146,13 @@ def advise_ending_jobs(options: Options) -> str:
     return f"To end declared jobs instead, add -e {options.variable('ignore_declared_jobs')}=true."
 
 
-def _advise_waiting(client: Client, options: Options) -> str:
-    override = options.variable(f"pause_{client.kind}s")
-    return f"Let that work end: the override, {override}, would lose it."
+def _advise_waiting(jobs: list[Client], pause: PausePlan, options: Options) -> str:
+    """Return the fix for these jobs, or "". Only a kernel gets the override, because it may never end by itself."""
+    kernels = [client for client in jobs if client.job == NOTEBOOK_KERNEL]
+    if not kernels:
+        return "Let that work end." if jobs else ""
+    override = advise(options, _values_to_name(kernels, pause), "lose it instead").fix
+    return f"Have its owner shut the kernel down, because an idle one never ends.\n{override}"
 
 
 def next_run_after(playbook: str, facts: Facts) -> NextRun | None:

@@ -13,7 +13,7 @@ from ..model.facts import Facts
 from ..model.trial import Trial
 from ..model.work import Work, WorkKind
 from .availability import has_unproven_work
-from .way_back import abandoned_kernel, name_pair, versions_to_boot
+from .way_back import abandoned_kernel, describe_way_back, name_pair, versions_to_boot
 from .work.reboot import HEALTH_CAUSE, reboot_causes
 
 
@@ -42,12 +42,10 @@ def record_with_fault(facts: Facts) -> PatchRecord:
 
 def _describe_fault(facts: Facts, record: PatchRecord) -> str:
     canary = record.canary
-    before = record.last.before
     if _runs_older(facts, canary.failed):
         return f"went back to {name_pair(facts.running_versions)}"
     if canary.sickness and canary.failed == facts.running_versions:
-        earlier = f"; it had {name_pair(before)}" if before and before != canary.failed else ""
-        return f"fell sick: {canary.sickness}{earlier}"
+        return f"fell sick after its patch: {canary.sickness}"
     return ""
 
 
@@ -88,6 +86,7 @@ def read_trial(facts: Facts, work: Work) -> Trial:
     return Trial(
         pair=name_pair(record.canary.failed) if record.canary.failed and fault else pair,
         fault=fault,
+        way_back=describe_way_back(facts) if fault else "",
         has_failed_patch=has_failed_patch(facts),
         is_ignored=record.canary.is_ignored,
         is_saved=record == facts.stored.patch,

@@ -18,9 +18,20 @@ from ....module_utils.system.maintenance.updates import (
     is_kernel_excluded,
 )
 from ....module_utils.system.packages.model import version_key
-from ...sentences import sentences
+from ...sentences import join_lines, sentences
+from ..model.blocker import Blocker, Reason
 from ..model.facts import Facts
 from ..model.options import Options
+
+SIGNS_OF_BAD_UPDATE = (
+    "ClientsNotRestored",
+    "FailedSinceChange",
+    "GpuTestFailed",
+    "NotBackInService",
+    "RestoreFailed",
+    "TasksFailed",
+    "VerificationFailed",
+)
 
 
 def name_pair(versions: Versions) -> str:
@@ -29,24 +40,36 @@ def name_pair(versions: Versions) -> str:
 
 
 def describe_way_back(facts: Facts) -> str:
-    """Name the versions that the host's last patch has changed, and say how to return to the earlier ones."""
+    """Say how to return to the kernel and the driver from before the host's last patch, on a line for each."""
     before = facts.stored.patch.last.before
     after = facts.stored.patch.last.after
     if not (before and after):
         return ""
-    if before == after:
-        return f"The patch left {name_pair(after)} unchanged."
-    parts = [f"The patch went from {name_pair(before)} to {name_pair(after)}."]
-    if before["kernel"] != after["kernel"] and facts.boot.old_kernel_commands:
-        command = " && ".join((*facts.boot.old_kernel_commands, "reboot"))
-        parts += [
-            f"If the kernel is the cause, go back with `{command}` as root on the host.",
-            f"If the host is down, first choose {before['kernel']} in the boot menu at its console.",
-            f"To patch the pool without the new kernel, {_advise_exclusion(facts, after['kernel'])}.",
-        ]
+    lines = []
+    if before["kernel"] != after["kernel"]:
+        steps = _advise_exclusion(facts, after["kernel"])
+        if commands := facts.boot.old_kernel_commands:
+            steps = f"run `{' && '.join((*commands, 'reboot'))}` as root on the host, and {steps}"
+        if commands and not facts.maintenance.begun_by:  # it has returned to service
+            steps = f"drain the host, {steps}"
+        lines.append(f"If kernel {after['kernel']} is the cause, {steps}.")
     if before["driver"] not in ("", after["driver"]):
-        parts.append(f"If the driver is the cause, set version: {before['driver']} on nvidia-driver, and run rollout.")
-    return sentences(*parts)
+        steps = f"set version: {before['driver']} on nvidia-driver, and run rollout"
+        lines.append(f"If driver {after['driver']} is the cause, {steps}.")
+    return join_lines(*lines)
+
+
+def with_way_back(failure: Blocker, facts: Facts) -> Blocker:
+    """Return the failure of a patched host with the way back, if its new kernel or driver can be the cause."""
+    before = facts.stored.patch.last.before
+    after = facts.stored.patch.last.after
+    if failure.rules_out_kernel or not (before and after):
+        return failure
+    if failure.code in SIGNS_OF_BAD_UPDATE:
+        return failure.with_fix(describe_way_back(facts))
+    if failure.code == "RebootFailed" and before["kernel"] != after["kernel"]:
+        return failure.with_fix(f"If kernel {after['kernel']} hangs, choose {before['kernel']} in the boot menu.")
+    return failure
 
 
 def _advise_exclusion(facts: Facts, kernel: str) -> str:
@@ -94,15 +117,15 @@ def versions_to_boot(facts: Facts, installed: Versions) -> Versions:
     return installed
 
 
-def refuse_abandoned_kernel(facts: Facts, options: Options, kernel: str | None) -> str:
-    """Return why the host may not boot this kernel, or ""."""
+def refuse_abandoned_kernel(facts: Facts, options: Options, kernel: str | None) -> Reason:
+    """Return why the host may not boot this kernel, if it may not."""
     if not kernel or kernel != abandoned_kernel(facts) or options.boot.again or options.boot.ignore_next_boot:
-        return ""
-    return sentences(
-        f"Kernel {kernel} was given up, and the host is not rebooted into it.",
+        return Reason()
+    fix = join_lines(
         _advise_default(facts, kernel) or f"To patch without it, {_advise_exclusion(facts, kernel)}.",
-        "To try it again, add -e bcd_reboot_again=true.",
+        f"To try it again, add -e {options.variable('again')}=true.",
     )
+    return Reason(f"Kernel {kernel} was given up, and the host is not rebooted into it.", fix)
 
 
 def _advise_default(facts: Facts, kernel: str) -> str:

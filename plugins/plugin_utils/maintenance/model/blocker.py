@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from enum import Enum
 from typing import NamedTuple
 
 from ....module_utils.system.maintenance.state import NextRun
-from ...sentences import sentences
+from ...sentences import join_lines, one_line, sentences
 
 # The codes that some decision reads. docs/reference/maintenance.md lists all.
 BUDGET_USED_UP = "BudgetUsedUp"
@@ -32,6 +32,7 @@ OTHER_PATCH = "OtherPatchUnfinished"
 OUT_OF_SERVICE = "OutOfService"
 PACKAGES_UNAVAILABLE = "PackagesUnavailable"
 PATCH_UNFINISHED = "PatchUnfinished"
+POOL_BLOCKED = "PoolBlocked"
 POOL_LEASED = "PoolLeased"
 POOL_STOPPED = "PoolStopped"
 RETURNED_TO_SERVICE = "ReturnedToService"
@@ -67,45 +68,83 @@ class Remedy(NamedTuple):
 
 
 class Reason(NamedTuple):
-    """A message with its remedy."""
+    """A cause and its fix, which has a line for each way on."""
 
-    message: str = ""
+    cause: str = ""
+    fix: str = ""
     remedy: Remedy = Remedy()
+
+    @property
+    def message(self) -> str:
+        return one_line(sentences(self.cause, self.fix))
 
 
 class Blocker(NamedTuple):
-    """The reason for which a host does not go on."""
+    """Why a host does not go on. A person gets the cause, the outage and the fix on separate lines."""
 
     code: str
     effect: Effect
-    message: str
+    cause: str  # what has happened, with a tool's output on indented lines
+    fix: str = ""
     remedy: Remedy = Remedy()
-    advice_if_kept: str = ""  # the part of the message that also applies if the host stays drained
+    outage: str = ""  # what is out of service now
+    fix_if_kept: str = ""  # the part of the fix that also applies if the host stays drained
+    rules_out_kernel: bool = False  # a return to the old kernel or driver would not help
+    canaries: Mapping[str, str] = {}  # the hosts whose failure keeps this one from its patch, each with its cause
+
+    @property
+    def text(self) -> str:
+        """The parts, on their lines."""
+        return join_lines(sentences(self.cause), self.outage, self.fix)
+
+    @property
+    def message(self) -> str:
+        """The parts as one line, for programs and state files."""
+        return one_line(self.text)
+
+    @property
+    def headline(self) -> str:
+        """The cause without a tool's output."""
+        return sentences(self.cause.partition("\n")[0].removesuffix(":"))
 
     def with_effect(self, effect: Effect) -> Blocker:
         return self._replace(effect=effect)
 
-    def followed_by(self, *parts: str | Reason | Blocker) -> Blocker:
-        """Return the blocker with more sentences, and with their remedies."""
-        return Blocker(self.code, self.effect, *join_reasons(self, *parts))
+    def with_outage(self, outage: str) -> Blocker:
+        """Return the blocker with something else that is out of service."""
+        return self._replace(outage=sentences(self.outage, outage))
+
+    def with_fix(self, other: str | Reason | Blocker) -> Blocker:
+        """Return the blocker with another way on."""
+        if isinstance(other, str):
+            return self._replace(fix=join_lines(self.fix, other))
+        return self._replace(fix=join_lines(self.fix, other.fix), remedy=_join_remedies([self.remedy, other.remedy]))
+
+    def with_second_cause(self, other: Blocker | None, lead: str = "") -> Blocker:
+        """Return the blocker with the parts of a later one. `lead` begins that one's cause."""
+        if other is None:
+            return self
+        both = self._replace(cause=join_lines(sentences(self.cause), lead + other.cause))
+        return both.with_outage(other.outage).with_fix(other)
 
     def after_run(self, run: NextRun | None) -> Blocker:
         """Return the blocker with another run that the host needs first."""
         return self._replace(remedy=self.remedy._replace(first_run=run))
 
-    def quoted(self, prefix: str) -> Reason:
-        """Return the reason as the end of a sentence."""
-        return Reason(prefix + self.message, self.remedy)
+
+def join_reasons(*reasons: Reason) -> Reason:
+    """Join the reasons part by part."""
+    return Reason(
+        cause=sentences(*dict.fromkeys(reason.cause for reason in reasons)),
+        fix=join_lines(*(reason.fix for reason in reasons)),
+        remedy=_join_remedies([reason.remedy for reason in reasons]),
+    )
 
 
-def join_reasons(*parts: str | Reason | Blocker) -> Reason:
-    """Join the messages into one text, and their remedies into one remedy."""
-    reasons = [Reason(part) if isinstance(part, str) else part for part in parts]
-    remedies = [reason.remedy for reason in reasons]
-    joined = Remedy(
+def _join_remedies(remedies: Sequence[Remedy]) -> Remedy:
+    return Remedy(
         settings=tuple(dict.fromkeys(setting for remedy in remedies for setting in remedy.settings)),
         alternatives=tuple(option for remedy in remedies for option in remedy.alternatives),
         first_run=next((remedy.first_run for remedy in remedies if remedy.first_run), None),
         override=next((remedy.override for remedy in remedies if remedy.override), ""),
     )
-    return Reason(sentences(*(reason.message for reason in reasons)), joined)

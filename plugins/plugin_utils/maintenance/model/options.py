@@ -9,7 +9,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
+from ....module_utils.system.maintenance.state import PATCH
 from ...roles.maintenance_settings import (
+    BY_OPTION,
     SETTINGS,
     SHARED,
     BootOptions,
@@ -29,8 +31,6 @@ VERIFY_OPTIONS = (
     *("expected_rdma_ports", "expected_rdma_rate", "require"),
 )
 VERIFY_VARIABLES = {name: f"bcd_verify_{name}" for name in VERIFY_OPTIONS}
-IGNORE_FAILED = "bcd_reboot_ignore_failed"
-RESTART_SWITCH = f"{SHARED}restart_workloads"
 # The options that a printed command carries from one playbook to another.
 CARRIED = ("pause_services", "pause_containers", "keep_holds", "restart_workloads", "servers", "jobs")
 
@@ -79,6 +79,7 @@ class Options:
     max_disruption: str = "gpu"
     run_location: RunLocation = "elsewhere"
     gives_up_patch: bool = False  # the run has an empty file of patch tasks, and no request
+    is_patch: bool = False  # the run is of that playbook, and `playbook` is "reboot"
     cutoff: int = 0  # a Unix time under the playbook patch, and otherwise 0
     is_dry: bool = False
     shows_diff: bool = False
@@ -109,6 +110,16 @@ class Options:
         """Return those of these options that are set."""
         return {name: self.given[name] for name in names if name in self.given}
 
+    @property
+    def typed_playbook(self) -> str:
+        """The playbook that the user has run."""
+        return PATCH if self.is_patch else self.playbook
+
     def variable(self, option: str) -> str:
-        """Return the name of the variable that sets an option."""
-        return f"bcd_{self.playbook}_{option}"
+        """Return the variable that decides an option in this playbook."""
+        return BY_OPTION[option].own_name(self.typed_playbook)
+
+    @property
+    def restart_switch(self) -> str:
+        """The variable for restart_workloads to put into the inventory."""
+        return self.variable("restart_workloads") if self.is_patch else f"{SHARED}restart_workloads"

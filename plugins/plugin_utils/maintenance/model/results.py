@@ -12,6 +12,7 @@ from ....module_utils.app.run.summary import CONVERGED
 from ....module_utils.engine.results import SectionResult, UnitResult
 from ...fleet.gate_names import WAITS
 from ...sentences import sentences
+from .blocker import Reason
 
 Result = Mapping[str, Any]
 NO_ANSWER = "The host did not respond."
@@ -24,6 +25,11 @@ def problem_of(result: Result) -> str:
     if result.get("failed") or result.get("unreachable"):
         return sentences(result.get("msg") or NO_ANSWER)
     return ""
+
+
+def reason_of(result: Result) -> Reason:
+    """Like `problem_of`, with the fix apart if the host has sent it so."""
+    return Reason(result["cause"], result["fix"]) if "fix" in result else Reason(problem_of(result))
 
 
 def selected_units(result: SectionResult, only: Collection[str] | None) -> list[UnitResult]:

@@ -13,6 +13,7 @@ class Trial(NamedTuple):
 
     pair: str = ""  # the one that has the `fault`, or else the running one; "" if it is unverified
     fault: str = ""
+    way_back: str = ""  # from that fault
     has_failed_patch: bool = False
     is_ignored: bool = False  # the operator has ruled its update out as the cause
     is_saved: bool = True  # its record has the fault

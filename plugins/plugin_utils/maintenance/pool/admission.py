@@ -14,13 +14,14 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Literal, NamedTuple
 
-from ..model.blocker import BUDGET_USED_UP, POOL_LEASED, POOL_STOPPED, SOAKING, Blocker, Effect
+from ..model.blocker import POOL_LEASED, POOL_STOPPED, SOAKING, Blocker, Effect
 from ..model.names import first_names, pool_label
 from ..model.outcome import WORK, Outcome, Turn
 from ..model.schedule import format_moment
 from ..model.trial import PairRequest
 from .canaries import Faults, failed_outside_blocker, failed_pair_blocker
 from .order import wave_sizes
+from .waves import budget_used_up
 
 PROBES_AT_ONCE = 25  # the changed hosts that one waiting host probes in a row
 LONGEST_SLEEP = 3600  # of an unattended run, whose lease keeps the other timers from the pool
@@ -52,7 +53,7 @@ class Pool:
     turns: dict[str, Turn]  # in the order of the plan
     budget: int
     free_budget: int  # the budget less the hosts that the run cannot bring back
-    playbook: str = ""
+    playbook: str = ""  # as the user has typed it
     canary: int = 0  # 0 without a canary
     soak: int = 0
     unavailable: dict[str, str] = field(default_factory=dict)
@@ -66,6 +67,7 @@ class Pool:
     culprit: str = ""
     stop_code: str = ""
     stop_message: str = ""
+    stop_fix: str = ""
     is_displaced: bool = False  # another run has the pool
     # Its hosts
     active: list[str] = field(default_factory=list)
@@ -96,8 +98,8 @@ class Pool:
     def stop_blocker(self) -> Blocker:
         """The blocker of the hosts that the stop keeps from their work."""
         if self.is_unattended and self.is_displaced and self.stop_code == POOL_LEASED:
-            return Blocker(POOL_LEASED, Effect.WAIT, self.stop_message)
-        return Blocker(POOL_STOPPED, Effect.SKIP, self.stop_message)
+            return Blocker(POOL_LEASED, Effect.WAIT, self.stop_message, self.stop_fix)
+        return Blocker(POOL_STOPPED, Effect.SKIP, self.stop_message, self.stop_fix)
 
     def passed(self) -> list[str]:
         """Return the hosts that have had their work, and were verified."""
@@ -114,7 +116,7 @@ class Pool:
         if self.is_displaced or (self.has_stopped and uses_budget):
             return Admission("leave", blocker=self.stop_blocker)
         if uses_budget and self.failed_pairs.get(self.refused) and host in self.only_patched:
-            blocker = failed_pair_blocker(self.refused, self.failed_pairs[self.refused])
+            blocker = failed_pair_blocker(self.refused, self.failed_pairs[self.refused], self.playbook)
             return Admission("leave", blocker=blocker.with_effect(Effect.SKIP))
         admission = self._admit_to_budget(host, now) if uses_budget else GO
         if admission.verdict == "go":
@@ -133,7 +135,7 @@ class Pool:
         has_place = host in self.unavailable or host in self.reserved
         if not has_place and len({*self.unavailable, *self.active, *self.reserved}) >= self.budget:
             message = f"The next place in the budget is kept for the reset of {first_names(self.reserved)}."
-            return NOT_YET if self.active else Admission("leave", blocker=QUEUED._replace(message=message))
+            return NOT_YET if self.active else Admission("leave", blocker=QUEUED._replace(cause=message))
         if wait := self._wait_for_canary(host, now):
             return wait
         return self._admit_to_wave(host, now) if self.canary else GO
@@ -146,10 +148,7 @@ class Pool:
     def _budget_blocker(self) -> Blocker:
         if self.draining():
             return QUEUED
-        named = ", ".join(f"{host} ({why})" for host, why in self.unavailable.items())
-        problem = f"The disruption budget of {pool_label(self.name)} is now used up by {named}."
-        advice = f"Restore the unavailable hosts, or raise bcd_{self.playbook}_max_unavailable."
-        return Blocker(BUDGET_USED_UP, Effect.SKIP, f"{problem} {advice}")
+        return budget_used_up(self.name, self.unavailable, self.budget, self.playbook)
 
     def _admit_to_wave(self, host: str, now: float) -> Admission:
         passed = self.passed()
@@ -199,24 +198,26 @@ class Pool:
         return None
 
     def _describe_progress(self, wave: int) -> str:
-        endings = Counter(self.ended.values())
         total = list(self.turns.values()).count(WORK)
-        return (
-            f"Wave {wave} of {pool_label(self.name)}. So far {len(self.passed())} of {total} changed, "
-            f"{endings['failed']} failed, {endings['skipped'] + endings['draining']} skipped."
-        )
+        if total == 1:
+            return ""
+        endings = Counter(self.ended.values())
+        others = {"failed": endings["failed"], "skipped": endings["skipped"] + endings["draining"]}
+        counts = [f"{len(self.passed())} of {total} hosts done", *(f"{it} {how}" for how, it in others.items() if it)]
+        of_pool = f" of {pool_label(self.name)}" if self.name else ""
+        return f"Wave {wave}{of_pool}: {', '.join(counts)}"
 
     def admit_to_pair(self, host: str, request: PairRequest) -> Admission:
         """Return whether an active host may get a kernel and a driver."""
         if self.failed_outside and not request.is_retry:
-            return Admission("leave", blocker=failed_outside_blocker(self.failed_outside))
+            return Admission("leave", blocker=failed_outside_blocker(self.failed_outside, self.playbook))
         pair = request.pair or ("" if request.is_retry else self.expected)
         if pair == request.running:
             return GO
         faults = self.failed_pairs.get(pair)
         if faults and not (request.is_retry and host in faults):
             self.refused = pair
-            return Admission("leave", blocker=failed_pair_blocker(pair, faults))
+            return Admission("leave", blocker=failed_pair_blocker(pair, faults, self.playbook))
         if request.waits and request.pair and pair not in self.proven:
             return self._admit_as_canary(host, pair)
         return GO
@@ -228,7 +229,7 @@ class Pool:
         if self.has_stopped:
             return Admission("leave", blocker=self.stop_blocker)
         if self.failed_outside:
-            return Admission("leave", blocker=failed_outside_blocker(self.failed_outside))
+            return Admission("leave", blocker=failed_outside_blocker(self.failed_outside, self.playbook))
         if len(canaries) >= max(self.canary, 1):
             self.trying.pop(host, None)  # or two hosts could wait for each other
             return Admission("wait", f"Waiting for {canaries[0]}, the canary of {pair}")
@@ -247,12 +248,14 @@ class Pool:
         if not self.has_stopped:
             self.culprit = host
             self.stop_code = cause.code
-            self.stop_message = f"The maintenance of {pool_label(self.name)} stopped at {host}: {cause.message}"
+            self.stop_message = f"{host} stopped the pool: {cause.cause}"
+            self.stop_fix = cause.fix
 
     def displace(self, host: str, cause: Blocker) -> None:
         """Leave the pool alone, because the run has no lease on it."""
         self.stop(host, cause)
-        self.stop_message = cause.message
+        self.stop_message = cause.cause
+        self.stop_fix = cause.fix
         self.is_displaced = True
 
     def end(self, host: str, outcome: Outcome, now: float) -> None:

@@ -11,12 +11,12 @@ from collections.abc import Collection, Mapping
 from ....module_utils.formats.text import join_first
 from ..model.blocker import CANARY_FAILED, Blocker, Effect, Reason, Remedy
 from ..model.names import MAX_HOSTS, first_names
-from ..model.options import IGNORE_FAILED
 from ..model.schedule import ALWAYS
 from ..model.trial import Trial
 from ..model.work import Request
 
 Faults = dict[str, str]  # by host
+WITHOUT_UPDATE = "If the update is the cause, wait for a newer one. A named request then needs a new name."
 
 
 def judge_pairs(trials: Mapping[str, Trial]) -> tuple[list[str], dict[str, Faults]]:
@@ -48,26 +48,26 @@ def canary_dates(trials: Collection[Trial], requests: Collection[Request]) -> di
     return dates
 
 
-def failed_pair_blocker(pair: str, faults: Faults) -> Blocker:
+def failed_pair_blocker(pair: str, faults: Faults, playbook: str) -> Blocker:
+    """Return the blocker of a host that would get a pair which has failed on others."""
     named = join_first((f"{host} ({fault})" for host, fault in faults.items()), MAX_HOSTS)
-    problem = f"No further host gets {pair}, because of {named}."
-    advice = (
-        "Lock those packages, add them to bcd_patch_exclude, or wait for newer ones. Your own patch tasks then need a "
-        'new bcd_reboot_request. To go back, follow "A patch has broken the host" in docs/troubleshooting.md.'
+    blocker = Blocker(
+        CANARY_FAILED,
+        Effect.FAIL,
+        f"No further host gets {pair}, because of {named}.",
+        WITHOUT_UPDATE,
+        canaries={host: f"It {fault}.\nNo further host gets {pair}." for host, fault in faults.items()},
     )
-    return _blocker(f"{problem} {advice}", faults)
+    return blocker.with_fix(advise_override(faults, playbook))
 
 
-def failed_outside_blocker(hosts: list[str]) -> Blocker:
-    problem = f"The maintenance of {first_names(hosts)}, outside this run, failed or was interrupted."
-    return _blocker(f"{problem} Finish it before you patch other hosts.", hosts)
+def failed_outside_blocker(hosts: list[str], playbook: str) -> Blocker:
+    cause = f"The maintenance of {first_names(hosts)}, outside this run, failed or was interrupted."
+    blocker = Blocker(CANARY_FAILED, Effect.FAIL, cause, "Finish it before you patch other hosts.")
+    return blocker.with_fix(advise_override(hosts, playbook))
 
 
-def _blocker(message: str, hosts: Collection[str]) -> Blocker:
-    return Blocker(CANARY_FAILED, Effect.FAIL, message).followed_by(advise_override(hosts))
-
-
-def advise_override(hosts: Collection[str]) -> Reason:
+def advise_override(hosts: Collection[str], playbook: str) -> Reason:
     """Return the advice that lets a pool go on past these hosts."""
-    override = f"{IGNORE_FAILED}={','.join(hosts)}"
-    return Reason(f"Add -e {override} if the update is not the cause.", Remedy(override=override))
+    override = f"bcd_{playbook}_ignore_failed={','.join(hosts)}"
+    return Reason(fix=f"Add -e {override} if the update is not the cause.", remedy=Remedy(override=override))

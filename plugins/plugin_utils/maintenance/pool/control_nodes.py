@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from ....module_utils.system.maintenance.pool_notes import KUBERNETES, Note
+from ....module_utils.system.maintenance.state import PATCH, REBOOT
 from ..model.blocker import Blocker, Effect
-from ..model.options import IGNORE_FAILED
 from ..model.outcome import WORK
 from .member import Member
 
 
-def protect_control_nodes(members: list[Member], notes: Mapping[str, Note]) -> list[Member]:
+def protect_control_nodes(members: list[Member], notes: Mapping[str, Note], playbook: str) -> list[Member]:
     """Return a pool's hosts, with a blocker for each control node whose peer no turn brings back."""
     members = [member._replace(role=member.role or notes.get(member.host, Note()).role) for member in members]
     peers = [member for member in members if member.is_control]
@@ -26,28 +26,26 @@ def protect_control_nodes(members: list[Member], notes: Mapping[str, Note]) -> l
 
     protected = []
     for member in members:
-        blocker = peer_blocker(member, lasting, notes) if member.is_control and member.turn == WORK else None
+        has_work = member.is_control and member.turn == WORK
+        blocker = peer_blocker(member, lasting, notes, playbook) if has_work else None
         protected.append(member._replace(blocker=blocker or member.blocker))
     return protected
 
 
-def peer_blocker(member: Member, peers: Iterable[Member], notes: Mapping[str, Note]) -> Blocker | None:
+def peer_blocker(member: Member, peers: Iterable[Member], notes: Mapping[str, Note], playbook: str) -> Blocker | None:
     """Return why a control node may not have its work, or None."""
     others = [peer for peer in peers if peer.host != member.host and member.is_disruptive]
     down = next((peer for peer in others if peer.control_outage), None)
     drained = next((peer for peer in others if peer.unavailable and not notes.get(peer.host, Note()).is_ignored), None)
     if down:
         kind = "is another" if down.is_control else "may be another"
-        message = (
-            f"{down.host} {kind}, and is unavailable ({down.control_outage}). Bring it back. Only if it belongs to "
-            "another cluster, give it another bcd_pool."
-        )
+        cause = f"{down.host} {kind}, and is unavailable ({down.control_outage})."
+        fix = "Only if it belongs to another cluster, give it another bcd_pool."
     elif drained and not member.unavailable:  # or two cordoned nodes would wait for each other for ever
-        message = (
-            f"{drained.host} is another, and is out of service ({drained.unavailable}). Bring it back. If it will stay "
-            f"up during a long repair, run patch or reboot once with -e {IGNORE_FAILED}={drained.host}."
-        )
+        cause = f"{drained.host} is another, and is out of service ({drained.unavailable})."
+        run = REBOOT if playbook == REBOOT else PATCH
+        fix = f"If it will stay up during a long repair, run {run} once with -e bcd_{run}_ignore_failed={drained.host}."
     else:
         return None
     effect = Effect.STOP_POOL if member.has_unproven_work else Effect.SKIP
-    return Blocker("ControlNodeUnavailable", effect, f"It is a control node. {message}")
+    return Blocker("ControlNodeUnavailable", effect, f"It is a control node. {cause}", f"Bring it back. {fix}")

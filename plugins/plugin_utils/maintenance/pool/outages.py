@@ -8,14 +8,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ....module_utils.system.maintenance.pool_notes import Note
-from ....module_utils.system.maintenance.state import REBOOT, RESET
+from ....module_utils.system.maintenance.state import PATCH, REBOOT, RESET
+from ...sentences import sentences
 from ..model.blocker import GAVE_WAY, Blocker, Effect
 from ..model.outcome import WORK
 from .canaries import advise_override
 from .member import Member
 from .waves import pool_budget
 
-LOST = "It went down during its maintenance, which may do the same to other hosts. Restore it."
+LOST = "It went down during its maintenance, which may do the same to other hosts."
 EXCLUDE = "If the cause lies elsewhere, exclude it with --limit."
 ALL_DOWN = "No other host of its pool answers either."
 
@@ -29,10 +30,11 @@ def judge_unreachable(members: list[Member], notes: Mapping[str, Note], playbook
         if blocker and member.is_skipped_unreachable:
             if notes.get(member.host, Note()).is_in_maintenance:
                 effect = Effect.FAIL if playbook == RESET else Effect.STOP_POOL
-                advice = advise_override([member.host]) if playbook == REBOOT else EXCLUDE
-                blocker = Blocker("LostInMaintenance", effect, blocker.message).followed_by(LOST, advice)
+                advice = advise_override([member.host], playbook) if playbook in (REBOOT, PATCH) else EXCLUDE
+                blocker = Blocker("LostInMaintenance", effect, sentences(LOST, blocker.cause), "Restore it.")
+                blocker = blocker.with_fix(advice)
             elif is_all_down:
-                blocker = blocker.with_effect(Effect.FAIL).followed_by(ALL_DOWN if len(members) > 1 else "")
+                blocker = blocker.with_effect(Effect.FAIL).with_outage(ALL_DOWN if len(members) > 1 else "")
         judged.append(member._replace(blocker=blocker))
     return judged
 

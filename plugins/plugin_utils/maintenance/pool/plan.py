@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from ....module_utils.system.maintenance.state import PATCH
 from ..model.blocker import Blocker, Effect
 from ..model.outcome import Turn
 
@@ -51,6 +52,11 @@ class Plan:
         """The hosts that have a turn, in order."""
         return [host for wave in self.waves for host in wave]
 
-    def messages(self, *effects: Effect) -> dict[str, str]:
-        """Return the message of each host whose blocker has one of these effects."""
-        return {host: blocker.message for host, blocker in self.blockers.items() if blocker.effect in effects}
+    @property
+    def typed_playbook(self) -> str:
+        """The playbook that the user has run."""
+        return PATCH if self.is_patch else self.playbook
+
+    def blockers_with(self, *effects: Effect) -> dict[str, Blocker]:
+        """Return the blockers that have one of these effects, by host."""
+        return {host: blocker for host, blocker in self.blockers.items() if blocker.effect in effects}

@@ -10,7 +10,8 @@ from collections.abc import Iterable, Mapping
 from itertools import chain
 
 from ....module_utils.formats.text import join_first
-from ..model.blocker import BUDGET_USED_UP, Blocker, Effect
+from ....module_utils.system.maintenance.state import PATCH, REBOOT
+from ..model.blocker import BUDGET_USED_UP, POOL_BLOCKED, Blocker, Effect
 from ..model.budget import allowed_hosts, parse_limit
 from ..model.names import MAX_HOSTS, number_of_hosts, pool_label
 from ..model.outcome import UNCORDON, WORK, Turn
@@ -27,7 +28,7 @@ def plan_waves(members: Iterable[Member], playbook: str) -> Plan:
     pools: dict[str, list[Member]] = {}
     for member in members:
         pools.setdefault(member.pool, []).append(member)
-    plan = Plan(playbook)
+    plan = Plan(REBOOT, is_patch=True) if playbook == PATCH else Plan(playbook)
     for name, hosts in pools.items():
         _add_pool(plan, name, hosts)
     plan.control_nodes = {member.host: member.role for member in chain(*pools.values()) if member.is_control}
@@ -63,9 +64,9 @@ def _add_pool(plan: Plan, name: str, members: list[Member]) -> None:
     lasting = _lasting_outages(members)
     of_pool = None
     if culprit and culprit.blocker:
-        of_pool = _blocked_by(culprit, culprit.blocker, plan.playbook)
+        of_pool = _blocked_by(culprit, culprit.blocker)
     elif len(lasting) >= budget:
-        of_pool = _budget_used_up(name, lasting, budget, plan.playbook)
+        of_pool = budget_used_up(name, lasting, budget, plan.typed_playbook)
 
     turns = _assign_turns(plan, targets, of_pool, allows_exempt=culprit is None)
     free_budget = budget - len(lasting)
@@ -94,7 +95,7 @@ def _assign_turns(
         is_exempt = allows_exempt and member.is_exempt_from_budget
         if of_pool and turn == WORK and not is_exempt:
             advice = EMPTY_IT if allows_exempt and member.is_stranded else ""
-            plan.blockers[member.host] = of_pool.followed_by(advice)
+            plan.blockers[member.host] = of_pool.with_fix(advice)
             turn = UNCORDON if member.leftovers.needs_release else None
         elif member.blocker and (member.is_due or member.has_error or member.effect is Effect.ABORT):
             plan.blockers[member.host] = member.blocker
@@ -116,16 +117,17 @@ def _canary_size(targets: list[Member], pool_size: int) -> int:
     return min((allowed_hosts(limit, pool_size) for limit in limits), default=0)
 
 
-def _blocked_by(culprit: Member, cause: Blocker, playbook: str) -> Blocker:
-    work = f"{WORK_NOUNS[playbook].capitalize()}s in {pool_label(culprit.pool)}"
-    return Blocker("PoolBlocked", Effect.SKIP, f"{work} are blocked until {culprit.host} is fixed: {cause.message}")
+def _blocked_by(culprit: Member, blocker: Blocker) -> Blocker:
+    return Blocker(POOL_BLOCKED, Effect.SKIP, f"{culprit.host} stopped the pool: {blocker.cause}", blocker.fix)
 
 
-def _budget_used_up(pool: str, unavailable: Mapping[str, str], budget: int, playbook: str) -> Blocker:
+def budget_used_up(pool: str, unavailable: Mapping[str, str], budget: int, playbook: str) -> Blocker:
+    """Return the blocker of a host for which these `unavailable` ones, each with its reason, leave no place."""
     named = join_first((f"{host} ({why})" for host, why in unavailable.items()), MAX_HOSTS)
     pronoun = "it" if len(unavailable) == 1 else "them"
-    message = (
-        f"The disruption budget of {pool_label(pool)} ({number_of_hosts(budget)}) is used up by {named}. "
-        f"Bring {pronoun} back, or raise bcd_{playbook}_max_unavailable."
+    return Blocker(
+        BUDGET_USED_UP,
+        Effect.SKIP,
+        f"The disruption budget of {pool_label(pool)} ({number_of_hosts(budget)}) is used up by {named}.",
+        f"Bring {pronoun} back, or set bcd_{playbook}_max_unavailable: {len(unavailable) + 1} for the pool.",
     )
-    return Blocker(BUDGET_USED_UP, Effect.SKIP, message)

@@ -19,7 +19,7 @@ from ...sentences import sentences
 from ..model.blocker import Effect
 from ..model.options import Options
 from ..model.pause_plan import PausePlan
-from ..model.results import Result, problem_of
+from ..model.results import Result, problem_of, reason_of
 from ..model.work import Packages
 from .journal import Journal
 from .stops import Displaced, stop_if
@@ -48,7 +48,7 @@ def readiness_timeouts(options: Options) -> dict[str, Any]:
     return {
         "stable_time": options.verification.stable_time,
         "ready_timeout": options.verification.ready_timeout,
-        "playbook": options.playbook,
+        "playbook": options.typed_playbook,
         "needs_mounts": MOUNTS not in options.verification.ignore_lost,
         "needs_servers": SERVERS not in options.verification.ignore_lost,
     }
@@ -128,6 +128,7 @@ class RemoteHost(Journal):
         self, *, tests_gpus: bool, spared: Sequence[str], units: Sequence[str], gpu_test: Result, declarations: Result
     ) -> Baseline:
         """Add what the host can do to that record, and return it."""
+        self.say("Recording what works on the host", prints=False)
         result = self._send_leased(
             "save_baseline",
             tests_gpus=tests_gpus,
@@ -190,16 +191,18 @@ class RemoteHost(Journal):
 
     def read_updates(self, scope: Scope, *, refreshes: bool, is_preview: bool = False) -> Updates:
         """Return what an update would do. Raises Stop if it is refused."""
+        downloads = refreshes and not is_preview
+        self.say("Looking for updates, and downloading them" if downloads else "Looking for updates", prints=False)
         result = self._send("read_updates", scope=scope._asdict(), refreshes=refreshes, is_preview=is_preview)
         code = "PackagesUnavailable" if result.get("is_outage") else "UpdateFailed"
-        stop_if(problem_of(result), code, prefix=f"Cannot update the {scope.subject}: ")
+        stop_if(reason_of(result), code)
         return cast("Updates", result["updates"])
 
     def install_updates(self, scope: Scope) -> Updates:
         """Install an update from the index of the last reading. Print and return the result."""
         self.say(f"Updating the {scope.subject}")
         result = self._send_leased("install_updates", scope=scope._asdict())
-        stop_if(problem_of(result), "UpdateFailed", prefix=f"Cannot update the {scope.subject}: ")
+        stop_if(reason_of(result), "UpdateFailed")
         self.say(result["update"])
         for warning in result["updates"]["warnings"]:
             self.say(f"Warning: {warning}")

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from ...sentences import sentences
-from ..model.blocker import Blocker, Effect
+from ..model.blocker import Blocker, Effect, Reason
 from ..model.trial import PairRequest
 
 
@@ -18,15 +18,16 @@ class Stop(Exception):
 
     def __init__(self, blocker: Blocker, *, jobs: str = "", is_changed: bool = False) -> None:
         super().__init__(blocker.message)
-        self.blocker = blocker._replace(message=sentences(blocker.message))
+        self.blocker = blocker._replace(cause=sentences(blocker.cause))
         self.jobs = jobs  # describes those that have outlasted the drain
         self.is_changed = is_changed
 
 
-def stop_if(problem: str, code: str, effect: Effect = Effect.FAIL, prefix: str = "") -> None:
+def stop_if(problem: str | Reason, code: str, effect: Effect = Effect.FAIL, prefix: str = "") -> None:
     """Raise Stop if there is a problem."""
-    if problem:
-        raise Stop(Blocker(code, effect, prefix + problem))
+    reason = Reason(problem) if isinstance(problem, str) else problem
+    if reason.cause:
+        raise Stop(Blocker(code, effect, prefix + reason.cause, reason.fix, reason.remedy))
 
 
 @contextmanager

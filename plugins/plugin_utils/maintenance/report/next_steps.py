@@ -6,9 +6,10 @@
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Collection, Sequence
 
-from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
+from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY, own_settings
 from ....module_utils.formats.playbook_commands import ROLL_BACK as ROLLBACK_SETTING
 from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
 from ....module_utils.system.maintenance.state import PATCH, REBOOT, RESET, ROLLOUT, NextRun
@@ -20,13 +21,19 @@ from ..model.blocker import (
     FAILED_OUTSIDE_RUN,
     OTHER_PATCH,
     PACKAGES_UNAVAILABLE,
+    POOL_BLOCKED,
     POOL_LEASED,
+    POOL_STOPPED,
     SOAKING,
     WINDOW_CLOSED,
+    Effect,
 )
-from ..model.names import first_names
+from ..model.names import first_names, number_of_hosts
 from ..model.options import CARRIED
+from ..model.outcome import WORK
+from ..model.schedule import format_moment
 from ..model.window import ALWAYS
+from ..pool.canaries import advise_override
 from .lines import (
     BROKEN_BOOT,
     KERNEL_WAITS,
@@ -41,6 +48,7 @@ from .lines import (
 from .tally import Tally
 
 RUN_ORDER = (REBOOT, PATCH, RESET, ROLLOUT, "converge")
+VERBS = {ROLLOUT: "change", PATCH: "patch and reboot", REBOOT: "reboot", RESET: "reset the GPUs of"}
 PURPOSES = {
     "keep_draining": "keep the busy hosts drained until a later run",
     "allow_reboot": "reboot the hosts instead",
@@ -56,11 +64,13 @@ NAMED_CLIENTS = re.compile(r"\s*\bbcd_[a-z]+_pause_(services|containers)=\S*")
 class NextSteps:
     """The commands after a run that was typed as `argv`. `selects_units` is whether it left some units out."""
 
-    def __init__(self, tally: Tally, argv: Sequence[str], *, selects_units: bool) -> None:
+    def __init__(self, tally: Tally, argv: Sequence[str], *, selects_units: bool, now: int) -> None:
+        self.now = now
         self.selects_units = selects_units
         self.tally = tally
         self.argv = argv
         self.playbook = tally.plan.playbook
+        self.typed_playbook = tally.plan.typed_playbook
         self.own_playbooks = (REBOOT, PATCH) if tally.plan.is_patch else (self.playbook,)  # which its command serves
         self.targets = tally.plan.pool_of.keys()
         blockers = tally.skipped | tally.waiting | tally.failed
@@ -100,7 +110,8 @@ class NextSteps:
     def _finished(self) -> str:
         status = repeat_with_playbook(self.argv, "status")
         if NOT_DUE in self.tally.notes:
-            return "no further host is due. To install newer updates now, set bcd_patch_since to the present time."
+            command = repeat_command(self.argv, f"bcd_patch_since={format_moment(self.now)}")
+            return f"no further host is due. To install newer updates now, run {command}"
         if self.selects_units:
             return f"nothing is left to do for the units and hosts of this run. To check the other units, run {status}"
         if self.tally.briefing.outside or self.tally.briefing.unnamed:
@@ -124,8 +135,12 @@ class NextSteps:
         return is_own and (host in self.targets or RETRY in run.settings)
 
     def _begin(self) -> str:
-        switch = f"bcd_{self.playbook}_dry_run" if self.tally.briefing.has_dry_run_variable else ""
-        return f"this was a dry run. To begin, run {repeat_without_dry_run(self.argv, self.shared, switch)}"
+        plan = self.tally.plan
+        switch = f"bcd_{self.typed_playbook}_dry_run" if self.tally.briefing.has_dry_run_variable else ""
+        command = repeat_without_dry_run(self.argv, self._own(self.shared), switch)
+        due = list(plan.turns.values()).count(WORK)
+        purpose = f"{VERBS[self.typed_playbook]} {number_of_hosts(due)}" if due else "begin"
+        return f"this was a dry run. To {purpose}, run {command}"
 
     def _continue(self) -> list[str]:
         steps = [
@@ -148,7 +163,7 @@ class NextSteps:
         tally = self.tally
         steps = []
         if due := tally.notes.get(NEEDS_REQUEST, {}).keys() - tally.next_runs.keys():
-            command = repeat_command(self.argv, IF_NEEDED)
+            command = repeat_command(self.argv, *self._own([IF_NEEDED]))
             steps.append(f"to reboot the hosts that need it, {self._reboot_lead(due)} {command}")
         if hosts := list(tally.notes.get(NEEDS_SPEC, ())):
             steps.append(f"for {first_names(hosts)}, run the rollout with their NodeSpecs.")
@@ -157,12 +172,16 @@ class NextSteps:
         if hosts := list(tally.notes.get(LACKS_URGENT, ())):
             steps.append(f"to have later runs patch {first_names(hosts)}, put that bcd_patch_since into the inventory.")
         if incomplete := list(tally.notes.get(NOT_FULLY_PATCHED, ())):
-            again = f"run {repeat_command(self.argv)}" if tally.plan.is_patch else "give bcd_reboot_request a new name."
+            again = f"run {repeat_command(self.argv)}" if tally.plan.is_patch else f"{self._new_request()}."
             steps.append(f"for {first_names(incomplete)}, apply the fix above, and {again}")
         handled = {*incomplete, *self.blockers, *self.controllers, *self.to_reboot, *tally.plan.turns}
         if hosts := sorted({*tally.notes.get(NOT_PATCHED, ()), *(tally.overdue.keys() - handled)}):
-            steps.append(f"to patch {first_names(hosts)}, give bcd_reboot_request a new name, such as the month.")
+            steps.append(f"to patch {first_names(hosts)}, {self._new_request()}.")
         return steps
+
+    def _new_request(self) -> str:
+        name = time.strftime("%Y-%m-%dT%H:%M", time.gmtime(self.now))
+        return f"give bcd_{self.typed_playbook}_request a new name, such as {name}"
 
     def _reboot_lead(self, hosts: Collection[str]) -> str:
         """Return the words before a command that reboots on need. On the controller, it can only verify."""
@@ -176,7 +195,7 @@ class NextSteps:
         if self.controllers:
             step = f"for {first_names(self.controllers)}, run the playbook from another machine, over ssh."
             if tally.briefing.has_patch:
-                step += " Or run patch in a shell on that host, without bcd_maintenance_unattended."
+                step += " Or run patch in a shell on that host, with -e bcd_patch_unattended=false."
             elif self.playbook == REBOOT:
                 step += " Or reboot it yourself."
             steps.append(step)
@@ -215,7 +234,7 @@ class NextSteps:
                     groups.setdefault((playbook, tuple(run.settings)), []).append(host)
         steps = []
         for (playbook, settings), hosts in groups.items():
-            lead = "fix the host or the section, then run" if RETRY in settings else "run"
+            lead = "fix the host or its settings, then run" if RETRY in settings else "run"
             if IF_NEEDED in settings:
                 lead = self._reboot_lead(hosts)
             steps.append(f"for {first_names(hosts)}, {lead} {self._command(playbook, settings, hosts)}")
@@ -242,7 +261,7 @@ class NextSteps:
 
     def _retry(self, culprits: list[str]) -> list[str]:
         if not self.targets.isdisjoint(culprits):
-            return [f"fix the host or the section, then run {self._repeat(RETRY)}"]
+            return [f"fix the host or its settings, then run {self._repeat(RETRY)}"]
         retry = f"fix the cause, then run {self._repeat_for(culprits, RETRY)}"
         return [
             f"run the rollout on {first_names(culprits)} too. Only that clears the failure: {retry}",
@@ -255,7 +274,7 @@ class NextSteps:
         return run is None or IF_NEEDED not in run.settings or self.playbook == ROLLOUT
 
     def _alternatives(self) -> list[str]:
-        prefix = f"bcd_{self.playbook}_"
+        prefix = f"bcd_{self.typed_playbook}_"
         offered = {option for blocker in self.blockers.values() for option in blocker.remedy.alternatives}
         lines = []
         for option, purpose in PURPOSES.items():
@@ -280,16 +299,24 @@ class NextSteps:
         return lines
 
     def _overrides(self) -> list[str]:
-        """Return the commands that go past failed canaries. Later runs need the larger budget too."""
-        pools = {it.remedy.override: self.tally.plan.pool_of[host] for host, it in self.blockers.items()}
+        """Return the commands that go past the hosts that stop their pools. Later runs need the larger budget too."""
+        plan = self.tally.plan
+        pools = {it.remedy.override: plan.pool_of[host] for host, it in self.blockers.items()}
+        stopping = [host for host, it in self.tally.failed.items() if it.effect is Effect.STOP_POOL]
+        stopped = [host for host, it in self.tally.skipped.items() if it.code in (POOL_STOPPED, POOL_BLOCKED)]
+        for name in {plan.pool_of[host] for host in stopped}.difference(plan.taken):
+            if hosts := [host for host in stopping if plan.pool_of[host] == name]:
+                pools[advise_override(hosts, self.typed_playbook).remedy.override] = name
         lines = []
         for override in sorted(pools.keys() - {""}):
             pool = self.tally.pools[pools[override]]
-            lasting = len(pool.unavailable.keys() - {*pool.releasable, *pool.draining()})
+            returning = {*pool.releasable, *pool.draining()}.difference(self.tally.failed)
+            lasting = len(pool.unavailable.keys() - returning)
             lead = "run"
             if lasting >= pool.budget:
-                lead = f"raise bcd_{self.playbook}_max_unavailable to {lasting + 1} in the inventory, and run"
-            lines.append(f"Or, if the update is not the cause, {lead} {self._repeat(override)}")
+                lead = f"raise bcd_{self.typed_playbook}_max_unavailable to {lasting + 1} in the inventory, and run"
+            hosts = override.partition("=")[2].split(",")
+            lines.append(f"Or, if the fault is only in {first_names(hosts)}, {lead} {self._repeat(override)}")
         return lines
 
     def _without_culprits(self) -> list[str]:
@@ -306,13 +333,16 @@ class NextSteps:
 
     def _repeat(self, *settings: str) -> str:
         """Return this run's command with more settings."""
-        return repeat_command(self.argv, *self.shared, *settings)
+        return repeat_command(self.argv, *self._own([*self.shared, *settings]))
+
+    def _own(self, settings: Sequence[str]) -> list[str]:
+        return own_settings(self.typed_playbook, settings)
 
     def _repeat_for(self, limit: Sequence[str], *settings: str) -> str:
         """Return this run's command with another limit, if any. Names and remedies reach no host outside the run."""
         if self.targets >= set(limit):
-            return repeat_command(self.argv, *settings, *self.shared, limit=limit)
-        return repeat_command(_without_names(self.argv), *settings, *self._widened(limit), limit=limit)
+            return repeat_command(self.argv, *self._own([*settings, *self.shared]), limit=limit)
+        return repeat_command(_without_names(self.argv), *self._own(settings), *self._widened(limit), limit=limit)
 
     def _widened(self, limit: Sequence[str]) -> list[str]:
         """Return the setting for a limit beyond this run's bcd_hosts. A launched job gets it in place of any limit."""
@@ -327,7 +357,8 @@ class NextSteps:
             return self._repeat_for(limit, *settings)
         argv = self.argv if self.targets >= set(hosts) else _without_names(self.argv)
         carried = CARRIED if playbook in (*ALL, PATCH) else ()
-        return repeat_with_playbook(argv, playbook, [*settings, *self._widened(limit)], carried, limit)
+        more = [*own_settings(playbook, settings), *self._widened(limit)]
+        return repeat_with_playbook(argv, playbook, more, carried, limit)
 
 
 def _without_names(argv: Sequence[str]) -> list[str]:

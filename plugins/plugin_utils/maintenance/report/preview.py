@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from ...sentences import sentences
@@ -14,51 +14,60 @@ from ..model.names import number_of_hosts, pool_label
 from ..model.outcome import WORK
 from ..pool.plan import Plan
 from ..pool.waves import WORK_NOUNS
-from .lines import HostPreview, describe_groups
+from .lines import PACKAGES, HostPreview, Paragraph, describe_groups, for_people, for_programs
 
 
 class Preview(NamedTuple):
-    """All lines, and those to print, which leave out what the summary is about to say."""
+    """`lines` are for programs. A person gets the preview `first`, or else `last` if the run changes no host."""
 
     lines: list[str]
-    printed: list[str]
+    first: Sequence[str] = ()
+    last: Sequence[str] = ()
 
 
 def preview_run(plan: Plan, hosts: Mapping[str, HostPreview], waits: Mapping[str, Blocker]) -> Preview:
     """Return the preview. `waits` are those that a dry run has ignored."""
     head = _describe_turns(plan, hosts) + _describe_control_nodes(plan) + _describe_waves(plan)
-    skipped = [f"Skipping {line}" for line in describe_groups("", plan.messages(Effect.WAIT, Effect.SKIP))]
-    failed = [f"Failed {line}" for line in describe_groups("", plan.messages(Effect.FAIL, Effect.STOP_POOL))]
-    if not (head or skipped or failed):
-        head = [_describe_idle_run(plan.playbook, hosts)]
+    skipped = plan.blockers_with(Effect.WAIT, Effect.SKIP)
+    failed = plan.blockers_with(Effect.FAIL, Effect.STOP_POOL)
     tail = [
-        *describe_groups("Not now", {host: waits[host].message for host in plan.queue if host in waits}),
+        *describe_groups("Not now", {host: waits[host].text for host in plan.queue if host in waits}),
         *describe_groups("Warning", {name: host.warning for name, host in hosts.items() if host.warning}),
         *describe_groups("Kept", {name: host.kept for name, host in hosts.items() if host.kept}),
     ]
-    ends_at_once = plan.is_dry or not plan.queue
-    return Preview(head + skipped + failed + tail, printed=head + tail if ends_at_once else head + skipped + tail)
+    work = [*head, *_describe_blocked("Skipping", skipped), *_describe_blocked("Failed", failed)]
+    lines = for_programs([*(work or [_describe_idle_run(plan.playbook, hosts)]), *tail])
+    if plan.is_dry or not plan.queue:
+        return Preview(lines, last=for_people([*head, *tail]))
+    causes = describe_groups("Skipping", {host: blocker.headline for host, blocker in skipped.items()})
+    return Preview(lines, first=for_people([*head, *causes, *tail]))
 
 
-def describe_abort(plan: Plan) -> list[str]:
+def _describe_blocked(verb: str, blockers: Mapping[str, Blocker]) -> list[Paragraph]:
+    groups = describe_groups("", {host: blocker.text for host, blocker in blockers.items()})
+    return [Paragraph(f"{verb} {hosts}", text) for hosts, text in groups]
+
+
+def describe_abort(plan: Plan) -> list[Paragraph]:
     """Return why the run changes no host, or [] if its input is right."""
-    problems = describe_groups("Precheck failed", plan.messages(Effect.ABORT))
-    if not problems:
+    refused = plan.blockers_with(Effect.ABORT)
+    if not refused:
         return []
-    failed = [f"{host}: {message}" for host, message in plan.messages(Effect.FAIL, Effect.STOP_POOL).items()]
-    return ["No host was changed.", *problems, *failed, "Fix that, and run again."]
+    problems = describe_groups("Precheck failed", {host: blocker.text for host, blocker in refused.items()})
+    failed = _describe_blocked("Failed", plan.blockers_with(Effect.FAIL, Effect.STOP_POOL))
+    return [Paragraph("No host was changed."), *problems, *failed, Paragraph("Fix that, and run again.")]
 
 
-def _describe_idle_run(playbook: str, hosts: Mapping[str, HostPreview]) -> str:
+def _describe_idle_run(playbook: str, hosts: Mapping[str, HostPreview]) -> Paragraph:
     if any(host.notes for host in hosts.values()):
-        return "This run takes no host."
+        return Paragraph("This run takes no host.")
     where = f"any of the {len(hosts)} hosts" if len(hosts) > 1 else "the host"
-    return f"No {WORK_NOUNS[playbook]} is needed on {where}."
+    return Paragraph(f"No {WORK_NOUNS[playbook]} is needed on {where}.")
 
 
-def _describe_turns(plan: Plan, hosts: Mapping[str, HostPreview]) -> list[str]:
-    """Group the hosts' lines by label."""
-    groups: dict[str, dict[str, str]] = {}
+def _describe_turns(plan: Plan, hosts: Mapping[str, HostPreview]) -> list[Paragraph]:
+    """Group the hosts' lines by label. The long lists of packages come first."""
+    groups: dict[str, dict[str, str]] = {PACKAGES: {}}
     for host in plan.queue:
         for label, text in hosts[host].lines:
             if text:
@@ -67,7 +76,7 @@ def _describe_turns(plan: Plan, hosts: Mapping[str, HostPreview]) -> list[str]:
     return [line for label, texts in groups.items() for line in describe_groups(label, texts)]
 
 
-def _describe_control_nodes(plan: Plan) -> list[str]:
+def _describe_control_nodes(plan: Plan) -> list[Paragraph]:
     rule = "It goes while no other host is in progress, and not while another control node of its pool is unavailable."
     placed = {(role, plan.pool_of[host]) for host, role in plan.control_nodes.items() if host in plan.pool_of}
     if len(placed) > len({role for role, _pool in placed}):
@@ -75,7 +84,9 @@ def _describe_control_nodes(plan: Plan) -> list[str]:
     return describe_groups("Control node", {host: rule for host in plan.queue if host in plan.control_nodes})
 
 
-def _describe_waves(plan: Plan) -> list[str]:
+def _describe_waves(plan: Plan) -> list[Paragraph]:
+    if sum(pool.size for pool in plan.pools.values()) == 1:
+        return []
     lines = []
     for name, pool in plan.pools.items():
         if pool.waves:
@@ -85,4 +96,4 @@ def _describe_waves(plan: Plan) -> list[str]:
         for number, wave in enumerate(pool.waves, 1):
             members = (host if plan.turns[host] == WORK else f"{host} ({plan.turns[host]})" for host in wave)
             lines.append(f"  wave {number}: {', '.join(members)}")
-    return lines
+    return list(map(Paragraph, lines))

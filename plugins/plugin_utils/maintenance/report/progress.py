@@ -10,12 +10,9 @@ import time
 
 from ansible.utils.display import Display
 
-from ...roles.failure import wants_brief_failure
-from ...sentences import sentences
 from ...terminal.plain_lines import format_lines, is_for_people
 from ..model.blocker import Effect
 from ..model.outcome import Outcome
-from .lines import IN_SUMMARY
 
 FIRST_REMINDER = 30  # seconds
 LONGEST_SILENCE = 300
@@ -26,16 +23,17 @@ class Narrator:
 
     def __init__(self, host: str) -> None:
         self._host = host
-        self._line = ""
+        self._stage = ("", 0.0)  # its line, and when it began
         self._reminders: threading.Thread | None = None
         self._stage_ended = threading.Event()
 
     def say(self, line: str, *, prints: bool = True) -> None:
-        """Begin a stage, or without `prints` only replace the text of its reminders."""
+        """Begin a stage. Without `prints`, only its reminders show it."""
         if prints:
             self.close()
             self._print(line)
-        self._line = line
+        if prints or line != self._stage[0]:
+            self._stage = (line, time.monotonic())
         if self._reminders is None:
             self._stage_ended.clear()
             self._reminders = threading.Thread(target=self._remind, args=(time.monotonic(),), daemon=True)
@@ -51,9 +49,10 @@ class Narrator:
     def _remind(self, since: float) -> None:
         pause = FIRST_REMINDER
         while not self._stage_ended.wait(pause):
-            waited = round(time.monotonic() - since)
-            self._print(f"{self._line.removesuffix('.')} ({waited // 60}m{waited % 60:02d}s so far)")
-            pause = min(waited, LONGEST_SILENCE)
+            line, began = self._stage
+            waited = round(time.monotonic() - began)
+            self._print(f"{line.removesuffix('.')} ({waited // 60}m{waited % 60:02d}s so far)")
+            pause = min(round(time.monotonic() - since), LONGEST_SILENCE)
 
     def _print(self, line: str) -> None:
         text = format_lines([f"{time.strftime('%H:%M:%S')} {self._host}: {line}"])
@@ -66,9 +65,10 @@ def describe_outcome(outcome: Outcome) -> str:
         return "Done, and still drained"
     if outcome.blocker is None:
         return "Done" if outcome.is_unavailable else "Back in service"
-    details = sentences(outcome.blocker.message, outcome.remains)
     if outcome.has_failed:
-        return f"Failed. {IN_SUMMARY}" if wants_brief_failure() else f"Failed: {details}"
-    if outcome.is_partial:
-        return f"Unfinished: {details}"
-    return f"Waiting: {details}" if outcome.effect is Effect.WAIT else f"Skipped: {details}"
+        ending = "Failed"
+    elif outcome.is_partial:
+        ending = "Unfinished"
+    else:
+        ending = "Waiting" if outcome.effect is Effect.WAIT else "Skipped"
+    return f"{ending}: {outcome.blocker.headline}"

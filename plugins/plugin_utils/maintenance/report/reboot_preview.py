@@ -11,16 +11,17 @@ from collections.abc import Iterable
 from ....module_utils.engine.unit_names import NVIDIA_DRIVER
 from ....module_utils.system.maintenance.updates import (
     MAX_NAMES,
+    Change,
     Updates,
     describe_changes,
     describe_left_out,
     intended,
-    list_changes,
     missing,
 )
 from ....module_utils.tenants.model import Kind, Tenant, describe
 from ....module_utils.tenants.table import Action, Verdict, with_verdict
 from ...sentences import sentences
+from ...terminal.layout import format_table
 from ..decide.availability import borrowed_drain
 from ..decide.occupancy import Occupancy
 from ..decide.regressions import subjects_of
@@ -28,6 +29,7 @@ from ..decide.way_back import versions_to_boot
 from ..decide.work.patch import expected_left_out
 from ..decide.work.reboot import awaited_units, reboot_causes
 from ..model.facts import Facts
+from ..model.options import Options
 from ..model.schedule import format_moment
 from ..model.work import Reboot, Request, Work, WorkKind
 from .lines import (
@@ -39,6 +41,8 @@ from .lines import (
     NOT_DUE,
     NOT_FULLY_PATCHED,
     NOT_PATCHED,
+    PACKAGES,
+    UP_TO_DATE,
     HostPreview,
     Line,
 )
@@ -46,8 +50,6 @@ from .units import MAY_REBOOT_AGAIN, following_line, following_units, reboot_con
 from .workloads import job_line, label_warning, workload_lines
 
 ON_CONTROLLER = "Ansible runs on this host, so you reboot it yourself. Its workloads stay paused until the next run."
-POD_ADVICE = "To evict pods first, set bcd_reboot_drain."
-PROCESS_ADVICE = "To wait for processes, set bcd_reboot_restart_workloads."
 
 
 def preview_reboot(occupancy: Occupancy, work: Work) -> HostPreview:
@@ -81,7 +83,7 @@ def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
         lines.append(job_line(occupancy))
     lines += workload_lines(occupancy, pauses=reboot.pauses_clients, reboots=True, waits=waits)
     if not waits:
-        lines.append(("", describe_ended_workloads(occupancy.remaining)))
+        lines.append(("", describe_ended_workloads(occupancy.remaining, occupancy.options)))
     if is_patch and reboot.reading.updates:
         return [lines[0], *_update_lines(occupancy, reboot.request, reboot.reading.updates), *lines[1:]]
     if is_patch and reboot.request.updates_driver and NVIDIA_DRIVER in occupancy.facts.stored.applied:
@@ -100,11 +102,17 @@ def _update_lines(occupancy: Occupancy, request: Request, updates: Updates) -> l
     most = sys.maxsize if shows_all else MAX_NAMES
     return [
         ("Update", describe_changes(occupancy.facts.running_versions, updates)),
-        ("Packages", ", ".join(list_changes(updates)) if shows_all else ""),
+        (PACKAGES, _list_packages(updates["changes"]) if shows_all else ""),
         ("Then run", occupancy.options.patch.patch_tasks),
         (LEFT_OUT, describe_left_out(intended(left_out), most)),
         ("Will not be fully patched", describe_left_out(missing(left_out), most)),
     ]
+
+
+def _list_packages(changes: list[Change]) -> str:
+    """Return a table with a row for each package."""
+    rows = [(it["name"], it["old"] or "(new)", "->", it["new"] or "(removed)") for it in changes]
+    return "\n".join(f"  {row}" for row in format_table(rows)) if rows else ""
 
 
 def _patch_notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
@@ -116,7 +124,7 @@ def _patch_notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
     if missing(record.last.left_out):
         return {**notes, NOT_FULLY_PATCHED: describe_left_out(missing(record.last.left_out))}
     if reboot.reading.updates:
-        return {"Up to date": "It has nothing to install.", **notes}
+        return {UP_TO_DATE: "It has nothing to install.", **notes}
     watch = facts.stored.patch_watch
     if watch and watch.cutoff > max(record.complete_as_of.any_patch, reboot.request.cutoff):
         notes[LACKS_URGENT] = f"An earlier run had bcd_patch_since={format_moment(watch.cutoff)}."
@@ -126,12 +134,14 @@ def _patch_notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
     return notes
 
 
-def describe_ended_workloads(tenants: Iterable[Tenant]) -> str:
+def describe_ended_workloads(tenants: Iterable[Tenant], options: Options) -> str:
     """Name the workloads on a host's GPUs that its reboot does not wait for, or return ""."""
     workloads = with_verdict(tenants, Action.REBOOT, Verdict.NOTE)
     if not workloads:
         return ""
-    advice = [POD_ADVICE if tenant.pod or tenant.kind is Kind.POD else PROCESS_ADVICE for tenant in workloads]
+    evict = f"To evict pods first, set {options.variable('drain')}: true."
+    wait = f"To wait for processes, set {options.variable('restart_workloads')}: true."
+    advice = [evict if tenant.pod or tenant.kind is Kind.POD else wait for tenant in workloads]
     return sentences(f"The reboot ends what still runs then: {describe(workloads)}.", *dict.fromkeys(advice))
 
 
@@ -162,7 +172,7 @@ def _notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
     elif request.name:
         notes["Already finished"] = f"Request {request.name} is done. To repeat it, use a new name."
     elif request.has_patch and not request.cutoff:
-        notes[NOT_PATCHED] = "To patch every host, set bcd_reboot_request to a name, such as the month."
+        notes[NOT_PATCHED] = "To patch every host, set bcd_reboot_request to a new name, such as 2027-01."
     if reboot.units:
         return notes
     if problems := facts.boot.next.problems:

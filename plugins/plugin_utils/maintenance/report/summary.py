@@ -5,35 +5,35 @@
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
-from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT
+from ....module_utils.system.maintenance.state import REBOOT
 from ...sentences import sentences
-from ..model.blocker import CANNOT_REBOOT_CONTROLLER, POOL_STOPPED, Blocker, Effect
-from ..model.names import first_names, pool_label
-from ..model.options import IGNORE_FAILED
-from ..model.outcome import Outcome
+from ..model.blocker import POOL_BLOCKED, POOL_STOPPED, Blocker
+from ..model.names import first_names
+from ..model.outcome import WORK, Outcome
+from ..pool.waves import WORK_NOUNS
 from ..stages.losses import NOT_BACK
-from .lines import IN_SUMMARY, describe_groups
+from .lines import NOT_DUE, UP_TO_DATE, Paragraph, describe_groups
 from .tally import Tally
 
 PAST_TENSE = {"rollout": "changed", "reboot": "rebooted", "reset": "reset"}
 
 
-def summary_lines(tally: Tally) -> list[str]:
+def summarize(tally: Tally) -> list[Paragraph]:
     """Return the hosts, grouped by how the run has ended for them."""
     outcomes = tally.outcomes
     reloaded = {host: _name_containers(outcome.reloaded) for host, outcome in outcomes.items() if outcome.reloaded}
     started_over = {host: sentences(", ".join(it.started_over)) for host, it in outcomes.items() if it.started_over}
     kept_out = dict.fromkeys(tally.kept_out, "Someone else or a health check keeps it out.")
     drained = {host: outcome.foreign_drain for host, outcome in outcomes.items() if outcome.foreign_drain}
-    return [
+    paragraphs = [
         *_describe_changes(tally),
-        *(line for label, texts in tally.notes.items() for line in describe_groups(label, texts)),
+        *_describe_notes(tally),
         *describe_groups("Reloaded", reloaded),
         *describe_groups("Started over", started_over),
         *describe_groups(NOT_BACK, {host: outcome.not_back for host, outcome in outcomes.items() if outcome.not_back}),
+        *describe_groups("Failed outside this run", {host: it.text for host, it in tally.failed_outside.items()}),
         *describe_groups("Failed", _texts(tally, tally.failed)),
         *describe_groups("Waiting", _texts(tally, tally.waiting)),
         *describe_groups("Skipped", _texts(tally, tally.skipped)),
@@ -42,13 +42,22 @@ def summary_lines(tally: Tally) -> list[str]:
         *describe_groups("Unfinished", _unfinished(tally)),
         *describe_groups("Overdue", tally.overdue),
     ]
+    if paragraphs or WORK in tally.plan.turns.values():
+        return paragraphs
+    return [Paragraph(f"No host needs a {WORK_NOUNS[tally.plan.playbook]}.")]
+
+
+def _describe_notes(tally: Tally) -> Iterator[Paragraph]:
+    for label, texts in tally.notes.items():
+        hidden = tally.failed if label in (UP_TO_DATE, NOT_DUE) else ()  # which would read as if all were well
+        yield from describe_groups(label, {host: text for host, text in texts.items() if host not in hidden})
 
 
 def _name_containers(names: Sequence[str]) -> str:
     return sentences(", ".join(f"container {name}" for name in names))
 
 
-def _describe_changes(tally: Tally) -> list[str]:
+def _describe_changes(tally: Tally) -> list[Paragraph]:
     verb = PAST_TENSE[tally.plan.playbook]
     done = tally.changed if tally.plan.playbook == REBOOT else tally.verified
     patched = [host for host in done if tally.plan.is_patch and tally.outcomes[host].is_patched]
@@ -58,83 +67,52 @@ def _describe_changes(tally: Tally) -> list[str]:
         "Verified without another reboot": [host for host in tally.verified if host not in done],
         "Rolled back": tally.rolled_back,
     }
-    lines = [f"{label} ({len(hosts)}): {first_names(hosts)}" for label, hosts in groups.items() if hosts]
-    if lines or tally.partial:
-        return lines
-    if tally.plan.playbook == REBOOT and tally.failed:
-        return ["No host was rebooted and verified."]
-    may_be_changed = any(outcome.remains or outcome.effect is Effect.STOP_POOL for outcome in tally.outcomes.values())
-    return [] if may_be_changed else [f"No host was {verb}."]
+    return [Paragraph(f"{label} ({len(hosts)}): {first_names(hosts)}") for label, hosts in groups.items() if hosts]
 
 
 def _texts(tally: Tally, hosts: Mapping[str, Blocker]) -> dict[str, str]:
-    """Return each host's message, with the state in which the run leaves it."""
-    texts = {}
-    for host, blocker in hosts.items():
-        pool = tally.pools[tally.plan.pool_of[host]]
-        outcome = tally.outcomes.get(host, Outcome())
-        parts = [blocker.message, outcome.remains]
-        if blocker.code == POOL_STOPPED and pool.culprit in tally.failed:  # whose own line has the cause
-            parts[0] = f"{pool.culprit} stopped the pool."
-        if outcome.keeps_drain and pool.has_stopped:
-            parts.append("While the pool is stopped, the next run returns it to service.")
-        texts[host] = sentences(*parts)
-    return texts
+    return {host: _describe(tally, host, blocker) for host, blocker in hosts.items()}
+
+
+def _describe(tally: Tally, host: str, blocker: Blocker) -> str:
+    """Return a host's blocker, with the state in which the run leaves it."""
+    outcome = tally.outcomes.get(host, Outcome())
+    if culprits := _culprits(tally, host, blocker):  # whose own paragraph has the cause
+        blocker = Blocker(blocker.code, blocker.effect, f"{first_names(culprits)} stopped the pool.")
+    blocker = blocker.with_outage(outcome.remains)
+    if outcome.keeps_drain and tally.pools[tally.plan.pool_of[host]].has_stopped:
+        blocker = blocker.with_outage("While the pool is stopped, the next run returns it to service.")
+    return blocker.text
+
+
+def _culprits(tally: Tally, host: str, blocker: Blocker) -> list[str]:
+    """Return the failed hosts for which this one is left out."""
+    culprits = list(blocker.canaries)
+    if blocker.code in (POOL_STOPPED, POOL_BLOCKED):
+        culprits = [tally.culprit_of(tally.plan.pool_of[host])]
+    return [other for other in culprits if other != host and (other in tally.failed or other in tally.failed_outside)]
 
 
 def _unfinished(tally: Tally) -> dict[str, str]:
     """Return what the hosts need that have neither failed nor been skipped."""
     named = tally.failed.keys() | tally.left_out.keys()
     texts = {host: run.reason for host, run in tally.next_runs.items() if run.reason and host not in named}
-    return texts | {host: tally.left_out[host].message for host in tally.partial if host in tally.left_out}
+    return texts | {host: tally.left_out[host].text for host in tally.partial if host in tally.left_out}
 
 
-def host_errors(tally: Tally, limit: str = "", *, is_brief: bool = False) -> dict[str, str]:
-    """Return the message of each host that fails the run. A brief one leaves the cause to the summary."""
-    errors = {}
-    for host, blocker in tally.failed.items():
-        errors[host] = _describe_failure(tally, host, IN_SUMMARY if is_brief else blocker.message, limit)
-    for host, text in _texts(tally, tally.skipped).items():
-        why = tally.briefing.fails_if_skipped.get(host)
-        if why and not tally.plan.is_dry:
-            errors[host] = sentences(f"{host} was skipped: {IN_SUMMARY if is_brief else text}", why)
+def host_errors(tally: Tally, *, is_brief: bool = False) -> dict[str, str]:
+    """Return the message of each host that fails the run. A brief one leaves all but the cause to the summary."""
+
+    def describe(blocker: Blocker) -> str:
+        return blocker.headline if is_brief else blocker.message
+
+    errors = {host: f"{host}: {describe(blocker)}" for host, blocker in tally.failed.items()}
+    if tally.plan.is_dry:
+        return errors
+    for host, blocker in tally.skipped.items():
+        if why := tally.briefing.fails_if_skipped.get(host):
+            errors[host] = sentences(f"{host} was skipped: {describe(blocker)}", why)
     for host, why in tally.overdue.items():
-        if host not in errors and not tally.plan.is_dry:
-            wait = tally.left_out[host].message if host in tally.left_out else ""
-            errors[host] = sentences(f"{host} is overdue: {why}", IN_SUMMARY if is_brief else wait)
+        wait = describe(tally.left_out[host]) if host in tally.left_out else ""
+        errors.setdefault(host, sentences(f"{host} is overdue: {why}", wait))
     return errors
-
-
-def _describe_failure(tally: Tally, host: str, cause: str, limit: str) -> str:
-    """Return the cause, the hosts that it has blocked, and how to continue."""
-    plan = tally.plan
-    pool = plan.pool_of[host]
-    is_culprit = tally.culprit_of(pool) == host
-    blocked = [other for other in tally.left_out if plan.pool_of[other] == pool] if is_culprit else []
-    parts = [f"{host}: {cause}"]
-    if blocked:
-        parts.append(f"Not {PAST_TENSE[plan.playbook]} in {pool_label(pool)} ({len(blocked)}): {first_names(blocked)}")
-    has_advice = (plan.playbook == ROLLOUT and is_culprit) or pool in plan.taken or tally.failed[host].remedy.override
-    if not has_advice and tally.failed[host].code != CANNOT_REBOOT_CONTROLLER:
-        parts.append(_failure_advice(tally, host, limit, blocks_others=bool(blocked)))
-    return sentences(*parts)
-
-
-def _failure_advice(tally: Tally, host: str, limit: str, *, blocks_others: bool) -> str:
-    plan = tally.plan
-    advice = "Fix the host and run the playbook again"
-    if len(plan.pool_of) > 1:
-        advice += f", or exclude this host with --limit {shlex.quote(_limit_without(limit, host))}"
-        if plan.playbook == REBOOT and tally.failed[host].effect is Effect.STOP_POOL:
-            advice += f" -e {IGNORE_FAILED}={host}"
-    if blocks_others and plan.pools[plan.pool_of.get(host, "")].free_budget <= 1:  # it may still be out of service
-        advice += f" and raise bcd_{plan.playbook}_max_unavailable by one"
-    return f"{advice}."
-
-
-def _limit_without(limit: str, host: str) -> str:
-    """Return the value of --limit that also excludes the host."""
-    if not limit:
-        return f"!{host}"
-    separator = "," if "," in limit else ":"
-    return f"{limit}{separator}!{host}"

@@ -12,9 +12,10 @@ from typing import Any, NamedTuple
 
 from ....module_utils.system.maintenance.state import NextRun
 from ....module_utils.system.maintenance.updates import describe_left_out, intended, missing
-from ..model.blocker import JOBS_RUNNING, PACKAGES_UNAVAILABLE, UPDATE_FAILED, Blocker, Effect
+from ..model.blocker import CANARY_FAILED, JOBS_RUNNING, PACKAGES_UNAVAILABLE, UPDATE_FAILED, Blocker, Effect
 from ..model.outcome import DROPPED, VERIFY, WORK, Outcome
 from ..pool.admission import Pool
+from ..pool.canaries import WITHOUT_UPDATE
 from ..pool.plan import Plan
 from .lines import KERNEL_WAITS, LEFT_OUT, NOT_FULLY_PATCHED, NOT_PATCHED
 
@@ -29,6 +30,7 @@ class Briefing(NamedTuple):
     fails_if_skipped: Mapping[str, str] = {}  # host -> why
     notes: Mapping[str, Mapping[str, str]] = {}  # label -> host -> text
     overdue: Mapping[str, str] = {}  # host -> why, before this run
+    ways_back: Mapping[str, str] = {}  # of the canaries that have failed since their patch
     long_idle: Sequence[str] = ()  # the hosts that have been drained and without a job for a day
     long_outages: Sequence[str] = ()  # the hosts that have not reached their package sources for a day
     left_to_do: Sequence[str] = ()  # the hosts outside the run that still lack its rollout or its request
@@ -53,6 +55,7 @@ class Tally:
     verified: list[str] = field(default_factory=list)
     left_out: dict[str, Blocker] = field(default_factory=dict)
     failed: dict[str, Blocker] = field(default_factory=dict)
+    failed_outside: dict[str, Blocker] = field(default_factory=dict)  # the canaries that are not in the run
     waits: dict[str, str] = field(default_factory=dict)  # the codes of `left_out`, even if the wait has failed the host
 
     def add_blocker(self, host: str, blocker: Blocker) -> None:
@@ -161,6 +164,7 @@ def count_outcomes(plan: Plan, briefing: Briefing, pools: Mapping[str, Pool], en
                 tally.changed.append(host)
             if plan.turns[host] in (WORK, VERIFY):
                 tally.verified.append(host)
+    _fail_canaries(tally)
     for pool in pools.values():
         _fail_for_stop(tally, pool)
     if not plan.is_dry:
@@ -168,17 +172,35 @@ def count_outcomes(plan: Plan, briefing: Briefing, pools: Mapping[str, Pool], en
     return tally
 
 
+def _fail_canaries(tally: Tally) -> None:
+    """Fail each canary in place of the hosts that it keeps from their patch. One outside the run cannot fail it."""
+    refused = {host: blocker for host, blocker in tally.failed.items() if blocker.code == CANARY_FAILED}
+    causes = {canary: cause for blocker in refused.values() for canary, cause in blocker.canaries.items()}
+    in_run = causes.keys() & tally.plan.in_play
+    for host, blocker in refused.items():
+        if not in_run.isdisjoint(blocker.canaries):
+            del tally.failed[host]
+            tally.left_out[host] = blocker.with_effect(Effect.SKIP)
+    for canary, cause in causes.items():
+        failure = Blocker(CANARY_FAILED, Effect.FAIL, cause, tally.briefing.ways_back.get(canary, WITHOUT_UPDATE))
+        if canary not in in_run:
+            tally.failed_outside[canary] = failure
+        elif canary not in tally.failed:
+            own = tally.left_out.pop(canary, failure)
+            tally.failed[canary] = failure._replace(code=own.code, remedy=own.remedy)
+
+
 def _fail_long_waits(tally: Tally) -> None:
     """Fail the hosts whose wait has lasted a day, unless this run has ended it."""
     for host in tally.briefing.long_outages:
         if tally.waits.get(host) == PACKAGES_UNAVAILABLE:
-            tally.failed[host] = LONG_OUTAGE.followed_by(tally.left_out.pop(host))
+            tally.failed[host] = LONG_OUTAGE.with_second_cause(tally.left_out.pop(host))
     for host in tally.briefing.long_idle:
         has_returned = host in tally.outcomes and not tally.outcomes[host].is_unavailable
         if has_returned or host in tally.failed or tally.waits.get(host) == JOBS_RUNNING:
             continue
-        need = tally.next_runs[host].reason if host in tally.next_runs else ""
-        tally.failed[host] = LONG_IDLE.followed_by(tally.left_out.pop(host, need))
+        need = tally.next_runs[host].reason if host in tally.next_runs.keys() - tally.left_out.keys() else ""
+        tally.failed[host] = LONG_IDLE.with_second_cause(tally.left_out.pop(host, None)).with_outage(need)
 
 
 def _without_turn(pool: Pool, host: str) -> Outcome:
@@ -195,4 +217,4 @@ def _fail_for_stop(tally: Tally, pool: Pool) -> None:
         return
     host = pool.culprit if pool.culprit in members else next(iter(pool.turns or members))
     tally.left_out.pop(host, None)
-    tally.failed[host] = Blocker(pool.stop_code, Effect.STOP_POOL, pool.stop_message)
+    tally.failed[host] = Blocker(pool.stop_code, Effect.STOP_POOL, pool.stop_message, pool.stop_fix)

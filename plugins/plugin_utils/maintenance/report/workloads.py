@@ -17,7 +17,6 @@ from ..decide.occupancy import Occupancy, local_jobs
 from ..decide.remedies import advise_pause
 from ..model.facts import Facts, UserFacts
 from ..model.names import MAX_WORKLOADS, describe_by_clause
-from ..model.options import RESTART_SWITCH
 from ..model.pause_plan import all_jobs, jobs_ended_by_pause
 from .lines import Line
 
@@ -112,7 +111,9 @@ def _describe_lost(occupancy: Occupancy, pausing: Sequence[Client], *, waits: bo
     startable = [container.name for container in ended if not container.obstacle]
     if startable and not occupancy.pause.covers_workloads:
         texts.insert(0, f"{_named(startable)}, which nothing starts at boot")
-        advice = f"With {RESTART_SWITCH}: true, bcd starts {join_first(startable, MAX_WORKLOADS)} again."
+        advice = (
+            f"With {occupancy.options.restart_switch}: true, bcd starts {join_first(startable, MAX_WORKLOADS)} again."
+        )
     programs = _jobs_ended_by_reboot(facts, gone, waits=waits)
     if jobs := [job for job in programs if (job.declared_job or job.name) not in blocking]:
         texts.append(_describe_jobs(jobs))

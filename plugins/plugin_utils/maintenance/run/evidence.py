@@ -9,7 +9,7 @@ from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from ....module_utils.system.maintenance.pool_notes import Note
-from ....module_utils.system.maintenance.state import REBOOT
+from ....module_utils.system.maintenance.state import PATCH, REBOOT
 from ...roles.maintenance_settings import PatchOptions, PoolOptions
 from ..model.blocker import Blocker, Effect
 from ..model.trial import Trial
@@ -28,6 +28,7 @@ class Evidence(NamedTuple):
     failed_outside: list[str]
     ignored: list[str]
     unsaved: list[str]  # the hosts whose record lacks their fault, or the operator's override
+    playbook: str
 
     def applied_to(self, entry: Entry, *, is_dry: bool) -> Member:
         """Return the host with the blocker that is known before its turn, in which it reads its own updates."""
@@ -38,7 +39,7 @@ class Evidence(NamedTuple):
         if not trial.awaits_patch or trial.needs_recovery or member.effect not in (None, Effect.WAIT):
             return member
         if self.failed_outside:
-            return member._replace(blocker=failed_outside_blocker(self.failed_outside))
+            return member._replace(blocker=failed_outside_blocker(self.failed_outside, self.playbook))
         hides_stop = is_dry or (member.effect is Effect.WAIT and PoolOptions(entry.options).unattended)
         if hides_stop and (refusal := self.expected_refusal(entry)):
             return member._replace(blocker=refusal)
@@ -48,7 +49,7 @@ class Evidence(NamedTuple):
         """Return why a host that gets no turn would be refused its patch, unless newer versions have appeared."""
         expected = entry.trial.predicted or self.expected
         if entry.trial.awaits_patch and expected in self.failed_pairs and entry.trial.pair != expected:
-            return failed_pair_blocker(expected, self.failed_pairs[expected])
+            return failed_pair_blocker(expected, self.failed_pairs[expected], self.playbook)
         return None
 
 
@@ -72,7 +73,7 @@ def collect_evidence(playbook: str, entries: list[Entry], notes: PoolNotes, now:
         elif entry.member.is_probed and note.is_ignored and trial.has_failed:
             ignored.append(host)
             unsaved.append(host)
-        elif playbook == REBOOT and note.is_ignored and _has_failed_otherwise(entry.member):
+        elif playbook in (REBOOT, PATCH) and note.is_ignored and _has_failed_otherwise(entry.member):
             ignored.append(host)
         else:
             trials[host] = trial
@@ -84,7 +85,7 @@ def collect_evidence(playbook: str, entries: list[Entry], notes: PoolNotes, now:
                 notes.note_sickness(host, now)
     proven, failed_pairs = judge_pairs(trials)
     expected = expected_pair(trials, {entry.request.name for entry in entries} - {""})
-    return Evidence(proven, failed_pairs, expected, failed_outside, ignored, unsaved)
+    return Evidence(proven, failed_pairs, expected, failed_outside, ignored, unsaved, playbook)
 
 
 def _has_failed_otherwise(member: Member) -> bool:

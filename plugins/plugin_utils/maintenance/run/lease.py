@@ -24,8 +24,8 @@ from .ledger import Ledger
 
 def leased_blocker(pool: str, holder: str) -> Blocker:
     """Return the blocker of a host whose pool another run has."""
-    message = sentences(f"Another run is working on {pool_label(pool)}: {holder}", "Run again when it has ended.")
-    return Blocker("PoolLeased", Effect.FAIL, message)
+    cause = sentences(f"Another run is working on {pool_label(pool)}: {holder}")
+    return Blocker("PoolLeased", Effect.FAIL, cause, "Run again when it has ended.")
 
 
 def take_lease(ledger: Ledger, host: RemoteHost, anchor: Member) -> bool:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
 from ....module_utils.system.maintenance.patch_watch import DAY
-from ....module_utils.system.maintenance.state import PATCH, REBOOT, ROLLOUT
+from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT
 from ...roles.maintenance_settings import ChangeOptions, PoolOptions
 from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, Blocker, Effect
 from ..pool.admission import Pool
@@ -72,6 +72,7 @@ class PlannedRun(NamedTuple):
     def save(self, ledger: Ledger) -> None:
         ledger.write("plan", "", asdict(self.plan))
         ledger.write("briefing", "", self.briefing)
+        ledger.write("preview", "", self.preview.last)
         for pool in self.pools:
             ledger.write("pool", pool.name, vars(pool))
             ledger.write("marks", pool.name, self.marks[pool.name])
@@ -85,8 +86,6 @@ def plan_run(
     playbook: str, entries: list[Entry], scope: Scope = WHOLE_INVENTORY, *, now: float = 0, check_mode: bool = False
 ) -> PlannedRun:
     """Return the plan of the run, with each pool as it is before its first host."""
-    is_patch = playbook == PATCH
-    playbook = REBOOT if is_patch else playbook
     is_dry = check_mode or _has_dry_run_variable(entries)
     by_pool: dict[str, list[Entry]] = {}
     for entry in entries:
@@ -100,7 +99,6 @@ def plan_run(
     plan = plan_waves(members, playbook)
     _add_hidden_refusals(plan, entries, evidence)
     plan.is_dry = is_dry
-    plan.is_patch = is_patch
     plan.taken = sorted({entry.member.pool for entry in entries if entry.other_run})
     plan.files = sorted({file for entry in entries if entry.member.host in plan.turns for file in entry.files})
     plan.is_lockstep = any(needs_lockstep(Path(file)) for file in plan.files)
@@ -121,7 +119,7 @@ def _add_hidden_refusals(plan: Plan, entries: list[Entry], evidence: Mapping[str
         blocker = plan.blockers.get(entry.member.host)
         refusal = evidence[entry.member.pool].expected_refusal(entry)
         if refusal and blocker and blocker.code == BUDGET_USED_UP:
-            plan.blockers[entry.member.host] = refusal.followed_by(blocker)
+            plan.blockers[entry.member.host] = refusal
 
 
 def _has_dry_run_variable(entries: list[Entry]) -> bool:
@@ -154,7 +152,7 @@ def _members(
             member = member._replace(blocker=None)
         members.append(member)
     members = judge_unreachable(members, notes.hosts, playbook)
-    return end_long_drains(protect_control_nodes(members, notes.hosts), playbook, now)
+    return end_long_drains(protect_control_nodes(members, notes.hosts, playbook), playbook, now)
 
 
 def _left_to_other_run(member: Member, blocker: Blocker) -> Member:
@@ -202,6 +200,7 @@ def _briefing(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mapping[s
         fails_if_skipped={host: entry.fails_if_skipped for host, entry in targets.items()},
         notes=notes,
         overdue=overdue,
+        ways_back={entry.member.host: entry.trial.way_back for entry in entries if entry.trial.way_back},
         left_to_do=_left_to_do(plan.playbook, own),
         other_drains=[entry.member.host for entry in own if entry.has_other_drain],
         outside=sorted({entry.member.host for entry in entries}.union(scope.limited).difference(targets)),
@@ -245,7 +244,7 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str],
         turns,
         planned.allowed,
         planned.free_budget,
-        playbook=plan.playbook,
+        playbook=plan.typed_playbook,
         canary=planned.canary,
         soak=max(PoolOptions(entry.options).soak for entry in entries),
         unavailable=dict(planned.unavailable),

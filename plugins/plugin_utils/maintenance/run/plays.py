@@ -5,7 +5,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
 from itertools import groupby
+from typing import Any
 
 from ..model.blocker import HOST_DROPPED
 from ..model.outcome import WORK
@@ -13,6 +15,29 @@ from ..pool.plan import Plan
 from ..report.summary import host_errors
 from .ledger import Ledger
 from .turn import Progress, read_progress
+
+
+def choose_other_hosts(ledger: Ledger, variables: Mapping[str, Any], named: Collection[str]) -> list[str]:
+    """Record and return the hosts outside the run that count towards the budget of a pool with work to do.
+
+    `named` are the hosts of bcd_hosts.
+    """
+    inside = set(variables["ansible_play_hosts_all"])
+    named = set(named)
+    outside = [host for host in variables["groups"]["all"] if host not in inside]
+    ledger.write("scope", "", {"limited": sorted(named - inside), "unnamed": sorted(set(outside) - named)})
+    entries = [ledger.entry(host) for host in variables["ansible_play_hosts"]] if outside else []
+    wanted = {entry.member.pool for entry in entries if entry.member.has_work or entry.earlier.is_marked}
+    wanted |= {entry.member.pool for entry in entries if entry.member.is_skipped_unreachable}  # for their notes
+    peers = {entry.member.pool: entry.member.host for entry in reversed(entries)}
+    hosts = []
+    for host in outside if wanted else ():
+        pool = str(variables["hostvars"][host].get("bcd_pool") or "")
+        if pool in wanted and (pool or host in named):
+            ledger.write("peer", host, peers[pool])
+            hosts.append(host)
+    ledger.write("others", "", hosts)
+    return hosts
 
 
 def wave_hosts(ledger: Ledger) -> list[str]:
@@ -47,8 +72,10 @@ def has_work(ledger: Ledger, host: str) -> bool:
     return not pool.has_stopped or host in pool.releasable or pool.turns[host] != WORK
 
 
-def is_over(ledger: Ledger) -> bool:
-    """Return whether no host has anything left to do."""
+def is_abandoned(ledger: Ledger) -> bool:
+    """Return whether a pool has stopped, and no host has anything left to do."""
+    if not any(ledger.pool(name).has_stopped for name in ledger.plan().pools):
+        return False
     return not any(has_work(ledger, host) for host in reversed(wave_hosts(ledger)))
 
 

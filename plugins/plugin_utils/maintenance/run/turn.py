@@ -117,10 +117,11 @@ class TurnRunner:
         if pool.has_stopped:
             return Admission("leave", blocker=pool.stop_blocker)
         peers = [self.ledger.visited(host)._replace(role=self.plan.control_nodes[host]) for host in self._peers()]
-        blocker = peer_blocker(self.ledger.entry(self.host).member, peers, self.ledger.notes(self.pool).hosts)
+        notes = self.ledger.notes(self.pool).hosts
+        blocker = peer_blocker(self.ledger.entry(self.host).member, peers, notes, self.plan.typed_playbook)
         draining = [peer.host for peer in peers if peer.host in pool.draining()]
         if blocker and blocker.effect is Effect.SKIP and draining:
-            blocker = QUEUED._replace(message=f"It is a control node, and follows {draining[0]}, which is draining.")
+            blocker = QUEUED._replace(cause=f"It is a control node, and follows {draining[0]}, which is draining.")
         return Admission("leave", blocker=blocker) if blocker else GO
 
     def _run(self, turn: Turn) -> Next:

@@ -14,10 +14,10 @@ from functools import partial
 from ....module_utils.system.maintenance import rollout_record as phases
 from ....module_utils.system.maintenance.state import ROLLOUT
 from ....module_utils.system.maintenance.unverified import Unverified
-from ...roles.maintenance_settings import Playbook
+from ...sentences import sentences
 from ..decide.regressions import failed_since
-from ..decide.way_back import describe_way_back
-from ..model.blocker import FAILED_OUTSIDE_RUN, Blocker, Effect
+from ..decide.way_back import with_way_back
+from ..model.blocker import FAILED_OUTSIDE_RUN, Blocker, Effect, Reason
 from ..model.options import Options
 from ..model.outcome import Outcome
 from ..model.parse_facts import parse_facts
@@ -35,42 +35,42 @@ from .marks import write_mark
 RECHECK_SECONDS = 10  # for which a changed host must look failed
 
 
-def visit_host(ledger: Ledger, host: RemoteHost, entry: Entry, playbook: Playbook) -> None:
+def visit_host(ledger: Ledger, host: RemoteHost, entry: Entry, options: Options) -> None:
     """Stop the pool if the host has failed since its change, and take it out of service if it is in the run."""
     member = entry.member
-    options = Options(playbook, entry.options)
     before = entry.earlier.returned
     pool = ledger.pool(member.pool)
     if member.host in pool.ended:
         before = ledger.outcome(member.host).condition or before
     is_changed = pool.canary and member.host in (*pool.earlier, *pool.passed())  # a reset has no canary to judge
 
-    def failure_in(probed: Result) -> str:
-        return failed_since(parse_facts(probed), before, options) if is_changed else ""
+    def failure_in(probed: Result) -> Reason:
+        return failed_since(parse_facts(probed), before, options) if is_changed else Reason()
 
-    probed = host.poll(partial(host.probe_without_lease, health=True), failure_in, RECHECK_SECONDS)
+    probe = partial(host.probe_without_lease, health=True)
+    probed = host.poll(probe, lambda result: failure_in(result).cause, RECHECK_SECONDS)
     facts = parse_facts(probed)
     failure = failure_in(probed)
     present = passive_entry(Identity(member.host), facts, options).member
     ledger.write("visited", member.host, present)
     if not is_changed:
         return
-    message = f"The host has failed since its change: {failure}"
-    if not failure:
+    cause = f"The host has failed since its change: {failure.cause}"
+    if not failure.cause:
         _recount(ledger, member, present.unavailable)
     elif not member.is_target:
-        ledger.stop_pool(member, Blocker(FAILED_OUTSIDE_RUN, Effect.STOP_POOL, f"{message} Include it in the run."))
+        ledger.stop_pool(member, Blocker(FAILED_OUTSIDE_RUN, Effect.STOP_POOL, cause, "Include it in the run."))
     else:
-        blocker = Blocker("FailedSinceChange", Effect.STOP_POOL, message)
+        blocker = Blocker("FailedSinceChange", Effect.STOP_POOL, cause, failure.fix)
         if entry.trial.awaits_patch:
-            blocker = blocker.followed_by(describe_way_back(facts))
+            blocker = with_way_back(blocker, facts)
         remains = "It has the change, and " + ("is kept out of service." if facts.is_probed else "does not answer.")
-        next_run = AFTER_FAILURE if playbook == ROLLOUT else None
+        next_run = AFTER_FAILURE if options.playbook == ROLLOUT else None
         with ledger.editing(member.pool) as pool:
             outcome = Outcome(blocker, is_unavailable=True, remains=remains, next_run=next_run)
             ledger.end_host(pool, member.host, outcome, host.clock())
         host.say(describe_outcome(Outcome(blocker)))
-        _take_out(ledger, host, entry, options, before, message)
+        _take_out(ledger, host, entry, options, before, sentences(cause, failure.fix))
 
 
 def _recount(ledger: Ledger, member: Member, unavailable: str) -> None:

@@ -16,7 +16,7 @@ from ..decide.availability import borrowed_drain
 from ..decide.decision import Decision, decide, unfinished_patch
 from ..decide.situation import Moment
 from ..decide.trial import has_failed_patch, needs_recovery_reboot
-from ..decide.way_back import describe_way_back
+from ..decide.way_back import with_way_back
 from ..decide.work.reboot import awaited_units, find_reboot
 from ..model.blocker import (
     CANARY_FAILED,
@@ -29,6 +29,7 @@ from ..model.blocker import (
     Effect,
 )
 from ..model.facts import Facts, Node
+from ..model.options import Options
 from ..model.outcome import UNCORDON, WORK, Outcome, Turn
 from ..model.schedule import ALWAYS
 from ..model.work import WorkKind
@@ -44,7 +45,7 @@ from ..stages.patch import (
     require_causes_gone,
 )
 from ..stages.pause import await_idle, keep_paused, pause_clients
-from ..stages.reboot import REBOOT_AGAIN, apply_awaited_units, reboot_host, report_unconverged
+from ..stages.reboot import REBOOT_AGAIN, apply_awaited_units, reboot_host, run_for_unconverged
 from ..stages.release import Returned, hand_over, release_unchanged, return_to_service
 from ..stages.retest import postpone_retest, recent_failure
 from ..stages.verify import require_recovery, verify_host
@@ -99,7 +100,7 @@ def _drain_and_reboot(context: Context) -> Outcome:
             return outcome._replace(blocker=stop.blocker) if outcome.keeps_drain else outcome
         return _end_drain(context, stop.blocker, stop.jobs)
 
-    way_back = ""
+    patched = None
     try:
         if WorkKind.PATCH in context.work.kinds:
             record = patch_host(context, facts)
@@ -107,12 +108,12 @@ def _drain_and_reboot(context: Context) -> Outcome:
             if context.options.is_local:
                 return _leave_reboot_to_operator(context, record)
         if record and record.attempt.has_installed:
-            way_back = describe_way_back(facts)
+            patched = facts
         reboot_host(context, facts, _purpose(record, facts))
         return _verify_and_return(context, WORK, record, rejected_pods)
     except Stop as stop:
         keep_out(context)  # someone may have returned it to service meanwhile
-        return _failed(context, stop.blocker, way_back, is_cordoned=context.cordons, is_drained=context.drains_slurm)
+        return _failed(context, stop.blocker, patched, is_cordoned=context.cordons, is_drained=context.drains_slurm)
 
 
 def _leave_reboot_to_operator(context: Context, record: PatchRecord) -> Outcome:
@@ -133,7 +134,7 @@ def _refuse_patch(context: Context, decision: Decision, refusal: Blocker) -> Out
     """End the turn of a host whose canary has failed. One with a sick GPU still gets its reboot."""
     if not needs_recovery_reboot(context.start, context.work):
         return _leave_untouched(context, decision, refusal)
-    context.host.say(f"Rebooting for its GPUs, without the patch. {refusal.message}")
+    context.host.say(f"Rebooting for its GPUs, without the patch. {refusal.headline}")
     options = replace(context.options, given={**context.options.given, **WITHOUT_PATCH})
     work = find_reboot(context.start, options)
     decision = decide(context.start, options, work, Moment.START, context.host.clock())
@@ -158,10 +159,10 @@ def _await_go_ahead(context: Context) -> Facts:
 
 
 def _purpose(record: PatchRecord | None, facts: Facts) -> str:
-    """Return the request that a reboot is for, or "" if it is for the host's units."""
+    """Return the name of the request that a reboot is for, or "" if it is for the host's units."""
     if record is None or facts.boot.reasons:
         return ""
-    return record.attempt.request or "maintenance"
+    return record.attempt.request
 
 
 def _finish_earlier_run(context: Context, decision: Decision, turn: Turn) -> Outcome:
@@ -173,7 +174,7 @@ def _finish_earlier_run(context: Context, decision: Decision, turn: Turn) -> Out
     if turn == UNCORDON and (is_blocked or was_only_drained):
         return _leave_untouched(context, decision, None)
     if is_blocked:
-        blocker = Blocker(NEEDS_OTHER_RUN, Effect.SKIP, "The host needs another reboot. Run the playbook again.")
+        blocker = Blocker(NEEDS_OTHER_RUN, Effect.SKIP, "The host needs another reboot.", "Run the playbook again.")
         if decision.blocker and not decision.is_ready:
             blocker = decision.blocker.with_effect(Effect.SKIP)
         return _leave_untouched(context, decision, blocker)
@@ -202,8 +203,8 @@ def _still_unverified(context: Context, blocker: Blocker) -> Outcome:
     start = context.start
     if start.nvidia.driver.has_mismatch:  # an update has come since the boot that was to be verified
         blocker = blocker.after_run(REBOOT_AGAIN)
-    way_back = describe_way_back(start) if has_failed_patch(start) else ""
-    return _failed(context, blocker, way_back, is_cordoned=(start.node or Node()).cordoned_by == "us", is_drained=False)
+    patched = start if has_failed_patch(start) else None
+    return _failed(context, blocker, patched, is_cordoned=(start.node or Node()).cordoned_by == "us", is_drained=False)
 
 
 def _verify_and_return(
@@ -222,7 +223,7 @@ def _verify_and_return(
 
     after = apply_awaited_units(context, may_reboot=turn == WORK)
     condition = verify_host(context, units=after.units)
-    next_run = report_unconverged(context, after.plan)
+    next_run = run_for_unconverged(context, after.plan)
     finished = None
     pair = ""
     if record:
@@ -235,7 +236,7 @@ def _verify_and_return(
         outcome = _with_patch_result(context, outcome, record, finished)._replace(proven_pair=pair)
     has_rebooted = turn == WORK or start.boot.rebooted_for or start.has_unverified_boot
     lost_pods = [pod for pod in returned.rejected_pods if pod not in rejected_before]
-    return _with_lost_pods(outcome, lost_pods) if has_rebooted and lost_pods else outcome
+    return _with_lost_pods(outcome, lost_pods, context.options) if has_rebooted and lost_pods else outcome
 
 
 def _outcome_of_return(
@@ -251,7 +252,7 @@ def _outcome_of_return(
         )
     failure = returned.failure.after_run(next_run)
     if record and record.attempt.has_installed:
-        failure = failure.followed_by(describe_way_back(context.probe()))
+        failure = with_way_back(failure, context.probe())
     if record or request.is_given:  # an update that breaks the kubelet would break the next host's too
         return Outcome(failure.with_effect(Effect.STOP_POOL), is_unavailable=True)
     return Outcome(failure.with_effect(Effect.FAIL), is_unavailable=True, is_verified=True)
@@ -271,12 +272,13 @@ def _with_patch_result(context: Context, outcome: Outcome, begun: PatchRecord, f
     return outcome._replace(is_patched=site_updates_itself, waiting_kernel=context.start.boot.waiting_kernel)
 
 
-def _with_lost_pods(outcome: Outcome, pods: list[str]) -> Outcome:
-    message = (
+def _with_lost_pods(outcome: Outcome, pods: list[str], options: Options) -> Outcome:
+    cause = (
         f"The host rebooted, but its kubelet failed {', '.join(pods)} with UnexpectedAdmissionError, because a "
-        "device plugin was not ready. Delete or recreate those pods, and set bcd_reboot_drain=true."
+        "device plugin was not ready."
     )
-    blocker = Blocker("PodsRejected", Effect.STOP_POOL, message).followed_by(outcome.blocker or "")
+    fix = f"Delete or recreate those pods, and set {options.variable('drain')}=true."
+    blocker = Blocker("PodsRejected", Effect.STOP_POOL, cause, fix).with_second_cause(outcome.blocker)
     return outcome._replace(blocker=blocker, is_verified=False)
 
 
@@ -308,14 +310,17 @@ def _end_drain(context: Context, blocker: Blocker | None, jobs: str = "") -> Out
     return release_unchanged(context, blocker, jobs)
 
 
-def _failed(context: Context, cause: Blocker, way_back: str, *, is_cordoned: bool, is_drained: bool) -> Outcome:
-    """Return the outcome of a changed host. A GPU that has kept its old fault says nothing about the pool."""
-    cause = postpone_retest(context, cause)
+def _failed(context: Context, cause: Blocker, patched: Facts | None, *, is_cordoned: bool, is_drained: bool) -> Outcome:
+    """Return the outcome of a changed host. `patched` are its facts if it has had a patch.
+
+    A GPU that has kept its old fault says nothing about the pool.
+    """
     failure = cause.with_effect(Effect.FAIL if cause.code == GPU_STILL_UNHEALTHY else Effect.STOP_POOL)
-    if failure.effect is Effect.STOP_POOL:
-        failure = failure.followed_by(way_back)
+    if patched:
+        failure = with_way_back(failure, patched)
+    failure = postpone_retest(context, failure)
     if is_cordoned and context.start.node and not context.borrows_cordon:
-        failure = failure.followed_by(f"Node {context.start.node.name} stays cordoned until a run verifies the host.")
+        failure = failure.with_outage("Its Node stays cordoned until a run verifies the host.")
     if is_drained:
-        failure = failure.followed_by("Its Slurm node stays drained until a run verifies the host.")
+        failure = failure.with_outage("Its Slurm node stays drained until a run verifies the host.")
     return Outcome(failure, is_unavailable=True)

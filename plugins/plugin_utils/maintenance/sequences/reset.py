@@ -63,7 +63,7 @@ def _recover(context: Context, facts: Facts) -> Result | None:
         if not (may_reboot_for_reset(context.options) and is_gpu_failure(context, stop)):
             raise
         if _has_had_reboot(context):
-            raise Stop(stop.blocker.followed_by(give_up_gpu(context)), is_changed=stop.is_changed) from None
+            raise Stop(stop.blocker.with_fix(give_up_gpu(context)), is_changed=stop.is_changed) from None
         context = context.with_work(context.work.with_reboot())
         return _recover(context, _free_all_gpus(context, stop))
 
@@ -76,13 +76,13 @@ def _has_had_reboot(context: Context) -> bool:
 
 def _free_all_gpus(context: Context, failure: Stop) -> Facts:
     """Return facts by which the host may reboot after its failed reset. Raises Stop."""
-    context.host.say(f"The reset did not help: {failure.blocker.message}")
+    context.host.say(f"The reset did not help: {failure.blocker.headline}")
     try:
         context.require(Moment.ESCALATION)
         facts = pause_idle_host(context, await_idle(context))
         context.require(Moment.REBOOT, facts)
     except Stop as stop:
-        blocker = failure.blocker.followed_by(stop.blocker.quoted("The host cannot be rebooted: "))
+        blocker = failure.blocker.with_second_cause(stop.blocker, "The host cannot be rebooted: ")
         raise Stop(blocker.with_effect(Effect.FAIL), is_changed=failure.is_changed) from None
     return facts
 

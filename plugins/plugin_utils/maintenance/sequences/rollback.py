@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from ....module_utils.system.maintenance import rollout_record as phases
 from ....module_utils.system.maintenance.state import Maintenance, Records
+from ...sentences import sentences
 from ..decide.situation import Moment
-from ..model.blocker import ROLLOUT_FAILED, Blocker, Effect, join_reasons
+from ..model.blocker import ROLLOUT_FAILED, Blocker, Effect
 from ..model.options import Options
 from ..model.outcome import Outcome
 from ..model.results import Result
@@ -30,7 +31,7 @@ def fail_change(context: Context, cause: Blocker) -> Outcome:
         return _failed(context, failure)
     closed = None if context.work.needs_drain else context.blocker_at(Moment.DISRUPTION)
     if closed:
-        return _failed(context, failure.followed_by("The rollback needs a drain.", closed))
+        return _failed(context, failure.with_second_cause(closed, "The rollback needs a drain. "))
     return _roll_back(context.with_work(context.work.as_rollback()), failure)
 
 
@@ -41,7 +42,7 @@ def roll_back_earlier_failure(context: Context) -> Outcome:
     context = context.with_work(context.work.as_rollback())
     if blocker := context.blocker_at(Moment.START):
         keep_out(context)
-        return Outcome(failure.followed_by(blocker.quoted("The rollback cannot begin: ")), is_unavailable=True)
+        return Outcome(failure.with_second_cause(blocker, "The rollback cannot begin: "), is_unavailable=True)
     return _roll_back(context, failure)
 
 
@@ -52,13 +53,12 @@ def _roll_back(context: Context, failure: Blocker) -> Outcome:
         result = change_drained_host(context).result
         outcome = finish_change(context, phases.ROLLED_BACK)
     except Stop as stop:
-        both = join_reasons(failure, stop.blocker.quoted(ROLLBACK_FAILED.lstrip()))
-        failure = Blocker("RollbackFailed", Effect.STOP_POOL, *both)
+        failure = failure._replace(code="RollbackFailed").with_second_cause(stop.blocker, ROLLBACK_FAILED.lstrip())
         _record_failure(context, failure)
         return _failed(context, failure)
     notes = (result.get("rollback_note", ""), _describe_added_units(context.options, result))
     return outcome._replace(
-        blocker=failure.followed_by("The host was rolled back and verified.", *notes), is_rolled_back=True
+        blocker=failure.with_outage(sentences("The host was rolled back and verified.", *notes)), is_rolled_back=True
     )
 
 

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 from ....module_utils.system.maintenance import rollout_record as phases
-from ...sentences import sentences
 from ..decide.decision import Decision
 from ..decide.situation import Moment
 from ..model.blocker import Blocker, Effect
@@ -86,7 +85,7 @@ def _leave_for_edit(context: Context, advice: str) -> Outcome:
     """
     run_gpu_test(context)  # so that a bad change still stops at the canary
     keep_draining(context, "its new Gres in slurm.conf", is_unchanged=False)
-    blocker = Blocker("AwaitsSlurmConf", Effect.SKIP, sentences(advice, TOO_EARLY))
+    blocker = Blocker("AwaitsSlurmConf", Effect.SKIP, advice, TOO_EARLY)
     return Outcome(blocker, is_unavailable=True, is_partial=True)
 
 

@@ -43,7 +43,7 @@ def hold_reboot(context: Context, installed: Versions) -> None:
         held = Blocker(
             PATCH_UNFINISHED, Effect.STOP_POOL, f"It has installed {name_pair(installed)}, and was not rebooted."
         )
-        raise Stop(held.followed_by(stop.blocker)) from None
+        raise Stop(held.with_second_cause(stop.blocker)) from None
 
 
 def save_fault(host: RemoteHost, facts: Facts, *, is_ignored: bool = False) -> bool:

@@ -11,7 +11,7 @@ from typing import Any
 
 from ..decide.remedies import advise_ending_jobs, advise_pod_declaration
 from ..decide.situation import Moment
-from ..model.blocker import JOBS_RUNNING, POOL_STOPPED, Blocker, Effect, Reason, Remedy
+from ..model.blocker import JOBS_RUNNING, POOL_STOPPED, Blocker, Effect, Remedy
 from ..model.names import first_names
 from ..model.results import Result, problem_of
 from ..model.work import WorkKind
@@ -19,6 +19,7 @@ from ..remote.stops import Stop, stop_if
 from .context import Context
 from .pause import await_idle
 
+LONG_WAIT_SECONDS = 7200
 SLICE_SECONDS = 20  # of a wait on the host, after which the pool is checked again
 
 
@@ -134,8 +135,8 @@ def _await_jobs(context: Context, name: str, key: str, advice: str) -> Result:
     listed = context.host.poll(list_pods, awaited, timeout, pause=10)
     abort_if_pool_stopped(context)
     if jobs := _jobs(listed, key):
-        blocker = _jobs_remain(context, f"Node {name}", jobs, "job_timeout", timeout).followed_by(advice)
-        raise Stop(blocker._replace(advice_if_kept=advice), jobs=_named("job", jobs))
+        blocker = _jobs_remain(context, f"Node {name}", jobs, "job_timeout", timeout).with_fix(advice)
+        raise Stop(blocker._replace(fix_if_kept=advice), jobs=_named("job", jobs))
     return listed
 
 
@@ -167,18 +168,14 @@ def _change_node(context: Context, **options: Any) -> Result:
 
 def _jobs_remain(context: Context, node: str, jobs: list[str], option: str, timeout: int) -> Blocker:
     options = context.options
+    remedy = Remedy(alternatives=[] if options.drain.keep_draining else ["keep_draining"])
     if context.start.stored.kept_drain:
-        message = f"{node} still has jobs ({first_names(jobs)}). Run again when they have ended."
-    else:
-        message = (
-            f"{node} still has jobs after {timeout} seconds ({first_names(jobs)}). Run again when they have ended, or "
-            f"raise {options.variable(option)}."
-        )
-    blocker = Blocker(JOBS_RUNNING, Effect.SKIP, message)
-    if options.drain.keep_draining:
-        return blocker
-    advice = f"To keep new jobs off it until a later run, set {options.variable('keep_draining')}=true."
-    return blocker.followed_by(Reason(advice, Remedy(alternatives=["keep_draining"])))
+        cause = f"{node} still has jobs ({first_names(jobs)})."
+        return Blocker(JOBS_RUNNING, Effect.SKIP, cause, "Run again when they have ended.", remedy)
+    cause = f"{node} still has jobs after {timeout} seconds ({first_names(jobs)})."
+    longer = f"{options.variable(option)}={max(2 * timeout, LONG_WAIT_SECONDS)}"
+    fix = f"Run again when they have ended, or wait longer with -e {longer}."
+    return Blocker(JOBS_RUNNING, Effect.SKIP, cause, fix, remedy)
 
 
 def _named(noun: str, names: list[str]) -> str:

@@ -14,10 +14,10 @@ from ....module_utils.formats.option_names import rename_options
 from ....module_utils.system.maintenance.abilities import to_abilities
 from ....module_utils.system.maintenance.state import REBOOT
 from ....module_utils.system.maintenance.unverified import Baseline, failed_tests
-from ...sentences import sentences
 from ..decide.regressions import baseline_of, known_symptoms, subjects_of
+from ..decide.remedies import advise
 from ..decide.trial import has_failed_patch
-from ..model.blocker import GPU_TEST_FAILED, UNREACHABLE
+from ..model.blocker import GPU_TEST_FAILED, UNREACHABLE, Reason
 from ..model.facts import Facts
 from ..model.options import VERIFY_VARIABLES, Options
 from ..model.parse_facts import parse_facts
@@ -37,7 +37,8 @@ def run_gpu_test(context: Context) -> None:
     if not context.options.verification.verify_gpus:
         return
     host = context.host
-    host.say("Testing the GPUs")
+    if context.start.nvidia.gpus != ():
+        host.say("Testing the GPUs")
     is_reboot = WorkKind.REBOOT in context.work.kinds  # which lets pods, holds and servers return with the boot
     is_idle = context.work.needs_drain and not is_reboot
     given = _test_options(context.options, is_idle=is_idle)
@@ -52,9 +53,10 @@ def run_gpu_test(context: Context) -> None:
             host.say(f"Warning from the check {check['check']}: {check['message']}")
     problem = problem_of(rename_options(result, VERIFY_VARIABLES))
     follows_patch = WorkKind.PATCH in context.work.kinds or has_failed_patch(context.start)
-    if problem and is_reboot and not follows_patch:
-        problem = sentences(problem, "To return the host without this test, set bcd_reboot_verify_gpus=false.")
-    stop_if(problem, GPU_TEST_FAILED)
+    fix = ""
+    if is_reboot and not follows_patch:
+        fix = advise(context.options, {"verify_gpus": "false"}, "return the host without this test").fix
+    stop_if(Reason(problem, fix), GPU_TEST_FAILED)
     if result.get("state") == "failed" or (is_idle and result.get("state") == "untested"):
         host.say((AS_BEFORE if "msg" in result else "Warning: ") + result["summary"])
 

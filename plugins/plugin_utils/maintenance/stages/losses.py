@@ -15,7 +15,7 @@ from ...sentences import sentences
 from ..decide.regressions import baseline_of
 from ..model.facts import Facts
 from ..model.names import describe_by_clause
-from ..model.options import RESTART_SWITCH, Options
+from ..model.options import Options
 from ..model.results import Result, problem_of
 from ..remote.host import RemoteHost, readiness_timeouts
 
@@ -58,9 +58,9 @@ class Losses:
         has_rebooted = facts.maintenance.has_rebooted
         baseline = baseline_of(facts)
         has_servers = bool(baseline and baseline.get("servers"))
-        lost: dict[str, str] = {}
+        lost: dict[str, Loss] = {}
         if has_rebooted or has_paused_workloads or has_servers:
-            self._host.say("Waiting for the workloads to stay up", prints=False)
+            self._host.say("Checking that the host's services and containers stay up", prints=False)
             result = self._host.find_losses(readiness_timeouts(options))
             self._missing = result.get("losses") or {}
             self._remark = ""
@@ -68,14 +68,14 @@ class Losses:
             if problem := problem_of(result):
                 self._remark = f"Cannot tell: {problem}"
             elif is_down and has_rebooted and not options.workloads.restart_workloads:
-                self._remark = f"Next time, set {RESTART_SWITCH}: true."
+                self._remark = f"Next time, set {options.restart_switch}: true."
             if baseline and has_servers:
                 lost = _lost_servers(result, baseline, options)
             if SERVERS not in options.verification.ignore_lost:  # the failure names them
                 self._missing = {name: clause for name, clause in self._missing.items() if name not in lost}
         if text := describe_by_clause({**self._missing, **self.ended}):
             self._host.say(f"{NOT_BACK}: {text}")
-        return [Loss(SERVERS, error) for error in lost.values()]
+        return list(lost.values())
 
     def describe(self) -> str:
         """Return the host's text for the summary, or ""."""
@@ -84,9 +84,9 @@ class Losses:
         return sentences(describe_by_clause({**self._missing, **self.ended}), advice, self._remark)
 
 
-def _lost_servers(result: Result, baseline: Baseline, options: Options) -> dict[str, str]:
-    """Return the errors by server. One with a GPU is a client too, whose loss the site may have accepted as such."""
+def _lost_servers(result: Result, baseline: Baseline, options: Options) -> dict[str, Loss]:
+    """Return the losses by server. One with a GPU is a client too, whose loss the site may have accepted as such."""
     if problem := problem_of(result):
-        return {"": f"Cannot check the declared servers: {problem}"}
+        return {"": Loss(SERVERS, f"Cannot check the declared servers: {problem}")}
     accepted = to_abilities(baseline["abilities"]).clients if CLIENTS in options.verification.ignore_lost else ()
-    return {name: error for name, error in result["servers"].items() if name not in accepted}
+    return {name: Loss(*loss) for name, loss in result["servers"].items() if name not in accepted}

@@ -36,7 +36,7 @@ from ..decide.trial import proven_pair
 from ..decide.way_back import versions_to_boot
 from ..decide.work.patch import refuse_undeclared_driver
 from ..decide.work.reboot import DRIVER_CAUSE, HEALTH_CAUSE, reboot_causes
-from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect
+from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect, Reason
 from ..model.facts import Facts
 from ..model.work import WorkKind
 from ..remote.stops import Stop, stop_if
@@ -172,7 +172,7 @@ def _install(context: Context) -> list[LeftOut]:
     except Stop as stop:
         boot = context.probe().boot.next
         problems = boot.menu_problems or boot.problems  # a kernel that failed to install is not in the menu yet
-        raise Stop(stop.blocker.followed_by(*problems.values())) from None
+        raise Stop(stop.blocker.with_outage(sentences(*problems.values()))) from None
     if not (request.updates_system or request.tasks):
         return _read_other_updates(context, left_out)
     if left_out and request.tasks:  # which may have installed them
@@ -225,9 +225,8 @@ def require_causes_gone(context: Context, record: PatchRecord) -> None:
     if list(left) == [HEALTH_CAUSE]:
         message = f"The reboot did not recover the GPU: {left[HEALTH_CAUSE]}"
         raise Stop(Blocker(GPU_STILL_UNHEALTHY, Effect.FAIL, message).after_run(REBOOT_AGAIN))
-    if KERNEL in left:
-        left[KERNEL] += " Check which boot loader and entry the host uses."
-    stop_if(sentences(*left.values()), "RebootIneffective", prefix=STILL_DUE)
+    fix = "Check which boot loader and entry the host uses." if KERNEL in left else ""
+    stop_if(Reason(sentences(*left.values()), fix), "RebootIneffective", prefix=STILL_DUE)
 
 
 def finish_request(context: Context, record: PatchRecord, known: Sequence[str] = ()) -> tuple[PatchRecord, str]:

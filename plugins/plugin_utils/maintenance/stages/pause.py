@@ -9,13 +9,14 @@ from functools import partial
 
 from ....module_utils.formats.text import join_first
 from ....module_utils.nvidia.clients import MIG_MANAGER_LABEL
+from ...sentences import sentences
 from ..decide.situation import Moment
 from ..model.blocker import JOBS_RUNNING, RETURNED_TO_SERVICE, SCHEDULER_UNREACHABLE, Blocker, Effect, Remedy
 from ..model.facts import Facts
 from ..model.names import MAX_WORKLOADS
 from ..model.outcome import Outcome
 from ..model.pause_plan import jobs_ended_by_pause
-from ..model.results import Result, problem_of
+from ..model.results import Result, problem_of, reason_of
 from ..remote.host import client_selection, readiness_timeouts
 from ..remote.stops import Stop, stop_if
 from .context import Context, raise_blocker
@@ -34,14 +35,14 @@ def await_idle(
         blocker = blocker_of(facts)
         if blocker is None or blocker.code in (RETURNED_TO_SERVICE, SCHEDULER_UNREACHABLE):
             return ""
-        return blocker.message
+        return blocker.headline
 
     missed: list[str] = []
     for _attempt in range(MAX_PAUSES):
         facts = context.poll_facts(awaited, context.options.drain.drain_timeout if waits else 0)
         blocker = blocker_of(facts)
         if blocker and blocker.code == JOBS_RUNNING and context.start.stored.kept_drain:
-            raise Stop(blocker._replace(advice_if_kept=blocker.message), jobs="declared jobs")
+            raise Stop(blocker._replace(fix_if_kept=blocker.text), jobs="declared jobs")
         raise_blocker(blocker)
         note_clients(context, facts)
         # The pause has spared a workload whose job has ended since, or someone has started another.
@@ -51,8 +52,8 @@ def await_idle(
         if not (context.pause.is_active and missed):
             return facts
         pause_clients(context)
-    message = f"Jobs keep starting in {join_first(missed, MAX_WORKLOADS)}. Run again when they have ended."
-    raise Stop(Blocker("GpuInUse", Effect.SKIP, message))
+    cause = f"Jobs keep starting in {join_first(missed, MAX_WORKLOADS)}."
+    raise Stop(Blocker("GpuInUse", Effect.SKIP, cause, "Run again when they have ended."))
 
 
 def take_over_pause(context: Context) -> None:
@@ -82,10 +83,10 @@ def pause_clients(context: Context, timeout: int = RETRY_SECONDS) -> None:
     state.must_restore = True
     state.is_retryable = True
     context.losses.expect(state.endangered)
-    context.host.say("Waiting for the GPU clients to stop", prints=False)
+    context.host.say("Pausing the workloads", prints=False)
     pause = partial(context.host.pause_clients, client_selection(context.options, plan), context.options.playbook)
     result = context.host.poll(pause, _retryable_problem, timeout)
-    stop_if(problem_of(result), "PauseFailed", prefix="Cannot pause the GPU clients: ")
+    stop_if(problem_of(result), "PauseFailed", prefix="Cannot pause the workloads: ")
 
 
 def pause_idle_host(context: Context, facts: Facts) -> Facts:
@@ -101,13 +102,19 @@ def restore_clients(context: Context, *, force: bool = False) -> None:
     state.must_restore |= force
     if not state.must_restore:
         return
-    context.host.say("Waiting for the GPU clients to work again", prints=False)
+    context.host.say("Starting the paused workloads, and checking that they stay up", prints=False)
     restore = partial(context.host.restore_clients, readiness_timeouts(context.options))
     result = context.host.poll(restore, _retryable_problem, RETRY_SECONDS)
     state.is_retryable = result.get("retryable") is not False
-    if problem := problem_of(result):
-        remedy = Remedy([f"{context.options.variable('keep_holds')}=true"]) if result.get("lacks_hold") else Remedy()
-        state.failure = Blocker("ClientsNotRestored", Effect.FAIL, f"Cannot restore the GPU clients: {problem}", remedy)
+    if problem_of(result):
+        cause, fix, _remedy = reason_of(result)
+        lacks_hold = bool(result.get("lacks_hold"))
+        remedy = Remedy([f"{context.options.variable('keep_holds')}=true"]) if lacks_hold else Remedy()
+        if "fix" not in result:  # the host has not got as far as its workloads
+            cause = f"Its workloads stay paused: {cause}"
+        state.failure = Blocker(
+            "ClientsNotRestored", Effect.FAIL, sentences(cause), fix, remedy, rules_out_kernel=lacks_hold
+        )
         raise Stop(state.failure)
     state.must_restore = False
     state.reloaded.update(result["reloaded"])
@@ -135,7 +142,7 @@ def end_pause(context: Context, outcome: Outcome) -> Outcome:
     except Stop as stop:
         blocker = outcome.blocker or stop.blocker
         if outcome.blocker and stop.blocker != reported:
-            blocker = blocker.followed_by(stop.blocker)
+            blocker = blocker.with_outage(stop.blocker.cause).with_fix(stop.blocker)
         if not (outcome.has_failed or outcome.is_partial or outcome.keeps_drain):
             blocker = blocker._replace(code=stop.blocker.code, effect=Effect.FAIL)
         return outcome._replace(blocker=blocker, is_unavailable=True)

@@ -13,7 +13,6 @@ from ....module_utils.engine.results import UnitResult
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
 from ....module_utils.system.maintenance import rollout_record as phases
 from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT, NextRun
-from ...sentences import sentences
 from ..decide.situation import Moment
 from ..decide.work.plans import is_disruptive
 from ..decide.work.reboot import awaited_units
@@ -28,7 +27,6 @@ from .pause import await_idle, note_clients, pause_clients
 from .restore import require_restored, restore_units
 
 STILL_DUE = "The host rebooted, but still needs a reboot: "
-SLOW_BOOT = "Check its console. If it is only slow, raise bcd_reboot_timeout, and go on once it is up."
 NOT_VERIFIABLE = "Cannot verify the reboot: "
 REBOOT_AGAIN = NextRun(REBOOT, [IF_NEEDED, AGAIN])  # without those, a run only verifies the host
 
@@ -39,15 +37,24 @@ def reboot_host(context: Context, facts: Facts, purpose: str = "") -> None:
     context.require(Moment.REBOOT, facts)
     purpose = purpose or ", ".join(facts.boot.reasons or facts.boot.rebooted_for)
     context.losses.expect(all_jobs(facts))
-    host.say(f"Rebooting for {purpose}")
-    result = host.reboot(f"Rebooted for {purpose}", context.options.boot.reboot_timeout)
+    host.say(f"Rebooting for {purpose}" if purpose else "Rebooting")
+    timeout = context.options.boot.reboot_timeout
+    result = host.reboot(f"Rebooted for {purpose or 'maintenance'}", timeout)
+    if problem_of(result) and result.get("rebooted"):
+        setting = f"{context.options.variable('reboot_timeout')}: {2 * timeout}"
+        fix = f"Check its console. If it is only slow, run again once it is up, and set {setting}."
+        raise Stop(
+            Blocker("RebootFailed", Effect.FAIL, f"It has not come back {timeout} seconds after its reboot.", fix)
+        )
     if problem := problem_of(result):
-        stop_if(sentences(problem, SLOW_BOOT if result.get("rebooted") else ""), "RebootFailed")
+        raise Stop(Blocker("RebootFailed", Effect.FAIL, f"Cannot reboot the host: {problem}", rules_out_kernel=True))
+
     after = context.probe()
     if not after.is_probed:
         stop_if(after.failure or NO_ANSWER, "RebootFailed", prefix="Cannot probe the host after the reboot: ")
     if after.boot.id in ("", facts.boot.id):
-        stop_if(f"The host did not reboot: its boot ID is still {facts.boot.id}. Check its console.", "RebootFailed")
+        cause = f"The host did not reboot: its boot ID is still {facts.boot.id}."
+        raise Stop(Blocker("RebootFailed", Effect.FAIL, cause, "Check its console.", rules_out_kernel=True))
     if context.pause.is_active:  # the boot may have started a client that was down before
         note_clients(context, after)
         pause_clients(context, context.options.verification.ready_timeout)
@@ -63,7 +70,7 @@ class AfterReboot(NamedTuple):
 def apply_awaited_units(context: Context, *, may_reboot: bool) -> AfterReboot:
     """Apply the units that waited for the reboot, and restore the others. Raises Stop unless that has worked."""
     awaited = awaited_units(context.start)
-    context.host.say("Applying the units that waited, and verifying")
+    context.host.say(f"Applying {', '.join(awaited)}, and verifying" if awaited else "Verifying")
     restored = restore_units(context, context.start.stored.applied, awaited)
     later = sorted(reboot_reasons(restored.reapplied))
     remedy = Remedy()
@@ -79,7 +86,7 @@ def apply_awaited_units(context: Context, *, may_reboot: bool) -> AfterReboot:
     if "section" not in plan:
         stop_if(problem_of(plan) or "No plan.", "VerificationFailed", prefix=NOT_VERIFIABLE)
     if reasons := _reboots_still_needed(plan, restored.reapplied, awaited):
-        raise Stop(Blocker("RebootIneffective", Effect.FAIL, STILL_DUE + reasons, remedy))
+        raise Stop(Blocker("RebootIneffective", Effect.FAIL, STILL_DUE + reasons, remedy=remedy))
     stop_if(_plan_errors(plan, awaited), "VerificationFailed", prefix=NOT_VERIFIABLE)
     stop_if(restored.reapply_problem, "RestoreFailed", prefix="Cannot apply the units that waited on the reboot: ")
     changed = [unit["unit"] for unit in restored.reapplied] if awaited else []  # a patch alone intends no loss
@@ -110,17 +117,15 @@ def _plan_errors(plan: Result, units: list[str]) -> str:
     return " ".join(errors)
 
 
-def report_unconverged(context: Context, plan: Any) -> NextRun | None:
-    """Say whether the verified host has converged, and return the run that it needs otherwise."""
+def run_for_unconverged(context: Context, plan: Any) -> NextRun | None:
+    """Return the run that a verified host needs in order to converge, if any."""
     if context.needs_of_other_runs:
         return None
     units = ", ".join(plan["unconverged"])
     if not units:
-        context.host.say("No unit needs a reboot any more. All units are converged.")
         return None
     run = NextRun("converge", reason=f"Not converged: {units}.")
     if is_disruptive(plan, plan["units"]) or context.start.stored.is_marked:
         was_rolled_back = context.start.stored.rollout.phase == phases.ROLLED_BACK
         run = NextRun(ROLLOUT, [RETRY] if was_rolled_back else [], run.reason)
-    context.host.say(f"No unit needs a reboot any more. Run {run.playbook} for {units}.")
     return run

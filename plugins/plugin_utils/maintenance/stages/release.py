@@ -10,9 +10,8 @@ from functools import partial
 from typing import NamedTuple
 
 from ....module_utils.system.maintenance.kept_drain import KeptDrain
-from ....module_utils.system.maintenance.state import PATCH
 from ...sentences import sentences
-from ..model.blocker import JOBS_RUNNING, NEEDS_OTHER_RUN, Blocker, Effect, join_reasons
+from ..model.blocker import JOBS_RUNNING, NEEDS_OTHER_RUN, Blocker, Effect
 from ..model.outcome import Outcome
 from ..model.results import Result, problem_of
 from ..model.work import WorkKind
@@ -101,12 +100,14 @@ def release_unchanged(context: Context, blocker: Blocker | None, jobs: str = "")
         except Stop as stop:
             blocker = stop.blocker
         else:
-            advice = blocker.advice_if_kept if blocker else ""
-            waiting = Blocker(JOBS_RUNNING, Effect.WAIT, sentences(f"It stays drained for {jobs}.", advice))
+            fix = blocker.fix_if_kept if blocker else ""
+            waiting = Blocker(JOBS_RUNNING, Effect.WAIT, f"It stays drained for {jobs}.", fix)
             return Outcome(waiting, is_unavailable=True, keeps_drain=True)
     returned = return_to_service(context)
     if failure := returned.failure:
-        return Outcome(Blocker(failure.code, Effect.FAIL, *join_reasons(blocker or "", failure)), is_unavailable=True)
+        if blocker:
+            failure = blocker._replace(code=failure.code).with_second_cause(failure)
+        return Outcome(failure.with_effect(Effect.FAIL), is_unavailable=True)
     return Outcome(blocker, is_unavailable=returned.stays_out)
 
 
@@ -114,14 +115,13 @@ def keep_draining(context: Context, awaited: str, *, is_unchanged: bool) -> None
     """Record that the drain outlasts this run. Raises Stop."""
     # The host dates the first record.
     since = context.start.stored.kept_drain.since if context.start.stored.kept_drain else 0
-    playbook = PATCH if context.options.cutoff else context.options.playbook
     windows = [window.text for window in context.options.pool.window]
-    drain = KeptDrain(playbook, context.work.drain_settings, awaited, since, windows)
+    drain = KeptDrain(context.options.typed_playbook, context.work.drain_settings, awaited, since, windows)
     context.host.keep_draining(drain, is_unchanged=is_unchanged)
 
 
 def hand_over(context: Context, done: str, effect: Effect = Effect.SKIP) -> Outcome:
     """Return the outcome of a host that only another playbook can verify."""
     needs = ", then ".join(need.value for need in context.needs_of_other_runs)
-    blocker = Blocker(NEEDS_OTHER_RUN, effect, f"{done} The host stays out of service, and needs {needs}.")
+    blocker = Blocker(NEEDS_OTHER_RUN, effect, done, outage=f"The host stays out of service, and needs {needs}.")
     return Outcome(blocker, is_unavailable=True, is_partial=not effect.is_failure)

@@ -13,6 +13,7 @@ from ....module_utils.engine.unit_names import GPU_UNITS, MIG_LAYOUT
 from ....module_utils.system.maintenance.abilities import UNITS
 from ....module_utils.system.maintenance.unverified import Baseline
 from ...sentences import sentences
+from ..decide.regressions import advise_accepting
 from ..model.blocker import Blocker, Effect
 from ..model.results import Result, problem_of
 from ..model.work import WorkKind
@@ -57,15 +58,11 @@ def require_restored(context: Context, restored: Restored) -> None:
     """Raise Stop if a GPU unit is lost, unless the site accepts that."""
     options = context.options
     if restored.lost and UNITS not in options.verification.ignore_lost:
-        accepted = ",".join((*options.verification.ignore_lost, UNITS))
-        advice = f"To accept that, set {options.variable('ignore_lost')}={accepted}."
+        fix = f"To go on without that, {advise_accepting(options, [UNITS])}."
         if context.work.kinds & (WorkKind.CHANGE | WorkKind.ROLLBACK) and not options.change.remove_units:
-            advice += (
-                " If the section omits them on purpose, run converge or set bcd_rollout_remove_units=true, which"
-                " removes every unit that the section lacks."
-            )
-        message = sentences(f"Cannot apply the host's other units again: {restored.lost}", advice)
-        raise Stop(Blocker("RestoreFailed", Effect.FAIL, message))
+            fix += " If you have dropped them on purpose, run converge, which removes them."
+        cause = f"Cannot apply the host's other units again: {restored.lost}"
+        raise Stop(Blocker("RestoreFailed", Effect.FAIL, cause, fix))
     if unconverged := sentences(restored.lost, restored.unconverged):
         context.host.say(f"Not converged: {unconverged}")
 
@@ -76,6 +73,6 @@ def require_restorable(baseline: Baseline, undone: Iterable[str]) -> None:
     at_risk = [unit for unit in undone if unit in GPU_UNITS and unit != MIG_LAYOUT]
     if lost := [unit for unit in at_risk if unit in before and before[unit]["refusal"]]:
         problem = sentences(*(before[unit]["refusal"] for unit in lost))
-        advice = f"Fix that, or add {', '.join(lost)} to the rollout with settings that fit the host."
-        message = sentences(f"The change would undo settings that cannot be applied again: {problem}", advice)
-        raise Stop(Blocker("RestoreFailed", Effect.SKIP, message))
+        fix = f"Fix that, or add {', '.join(lost)} to the rollout with settings that fit the host."
+        cause = f"The change would undo settings that cannot be applied again: {problem}"
+        raise Stop(Blocker("RestoreFailed", Effect.SKIP, cause, fix))

@@ -7,17 +7,12 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from ....module_utils.formats.playbook_commands import AGAIN
+from ....module_utils.formats.playbook_commands import AGAIN, own_settings
 from ....module_utils.system.maintenance.patch_watch import DAY
 from ....module_utils.system.maintenance.unverified import Failure
 from ..model.blocker import PATCH_UNFINISHED, Blocker, Effect, Reason, Remedy
 from ..remote.stops import Stop
 from .context import Context
-
-RETEST = Reason(
-    f"Unattended runs test it again after a boot or a day. To reboot and test it at once, add -e {AGAIN}.",
-    Remedy([AGAIN]),
-)
 
 
 def recent_failure(context: Context) -> Blocker | None:
@@ -29,7 +24,10 @@ def recent_failure(context: Context) -> Blocker | None:
         return None
     is_repeat = failure["attempt"] == _attempt(context, context.start.boot.id)
     if is_repeat and context.host.clock() < failure["at"] + DAY:
-        return Blocker(failure["code"], Effect.FAIL, failure["message"])
+        # Its fix has the way back already.
+        return Blocker(
+            failure["code"], Effect.FAIL, failure["message"], failure.get("fix") or "", rules_out_kernel=True
+        )
     return None
 
 
@@ -42,10 +40,13 @@ def postpone_retest(context: Context, cause: Blocker) -> Blocker:
         if facts.stored.unverified is None:
             return cause
         attempt = _attempt(context, facts.boot.id)
-        failure = Failure(attempt=attempt, at=int(context.host.clock()), code=cause.code, message=cause.message)
+        now = int(context.host.clock())
+        failure = Failure(attempt=attempt, at=now, code=cause.code, message=cause.cause, fix=cause.fix)
         with suppress(Stop):
             context.host.save_unverified({**facts.stored.unverified, "failure": failure})
-    return cause.followed_by(RETEST)
+    [again] = own_settings(context.options.typed_playbook, [AGAIN])
+    fix = f"Unattended runs test it again after a boot or a day. To reboot and test it at once, add -e {again}."
+    return cause.with_fix(Reason(fix=fix, remedy=Remedy([AGAIN])))
 
 
 def _attempt(context: Context, boot_id: str) -> list[str]:

@@ -62,8 +62,17 @@ def verify_host(context: Context, *, units: Collection[str] = (), recovered_gpus
     has_paused = context.pause.has_clients or bool(start.users.paused)
     has_paused_workloads = has_paused and context.work.pause.has_workloads
     lost = context.losses.count(facts, context.options, has_paused_workloads=has_paused_workloads)
-    stop_if(describe_regressions(lost, facts, context.options), "VerificationFailed")
+    _require_no_loss(context, lost, facts)
     return read_condition(facts)
+
+
+def _require_no_loss(context: Context, losses: list[Loss], facts: Facts, prefix: str = "") -> None:
+    """Raise Stop unless the site accepts these losses."""
+    cause, fix, _remedy = describe_regressions(losses, facts, context.options)
+    if cause:
+        kinds = {loss.kind for loss in losses}.difference(context.options.verification.ignore_lost)
+        rules_out_kernel = kinds <= {MOUNTS, SERVERS}
+        raise Stop(Blocker("VerificationFailed", Effect.FAIL, prefix + cause, fix, rules_out_kernel=rules_out_kernel))
 
 
 def require_recovery(context: Context, work: str) -> None:
@@ -110,7 +119,8 @@ def _await_mounts_and_ports(context: Context) -> None:
         return sentences(*(loss.message for loss in losses(facts) if loss.kind not in options.verification.ignore_lost))
 
     facts = context.poll_facts(awaited, options.verification.ready_timeout, health=True)
-    stop_if(describe_regressions(losses(facts), facts, options), "VerificationFailed")
+    prefix = "After its reboot, " if facts.is_probed and facts.maintenance.has_rebooted else ""
+    _require_no_loss(context, losses(facts), facts, prefix)
 
 
 def _required_baseline(facts: Facts, options: Options) -> Baseline | None:
@@ -142,7 +152,7 @@ def _await_devices(context: Context, tolerated: Collection[str], units: Collecti
     facts = context.poll_facts(awaited, options.verification.ready_timeout, health=True)
     lost = losses(facts)
     prefix = "" if all(loss.kind in (MOUNTS, RDMA, GUESTS, CLIENTS) for loss in lost) else "The GPUs are not usable: "
-    stop_if(describe_regressions(lost, facts, options), "VerificationFailed", prefix=prefix)
+    _require_no_loss(context, lost, facts, prefix)
     for loss in lost:
         context.host.say(f"Warning: {loss.message}")
     if remaining := [text for name, text in symptoms(facts).items() if name in tolerated]:

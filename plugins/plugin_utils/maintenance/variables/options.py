@@ -20,14 +20,22 @@ from ....module_utils.limits import check_verify_options
 from ....module_utils.system.maintenance.state import PATCH, REBOOT
 from ....modules.gpu_verify import OPTIONS as VERIFY_SPEC
 from ...node_spec.source import read_node_spec
-from ...roles.maintenance_settings import SETTINGS, SHARED, ChangeOptions, PatchOptions, Playbook, VerificationOptions
+from ...roles.maintenance_settings import (
+    BY_OPTION,
+    SETTINGS,
+    SHARED,
+    ChangeOptions,
+    PatchOptions,
+    Playbook,
+    VerificationOptions,
+)
 from ...roles.options import read_choice, read_selected_units
 from ...roles.signed_spec import read_unverified
 from ...roles.units import leaves_units_alone, manages_units, missing_section_error, read_section, units_of_section
 from ...variables import UNSET, InvalidVariable, Variables, is_empty
 from ..model.options import ROLLBACK_SPEC, VERIFY_VARIABLES, Options, Section
 from ..model.schedule import OVERDUE_DAYS, find_cutoff
-from .settings import read_settings
+from .settings import names_in_use, read_settings
 from .task_files import has_no_tasks
 
 NOT_FOR_REBOOT = ("dcgm_level", "dcgm_timeout", "fail_on")  # workloads may have the GPUs again after a boot
@@ -57,7 +65,7 @@ def read_options(variables: Variables, playbook: Playbook = "rollout") -> Option
 
 def read_patch_options(variables: Variables, now: float) -> Options:
     """Return the options of the playbook patch, which are those of reboot with other defaults."""
-    given = {**PATCH_DEFAULTS, **read_settings(variables, REBOOT), **read_settings(variables, PATCH)}
+    given = {**PATCH_DEFAULTS, **read_settings(variables, PATCH)}
     given.setdefault("update_driver", given["update_system"])
     patch = PatchOptions(given)
     if given.get("unattended") and not patch.every:
@@ -66,17 +74,17 @@ def read_patch_options(variables: Variables, now: float) -> Options:
         given.setdefault("overdue_days", OVERDUE_DAYS[patch.every])
     if not (patch.update_system or patch.patch_tasks or patch.if_needed):
         raise InvalidVariable(
-            "bcd_reboot_update_system is false, so patch would install nothing. Unset it, or update the host in "
-            "bcd_reboot_patch_tasks."
+            "update_system is false, so patch would install nothing. Set bcd_patch_update_system: true, or name a task "
+            "file that updates the host in bcd_patch_tasks."
         )
     try:
         cutoff = find_cutoff(patch.every, patch.since, now)
     except ValueError as error:
         raise InvalidVariable(str(error)) from None
-    return replace(_complete(variables, "reboot", given), cutoff=cutoff, gives_up_patch=False)
+    return replace(_complete(variables, "reboot", given, is_patch=True), cutoff=cutoff, gives_up_patch=False)
 
 
-def _complete(variables: Variables, playbook: Playbook, given: dict[str, Any]) -> Options:
+def _complete(variables: Variables, playbook: Playbook, given: dict[str, Any], *, is_patch: bool = False) -> Options:
     if given.get("unattended"):
         given = _with_unattended_defaults(given, playbook)
     if given.get("keep_draining"):
@@ -86,11 +94,15 @@ def _complete(variables: Variables, playbook: Playbook, given: dict[str, Any]) -
     gpu_test = {}
     if VerificationOptions(given).verify_gpus:
         gpu_test = _validate_verify_options(_verify_options(variables, playbook))
-    servers = f"bcd_{playbook}_servers"
-    if variables.get(servers) is UNSET:
-        servers = f"{SHARED}servers"
+    servers = names_in_use(variables, BY_OPTION["servers"], PATCH if is_patch else playbook)
+    servers.append("bcd_patch_servers" if is_patch else f"{SHARED}servers")
     return Options(
-        playbook, given, gpu_test=gpu_test, gives_up_patch=_gives_up(PatchOptions(given)), servers_variable=servers
+        playbook,
+        given,
+        is_patch=is_patch,
+        gpu_test=gpu_test,
+        gives_up_patch=_gives_up(PatchOptions(given)),
+        servers_variable=servers[0],
     )
 
 

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -19,7 +19,8 @@ from ....module_utils.formats.gpu_selector import to_selectors
 from ....module_utils.nvidia.gpu import Select, parse_selects
 from ....module_utils.system.maintenance.abilities import KINDS as LOSSES
 from ....module_utils.system.maintenance.patch_watch import MAX_DAYS
-from ...roles.maintenance_settings import SETTINGS
+from ....module_utils.system.maintenance.state import PATCH, REBOOT
+from ...roles.maintenance_settings import SETTINGS, Setting
 from ...roles.maintenance_settings import Kind as SettingKind
 from ...variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from ..model.budget import parse_limit
@@ -45,18 +46,34 @@ EMPTY: dict[SettingKind, Any] = {
 
 
 def read_settings(variables: Variables, playbook: str, only: str = "") -> dict[str, Any]:
-    """Return the options that are set. Raises InvalidVariable, also for a shared variable that has no effect now."""
+    """Return the options that are set. Raises InvalidVariable, also for a variable that has no effect now."""
     given = {}
     for setting in SETTINGS:
-        shared = _read(variables, setting.shared_name, setting.kind) if setting.shared_name else UNSET
-        if playbook not in setting.playbooks or only not in ("", setting.option):
+        if setting.shared_name:
+            _read(variables, setting.shared_name, setting.kind)
+        if only not in ("", setting.option):
             continue
-        may_be_empty = playbook == "reboot" and setting.kind in ("flag", "time", "timeout")
-        own = _read(variables, setting.own_name(playbook), setting.kind, may_be_empty=may_be_empty)
-        value = shared if own is UNSET else own
-        if value is not UNSET:
-            given[setting.option] = value
+        for name in reversed(names_in_use(variables, setting, playbook)):
+            may_be_empty = playbook in (REBOOT, PATCH) and setting.kind in ("flag", "time", "timeout")
+            value = _read(variables, name, setting.kind, may_be_empty=may_be_empty)
+            if value is not UNSET:
+                given[setting.option] = value
     return given
+
+
+def names_in_use(variables: Variables, setting: Setting[Any], playbook: str) -> list[str]:
+    """Return the setting's variables that are set, the decisive one first. Raises InvalidVariable.
+
+    Where patch shares an option with reboot, its name may be the site's own: empty, a registered result, or a part of
+    another name's template.
+    """
+    names = [name for name in setting.names(playbook) if variables.get(name) is not UNSET]
+    own = setting.own_name(PATCH)
+    if own not in names or PATCH in setting.playbooks:
+        return names
+    value = variables.get(own)
+    is_in_template = any(re.search(rf"\b{own}\b", repr(variables.values[name])) for name in names[1:])
+    return names[1:] if is_empty(value) or isinstance(value, Mapping) or is_in_template else names
 
 
 def _read(variables: Variables, name: str, kind: SettingKind, *, may_be_empty: bool = False) -> Any:

@@ -66,7 +66,7 @@ def test_the_canary_is_a_host_that_must_be_drained():
 def test_an_unreachable_host_stops_its_pool_because_a_rollout_may_have_broken_it():
     plan = plan_of(down=({"msg": "no route"}, {}), up=(probe_result(), planned(unit(DRIVER, INSTALL))))
     assert plan.waves == []
-    assert list(plan.messages(Effect.STOP_POOL)) == ["down"]
+    assert list(plan.blockers_with(Effect.STOP_POOL)) == ["down"]
 
 
 @pytest.mark.parametrize(

@@ -189,10 +189,11 @@ def test_the_window_of_reboot_binds_it(pool, name):
         ("bcd_patch_since", "2072-01-01", "use a time up to now"),
         ("bcd_patch_exclude", ["-y"], "package names"),
         ("bcd_reboot_update_system", False, "would install nothing"),
-        ("bcd_patch_window", "Sat 02:00-04:00 UTC", "Did you mean bcd_reboot_window?"),
+        ("bcd_patch_windows", "Sat 02:00-04:00 UTC", "Did you mean bcd_patch_window?"),
         ("bcd_patch_excludes", ["linux-*"], "Did you mean bcd_patch_exclude?"),
-        ("bcd_patch_tasks", "patch.yml", "Did you mean bcd_reboot_patch_tasks?"),
-        ("bcd_patch_dry_run", True, "Did you mean bcd_reboot_dry_run?"),
+        ("bcd_patch_patch_tasks", "patch.yml", "Did you mean bcd_patch_tasks?"),
+        ("bcd_patch_timeout", 900, "Did you mean bcd_patch_reboot_timeout?"),
+        ("bcd_patch_dryrun", True, "Did you mean bcd_patch_dry_run?"),
     ],
 )
 def test_a_bad_setting_on_one_host_changes_none(pool, name, value, problem):
@@ -221,7 +222,8 @@ def test_the_preview_the_summary_and_the_record_name_the_same_changes(pool):
     assert "Update (2): a0, a1: 1 package. Removals: libold 3." in preview
     assert "Left out on purpose (2): a0, a1: slurmd: It is locked." in preview
     assert "curl" not in str(preview)
-    assert "curl 1 to 2" in str(pool.run("patch", check=True, argv=[*COMMAND, "--diff"]).plan["lines"])
+    table = pool.run("patch", check=True, argv=[*COMMAND, "--diff"]).plan["lines"][:3]
+    assert table == ["Packages (2): a0, a1", "      curl    1  ->  2", "      libold  3  ->  (removed)"]
 
     summary = pool.run("patch").end["lines"]
     assert summary[:2] == ["Patched and verified (2): a0, a1", "Updated (2): a0, a1: 1 package. Removals: libold 3."]

@@ -58,7 +58,7 @@ def test_an_unreadable_state_file_is_reported_once() -> None:
     found = one(probe_result(**facts, denied=["reboot_required"]))
     assert message(found, "StateUnreadable", Effect.STOP_POOL) == (
         "Cannot read the host's reboot reasons from its state file: reboot.json: Permission denied. Only root can read "
-        "it: set become."
+        "it: add --become."
     )
 
 
@@ -126,7 +126,7 @@ def test_a_node_that_cannot_be_queried_is_unavailable_unless_cordoning_is_off() 
     assert found.stays_unavailable is True
     assert found.unavailable == "its Node cannot be queried"
     assert found.effect is Effect.FAIL
-    assert "https://10.0.0.1:6443 does not answer. To reboot without a cordon" in found.blocker.message
+    assert "https://10.0.0.1:6443 does not answer. Add -e bcd_reboot_cordon=false" in found.blocker.message
     ignored = one(away, kubernetes="ignore")
     assert ignored.blocker is None
     assert ignored.unavailable == ""

@@ -22,7 +22,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.repo
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run.entry import EarlierRollout, Entry, Mark
 
 RUN = NextRun("reboot", ["bcd_reboot_if_needed=true"], "Its driver does not match.")
-BLOCKER = Blocker("DriverMismatch", Effect.SKIP, "GPU programs fail.", Remedy(["a=1"], ["b"], RUN))
+BLOCKER = Blocker("DriverMismatch", Effect.SKIP, "GPU programs fail.", "Reboot.", Remedy(["a=1"], ["b"], RUN))
 SKIPPED = Member("a", "p", max_unavailable=Limit(10, True), canary="5%", is_due=True, blocker=BLOCKER)
 
 

@@ -83,7 +83,7 @@ def test_hosts_that_stay_out_shrink_the_waves_until_the_budget_is_used_up(seed):
         last, outcome, _now = end.call_args.args
         assert last == f"{pool.name}49"
         assert outcome.blocker.code == "BudgetUsedUp"
-        assert "is now used up by" in outcome.blocker.message
+        assert "is used up by" in outcome.blocker.message
 
 
 def test_no_host_begins_while_a_rollback_or_a_probe_may_still_stop_the_pool():

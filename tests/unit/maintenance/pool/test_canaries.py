@@ -76,10 +76,13 @@ def test_a_sick_canary_stops_the_next_rack_before_any_drain(tmp_path, settings):
 
 
 def test_a_sick_canary_names_the_versions_to_go_back_to(tmp_path):
-    failure = with_sick_canary(tmp_path).patch(limit=["a1"]).stats["failed"]["a1"]
+    run = with_sick_canary(tmp_path).patch(limit=["a1"])
 
-    assert f"it had kernel {OLD} with driver" in failure
-    assert '"A patch has broken the host" in docs/troubleshooting.md' in failure
+    outside, innocent = run.end["lines"][:2]
+    assert outside.startswith("Failed outside this run (1): a0: It fell sick after its patch: ")
+    assert f"If kernel {NEW} is the cause, " in outside
+    assert innocent == "Failed (1): a1: a0 stopped the pool."
+    assert "xid-119" in run.end["errors"]["a1"]
 
 
 def test_a_recovery_reboot_does_not_end_the_stop(tmp_path):
@@ -105,9 +108,9 @@ def test_a_run_without_turns_reports_the_stop(tmp_path):
     pool = with_sick_canary(tmp_path)
 
     assert pool.patch(check=True).stats["reasons"]["a1"] == "CanaryFailed"
-    assert "a1" in pool.patch(window=CLOSED).end["errors"]
+    assert pool.patch(window=CLOSED).end["errors"].keys() == {"a0"}
     pool["a0"].drained_by = "others"
-    assert "a1" in pool.patch().end["errors"]
+    assert pool.patch().end["errors"].keys() == {"a0"}
 
 
 def test_the_override_lasts_even_if_its_run_patches_no_host(tmp_path):
@@ -185,7 +188,7 @@ def test_a_canary_on_its_old_kernel_proves_nothing(tmp_path, settings, retry):
 
     assert pool.patch(**retry).stats["proved"] == ["a0"]
 
-    assert f"went back to kernel {OLD}" in pool.patch().stats["failed"]["a1"]
+    assert f"went back to kernel {OLD}" in pool.patch().stats["failed"]["a0"]
     assert pool.having_installed(NEW) == ["a0"]
     assert pool.out_of_service == []
 
@@ -194,7 +197,7 @@ def test_a_canary_on_its_old_kernel_proves_nothing(tmp_path, settings, retry):
 def test_a_failed_patch_stops_the_next_rack_until_the_override(tmp_path, is_down):
     pool = KernelPool(tmp_path, max_unavailable=2, **OWN_TASKS, **ATTENDED)
     first = pool.patch(limit=["a0", "a1"], hook=at("patch.yml", lambda _machine: FAILURE))
-    assert "--limit '!a0' -e bcd_reboot_ignore_failed=a0" in first.end["errors"]["a0"]
+    assert first.text.endswith("-e bcd_reboot_ignore_failed=a0")
     pool["a0"].is_down = is_down
 
     assert pool.patch(limit=["a2"]).stats["reasons"] == {"a2": "CanaryFailed"}
@@ -207,7 +210,7 @@ def test_a_canary_that_goes_down_stops_the_pool_until_the_override(tmp_path):
     pool.patch(limit=["a0"])
     pool["a0"].is_down = True
 
-    assert "a0 (does not answer)" in pool.patch().stats["failed"]["a1"]
+    assert "a0 (does not answer)" in pool.patch().stats["left_out"]["a1"]
     assert pool.having_installed(NEW) == ["a0"]
 
     pool.patch(ignore_failed="a0", window=CLOSED)

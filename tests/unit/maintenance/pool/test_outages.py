@@ -119,7 +119,7 @@ def test_an_administrators_drain_is_left_alone_until_the_printed_override(tmp_pa
     run = pool.patch()
     assert run.stats["rebooted"] == ["a1"]
     assert not run.end["errors"]
-    assert "bcd_reboot_skip_drained=false" in run.stats["left_out"]["a0"]
+    assert "bcd_patch_skip_drained=false" in run.stats["left_out"]["a0"]
 
     assert pool.patch(skip_drained=False).stats["rebooted"] == ["a0"]
 
@@ -145,7 +145,7 @@ def test_patch_spares_an_administrators_drain_and_counts_it_against_the_budget(t
 
     run = attended_patch(pool)
     assert run.stats["reasons"] == {"a0": "TakenOutByOthers", "a1": "BudgetUsedUp", "a2": "BudgetUsedUp"}
-    assert "raise bcd_reboot_max_unavailable" in run.stats["left_out"]["a1"]
+    assert "set bcd_patch_max_unavailable: 2" in run.stats["left_out"]["a1"]
     assert attended_patch(pool, limit=["a1"]).stats["reasons"] == {"a1": "BudgetUsedUp"}
 
     assert attended_patch(pool, max_unavailable=2).stats["rebooted"] == ["a1", "a2"]
@@ -160,7 +160,7 @@ def test_patch_takes_a_pool_that_was_drained_for_it_with_the_printed_override(tm
 
     run = attended_patch(pool, limit=limit, max_unavailable=3)
     assert run.stats["rebooted"] == []
-    assert "bcd_reboot_skip_drained=false" in run.stats["left_out"]["a1"]
+    assert "bcd_patch_skip_drained=false" in run.stats["left_out"]["a1"]
 
     assert attended_patch(pool, limit=limit, skip_drained=False).stats["rebooted"] == limit
     assert pool.having(drained_by="others") == ["a0", "a1", "a2"]
@@ -169,7 +169,7 @@ def test_patch_takes_a_pool_that_was_drained_for_it_with_the_printed_override(tm
 def test_a_stopped_patch_is_not_called_a_rollout(tmp_path):
     run = attended_patch(Timer(tmp_path, 2), hook=at("reboot", change(is_down=True)))
 
-    assert run.stats["left_out"]["a1"].startswith("The maintenance of pool a stopped at a0")
+    assert run.stats["left_out"]["a1"].startswith("a0 stopped the pool: ")
 
 
 @pytest.mark.parametrize("delay", [0, 30])

@@ -22,7 +22,7 @@ def test_a_bad_driver_stops_at_the_canary_and_the_others_stay_marked(tmp_path):
     assert fleet.having(loaded=NEW) == ["a0"]
     assert fleet.having(is_marked=True) == ["a0", "a1", "a2", "a3"]
     assert run.by_host["a1"][-1] == "rollout_state planned"
-    assert "No host was changed." not in run.text
+    assert "No host needs" not in run.text
     assert f"stays out of service. Its driver is {NEW}, and was {OLD}." in run.text
     assert "Skipped (3): a1, a2, a3: a0 stopped the pool." in run.text
 
@@ -31,7 +31,7 @@ def test_a_failure_marks_and_blocks_the_hosts_outside_the_run(tmp_path):
     fleet = Fleet(tmp_path, {"a": 2, "b": 1}, bad_driver=NEW)
     assert sum("Failed" in line for line in fleet.run(limit=["a0"]).said) == 1
     assert fleet.having(is_marked=True) == ["a0", "a1"]
-    assert "blocked until a0 is fixed" in fleet.run(limit=["a1"], **WIDE).stats["left_out"]["a1"]
+    assert "a0 stopped the pool" in fleet.run(limit=["a1"], **WIDE).stats["left_out"]["a1"]
 
 
 def test_a_skipped_canary_is_replaced_by_one_host_and_not_by_a_wave(tmp_path):
@@ -130,7 +130,7 @@ def test_a_canary_that_fails_after_its_wave_stops_the_pool(tmp_path, fields, rea
 
 def test_a_changed_host_that_someone_has_cordoned_since_uses_the_budget(tmp_path):
     run = Fleet(tmp_path).run(hook=at("rollout_state done", change(cordoned_by="others"), after=True))
-    assert "is now used up by a0" in run.stats["left_out"]["a1"]
+    assert "is used up by a0" in run.stats["left_out"]["a1"]
 
 
 def test_each_wave_soaks_and_is_probed_afterwards(tmp_path):
@@ -183,7 +183,7 @@ def test_a_host_that_is_draining_when_its_pool_stops_returns_unchanged(tmp_path,
     vars(fleet["a1"]).update(slow)
     hook = both(at("reboot", change(findings=[XID])), at("kube_node drained", lambda _it: fleet.clock.sleep(5), "a1"))
     run = fleet.run(playbook, **WIDE, **given, bcd_rollout_canary=2, hook=hook)
-    assert "stopped at a0" in run.stats["left_out"]["a1"]
+    assert "a0 stopped the pool" in run.stats["left_out"]["a1"]
     assert fleet["a1"].is_changed is False
     assert fleet["a1"].is_unavailable is False
     assert fleet.clock.now < 60
@@ -206,7 +206,7 @@ def test_a_stopped_pool_returns_the_hosts_that_a_killed_run_had_only_drained(tmp
     assert fleet.having(is_unavailable=True) == ["a0", "a1"]
     fleet.let_leases_expire()
     run = fleet.run(max_unavailable="2")
-    assert "stopped at a0" in run.stats["left_out"]["a1"]
+    assert "a0 stopped the pool" in run.stats["left_out"]["a1"]
     assert fleet.having(is_unavailable=True) == ["a0"]
 
 
@@ -217,14 +217,14 @@ def test_a_host_that_ansible_drops_fails_and_stops_its_pool(tmp_path, forks):
     assert run.stats["failed"] == {"a0": DROPPED.message}
     assert fleet.having(is_changed=True) == ["a0"]
     assert "a0" not in run.last_hosts
-    assert "No host was changed." not in run.text
+    assert "No host needs" not in run.text
 
 
 def test_a_used_up_budget_ends_with_a_summary(tmp_path):
     fleet = Fleet(tmp_path)
     fleet["a1"].cordoned_by = "others"
     run = fleet.run(limit=["a0"])
-    assert run.end["lines"][0] == "No host was changed."
+    assert run.end["lines"][0].startswith("Skipped (1): a0: The disruption budget")
     assert "Skipped (1): a0: The disruption budget of pool a (1 host) is used up by a1" in run.text
     assert run.last_hosts == ["a0"]  # the play that prints it needs a host
 
@@ -290,7 +290,7 @@ def test_a_run_that_loses_the_pool_does_not_return_the_hosts_that_the_other_has_
 )
 def test_a_host_that_turns_out_to_be_unavailable_in_its_turn_uses_the_budget(tmp_path, operation, fields):
     run = Fleet(tmp_path).run(hook=at(operation, change(**fields), nth=2))
-    assert "is now used up by a0" in run.stats["left_out"]["a1"]
+    assert "is used up by a0" in run.stats["left_out"]["a1"]
 
 
 def test_a_host_that_a_killed_run_had_drained_is_only_returned_if_the_budget_is_used_up(tmp_path):

@@ -51,11 +51,15 @@ def test_hosts_outside_the_run_use_the_budget_and_get_no_action() -> None:
     ]
     plan = planned(hosts, Limit(1))
     assert plan.queue == []
-    assert plan.messages(Effect.SKIP) == {
-        "one": "The disruption budget of pool p (1 host) is used up by two (cannot be probed). Bring it back, or raise "
-        "bcd_reboot_max_unavailable."
+    assert messages(plan, Effect.SKIP) == {
+        "one": "The disruption budget of pool p (1 host) is used up by two (cannot be probed). Bring it back, or set "
+        "bcd_reboot_max_unavailable: 2 for the pool."
     }
     assert planned(hosts, Limit(2)).waves == [["one"]]
+
+
+def messages(plan, effect):
+    return {host: blocker.message for host, blocker in plan.blockers_with(effect).items()}
 
 
 def test_an_error_ends_its_pools_rollout_and_no_others() -> None:
@@ -66,10 +70,8 @@ def test_an_error_ends_its_pools_rollout_and_no_others() -> None:
     ]
     plan = planned(hosts, Limit(5))
     assert plan.waves == [["other"]]
-    assert plan.messages(Effect.STOP_POOL) == {"one": "the record is damaged."}
-    assert plan.messages(Effect.SKIP) == {
-        "two": "Reboots in pool p are blocked until one is fixed: the record is damaged."
-    }
+    assert messages(plan, Effect.STOP_POOL) == {"one": "the record is damaged."}
+    assert messages(plan, Effect.SKIP) == {"two": "one stopped the pool: the record is damaged."}
 
 
 def test_verification_comes_first_and_unavailable_hosts_reboot_before_available_ones() -> None:
@@ -88,7 +90,7 @@ def test_a_host_that_bcd_cordoned_is_uncordoned_if_it_may_not_reboot() -> None:
     gone = Member("gone", "p", is_target=False, unavailable="cannot be probed", stays_unavailable=True)
     plan = planned([due("one", leftovers=CORDONED, unavailable="cordoned"), gone], Limit(1))
     assert plan.turns == {"one": UNCORDON}
-    assert list(plan.messages(Effect.SKIP)) == ["one"]
+    assert list(plan.blockers_with(Effect.SKIP)) == ["one"]
 
 
 def test_verification_does_not_make_a_node_cordoned_by_others_available() -> None:
@@ -102,7 +104,7 @@ def test_verification_does_not_make_a_node_cordoned_by_others_available() -> Non
     )
     plan = planned([proof, due("two"), due("three")], Limit(1))
     assert plan.turns == {"one": VERIFY}
-    assert list(plan.messages(Effect.SKIP)) == ["two", "three"]
+    assert list(plan.blockers_with(Effect.SKIP)) == ["two", "three"]
     assert planned([proof, due("two"), due("three")], Limit(2)).waves == [["one"], ["two"], ["three"]]
 
 
@@ -118,7 +120,7 @@ def test_a_skipped_host_is_not_verified() -> None:
         Limit(1),
     )
     assert plan.turns == {}
-    assert list(plan.messages(Effect.SKIP)) == ["one"]
+    assert list(plan.blockers_with(Effect.SKIP)) == ["one"]
 
 
 def test_a_lost_host_uses_the_budget_and_does_not_end_the_rollout() -> None:
@@ -133,7 +135,7 @@ def test_a_lost_host_uses_the_budget_and_does_not_end_the_rollout() -> None:
     plan = planned([gone, due("two"), due("three")], Limit(2))
     assert plan.waves == [["two"], ["three"]]
     assert plan.pools["p"].culprit == ""
-    assert list(plan.messages(Effect.FAIL)) == ["gone"]
+    assert list(plan.blockers_with(Effect.FAIL)) == ["gone"]
 
 
 def test_a_pool_uses_the_lowest_limit_of_its_hosts() -> None:
@@ -164,7 +166,7 @@ def test_a_host_that_is_shutting_down_is_not_uncordoned() -> None:
     )
     plan = planned([going, held], Limit(3))
     assert plan.turns == {"two": UNCORDON}
-    assert list(plan.messages(Effect.SKIP)) == ["one", "two"]
+    assert list(plan.blockers_with(Effect.SKIP)) == ["one", "two"]
 
 
 def test_a_pool_uses_the_smallest_canary_of_its_hosts() -> None:
@@ -196,7 +198,7 @@ def test_a_cordoned_host_that_only_another_run_would_return_uses_the_budget() ->
 
 def test_a_host_without_work_can_abort_the_run() -> None:
     host = Member("one", "p", blocker=DAMAGED.with_effect(Effect.ABORT))
-    assert planned([host], Limit(1)).messages(Effect.ABORT) == {"one": DAMAGED.message}
+    assert planned([host], Limit(1)).blockers_with(Effect.ABORT)["one"].message == DAMAGED.message
 
 
 @pytest.mark.parametrize(("budget", "giving_way"), [(2, ["older"]), (3, [])])

@@ -82,7 +82,7 @@ class Site(KernelPool):
         words = shlex.split(arguments)
         given = dict(word.split("=") for word in words if "=" in word)
         if "--limit" in words:
-            given["limit"] = words[words.index("--limit") + 1].replace("!a0", "a1").split(",")
+            given["limit"] = words[words.index("--limit") + 1].split(",")
         self.let_leases_expire()
         argv = ["ansible-playbook", f"bettercompute.bcd.{self.playbook}", *words]
         run = self.run(self.playbook, argv=argv, **{**self.settings, **given})
@@ -97,13 +97,13 @@ class Site(KernelPool):
     def go_on_without_repair(self):
         """Follow the summary's alternative, or else the advice in the messages."""
         run = self.runs[-1]
-        alternative = re.search(r"^Or, if the (update|fault) .*", run.text, re.MULTILINE)
-        advice = alternative[0] if alternative else " ".join((run.text, *run.end["errors"].values()))
-        if re.search(r"raise bcd_\w+_max_unavailable", advice):
+        alternative = re.search(r"^Or, if the fault .*", run.text, re.MULTILINE)
+        advice = alternative[0] if alternative else run.text
+        if re.search(r"_max_unavailable(:| to) 2", advice):
             self.settings["max_unavailable"] = 2
         if "a0, take it out of the inventory" in advice:
             del self.machines["a0"]
-        self.start(" ".join(re.findall(r"--limit '!a0'|-e \w+_ignore_failed=a0", advice)))
+        self.start(" ".join(re.findall(r"-e \w+_ignore_failed=a0", advice)))
 
     def _play(self, operation, perform):
         machine = operation.machine

@@ -28,7 +28,7 @@ def next_lines(folder, more="", traits=(), **given):
 
 
 def test_a_failure_offers_a_retry_and_until_it_is_rolled_back_a_rollback(tmp_path):
-    retry = f"Next: fix the host or the section, then run {COMMAND} -e bcd_rollout_retry=true"
+    retry = f"Next: fix the host or its settings, then run {COMMAND} -e bcd_rollout_retry=true"
     back = f"Or, to restore the failed hosts, run {COMMAND} -e bcd_rollout_rollback=true"
     assert next_lines(tmp_path, traits={"bad_driver": NEW}) == [retry, back]
     assert next_lines(tmp_path, traits={"bad_driver": NEW}, rollback=True) == [retry]
@@ -79,7 +79,7 @@ def test_a_skip_is_followed_by_the_same_command_and_a_success_by_the_status(tmp_
     ],
 )
 def test_a_dry_run_is_followed_by_the_real_one(tmp_path, more, given, command):
-    assert next_lines(tmp_path, more, **given) == [f"Next: this was a dry run. To begin, run {command}"]
+    assert next_lines(tmp_path, more, **given) == [f"Next: this was a dry run. To change 1 host, run {command}"]
 
 
 @pytest.mark.parametrize(
@@ -141,7 +141,7 @@ def test_the_commands_after_a_limited_rollout_preview_and_change_the_other_hosts
 
 def test_a_host_that_is_not_patched_is_left_to_do(tmp_path):
     run = Fleet(tmp_path, 1).run("reboot", patch_tasks="patch.yml")
-    assert run.end["lines"][-1] == "Next: to patch a0, give bcd_reboot_request a new name, such as the month."
+    assert run.end["lines"][-1] == "Next: to patch a0, give bcd_reboot_request a new name, such as 1970-01-01T00:00."
 
 
 def test_without_a_command_line_none_is_made_up(tmp_path):
@@ -161,7 +161,7 @@ def test_the_command_of_another_playbook_takes_only_the_sick_host_and_pauses_the
     first, second, *_alternatives = run.end["lines"][-4:]
     reset = "ansible-playbook -i fleet.yml bettercompute.bcd.reset -e bcd_reset_pause_services=vllm --limit a0"
     assert first == f"Next: for a0, run {reset}"
-    assert second == f"Then: fix the host or the section, then run {shlex.join(argv)} -e bcd_rollout_retry=true"
+    assert second == f"Then: fix the host or its settings, then run {shlex.join(argv)} -e bcd_rollout_retry=true"
 
 
 def test_an_override_is_left_to_the_operator(tmp_path):
@@ -201,7 +201,7 @@ def test_the_command_to_begin_drops_check_mode_however_it_was_spelt(tmp_path, pl
     assert typed["check"]
 
     preview = fleet.run(playbook, argv=argv, check=True, **typed.pop("extra_vars"))
-    printed = parse_command(shlex.split(preview.text.partition("To begin, run ")[2]))
+    printed = parse_command(shlex.split(preview.text.partition(", run ")[2]))
     variables = printed.pop("extra_vars")
 
     assert printed == {**typed, "check": False}

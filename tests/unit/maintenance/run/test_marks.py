@@ -84,7 +84,7 @@ def test_a_failed_canary_outside_the_limit_stops_the_resumed_run_and_is_left_alo
     fleet = Fleet(tmp_path)
     fleet.run(hook=kill_when(lambda: fleet["a0"].phase == "done"))
     fleet["a0"].findings = [XID]
-    assert "stopped at a0: The host has failed since" in fleet.run(limit=["a1"]).stats["failed"]["a1"]
+    assert "a0 stopped the pool: The host has failed since" in fleet.run(limit=["a1"]).stats["failed"]["a1"]
     assert fleet["a1"].is_changed is False
     assert fleet.having(phase="done", takes_work=True) == ["a0"]
 

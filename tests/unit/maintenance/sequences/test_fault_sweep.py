@@ -133,6 +133,6 @@ def check_end(fleet, run, scenario):
     for machine in fleet.machines.values():
         if machine.unchecked or machine.is_paused:
             assert run.end["errors"], "the run succeeds although a host is unverified or paused"
-    assert "No host was changed." not in run.text or not fleet.having(is_changed=True)
+    assert "No host needs" not in run.text or not fleet.having(is_changed=True)
     assert not any(machine.unchecked and machine.takes_work for machine in fleet.machines.values())
     assert len(fleet.having(loaded=NEW, bad_driver=NEW)) <= 1

@@ -66,8 +66,8 @@ def test_a_kubernetes_hold_is_kept_and_must_be_allocatable_before_the_uncordon(t
     unusable = at("reboot", change(facts={"unusable": {UUID: "Pods cannot use it."}}))
     run = fleet.run(hook=unusable)
     assert run.stats["failed"] == {
-        "a0": "The GPUs are not usable: Pods cannot use it. If that is intended, set bcd_rollout_ignore_lost=holds "
-        "for this host."
+        "a0": "The GPUs are not usable: Pods cannot use it. To go on without it, set bcd_rollout_ignore_lost: "
+        "[holds] for this host."
     }
     assert fleet["a0"].takes_work is False
     run = fleet.run(retry=True, hook=at("gpu_verify", change(facts={})))
@@ -121,7 +121,7 @@ def test_an_escalation_waits_for_processes_that_cannot_be_listed_and_says_what_i
     run = Fleet(tmp_path, 1, tenants=[UNLISTED], hides_a_restart=True).run(section=SYSCTL)
     assert "cannot be determined" in run.stats["left_out"]["a0"]
     assert "It has the part of the change that needs no drain." in run.text
-    assert "No host was changed." not in run.text
+    assert "No host needs" not in run.text
 
 
 @pytest.mark.parametrize(
@@ -253,7 +253,7 @@ def test_a_finding_from_before_the_change_is_not_its_failure_but_one_from_before
 def test_a_host_that_a_health_check_keeps_out_uses_the_budget(tmp_path):
     run = Fleet(tmp_path, is_health_cordoned=True).run()
     assert run.stats["changed"] == ["a0"]
-    assert "is now used up by a0" in run.stats["left_out"]["a1"]
+    assert "is used up by a0" in run.stats["left_out"]["a1"]
     assert "Out of service (1): a0" in run.text
     assert "for a0, resolve the cause of the drain or cordon" in run.end["lines"][-1]
 

@@ -85,7 +85,7 @@ def test_a_workload_skips_its_host_before_the_drain(tmp_path, tenant):
 
 def test_a_host_that_would_lose_its_mig_devices_is_skipped_before_the_drain(tmp_path):
     fleet = Fleet(tmp_path, 1, facts={"mig_returns": False})
-    assert "bcd_reboot_ignore_lost=devices" in fleet.run("reboot", **PATCH).stats["left_out"]["a0"]
+    assert "bcd_reboot_ignore_lost: [devices]" in fleet.run("reboot", **PATCH).stats["left_out"]["a0"]
     assert fleet.most_unavailable == 0
     assert fleet.run("reboot", **PATCH, ignore_lost="devices").stats["rebooted"] == ["a0"]
 

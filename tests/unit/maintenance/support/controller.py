@@ -24,6 +24,7 @@ from ansible.errors import AnsibleConnectionFailure
 
 from ansible_collections.bettercompute.bcd.plugins.action import _maintenance_step
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run import controller, keeper, ledger, link
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.plain_lines import format_lines
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
 from tests.unit.maintenance.support.clock import Clock
 from tests.unit.maintenance.support.machine import Machine, Result
@@ -58,6 +59,10 @@ class Action(_maintenance_step.ActionModule):
     def run_step(self, arguments: Result, variables: Result) -> Result:
         RUN.set(self._run)
         return self._run_task(Call("", arguments, {}, {}), variables)
+
+    def _close(self, lines: list[str]) -> Result:
+        self._run.last_screen = format_lines(self.ledger.read("printed"))
+        return super()._close(lines)
 
     def _execute(self, call: Call, task_vars: Result, wrap_async: bool = False) -> Result:
         assert call.args.keys() <= call.options.keys()

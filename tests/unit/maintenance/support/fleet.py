@@ -26,6 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run.
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run.ledger import Ledger
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run.plays import (
     batch_sizes,
+    choose_other_hosts,
     has_work,
     last_hosts,
     wave_hosts,
@@ -174,6 +175,7 @@ class Run:
         self.is_killed = False
         self.plan: Result = {}
         self.end: Result = {}
+        self.last_screen = ""  # the summary as a person gets it
         self.started = fleet.clock.now
 
     @property
@@ -237,10 +239,10 @@ class Run:
         for host in self.hosts:
             self._task("assess", host)
         named = self.given["bcd_hosts"].split(",") if "bcd_hosts" in self.given else list(self.fleet.machines)
-        others = self._task("others", named=named)["hosts"]
-        for host in others:
+        variables = {**self.variables, "ansible_play_hosts": self.hosts}
+        for host in choose_other_hosts(self.ledger, variables, named) or self.hosts[:1]:
             self._task("probe", host=host)
-        self.plan = self._task("plan", others=others)
+        self.plan = self._task("plan")
         if self.plan.get("failed"):
             self.error = self.plan["msg"]
             return
@@ -270,7 +272,8 @@ class Run:
         self.end = self._task("summarize")
         for host in self.end["unmark"]:
             self._task("unmark", host=host)
-        self._task("close", lines=self.end["lines"])
+        if not self.end["is_closed"]:
+            self._task("close", lines=self.end["lines"])
         assert not self.keepers, "a keeper outlives the run"
         self._check_summary()
 

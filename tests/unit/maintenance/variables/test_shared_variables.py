@@ -6,10 +6,17 @@
 from __future__ import annotations
 
 import pytest
+from ansible.parsing.dataloader import DataLoader
+from ansible.template import Templar
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.variables.options import read_options
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.variables.options import (
+    read_options,
+    read_patch_options,
+)
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.next_command import repeat_with_playbook
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.templates import as_template
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import Variables
+from tests.unit.maintenance.pool.test_canaries import XID_79
 from tests.unit.maintenance.support.fleet import Fleet, Run
 
 each_playbook = pytest.mark.parametrize("playbook", ["rollout", "reboot", "reset"])
@@ -87,3 +94,47 @@ def test_the_shared_dry_run_changes_nothing(tmp_path):
 def test_another_playbooks_command_has_the_shared_settings_that_it_reads(other, kept):
     argv = ["ansible-playbook", "bettercompute.bcd.reset", "-e", "bcd_maintenance_slurm_timeout=60"]
     assert repeat_with_playbook(argv, other) == f"ansible-playbook bettercompute.bcd.{other}{kept}"
+
+
+def read_patch(**variables):
+    return read_patch_options(Variables(variables, Templar(DataLoader(), variables)), now=0)
+
+
+@pytest.mark.parametrize(
+    ("option", "names"),
+    [
+        ("job_timeout", ["bcd_maintenance_job_timeout", "bcd_reboot_job_timeout", "bcd_patch_job_timeout"]),
+        ("reboot_timeout", ["bcd_maintenance_reboot_timeout", "bcd_reboot_timeout", "bcd_patch_reboot_timeout"]),
+        ("overdue_days", ["bcd_reboot_overdue_days", "bcd_patch_overdue_days"]),
+    ],
+)
+def test_patch_reads_its_own_name_and_then_those_of_reboot(option, names):
+    variables = {}
+    for value, name in enumerate(names, 1):
+        variables[name] = value
+        assert read_patch(**variables).given[option] == value
+    assert read("reboot", **variables).given[option] == len(names) - 1
+    assert read_patch().variable(option) == names[-1]
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("own", ["", None, {"changed": False}])
+def test_an_empty_name_of_patch_or_a_result_stays_the_sites_own(own):
+    """Release 1.5.0 ignored both, and advised -e bcd_patch_window='' for a variable of the site's."""
+    options = read_patch(bcd_patch_window=own, bcd_reboot_window="Sat 02:00-04:00 UTC")
+    assert [window.text for window in options.pool.window] == ["Sat 02:00-04:00 UTC"]
+
+
+@pytest.mark.quick
+def test_a_name_of_patch_in_the_template_of_reboots_stays_the_sites_own():
+    options = read_patch(bcd_patch_request="12", bcd_reboot_request=as_template("2026-{{ bcd_patch_request }}"))
+    assert options.patch.request == "2026-12"
+
+
+def test_the_advice_of_patch_overrides_its_name_in_the_inventory(tmp_path):
+    inventory = {"bcd_patch_dry_run": True, "bcd_patch_if_needed": True, "bcd_patch_update_system": False}
+    argv = ["ansible-playbook", "bettercompute.bcd.patch"]
+    fleet = Fleet(tmp_path, 1, findings=[XID_79])
+
+    assert fleet.run("patch", argv=argv, **inventory).text.endswith(".patch -e bcd_patch_dry_run=false")
+    assert fleet["a0"].boots == 0

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from ....engine.host import Host
 from ....errors import Unreadable
 from ....system.docker import Container
-from ....system.maintenance.paused import JOB, SERVER
+from ....system.maintenance.paused import JOB, NOTEBOOK_KERNEL, SERVER
 from ....tenants.gpu_containers import INITS
 from .commands import (
     APPLICATION_SERVER,
@@ -152,7 +152,10 @@ def _trains_in_server(tree: Tree, process: Process, own_words: set[str]) -> bool
 
 
 def _describe_first(tree: Tree, jobs: Sequence[Process]) -> str:
-    return next(map(tree.describe, gpu_work(jobs) or jobs), "")
+    first = next(iter(gpu_work(jobs) or jobs), None)
+    if first is None:
+        return ""
+    return NOTEBOOK_KERNEL if KERNEL.match(tree.command(first)) else tree.describe(first)
 
 
 def _own_jobs(tree: Tree, is_permanent: bool) -> list[Process]:

@@ -37,7 +37,7 @@ from . import bystanders, compose, containers, holds, pods, services, storage
 from .addresses import Proxies, in_address_order, read_addresses
 from .model import Selection, read_processes
 from .readiness import with_expectations
-from .stability import ReadinessTimeouts, await_stable, describe_problems
+from .stability import ReadinessTimeouts, advise_on, await_stable, describe_problem
 
 NAME = re.compile(r"\w[\w:.@\\-]*")
 LOCAL_KINDS = {SERVICE: services, CONTAINER: containers}
@@ -172,9 +172,11 @@ def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, lis
     others = [entry for entry in others if entry not in blocked]
     ended = bystanders.not_running(host, others)
     failed = _start_with_bystanders(host, local, ended)
+    fix = ""
     if started := [entry for entry in (*others, *local) if entry not in failed]:
-        failed.update(_watch_all(host, started, timeouts, proxies))
-    missing = {entry: holds.describe_missing(host, entry, pause.playbook) for entry in failed}
+        unstable, fix = _watch_all(host, started, timeouts, proxies)
+        failed.update(unstable)
+    missing = {entry: holds.describe_missing(host, entry, timeouts.playbook) for entry in failed}
     accepted = [] if timeouts.needs_servers else _declared_servers(host, [*others, *local])
     errors.update((entry, missing[entry] or error) for entry, error in failed.items() if entry not in accepted)
     _save_unrestored(host, pause, local, errors, blocked)
@@ -183,7 +185,8 @@ def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, lis
         messages = [*dict.fromkeys(errors.values()), *(f"Container {name} was reloaded." for name in reloaded)]
         failure = holds.HoldMissing if any(missing.values()) else StepFailed
         # The API server may return soon. A program that crashes would only pass by chance.
-        raise failure(" ".join(messages), retryable=errors.keys().isdisjoint((*local, *started, *blocked)))
+        is_retryable = errors.keys().isdisjoint((*local, *started, *blocked))
+        raise failure("\n".join(messages), retryable=is_retryable, fix=fix)
     restarted = [entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended]
     return pause._replace(entries=tuple(entry for entry in restarted if entry not in failed)), reloaded
 
@@ -254,8 +257,10 @@ def _start_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
     return errors
 
 
-def _watch_all(host: Host, entries: Sequence[Entry], timeouts: ReadinessTimeouts, proxies: Proxies) -> dict[Entry, str]:
-    """Return an error for each started workload that does not work as it did. A bystander may finish."""
+def _watch_all(
+    host: Host, entries: Sequence[Entry], timeouts: ReadinessTimeouts, proxies: Proxies
+) -> tuple[dict[Entry, str], str]:
+    """Return an error for each started workload that does not work as it did, and the fix. A bystander may finish."""
     host.sleep(SETTLE_SECONDS)
     proxies.refresh()
     errors = _watch_servers(host, [entry for entry in entries if entry.computed])
@@ -266,7 +271,8 @@ def _watch_all(host: Host, entries: Sequence[Entry], timeouts: ReadinessTimeouts
         if entry.kind in LOCAL_KINDS and entry.was_up and entry not in errors:
             errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].require_running, host, entry))
     problems = {entry: problem for entry, problem in problems.items() if entry not in errors}
-    return {**errors, **describe_problems(host, problems, timeouts.playbook, _declared_servers(host, problems))}
+    errors.update((entry, describe_problem(host, entry, problem)) for entry, problem in problems.items())
+    return errors, advise_on(problems, timeouts, _declared_servers(host, problems))
 
 
 def _watch_servers(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 
 from ....engine.cached_host import CachedHost
 from ....engine.host import Host
+from ....system.maintenance.abilities import SERVERS, Loss
 from ....system.maintenance.paused import CONTAINER, JOB, SERVER, SERVICE, Entry
 from ....system.maintenance.unverified import Server, Workloads
 from ....system.systemd.model import property_query
@@ -16,7 +17,7 @@ from ....system.systemd.probe import is_active, is_enabled_by_link
 from .bystanders import find_running
 from .declarations import Declarations
 from .readiness import LOAD_SECONDS, read_status, with_server_expectations
-from .stability import CRASHES, POLL_SECONDS, UNHEALTHY, ReadinessTimeouts, name_problem
+from .stability import CRASHES, POLL_SECONDS, UNHEALTHY, ReadinessTimeouts, advise_patience, name_problem
 
 STARTING = "is still starting"
 
@@ -79,8 +80,10 @@ def _may_yet_start(host: Host, entry: Entry, deadline: float, *, must_run: bool)
     return must_run and not _starts_on_demand(host, entry)
 
 
-def describe_failure(host: Host, entry: Entry, problem: str, playbook: str, *, must_run: bool) -> str:
-    """Return why a server does not work, or "". `problem` is from its watch. Raises BcdError."""
+def describe_failure(
+    host: Host, entry: Entry, problem: str, timeouts: ReadinessTimeouts, *, must_run: bool
+) -> Loss | None:
+    """Return why a server does not work, or None. `problem` is from its watch. Raises BcdError."""
     status = read_status(host, entry)
     if status.has_crashed and not status.is_running:
         problem = "has failed" if entry.kind == SERVICE else "does not run"
@@ -91,11 +94,11 @@ def describe_failure(host: Host, entry: Entry, problem: str, playbook: str, *, m
     elif must_run and not (status.is_running or _starts_on_demand(host, entry)):
         problem = "does not run"
     if not problem:
-        return ""
+        return None
     text = f"The {entry.title} {name_problem(entry, problem)}."
     if problem in (STARTING, UNHEALTHY):
-        return f"{text} Check {status.logs}. For a slow start, raise bcd_{playbook}_ready_timeout."
-    return f"{text} Check {status.logs}, and start it." if status.logs else f"{text} Create it again."
+        return Loss(SERVERS, text, f"Check {status.logs}. {advise_patience(timeouts)}")
+    return Loss(SERVERS, text, f"Check {status.logs}, and start it." if status.logs else "Create it again.")
 
 
 def _starts_on_demand(host: Host, entry: Entry) -> bool:

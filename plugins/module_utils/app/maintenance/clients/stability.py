@@ -15,6 +15,7 @@ from typing import NamedTuple
 from ....engine.cached_host import CachedHost
 from ....engine.host import Host
 from ....errors import BcdError
+from ....formats.playbook_commands import variable_name
 from ....system.maintenance.paused import SERVICE, Entry
 from . import containers
 from .model import LOOP_SECONDS, WorkloadStatus
@@ -23,6 +24,7 @@ from .readiness import read_status
 POLL_SECONDS = 5
 GRACE_SECONDS = 90  # Docker's delay between two restarts grows to a minute
 START_INTERVAL = 30  # seconds between bcd's starts of a container that has no restart policy
+SLOW_START_SECONDS = 900
 CRASHES = "does not stay up"
 UNHEALTHY = "has not become healthy"
 UNREADABLE = "cannot be checked"
@@ -139,24 +141,30 @@ def name_problem(entry: Entry, problem: str) -> str:
     return "has not opened its port" if problem == UNHEALTHY and entry.listened else problem
 
 
-def describe_problems(
-    host: Host, problems: Mapping[Entry, str], playbook: str, servers: Collection[Entry]
-) -> dict[Entry, str]:
-    """Return an error for each, with the advice after the last one. The `servers` among them are declared."""
-    errors = {}
-    for entry, problem in problems.items():
-        text = name_problem(entry, problem)
-        errors[entry] = f"{'Service' if entry.kind == SERVICE else 'Container'} {entry.name} {text}."
-        try:
-            errors[entry] += f" Check {read_status(host, entry).logs}."
-        except BcdError as error:
-            errors[entry] += f" {error.message}"
-    last = list(errors.values())[-1:]  # a container that was created again has two entries
-    for entry in [entry for entry, error in errors.items() if error in last]:
-        if UNHEALTHY in problems.values():
-            errors[entry] += f" For a slow start, raise bcd_{playbook}_ready_timeout."
-        if servers:
-            errors[entry] += f" To accept a server's loss, set bcd_{playbook}_ignore_lost=servers for this host."
-        if len(servers) < len(problems):
-            errors[entry] += f" To skip this check, set bcd_{playbook}_stable_time to 0 for one run."
-    return errors
+def advise_patience(timeouts: ReadinessTimeouts) -> str:
+    """Return the fix for a workload that may only be slow to start."""
+    seconds = max(2 * timeouts.ready_timeout, SLOW_START_SECONDS)
+    return f"For a slow start, set {variable_name(timeouts.playbook, 'ready_timeout')}: {seconds}."
+
+
+def describe_problem(host: Host, entry: Entry, problem: str) -> str:
+    """Return the error of a watched workload."""
+    text = f"{'Service' if entry.kind == SERVICE else 'Container'} {entry.name} {name_problem(entry, problem)}."
+    try:
+        return f"{text} Check {read_status(host, entry).logs}."
+    except BcdError as error:
+        return f"{text} {error.message}"
+
+
+def advise_on(problems: Mapping[Entry, str], timeouts: ReadinessTimeouts, servers: Collection[Entry]) -> str:
+    """Return the ways past these problems, or "". The `servers` among the workloads are declared."""
+    fixes = []
+    if UNHEALTHY in problems.values():
+        fixes.append(advise_patience(timeouts))
+    if len(servers) < len(problems):
+        fixes.append(f"To skip this check, add -e {variable_name(timeouts.playbook, 'stable_time')}=0.")
+    elif servers:
+        fixes.append(
+            f"To go on without it, set {variable_name(timeouts.playbook, 'ignore_lost')}: [servers] for this host."
+        )
+    return " ".join(fixes)

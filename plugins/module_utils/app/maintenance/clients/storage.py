@@ -60,7 +60,7 @@ def find_blocked(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
     stopped += [entry for entry, container in found.items() if container.joins in networks]
     missing = ", ".join(lost)
     return {
-        **dict.fromkeys(stopped, f"Still stopped until a run finds {missing} mounted: {_names(stopped)}."),
+        **dict.fromkeys(stopped, f"Still stopped for lack of {missing}: {_names(stopped)}."),
         **dict.fromkeys(running, f"Running without {missing}: {_names(running)}. Restart each after you mount it."),
     }
 

@@ -31,7 +31,7 @@ def old_kernel_commands(host: Host) -> list[str]:
         return _commands_to_stay(host)
     old = record.last.before["kernel"]
     has_passed = running_release(host) != old and not host.exists(unverified.PATH)
-    if has_passed:
+    if has_passed and _newer_kernels(host, running_release(host)):
         return _commands_to_stay(host)
     if not host.exists(f"/boot/vmlinuz-{old}") or next_kernel(host) == old:
         return []

@@ -16,25 +16,30 @@ from .....module_utils.system.maintenance.state import REBOOT, NextRun
 from .....module_utils.system.maintenance.updates import advise_without_kernel
 from .....module_utils.system.packages.model import version_key
 from .....module_utils.tenants.model import describe
-from ....roles.maintenance_settings import BootOptions
-from ....sentences import sentences
+from ....sentences import join_lines, sentences
 from ...model.blocker import Reason, Remedy, join_reasons
 from ...model.facts import Facts
+from ...model.options import Options
 from ...model.work import WorkKind
+from ..regressions import advise_accepting
 from ..remedies import advise_pause
 from ..situation import Situation
 from ..way_back import refuse_abandoned_kernel, versions_to_boot
 from ..work.plans import may_repair_boot
 
+OWN_MACHINE = "Ansible cannot reboot its own machine."
 
-def next_boot_is_broken(situation: Situation) -> str:
+
+def next_boot_is_broken(situation: Situation) -> Reason:
     """The default boot entry would not work, or has the kernel that the host went back from."""
     boot = situation.facts.boot.next
     refusal = refuse_abandoned_kernel(situation.facts, situation.options, boot.release)
-    if refusal:
+    if refusal.cause:
         return refusal
-    problem = describe_boot("The next boot is broken", boot.problems, situation.options.boot)
-    return sentences(problem, _advise_without_new_kernel(situation)) if problem else ""
+    problem = describe_boot("The next boot is broken", boot.problems, situation.options)
+    if problem.cause:
+        return join_reasons(Reason(fix=_advise_without_new_kernel(situation)), problem)
+    return problem
 
 
 def _advise_without_new_kernel(situation: Situation) -> str:
@@ -48,14 +53,14 @@ def _advise_without_new_kernel(situation: Situation) -> str:
     return ""
 
 
-def patch_would_boot_abandoned_kernel(situation: Situation) -> str:
+def patch_would_boot_abandoned_kernel(situation: Situation) -> Reason:
     """The updates have no newer kernel than the one that the host went back from, which would boot."""
     updates = situation.work.reboot.reading.updates
     kernel = versions_to_boot(situation.facts, updates["versions"])["kernel"] if updates else None
     return refuse_abandoned_kernel(situation.facts, situation.options, kernel)
 
 
-def next_boot_would_stay_broken(situation: Situation) -> str:
+def next_boot_would_stay_broken(situation: Situation) -> str | Reason:
     """The default boot entry would not work, and the work before the reboot cannot repair it."""
     if WorkKind.PATCH in situation.work.kinds or may_repair_boot(
         situation.facts.boot.next.problems, situation.work.change.units
@@ -64,40 +69,40 @@ def next_boot_would_stay_broken(situation: Situation) -> str:
     return next_boot_is_broken(situation)
 
 
-def next_boot_is_unreadable(situation: Situation) -> str:
+def next_boot_is_unreadable(situation: Situation) -> str | Reason:
     """The default boot entry cannot be read."""
     error = situation.facts.error("next_kernel")
     if not error or situation.options.boot.without_driver or situation.options.boot.ignore_next_boot:
         return ""
-    return f"Cannot check the next kernel: {error} Fix that, or reboot anyway with -e bcd_reboot_without_driver=true."
+    fix = f"Fix that, or reboot anyway with -e {situation.options.variable('without_driver')}=true."
+    return Reason(f"Cannot check the next kernel: {error}", fix)
 
 
-def next_boot_is_unreadable_without_patch(situation: Situation) -> str:
+def next_boot_is_unreadable_without_patch(situation: Situation) -> str | Reason:
     """The default boot entry cannot be read, and no patch comes first."""
     return "" if WorkKind.PATCH in situation.work.kinds else next_boot_is_unreadable(situation)
 
 
-def menu_lacks_newest_kernel(situation: Situation) -> str:
+def menu_lacks_newest_kernel(situation: Situation) -> str | Reason:
     """A patch has left its kernel out of the menu, so the old one would boot."""
     if not situation.work.reboot.request.is_given:  # the operator gives the patch up
         return ""
     return describe_boot(
-        "The newest kernel did not reach the boot menu", situation.facts.boot.next.menu_problems, situation.options.boot
+        "The newest kernel did not reach the boot menu", situation.facts.boot.next.menu_problems, situation.options
     )
 
 
-def describe_boot(summary: str, problems: Mapping[str, str], overrides: BootOptions) -> str:
-    """Return why these problems forbid a reboot, or "" if they do not."""
+def describe_boot(summary: str, problems: Mapping[str, str], options: Options) -> Reason:
+    """Return why these problems forbid a reboot, if they do."""
     comes_up = all(reason in DRIVER_PROBLEMS for reason in problems)
-    if not problems or overrides.ignore_next_boot or (comes_up and overrides.without_driver):
-        return ""
-    override = "bcd_reboot_without_driver" if comes_up else "bcd_reboot_ignore_next_boot"
-    return sentences(
-        f"{summary}, so the host is not rebooted.", *problems.values(), f"To reboot anyway, add -e {override}=true."
-    )
+    if not problems or options.boot.ignore_next_boot or (comes_up and options.boot.without_driver):
+        return Reason()
+    override = options.variable("without_driver" if comes_up else "ignore_next_boot")
+    cause = join_lines(f"{summary}, so the host is not rebooted.", *map(sentences, problems.values()))
+    return Reason(cause, f"To reboot anyway, add -e {override}=true.")
 
 
-def mig_would_not_return(situation: Situation) -> str:
+def mig_would_not_return(situation: Situation) -> str | Reason:
     """Nothing would recreate the MIG devices."""
     options = situation.options
     if (
@@ -106,27 +111,26 @@ def mig_would_not_return(situation: Situation) -> str:
         or DEVICES in options.verification.ignore_lost
     ):
         return ""
-    accepted = ",".join((*options.verification.ignore_lost, DEVICES))
-    return (
-        f"The host would lose its MIG devices, because no known service recreates them. Apply {MIG_LAYOUT} with the "
-        "present layout, which the adopt playbook shows, or go ahead with "
-        f"-e {options.variable('ignore_lost')}={accepted}."
+    return Reason(
+        "The host would lose its MIG devices, because no known service recreates them.",
+        f"Apply {MIG_LAYOUT} with the present layout, which the adopt playbook shows.\n"
+        f"To go on without them, {advise_accepting(options, [DEVICES])}.",
     )
 
 
-def host_is_controller(situation: Situation) -> str:
+def host_is_controller(situation: Situation) -> str | Reason:
     """The host is the controller."""
     if not situation.options.is_local:
         return ""
-    return "Ansible cannot reboot its own machine. Run the playbook from another one, or reboot the host yourself."
+    return Reason(OWN_MACHINE, "Run the playbook from another one, or reboot the host yourself.")
 
 
-def controller_is_unattended(situation: Situation) -> str:
+def controller_is_unattended(situation: Situation) -> str | Reason:
     """The host is the controller, and nobody is there to reboot it."""
     return host_is_controller(situation) if situation.options.pool.unattended else ""
 
 
-def controller_cannot_patch_itself(situation: Situation) -> str:
+def controller_cannot_patch_itself(situation: Situation) -> str | Reason:
     """Only the playbook patch leaves the reboot to the operator. Its drain or update could end its own container."""
     options = situation.options
     if options.cutoff and WorkKind.PATCH in situation.work.kinds and options.run_location == "host":
@@ -136,27 +140,29 @@ def controller_cannot_patch_itself(situation: Situation) -> str:
 
 def controller_awaits_reboot(situation: Situation) -> str:
     """The controller has its updates, and would boot."""
-    if situation.options.is_local and situation.facts.awaits_manual_reboot and not next_boot_is_broken(situation):
-        return REBOOT_BY_HAND
-    return ""
+    if not (situation.options.is_local and situation.facts.awaits_manual_reboot):
+        return ""
+    return "" if next_boot_is_broken(situation).cause else REBOOT_BY_HAND
 
 
 def change_would_reboot_controller(situation: Situation) -> str | Reason:
     """The host is the controller, and its change needs a reboot."""
     if not situation.options.is_local:
         return ""
-    refusal = "Ansible cannot reboot its own machine, so run the rollout from another one."
+    refusal = Reason(OWN_MACHINE, "Run the rollout from another one.")
     change = situation.work.change
     nvidia = situation.facts.nvidia
     loses_layout = change.changes_driver and nvidia.mig_returns and not situation.options.section.applies(MIG_LAYOUT)
     if change.needs.reboots - {NVIDIA_DRIVER} or loses_layout:
-        return f"The change needs a reboot. {refusal}"
+        return join_reasons(Reason("The change needs a reboot."), refusal)
     if change.changes_driver and nvidia.driver.loaded and nvidia.tuning_files:
-        return f"The new driver needs a reboot, because {nvidia.tuning_files[0]} tunes the GPUs at boot. {refusal}"
+        cause = f"The new driver needs a reboot, because {nvidia.tuning_files[0]} tunes the GPUs at boot."
+        return join_reasons(Reason(cause), refusal)
     users = situation.driver_users()
     if not users:
         return ""
-    return join_reasons(f"The new driver needs a reboot: {describe(users)}", refusal, advise_pause(users, situation))
+    cause = f"The new driver needs a reboot: {describe(users)}"
+    return join_reasons(Reason(cause), refusal, advise_pause(users, situation))
 
 
 def describe_mismatch(facts: Facts) -> str | Reason:
@@ -164,8 +170,8 @@ def describe_mismatch(facts: Facts) -> str | Reason:
     driver = facts.nvidia.driver
     if not driver.has_mismatch or facts.stored.rollout.has_partial_disruptive_change:
         return ""
-    message = (
-        f"GPU programs fail, because driver {driver.loaded} is loaded and {driver.library} is installed. Run the "
-        f"reboot playbook with -e {IF_NEEDED} first."
+    return Reason(
+        f"GPU programs fail, because driver {driver.loaded} is loaded and {driver.library} is installed.",
+        f"Run the reboot playbook with -e {IF_NEEDED} first.",
+        Remedy(first_run=NextRun(REBOOT, [IF_NEEDED])),
     )
-    return Reason(message, Remedy(first_run=NextRun(REBOOT, [IF_NEEDED])))

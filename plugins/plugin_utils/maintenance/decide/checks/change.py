@@ -20,6 +20,7 @@ from .....module_utils.tenants.model import RESTART_DOCKER_ADVICE, Kind, Tenant,
 from .....module_utils.tenants.pods import arriving_pods
 from .....module_utils.tenants.table import Action, Verdict, blockers, with_verdict, without_waived
 from .....module_utils.tenants.waivers import Waivers, requested_waivers
+from ....sentences import sentences
 from ...model.blocker import Reason, join_reasons
 from ...model.facts import Node
 from ...model.work import Needs, WorkKind
@@ -47,7 +48,7 @@ def mismatch_would_remain(situation: Situation) -> str | Reason:
     return "" if WorkKind.DRIVER_RESTART in situation.work.kinds else describe_mismatch(situation.facts)
 
 
-def layout_leaves_no_gpu_for_mps(situation: Situation) -> str:
+def layout_leaves_no_gpu_for_mps(situation: Situation) -> str | Reason:
     """The layout leaves no GPU for an MPS daemon that the rollout would keep."""
     section = situation.options.section
     if not (_keeps_sharing(situation) and section.applies(MIG_LAYOUT)):
@@ -58,9 +59,9 @@ def layout_leaves_no_gpu_for_mps(situation: Situation) -> str:
         return ""
     if not all(gpu.mig_mode == "disabled" and wants_mig(section.settings, gpu.to_gpu()) for gpu in served):
         return ""
-    return (
-        f"The layout enables MIG on every GPU, which leaves none for the host's MPS daemon. Remove {GPU_SHARING} "
-        "first, or set bcd_rollout_remove_units=true, which removes every unit that the section lacks."
+    return Reason(
+        "The layout enables MIG on every GPU, which leaves none for the host's MPS daemon.",
+        f"Remove {GPU_SHARING} first, or set bcd_rollout_remove_units=true, which removes every unit that you omit.",
     )
 
 
@@ -69,7 +70,7 @@ def _keeps_sharing(situation: Situation) -> bool:
     return is_left_out and UNITS not in situation.options.verification.ignore_lost
 
 
-def hold_would_lose_devices(situation: Situation) -> str:
+def hold_would_lose_devices(situation: Situation) -> str | Reason:
     """A hold would lose its devices for good."""
     facts = situation.facts
     lost = [hold for hold in situation.plain_holds if situation.work.change.needs.takes_from(hold)]
@@ -77,10 +78,7 @@ def hold_would_lose_devices(situation: Situation) -> str:
         lost = [hold for hold in lost if f"{HOLD} {hold.name}" not in facts.users.paused]
     if not lost:
         return ""
-    return (
-        f"The change takes held devices away: {describe(lost)}. Stop their users and release these holds, then run the "
-        "playbook again."
-    )
+    return Reason(f"The change takes held devices away: {describe(lost)}.", "Stop their users and release these holds.")
 
 
 def docker_restart_would_stop_containers(situation: Situation) -> str | Reason:
@@ -91,8 +89,9 @@ def docker_restart_would_stop_containers(situation: Situation) -> str | Reason:
     containers = blockers(situation.remaining, Action.RESTART_DOCKER)
     if not containers:
         return ""
-    advice = advise_pause(containers, situation) if situation.pause.covers_workloads else ""
-    return join_reasons(f"Docker must restart, but {describe(containers)}", advice, RESTART_DOCKER_ADVICE)
+    advice = advise_pause(containers, situation) if situation.pause.covers_workloads else Reason()
+    cause = f"Docker must restart, but {describe(containers)}"
+    return join_reasons(Reason(cause), advice, Reason(fix=sentences(RESTART_DOCKER_ADVICE)))
 
 
 def unit_needs_gpu_reserved_for_slurm(situation: Situation) -> str:
@@ -108,13 +107,13 @@ def unit_needs_gpu_reserved_for_slurm(situation: Situation) -> str:
     return f"The change needs a GPU that no drain frees: {describe(taken)}."
 
 
-def hold_or_vm_would_survive_drain(situation: Situation) -> str:
+def hold_or_vm_would_survive_drain(situation: Situation) -> Reason:
     """A hold or a virtual machine will outlast the drain."""
     owners = blockers(situation.remaining, Action.ROLLOUT, waivers=_waivers(situation))
     return describe_owners(owner for owner in owners if not situation.may_be_moved(owner))
 
 
-def container_would_lose_gpu_to_mig(situation: Situation) -> str:
+def container_would_lose_gpu_to_mig(situation: Situation) -> str | Reason:
     """A container that returns after the change would get no GPU in MIG mode."""
     remaining = situation.remaining
     paused = [tenant for tenant in situation.tenants if tenant not in remaining]
@@ -123,9 +122,9 @@ def container_would_lose_gpu_to_mig(situation: Situation) -> str:
     names = [name for name in situation.work.change.needs.to_recreate if name in returning]
     if not names:
         return ""
-    return (
-        f"In MIG mode, these containers would get no GPU: {', '.join(names)}. Remove them, and after the rollout "
-        "create them with a MIG device, such as 0:0."
+    return Reason(
+        f"In MIG mode, these containers would get no GPU: {', '.join(names)}.",
+        "Remove them, and after the rollout create them with a MIG device, such as 0:0.",
     )
 
 
@@ -139,17 +138,19 @@ def gpu_process_would_survive_drain(situation: Situation) -> Reason:
     )
 
 
-def gpu_processes_cannot_be_listed(situation: Situation) -> str:
+def gpu_processes_cannot_be_listed(situation: Situation) -> str | Reason:
     """nvidia-smi cannot list the processes of a GPU, although its driver is whole."""
     facts = situation.facts
     unlisted = [tenant for tenant in situation.tenants if tenant.kind is Kind.UNLISTED]
     is_expected = facts.nvidia.driver.has_mismatch or facts.stored.rollout.has_partial_disruptive_change
     if not unlisted or is_expected or situation.options.workloads.ignore_processes:
         return ""
-    return f"The host may be in use: {describe(unlisted)}. Go ahead with -e bcd_rollout_ignore_processes=true."
+    return Reason(
+        f"The host may be in use: {describe(unlisted)}.", "Go ahead with -e bcd_rollout_ignore_processes=true."
+    )
 
 
-def hold_or_vm_remains_after_drain(situation: Situation) -> str:
+def hold_or_vm_remains_after_drain(situation: Situation) -> Reason:
     """The drained host still has a hold or a virtual machine."""
     return describe_owners(blockers(situation.remaining, Action.ROLLOUT, waivers=_waivers(situation)))
 

@@ -11,15 +11,17 @@ from collections.abc import Collection
 from .....module_utils.engine.unit_names import NVIDIA_DRIVER
 from .....module_utils.formats.text import join_first
 from .....module_utils.system.maintenance.abilities import GUESTS
-from ....sentences import sentences
+from ....sentences import join_lines
+from ...model.blocker import Reason
 from ...model.names import MAX_WORKLOADS
 from ...model.work import WorkKind
 from ..occupancy import local_jobs
+from ..regressions import advise_accepting
 from ..remedies import advise_ending_jobs, advise_guest_declaration
 from ..situation import Moment, Situation
 
 
-def job_would_survive_drain(situation: Situation) -> str:
+def job_would_survive_drain(situation: Situation) -> str | Reason:
     """The work needs a reboot, and the drain neither ends a declared job nor waits for it."""
     if _is_decided_after_drain(situation):
         return ""
@@ -29,12 +31,12 @@ def job_would_survive_drain(situation: Situation) -> str:
     return _describe([name for name, pids in situation.declared_jobs().items() if pids.isdisjoint(awaited)], situation)
 
 
-def job_remains_after_drain(situation: Situation) -> str:
+def job_remains_after_drain(situation: Situation) -> str | Reason:
     """The work needs a reboot, and the drained host still has a declared job."""
     return _describe(situation.declared_jobs(), situation)
 
 
-def guest_would_be_lost(situation: Situation) -> str:
+def guest_would_be_lost(situation: Situation) -> str | Reason:
     """A patch would end a virtual machine that is a job, or a server that nothing starts again."""
     options = situation.options
     if not options.cutoff or _is_decided_after_drain(situation):
@@ -42,16 +44,18 @@ def guest_would_be_lost(situation: Situation) -> str:
     if options.workloads.protects_declared_jobs:
         override = advise_ending_jobs(options)
         if error := situation.facts.error("guests"):
-            return sentences(f"Cannot tell whether a virtual machine runs: {error}", override)
+            return Reason(f"Cannot tell whether a virtual machine runs: {error}", override)
         if jobs := sorted(guest.name for guest in situation.guests(servers=False)):
             problem = f"These virtual machines count as declared jobs: {join_first(jobs, MAX_WORKLOADS)}."
-            return sentences(problem, advise_guest_declaration(jobs, options), override)
+            return Reason(problem, join_lines(advise_guest_declaration(jobs, options), override))
     manual = [guest.name for guest in situation.guests(servers=True) if guest.lacks_autostart]
     if not manual or GUESTS in options.verification.ignore_lost:
         return ""
     commands = "; ".join(f"virsh autostart {shlex.quote(name)}" for name in manual)
-    override = f"If something else starts them, set {options.variable('ignore_lost')}={GUESTS}."
-    return f"Virtual machines that are servers need autostart. On the host, run: {commands}. {override}"
+    return Reason(
+        "Virtual machines that are servers need autostart.",
+        f"On the host, run: {commands}. If something else starts them, {advise_accepting(options, [GUESTS])}.",
+    )
 
 
 def _is_decided_after_drain(situation: Situation) -> bool:
@@ -60,17 +64,17 @@ def _is_decided_after_drain(situation: Situation) -> bool:
     return bool(may_end) and situation.moment in Moment.BEFORE_EVICTION
 
 
-def _describe(jobs: Collection[str], situation: Situation) -> str:
+def _describe(jobs: Collection[str], situation: Situation) -> str | Reason:
     workloads = situation.options.workloads
     if not (workloads.protects_declared_jobs and _will_reboot(situation)):
         return ""
     override = advise_ending_jobs(situation.options)
     if workloads.jobs and (error := situation.facts.error("work")):
-        return sentences(f"Cannot tell whether a declared job runs: {error}", override)
+        return Reason(f"Cannot tell whether a declared job runs: {error}", override)
     if not jobs:
         return ""
     names = join_first(sorted(jobs), MAX_WORKLOADS)
-    return f"The reboot would end declared jobs: {names}. Run again when they have ended. {override}"
+    return Reason(f"The reboot would end declared jobs: {names}.", f"Run again when they have ended. {override}")
 
 
 def _will_reboot(situation: Situation) -> bool:

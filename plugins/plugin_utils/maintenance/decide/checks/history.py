@@ -5,18 +5,19 @@
 
 from __future__ import annotations
 
-from .....module_utils.formats.playbook_commands import RETRY
+from .....module_utils.formats.playbook_commands import RETRY, own_settings
 from .....module_utils.system.maintenance import rollout_record as phases
-from .....module_utils.system.maintenance.patch_record import PATCHING
-from .....module_utils.system.maintenance.state import GIVEN_UP
-from ....sentences import sentences
+from .....module_utils.system.maintenance.patch_record import PATCHING, Attempt
+from .....module_utils.system.maintenance.state import GIVEN_UP, PATCH, REBOOT
+from ....sentences import join_lines, sentences
+from ...model.blocker import Reason
 from ...model.work import WorkKind
 from ..situation import Moment, Situation
 from ..work.change import has_uncleared_failure
 
 REBOOT_FACTS = ("reboot_required", "reboot_reasons", "rebooted_for")  # from one state file
 PATCH_FAILED = "The host's patch failed or was interrupted."
-GIVE_UP = "To give the patch up, run reboot with an empty task file, and without a request or bcd_reboot_if_needed."
+GIVE_UP = "To give it up, run reboot without a request, and with an empty file: -e bcd_reboot_patch_tasks=empty.yml."
 
 
 def host_is_unreachable(situation: Situation) -> str:
@@ -29,27 +30,27 @@ def host_is_unreachable_and_skippable(situation: Situation) -> str:
     return situation.facts.probe_error if situation.options.pool.skip_unreachable else ""
 
 
-def earlier_run_may_have_caused_outage(situation: Situation) -> str:
+def earlier_run_may_have_caused_outage(situation: Situation) -> str | Reason:
     """The host does not answer, and an earlier run of the same change or patch may be the cause."""
     request = situation.work.reboot.request
     changes_host = WorkKind.CHANGE in situation.work.kinds or (request.is_given and request.has_patch)
     if situation.facts.is_probed or not changes_host:
         return ""
     advice = "Restore it, or exclude it with --limit." if situation.moment is Moment.PREVIEW else ""
-    return sentences(situation.facts.probe_error, advice)
+    return Reason(situation.facts.probe_error, advice)
 
 
-def state_file_is_unreadable(situation: Situation) -> str:
+def state_file_is_unreadable(situation: Situation) -> str | Reason:
     """A state file that maintenance depends on cannot be read."""
     facts = situation.facts
     if facts.boot.is_required is not None:
         return facts.error("unverified") or facts.error("patch") or facts.error("kept_drain")
     errors = dict.fromkeys(error for name in REBOOT_FACTS for error in facts.errors.get(name, ()))
     problem = f"Cannot read the host's reboot reasons from its state file: {'; '.join(errors)}"
-    return sentences(problem, "Only root can read it: set become." if "reboot_required" in facts.denied else "")
+    return Reason(problem, "Only root can read it: add --become." if "reboot_required" in facts.denied else "")
 
 
-def earlier_rollout_failed(situation: Situation) -> str:
+def earlier_rollout_failed(situation: Situation) -> str | Reason:
     """An earlier rollout has failed here, or its record cannot be read."""
     record = situation.facts.stored.rollout
     if not has_uncleared_failure(record, situation.options.change):
@@ -57,10 +58,10 @@ def earlier_rollout_failed(situation: Situation) -> str:
     summary = "An earlier rollout failed"
     if record.phase == phases.ROLLED_BACK:
         summary += " and was rolled back"
-    return sentences(f"{summary}: {record.reason}", f"To clear the failure and try again, run with -e {RETRY}.")
+    return Reason(f"{summary}: {record.reason}", f"To clear the failure and try again, run with -e {RETRY}.")
 
 
-def run_differs_from_unfinished_patch(situation: Situation) -> str:
+def run_differs_from_unfinished_patch(situation: Situation) -> str | Reason:
     """The host's patch has failed, and this run has another one."""
     attempt = situation.facts.stored.patch.attempt
     if attempt.phase != PATCHING or situation.options.gives_up_patch:
@@ -71,29 +72,32 @@ def run_differs_from_unfinished_patch(situation: Situation) -> str:
     omits_update = attempt.updates_system and not request.updates_system
     if not (omits_tasks or omits_update):
         return ""
-    settings = " ".join(f"-e {setting}" for setting in attempt.settings_to_repeat())
-    if attempt.is_of_patch_playbook:
-        settings = f"the playbook patch {settings}".strip()
-    return sentences(PATCH_FAILED, f"This run would not finish it. First repeat its own request: {settings}.", GIVE_UP)
+    return Reason(f"{PATCH_FAILED} This run would not finish it.", _advise_finishing(attempt))
 
 
-def run_omits_unfinished_patch(situation: Situation) -> str:
+def run_omits_unfinished_patch(situation: Situation) -> str | Reason:
     """The host's patch has failed, and this run has none."""
     if situation.facts.stored.patch.attempt.phase != PATCHING or WorkKind.PATCH in situation.work.kinds:
         return ""
-    return sentences(PATCH_FAILED, "Run again with bcd_reboot_patch_tasks or bcd_reboot_update_driver.", GIVE_UP)
+    return Reason(f"{PATCH_FAILED} This run has none.", _advise_finishing(situation.facts.stored.patch.attempt))
 
 
-def last_reboot_had_no_effect(situation: Situation) -> str:
+def _advise_finishing(attempt: Attempt) -> str:
+    playbook = PATCH if attempt.is_of_patch_playbook else REBOOT
+    arguments = "".join(f" -e {setting}" for setting in own_settings(playbook, attempt.settings_to_repeat()))
+    return join_lines(f"First repeat its own run: {playbook}{arguments}.", GIVE_UP)
+
+
+def last_reboot_had_no_effect(situation: Situation) -> str | Reason:
     """Every unit that waits for a reboot has had one already."""
     boot = situation.facts.boot
     is_forced = situation.options.boot.again or situation.options.change.retry
     if is_forced or not boot.reasons or not set(boot.reasons).issubset(boot.ineffective):
         return ""
-    return sentences(
-        *boot.reasons.values(),
-        "The last reboot had no effect, so the host is not rebooted again. Check which boot loader and entry it "
-        "uses and fix the cause, or force a reboot with -e bcd_reboot_again=true.",
+    again = situation.options.variable("again")
+    return Reason(
+        sentences(*boot.reasons.values(), "The last reboot had no effect, so the host is not rebooted again."),
+        f"Check which boot loader and entry it uses, or force a reboot with -e {again}=true.",
     )
 
 
@@ -102,17 +106,17 @@ def reset_and_reboot_both_failed(situation: Situation) -> str:
     return GIVEN_UP if situation.facts.maintenance.is_given_up and not situation.options.boot.again else ""
 
 
-def unfinished_work_needs_other_run(situation: Situation) -> str:
+def unfinished_work_needs_other_run(situation: Situation) -> str | Reason:
     """Only another run can continue the host's unfinished maintenance."""
     if not situation.work.leftovers.needs_other_run:
         return ""
     if error := situation.facts.error("rollout"):
         return error
     run = situation.facts.maintenance.next_run()
-    return sentences(run.reason, f"Run the {run.playbook} playbook.") if run else ""
+    return Reason(run.reason, f"Run the {run.playbook} playbook.") if run else ""
 
 
-def unfinished_reset_needs_other_run(situation: Situation) -> str:
+def unfinished_reset_needs_other_run(situation: Situation) -> str | Reason:
     """An earlier reset has left a host that only another run can continue."""
     return unfinished_work_needs_other_run(situation) if situation.work.reset.is_begun else ""
 

@@ -7,17 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from .....module_utils.system.maintenance.state import ROLLOUT, NextRun
 from .....module_utils.tenants.model import Kind, Tenant
 from .....module_utils.tenants.table import Action, Verdict, blockers, with_verdict
 from .....module_utils.tenants.waivers import Waivers
-from ...model.blocker import PACKAGES_UNAVAILABLE, Reason, Remedy
+from ...model.blocker import PACKAGES_UNAVAILABLE, Reason
 from ..remedies import describe_owners, describe_users
 from ..situation import Moment, Situation
 from ..work.patch import refuse_undeclared_driver
 
 
-def host_has_hold_or_vm(situation: Situation) -> str:
+def host_has_hold_or_vm(situation: Situation) -> str | Reason:
     """A hold or a virtual machine keeps the host up. A Kubernetes hold does while it has pods that will stay."""
     if situation.options.workloads.with_holds:
         return ""
@@ -27,8 +26,8 @@ def host_has_hold_or_vm(situation: Situation) -> str:
     servers = {guest.pid for guest in situation.guests(servers=True)}
     found = blockers([it for it in situation.remaining if it.pid not in servers], Action.REBOOT, waivers=waiver)
     if situation.facts.node and not pods_will_leave and not blockers(found, Action.REBOOT, waivers=Waivers.CORDON):
-        return describe_owners(found, "evict their pods with -e bcd_reboot_drain=true")
-    return describe_owners(found, "reboot anyway with -e bcd_reboot_with_holds=true")
+        return describe_owners(found, f"evict their pods with -e {situation.options.variable('drain')}=true")
+    return describe_owners(found, f"reboot anyway with -e {situation.options.variable('with_holds')}=true")
 
 
 def workload_would_survive_drain(situation: Situation) -> str | Reason:
@@ -59,35 +58,35 @@ def _workloads(situation: Situation) -> Sequence[Tenant]:
     return [tenant for tenant in workloads if tenant.has_any(held)]
 
 
-def driver_update_would_break_cdi_spec(situation: Situation) -> str:
+def driver_update_would_break_cdi_spec(situation: Situation) -> str | Reason:
     """Containers would get no GPU if the patch brought a new driver."""
     nvidia = situation.facts.nvidia
     if not nvidia.fragile_cdi_specs or situation.options.workloads.ignore_cdi_specs:
         return ""
     if situation.work.reboot.open_record or nvidia.driver.has_mismatch:  # the host needs its repair either way
         return ""
-    return (
-        f"If the patch updates the driver, containers get no GPU from {', '.join(nvidia.fragile_cdi_specs)}. Converge "
-        "container-toolkit with cdi: true and cdiOnly: false first. If the patch leaves the driver alone, or your own "
-        "service regenerates the spec, go ahead with -e bcd_reboot_ignore_cdi_specs=true."
+    override = situation.options.variable("ignore_cdi_specs")
+    return Reason(
+        f"If the patch updates the driver, containers get no GPU from {', '.join(nvidia.fragile_cdi_specs)}.",
+        "Converge container-toolkit with cdi: true and cdiOnly: false first.\n"
+        f"If the driver stays, or your own service regenerates the spec, add -e {override}=true.",
     )
 
 
-def update_is_refused(situation: Situation) -> str:
+def update_is_refused(situation: Situation) -> str | Reason:
     """The host cannot read or install its updates. A kept drain outlasts that, which its turn sees to."""
     refusal = situation.work.reboot.reading.refusal
-    return refusal.message if refusal and not situation.facts.stored.kept_drain else ""
+    return Reason(refusal.cause, refusal.fix) if refusal and not situation.facts.stored.kept_drain else ""
 
 
 def update_brings_undeclared_driver(situation: Situation) -> Reason:
     """The host has not applied the branch or version in its variables, so nothing keeps the update to it."""
     updates = situation.work.reboot.reading.updates
     driver = updates["versions"]["driver"] if updates else ""
-    message = refuse_undeclared_driver(situation.facts, situation.options, driver)
-    return Reason(message, Remedy(first_run=NextRun(ROLLOUT)))
+    return refuse_undeclared_driver(situation.facts, situation.options, driver)
 
 
-def timer_waits_for_mirror(situation: Situation) -> str:
+def timer_waits_for_mirror(situation: Situation) -> str | Reason:
     """A package source is down, and a later run follows by itself. After a day, report/tally.py fails the host."""
     refusal = situation.work.reboot.reading.refusal
     is_timer = situation.options.pool.unattended and not situation.options.is_dry
@@ -101,4 +100,4 @@ def is_no_longer_needed(situation: Situation) -> str:
     is_repeat = reboot.units and boot.rebooted_for and boot.id == situation.start.boot.id  # no pass records that need
     if boot.reasons or reboot.request_reason or is_repeat:
         return ""
-    return "The host no longer needs a reboot: it was rebooted or reconfigured since the waves were planned."
+    return "The host no longer needs a reboot: it was rebooted or reconfigured since the run began."

@@ -23,7 +23,7 @@ def mismatch_prevents_reset(situation: Situation) -> str | Reason:
     return describe_mismatch(situation.facts)
 
 
-def hold_or_vm_would_survive_drain(situation: Situation) -> str:
+def hold_or_vm_would_survive_drain(situation: Situation) -> Reason:
     """A hold or a virtual machine will outlast the drain."""
     owners = [user for user in _users(situation) if user.kind in (*HOLDS, Kind.VFIO, Kind.GUEST)]
     return describe_owners(owner for owner in owners if not situation.may_be_moved(owner))
@@ -39,10 +39,10 @@ def gpu_in_use_after_drain(situation: Situation) -> Reason:
     return _describe("The GPUs are still in use", _users(situation), situation)
 
 
-def max_disruption_forbids_reset(situation: Situation) -> str:
+def max_disruption_forbids_reset(situation: Situation) -> str | Reason:
     """The site allows no disruption of GPUs."""
     if situation.work.reset.gpus and situation.options.max_disruption != "gpu":
-        return "max_disruption holds the reset back. Set bcd_converge_max_disruption=gpu."
+        return Reason("max_disruption holds the reset back.", "Add -e bcd_converge_max_disruption=gpu.")
     return ""
 
 
@@ -68,4 +68,4 @@ def _describe(lead: str, users: list[Tenant], situation: Situation) -> Reason:
     if can_pause or situation.options.is_local or situation.options.reset.allow_reboot:
         return reason
     advice = "To reboot the host instead, add -e bcd_reset_allow_reboot=true."
-    return join_reasons(reason, Reason(advice, Remedy(alternatives=["allow_reboot"])))
+    return join_reasons(reason, Reason(fix=advice, remedy=Remedy(alternatives=["allow_reboot"])))

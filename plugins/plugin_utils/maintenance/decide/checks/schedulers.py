@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 from .....module_utils.system.maintenance.state import Need, Phase
-from ....sentences import sentences
 from ...model.blocker import Reason, join_reasons
 from ...model.facts import Facts, SlurmNode
 from ...model.names import first_names
@@ -16,32 +15,36 @@ from ..remedies import advise
 from ..situation import Situation
 
 
-def node_is_unreadable_and_skippable(situation: Situation) -> str:
+def node_is_unreadable_and_skippable(situation: Situation) -> str | Reason:
     """A scheduler cannot be queried, and the run goes on past such hosts."""
     if not situation.options.pool.skip_unreachable:
         return ""
     return kubernetes_node_is_unreadable(situation) or slurm_node_is_unreadable(situation)
 
 
-def node_to_drain_is_unreadable(situation: Situation) -> str:
+def node_to_drain_is_unreadable(situation: Situation) -> str | Reason:
     """A scheduler that a rollout would need cannot be queried."""
     schedulers = situation.availability.schedulers
     if error := schedulers.node_error:
-        return f"Cannot query the host's Node: {error} To go ahead without it, set bcd_rollout_kubernetes=ignore."
+        return Reason(
+            f"Cannot query the host's Node: {error}", "To go ahead without it, set bcd_rollout_kubernetes=ignore."
+        )
     if error := schedulers.slurm_error:
-        return f"Cannot query the host's Slurm node: {error} To go ahead without it, set bcd_rollout_slurm=false."
+        return Reason(
+            f"Cannot query the host's Slurm node: {error}", "To go ahead without it, set bcd_rollout_slurm=false."
+        )
     return ""
 
 
-def kubernetes_node_is_unreadable(situation: Situation) -> str:
+def kubernetes_node_is_unreadable(situation: Situation) -> str | Reason:
     """The Node cannot be queried."""
     error = situation.availability.schedulers.node_error
     if not error:
         return ""
     advice = ""
     if WorkKind.REBOOT in situation.work.kinds:
-        advice = "To reboot without a cordon or drain, set bcd_reboot_cordon=false and bcd_reboot_drain=false."
-    return sentences(f"Cannot determine whether the Node is cordoned: {error}", advice)
+        advice = advise(situation.options, {"cordon": "false", "drain": "false"}, "reboot without a drain").fix
+    return Reason(f"Cannot determine whether the Node is cordoned: {error}", advice)
 
 
 def slurm_node_is_unreadable(situation: Situation) -> str:
@@ -61,38 +64,33 @@ def node_was_drained_by_others(situation: Situation) -> str | Reason:
     node = situation.facts.slurm_node
     if not (node and situation.availability.has_foreign_drain):
         return ""
-    message = (
-        f"{node.describe_foreign_drain()}, so the host is left alone. Have an administrator resume it, then run the "
-        "playbook again."
-    )
+    options = situation.options
+    reason = Reason(f"{node.describe_foreign_drain()}, so the host is left alone.", "Have an administrator resume it.")
     if WorkKind.REBOOT in situation.work.kinds and node.was_emptied_by_others:  # no remedy: it may ruin their work
-        return f"{message} If it was drained for this reboot, set bcd_reboot_skip_drained=false for it."
+        fix = f"If it was drained for this reboot, set {options.variable('skip_drained')}=false for it."
+        return reason._replace(fix=f"{reason.fix} {fix}")
     if WorkKind.CHANGE in situation.work.kinds and node.stays_empty:
-        return join_reasons(
-            message, advise(situation.options, {"include_drained": "true"}, "change it and leave it drained")
-        )
-    return message
+        return join_reasons(reason, advise(options, {"include_drained": "true"}, "change it and leave it drained"))
+    return reason
 
 
-def node_was_cordoned_by_others(situation: Situation) -> str:
+def node_was_cordoned_by_others(situation: Situation) -> str | Reason:
     """Someone else has cordoned the Node."""
     node = situation.facts.node
     if not (node and situation.availability.schedulers.has_foreign_cordon):
         return ""
-    message = (
-        f"Node {node.name} was cordoned outside bcd, so the host is left alone. Have whoever cordoned it run kubectl "
-        f"uncordon {node.name}, then run the playbook again."
-    )
     if situation.options.drain.takes_cordoned:
-        return f"Node {node.name} was cordoned outside bcd, and still has jobs. Run again when they have ended."
+        cause = f"Node {node.name} was cordoned outside bcd, and still has jobs."
+        return Reason(cause, "Run again when they have ended.")
+    fix = f"Have whoever cordoned it run kubectl uncordon {node.name}."
     if WorkKind.REBOOT in situation.work.kinds:  # no remedy: it may ruin their work
-        return f"{message} If it was cordoned for this reboot, set bcd_reboot_skip_drained=false for it."
-    if WorkKind.CHANGE in situation.work.kinds:
-        return f"{message} If it was cordoned for this change, set bcd_rollout_include_drained=true for it."
-    return message
+        fix += f" If it was cordoned for this reboot, set {situation.options.variable('skip_drained')}=false for it."
+    elif WorkKind.CHANGE in situation.work.kinds:
+        fix += " If it was cordoned for this change, set bcd_rollout_include_drained=true for it."
+    return Reason(f"Node {node.name} was cordoned outside bcd, so the host is left alone.", fix)
 
 
-def host_would_stay_out_of_service(situation: Situation) -> str:
+def host_would_stay_out_of_service(situation: Situation) -> str | Reason:
     """The host is out of service for a reason that no change would end."""
     facts = situation.facts
     availability = situation.availability
@@ -102,7 +100,7 @@ def host_would_stay_out_of_service(situation: Situation) -> str:
         return ""
     if availability.has_own_drain or availability.is_included or facts.stored.rollout.drained:
         return ""
-    return f"The host is out of service: {availability.outage}. Restore it, then run the playbook again."
+    return Reason(f"The host is out of service: {availability.outage}.", "Restore it.")
 
 
 def drained_node_is_unreadable(situation: Situation) -> str:

@@ -12,6 +12,7 @@ from .....module_utils.nvidia.driver import OPEN
 from .....module_utils.system.maintenance import rollout_record as phases
 from .....module_utils.units.container_toolkit.settings import asks_for_cdi
 from ....sentences import sentences
+from ...model.blocker import Reason
 from ...model.options import ROLLBACK_SPEC, Options
 from ...model.results import Result, pass_error
 from ..situation import Situation
@@ -55,22 +56,22 @@ def _may_fail_for_now(unit: UnitResult, situation: Situation) -> bool:
     return awaits_menu and may_repair_boot(situation.facts.boot.next.menu_problems, situation.work.change.units)
 
 
-def needs_join_or_unselected_units(situation: Situation) -> str:
+def needs_join_or_unselected_units(situation: Situation) -> str | Reason:
     """The section needs more than a rollout does."""
     change = situation.work.change
     if change.plan["secrets_needed"]:
-        return "The host has yet to join its cluster, which a rollout does not do. Run converge on it first."
+        return Reason("The host has yet to join its cluster, which a rollout does not do.", "Run converge on it first.")
     unselected = [unit for unit in change.plan["units"] if unit not in change.units]
     others = [unit["unit"] for unit in unselected if unit["steps"] or unit["removal"]]
     if situation.options.section.spec is None or not others:
         return ""
-    return (
-        f"The agent applies the whole signed spec, so it would also change or remove {', '.join(others)}. Sign a "
-        "spec that keeps them as they are, or set bcd_rollout_remove_units=true and unset bcd_converge_only."
+    return Reason(
+        f"The agent applies the whole signed spec, so it would also change or remove {', '.join(others)}.",
+        "Sign a spec that keeps them as they are, or set bcd_rollout_remove_units=true and unset bcd_converge_only.",
     )
 
 
-def pending_rollback_lacks_spec(situation: Situation) -> str:
+def pending_rollback_lacks_spec(situation: Situation) -> str | Reason:
     """The host is to be rolled back now, and the run lacks a signed spec for that."""
     if not situation.work.leftovers.needs_rollback:
         return ""
@@ -78,7 +79,7 @@ def pending_rollback_lacks_spec(situation: Situation) -> str:
     return _rollback_spec_error(situation.options, driver)
 
 
-def change_lacks_rollback_spec(situation: Situation) -> str:
+def change_lacks_rollback_spec(situation: Situation) -> str | Reason:
     """The run lacks a signed spec for rolling this change back."""
     if not situation.options.change.rollback:
         return ""
@@ -90,7 +91,7 @@ def change_lacks_rollback_spec(situation: Situation) -> str:
     return _rollback_spec_error(situation.options, record.driver if record.phase in phases.MID_CHANGE else current)
 
 
-def _rollback_spec_error(options: Options, driver: Result | None) -> str:
+def _rollback_spec_error(options: Options, driver: Result | None) -> str | Reason:
     """Return why the rollback's spec would not restore this driver, or "". The host itself checks the signature."""
     section = options.section
     if not section.spec:
@@ -105,13 +106,15 @@ def _rollback_spec_error(options: Options, driver: Result | None) -> str:
         settings = spec.get("units", {}).get(NVIDIA_DRIVER, {})
         is_usable = is_usable and settings.get("version") == driver["version"] and settings.get("open") == is_open
     if not is_usable:
-        return (
-            f"A host never accepts an older signed spec, so a rollback needs a newer one. Set {ROLLBACK_SPEC} to a "
-            f"signed spec of the earlier settings, in which the generation is above {generation}{pin}."
+        return Reason(
+            "A host never accepts an older signed spec, so a rollback needs a newer one.",
+            f"Set {ROLLBACK_SPEC} to a signed spec of the earlier settings, in which the generation is above "
+            f"{generation}{pin}.",
         )
     dropped = [unit for unit in section.units if unit not in spec["units"]]
     if dropped and not options.change.remove_units:
-        return f"{ROLLBACK_SPEC} would remove {', '.join(dropped)}. Add them, or set bcd_rollout_remove_units=true."
+        cause = f"{ROLLBACK_SPEC} would remove {', '.join(dropped)}."
+        return Reason(cause, "Add them, or set bcd_rollout_remove_units=true.")
     return ""
 
 
@@ -126,7 +129,7 @@ def repositories_lack_packages(situation: Situation) -> str:
     return situation.work.change.packages.problem
 
 
-def new_driver_would_break_cdi_spec(situation: Situation) -> str:
+def new_driver_would_break_cdi_spec(situation: Situation) -> str | Reason:
     """Containers would not start on the new driver."""
     packages = situation.work.change.packages
     options = situation.options
@@ -143,10 +146,10 @@ def new_driver_would_break_cdi_spec(situation: Situation) -> str:
     if is_regenerated:
         return ""
     paths = ", ".join(packages.static_cdi_specs)
-    return (
-        f"The rollout does not regenerate {paths} for the new driver, so containers would get no GPU. "
-        "Add container-toolkit to the section with cdi: true and cdiOnly: false, or remove a spec that is unused. If "
-        "your own service regenerates it, go ahead with -e bcd_rollout_ignore_cdi_specs=true."
+    return Reason(
+        f"The rollout does not regenerate {paths} for the new driver, so containers would get no GPU.",
+        "Add container-toolkit to the host's units, with cdi: true and cdiOnly: false.\n"
+        "If the spec is unused, or your own service regenerates it, add -e bcd_rollout_ignore_cdi_specs=true.",
     )
 
 

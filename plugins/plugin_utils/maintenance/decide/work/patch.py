@@ -9,8 +9,10 @@ from collections.abc import Mapping
 
 from .....module_utils.system.boot.reboot_causes import KERNEL
 from .....module_utils.system.maintenance.patch_record import IDLE, CompleteDates, PatchRecord
+from .....module_utils.system.maintenance.state import ROLLOUT, NextRun
 from .....module_utils.system.maintenance.updates import LeftOut, Updates, missing
 from ....sentences import sentences
+from ...model.blocker import Reason, Remedy
 from ...model.facts import Facts
 from ...model.options import Options
 from ...model.work import Reading, Reboot, Request
@@ -50,11 +52,11 @@ def _can_catch_up(facts: Facts, request: Request, updates: Updates) -> bool:
     return not missing(expected_left_out(facts, request, updates))
 
 
-def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> str:
-    """Return why a patch may not install this driver, or "". A host follows only the settings that it has applied."""
+def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Reason:
+    """Return why a patch may not install this driver, if so. A host follows only the settings that it has applied."""
     installed = facts.nvidia.driver.library or ""
     if not options.cutoff or driver in ("", installed):
-        return ""
+        return Reason()
     version = options.section.declared_driver.get("version")
     branch = str(options.section.declared_driver.get("branch") or "").lstrip("Rr")
     if version and version != driver:
@@ -62,10 +64,11 @@ def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> str
     elif branch and driver.partition(".")[0] not in (branch, installed.partition(".")[0]):
         setting = f"branch {branch}"
     else:
-        return ""
-    return (
-        f"The update would install driver {driver}, but nvidia-driver has {setting}. Apply that first with the "
-        "playbook rollout, or change it."
+        return Reason()
+    return Reason(
+        f"The update would install driver {driver}, but nvidia-driver has {setting}.",
+        "Apply that first with the playbook rollout, or change it.",
+        Remedy(first_run=NextRun(ROLLOUT)),
     )
 
 

@@ -1,0 +1,120 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The summary of a failed or waiting patch has its cause, its outage and its fix, and that fix works."""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+
+import pytest
+import yaml
+
+from tests.gpu.fake import RELEASE
+from tests.unit.fakes.driver_archives import Deb
+from tests.unit.fakes.sick_host import xid
+from tests.unit.lived_in.docker_server import DockerServer
+from tests.unit.lived_in.host import NAME
+from tests.unit.lived_in.maintenance import assert_done
+from tests.unit.lived_in.pool import Pool
+from tests.unit.lived_in.steering import after
+from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates
+from tests.unit.lived_in.test_slow_boot import timer
+from tests.unit.lived_in.test_way_back import exclusion, follow
+from tests.unit.lived_in.workloads import bench
+from tests.unit.lived_in.workstation import Workstation
+
+NEXT = "Next: resolve the reasons above, then run ansible-playbook bettercompute.bcd.patch"
+
+
+@pytest.fixture
+def host():
+    host = DockerServer()
+    publish_updates(host, driver=False)
+    return host
+
+
+def block(run, head):
+    """Return the lines below a head of the last screen."""
+    print(run.last_screen)  # pytest shows it if the test fails
+    return re.search(rf"(?m)^{re.escape(head)}\n((?:    .*\n)+)", run.last_screen)[1].splitlines()
+
+
+def inventory_line(text):
+    return yaml.safe_load(re.search(r"set (bcd_\w+: (\[.*?\]|\w+))", text)[1])
+
+
+def test_a_lost_mount_does_not_offer_the_old_kernel(host, site):
+    host.connect()
+    host.add_model_server()
+
+    run = site.run("patch", hook=after("reboot", partial(host.unmount, "/data")))
+
+    cause, outage, fix = block(run, f"Failed (1): {NAME}")
+    assert cause == "    After its reboot, /data is no longer mounted."
+    assert outage.startswith("    Still stopped for lack of /data: ")
+    assert fix == "    Mount /data. To go on without it, set bcd_patch_ignore_lost: [mounts] for this host."
+    assert run.last_screen.endswith(NEXT)
+    assert_done(site.run("patch", **inventory_line(fix)))
+
+
+def test_a_timeout_names_its_variable_with_a_longer_time(site):
+    run = timer(site)
+
+    cause, outage, fix, boot_menu = block(run, f"Failed (1): {NAME}")
+    assert cause == "    It has not come back 1800 seconds after its reboot."
+    assert outage == "    Its workloads stay paused: No route to host."
+    assert inventory_line(fix) == {"bcd_patch_reboot_timeout": 3600}
+    assert boot_menu == f"    If kernel {NEW_KERNEL} hangs, choose {RELEASE} in the boot menu."
+    assert "after its reboot" in timer(site, again=True, **inventory_line(fix)).summary.partition(" 3600 seconds ")[2]
+
+
+@pytest.mark.parametrize("way_on", ["shut down", "override"])
+def test_an_idle_notebook_kernel_is_not_awaited(host, site, way_on):
+    kernel = "python3 -m ipykernel_launcher -f kernel.json"
+    pid = bench(host, "python3 /bin/jupyter-lab", kernel)
+    host.links[f"/proc/{pid}/fd/9"] = "/dev/nvidia1"
+    host.machine.occupy(1, pid, "python3")
+
+    run = site.run("patch")
+
+    assert "shut the kernel down" in " ".join(block(run, f"Skipped (1): {NAME}"))
+    assert run.advice == [{"bcd_patch_pause_containers": "bench"}]
+    if way_on == "shut down":
+        host.finish(kernel)
+        assert_done(site.run("patch"))
+    else:
+        assert_done(site.run("patch", **run.advice[0]))
+
+
+def test_a_canary_that_falls_sick_fails_alone_and_has_the_way_back(monkeypatch, tmp_path):
+    hosts = {name: Workstation() for name in ("a", "b")}
+    for host in hosts.values():
+        host.apt.offer([Deb("openssl", "1")])
+        host.apt.set_up([["openssl"]])
+        publish_updates(host, driver=False)
+    pool = Pool("gpus", hosts, monkeypatch, tmp_path)
+    assert pool.run("patch", limit=["a"]).stats["rebooted"] == ["a"]
+    xid(hosts["a"], 0, 119)
+
+    run = pool.run("patch")
+
+    fix = " ".join(map(str.strip, block(run, "Failed (1): a")))
+    assert "\nSkipped (1): b: a stopped the pool.\n" in run.last_screen
+    assert run.last_screen.count("fell sick") == 1
+    assert run.end["errors"].keys() == {"a"}
+    assert run.stats["reasons"]["b"] == "CanaryFailed"
+    assert "drain the host, run `" in fix
+
+    follow(hosts["a"], fix)
+    assert not pool.run("patch", **exclusion(fix)).has_failed
+    assert [host.kernels.running for host in hosts.values()] == [RELEASE, RELEASE]
+
+
+def test_a_preview_comes_last(site):
+    run = site.run("patch", check=True)
+
+    assert run.last_screen.startswith(f"Patch and reboot (1): {NAME}: It has updates to install.\n")
+    assert run.last_screen.splitlines()[-1].startswith("Next: this was a dry run. To patch and reboot 1 host, run ")
+    assert "wave" not in run.last_screen

@@ -18,17 +18,18 @@ import stat
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from functools import partial
 from importlib import import_module
 from typing import TypeVar
 
-from ..errors import StepFailed, Unreadable, sentence
-from ..formats.command_output import describe_failure
+from ..errors import StepFailed, Unreadable
+from ..formats.command_output import failure_lines, shorten_lists, with_output
 from ..formats.redaction import shorten_urls
 from ..installation import PROXY_CONFIG
 from . import proxy, rootfs
 from .observations import Answer, Ask, File
 from .package_lock import run_when_unlocked
-from .process import run_program
+from .process import run_program, short_command
 from .slow_step import describe_running, publishing
 from .step import Step, strip_env
 
@@ -123,7 +124,7 @@ class Host:
 
     def ask(self, argv: tuple[str, ...], timeout: float = QUERY_TIMEOUT, stdin: str = "") -> Answer:
         """Run a read-only command. A missing program returns status 127, and a timeout raises Hung."""
-        return self._spawn(argv, timeout, stdin)
+        return _without_site_urls(argv, self._spawn(argv, timeout, stdin))
 
     def ask_privately(self, argv: tuple[str, ...], variables: Mapping[str, str], timeout: float) -> Answer:
         """Like `ask`, with environment variables that no process list shows. The output may be a secret."""
@@ -238,15 +239,8 @@ class Host:
         with publishing(describe_running(step)):
             answer = self._spawn(step.argv, step.timeout, step.text)
         if answer.rc not in step.ok:
-            output = describe_failure(answer.out, answer.err, self._read_log)
-            raise StepFailed(f"Cannot {step.phrase}: {' '.join(step.argv)} exited with {answer.rc}: {sentence(output)}")
-        return answer
-
-    def _read_log(self, path: str) -> str:
-        try:
-            return self.read(path) or ""
-        except Unreadable:  # the command's failure matters more
-            return ""
+            raise command_error(self, step, answer)
+        return _without_site_urls(step.argv, answer)
 
     def send(self, method: str, url: str, timeout: float, **options: str) -> Answer:
         """Make an HTTPS request that changes something. Only a step's `call` may. The options are those of `get`."""
@@ -266,8 +260,7 @@ class Host:
         if "/" in path:
             with suppress(FileNotFoundError):
                 downloads = proxy.DOWNLOADERS.intersection(strip_env(argv)[:1])
-                answer = proxy.run_downloader(run, argv, os.environ, self._proxy_file()) if downloads else run({})
-                return _without_site_urls(argv, answer)
+                return proxy.run_downloader(run, argv, os.environ, self._proxy_file()) if downloads else run({})
         return Answer(127, "", f"{argv[0]}: command not found")
 
 
@@ -286,6 +279,21 @@ def load_native_modules() -> None:
     """
     for name in ("ssl", "tempfile"):
         import_module(name)
+
+
+def command_error(host: Host, step: Step, answer: Answer) -> StepFailed:
+    """Return the error of a run step's failed command. Its first line makes sense without the output below it."""
+    cause = f"{short_command(step.argv)} exited with {answer.rc}"
+    shown = _without_site_urls(step.argv, answer)
+    lines = failure_lines(shown.out, shown.err, partial(_read_if_possible, host))
+    return StepFailed(with_output(f"Cannot {shorten_lists(step.phrase)}: {cause}", lines))
+
+
+def _read_if_possible(host: Host, path: str) -> str:
+    try:
+        return host.read(path) or ""
+    except Unreadable:  # the command's failure matters more
+        return ""
 
 
 def _without_site_urls(argv: tuple[str, ...], answer: Answer) -> Answer:

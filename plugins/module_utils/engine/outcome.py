@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
-from ..errors import Unreadable
+from ..errors import Unreadable, join_texts
 from ..installation import PROXY_CONFIG
 from .codes import ConditionReason, ConditionType, Disruption, FailureReason, Removal, UnitState, WaitReason
 from .host import Host
@@ -180,7 +180,7 @@ def combine_failures(failures: list[Failure]) -> Failure | None:
     if not failures:
         return None
     messages = list(dict.fromkeys(failure.message for failure in failures))
-    return Failure("StepFailed", " ".join(messages), any(failure.retryable for failure in failures))
+    return Failure("StepFailed", join_texts(*messages), any(failure.retryable for failure in failures))
 
 
 def describe_bug(error: Exception) -> str:

@@ -18,11 +18,21 @@ from ..errors import Hung
 from .observations import Answer
 from .step import strip_env
 
+MAX_COMMAND = 100  # characters of a command line in a message
 GRACE = 10.0  # seconds that a program has to end after a signal
 # Killing a package manager leaves a broken database, so it only gets SIGTERM.
 PACKAGE_MANAGERS = frozenset(
     ("apt-get", "apt", "dpkg", "dnf", "yum", "rpm", "zypper", "rpm-ostree", "transactional-update")
 )
+
+
+def short_command(argv: tuple[str, ...]) -> str:
+    """Return a command for a message. A package manager's options, a script and a long line would hide the error."""
+    line = " ".join(argv)
+    program = (strip_env(argv) or argv)[0]
+    if program in ("apt-get", "dnf", "zypper") or "\n" in line or len(line) > MAX_COMMAND:
+        return program
+    return line
 
 
 def run_program(path: str, argv: tuple[str, ...], timeout: float, stdin: str, environment: Mapping[str, str]) -> Answer:
@@ -46,7 +56,7 @@ def run_program(path: str, argv: tuple[str, ...], timeout: float, stdin: str, en
         out, err = process.communicate(stdin.encode(), timeout)
     except subprocess.TimeoutExpired:
         _stop(process, may_kill=strip_env(argv)[0] not in PACKAGE_MANAGERS)
-        raise Hung(f"{' '.join(argv)} did not end within {timeout:g} seconds. Check why it hangs.") from None
+        raise Hung(f"{short_command(argv)} did not end within {timeout:g} seconds. Check why it hangs.") from None
     finally:
         for pipe in filter(None, (process.stdin, process.stdout, process.stderr)):
             with suppress(BrokenPipeError):

@@ -45,9 +45,10 @@ from ..errors import (
     RefusedByConfig,
     Skipped,
     StepFailed,
+    join_texts,
     sentence,
 )
-from ..formats.command_output import describe_success
+from ..formats.command_output import describe_success, on_one_line
 from ..formats.redaction import shorten_urls
 from .codes import DISRUPTIONS, Disruption, StepKind, WaitReason
 from .host import Host
@@ -384,7 +385,7 @@ class _Pass:
             self._after_step(step, before)
         except BcdError as error:
             if step.kind == "run" and step.tries and not isinstance(error, (Skipped, Denied)):
-                return self._record_failed_try(step, error.message)
+                return self._record_failed_try(step, on_one_line(error.message))
             self._fail(step, error)
             self.changes.by_failed_step |= self._watch(step) != watched
             return bool(step.watch)
@@ -494,9 +495,9 @@ class _Pass:
         retryable = error.retryable if isinstance(error, StepFailed) else False
         if isinstance(error, StepFailed) and error.declined:
             self.declined.add(step.group)
-        message = " ".join((error.message, *(cause for words, cause in step.causes if words in error.message)))
+        message = join_texts(error.message, *(cause for words, cause in step.causes if words in error.message))
         if KEY_REJECTED in message:  # many units load a module
-            message += f" {KEY_REJECTED_FIX}"
+            message = join_texts(message, KEY_REJECTED_FIX)
             retryable = False
         failure = Failure("StepFailed", self.goal.given.masked(message, step.private), retryable)
         earlier = self.ended.get(step.group)

@@ -12,6 +12,7 @@ import pytest
 from tests.real.packages.hosts import DRIVER, administer, converge
 from tests.real.packages.managers import driver_versions, on
 from tests.real.packages.repositories import KERNEL, LOCK_PLUGIN, NEW, NEWER, NEXT_KERNEL, OLD
+from tests.real.packages.site_repository import advised
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import Killed
 
@@ -118,7 +119,7 @@ def test_administrators_lock_blocks_the_change(host, manager, name):
     assert [call for call in host.calls[calls:] if not call.startswith(f"write {STATE}")] == []
     assert manager.locked() == locked
 
-    administer(host, outcome.failure.message.rpartition(", run: ")[2])
+    administer(host, advised(outcome.failure.message)[0])
     converge(host, {"branch": "570"})
     assert driver_versions(manager.installed()) == {OLD}
 
@@ -131,7 +132,7 @@ def test_the_advice_for_an_administrators_pattern_allows_the_change(host, manage
     administer(host, f"{LOCK[manager.name]} nvidia-* libnvidia-*")  # apt also holds what is not installed
     message = promises.converge_unit(DRIVER, host, {"branch": "570"}).failure.message
 
-    administer(host, message.rpartition(", run: ")[2])
+    administer(host, advised(message)[0])
     converge(host, {"branch": "570"})
     assert driver_versions(manager.installed()) == {OLD}
 
@@ -159,7 +160,7 @@ def test_administrators_branch_pattern_allows_changes_within_the_branch(host, ma
     assert "is not managed by bcd" in message
     assert "*nvidia*580*" in manager.check("dnf", "versionlock", "list")
 
-    administer(host, message.rpartition(", run: ")[2])
+    administer(host, advised(message)[0])
     converge(host, {"branch": "570"})
 
 

@@ -89,7 +89,8 @@ def mapped_host(module: Any, root: str) -> Any:
             try:
                 return real._spawn(command, timeout, stdin, *variables)
             except module.Unreadable.__base__ as error:
-                raise type(error)(str(error).replace(" ".join(command), " ".join(argv))) from None
+                message = str(error).replace(module.short_command(command), module.short_command(argv), 1)
+                raise type(error)(message) from None
 
     return Mapped
 

@@ -167,6 +167,18 @@ def test_a_failed_step_quotes_its_command_and_output() -> None:
     assert raised.value.message == "Cannot build it: sh -c echo no space >&2; exit 3 exited with 3: no space."
 
 
+def test_a_failed_step_has_a_short_first_line_and_its_output_below() -> None:
+    packages = [f"package-{number}" for number in range(25)]
+    script = "echo 'E: first' >&2; echo >&2; echo '  E: second' >&2; exit 3"
+    with pytest.raises(StepFailed) as raised:
+        Host().apply(run(("sh", "-c", script, *packages), f"Install {', '.join(packages)}"))
+    assert raised.value.message.splitlines() == [
+        "Cannot install package-0 and 24 more: sh exited with 3.",
+        "    E: first",
+        "    E: second",
+    ]
+
+
 def test_a_value_that_the_kernel_rejects_is_reported(tmp_path: Path) -> None:
     with pytest.raises(StepFailed) as raised:
         Host().apply(set_value(str(tmp_path / "none"), "1", "set it to 1"))

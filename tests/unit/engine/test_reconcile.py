@@ -115,7 +115,7 @@ def test_a_failed_step_ends_only_its_own_group() -> None:
     assert outcome.failure.reason == "StepFailed"
     assert outcome.failure.retryable is True
     assert outcome.state == "progressing"
-    assert outcome.failure.message == "Cannot break: false exited with 1: it is broken"
+    assert outcome.failure.message == "Cannot break: false exited with 1: it is broken."
     assert outcome.changed
 
 

@@ -9,7 +9,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Mapping
 from typing import Optional
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import QUERY_TIMEOUT, Host
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import QUERY_TIMEOUT, Host, command_error
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, Ask, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step import Step, strip_env
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed, Unreadable
@@ -238,9 +238,7 @@ class FakeHost(Host):
         self.stdin = step.text
         result = self._call(step.argv)
         if result.rc not in step.ok:
-            raise StepFailed(
-                f"Cannot {step.phrase}: {' '.join(step.argv)} exited with {result.rc}: {result.err or result.out}"
-            )
+            raise command_error(self, step, result)
         return result
 
     def _change(self, call: str) -> None:

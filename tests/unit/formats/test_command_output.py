@@ -7,7 +7,12 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.command_output import describe_failure
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.command_output import (
+    describe_failure,
+    on_one_line,
+    shorten_lists,
+    with_output,
+)
 from tests.unit.formats.failed_build import APT, DKMS, LOG
 
 VERDICT = "E: Sub-process /usr/bin/dpkg returned an error code (1)"
@@ -35,6 +40,24 @@ def test_a_log_without_an_error_is_only_named() -> None:
 def test_no_file_outside_of_dkms_is_read() -> None:
     outside = "Consult /var/lib/dkms/../../../root/make.log for more information."
     assert describe_failure("", outside, {}.__getitem__) == outside
+
+
+def test_quoted_lines_fit_into_another_sentence() -> None:
+    message = with_output("Cannot load it: modprobe exited with 1", ["first.", "second"])
+    assert on_one_line(message) == "Cannot load it: modprobe exited with 1: first. second"
+
+
+@pytest.mark.parametrize(
+    ("text", "short"),
+    [
+        ("install a 1:2-3, b, c:i386 2, d 2~1 and e 2, replacing f", "install a 1:2-3 and 4 more, replacing f"),
+        ("install a 1, replacing b, c, d, e, f, g", "install a 1, replacing b and 5 more"),
+        ("lock a at 1, b at 1, c at 1, d at 1, e at 1", "lock a at 1 and 4 more"),
+        ("install a 1, b 1, c 1 and d 1, replacing e", "install a 1, b 1, c 1 and d 1, replacing e"),
+    ],
+)
+def test_only_a_long_list_is_shortened(text: str, short: str) -> None:
+    assert shorten_lists(text) == short
 
 
 def test_ordinary_output_is_not_quoted_beside_an_error() -> None:

@@ -62,6 +62,6 @@ def test_one_command_lifts_a_sites_hold_on_every_name_of_the_driver(host, admin)
     [unit] = admin.converge(units)["units"]
     assert host.faults() == []
 
-    host.ask(tuple(unit["msg"].rpartition(", run: ")[2].split()))
+    host.ask(tuple(unit["msg"].split("`")[1].split()))
     admin.finish(units, admin.converge(units))
     assert host.machine.loaded == host.next_version

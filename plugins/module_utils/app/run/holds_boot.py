@@ -16,6 +16,7 @@ from ...engine.outcome import Outcome
 from ...engine.state_files import StateFiles
 from ...engine.step import run
 from ...errors import BcdError, StepFailed
+from ...formats.command_output import on_one_line
 from ...holds.restore import describe_problems, restore_holds, restore_without_gpus
 from ...installation import HOLDS_SERVICE
 from ...nvidia.cdi.boot_order import CREATE_NODES
@@ -56,4 +57,4 @@ def _log_steps(outcome: Outcome) -> None:
 
 
 def _log(*lines: str) -> None:
-    sys.stderr.writelines(f"{line}\n" for line in lines)
+    sys.stderr.writelines(f"{on_one_line(line)}\n" for line in lines)

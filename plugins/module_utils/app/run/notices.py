@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from ...engine.unit_names import named, unnamed
+from ...formats.command_output import on_one_line
 from ...formats.text import printable_line
 from .summary import describe_agent_action, group_by_text
 
@@ -53,9 +54,9 @@ def units_of(result: Result) -> list[Result]:
 def describe_failures(unit: Result) -> list[str]:
     """Return why a unit or its holds failed. A failed step of the holds has its message only in `section`."""
     if "reason" in unit:
-        message = unit.get("msg") or unit.get("section", {}).get("message", "")
+        message = on_one_line(unit.get("msg") or unit.get("section", {}).get("message", ""))
         for wait in unit.get("pending", ()):
-            message = message.replace(f" {wait['message']}", "")
+            message = message.replace(f" {on_one_line(wait['message'])}", "")
         return [f"{unit['reason']}: {unnamed(unit.get('unit', ''), message)}"]
     return [f"{hold['allocation_id']}: {hold['reason']}: {hold['message']}" for hold in unit.get("failures", ())]
 

@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 from ...engine.codes import NEXT_BOOT_BROKEN, Removal, SectionState, WaitReason
 from ...engine.results import ConditionEntry, StepEntry, UnitResult
 from ...engine.unit_names import ORDER, _place, named
-from ...errors import Refused
+from ...errors import Refused, join_texts
 from ...formats.text import join_first, join_reboot_reasons
 
 CONVERGED: Final = "CONVERGED"
@@ -68,19 +68,19 @@ def state_of(results: Iterable[UnitResult]) -> SectionState:
 
 
 def message_of(results: Iterable[UnitResult]) -> str:
-    """Return one line with every unconverged unit and its reasons, failures first. Equal reasons are merged."""
+    """Return every unconverged unit and its reasons, failures first. Equal reasons are merged."""
     ordered = sorted(results, key=lambda result: "reason" not in result)
     pairs = [(result["unit"], text) for result in ordered for text in unconverged_reasons(result)]
     return join_messages(named(", ".join(units), text) for units, text in group_by_text(pairs))
 
 
 def join_messages(messages: Iterable[str]) -> str:
-    """Join messages on one line. Those of an older helper, and some hold failures, have no full stop."""
+    """Join messages. Those of an older helper, and some hold failures, have no full stop."""
     texts = list(messages)
     for position, text in enumerate(texts[:-1]):
-        if not text.endswith("."):
+        if not text.endswith(".") and "\n" not in text:
             texts[position] = f"{text};"
-    return " ".join(texts)
+    return join_texts(*texts)
 
 
 def unconverged_reasons(result: UnitResult) -> list[str]:

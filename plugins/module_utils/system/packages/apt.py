@@ -14,6 +14,7 @@ from collections.abc import Iterable
 from ...engine.observations import Answer, Ask
 from ...engine.plan import History
 from ...errors import StepFailed
+from ...formats.command_output import last_lines
 from .model import (
     DPKG_FORMAT,
     Backend,
@@ -139,8 +140,8 @@ def parse_simulation(answer: Answer) -> Transaction:
     if answer.rc:
         errors = [line[2:].strip() for line in answer.err.splitlines() if line.startswith("E:")]
         unmet = answer.out.partition("unmet dependencies:")[2]
-        reason = " ".join(f"{unmet} {' '.join(errors)}".split())
-        return Transaction(problem=reason[-600:] or f"apt-get exited with {answer.rc}")
+        reason = "\n".join(last_lines("\n".join((unmet, *errors))))
+        return Transaction(problem=reason or f"apt-get exited with {answer.rc}")
     out = re.sub(r":(amd64|arm64|all)\b", "", answer.out)  # a 32-bit package keeps its ":i386"
     rows = re.findall(r"^Inst (\S+) (?:\[([^\]]*)\] )?\((\S+)", out, re.MULTILINE)
     return Transaction(

@@ -151,7 +151,7 @@ def parse_preview(answer: Answer) -> Transaction:
     """Parse the table of dnf 4 or dnf 5, or its explanation of a failure. Declining a transaction exits with 1."""
     table, summary, _rest = re.sub(r"\x1b(?:\[[\d;]*m|\(B)", "", answer.out).partition("\nTransaction Summary")
     if answer.rc and not summary:
-        reason = " ".join(re.split(r"(?m)^Error: |^Failed to resolve the transaction:", answer.err)[-1].split())
+        reason = re.split(r"(?m)^Error: |^Failed to resolve the transaction:", answer.err)[-1].strip()
         return Transaction(problem=reason[:600] or f"dnf exited with {answer.rc}")
     found: dict[str, list[Package]] = {section: [] for section in SECTIONS.values()}
     for title, rows in re.findall(r"^(\S.*):\n((?: .*\n)*)", table, re.MULTILINE):

@@ -16,7 +16,8 @@ from ...engine.observations import Answer
 from ...engine.plan import History, PlanBuilder
 from ...engine.state_format import STATE
 from ...engine.step import Effect, Step, command_line, fail, run, unknown_step, write
-from ...errors import StepFailed, sentence
+from ...errors import StepFailed
+from ...formats.command_output import last_lines, with_output
 from .backends import backend_for
 from .model import Offer, Packages, version_key
 
@@ -133,9 +134,8 @@ def offers(
     answer = history.ask(argv)
     if answer.rc not in backend.nothing:
         if _freshness(observed, history) == STAMP:
-            raise StepFailed(
-                f"{' '.join(argv[:2])} cannot list the available packages: {sentence(failure_output(answer))}"
-            )
+            cause = f"{' '.join(argv[:2])} cannot list the available packages"
+            raise StepFailed(with_output(cause, last_lines(answer.err.strip() or answer.out)))
         return ()
     offered = backend.read_offers(answer.out)
     return tuple(sorted(offered, key=lambda offer: (offer.name, version_key(offer.version)), reverse=True))

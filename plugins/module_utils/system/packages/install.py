@@ -16,8 +16,8 @@ from typing import Any, NamedTuple
 from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import Effect, Step, fail, run, write
-from ...errors import Refused
-from ...formats.text import join_first
+from ...errors import Refused, join_texts
+from ...formats.command_output import shorten_lists
 from .backends import backend_for, download_command, installed_query, is_installed, keeping_downloads
 from .index import REFRESHED, is_fresh, not_offered, refresh
 from .kernel_marks import mark_follow_ups, mark_steps, names_to_mark, pending_marks
@@ -36,8 +36,6 @@ from .prediction import Prediction
 from .preview import as_diff, describe, interrupted_services, objection, preview, warning
 from .repair import repair_dpkg
 from .streams import enable_stream
-
-MAX_NAMED = 4
 
 
 class InstallRequest(NamedTuple):
@@ -192,7 +190,7 @@ def _report_obstacle(
         return False
     problem = change.transaction.problem or f"Installing {_first_packages(change.due)} would {harm}"
     if request.prerequisites and "not installable" in problem:
-        problem += f" {request.prerequisites}"
+        problem = join_texts(problem, request.prerequisites)
     not_offered(builder, f"Install {_first_packages(change.due)}", problem, refreshed)
     return True
 
@@ -288,18 +286,15 @@ def is_blocked(
     names = tuple(foreign_locks(observed, history, changes))
     if names:
         message = (
-            f"Cannot install {_first_packages(wanted)}: the lock on {', '.join(names)} is not managed by bcd. To "
-            f"allow the change, run: {unlock_command(observed, names)}"
+            f"Cannot install {_first_packages(wanted)}: the lock on {shorten_lists(', '.join(names))} is not managed "
+            f"by bcd.\nTo allow the change, run `{unlock_command(observed, names)}`."
         )
         builder.add(fail(f"Install {_first_packages(wanted)}", message))
     return bool(names)
 
 
 def _first_packages(wanted: tuple[Wanted, ...]) -> str:
-    """Name a transaction in an error, whose cause would be lost behind a whole driver's packages."""
-    if len(wanted) <= MAX_NAMED:
-        return describe_packages(wanted)
-    return join_first((describe_packages([want]) for want in wanted), 1, rest=" and {} more packages")
+    return shorten_lists(describe_packages(wanted))
 
 
 def settle_holds(

@@ -11,7 +11,8 @@ from fnmatch import fnmatchcase
 
 from ...engine.plan import History
 from ...engine.unit_names import NVIDIA_DRIVER
-from ...errors import NotKnownYet, sentence
+from ...errors import NotKnownYet
+from ...formats.command_output import last_lines, shorten_lists, with_output
 from .backends import backend_for
 from .locks import FABRIC_MANAGER_PACKAGES, FABRIC_MANAGER_SERVICE, IMEX_SERVICE
 from .model import (
@@ -55,7 +56,8 @@ def preview(observed: Packages, history: History, order: Order) -> Transaction |
         return None
     if not found.problem:
         return found
-    problem = f"{observed.manager} cannot install {describe_packages(order.wanted)}: {sentence(found.problem)}"
+    cause = f"{observed.manager} cannot install {shorten_lists(describe_packages(order.wanted))}"
+    problem = with_output(cause, last_lines(found.problem))
     return None if NEEDS_ROOT.search(problem) else Transaction(problem=problem)
 
 

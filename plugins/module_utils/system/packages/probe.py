@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from ...engine.host import Host
 from ...engine.observations import Answer
-from ...errors import StepFailed, sentence
+from ...errors import StepFailed
+from ...formats.command_output import last_lines, with_output
 from ..distribution import Distribution, distribution
 from .backends import backend_for, check_family, installed_query, parse_installed
 from .downloads import live_downloads
@@ -65,6 +66,6 @@ def database_output(program: str, answer: Answer) -> str:
     """Like `query_database`, for a query that has been answered."""
     # Exit status 1 means either that dpkg-query does not know a name or that rpm cannot read its database.
     if answer.rc not in (0, 1) or (answer.rc and "error:" in answer.err):
-        output = " ".join((answer.err or answer.out).split())
-        raise StepFailed(f"Cannot list the installed packages: {program} exited with {answer.rc}: {sentence(output)}")
+        cause = f"Cannot list the installed packages: {program} exited with {answer.rc}"
+        raise StepFailed(with_output(cause, last_lines(answer.err or answer.out)))
     return answer.out

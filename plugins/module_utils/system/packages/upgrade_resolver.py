@@ -17,7 +17,8 @@ from typing import NamedTuple
 from ...engine.host import Host
 from ...engine.observations import Answer
 from ...engine.package_lock import WAIT_SECONDS
-from ...errors import StepFailed, sentence
+from ...errors import StepFailed
+from ...formats.command_output import last_lines, with_output
 from . import apt, dnf, zypper
 from .backends import backend_for
 from .index import offers_query
@@ -92,8 +93,8 @@ class Resolver:
     def _list(self, *argv: str, ok: tuple[int, ...] = (0,)) -> str:
         answer = self._ask(*argv)
         if answer.rc not in ok:
-            reason = " ".join((answer.err or answer.out).split())
-            raise StepFailed(f"Cannot list the updates: {argv[0]} exited with {answer.rc}: {sentence(reason)}")
+            cause = f"Cannot list the updates: {argv[0]} exited with {answer.rc}"
+            raise StepFailed(with_output(cause, last_lines(answer.err or answer.out)))
         return answer.out
 
     def _is_held(self, name: str) -> bool:

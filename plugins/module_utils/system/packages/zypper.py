@@ -120,7 +120,7 @@ def parse_preview(answer: Answer) -> Transaction:
 
     if answer.rc not in INSTALL_OK:
         said = re.findall(r'<(?:description|message type="error")>(.*?)(?:Solution 1:|</)', answer.out, re.DOTALL)
-        reason = " ".join(unescape(" ".join(said) or answer.err).split())
+        reason = unescape("\n".join(said) or answer.err).strip()
         return Transaction(problem=reason[:600] or f"zypper exited with {answer.rc}")
 
     def section(name: str) -> tuple[Package, ...]:

@@ -20,6 +20,7 @@ from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import FABRIC_MANAGER
 from ...errors import BcdError
+from ...formats.command_output import on_one_line
 from ...installation import FABRIC_REPAIR_SERVICE
 from ...nvidia.companions import FABRIC
 from ...nvidia.driver import library_version, loaded_driver
@@ -73,7 +74,7 @@ def repair_at_boot(host: Host) -> int:
     was_enabled = probe_service(host, SERVICE).enabled == "enabled"
     outcome = _converge_packages(host, requirement)
     lines = [step.action for step in outcome.steps if step.done]
-    lines += [problem.message for problem in (*outcome.pending, outcome.failure) if problem]
+    lines += [on_one_line(problem.message) for problem in (*outcome.pending, outcome.failure) if problem]
     sys.stderr.writelines(f"{line}\n" for line in lines)
     if was_enabled and probe_service(host, SERVICE).enabled == "disabled":  # by the old package's script
         host.apply(control("enable", SERVICE))

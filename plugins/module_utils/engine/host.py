@@ -23,7 +23,8 @@ from importlib import import_module
 from typing import TypeVar
 
 from ..errors import StepFailed, Unreadable
-from ..formats.command_output import failure_lines, shorten_lists, with_output
+from ..formats.command_output import SOURCE_IN, failure_lines, shorten_lists, with_output
+from ..formats.package_sources import failing_files, layout_of
 from ..formats.redaction import shorten_urls
 from ..installation import PROXY_CONFIG
 from . import proxy, rootfs
@@ -284,9 +285,22 @@ def load_native_modules() -> None:
 def command_error(host: Host, step: Step, answer: Answer) -> StepFailed:
     """Return the error of a run step's failed command. Its first line makes sense without the output below it."""
     cause = f"{short_command(step.argv)} exited with {answer.rc}"
+    if paths := _failing_sources(host, step.argv, answer.err):
+        cause = f"{SOURCE_IN} {' and '.join(paths)} failed, and {cause}"
     shown = _without_site_urls(step.argv, answer)
     lines = failure_lines(shown.out, shown.err, partial(_read_if_possible, host))
     return StepFailed(with_output(f"Cannot {shorten_lists(step.phrase)}: {cause}", lines))
+
+
+def _failing_sources(host: Host, argv: tuple[str, ...], err: str) -> list[str]:
+    """Return the files of the package sources that an error is about. Their shortened URLs may all look alike."""
+    program = (strip_env(argv) or argv)[0]
+    if program in proxy.DOWNLOADERS:
+        layout = layout_of(program)
+        with suppress(Unreadable):
+            files = {path: _read_if_possible(host, path) for path in layout.paths(host.names(layout.folder))}
+            return failing_files(program, err, files)
+    return []
 
 
 def _read_if_possible(host: Host, path: str) -> str:

@@ -12,6 +12,7 @@ from ..errors import sentence
 
 MAX_QUOTED = 600  # characters of one stream or log
 INDENT = "    "
+SOURCE_IN = "the source in"  # precedes the file of a package source that has failed
 PACKAGE_ERROR = re.compile(r"dpkg: error processing |error: ", re.IGNORECASE)  # of dpkg and of rpm
 BUILD_LOG = re.compile(r"[Cc]onsult (/var/lib/dkms/(?:\w[\w.+~-]*/)+make\.log) for more information")
 # "dkms", "nvidia-open 580.95.05-1" or "kubelet at 1.34.1-1.1"

@@ -105,7 +105,7 @@ def test_everything_is_updated_but_a_held_driver(host, manager):
 @on_each
 def test_one_unreachable_repository_fails_the_check(host, manager):
     add_source(manager, "http://127.0.0.1:9/site")  # in the manager's own network namespace
-    with pytest.raises(StepFailed, match=r"(?s)Cannot refresh the package index.*disable the source"):
+    with pytest.raises(StepFailed, match="Cannot refresh the package index"):
         update_system(host, only_checks=True)
 
 

@@ -8,8 +8,11 @@ from __future__ import annotations
 import re
 
 from ...engine.host import Host
-from ...engine.step import run
+from ...engine.observations import Answer
+from ...engine.step import Step, run
 from ...errors import Hung, MirrorOutage, StepFailed
+from ...formats.command_output import SOURCE_IN, last_lines, with_output
+from ...formats.text import join_first
 from . import zypper
 from .upgrade import TIMEOUT
 
@@ -21,26 +24,36 @@ OUTAGE = (
     r"|Hash Sum mismatch|unexpected size|checksum doesn't match|\.deb\s+404|404 for \S+\.rpm"  # during its sync
 )
 LASTING = r"NO_PUBKEY|KEYSIG|[Ss]ignature verif|[Cc]ertificate verif|changed its '"
-FIX = "Check the mirror, the proxy and the free space in /var/cache."
 
 
-def fetch_error(message: str, output: str = "") -> StepFailed:
-    """Return the exception for a failed refresh or download. The message or `output` has the manager's words."""
-    is_outage = re.search(OUTAGE, message + output) and not re.search(LASTING, message + output)
-    return MirrorOutage(message) if is_outage else StepFailed(message)
+def fetch_error(cause: str, output: str = "") -> StepFailed:
+    """Return the exception for a failed refresh or download. The cause or `output` has the manager's words."""
+    text = f"{cause}\n{output}"
+    fix = ""
+    if re.search(r"changed its '\w+' value", text):
+        fix = "If you expect that change, accept it with `apt-get update --allow-releaseinfo-change`."
+    elif SOURCE_IN in cause:
+        fix = "If the error persists, fix or disable that source."
+    if re.search(OUTAGE, text) and not re.search(LASTING, text):
+        return MirrorOutage(cause, fix=fix or "Run again once the mirror answers.")
+    return StepFailed(cause, fix=fix)
+
+
+def fetch(host: Host, step: Step) -> Answer:
+    """Run a step that refreshes or downloads. Raises StepFailed."""
+    try:
+        return host.act(step)
+    except Hung:  # as on another installer's lock, which has its own advice
+        raise
+    except StepFailed as error:
+        raise fetch_error(error.message) from None
 
 
 def download_packages(host: Host, command: tuple[str, ...], what: str) -> None:
     """Run a command that only downloads. Raises StepFailed."""
-    try:
-        answer = host.act(run(command, f"Download {what}", timeout=TIMEOUT))
-    except Hung:
-        raise
-    except StepFailed as error:
-        reason = error.message.replace(f" {' '.join(command[1:])}", "")  # a whole driver's packages would hide it
-        raise fetch_error(f"{reason} {FIX}") from None
+    answer = fetch(host, run(command, f"Download {what}", timeout=TIMEOUT))
     if command[0] != "zypper" or "download" not in command:
         return
     if missing := zypper.parse_missing(host.ask(zypper.missing_query(command)).out):
-        message = f"Cannot download {what}: zypper did not get {', '.join(missing)}. {FIX}"
-        raise fetch_error(message, answer.out + answer.err)
+        cause = f"Cannot download {what}: zypper did not get {join_first(missing, 1)}"
+        raise fetch_error(with_output(cause, last_lines(answer.err)), answer.out + answer.err)

@@ -10,38 +10,19 @@ because of `OWN_SUITE`. Sharing the guide's key file would not do: its `gpg --de
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from ...engine.file_steps import HEADER
 from ...engine.host import Host
 from ...engine.observations import File
+from ...formats.package_sources import apt_sources, index_address, layout_of, rpm_sources
 from ..distribution import Distribution
 from .model import Packages
 from .repository import Repository
 
-APT_LIST = "/etc/apt/sources.list"
-APT_FOLDER = f"{APT_LIST}.d"
-DNF_FOLDER = "/etc/yum.repos.d"
-ZYPPER_FOLDER = "/etc/zypp/repos.d"
 PINNED = "# Key fingerprint: "  # marks a source file that comes from the `repository` setting
-DISABLED = ("no", "false", "without", "off", "0")
 DEBIAN_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "ppc64le": "ppc64el"}
-
-
-class SourceLayout(NamedTuple):
-    """Where a package manager keeps its sources and their keys."""
-
-    folder: str
-    suffixes: tuple[str, ...] = (".repo",)  # bcd's file has the first
-    key_folder: str = "/etc/pki/rpm-gpg"
-    main_files: tuple[str, ...] = ()  # read before the folder
-
-
-APT_LAYOUT = SourceLayout(APT_FOLDER, (".list", ".sources"), "/etc/apt/keyrings", (APT_LIST,))
-DNF_LAYOUT = SourceLayout(DNF_FOLDER)
-ZYPPER_LAYOUT = SourceLayout(ZYPPER_FOLDER)
 
 
 class ManagedSource(NamedTuple):
@@ -64,12 +45,12 @@ class ManagedSource(NamedTuple):
 
     def path(self, manager: str) -> str:
         """Return the path of the source file."""
-        layout = _layout(manager)
+        layout = layout_of(manager)
         return f"{layout.folder}/{self.id}{layout.suffixes[0]}"
 
     def key_path(self, manager: str) -> str:
         """Return the path of the key file."""
-        return f"{_layout(manager).key_folder}/{self.id}.asc"
+        return f"{layout_of(manager).key_folder}/{self.id}.asc"
 
 
 class ExistingRepository(NamedTuple):
@@ -131,18 +112,20 @@ def _is_key_shared(host: Host, source: ManagedSource, manager: str) -> bool:
 
 def _other_sources(host: Host, source: ManagedSource, manager: str) -> Iterator[tuple[str, str]]:
     """Yield the path and text of each source file but the managed one."""
-    layout = _layout(manager)
-    for path in (*layout.main_files, *(f"{layout.folder}/{name}" for name in host.names(layout.folder))):
-        if path.endswith(layout.suffixes) and path != source.path(manager):
+    layout = layout_of(manager)
+    for path in layout.paths(host.names(layout.folder)):
+        if path != source.path(manager):
             yield path, host.read(path) or ""
 
 
 def find_definition(path: str, text: str, repository: Repository) -> ExistingRepository | None:
     """Return the definition if this source file enables the repository."""
     if path.endswith(".repo"):
-        return _in_repo(path, text, _address(repository.url))
-    addresses = _deb822_addresses(text) if path.endswith(".sources") else _list_addresses(text)
-    return ExistingRepository(path) if _address(repository.url, repository.suite or "/") in addresses else None
+        address = index_address(repository.url)
+        names = [name for name, urls in rpm_sources(text) if address in map(index_address, urls)]
+        return ExistingRepository(path, names[0]) if names else None
+    addresses = [index_address(it.url, it.suite) for it in apt_sources(path, text) if it.kind == "deb"]
+    return ExistingRepository(path) if index_address(repository.url, repository.suite or "/") in addresses else None
 
 
 def debian_architecture(distribution: Distribution) -> str:
@@ -150,45 +133,5 @@ def debian_architecture(distribution: Distribution) -> str:
     return DEBIAN_ARCHITECTURES.get(distribution.arch, distribution.arch)
 
 
-def _layout(manager: str) -> SourceLayout:
-    return {"apt": APT_LAYOUT, "zypper": ZYPPER_LAYOUT}.get(manager, DNF_LAYOUT)
-
-
 def _with_architecture(text: str, distribution: Distribution) -> str:
     return text.replace("$(ARCH)", debian_architecture(distribution)).replace("$basearch", distribution.arch)
-
-
-def _address(url: str, suite: str = "/") -> str:
-    """Return the folder of a repository's index without the scheme and login, which apt ignores when it compares."""
-    folder = f"{url}/{suite}" if suite.endswith("/") else f"{url}/dists/{suite}"
-    return "/".join(part for part in re.sub(r"^\w+:(?://[^/]*@)?", "", folder).split("/") if part not in ("", "."))
-
-
-def _list_addresses(text: str) -> set[str]:
-    """Return the addresses of the `deb [options] url suite ...` lines."""
-    lines = re.findall(r"^[ \t]*deb[ \t]+(?:\[[^\]]*\][ \t]*)?(\S+)[ \t]+(\S+)", text, re.MULTILINE)
-    return {_address(url, suite) for url, suite in lines}
-
-
-def _deb822_addresses(text: str) -> set[str]:
-    """Return the addresses of the enabled binary-package stanzas. A value may continue on indented lines."""
-    addresses: set[str] = set()
-    for stanza in re.split(r"\n[ \t]*\n", re.sub(r"^#.*\n?", "", text, flags=re.MULTILINE)):
-        fields = {
-            name.lower(): value.split()
-            for name, value in re.findall(r"^([A-Za-z-]+):(.*(?:\n[ \t]+\S.*)*)", stanza, re.MULTILINE)
-        }
-        if "deb" in fields.get("types", []) and " ".join(fields.get("enabled", [])).lower() not in DISABLED:
-            addresses |= {_address(url, suite) for url in fields.get("uris", []) for suite in fields.get("suites", "/")}
-    return addresses
-
-
-def _in_repo(path: str, text: str, address: str) -> ExistingRepository | None:
-    """Find an enabled `[id]` section with this base URL."""
-    parts = re.split(r"^\[([^\]\n]+)\][ \t]*$", text, flags=re.MULTILINE)
-    for name, body in zip(parts[1::2], parts[2::2]):
-        values = dict(re.findall(r"^[ \t]*(\w+)[ \t]*=[ \t]*(.*(?:\n[ \t]+\S.*)*)", body, re.MULTILINE))
-        addresses = set(map(_address, re.findall(r"[^\s,]+", values.get("baseurl", ""))))
-        if address in addresses and values.get("enabled", "1").strip().lower() not in DISABLED:
-            return ExistingRepository(path, name)
-    return None

@@ -39,13 +39,6 @@ def require_package_manager(host: Host) -> None:
         raise StepFailed(f"bcd does not support the package manager of {system.words}. {USE_OWN_TASKS}")
 
 
-def refresh_advice(failure: str) -> str:
-    """Return what to do about a failed refresh, whose message names the source."""
-    if re.search(r"changed its '\w+' value", failure):
-        return "If you expect that change, accept it with `apt-get update --allow-releaseinfo-change`."
-    return f"If that lasts, fix or disable the source. {OR_OWN_TASKS}"
-
-
 def require_safe_update(host: Host, observed: Packages, resolution: Resolution) -> None:
     """Raise StepFailed if the update cannot be resolved, follows a pin downwards or removes a wanted package."""
     transaction = resolution.transaction

@@ -9,16 +9,15 @@ from typing import Any, NamedTuple
 
 from ....engine.host import Host
 from ....engine.step import run
-from ....errors import Hung, StepFailed
 from ....system.maintenance.updates import CONFLICT, Change, LeftOut, Updates
 from ....system.packages.apt import CONFIGURE
 from ....system.packages.locks import packages_with_locks
-from ....system.packages.mirror import download_packages, fetch_error
+from ....system.packages.mirror import download_packages, fetch
 from ....system.packages.model import Packages
 from ....system.packages.repair import DPKG_FAILED
 from ....system.packages.upgrade import TIMEOUT, Upgrade, script_warnings
 from ....system.packages.upgrade_resolver import Resolution, resolver_for
-from .guards import refresh_advice, require_safe_update
+from .guards import require_safe_update
 from .reading import changes_between, installed_versions, lock_command
 
 ROUNDS = 2  # zypper may stop after its own update, and a new package may change a source or a pin
@@ -41,12 +40,7 @@ def probe_all(host: Host) -> Packages:
 
 
 def refresh_index(host: Host, upgrade: Upgrade) -> None:
-    try:
-        host.apply(run(upgrade.refresh, "Refresh the package index"))
-    except Hung:  # as on another installer's lock, which has its own advice
-        raise
-    except StepFailed as error:
-        raise fetch_error(f"{error.message} {refresh_advice(error.message)}") from None
+    fetch(host, run(upgrade.refresh, "Refresh the package index"))
 
 
 def _resolve_safely(host: Host, upgrade: Upgrade, may_refresh: bool = False) -> Resolution:

@@ -28,12 +28,12 @@ def offer(manager, version, **packages):
         publish_debs(manager, Deb(name, version, re.sub(" (.*)", r" (\1)", needs.replace("<", "<<"))))
 
 
-def publish_rpms(manager, version, packages, folder=SITE):
+def publish_rpms(manager, version, packages, folder=SITE, architecture="x86_64"):
     """`packages` maps a name to its spec tags."""
     builder = Chroot(Path(tempfile.mkdtemp(dir=manager.root.parent)), stable_tools(), manager.repositories)
     if manager.path(folder).exists():
         shutil.move(manager.path(folder), builder.path(SITE))  # zypper's cache has hard links to its files
-    RpmBuilder(builder).build("site", version, packages)
+    RpmBuilder(builder).build("site", version, packages, architecture=architecture)
     builder.check("createrepo_c", SITE)
     shutil.copytree(builder.path(SITE), manager.path(folder))
     add_source(manager, f"file://{SITE}")

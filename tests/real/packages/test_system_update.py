@@ -155,6 +155,37 @@ def test_the_manuals_task_removes_what_the_update_left_unused(host, manager, tmp
     assert manager.installed() == [("editor", "2")]
 
 
+def publish_library(manager, name, version, architectures):
+    if manager.name == "apt":
+        fields = [{"Architecture": it, "Multi-Arch": "same"} for it in architectures]
+        publish_debs(manager, *(Deb(name, version, fields=it) for it in fields))
+        return
+    for architecture in architectures:
+        publish_rpms(manager, version, {name: []}, architecture=architecture)
+
+
+@on("ubuntu", matrix=["el10", "fedora"])
+def test_a_32_bit_package_is_a_change_of_its_own(host, manager):
+    native, other = ("amd64", "i386") if manager.name == "apt" else ("x86_64", "i686")
+    separator = ":" if manager.name == "apt" else "."
+    if manager.name == "apt":
+        manager.check("dpkg", "--add-architecture", other)
+    publish_library(manager, "libc", "1-1", [native, other])
+    publish_library(manager, "libgame", "1-1", [other])
+    install(host, f"libc{separator}{native} libc{separator}{other} libgame{separator}{other}")
+    publish_library(manager, "libc", "2-1", [native, other])
+    publish_library(manager, "libgame", "3-1", [other])
+
+    for only_checks in (True, False):
+        updates = update_system(host, only_checks)["updates"]
+        assert updates["changes"] == [
+            {"name": "libc", "old": "1-1", "new": "2-1"},
+            {"name": f"libc:{other}", "old": "1-1", "new": "2-1"},
+            {"name": f"libgame:{other}", "old": "1-1", "new": "3-1"},
+        ]
+        assert updates["left_out"] == []
+
+
 def refusal_of(host):
     with pytest.raises(StepFailed) as refusal:
         update_system(host, only_checks=True)

@@ -43,7 +43,7 @@ CACHES = ("/var/cache/dnf", "/var/cache/libdnf5")  # each has <repository>/packa
 # Any transaction would delete all downloads, and a newer .repo file would expire the index.
 KEEP_DOWNLOADS = ("--setopt=keepcache=True", "--setopt=*.metadata_expire=-1", "--setopt=check_config_file_age=False")
 # A row of the transaction's table, which a narrow terminal wraps after the name. dnf 4 has `replacing name.arch`.
-ROW = re.compile(r"^ +(replacing +)?(\S+?)(?:\.\w+ +|\s+\w+\s+)((?:\d+:)?[^\s-]+-\S+)", re.MULTILINE)
+ROW = re.compile(r"^ +(replacing +)?(\S+?)(?:\.\w+ +|\s+(\w+)\s+)((?:\d+:)?[^\s-]+-\S+)", re.MULTILINE)
 SECTIONS = {
     "Installing": "installed",
     "Upgrading": "upgraded",
@@ -154,15 +154,20 @@ def parse_preview(answer: Answer) -> Transaction:
         reason = re.split(r"(?m)^Error: |^Failed to resolve the transaction:", answer.err)[-1].strip()
         return Transaction(problem=reason[:600] or f"dnf exited with {answer.rc}")
     found: dict[str, list[Package]] = {section: [] for section in SECTIONS.values()}
+    i686 = []
     for title, rows in re.findall(r"^(\S.*):\n((?: .*\n)*)", table, re.MULTILINE):
         section = next((section for start, section in SECTIONS.items() if title.startswith(start)), "")
         if not section:
             continue
-        for replacing, name, version in ROW.findall(rows):
-            found["obsoleted" if replacing else section].append(Package(name, without_zero_epoch(version)))
+        for replacing, name, architecture, version in ROW.findall(rows):
+            package = Package(name, without_zero_epoch(version))
+            found["obsoleted" if replacing else section].append(package)
+            if architecture == "i686" and not (replacing or title.startswith("Removing")):
+                i686.append(package)
     removed, obsoleted = (tuple(package.name for package in found[section]) for section in ("removed", "obsoleted"))
     installed, upgraded, downgraded = (tuple(found[section]) for section in ("installed", "upgraded", "downgraded"))
-    return Transaction(installed, upgraded, downgraded, removed, obsoleted, removed_builds=tuple(found["removed"]))
+    transaction = Transaction(installed, upgraded, downgraded, removed, obsoleted)
+    return transaction._replace(removed_builds=tuple(found["removed"]), incoming_i686=tuple(i686))
 
 
 class Dialect(NamedTuple):

@@ -6,11 +6,13 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from typing import NamedTuple
 
+from ...engine.host import Host
 from ...engine.plan import History
 from .backends import backend_for
-from .model import DPKG_FORMAT, RPM_FORMAT, Package, Packages, newest
+from .model import DPKG_FORMAT, RPM_FORMAT, Package, Packages, Transaction, newest
 from .probe import database_output
 
 DPKG_QUERY = ("dpkg-query", "-W", "-f", DPKG_FORMAT.replace("\\n", "|${Architecture}|${Depends}\\n"))
@@ -36,11 +38,11 @@ class Inventory(NamedTuple):
         return required
 
 
-def read_inventory(observed: Packages, history: History, globs: tuple[str, ...]) -> Inventory:
+def read_inventory(observed: Packages, asker: History | Host, globs: tuple[str, ...]) -> Inventory:
     """Query the packages that match the globs. Raises StepFailed if the database cannot be read."""
     backend = backend_for(observed.manager)
     query, width = (DPKG_QUERY, 3) if observed.manager == "apt" else (RPM_QUERY, 2)
-    answer = history.ask((*query, *globs))
+    answer = asker.ask((*query, *globs))
     packages = []
     depends = {}
     for line in database_output(query[0], answer).splitlines():
@@ -52,3 +54,17 @@ def read_inventory(observed: Packages, history: History, globs: tuple[str, ...])
             packages.append(package._replace(held=backend.locked(observed.locks, package)))
             depends[package.name] = [name + suffix for name in re.findall(r"(?:^|[,|])[ (]*([\w.+-]+)", relations)]
     return Inventory(newest(packages), depends)
+
+
+def installed_by_architecture(host: Host, observed: Packages) -> dict[str, Package]:
+    """Return all installed packages, named as in `Inventory`. Raises StepFailed."""
+    return read_inventory(observed, host, ("*",)).packages
+
+
+def incoming_by_architecture(transaction: Transaction) -> dict[str, Package]:
+    """Return the packages that a transaction brings, named as in `Inventory`."""
+    packages = [package._replace(name=f"{package.name}:i686") for package in transaction.incoming_i686]
+    for package in Counter(transaction.incoming) - Counter(transaction.incoming_i686):
+        name, _colon, architecture = package.name.partition(":")
+        packages.append(package if architecture in ARCHITECTURES_32 else package._replace(name=name))
+    return newest(packages)

@@ -81,6 +81,7 @@ class Transaction(NamedTuple):
     problem: str = ""
     dependencies: tuple[Wanted, ...] = ()
     removed_builds: tuple[Package, ...] = ()  # on rpm systems, where other versions may stay
+    incoming_i686: tuple[Package, ...] = ()  # those of dnf's incoming packages that are 32-bit
 
     @property
     def incoming(self) -> tuple[Package, ...]:

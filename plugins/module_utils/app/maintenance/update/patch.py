@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from typing import Any, NamedTuple
 
@@ -14,8 +14,9 @@ from ....engine.state_files import StateFiles
 from ....errors import StepFailed
 from ....system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Scope, Updates
 from ....system.packages.backends import backend_for
+from ....system.packages.inventory import installed_by_architecture
 from ....system.packages.kernels import OldKernels, remove_old_kernels
-from ....system.packages.model import Package, Packages, Transaction, combined
+from ....system.packages.model import Package, Transaction, combined
 from ....system.packages.overrides import RefreshedHost, private_folder, private_index
 from ....system.packages.probe import query_database
 from ....system.packages.upgrade import Upgrade, require_finished_dnf, upgrade_for
@@ -72,7 +73,7 @@ def read_updates(host: Host, records: StateFiles, scope: Scope, *, refreshes: bo
     versions = forecast.updates["versions"]
     versions["kernel"] = kernel_to_boot(host, observed, versions["kernel"], scope.exclude, transaction.incoming)
     _add_removals(forecast.updates, forecast.old_kernels.packages)
-    _add_repairs(forecast.updates, observed)
+    _add_repairs(forecast.updates, installed_by_architecture(host, observed))
     return forecast.updates
 
 
@@ -95,7 +96,7 @@ def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, 
     backend = backend_for(manager)
     builds = backend.parse(query_database(host, backend.question(("*",))))
     _add_removals(updates, [package for package in old.packages if package not in builds])
-    _add_repairs(updates, before.packages)
+    _add_repairs(updates, before.by_architecture)
     if stuck := [f"{package.name} {package.version}" for package in old.packages if package in builds]:
         updates["warnings"].append(f"Cannot remove {', '.join(stuck)}. Remove them manually to free /boot.")
     return system.result_of(host, before, updates)
@@ -184,10 +185,10 @@ def _without(left_out: list[LeftOut], names: set[str]) -> list[LeftOut]:
     return [group for group in left_out if group["packages"]]
 
 
-def _add_repairs(updates: Updates, before: Packages) -> None:
+def _add_repairs(updates: Updates, before: Mapping[str, Package]) -> None:
     """Add the packages that dpkg has only to configure, such as a kernel that met a full /boot."""
     listed = {change["name"] for change in updates["changes"]}
-    broken = [it for it in before.installed.values() if not it.whole and it.name not in listed]
+    broken = [it for it in before.values() if not it.whole and it.name not in listed]
     updates["changes"] += [Change(name=it.name, old=it.version, new=it.version) for it in broken]
 
 

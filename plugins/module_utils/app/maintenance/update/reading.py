@@ -28,8 +28,9 @@ from ....system.maintenance.updates import (
 )
 from ....system.packages import dnf
 from ....system.packages.backends import backend_for
+from ....system.packages.inventory import incoming_by_architecture, installed_by_architecture
 from ....system.packages.kernels import kernel_releases
-from ....system.packages.model import Package, Packages, Transaction, is_driver_version, newest, upstream, version_key
+from ....system.packages.model import Package, Packages, Transaction, is_driver_version, upstream, version_key
 from ....system.packages.upgrade import upgrade_for
 from ....system.packages.upgrade_resolver import Obstacle, Resolution, Resolver
 from ....units.k8s_join.packages.repository import EXCLUDED
@@ -58,8 +59,9 @@ def read_updates(resolver: Resolver, resolution: Resolution, transaction: Transa
 
 def predict_updates(host: Host, observed: Packages, transaction: Transaction) -> Updates:
     """Return what the transaction would do, without any omission."""
+    before = installed_by_architecture(host, observed)
     return Updates(
-        changes=changes_between(observed.installed, _installed_after(observed, transaction)),
+        changes=changes_between(before, _installed_after(before, transaction)),
         left_out=[],
         versions=_versions_after(host, observed, transaction),
         warnings=[],
@@ -92,10 +94,11 @@ def _plain_name(name: str) -> str:
     return name.partition(":")[0]
 
 
-def _installed_after(observed: Packages, transaction: Transaction) -> dict[str, Package]:
+def _installed_after(installed: Mapping[str, Package], transaction: Transaction) -> dict[str, Package]:
+    """dnf's outgoing packages have no architecture in their names."""
     outgoing = transaction.outgoing
-    staying = {name: package for name, package in observed.installed.items() if name not in outgoing}
-    return staying | newest(package._replace(name=_plain_name(package.name)) for package in transaction.incoming)
+    staying = {name: package for name, package in installed.items() if name.removesuffix(":i686") not in outgoing}
+    return staying | incoming_by_architecture(transaction)
 
 
 def _versions_after(host: Host, observed: Packages, transaction: Transaction) -> Versions:
@@ -169,7 +172,7 @@ def _describe_conflict(observed: Packages, names: list[str]) -> str:
 def _add_newer_release(updates: Updates, resolver: Resolver, transaction: Transaction) -> None:
     """Amazon Linux freezes the repository of each release, and by default a host stays on its own."""
     chosen = next(filter(None, map(resolver.host.read, RELEASEVER_FILES)), "").strip()
-    release = _installed_after(resolver.observed, transaction).get(RELEASE_PACKAGE)
+    release = _installed_after(resolver.observed.installed, transaction).get(RELEASE_PACKAGE)
     if chosen == "latest" or release is None:
         return
     options = ("-q", "--refresh", "--releasever=latest", "--setopt=*.skip_if_unavailable=True", "--disableexcludes=all")

@@ -11,9 +11,10 @@ from ....engine.host import Host
 from ....engine.step import run
 from ....system.maintenance.updates import CONFLICT, Change, LeftOut, Updates
 from ....system.packages.apt import CONFIGURE
+from ....system.packages.inventory import installed_by_architecture
 from ....system.packages.locks import packages_with_locks
 from ....system.packages.mirror import download_packages, fetch
-from ....system.packages.model import Packages
+from ....system.packages.model import Package, Packages
 from ....system.packages.repair import DPKG_FAILED
 from ....system.packages.upgrade import TIMEOUT, Upgrade, script_warnings
 from ....system.packages.upgrade_resolver import Resolution, resolver_for
@@ -28,11 +29,13 @@ class Snapshot(NamedTuple):
     """A host before or after an update. `config_copies` are the lines of CONFIG_COPIES."""
 
     packages: Packages
+    by_architecture: dict[str, Package]
     config_copies: set[str]
 
 
 def take_snapshot(host: Host) -> Snapshot:
-    return Snapshot(probe_all(host), set(host.ask(CONFIG_COPIES).out.splitlines()))
+    packages = probe_all(host)
+    return Snapshot(packages, installed_by_architecture(host, packages), set(host.ask(CONFIG_COPIES).out.splitlines()))
 
 
 def probe_all(host: Host) -> Packages:
@@ -79,7 +82,7 @@ def updates_since(host: Host, before: Snapshot, remaining: Updates, warnings: li
     if copies := sorted(line.partition(" ")[2] for line in after.config_copies - before.config_copies):
         warnings = [*warnings, f"The update left {', '.join(copies)}. Compare each with the configuration in use."]
     return Updates(
-        changes=changes_between(before.packages.installed, after.packages.installed),
+        changes=changes_between(before.by_architecture, after.by_architecture),
         left_out=[*_not_installed(after.packages, remaining["changes"]), *remaining["left_out"]],
         versions=installed_versions(host),
         warnings=list(dict.fromkeys([*warnings, *remaining["warnings"]])),
@@ -87,7 +90,7 @@ def updates_since(host: Host, before: Snapshot, remaining: Updates, warnings: li
 
 
 def result_of(host: Host, before: Snapshot, updates: Updates) -> dict[str, Any]:
-    changed = probe_all(host).installed != before.packages.installed
+    changed = installed_by_architecture(host, probe_all(host)) != before.by_architecture
     return {"changed": changed, "update": _describe(updates["changes"]), "updates": updates}
 
 

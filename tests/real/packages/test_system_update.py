@@ -223,18 +223,17 @@ def test_a_wanted_package_may_be_replaced(host, manager):
 
 
 @on("ubuntu")
-@pytest.mark.parametrize(("choice", "version"), [(0, "1"), (1, "2")], ids=["follow", "keep"])
-def test_the_advice_for_a_pinned_downgrade(host, manager, choice, version):
+def test_the_advice_for_a_pinned_downgrade(host, manager):
     publish_debs(manager, Deb("editor", "1"), Deb("editor", "2"))
     install(host, "editor")
     manager.write("/etc/apt/preferences.d/site", "Package: editor\nPin: version 1\nPin-Priority: 1001\n")
 
     message = refusal_of(host)
     assert "would downgrade editor" in message
-    manager.check("sh", "-c", f"echo y | {advised(message)[choice]}")
+    manager.check("sh", "-c", f"echo y | {advised(message)[0]}")
 
     update_system(host, only_checks=False)
-    assert manager.installed() == [("editor", version)]
+    assert manager.installed() == [("editor", "1")]
 
 
 @on("ubuntu")

@@ -11,8 +11,14 @@ from functools import partial
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.patch import read_updates
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import (
+    Scope,
+    describe_left_out,
+)
 from tests.gpu.fake import RELEASE
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.fakes.fake_host import Killed
@@ -351,6 +357,19 @@ def test_an_update_that_leaves_the_next_kernel_without_a_module_fails_its_check(
 
     with pytest.raises(StepFailed, match=f"kernel {NEW_KERNEL}, which boots next"):
         update_driver(host, only_checks=True)
+
+
+def test_a_kernel_that_waits_for_the_driver_names_the_playbooks_own_variable(host, admin, site):
+    converge(admin, hold=True)
+    publish_updates(host)
+
+    for playbook in ("patch", "reboot"):
+        scope = Scope(follows_driver=False, playbook=playbook)
+        updates = read_updates(host, StateFiles(host), scope, refreshes=True, is_preview=False)
+        assert f"Set bcd_{playbook}_update_driver: true." in describe_left_out(updates["left_out"])
+
+    assert_done(update_both(site))
+    assert host.kernels.running == NEW_KERNEL
 
 
 def test_an_update_of_only_the_driver_is_no_complete_patch(host, admin, site):

@@ -74,8 +74,13 @@ def test_neither_a_preview_nor_a_run_without_a_request_updates(host, site):
 def test_an_image_based_host_is_refused_untouched(host, site):
     host.put("/run/ostree-booted", "")
     before = snapshot(host)
-    assert "updated with rpm-ostree" in site.run("reboot", **PATCH_DAY).summary
+    summary = site.run("reboot", **PATCH_DAY).summary
+    assert "updated with rpm-ostree" in summary
     assert snapshot(host) == before
+
+    assert re.search("bcd_reboot_update_system: false .* bcd_reboot_patch_tasks", summary)
+    tasks = site.task_file("patch.yml", lambda: None)
+    assert_done(site.run("reboot", request="2026-12", update_system=False, patch_tasks=tasks))
 
 
 def test_a_failed_refresh_leaves_the_host_untouched(host, site):

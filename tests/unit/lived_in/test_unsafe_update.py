@@ -10,7 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.lived_in.maintenance import snapshot
-from tests.unit.lived_in.system_update import publish_updates
+from tests.unit.lived_in.system_update import DRIVER_UPDATES, publish_updates
 from tests.unit.lived_in.workstation import Workstation
 
 PATCH_DAY = {"request": "2026-12", "update_system": True}
@@ -67,6 +67,16 @@ def test_an_update_that_removes_slurmd_is_refused(host, site):
     simulate_update_as(host, Answer(0, "Remv slurmd [23.11]\n"))
 
     assert "would remove slurmd" in site.run("reboot", **PATCH_DAY).summary
+
+
+def test_the_advice_for_an_unmanaged_driver_lets_it_be_updated(host, admin, site):
+    request = {"request": "2026-12", "update_driver": True}
+    assert "add the unit nvidia-driver with the installed branch" in site.run("reboot", **request).summary
+
+    admin.converge({"nvidia-driver": {"branch": "580"}})
+
+    assert not site.run("reboot", **request).has_failed
+    assert host.machine.loaded == DRIVER_UPDATES[580]
 
 
 def test_the_update_of_an_unmanaged_driver_is_not_reported_as_done(host, site):

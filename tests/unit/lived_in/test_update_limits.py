@@ -151,6 +151,25 @@ def test_a_kernel_that_does_not_fit_is_refused_before_the_drain(host, admin, sit
     assert_done(site.run(playbook, **given, **exclusion(failure)))
 
 
+def test_a_full_boot_with_a_spare_kernel_advises_only_its_removal(host, site):
+    spare = "6.8.0-50-generic"
+    files = [f"/boot/vmlinuz-{spare}", f"/lib/modules/{spare}/modules.order"]
+    for path in files:
+        host.put(path, "")
+    publish_updates(host)
+    limit_boot(host, free_mib=2)
+    request = {"request": "now", "update_system": True}
+
+    failure = site.run("reboot", **request).stats["failed"][NAME]
+    assert f"Remove the packages of kernel {spare}" in failure
+    assert "bcd_patch_exclude" not in failure
+
+    for path in files:
+        host.remove(path)
+    limit_boot(host, free_mib=72)
+    assert_done(site.run("reboot", **request))
+
+
 def test_a_kernel_may_use_the_blocks_that_are_reserved_for_root(host, site):
     publish_updates(host)
     limit_boot(host, free_mib=50, reserved_mib=25)

@@ -111,7 +111,7 @@ def require_finished_dnf(host: Host, observed: Packages) -> None:
     if doubled:
         old = " ".join(build for versions in doubled.values() for build in versions[:-1])
         raise StepFailed(
-            "An interrupted dnf has left packages installed twice, with their last scriptlets not run. Repair them "
-            f"with `rpm -e --nodeps {old} && dnf -y reinstall {' '.join(doubled)}`. If you keep several versions on "
-            "purpose, add their names to installonlypkgs in /etc/dnf/dnf.conf."
+            "An interrupted dnf has left packages installed twice, with their last scriptlets not run.",
+            fix=f"Repair them with `rpm -e --nodeps {old} && dnf -y reinstall {' '.join(doubled)}`. Add any that you "
+            "keep twice on purpose to installonlypkgs in /etc/dnf/dnf.conf first.",
         )

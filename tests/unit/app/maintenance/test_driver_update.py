@@ -29,7 +29,7 @@ def assert_update_is_refused(host, reason):
 def test_no_package_is_installed_over_a_runfile_driver(host):
     host.put("/usr/bin/nvidia-uninstall", "")
 
-    assert_update_is_refused(host, "nvidia-uninstall.*bcd_reboot_update_driver")
+    assert_update_is_refused(host, "nvidia-uninstall")
 
 
 def test_a_precompiled_kmod_is_not_replaced():
@@ -46,8 +46,15 @@ def test_an_update_does_not_make_a_waiting_change_of_branch():
 
     assert_update_is_refused(host, "Roll it out first")
 
+    assert converge_driver(host, {"branch": "580", "hold": True}).state == "converged"
+    update_driver(host, only_checks=False)
+
 
 def test_a_branch_that_has_left_the_repositories_is_not_reported_as_current(host):
-    host.repo.clear()
+    for name, versions in host.repo.items():
+        host.repo[name] = [version for version in versions if not version.startswith("580.")]
 
-    assert_update_is_refused(host, "no longer offer")
+    assert_update_is_refused(host, "no longer offer.*another branch with allowNewKernel: true")
+
+    assert converge_driver(host, {"branch": "550", "allowNewKernel": True}).state == "converged"
+    update_driver(host, only_checks=False)

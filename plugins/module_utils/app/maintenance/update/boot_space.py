@@ -44,12 +44,10 @@ def require_boot_space(
     room = f"would have {free // MIB} MiB free without the old kernels" if old else f"has {free // MIB} MiB free"
     others = (present - old - {next_kernel(host)}).intersection(host.names("/lib/modules"))
     spare = sorted((it for it in others if version_key(it) < version_key(running)), key=version_key)
-    example = f", for example by removing kernel {spare[0]}" if spare else ""
-    exclusion = advise_exclusion(new[-1], has_debs=observed.manager == "apt")
-    raise StepFailed(
-        f"/boot {room}, but kernel {' with '.join(new)} needs about {needed // MIB} MiB. Free space there{example}. "
-        f"To patch without the new kernel, {exclusion}."
-    )
+    fix = f"To patch without the new kernel, {advise_exclusion(new[-1], has_debs=observed.manager == 'apt')}."
+    if spare:
+        fix = f"Remove the packages of kernel {spare[0]}, which is not in use."
+    raise StepFailed(f"/boot {room}, but kernel {' with '.join(new)} needs about {needed // MIB} MiB.", fix=fix)
 
 
 def _size(host: Host, names: Iterable[str]) -> int:

@@ -18,7 +18,9 @@ from ....engine.plan import History, Plan, PlanBuilder
 from ....engine.reconcile import Goal, converge
 from ....engine.state_files import StateFiles
 from ....engine.unit_names import NVIDIA_DRIVER
-from ....errors import StepFailed
+from ....errors import StepFailed, join_texts
+from ....formats.command_output import on_one_line
+from ....formats.playbook_commands import variable_name
 from ....nvidia.driver import library_version
 from ....nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ....nvidia.next_boot.check import check_next_boot
@@ -45,9 +47,7 @@ from .system import probe_all
 
 Planner = Callable[[Settings, State, History], Plan]
 
-DRIVER_IS_OFF = "The kernel is locked with the driver's prebuilt module. Set bcd_reboot_update_driver=true."
-OR_WITHOUT = "Or patch without bcd_reboot_update_driver."
-IS_PRECOMPILED = f"bcd installs no precompiled kmod. To update it, {UPDATE_PRECOMPILED}."
+KERNEL_IS_LOCKED = "The kernel is locked with the driver's prebuilt module."
 
 
 class DriverUpdate(NamedTuple):
@@ -58,23 +58,28 @@ class DriverUpdate(NamedTuple):
     downloads: Sequence[tuple[str, ...]] = ()
     left_out: Sequence[LeftOut] = ()
     kernel_advice: str = NO_MODULE_YET
-    obstacle: str = ""  # why the driver cannot follow, for a scope that requires it
+    obstacle: StepFailed | None = None  # why the driver cannot follow, for a scope that requires it
     prebuilt_for: str = ""  # the kernel of the prebuilt module
 
 
 class NotUpdatable(StepFailed):
-    """The driver cannot follow its settings. `cause` is that of its omission."""
+    """The driver cannot follow its settings. `omission` is the cause under which it is left out."""
 
-    def __init__(self, cause: str, reason: str) -> None:
-        super().__init__(reason)
-        self.cause = cause
+    def __init__(self, omission: str, cause: str, *, fix: str = "") -> None:
+        super().__init__(cause, fix=fix)
+        self.omission = omission
 
 
-def _omitted(cause: str, reason: str) -> DriverUpdate:
+def _precompiled() -> NotUpdatable:
+    return NotUpdatable(UNIT_LOCK, "bcd installs no precompiled kmod.", fix=f"To update it, {UPDATE_PRECOMPILED}.")
+
+
+def _omitted(omission: str, obstacle: StepFailed) -> DriverUpdate:
+    message = f"The driver is not updated. {on_one_line(obstacle.message)}"
     return DriverUpdate(
-        left_out=[LeftOut(cause=cause, packages=[], message=f"The driver is not updated. {reason}")],
-        kernel_advice="The kernel is locked with the driver's prebuilt module.",
-        obstacle=reason,
+        left_out=[LeftOut(cause=omission, packages=[], message=message)],
+        kernel_advice=KERNEL_IS_LOCKED,
+        obstacle=obstacle,
     )
 
 
@@ -82,16 +87,17 @@ def forecast_driver(host: Host, records: StateFiles, scope: Scope, *, refreshes:
     """Return what `follow_branch` would do. Raises StepFailed if the scope requires a driver that cannot follow."""
     if NVIDIA_DRIVER not in records.applied():
         if scope.requires_driver and (version := library_version(host)):
-            raise StepFailed(f"bcd does not manage driver {version}. To update it, first {ADD_DRIVER}. {OR_WITHOUT}")
+            raise StepFailed(f"bcd does not manage driver {version}.", fix=f"To update it, first {ADD_DRIVER}.")
         return DriverUpdate(kernel_advice=f"The kernel is locked with the driver. To update both, {ADD_DRIVER}.")
     if not scope.follows_driver:
-        return DriverUpdate(kernel_advice=DRIVER_IS_OFF)
+        variable = variable_name(scope.playbook, "update_driver")
+        return DriverUpdate(kernel_advice=f"{KERNEL_IS_LOCKED} Set {variable}: true.")
     try:
         results = _converge(host if refreshes else RefreshedHost(host), records.in_memory(), scope, _plan_forecast)
     except StepFailed as error:
         if scope.requires_driver:
             raise
-        return _omitted(CONFLICT, error.message)
+        return _omitted(CONFLICT, error)
     update: DriverUpdate = results["forecast"]
     if scope.requires_driver:
         _require_driver(host, update)
@@ -101,14 +107,14 @@ def forecast_driver(host: Host, records: StateFiles, scope: Scope, *, refreshes:
 def _require_driver(host: Host, update: DriverUpdate) -> None:
     """Also refuse a prebuilt module if a newer kernel would still boot next without one."""
     if update.obstacle:
-        raise StepFailed(f"{update.obstacle} {OR_WITHOUT}")
+        raise update.obstacle
     if not update.prebuilt_for:
         return
     boot = check_next_boot(host)
     if "ModuleMissing" in boot.problems and version_key(boot.release or "") > version_key(update.prebuilt_for):
         raise StepFailed(
-            f"No driver that the settings allow has a prebuilt module for kernel {boot.release}, which boots next. "
-            "Roll out a newer version or branch, or run this again once the repositories have that module."
+            f"No driver that the settings allow has a prebuilt module for kernel {boot.release}, which boots next.",
+            fix="Roll out a newer version or branch.",
         )
 
 
@@ -135,7 +141,7 @@ def _converge(host: Host, records: StateFiles, scope: Scope, plan: Planner) -> M
     if outcome.failure:
         raise fetch_error(outcome.failure.message)
     if not outcome.extra_results:  # the probe waits
-        raise StepFailed(" ".join(wait.message for wait in outcome.pending))
+        raise StepFailed(join_texts(*(wait.message for wait in outcome.pending)))
     return outcome.extra_results
 
 
@@ -177,14 +183,14 @@ def _forecast(settings: Settings, observed: State, history: History) -> DriverUp
     packages = observed.installation.packages
     driver = [name for name in packages.installed if is_driver_version(packages.version(name))]
     if any(map(PRECOMPILED.fullmatch, driver)) and not any(packages.installed[name].held for name in driver):
-        return DriverUpdate(obstacle=IS_PRECOMPILED)  # the system's update moves it
+        return DriverUpdate(obstacle=_precompiled())  # the system's update moves it
     try:
         plan = _plan(settings, observed._replace(kernel_lock=None), history)
     except NotUpdatable as error:
-        return _omitted(error.cause, error.message)
+        return _omitted(error.omission, error)
     if failures := [step.text for step in plan.steps if step.kind == "fail"]:
         is_locked = foreign_locks(packages, history, dict.fromkeys(driver, ""))
-        return _omitted(SITE if is_locked else CONFLICT, failures[0])
+        return _omitted(SITE if is_locked else CONFLICT, StepFailed(failures[0]))
     return DriverUpdate(
         is_possible=True,
         transaction=reduce(combined, (step.transaction for step in plan.steps if step.transaction), Transaction()),
@@ -218,7 +224,8 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
         raise NotUpdatable(
             UNIT_LOCK,
             f"The repositories no longer offer the host's driver of branch {settings.branch} with a module or the "
-            "headers for its kernel. Roll out another branch with allowNewKernel: true.",
+            "headers for its kernel.",
+            fix="Roll out another branch with allowNewKernel: true.",
         )
     if observed.kernels and not builder.plan().steps:
         plan_headers(builder, observed.kernels, history)
@@ -229,7 +236,9 @@ def _require_updatable(target: Target, installation: Installation) -> None:
     if installation.foreign:
         raise NotUpdatable(SITE, installation.foreign)
     if any(map(PRECOMPILED.fullmatch, installation.packages.installed)):
-        raise NotUpdatable(UNIT_LOCK, IS_PRECOMPILED)
+        raise _precompiled()
     flavour = installation.on_disk.flavour if installation.on_disk else target.flavour
     if installation.library and not target.accepts(installation.library, flavour):
-        raise NotUpdatable(UNIT_LOCK, f"The change to driver {target.description} still waits. Roll it out first.")
+        raise NotUpdatable(
+            UNIT_LOCK, f"The change to driver {target.description} still waits.", fix="Roll it out first."
+        )

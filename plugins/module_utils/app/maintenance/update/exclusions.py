@@ -89,7 +89,7 @@ def resolve_without(
     upgrade = excluding(host, observed, resolver.upgrade, patterns, folder, majors)
     upgrade, resolution = resolver_for(host, observed, upgrade).resolve_keeping(spared)
     if lost := sorted(spared.intersection(resolution.transaction.outgoing)):
-        raise StepFailed(f"The update would replace {', '.join(lost)}. Add the replacement to bcd_patch_exclude too.")
+        raise StepFailed(f"The update would replace {', '.join(lost)}, which bcd_patch_exclude keeps back.")
     return upgrade, resolution
 
 

@@ -1,14 +1,16 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Refuse a system update that would do harm or cannot work. Each refusal names a way on."""
+"""Refuse a system update that would do harm or cannot work."""
 
 from __future__ import annotations
 
 import re
 
 from ....engine.host import Host
-from ....errors import StepFailed, sentence
+from ....errors import StepFailed
+from ....formats.command_output import last_lines, shorten_lists, with_output
+from ....formats.playbook_commands import variable_name
 from ....nvidia.kernel_lock import DKMS
 from ....nvidia.package_lineage import SIGNED_MODULES
 from ....system.distribution import distribution
@@ -26,37 +28,36 @@ PROTECTED = (
     re.compile(r"nvidia-container-toolkit"),
     *SERVICES.values(),
 )
-USE_OWN_TASKS = "Turn bcd_reboot_update_system off for this host, and update it in bcd_reboot_patch_tasks."
-OR_OWN_TASKS = "Or turn bcd_reboot_update_system off, and update the host in bcd_reboot_patch_tasks."
 
 
-def require_package_manager(host: Host) -> None:
+def require_package_manager(host: Host, playbook: str) -> None:
     """Raise StepFailed unless bcd can update this kind of host."""
     system = distribution(host)
+    fix = (
+        f"Set {variable_name(playbook, 'update_system')}: false for this host, and name a task file that updates it "
+        f"in {variable_name(playbook, 'patch_tasks')}."
+    )
     if system.image:
-        raise StepFailed(f"The host is updated with {system.image}, and bcd creates no deployments. {USE_OWN_TASKS}")
+        raise StepFailed(f"The host is updated with {system.image}, and bcd creates no deployments.", fix=fix)
     if not system.is_known:
-        raise StepFailed(f"bcd does not support the package manager of {system.words}. {USE_OWN_TASKS}")
+        raise StepFailed(f"bcd does not support the package manager of {system.words}.", fix=fix)
 
 
 def require_safe_update(host: Host, observed: Packages, resolution: Resolution) -> None:
     """Raise StepFailed if the update cannot be resolved, follows a pin downwards or removes a wanted package."""
     transaction = resolution.transaction
     if transaction.problem:
-        raise StepFailed(
-            f"{observed.manager} cannot resolve the update: {sentence(transaction.problem)} Fix or lock those "
-            f"packages. {OR_OWN_TASKS}"
-        )
+        raise StepFailed(with_output(f"{observed.manager} cannot resolve the update", last_lines(transaction.problem)))
     if names := sorted(resolution.pinned_down):
         builds = " ".join(name_equals_version(build) for build in transaction.incoming_builds if build.name in names)
         raise StepFailed(
-            f"A pin in apt's preferences would downgrade {', '.join(names)}. Follow it with `apt-get install "
-            f"{builds}`, or keep the installed version with `{lock_command(observed, names)}`."
+            f"A pin in apt's preferences would downgrade {shorten_lists(', '.join(names))}.",
+            fix=f"To follow the pin, run `apt-get install {builds}`.",
         )
     if lost := sorted({*_lost_protected(observed, transaction), *_lost_others(host, observed, transaction)}):
         raise StepFailed(
-            f"The update would remove {', '.join(lost)}. Fix the package sources, or keep that part of the update "
-            f"back with `{lock_command(observed, lost)}`. If a package is not needed, remove it first."
+            f"The update would remove {shorten_lists(', '.join(lost))}.",
+            fix=f"To keep that part of the update back, run `{lock_command(observed, lost)}`.",
         )
 
 

@@ -51,7 +51,7 @@ class _Forecast(NamedTuple):
 def read_updates(host: Host, records: StateFiles, scope: Scope, *, refreshes: bool, is_preview: bool) -> Updates:
     """Return what `install_updates` would do. Outside a preview, a refresh also downloads that. Raises StepFailed."""
     if scope.updates_system:
-        require_package_manager(host)
+        require_package_manager(host, scope.playbook)
     observed = system.probe_all(host)
     prepares = refreshes and not is_preview
     with private_folder(host) as folder, ExitStack() as stack:
@@ -80,7 +80,7 @@ def read_updates(host: Host, records: StateFiles, scope: Scope, *, refreshes: bo
 def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, Any]:
     """Return `changed`, a sentence on the `update`, and the `updates`. Raises StepFailed."""
     if scope.updates_system:
-        require_package_manager(host)
+        require_package_manager(host, scope.playbook)
     before = system.take_snapshot(host)
     manager = before.packages.manager
     with private_folder(host) as folder:
@@ -110,7 +110,7 @@ def _install(host: Host, records: StateFiles, scope: Scope, forecast: _Forecast)
         return system.upgrade_system(host, forecast.upgrade) if scope.updates_system else []
     except StepFailed as error:
         if advice := advise_after_failed_build(host):
-            raise StepFailed(f"{error.message} {advice}") from None
+            raise StepFailed(error.cause, fix=advice) from None
         raise
 
 

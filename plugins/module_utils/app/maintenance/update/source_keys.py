@@ -10,13 +10,14 @@ from contextlib import contextmanager
 
 from ....engine.host import Host
 from ....engine.state_files import StateFiles
-from ....errors import StepFailed, sentence
+from ....errors import StepFailed, join_texts
 from ....nvidia.repositories import driver_repository, toolkit_repository
 from ....system.distribution import Distribution, distribution
 from ....system.packages.keys import Keys, installed_keys, probe_renewal
 from ....system.packages.probe import detect_manager
 from ....system.packages.repository import Repository, check_repository
 from ....system.packages.source_files import ManagedSource, is_key_in_use
+from ....system.packages.sources import SIGNATURE
 from ....system.packages.upgrade import upgrade_for
 from ....units.container_toolkit.plan import SOURCE as TOOLKIT_SOURCE
 from ....units.k8s_join.packages.repository import source_minor, vendor_repository
@@ -34,7 +35,8 @@ def renewed_keys(host: Host) -> Iterator[list[str]]:
     except StepFailed as error:
         if not problems:
             raise
-        raise StepFailed(" ".join((sentence(error.message), *problems)), error.retryable) from None
+        own_fix = "" if SIGNATURE.search(error.cause) else error.fix
+        raise StepFailed(error.cause, error.retryable, fix=join_texts(own_fix, *problems)) from None
 
 
 def _renew_all(host: Host, distro: Distribution) -> list[str]:

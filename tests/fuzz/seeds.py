@@ -112,3 +112,10 @@ def grpc_response():
     headers = b"\x88\x00\x0ccontent-type\x10application/grpc"
     trailers = b"\x00\x0bgrpc-status\x010"
     return frame(4, 0, 0, b"") + frame(1, 4, 1, headers) + frame(0, 0, 1, b"\0\0\0\0\2ok") + frame(1, 5, 1, trailers)
+
+
+PACKAGE_SOURCES = [
+    "deb [trusted=yes] http://a/$(ARCH) /\nE: Failed to fetch http://a/amd64/Packages  404\n",
+    "Types: deb\nURIs: http://a/b\nSuites: noble\n\nE: The repository 'http://a/b noble Release' is not signed.\n",
+    "[a]\nbaseurl=http://a/b\nError: Failed to download metadata for repo 'a'\n",
+]

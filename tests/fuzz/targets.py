@@ -28,6 +28,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.formats import (
     cmdline,
     cpulist,
     openpgp,
+    package_sources,
     strict_json,
     toml,
 )
@@ -91,6 +92,13 @@ def leaves(value):
 def same(one, other):
     """Compare values so that 1, 1.0 and true differ, and NaN equals itself."""
     return json.dumps(one, sort_keys=True, default=repr) == json.dumps(other, sort_keys=True, default=repr)
+
+
+@target(seeds.PACKAGE_SOURCES)
+def package_source_files(text):
+    files = dict.fromkeys(("a.list", "b.sources", "c.repo"), text)
+    for program in ("apt-get", "dnf", "zypper"):
+        assert set(package_sources.failing_files(program, text, files)) <= files.keys()
 
 
 @target(seeds.TOML, Refused)

@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Sequence
 
 from ..errors import sentence
+from .text import join_first
 
 MAX_QUOTED = 600  # characters of one stream or log
 INDENT = "    "
@@ -17,7 +18,7 @@ PACKAGE_ERROR = re.compile(r"dpkg: error processing |error: ", re.IGNORECASE)  #
 BUILD_LOG = re.compile(r"[Cc]onsult (/var/lib/dkms/(?:\w[\w.+~-]*/)+make\.log) for more information")
 # "dkms", "nvidia-open 580.95.05-1" or "kubelet at 1.34.1-1.1"
 LIST_ITEM = r"\w[\w.+:-]*(?: (?:at )?\d[\w.+:~^-]*)?"
-LONG_LIST = rf"(?<!\S)({LIST_ITEM})((?:, {LIST_ITEM}){{3,}}(?:,| and) {LIST_ITEM})"
+LONG_LIST = rf"(?<!\S){LIST_ITEM}(?:, {LIST_ITEM}){{3,}}(?:,| and) {LIST_ITEM}"
 
 
 def failure_lines(out: str, err: str, read: Callable[[str], str]) -> list[str]:
@@ -58,12 +59,7 @@ def on_one_line(message: str) -> str:
 
 def shorten_lists(text: str) -> str:
     """Reduce each list of five or more packages to its first, so that an error's cause is not lost behind it."""
-
-    def shorten(found: re.Match[str]) -> str:
-        others = len(re.findall(", | and ", found[2]))
-        return f"{found[1]} and {others} more"
-
-    return re.sub(LONG_LIST, shorten, text)
+    return re.sub(LONG_LIST, lambda found: join_first(re.split(", | and ", found[0]), 1), text)
 
 
 def last_lines(output: str) -> list[str]:

@@ -10,7 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.package_sources import failing_files
 
 APT_FILES = {
-    "a.list": "deb [signed-by=/a.asc] https://me:word@ppa.example/a/ubuntu/ noble main\n",
+    "a.list": "deb [signed-by=/a.asc] https://me@ppa.example/a/ubuntu/ noble main\n",
     "old.list": "# deb https://ppa.example/b/ubuntu noble main\ndeb-src https://ppa.example/a/ubuntu jammy main\n",
     "b.sources": "Types: deb\nURIs: https://ppa.example/b/ubuntu\nSuites: noble\n noble-updates\nComponents: main\n",
     "off.sources": "Types: deb\nURIs: https://ppa.example/b/ubuntu\nSuites: noble\nEnabled: no\n",

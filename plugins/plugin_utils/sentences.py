@@ -18,11 +18,6 @@ def _with_full_stop(text: str) -> str:
     return text if not text or ends_in_output or text.endswith((".", "?", "!")) else f"{text}."
 
 
-def one_line(text: str) -> str:
-    """Return a text of several lines as a program gets it."""
-    return " ".join(line.strip() for line in text.splitlines())
-
-
 def join_lines(*texts: str) -> str:
     """Join the distinct texts that are not empty, each on a line of its own."""
     return "\n".join(dict.fromkeys(filter(None, texts)))

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -48,6 +49,7 @@ def test_it_takes_unmanaged_gpuless_and_owned_hosts_unless_their_patch_is_recent
     print(played.out, played.err)
     assert played.rc == 0
     assert "Patched and verified (3)" in played.out
+    assert not re.search(r"gpuless-01: .*GPU", played.out)
     assert NEW in unmanaged.read(LOADED)
     assert reboots(gpuless) == 1
     assert reboots(recent) == 0

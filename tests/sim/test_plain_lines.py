@@ -46,15 +46,15 @@ def hosts(tmp_path):
     return hosts
 
 
-@pytest.mark.matrix
-def test_people_get_plain_lines_and_each_error_once(hosts, stock):
+def test_people_get_the_cause_in_the_fatal_line_and_the_output_in_the_summary(hosts, stock):
     played = hosts.play("reboot", *PATCH, variables=stock)
     assert played.rc == 2, played.out + played.err
     assert re.findall(r"(?m)^(\S+) +: .* failed=1", played.out) == ["build-01", "secret-01"]
     assert "\n  wave 1: build-01\n" in played.out
-    assert "\nFailed (1): build-01: Your patch tasks failed: Upgrade: exit status 100: " in played.out
-    assert (played.out + played.err).count("Your patch tasks failed") == 2  # once for each host
+    assert '"msg": "build-01: Your patch tasks failed: Upgrade: exit status 100."}' in played.out
     summary = played.out.rpartition("TASK [Report the results]")[2]
+    assert "\nFailed (1): build-01\n    Your patch tasks failed: Upgrade: exit status 100.\n        " in summary
+    assert LOG not in played.out.removesuffix(summary) + played.err
     assert LOG in summary
     assert "{ { 6 * 7 }} ?[2J" in " ".join(summary.split())
     assert len(summary) < 2000
@@ -88,11 +88,11 @@ def test_the_json_callback_of_ansible_posix_has_the_preview_and_the_summary(host
     assert any(LOG in line for line in results["Report the results"]["msg"])
 
 
-def test_a_refused_run_states_its_problem_once(tmp_path, stock):
+def test_a_refused_run_has_its_problem_in_the_fatal_line(tmp_path, stock):
     played = build(tmp_path, {"one": SYSCTL}).play("reboot", "-e", "bcd_reboot_drain=perhaps", variables=stock)
     assert played.rc == 2
     assert "\nNo host was changed.\n" in played.out
-    assert (played.out + played.err).count("perhaps") == 1
+    assert re.search(r"(?m)^fatal: .*Invalid bcd_reboot_drain 'perhaps'", played.out)
 
 
 @pytest.mark.matrix
@@ -108,6 +108,28 @@ def test_the_log_of_ansible_runner_has_plain_lines_and_its_events_have_the_messa
     [preview] = [result["res"]["msg"] for result in results if result["task"] == "Show the waves"]
     assert "  wave 1: build-01" in preview
     assert job.artifacts()["bcd_reboot"]["waves"]
+
+
+@pytest.mark.newest_core
+def test_under_ansible_runner_the_failed_hosts_event_has_the_cause_and_no_advice_has_a_flag(hosts):
+    (hosts.scratch / "project").mkdir()
+    (hosts.scratch / "project/reboot.yml").write_text("- import_playbook: bettercompute.bcd.reboot", encoding="utf-8")
+    variables = {"bcd_reboot_request": "december", "bcd_reboot_patch_tasks": str(hosts.scratch / "patch.yml")}
+    awx = Awx(hosts.scratch, {}, {})
+
+    job = awx.run("reboot", f"-i {hosts.inventory} --limit build-01", **variables)
+
+    [failure] = [event["event_data"] for event in job.events if event["event"] == "runner_on_failed"][-1:]
+    assert failure["host"] == "build-01"
+    assert failure["res"]["msg"].startswith("build-01: Your patch tasks failed: Upgrade: exit status 100: ")
+    assert LOG in failure["res"]["msg"]
+
+    job = awx.run("reboot", f"-i {hosts.inventory} --limit build-01", bcd_reboot_request="january")
+
+    advice = job.artifacts()["bcd_reboot"]["failed"]["build-01"]
+    assert "bcd_reboot_request=december" in advice
+    assert " -e " not in advice
+    assert "in its survey, or else in the inventory" in " ".join(job.printed().split())
 
 
 @pytest.mark.matrix

@@ -35,11 +35,6 @@ def failure_lines(out: str, err: str, read: Callable[[str], str]) -> list[str]:
     return lines
 
 
-def describe_failure(out: str, err: str, read: Callable[[str], str]) -> str:
-    """Return the `failure_lines` on one line."""
-    return " ".join(failure_lines(out, err, read)) or "no output"
-
-
 def describe_success(out: str, err: str) -> str:
     """Return the end of both streams on one line. Either may say why a command with status 0 did nothing."""
     return " ".join((*last_lines(out), *last_lines(err)))

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.command_output import (
-    describe_failure,
+    failure_lines,
     on_one_line,
     shorten_lists,
     with_output,
@@ -20,6 +20,10 @@ COMPILER = "nvidia/nv-pci.c:237:9: error: too few arguments to function 'pci_res
 MAKE = "make: *** [Makefile:140: modules] Error 2"
 
 
+def quoted(out, err, read):
+    return " ".join(failure_lines(out, err, read))
+
+
 @pytest.mark.parametrize(
     ("log", "cause"),
     [
@@ -28,18 +32,18 @@ MAKE = "make: *** [Makefile:140: modules] Error 2"
     ],
 )
 def test_apt_is_quoted_with_dkms_and_the_first_error_of_the_build(log: str, cause: str) -> None:
-    message = describe_failure(APT, VERDICT, {LOG: log}.__getitem__)
+    message = quoted(APT, VERDICT, {LOG: log}.__getitem__)
     assert message.startswith("Error! Bad return status for module build on kernel: 6.12.117")
     assert message.endswith(f"error exit status 10 {VERDICT} (from {LOG}: {cause})")
 
 
 def test_a_log_without_an_error_is_only_named() -> None:
-    assert describe_failure("", DKMS, lambda _path: "").endswith(f"(see {LOG})")
+    assert quoted("", DKMS, lambda _path: "").endswith(f"(see {LOG})")
 
 
 def test_no_file_outside_of_dkms_is_read() -> None:
     outside = "Consult /var/lib/dkms/../../../root/make.log for more information."
-    assert describe_failure("", outside, {}.__getitem__) == outside
+    assert quoted("", outside, {}.__getitem__) == outside
 
 
 def test_quoted_lines_fit_into_another_sentence() -> None:
@@ -61,4 +65,4 @@ def test_only_a_long_list_is_shortened(text: str, short: str) -> None:
 
 
 def test_ordinary_output_is_not_quoted_beside_an_error() -> None:
-    assert describe_failure("Reading package lists...\n", "E: no space\n", {}.__getitem__) == "E: no space"
+    assert quoted("Reading package lists...\n", "E: no space\n", {}.__getitem__) == "E: no space"

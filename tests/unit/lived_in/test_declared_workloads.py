@@ -15,8 +15,7 @@ import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import paused
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.plain_lines import format_lines
-from tests.shown_output import assert_shown
+from tests.shown_output import assert_shown, excerpt
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.container_host import DAEMON
 from tests.unit.lived_in.docker_server import DockerServer
@@ -125,7 +124,7 @@ def test_the_printed_lines_let_the_host_finish(host, site, job):
 def test_the_manuals_skipped_server(host, site):
     host.run_container("comfyui", "python3", "", "1")
     run_python(host, "main.py")
-    assert_shown("undeclared-server", format_lines([line(driver_change(site)(**SWITCH), "Skipped")]))
+    assert_shown("undeclared-server", excerpt(driver_change(site)(**SWITCH).last_screen, "^Skipped", "^Next"))
 
 
 def test_a_service_is_added_to_the_list_that_is_in_effect(host, site):

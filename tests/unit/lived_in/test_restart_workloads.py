@@ -11,7 +11,6 @@ from itertools import product
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.plain_lines import format_lines
 from tests.manual import units_of
 from tests.shown_output import assert_shown, excerpt
 from tests.unit.fakes import sick_host
@@ -68,7 +67,7 @@ def test_a_job_finishes_in_one_run_and_all_containers_run(host, site, database, 
 @pytest.mark.usefixtures("database")
 def test_the_manuals_preview(site):
     preview = site.run("rollout", section=units_of("gpus.yml"), check=True, **SWITCH)
-    assert_shown("restart-workloads", format_lines(excerpt(preview.printed, "^Drain", until="^pool").splitlines()))
+    assert_shown("restart-workloads", excerpt(preview.last_screen, "^Drain", until="^Next"))
 
 
 def test_the_skipped_run_names_the_switch(site):

@@ -9,8 +9,9 @@ from collections.abc import Mapping, Sequence
 from enum import Enum
 from typing import NamedTuple
 
+from ....module_utils.formats.command_output import on_one_line
 from ....module_utils.system.maintenance.state import NextRun
-from ...sentences import join_lines, one_line, sentences
+from ...sentences import join_lines, sentences
 
 # The codes that some decision reads. docs/reference/maintenance.md lists all.
 BUDGET_USED_UP = "BudgetUsedUp"
@@ -76,7 +77,7 @@ class Reason(NamedTuple):
 
     @property
     def message(self) -> str:
-        return one_line(sentences(self.cause, self.fix))
+        return on_one_line(sentences(self.cause, self.fix))
 
 
 class Blocker(NamedTuple):
@@ -100,12 +101,12 @@ class Blocker(NamedTuple):
     @property
     def message(self) -> str:
         """The parts as one line, for programs and state files."""
-        return one_line(self.text)
+        return on_one_line(self.text)
 
     @property
     def headline(self) -> str:
         """The cause without a tool's output."""
-        return sentences(self.cause.partition("\n")[0].removesuffix(":"))
+        return sentences(self.cause.partition("\n")[0])
 
     def with_effect(self, effect: Effect) -> Blocker:
         return self._replace(effect=effect)

@@ -8,14 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from ....module_utils.formats.command_output import INDENT, on_one_line
 from ....module_utils.formats.text import join_first
-from ...sentences import one_line
 from ...terminal.layout import COLUMNS
 from ..model.names import MAX_HOSTS, first_names
 
 Line = tuple[str, str]  # the label, which may be empty, and the text
 
-INDENT = "    "
 UP_TO_DATE = "Up to date"
 PACKAGES = "Packages"
 LEFT_OUT = "Left out on purpose"
@@ -48,7 +47,7 @@ class Paragraph(NamedTuple):
 
     @property
     def line(self) -> str:
-        return f"{self.head}: {one_line(self.text)}" if self.text else self.head
+        return f"{self.head}: {on_one_line(self.text)}" if self.text else self.head
 
     @property
     def block(self) -> list[str]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ....module_utils.formats.command_output import describe_failure
+from ....module_utils.formats.command_output import failure_lines, with_output
 from ....module_utils.formats.redaction import redact, shorten_urls
 from ...templates import defuse_templates
 
@@ -16,7 +16,7 @@ NO_CAUSE = "non-zero return code"  # in the message of command, shell, raw and s
 
 
 def describe_failed_task(result: Mapping[str, Any]) -> str:
-    """Return a short line from the message and the output of a task, or of the first failed item of its loop."""
+    """Return the end of the message and the output of a task, or of the first failed item of its loop."""
     items = result.get("results")
     if isinstance(items, list):  # dnf has texts under this key
         result = next((item for item in items if isinstance(item, Mapping) and item.get("failed")), result)
@@ -26,12 +26,14 @@ def describe_failed_task(result: Mapping[str, Any]) -> str:
     status = ""
     if NO_CAUSE in message and result.get("rc"):
         message = ""
-        status = f"exit status {result['rc']}: "
+        status = f"exit status {result['rc']}"
     if not (status or message or out or err):
         return "A task failed."
     if err.strip() in message:  # as in that of apt
         err = ""
-    return str(defuse_templates(status + describe_failure(out, f"{err}\n{message}", read=lambda _log: "")))
+    lines = failure_lines(out, f"{err}\n{message}", read=lambda _log: "")
+    text = with_output(status or "it failed", lines) if status or len(lines) != 1 else lines[0]
+    return str(defuse_templates(text))
 
 
 def _text(result: Mapping[str, Any], key: str) -> str:

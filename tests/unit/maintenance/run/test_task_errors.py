@@ -23,11 +23,12 @@ COMMAND = {"msg": "non-zero return code", "rc": 100, "stdout": "Unpacking ...\n"
         {"msg": "One or more items failed", "results": [{"rc": 0}, {**COMMAND, "failed": True}]},
     ],
 )
-def test_a_failed_build_names_its_log_in_a_short_line(result):
+def test_a_failed_build_names_its_log_in_a_short_text(result):
     text = task_error(result)
     assert LOG in text
     assert text.count(DPKG) == 1
     assert len(text) < 1000
+    assert "\n    " in text
 
 
 @pytest.mark.parametrize(
@@ -36,7 +37,7 @@ def test_a_failed_build_names_its_log_in_a_short_line(result):
         ({}, "A task failed."),
         ({"msg": "The balancer refused"}, "The balancer refused"),
         ({"msg": "No package", "results": ["Installed: a"]}, "No package"),
-        ({"msg": "non-zero return code", "rc": 1}, "exit status 1: no output"),
+        ({"msg": "non-zero return code", "rc": 1}, "exit status 1: no output."),
         ({"msg": "", "rc": 0, "stdout": "2 held back"}, "2 held back"),
         ({"stderr": "{{ 6 * 7 }}"}, "{ { 6 * 7 }}"),
         ({"results": [{"failed": True, "msg": "hunter2", "_ansible_no_log": True}]}, "A task with no_log failed."),

@@ -47,7 +47,8 @@ def require_safe_update(host: Host, observed: Packages, resolution: Resolution) 
     """Raise StepFailed if the update cannot be resolved, follows a pin downwards or removes a wanted package."""
     transaction = resolution.transaction
     if transaction.problem:
-        raise StepFailed(with_output(f"{observed.manager} cannot resolve the update", last_lines(transaction.problem)))
+        cause = with_output(f"{observed.manager} cannot resolve the update", last_lines(transaction.problem))
+        raise StepFailed(cause, fix="Fix or lock those packages.")
     if names := sorted(resolution.pinned_down):
         builds = " ".join(name_equals_version(build) for build in transaction.incoming_builds if build.name in names)
         raise StepFailed(

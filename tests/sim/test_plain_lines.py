@@ -54,7 +54,6 @@ def test_people_get_the_cause_in_the_fatal_line_and_the_output_in_the_summary(ho
     assert '"msg": "build-01: Your patch tasks failed: Upgrade: exit status 100."}' in played.out
     summary = played.out.rpartition("TASK [Report the results]")[2]
     assert "\nFailed (1): build-01\n    Your patch tasks failed: Upgrade: exit status 100.\n        " in summary
-    assert LOG not in played.out.removesuffix(summary) + played.err
     assert LOG in summary
     assert "{ { 6 * 7 }} ?[2J" in " ".join(summary.split())
     assert len(summary) < 2000

@@ -25,7 +25,7 @@ def test_the_overdue_tile_leads_to_the_host_and_its_dates(open_page: OpenPage) -
 def test_pools_and_hosts_are_shown_without_scripts(open_page: OpenPage, width: int) -> None:
     page = open_page(render_page(document_of(20, "status")), width=width, scripts=False)
     pool = page.locator(".patches .said tr", has_text="train-fra").inner_text()
-    assert "2 of 4 hosts have had a complete patch since 2026-11-01" in pool
+    assert "2 of 4 hosts are patched as of 2026-11-01" in pool
     assert "Slurm job 7009" in pool
     page.locator(".patches > details > summary").click()
     cells = page.locator(".patches tr.overdue td").all_inner_texts()

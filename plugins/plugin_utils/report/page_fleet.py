@@ -71,7 +71,7 @@ def render_patching(document: Mapping[str, Any], anchors: Mapping[str, str]) -> 
     """Render the patch state of each pool and its hosts, or nothing if the fleet has none."""
     pools = []
     for pool in document.get("patching", ()):
-        shown = {**pool, "patched": count_patched(pool), "progress": describe_progress(pool)}
+        shown = {**pool, "patched": count_patched(pool), "progress": describe_progress(document, pool)}
         pools.append((shown, host_groups(document, pool), host_rows(document, pool)))
     if not pools:
         return Markup()

@@ -151,5 +151,5 @@ def _pool_wait(codes: Mapping[str, str]) -> tuple[str, str]:
     if refused := [name for name, code in codes.items() if code == CANARY_FAILED]:
         return POOL_STOPPED, f"The same failed canary as for {abbreviate(refused)}."
     if out := [name for name, code in codes.items() if code in (UNREACHABLE, TAKEN_OUT, KEPT_DRAIN)]:
-        return TURN, f"The disruption budget must have room beside {abbreviate(out)}."
+        return TURN, f"It may have to wait for these hosts to return to service: {abbreviate(out)}."
     return TURN, ""

@@ -22,6 +22,7 @@ from .messages import mask_host_name, unmask_host_name
 from .patching import EARLIER_CUTOFF, LOST, POOL_STOPPED, TURN, UNKNOWN, UNREACHABLE
 
 HOST_COLUMNS = ("host", "last patch", "last request", "kernel", "driver", "next patch")
+NEWER_UPDATES = "To see newer updates, run the patch playbook with --check."
 # Any other code is shown as the reboot playbook prints it.
 TITLES = {
     CANARY_FAILED: "stopped by a failed canary",
@@ -100,19 +101,19 @@ def patching_lines(document: Mapping[str, Any]) -> list[str]:
     """Return the terminal's lines on each pool's patch state."""
     lines = []
     for pool in document.get("patching", ()):
-        lines += wrapped("", _headline(pool))
+        lines += wrapped("", _headline(document, pool))
         lines += table([HOST_COLUMNS, *host_rows(document, pool)])
         for group in host_groups(document, pool):
             lines += wrapped("  ", f"{group.title} ({group.size}):")
             for message, names in group.lines:
                 lines += wrapped("    ", f"{abbreviate(names)}: {message}" if message else abbreviate(names))
-    return lines
+    return [*lines, NEWER_UPDATES] if lines else []
 
 
-def _headline(pool: Mapping[str, Any]) -> str:
+def _headline(document: Mapping[str, Any], pool: Mapping[str, Any]) -> str:
     name = f"pool {pool['pool']}" if pool["pool"] else "the default pool"
     overdue = f", {len(pool['overdue'])} overdue" if pool["overdue"] else ""
-    return f"Patches in {name}: {describe_progress(pool)}{overdue}"
+    return f"Patches in {name}: {describe_progress(document, pool)}{overdue}"
 
 
 def count_patched(pool: Mapping[str, Any]) -> int:
@@ -120,11 +121,18 @@ def count_patched(pool: Mapping[str, Any]) -> int:
     return int(pool.get("patched", pool["finished"]))
 
 
-def describe_progress(pool: Mapping[str, Any]) -> str:
+def describe_progress(document: Mapping[str, Any], pool: Mapping[str, Any]) -> str:
     """Say how far the newest request of an entry of `patching` has come."""
     if not pool["request"]:
-        since = f" since {format_date(pool['cutoff'])}" if pool.get("cutoff") else ""
-        return f"{count_patched(pool):,} of {pool['hosts']:,} hosts have had a complete patch{since}"
+        date = format_date(pool.get("cutoff") or _oldest_patch(document, pool))
+        as_of = f" as of {date}" if date else ""
+        return f"{count_patched(pool):,} of {pool['hosts']:,} hosts are patched{as_of}"
     if 0 < pool.get("only_rebooted", 0) == pool["finished"]:
         return f"{pool['request']} installed no updates, and rebooted {pool['finished']:,} of {pool['hosts']:,} hosts"
     return f"{count_patched(pool):,} of {pool['hosts']:,} hosts have {pool['request']}"
+
+
+def _oldest_patch(document: Mapping[str, Any], pool: Mapping[str, Any]) -> int:
+    """Return the time as of which all the pool's patched hosts had every update, or 0."""
+    patches = [host["patch"] for host in document["hosts"].values() if host["pool"] == pool["pool"] and host["patch"]]
+    return min((patch["patched_at"] for patch in patches if patch["patched_at"]), default=0)

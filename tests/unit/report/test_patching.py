@@ -151,10 +151,7 @@ def test_a_host_with_the_newest_request_becomes_overdue_by_the_sites_limit(days,
 
 
 def test_a_pool_that_is_patched_without_requests_can_be_overdue():
-    assert (
-        patching_lines(report(host(watch(""))))[0]
-        == "Patches in pool train: 0 of 1 hosts have had a complete patch, 1 overdue"
-    )
+    assert patching_lines(report(host(watch(""))))[0] == "Patches in pool train: 0 of 1 hosts are patched, 1 overdue"
 
 
 def test_a_hosts_text_and_dates_cannot_break_the_output():
@@ -212,7 +209,7 @@ def test_the_page_lists_the_packages_of_equal_hosts_once():
 def test_a_request_stays_visible_after_another_patch_has_ended_its_drain():
     patched = record(patched_at=at("2026-11-24"), unfinished="firmware")
     lines = patching_lines(report(host(patched, watch("", cutoff=at("2026-11-01")))))
-    assert lines[-2:] == ["  unfinished request (1):", "    gpu-01: firmware"]
+    assert lines[-3:-1] == ["  unfinished request (1):", "    gpu-01: firmware"]
 
 
 def test_a_damaged_list_of_changes_costs_only_that_list():

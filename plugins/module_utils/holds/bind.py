@@ -233,7 +233,7 @@ class Binder:
         if work := self._outage(wanted).work:
             event = (
                 f"the host's {work} has finished. The status playbook shows what is left. To bind it now, set "
-                "ignore_rollout"
+                "ignore_rollout: true (role: bcd_devices_ignore_rollout=true)"
             )
         elif users := self._users(wanted, resolved, Verdict.BLOCK):
             event = f"its devices are free: {users}"

@@ -13,7 +13,7 @@ from .systemd.model import SYSTEMD_RUN_DIR
 
 HINT = (
     "This is a container or a chroot. To change only its files and packages, set target: image "
-    "(bcd_converge_target in the role)."
+    "(bcd_converge_target: image in the role)."
 )
 
 

@@ -141,7 +141,8 @@ def _host_section(result: Mapping[str, Any]) -> dict[str, Any]:
     if waits := result.get("ansible_facts", {}).get(WAITS):
         section.update(state=PROGRESSING, observed_generation=None, message=f"{section['message']} {waits}".strip())
     if rollout := result.get("rollout"):
-        section["message"] = f"{section['message']} {rollout['message']}".strip()
+        same_spec = "Give that playbook the same NodeSpec." if "playbook" in rollout["message"] else ""
+        section["message"] = f"{section['message']} {rollout['message']} {same_spec}".strip()
         if section["state"] == CONVERGED or rollout["state"] == "failed":
             section["state"] = rollout["state"].upper()
     return section

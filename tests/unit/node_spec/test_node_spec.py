@@ -158,6 +158,12 @@ def test_a_host_is_converged_only_if_both_sections_are(node, tmp_path, units, ho
     assert read_status(tmp_path)["observed_generation"] == observed
 
 
+def test_an_advised_rollout_is_to_get_the_same_spec(node, tmp_path):
+    rollout = {"state": "failed", "message": "Run ansible-playbook bettercompute.bcd.rollout."}
+    task(node(BOTH), "host", result(rollout=rollout))
+    assert read_status(tmp_path)["sections"]["host"]["message"].endswith("Give that playbook the same NodeSpec.")
+
+
 @pytest.mark.parametrize(("error", "state"), [(AnsibleConnectionFailure, "UNREACHABLE"), (SystemExit, "UNKNOWN")])
 def test_an_earlier_success_does_not_survive_an_interrupted_run(node, tmp_path, error, state):
     def interrupted():

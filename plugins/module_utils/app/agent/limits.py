@@ -21,10 +21,11 @@ from ..run.maintenance_status import rollout_status
 from ..run.order import Catalog
 from ..run.ownership import OMITTED, waiting_units
 
-NEEDS_ROLLOUT = f"The agent never reboots. Run {COMMAND}rollout."
+ROLL_OUT = f"With the host's section or spec, run {COMMAND}rollout -e bcd_rollout_restart_workloads=true."
+NEEDS_ROLLOUT = f"The agent never reboots. {ROLL_OUT}"
 NEEDS_RESTART = (
     f"{MIG_LAYOUT}: The new layout waits, because NVIDIA's device plugin or slurmd would keep handing out the old "
-    f"devices, and the agent cannot restart them. Run {COMMAND}rollout."
+    f"devices, and the agent cannot restart them. {ROLL_OUT}"
 )
 NEEDS_SECTION = (
     f"The agent does not begin this change, because a later rollout's section omits this unit. Run {COMMAND}converge "

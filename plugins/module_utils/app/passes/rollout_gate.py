@@ -128,9 +128,5 @@ class RolloutGate:
         )
 
     def _wait(self, unit: str) -> Pending:
-        reason = f" ({self._mark.reason})" if self._mark.reason else ""
-        message = (
-            f"{unit}: The change is held back for a rollout that is unfinished or has failed{reason}. Finish the "
-            "rollout, or converge the host's section with ignore_rollout."
-        )
+        message = f"{unit}: The change is held back for a rollout that is unfinished or has failed. Finish the rollout."
         return Pending("HeldBack", message, by_rollout=True)

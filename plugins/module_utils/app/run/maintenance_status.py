@@ -12,7 +12,7 @@ from ...engine.host import Host
 from ...engine.lease import Lease, read_lease
 from ...engine.predicted_host import PredictedHost
 from ...errors import BcdError, NotKnownYet, StepFailed
-from ...formats.playbook_commands import COMMAND, RETRY, ROLL_BACK
+from ...formats.playbook_commands import COMMAND, RETRY, ROLL_BACK, own_settings
 from ...nvidia.driver import has_mismatch
 from ...system.maintenance import kept_drain, patch_record
 from ...system.maintenance.paused import read_pause
@@ -131,6 +131,8 @@ def _phase(state: Maintenance) -> str:
 def _meaning(state: Maintenance, phase: str, reason: str) -> str:
     if phase == WAITING and state.records.kept_drain:
         return state.records.kept_drain.describe()
+    if phase == PLANNED:  # the description of the change may be a unit's whole wait
+        reason = reason.partition(". ")[0]
     if phase in PHASES:
         text = f"{PHASES[phase]}: {reason.rstrip('.')}." if reason else f"{PHASES[phase]}."
     else:
@@ -144,13 +146,12 @@ def _meaning(state: Maintenance, phase: str, reason: str) -> str:
 def _advice(run: NextRun, phase: str, lease: Lease | None) -> str:
     if lease:
         return f"Wait for that run ({lease.holder})."
-    command = COMMAND + shlex.join([run.playbook, *(word for setting in run.settings for word in ("-e", setting))])
+    settings = own_settings(run.playbook, run.settings)
+    command = COMMAND + shlex.join([run.playbook, *(word for setting in settings for word in ("-e", setting))])
     if phase == WAITING:
         return f"After that, run {command}."
     if phase == PLANNED:
-        return (
-            f"Unless it is still running, finish it with {command}, or drop it with rollout_state and state: unplanned."
-        )
+        return f"Unless it is still running, run {command}. To cancel it, use rollout_state with state: unplanned."
     if run.can_roll_back and RETRY in run.settings:
         return f"Fix the cause and run {command}, or roll back with {command.replace(RETRY, ROLL_BACK)}."
     if phase == ROLLED_BACK:

@@ -306,7 +306,7 @@ def _report_remaining_pods(
     if refusal:
         advice = (
             "Have the pods' owners allow the eviction, or raise the timeout, and run again. If the other pods must "
-            "leave first, set bcd_maintenance_evict_at_once, or evict_at_once in kube_node."
+            "leave first, set bcd_maintenance_evict_at_once=true, or evict_at_once: true in kube_node."
         )
         builder.wait("Busy", f"{refusal.rstrip('.')}{undone}. {advice}")
         return

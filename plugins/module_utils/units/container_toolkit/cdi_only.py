@@ -51,7 +51,7 @@ def root_list(settings: Settings, tables: Tables) -> dict[str, str]:
         return {"cdiOnly": ""}
     refusal = (
         f"{UNIT}: cdiOnly: false needs a run as root, a signed spec, or [{CONSENT_TABLE}] {CONSENT_KEY} = true in "
-        f"{ROOT_CONFIG}. Set it there as root (role variable bcd_config_allow_non_cdi)."
+        f"{ROOT_CONFIG}. Set it there as root (role variable bcd_config_allow_non_cdi: true)."
     )
     return {"cdiOnly": refusal}
 
@@ -112,7 +112,7 @@ def _wait_for_users(builder: PlanBuilder, users: tuple[str, ...]) -> None:
     builder.add_result("non_cdi_users", list(users))
     builder.wait_for_site(
         f"{UNIT}: If only CDI were allowed, these would get no GPU at their next start: {describe_users(users)}. Set "
-        f"cdiOnly: false to keep them working. Or remove them and use {USE_CDI}. forceCdiOnly: true does not wait.",
+        f"cdiOnly: false to keep them working. Or remove them and use {USE_CDI}.",
         "Busy",
     )
 

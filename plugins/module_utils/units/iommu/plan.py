@@ -20,7 +20,7 @@ X86_PASSTHROUGH = "iommu=pt"
 ARM_PASSTHROUGH = "iommu.passthrough=1"
 PASSTHROUGH = frozenset((X86_PASSTHROUGH, ARM_PASSTHROUGH))
 # The unit asks for no reboot while the IOMMU is on, so the playbook needs a request.
-UNTIL_REBOOT = "until you reboot, which the playbook reboot does only with a bcd_reboot_request."
+UNTIL_REBOOT = "until you reboot. The reboot playbook needs a new request, such as -e bcd_reboot_request=iommu."
 # The arguments by the CPU's vendor_id. An Arm CPU has no vendor_id, and its SMMU is enabled by default.
 VENDOR_ARGUMENTS = {
     "GenuineIntel": (INTEL_ON,),

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
 from ..errors import Unreadable, join_texts
+from ..formats.text import merge_gpu_messages
 from ..installation import PROXY_CONFIG
 from .codes import ConditionReason, ConditionType, Disruption, FailureReason, Removal, UnitState, WaitReason
 from .host import Host
@@ -42,6 +43,7 @@ class Pending(NamedTuple):
     blocked: bool = False  # a reboot that must not happen yet, because the next boot is broken
     by_slurm_conf: bool = False  # only another Gres in slurm.conf ends the wait
     by_hold: bool = False  # a hold is among the tenants in the way
+    drainable: bool = False  # a rollout can drain or pause all of those tenants
     way_back: str = ""  # the settings of the driver that stays loaded, in place of the requested one
 
 
@@ -179,7 +181,7 @@ def combine_failures(failures: list[Failure]) -> Failure | None:
     """Merge the failures of several step groups. The result is retryable if any of them is."""
     if not failures:
         return None
-    messages = list(dict.fromkeys(failure.message for failure in failures))
+    messages = merge_gpu_messages(failure.message for failure in failures)
     return Failure("StepFailed", join_texts(*messages), any(failure.retryable for failure in failures))
 
 

@@ -91,8 +91,8 @@ class Unit(NamedTuple):
     # (host, applied settings) -> Findings (see findings.py). It imports the unit's gather.py, which no pass needs.
     gather: Callable[[Any, Any], Any] | None = None
     recorded: bool = True  # false for work that is not part of a section: it stays out of applied.json and reboot.json
-    # (host, step) -> why the step must wait, or "". It is called right before each that has `interrupts` or `reloads`.
-    guard: Callable[[Any, Step], str] | None = None
+    # (host, step) -> why the step must wait, if so. It is called right before each that has `interrupts` or `reloads`.
+    guard: Callable[[Any, Step], Pending | None] | None = None
     menu_guard: Callable[[Any], str] | None = None  # (host) -> why a step with `writes_menu` must fail, or ""
     takes_gpus: bool = False  # any new setting may reset or repartition a GPU, so an older generation may change none
     sharing: Shareable | None = None  # lets tasks with `exclusive: false` add to its settings
@@ -169,17 +169,30 @@ class PlanBuilder:
         """Return whether the current group has failed in this pass."""
         return self._group in history.failed
 
-    def wait(self, reason: WaitReason, message: str, ineffective: bool = False, *, by_hold: bool = False) -> None:
+    def wait(
+        self,
+        reason: WaitReason,
+        message: str,
+        ineffective: bool = False,
+        *,
+        by_hold: bool = False,
+        drainable: bool = False,
+    ) -> None:
         """Report something that the unit waits for. See `Pending`."""
-        self._pending.append(Pending(reason, message, self._group, ineffective, by_hold=by_hold))
+        self._pending.append(Pending(reason, message, self._group, ineffective, by_hold=by_hold, drainable=drainable))
 
     def wait_for_gpus(
-        self, gpus: Iterable[str], message: str, containers: Iterable[str] = (), *, by_hold: bool = False
+        self,
+        gpus: Iterable[str],
+        message: str,
+        containers: Iterable[str] = (),
+        *,
+        by_hold: bool = False,
+        drainable: bool = False,
     ) -> None:
         """Wait until these GPUs are free. A rollout judges their tenants before it drains the host."""
-        self._pending.append(
-            Pending("Busy", message, self._group, gpus=tuple(gpus), containers=tuple(containers), by_hold=by_hold)
-        )
+        wait = Pending("Busy", message, self._group, by_hold=by_hold, drainable=drainable)
+        self._pending.append(wait._replace(gpus=tuple(gpus), containers=tuple(containers)))
 
     def wait_for_site(self, message: str, reason: WaitReason = "NotReady") -> None:
         """Wait until the site changes its own setup, which is in the way of a setting. A rollout skips such a host."""

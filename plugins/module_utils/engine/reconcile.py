@@ -50,7 +50,7 @@ from ..errors import (
 )
 from ..formats.command_output import describe_success, on_one_line
 from ..formats.redaction import shorten_urls
-from .codes import DISRUPTIONS, Disruption, StepKind, WaitReason
+from .codes import DISRUPTIONS, Disruption, StepKind
 from .host import Host
 from .observations import Answer, Ask, File
 from .outcome import (
@@ -315,11 +315,8 @@ class _Pass:
 
     def _hold_back(self, step: Step) -> None:
         allowed = DISRUPTIONS[self.max_disruption_rank]
-        message = (
-            f"{self.name}: A change is held back: its disruption is {step.disruption}, and max_disruption "
-            f"is {allowed}. Run again with max_disruption: {step.disruption}."
-        )
-        self._postpone(step, "HeldBack", message)
+        message = f"A change is held back: it needs max_disruption: {step.disruption}, and this run allows {allowed}."
+        self._postpone(step, Pending("HeldBack", message))
 
     def _wait_for_users(self, step: Step) -> bool:
         """Leave the step out and return true if the unit's guard finds work that the step would interrupt."""
@@ -328,13 +325,13 @@ class _Pass:
         if step.schedules and any({*reload.completes} & {*step.schedules} for reload in reloads):
             step = step._replace(reloads=True)  # it waits with its follow-up, so that no change is left half done
         try:
-            reason = guard(self.host, step) if guard and (step.interrupts or step.reloads) else ""
+            wait = guard(self.host, step) if guard and (step.interrupts or step.reloads) else None
         except NotKnownYet as unknown:
             self._end_as_unknown(unknown_step(step.action, unknown.after, group=step.group))
             return True
-        if reason and not step.optional:
-            self._postpone(step, "Busy", f"{self.name}: {reason}")
-        return bool(reason)
+        if wait and not step.optional:
+            self._postpone(step, wait)
+        return wait is not None
 
     def _refuse_menu(self, step: Step) -> bool:
         """Fail the step and return true if the boot menu that it leads to has a broken default."""
@@ -347,10 +344,10 @@ class _Pass:
             self._fail(step, StepFailed(f"{self.name}: {reason}"))
         return bool(reason)
 
-    def _postpone(self, step: Step, reason: WaitReason, message: str) -> None:
+    def _postpone(self, step: Step, wait: Pending) -> None:
         self.held_follow_ups |= set(step.schedules)
         self.results.append(StepResult(step.action, step.disruption, done=False))
-        self.held_back.setdefault(step.group, Pending(reason, message, step.group))
+        self.held_back.setdefault(step.group, wait._replace(message=f"{self.name}: {wait.message}", group=step.group))
         self.ended[step.group] = None
 
     def _wait_for_secret(self, step: Step) -> bool:

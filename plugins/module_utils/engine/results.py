@@ -31,6 +31,7 @@ class _OptionalWaitKeys(TypedDict, total=False):
     by_slurm_conf: bool
     by_site: bool
     by_hold: bool
+    drainable: bool
     way_back: str
     gpus: list[str]
     containers: list[str]

@@ -28,6 +28,9 @@ MAX_UNGROUPED = 2  # runs of up to this many similar lines are shown line by lin
 MESSAGE_BYTES = 1024  # for the message of the RebootRequired condition
 REBOOT_PHRASE = "reboot the node"
 
+GPU_INDEX = re.compile(r"\bGPU (\d+)\b(?!:\w)")
+GPU_ID = re.compile(r"GPU-[0-9a-f-]{36}|\b[0-9A-Fa-f]{4,8}(?::[0-9A-Fa-f]{2}){2}\.\d")  # a UUID or a PCI address
+
 
 def printable_line(text: Any) -> str:
     """Return the text on one line, with characters that could control a terminal escaped."""
@@ -58,6 +61,22 @@ def group_similar(lines: Iterable[Line], key: Callable[[Line], object]) -> Itera
 def without_cpu_numbers(text: str) -> str:
     """Remove CPU numbers from a text, so that the same step for different CPUs compares equal."""
     return re.sub(r"\bcpu ?[0-9]+", "cpu", text, flags=re.IGNORECASE)
+
+
+def merge_gpu_messages(messages: Iterable[str]) -> list[str]:
+    """Return the distinct messages. Of those that differ only in their GPU, a sentence stands for all but the first."""
+    alike: dict[str, list[str]] = {}
+    for message in dict.fromkeys(messages):
+        is_on_one_gpu = len(set(GPU_INDEX.findall(message))) == 1
+        key = GPU_ID.sub("", GPU_INDEX.sub("GPU", message)) if is_on_one_gpu else message
+        alike.setdefault(key, []).append(message)
+    merged = []
+    for first, *others in alike.values():
+        merged.append(first)
+        if others:
+            indexes = ", ".join(GPU_INDEX.findall(message)[0] for message in others)
+            merged.append(f"The same applies to GPU {indexes}.")
+    return merged
 
 
 def with_reboot_postponed(message: str) -> str:

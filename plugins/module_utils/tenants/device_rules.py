@@ -36,8 +36,9 @@ def describe_cut_off(host: Host, with_monitors: bool = True) -> str:
     if not scopes:
         return ""
     names = ContainerNames(host)
-    containers = [f"container {names.of_process(pid, program_name(host, pid))}" for pid in scopes.values()]
-    return f"a reload of systemd would take the GPUs from {join_first(containers, MAX_NAMED)}"
+    containers = [names.of_process(pid, program_name(host, pid)) for pid in scopes.values()]
+    noun = "containers" if len(containers) > 1 else "container"
+    return f"a reload of systemd would take the GPUs from {noun} {join_first(containers, MAX_NAMED)}"
 
 
 def cut_off_scopes(host: Host, with_monitors: bool = True) -> dict[str, str]:

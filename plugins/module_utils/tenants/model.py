@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from enum import Enum
 from typing import Any, NamedTuple
 
 from ..formats.pci_address import normalize_pci_address
-from ..formats.text import join_first
 from ..nvidia.gpu import Gpu, is_atom, is_slot, parent_gpu
 
 
@@ -43,9 +43,13 @@ class Kind(Enum):
 UNKNOWN = "(unknown)"  # the name of a tenant that stands for a source
 KUBELET = "kubelet"  # the program of such a tenant, if the source is one of the kubelet's records
 HOLDS = (Kind.HOLD, Kind.KUBERNETES_HOLD, Kind.RELEASE)
-RESTART_DOCKER_ADVICE = (
-    "Run systemctl restart docker when it suits you, or stop the containers, or set live-restore in daemon.json and "
-    "run systemctl reload docker"
+RESTART_DOCKER_ADVICE = "Run systemctl restart docker when it suits you"
+# The descriptions that several tenants can share: the pattern of one, and the clause for all their names.
+PLURALS = (
+    (r"container (.+) has a GPU", "containers {} have a GPU"),
+    (r"Docker container (.+) would stop without live-restore", "Docker containers {} would stop without live-restore"),
+    (r"process (.+) is running on \S+", "processes {} are running on a GPU"),
+    (r"process (.+) has /dev/nvidia\S+ open", "processes {} have a GPU open"),
 )
 NO_JOB = "no job"  # the name of a SLURM_JOB tenant whose node is in service but idle
 
@@ -150,11 +154,28 @@ def ids_of(gpu: Gpu) -> tuple[str, ...]:
 
 
 def describe(tenants: Iterable[Tenant], limit: int = 10) -> str:
-    """Describe the first tenants in one clause, and count the rest. Return "" for none."""
+    """Describe the first tenants, with one clause for those that are alike, and count the rest. Return "" for none."""
     first: dict[object, str] = {}
     for tenant in tenants:  # a process may be several tenants
         first.setdefault(tenant.pid or tenant.description, tenant.description)
-    return join_first(list(first.values()), limit, "; ")
+    descriptions = list(first.values())
+    alike: dict[str, dict[str, str]] = {}
+    for description in descriptions[:limit]:
+        plural, name = _split_description(description)
+        alike.setdefault(plural, {})[name] = description
+    clauses = []
+    for plural, by_name in alike.items():
+        clauses += [plural.format(", ".join(by_name))] if len(by_name) > 1 else by_name.values()
+    rest = f" and {len(descriptions) - limit} more" if descriptions[limit:] else ""
+    return "; ".join(clauses) + rest
+
+
+def _split_description(description: str) -> tuple[str, str]:
+    """Return the clause for several such tenants, and this one's name. Without a plural, both are the description."""
+    for pattern, plural in PLURALS:
+        if match := re.fullmatch(pattern, description):
+            return plural, match[1]
+    return description, description
 
 
 def possible_ids(gpu: Gpu, gpus: Iterable[Gpu], tenants: Iterable[Tenant]) -> tuple[str, ...]:

@@ -6,13 +6,14 @@
 from __future__ import annotations
 
 from ..engine.host import Host
+from ..engine.outcome import Pending
 from ..engine.step import Step
 from ..system.packages.locks import FABRIC_MANAGER_SERVICE, IMEX_SERVICE
 from ..system.systemd.model import dependents_query
 from ..system.systemd.probe import is_active
 from .account import is_in_rollout, read_tenants
 from .model import RESTART_DOCKER_ADVICE, describe
-from .table import Action, Verdict, blockers, with_verdict
+from .table import RULES, Action, Verdict, blockers, with_verdict
 from .waivers import Waivers
 
 DRIVER = "The NVIDIA driver"  # for a step that unloads one of its modules
@@ -27,23 +28,28 @@ ACTIONS = {
 MAY_FOLLOW_CONTAINERD = ("docker.service", "kubelet.service")
 
 
-def guard_services(host: Host, step: Step) -> str:
-    """Say who would lose work if the step ran, or return ""."""
+def guard_services(host: Host, step: Step) -> Pending | None:
+    """Return a wait for those who would lose work if the step ran, or None."""
     if users := _interrupted(host, step):
         message = f"{' and '.join(step.interrupts)} is left running while it is in use: {users}."
         if "docker.service" in step.interrupts:
-            return f"{message} {RESTART_DOCKER_ADVICE}."
-        return message
+            message += f" {RESTART_DOCKER_ADVICE}."
+        is_runtime = not {"docker.service", CONTAINERD}.isdisjoint(step.interrupts)  # which runs more than GPU work
+        return Pending("Busy", message, drainable=not is_runtime and _admits_rollout(host))
     if not step.reloads:
-        return ""
+        return None
     from .device_rules import describe_cut_off  # like the sources, not for a converged pass
 
     # A monitor keeps the old driver loaded, so the reboot that a driver change then needs restarts it anyway.
     harm = describe_cut_off(host, with_monitors=not step.changes_driver)
     if harm and (step.optional or not _is_drained(host)):
-        advice = "Stop those containers for one run, or let a rollout pause them."
-        return f"The change waits, because {harm}. {advice}"
-    return ""
+        message = f"The change waits, because {harm}. Stop those containers for one run."
+        return Pending("Busy", message, drainable=not step.optional and _admits_rollout(host))
+    return None
+
+
+def _admits_rollout(host: Host) -> bool:
+    return not read_tenants(host, Action.ROLLOUT, RULES[Action.ROLLOUT].blocked_by, places=False)
 
 
 def _is_drained(host: Host) -> bool:

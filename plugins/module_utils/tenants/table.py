@@ -97,6 +97,7 @@ GUESTS = frozenset({Kind.GUEST})
 VM_GPUS = GUESTS | {Kind.VFIO}
 CLIENTS = frozenset({Kind.CLIENT_POD, Kind.CLIENT})
 ALL_PODS = frozenset({Kind.POD, Kind.CLIENT_POD})
+OUTLAST_ROLLOUT = VM_GPUS | {Kind.SLURM, Kind.PLUGIN}
 
 WAIVED_KINDS = {
     Waivers.CONTAINERS: (Kind.GPU_CONTAINER,),
@@ -284,3 +285,10 @@ def blockers(
 ) -> tuple[Tenant, ...]:
     """Return the tenants that keep the action from the devices, or without devices from the whole host."""
     return with_verdict(tenants, action, Verdict.BLOCK, devices, waivers)
+
+
+def is_drainable(users: Iterable[Tenant], tenants: Iterable[Tenant], *, keeps_holds: bool = False) -> bool:
+    """Return whether a rollout would admit a host with these `tenants`, and would drain or pause the `users`."""
+    if any(user.unreadable or user.kind in OUTLAST_ROLLOUT for user in users):
+        return False
+    return all(keeps_holds and owner.kind in HOLDS for owner in blockers(tenants, Action.ROLLOUT))

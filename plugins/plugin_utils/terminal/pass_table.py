@@ -42,7 +42,7 @@ NOT_RETRYABLE = "Fix this before retrying."
 IGNORED = "The play ignored or rescued this error."
 
 GPU_UUID = re.compile(r"\b(GPU|MIG)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-WAIT_HINTS = ("blocked", "by_hold", "by_site", "way_back")
+WAIT_HINTS = ("blocked", "by_hold", "by_site", "drainable", "way_back")
 MAX_NOTE_LENGTH = 300  # characters; the result has the full note
 MAX_CELL_WIDTH = 120  # columns of a cell of the table
 MAX_LINE_WIDTH = 4000  # columns of a message below the table

@@ -14,7 +14,7 @@ from ...module_utils.app.run.notices import describe_result, units_of
 from ...module_utils.app.run.summary import is_held_for_rollout, needs_consent, steps_left
 from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
+from ...module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ..command_line import PREFIX, PROGRAM
 from ..fleet.gate_names import WAITS
 from ..next_command import describe_arguments, playbook_command
@@ -77,18 +77,19 @@ def remedy_of(reason: WaitReason, unit: UnitResult, caller: Caller = ROLE) -> Re
         return None
     if reason == "HeldBack":
         return _held_back_remedy(unit)
-    is_sites = any(wait.get("by_site") for wait in unit["pending"])
-    if reason != "Busy" or is_sites or unit["unit"] in (DEVICES, CONTAINER_TOOLKIT):  # no drain ends these
-        return Remedy("Once that is resolved, run again with")
-    return _busy_remedy(unit)
+    if reason == "Busy" and _is_drainable(unit):
+        return _rollout_remedy(unit)
+    if reason == "Busy" and _is_held(unit):
+        return Remedy("Release the hold and end any other use, then run again with")
+    return Remedy("Once that is resolved, run again with")
 
 
 def planned_remedy_of(reason: WaitReason, unit: UnitResult, caller: Caller = ROLE) -> Remedy | None:
     """Return the rollout for a planned change of a driver that is in use. Other waits have nothing to end yet."""
-    is_in_use = reason == "Busy" or (reason == "RebootRequired" and caller.way_back)
+    is_in_use = (reason == "Busy" and _is_drainable(unit)) or (reason == "RebootRequired" and caller.way_back)
     if unit["unit"] != NVIDIA_DRIVER or not is_in_use or not caller.is_role:
         return None
-    return _rollout_remedy("The driver is in use, so do not change it with converge.", unit)
+    return _rollout_remedy(unit, "The driver is in use, so do not change it with converge. ")
 
 
 def describe_for_task(
@@ -131,33 +132,32 @@ def _reboot_remedy(unit: UnitResult, caller: Caller) -> Remedy | None:
     if caller.is_local:
         return Remedy(f"{back}Ansible cannot reboot its own machine. Reboot it yourself, then run again with")
     if back and caller.is_role:
-        return _rollout_remedy(f"{back}To go on, use a rollout.", unit)
+        return _rollout_remedy(unit, back)
     # A plain reboot would end a training run, and leave containers without a restart policy stopped.
     return Remedy(f"{back}To reboot, run", "reboot", ("-e", "bcd_reboot_restart_workloads=true"))
 
 
 def _held_back_remedy(unit: UnitResult) -> Remedy:
     if is_held_for_rollout(unit):
-        text = "Finish the rollout. To apply the change without its drain, which can break running workloads, add"
+        text = "To apply it now, which can break running workloads, add"
         return Remedy(text, arguments=("-e", "bcd_converge_ignore_rollout=true"))
     role = "bcd_devices" if unit["unit"] == DEVICES else "bcd_converge"
     limit = "gpu" if any(step["disruption"] == "gpu" for step in steps_left(unit)) else "service"
     return Remedy("To allow this once, add", arguments=("-e", f"{role}_max_disruption={limit}"))
 
 
-def _busy_remedy(unit: UnitResult) -> Remedy:
-    if not _is_held(unit):
-        return _rollout_remedy("End that use and run again, or use a rollout.", unit)
-    if unit["unit"] == NVIDIA_DRIVER:
-        return _rollout_remedy("Release the hold and run again, or use a rollout that keeps it.", unit)
-    return Remedy("Release the hold and end any other use, then run again with")  # no rollout takes a held device
+def _is_drainable(unit: UnitResult) -> bool:
+    """Return whether a rollout would end the unit's waits. It skips a host that waits for its site."""
+    if any(wait.get("by_site") for wait in unit["pending"]):
+        return False
+    return all(wait.get("drainable") for wait in unit["pending"] if wait["reason"] == "Busy")
 
 
 def _is_held(unit: UnitResult) -> bool:
     return any(wait.get("by_hold") for wait in unit["pending"])
 
 
-def _rollout_remedy(lead: str, unit: UnitResult) -> Remedy:
+def _rollout_remedy(unit: UnitResult, lead: str = "") -> Remedy:
     """Return a rollout with the settings without which it would skip the host."""
     arguments: tuple[str, ...] = ("-e", "bcd_rollout_restart_workloads=true")
     if _is_held(unit):
@@ -165,5 +165,5 @@ def _rollout_remedy(lead: str, unit: UnitResult) -> Remedy:
     if unit.get("removal"):
         only = f"bcd_converge_only={unit['unit']}"  # or it would remove every unit that the section lacks
         arguments += ("-e", "bcd_rollout_remove_units=true", "-e", only)
-    text = f"{lead} A rollout drains the host and restarts its servers. Once no job runs outside a scheduler, run"
-    return Remedy(text, "rollout", arguments)
+    text = f"{lead}A rollout can make the change: it drains the host and restarts its servers."
+    return Remedy(f"{text} Once no job runs outside a scheduler, run", "rollout", arguments)

@@ -254,7 +254,6 @@ def test_a_step_above_max_disruption_is_held_back(ceiling: str, runs: bool) -> N
     assert outcome.state == ("converged" if runs else "progressing")
     assert [wait.reason for wait in outcome.pending] == ([] if runs else ["HeldBack"])
     if not runs:
-        assert "its disruption is service" in outcome.pending[0].message
         assert "max_disruption: service" in outcome.pending[0].message
 
 

@@ -278,7 +278,7 @@ class DockerServer(LivedInHost):
                 container.driver = "cdi"
                 self.start(container)
                 yield f"recreate {container.name} with CDI"
-            is_named = container.id[:12] in advice or f"container {container.name} (" in advice
+            is_named = container.id[:12] in advice or f" {container.name} (" in advice
             if not is_named or container.is_stopped:
                 continue
             if "such as 0:0" in advice and container.device == "0":

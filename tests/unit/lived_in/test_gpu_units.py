@@ -373,4 +373,4 @@ def test_the_status_the_report_and_a_wait_name_a_container(host, admin):
     wait = admin.plan({"mig-layout": {"layout": "all-1g.10gb"}})["section"]["message"]
     status = " ".join(" ".join(admin.module("host_status")["report"]).split())
     for text in (wait, status, dict(admin.outputs)["fleet.html"]):
-        assert f"container {name} (" in text
+        assert f" {name} (" in text

@@ -50,7 +50,7 @@ def test_the_driver_keeps_working_until_the_printed_rollout_changes_it(host, adm
     assert waits(result) == {"nvidia-driver": ["Busy"]}
     assert not result["changed"]
     assert not result["reboot_required"]
-    assert "container notebook" in printed(result)
+    assert "containers notebook" in printed(result)
     assert waits(admin.module("host_status")) == {"nvidia-driver": ["Busy"]}
     assert host.faults() == []
 

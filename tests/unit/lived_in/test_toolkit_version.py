@@ -73,7 +73,7 @@ def test_a_rollout_refuses_a_missing_version_before_any_change(host, site, admin
 def test_a_waiting_version_is_locked_already(host, admin):
     apply(admin, toolkit())
     [unit] = admin.converge(toolkit(version=NEW))["units"]
-    assert "let a rollout pause them" in unit["pending"][0]["message"]
+    assert unit["pending"][0]["drainable"]
     assert TOOLKIT.name in host.apt.held
     assert not admin.converge(toolkit(version=NEW))["changed"]
 

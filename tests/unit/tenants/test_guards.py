@@ -398,7 +398,7 @@ def test_the_package_of_a_running_imex_is_not_replaced_under_a_job(tenants):
     tenants.host.services.add("nvidia-imex.service", active=True)
     assert not guard_services(tenants.host, step)
     tenants.process()
-    assert "4242" in guard_services(tenants.host, step)
+    assert "4242" in guard_services(tenants.host, step).message
 
 
 def test_fabric_manager_is_not_stopped_for_an_unload_under_a_guest(tmp_path):

@@ -258,8 +258,7 @@ def test_host_users_cover_all_gpus_and_are_listed_once() -> None:
     assert all_gpu_users(host) == (
         f"allocation alloc_1 holds {B}",
         f"process 4242 (python3 train.py) is running on {A}",
-        "process 8 (app) has /dev/nvidia0 open",
-        "process 9 (client) has /dev/nvidia-uvm open",
+        "processes 8 (app), 9 (client) have a GPU open",
     )
     assert all_gpu_users(machine()) == ()
 

@@ -27,11 +27,28 @@ def unit(reason="", messages=("It waits.",), step=""):
     }
 
 
-def test_a_busy_unit_is_offered_a_rollout(monkeypatch):
+def test_a_unit_whose_users_can_be_drained_is_offered_a_rollout(monkeypatch):
     monkeypatch.setattr(context, "CLIARGS", SHIPPED)
-    (line,) = describe_for_task({"units": [unit("Busy", ("GPU 0 is in use.", "GPU 1 is in use."))]}, "a")
-    assert line.startswith("a waits: cpu: GPU 0 is in use. GPU 1 is in use. ")
-    assert line.endswith("-i hosts.yml bettercompute.bcd.rollout --limit a -e bcd_rollout_restart_workloads=true")
+    busy = unit("Busy", ("GPU 0 is in use.", "GPU 1 is in use."))
+    for wait in busy["pending"]:
+        wait["drainable"] = True
+    report = PassReport()
+    report.add("a", busy)
+    for [line] in (describe_for_task({"units": [busy]}, "a"), report.remedies()):
+        assert line.endswith("-i hosts.yml bettercompute.bcd.rollout --limit a -e bcd_rollout_restart_workloads=true")
+
+
+def test_no_rollout_is_offered_that_would_end_only_some_waits():
+    busy = unit("Busy", ("A pod uses the GPU.", "It shows the console."))
+    busy["pending"][0]["drainable"] = True
+    [line] = describe_for_task({"units": [busy]}, "a")
+    assert line.endswith("run again with: --limit a")
+
+
+def test_a_wait_of_several_gpus_is_printed_once():
+    messages = [f"GPU {index} (GPU-0000000{index}-0000-4000-8000-000000000000) is busy." for index in range(3)]
+    [line] = describe_for_task(unit("Busy", (*messages, "GPU 3 is dead.")), "a", Caller(is_role=False))
+    assert line == f"a waits: cpu: {messages[0]} The same applies to GPU 1, 2. GPU 3 is dead."
 
 
 def test_a_reboot_is_offered_only_when_it_would_help(monkeypatch):

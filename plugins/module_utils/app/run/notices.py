@@ -13,7 +13,7 @@ from typing import Any
 
 from ...engine.unit_names import named, unnamed
 from ...formats.command_output import on_one_line
-from ...formats.text import printable_line
+from ...formats.text import merge_gpu_messages, printable_line
 from .summary import describe_agent_action, group_by_text
 
 Result = Mapping[str, Any]
@@ -93,7 +93,7 @@ def describe_conditions(unit: Result) -> list[str]:
 
 def _waits(unit: Result, remedy: DescribeRemedy | None) -> Iterator[str]:
     for messages, reason in group_by_text((wait["message"], wait["reason"]) for wait in unit["pending"]):
-        parts = [f"{unnamed(unit['unit'], message).removesuffix('.')}." for message in dict.fromkeys(messages)]
+        parts = [f"{unnamed(unit['unit'], message).removesuffix('.')}." for message in merge_gpu_messages(messages)]
         if remedy:
             parts.append(remedy(reason, unit))
         yield " ".join(parts).rstrip()

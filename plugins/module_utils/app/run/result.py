@@ -62,6 +62,8 @@ def _wait_entry(wait: Pending) -> WaitEntry:
         entry["by_slurm_conf"] = True
     if wait.by_hold:
         entry["by_hold"] = True
+    if wait.drainable:
+        entry["drainable"] = True
     if wait.way_back:
         entry["way_back"] = wait.way_back
     if wait.blocked:

@@ -46,11 +46,15 @@ class Requirement(NamedTuple):
 
 
 def plan_packages(
-    builder: PlanBuilder, observed: Packages, history: History, requirement: Requirement, users: Callable[[], str]
+    builder: PlanBuilder,
+    observed: Packages,
+    history: History,
+    requirement: Requirement,
+    wait_for_users: Callable[[str], bool],
 ) -> InstallOutcome:
     """Plan the packages. The result is `planned` if Fabric Manager changes, and `stuck` if it has to wait.
 
-    `users` describes who would lose their NVLinks if a running Fabric Manager changed; it returns "" for nobody.
+    `wait_for_users` gets the description of a change to a running Fabric Manager, and returns whether it must wait.
     """
     matching = FABRIC.matching(observed.installed, requirement.driver)
     lacking = _missing_nvlink5_packages(observed.installed, requirement.nvlink5)
@@ -66,13 +70,11 @@ def plan_packages(
         )
         return InstallOutcome(stuck=True)
     if not matching and requirement.service_running:
-        who = users()
-        if who:
-            builder.wait(
-                "Busy",
-                f"{UNIT}: Fabric Manager ({_installed_versions(observed)}) does not match the loaded driver "
-                f"{requirement.driver}. It will be updated and restarted once the GPUs are free: {who}.",
-            )
+        change = (
+            f"Fabric Manager ({_installed_versions(observed)}) does not match the loaded driver {requirement.driver}. "
+            "It will be updated and restarted"
+        )
+        if wait_for_users(change):
             return InstallOutcome(stuck=True)
 
     return _install_exact(builder, observed, history, requirement, matching, lacking)

@@ -8,6 +8,7 @@ A running service is not enough: from Hopper on, each GPU reports whether it has
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final, NamedTuple
 
 from ...engine.codes import Disruption
@@ -25,8 +26,8 @@ from ...system.packages.locks import record_locks
 from ...system.packages.model import Packages
 from ...system.systemd.model import VENDOR_UNIT_DIR, Service, active_query, enabled_query
 from ...system.systemd.steps import control
-from ...tenants.model import Tenant, describe
-from ...tenants.table import Action, blockers
+from ...tenants.model import Tenant, describe, has_hold
+from ...tenants.table import Action, blockers, is_drainable
 from .boot_service import RepairService, plan_repair_service
 from .kernel import Kernel, plan_kernel, report_overruled_setting
 from .packages import Requirement, lock_ubuntus_driver, plan_packages, report_remaining_locks
@@ -193,7 +194,9 @@ def _plan_switched_board(builder: PlanBuilder, observed: State, history: History
             _install_effects(observed.service),
             observed.of_ubuntu,
         )
-        work = plan_packages(builder, observed.packages, history, requirement, lambda: _describe_users(observed))
+        work = plan_packages(
+            builder, observed.packages, history, requirement, partial(_wait_for_users, builder, observed)
+        )
         if work.stuck:
             return
         package_changes = work.planned
@@ -222,9 +225,13 @@ def _install_effects(service: Service) -> tuple[Effect, ...]:
     )
 
 
-def _describe_users(observed: State) -> str:
-    """Describe who would lose their NVLinks in a restart, or return "" for nobody."""
-    return describe(blockers(observed.tenants, Action.RESTART_FABRIC_MANAGER))
+def _wait_for_users(builder: PlanBuilder, observed: State, change: str) -> bool:
+    """Return whether anyone would lose their NVLinks in a restart, and if so wait for them."""
+    users = blockers(observed.tenants, Action.RESTART_FABRIC_MANAGER)
+    if users:
+        message = f"{UNIT}: {change} once the GPUs are free: {describe(users)}."
+        builder.wait("Busy", message, by_hold=has_hold(users), drainable=is_drainable(users, observed.tenants))
+    return bool(users)
 
 
 def _load_umad(builder: PlanBuilder, observed: State) -> None:
@@ -252,13 +259,9 @@ def _plan_service(builder: PlanBuilder, observed: State, history: History, packa
     if not service.runs:
         builder.add(_service_step("start", "none"))
     elif package_changes or RESTART in history.follow_ups:
-        users = "" if package_changes else _describe_users(observed)  # the package changes only if nobody uses the GPUs
-        if users:
-            builder.wait(
-                "Busy",
-                f"{UNIT}: The Fabric Manager package changed while its service was running. The service will be "
-                f"restarted once the GPUs are free: {users}.",
-            )
+        change = "The Fabric Manager package changed while its service was running. The service will be restarted"
+        # The package changes only if nobody uses the GPUs.
+        if not package_changes and _wait_for_users(builder, observed, change):
             return
         builder.add(_service_step("restart", "gpu"))
     else:

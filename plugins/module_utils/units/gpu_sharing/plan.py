@@ -20,7 +20,7 @@ from ...nvidia.vfio import wants_vfio
 from ...system.systemd import steps as systemd
 from ...system.systemd.model import DAEMON_RELOAD
 from ...tenants.model import Kind, Tenant, describe, has_hold
-from ...tenants.table import Action, blockers
+from ...tenants.table import Action, blockers, is_drainable
 from . import daemon
 from .daemon import MEMORY
 from .settings import TIMESLICE, Settings
@@ -150,7 +150,7 @@ def _wait_if_busy(
         if any(user.kind is Kind.SLURM for user in users):  # which no drain moves
             builder.wait_for_gpus(uuids, message, by_hold=has_hold(users))
         else:
-            builder.wait("Busy", message, by_hold=has_hold(users))
+            builder.wait("Busy", message, by_hold=has_hold(users), drainable=is_drainable(users, observed.tenants))
     return bool(users)
 
 

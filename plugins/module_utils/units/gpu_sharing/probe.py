@@ -21,7 +21,8 @@ from ...nvidia.smi.client import LAYOUT_FIELDS
 from ...nvidia.smi.per_gpu import Row
 from ...system.systemd.probe import probe_systemd, probe_unit_file, unit_state
 from ...tenants.account import read_tenants
-from ...tenants.table import Action
+from ...tenants.model import Tenant
+from ...tenants.table import GUESTS, Action
 from .daemon import CONTROL, CONTROL_COMMAND, limit_queries
 from .plan import may_disrupt
 from .settings import MPS, TIMESLICE, Settings
@@ -89,7 +90,7 @@ def _probe_service(host: Host, settings: Settings | None, history: History) -> S
         observed = observed._replace(programs=deferred(_find_programs, host))
     observed = observed._replace(mig=deferred(_predicted_mig_modes, host, observed_gpus))
     if may_disrupt(settings, observed, history):
-        observed = observed._replace(tenants=deferred(read_tenants, host, Action.RESTORE_MPS))  # or CHANGE_MPS
+        observed = observed._replace(tenants=deferred(_read_tenants, host))
         observed = observed._replace(plugin_shares=deferred(_plugin_shares, host))
     return observed
 
@@ -170,3 +171,8 @@ def _predicted_mig_modes(host: Host, observed_gpus: tuple[ObservedGpu, ...]) -> 
     if not host.predicts_output(smi.query(LAYOUT_FIELDS)):
         return {}
     return {row["uuid"]: row["mig.mode.current"] for row in smi.query_shared(host, LAYOUT_FIELDS)}
+
+
+def _read_tenants(host: Host) -> tuple[Tenant, ...]:
+    """Return the tenants that matter to a change or a restart of MPS, and the guests that keep a rollout away."""
+    return read_tenants(host, Action.RESTORE_MPS) + read_tenants(host, Action.ROLLOUT, GUESTS)

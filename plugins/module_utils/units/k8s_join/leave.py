@@ -37,7 +37,7 @@ from ...system.kubernetes.probe import record_former
 from ...system.systemd.model import ACTIVE_STATES, Service
 from ...system.systemd.steps import control
 from ...tenants.model import Tenant, describe
-from ...tenants.table import Action, blockers
+from ...tenants.table import Action, blockers, is_drainable
 from ...tenants.waivers import Waivers
 from .join_errors import LEFTOVERS, plan_cleanup
 from .member import UNCORDON, UNCORDON_KUBECTLS, own_cordoners
@@ -197,13 +197,14 @@ def _is_busy(builder: PlanBuilder, observed: LeavingState, was_reset: bool) -> b
     The first reset waited for the kubelet's records, and removed them. Only open GPUs show a pod that survived it.
     """
     waivers = Waivers.KUBELET_RECORDS if was_reset else Waivers.NONE
-    users = describe(blockers(observed.tenants, Action.LEAVE, waivers=waivers), 3)
+    users = blockers(observed.tenants, Action.LEAVE, waivers=waivers)
     if users:
         fix = "end those processes, which no kubelet manages any more" if was_reset else "delete the pods"
         builder.wait(
             "Busy",
-            f"This machine cannot leave its cluster while its devices are in use: {users}. Release the allocations or "
-            f"{fix}, and run again.",
+            f"This machine cannot leave its cluster while its devices are in use: {describe(users, 3)}. Release the "
+            f"allocations or {fix}, and run again.",
+            drainable=not was_reset and is_drainable(users, observed.tenants),
         )
     return bool(users)
 
@@ -228,7 +229,7 @@ def _plan_eviction(builder: PlanBuilder, observed: LeavingState, history: Histor
         builder.wait(
             "Busy",
             f"{UNIT}: {observed.name} was not reset because {drain.problem.rstrip('.')}. Fix this and run again, "
-            "or set force_leave (role: bcd_converge_force_leave, command: --force-leave) to kill the pods.",
+            "or set force_leave: true (role: bcd_converge_force_leave=true, command: --force-leave) to kill the pods.",
         )
         return None
     if not observed.mounts:

@@ -7,7 +7,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from ...engine.plan import PlanBuilder
@@ -16,47 +16,46 @@ from ...nvidia.gpu import Gpu
 from ...nvidia.mig.layout_syntax import MIG_OFF, Layout
 from ...nvidia.mig.model import format_layout
 from ...tenants.model import HOLDS, Kind, Tenant, describe, has_hold, ids_of
+from ...tenants.table import is_drainable
 from .goal import Goal
 from .site import RECREATE
 from .state import ObservedGpu
 
 
 class BusyGpu(NamedTuple):
-    """The tenants that keep a GPU from changing, and the sentences that say so."""
+    """The tenants that keep a GPU from changing, and sentences on what they would lose to the layout."""
 
     users: tuple[Tenant, ...]
-    message: str
+    losses: list[str]
 
 
-def describe_busy_gpu(observed_gpu: ObservedGpu, users: tuple[Tenant, ...], layout: Layout, changes: Goal) -> str:
-    """Say who uses the GPU, and what they would lose to the layout."""
+def describe_losses(observed_gpu: ObservedGpu, users: tuple[Tenant, ...], layout: Layout, changes: Goal) -> list[str]:
+    """Say what the GPU's users would lose to the layout."""
     gpu, mig = observed_gpu
-    usage = describe(users).replace(f"running on {gpu.uuid}", "running on it")  # the summary has the UUID
-    sentences = [f"GPU {gpu.index} ({gpu.name}): {usage}."]
+    sentences = []
     if changes.forced:
         ids = ", ".join(map(str, changes.forced))
-        sentences.append(f"Layout {format_layout(layout)} fits only after destroying GPU instance(s) {ids}.")
+        sentences.append(
+            f"On GPU {gpu.index}, {format_layout(layout)} fits only after destroying GPU instance(s) {ids}."
+        )
     enters_mig_mode = layout.kind != MIG_OFF and not mig.on
     if enters_mig_mode and any(user.kind is Kind.GPU_CONTAINER and not user.pod for user in users):
         sentences.append(RECREATE)
-    return " ".join(sentences)
+    return sentences
 
 
-def wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, BusyGpu], containers: list[str]) -> None:
+def wait_for_busy_gpus(
+    builder: PlanBuilder, waiting: Mapping[Gpu, BusyGpu], containers: list[str], tenants: Iterable[Tenant]
+) -> None:
     """Add one wait for all the GPUs, and the result key `blocked_by`."""
-    details = " ".join(busy.message for busy in waiting.values())
+    users = [user for busy in waiting.values() for user in busy.users]
+    losses = dict.fromkeys(loss for busy in waiting.values() for loss in busy.losses)
+    message = " ".join((f"{UNIT}: {_summarize(waiting)} Blocked by: {describe(users)}.", *losses))
     ids = [name for gpu in waiting for name in ids_of(gpu)]
-    is_held = any(has_hold(busy.users) for busy in waiting.values())
-    builder.wait_for_gpus(ids, f"{UNIT}: {_summarize(waiting)} {details}", containers, by_hold=is_held)
-    holds = set()
-    has_others = False
-    for busy in waiting.values():
-        for user in busy.users:
-            if user.kind in HOLDS and not user.unreadable:
-                holds.add(user.name)
-            else:
-                has_others = True
-    builder.add_result("blocked_by", {"holds": sorted(holds), "others": has_others})
+    drainable = not containers and is_drainable(users, tenants)
+    builder.wait_for_gpus(ids, message, containers, by_hold=has_hold(users), drainable=drainable)
+    holds = [user for user in users if user.kind in HOLDS and not user.unreadable]
+    builder.add_result("blocked_by", {"holds": sorted({hold.name for hold in holds}), "others": holds != users})
 
 
 def _summarize(waiting: Mapping[Gpu, BusyGpu]) -> str:
@@ -67,11 +66,11 @@ def _summarize(waiting: Mapping[Gpu, BusyGpu]) -> str:
     for gpu, busy in waiting.items():
         kinds = {user.kind for user in busy.users}
         if Kind.SLURM_JOB in kinds:
-            slurm.append(gpu.uuid)
+            slurm.append(f"GPU {gpu.index}")
         elif kinds.intersection(HOLDS):
             held.append(gpu.uuid)
         else:
-            used.append(gpu.uuid)
+            used.append(f"GPU {gpu.index}")
     clauses = []
     if held:
         verb = "hold" if len(held) > 1 else "holds"

@@ -12,7 +12,7 @@ from __future__ import annotations
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Step
 from ...engine.unit_names import MIG_LAYOUT as UNIT
-from ...errors import NotKnownYet
+from ...errors import NotKnownYet, join_texts
 from ...nvidia.blockers import DRM, ResetBlockers, stopped_programs
 from ...nvidia.chips import generation_of_product
 from ...nvidia.gpu import MODES, Gpu
@@ -21,6 +21,7 @@ from .state import MigState, label
 from .steps import reset_gpu, set_mode
 
 GENERATIONS_WITHOUT_RESET = frozenset(("hopper", "blackwell"))
+IN_USE = "In use by another client"  # nvidia-smi then explains at length, but names no program
 
 
 def plan_mode(
@@ -90,13 +91,15 @@ def _still_pending_message(gpu: Gpu, step: Step, error: str, blockers: ResetBloc
     resetting = "--gpu-reset" in step.argv
     stopped = stopped_programs(blockers) if resetting else set()
     remaining = tuple(name for name in blockers.programs if name not in stopped)
+    subject = f"{UNIT}: MIG mode of {label(gpu)}"
+    if resetting and error and (not remaining or IN_USE not in error):
+        return f"{subject} waits for a GPU reset, which failed (reboot the node). {error}"
+    programs = f"stop the programs that have the GPUs open ({', '.join(remaining)})"
+    if resetting and error:
+        return f"{subject} waits for a GPU reset, which failed (reboot the node). To avoid the reboot, {programs}."
     advice = (
-        f"Stop the programs that have the GPUs open ({', '.join(remaining)}), or reboot the node."
-        if remaining
-        else "To apply the mode, reboot the node."
+        f"To apply the mode, {programs}, or reboot the node." if remaining else "To apply the mode, reboot the node."
     )
-    detail = f" ({error.removesuffix('.')})" if error else ""
     if resetting:
-        outcome = f"which failed{detail}" if error else "which had no effect"
-        return f"{UNIT}: MIG mode of {label(gpu)} waits for a GPU reset, {outcome}. {advice}"
-    return f"{UNIT}: MIG mode of {label(gpu)} is still pending{detail}. {advice}"
+        return f"{subject} waits for a GPU reset, which had no effect. {advice}"
+    return join_texts(f"{subject} is still pending.", advice, error)

@@ -23,7 +23,7 @@ from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.mig.model import matches_layout
 from ...tenants.model import HOLDS, Tenant
 from .boot_service import Target, current_instances, former_instances, plan_service
-from .busy import BusyGpu, describe_busy_gpu, wait_for_busy_gpus
+from .busy import BusyGpu, describe_losses, wait_for_busy_gpus
 from .goal import Goal, existing_instances, find_goal, gpu_profiles, restoring_goal
 from .mode import is_pending, may_need_reset, plan_mode, will_reset
 from .placement import GpuProfile, known_profiles
@@ -76,7 +76,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         restore_reset_blockers(builder, scheduled, history)
     plan_service(builder, observed, tuple(results.targets.values()), history)
     if results.busy:
-        wait_for_busy_gpus(builder, results.busy, _containers_to_recreate(observed, results.renewed))
+        containers = _containers_to_recreate(observed, results.renewed)
+        wait_for_busy_gpus(builder, results.busy, containers, observed.tenants)
     uses_mps = history.applied.get(GPU_SHARING, {}).get("mode") == "mps"
     if uses_mps and any(target.on for target in results.targets.values()):
         builder.note("The gpu-sharing unit skips GPUs in MIG mode, because MPS does not serve them.")
@@ -297,7 +298,7 @@ def _plan_change(
         awaits_held_instances = _holds_mig_devices(users) and (restoring is not None or not mig.gis)
         if not awaits_held_instances:
             results.targets[gpu.uuid] = Target(gpu, mig.on, current_instances(mig, explicit_starts))
-        results.busy[gpu] = BusyGpu(users, describe_busy_gpu(observed_gpu, users, layout, changes))
+        results.busy[gpu] = BusyGpu(users, describe_losses(observed_gpu, users, layout, changes))
         return
     if has_containers:
         results.targets[gpu.uuid] = Target(gpu, on=False)

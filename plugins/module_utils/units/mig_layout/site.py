@@ -40,8 +40,8 @@ RECREATE = (
     "such as 0:0."
 )
 ADMITS_PODS = (
-    "NVIDIA's device plugin gives it to new pods until the Node is cordoned or the plugin is stopped (ignoreNewPods: "
-    "true goes ahead anyway)"
+    "NVIDIA's device plugin admits new pods until the Node is cordoned or the plugin is stopped (ignoreNewPods: true "
+    "goes ahead anyway)"
 )
 ADVICE = {
     PLUGIN: "Delete its pod on this Node, and check that its migStrategy suits the layout.",

@@ -10,6 +10,7 @@ from ...engine.outcome import Pending
 from ...engine.plan import Hook, Plan
 from ...engine.step import Step
 from ...engine.unit_names import NVIDIA_DRIVER
+from ...tenants.table import is_drainable
 from .reload import blocking_users
 from .settings import Settings
 from .state import State
@@ -35,7 +36,8 @@ class SpareDriver(Hook):
         message = f"{NVIDIA_DRIVER}: Driver {observed.library} stays, because a change would break it until a reboot."
         if observed.usage and (users := blocking_users(observed.usage)):
             message += f" Blocked by: {'; '.join(users)}."
-        wait = Pending(self._reason, f"{message} {self._advice}".rstrip())
+        tenants = observed.usage.tenants if observed.usage else ()
+        wait = Pending(self._reason, f"{message} {self._advice}".rstrip(), drainable=is_drainable((), tenants))
         return plan._replace(steps=(), pending=(*plan.pending, wait))
 
 

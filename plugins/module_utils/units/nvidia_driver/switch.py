@@ -20,7 +20,7 @@ from ...nvidia.driver import OPEN, Loaded
 from ...nvidia.signed_modules import signature_attempt
 from ...system.packages.model import upstream
 from ...tenants.model import describe, has_hold
-from ...tenants.table import Action, blockers
+from ...tenants.table import Action, blockers, is_drainable
 from .companions import GROUP as COMPANIONS_GROUP
 from .companions import SERVICES as COMPANION_SERVICES
 from .companions import Companions, catch_up, restore_enablement
@@ -114,7 +114,8 @@ def wait_if_held(builder: PlanBuilder, target: Target, observed: State, history:
         message += f" Only the default of open differs. Set open: {keeps} to keep the driver, or else {changes}."
         if observed.installation:  # no system update may change the driver meanwhile
             plan_holds(builder, target, observed.installation, history)
-    builder.wait("Busy", message, by_hold=has_hold(tenants))
+    drainable = is_drainable(tenants, usage.tenants, keeps_holds=True)
+    builder.wait("Busy", message, by_hold=has_hold(tenants), drainable=drainable)
     return True
 
 

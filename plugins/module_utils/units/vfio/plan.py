@@ -191,6 +191,7 @@ def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[lis
                     ids_of(card.gpu),
                     f"{UNIT}: GPU {card.gpu.pci} is in use and was not moved: {'; '.join(busy)}.",
                     by_hold=card.users.is_held,
+                    drainable=all(peer.users.is_drainable for peer in cards if peer.users.busy),
                 )
                 continue
             admitted.append(card)

@@ -32,7 +32,7 @@ from ...tenants.account import read_tenants
 from ...tenants.imex import reset_blockers
 from ...tenants.libvirt import defined_guests
 from ...tenants.model import Kind, Tenant, describe, has_hold, ids_of, possible_ids
-from ...tenants.table import Action, blockers
+from ...tenants.table import Action, blockers, is_drainable
 from ...tenants.waivers import Waivers
 from .files import HOOK, IDENTITY_FUNCTION, SERVICE, WANTED_BY
 from .owners import driverctl_owners, vfio_owners
@@ -216,10 +216,8 @@ def _host_users(host: Host, card: Card, gpus: tuple[Gpu, ...], openers: ResetBlo
     waivers = Waivers.NONE if card.is_on_nvidia else Waivers.LISTING
     found = blockers(tenants, Action.MOVE_TO_VFIO, possible_ids(card.gpu, gpus, tenants), waivers)
     services = [user for user in found if user.kind is Kind.SERVICE]
-    busy = []
-    if others := describe(user for user in found if user not in services):
-        busy.append(others)
-    busy += _desktop_users(host, card)
+    others = describe(user for user in found if user not in services)
+    busy = _desktop_users(host, card)
     if _shows_console(host, address):
         busy.append("it shows the host's console")
     if _value(host, address, "sriov_numvfs") not in ("", "0"):
@@ -228,7 +226,13 @@ def _host_users(host: Host, card: Card, gpus: tuple[Gpu, ...], openers: ResetBlo
     if any(host.names(f"{types}/{name}/devices") for name in host.names(types)):
         busy.append("it has vGPUs")
     users = _driver_users(host, card.gpu, openers, services) if card.is_on_nvidia else Users()
-    return users._replace(busy=tuple(dict.fromkeys((*busy, *users.busy))), is_held=has_hold(found))
+    busy += users.busy
+    is_in_gres = any(user.kind is Kind.SITE_SLURM for user in found)  # which the site has to edit
+    return users._replace(
+        busy=tuple(dict.fromkeys(filter(None, (others, *busy)))),
+        is_held=has_hold(found),
+        is_drainable=not (busy or is_in_gres) and is_drainable(found, tenants),
+    )
 
 
 def _shows_console(host: Host, address: str) -> bool:

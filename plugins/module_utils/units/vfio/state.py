@@ -37,6 +37,7 @@ class Users(NamedTuple):
     resident: tuple[str, ...] = ()
     persistent: bool = False  # persistence mode keeps the GPU open without a process
     is_held: bool = False
+    is_drainable: bool = False  # a rollout would end all of `busy`
 
 
 class Card(NamedTuple):

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome, Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import History, Plan, PlanBuilder, Unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.reconcile import Goal, converge
@@ -341,10 +341,11 @@ def test_a_dependency_that_restarts_a_service_waits_for_its_users(host_of, packa
     shelf.exact["tool"] = (package,)
     shelf.installed[package] = "1.0-1"
     host, unit = host_of(shelf), installer(Wanted("tool", "2.0-1"))
-    outcome = run_installer(host, unit._replace(guard=lambda _host, step: "a job" * (service in step.interrupts)))
+    wait = Pending("Busy", "a job")
+    outcome = run_installer(host, unit._replace(guard=lambda _host, step: wait if service in step.interrupts else None))
     assert [wait.reason for wait in outcome.pending] == ["Busy"]
     assert shelf.installed == {package: "1.0-1"}
-    assert run_installer(host, unit._replace(guard=lambda _host, _step: "")).state == "converged"
+    assert run_installer(host, unit._replace(guard=lambda _host, _step: None)).state == "converged"
 
 
 def test_another_units_packages_do_not_change_the_driver():

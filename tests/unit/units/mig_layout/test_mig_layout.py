@@ -232,11 +232,11 @@ def test_a_busy_gpu_is_left_alone_and_the_others_are_partitioned() -> None:
     assert [wait.message for wait in planned.pending] == [wait.message for wait in done.pending]
     assert [host.machine.instances(gpu) for gpu in range(3)] == [["7g.80gb"], ["1g.10gb"], []]
     (wait,) = done.pending
-    used, held = (host.machine.cards[gpu].uuid for gpu in (1, 2))
+    held = host.machine.cards[2].uuid
     assert done.state == "progressing"
     assert wait.reason == "Busy"
     assert wait.message.startswith(
-        f"mig-layout: {held} holds allocations and workloads use {used}; they are repartitioned once those end. "
+        f"mig-layout: {held} holds allocations and workloads use GPU 1; they are repartitioned once those end. "
     )
     assert "process 4242 (python3)" in wait.message
     assert "alloc7" in wait.message
@@ -254,7 +254,7 @@ def test_a_gpu_used_only_by_a_process_reports_no_allocation() -> None:
     host.machine.occupy(0, pid=4242, name="python3")
     (wait,) = converge_layout(host, {"layout": "7g.80gb"}).pending
     uuid = host.machine.cards[0].uuid
-    assert wait.message.startswith(f"mig-layout: workloads use {uuid}; it is repartitioned once those end. GPU 0 (")
+    assert wait.message.startswith("mig-layout: workloads use GPU 0; it is repartitioned once those end. Blocked by: ")
     assert "allocation" not in wait.message
     assert wait.message.count(uuid) == 1
 

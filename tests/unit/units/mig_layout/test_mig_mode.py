@@ -176,7 +176,7 @@ def test_a_process_on_another_gpu_does_not_block_a_reset() -> None:
     done = converge_layout(host, settings)
     (wait,) = done.pending
     assert wait.reason == "RebootRequired"
-    assert "Stop the programs that have the GPUs open (nv-fabricmanager)" in wait.message
+    assert "stop the programs that have the GPUs open (nv-fabricmanager)" in wait.message
     assert "python3" not in wait.message
     host.machine.free(0)
     calls = len(host.calls)

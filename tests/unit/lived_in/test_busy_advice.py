@@ -1,0 +1,88 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A unit that waits for its users is offered a rollout only if that rollout finishes."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.gpu.nodes import address
+from tests.unit.fakes.tenants import start_guest
+from tests.unit.lived_in.administrator import printed
+from tests.unit.lived_in.host import NAME
+from tests.unit.lived_in.host import TOOLKIT as TOOLKIT_PACKAGE
+from tests.unit.lived_in.maintenance import assert_done
+from tests.unit.lived_in.sections import HALVES, MPS, SECOND_GPU, TOOLKIT, apply, new_driver, on
+from tests.unit.lived_in.steering import follow
+from tests.unit.lived_in.test_driver_advice import roll_out_as_advised
+from tests.unit.lived_in.test_holds import serve_on_hold
+from tests.unit.lived_in.test_toolkit_version import NEW, toolkit
+from tests.unit.lived_in.test_waiting_changes import run_agent
+
+pytestmark = [pytest.mark.slow, pytest.mark.sampled]
+
+
+@pytest.mark.parametrize(
+    ("host", "section"),
+    [("docker", MPS), ("docker", SECOND_GPU), ("kubernetes", MPS), ("operator", HALVES), ("slurm", MPS)],
+    indirect=["host"],
+)
+def test_the_printed_rollout_ends_a_wait_for_workloads(admin, site, section):
+    assert_done(roll_out_as_advised(site, printed(admin.converge(section)), section))
+
+
+@on("docker")
+def test_the_printed_rollout_changes_the_toolkit_under_containers(host, admin, site):
+    host.apt.offer([TOOLKIT_PACKAGE._replace(version=f"{NEW}-1")])
+    apply(admin, toolkit())
+    section = toolkit(version=NEW)
+
+    assert_done(roll_out_as_advised(site, printed(admin.converge(section)), section))
+    assert host.version_of(TOOLKIT_PACKAGE.name) == NEW
+
+
+@on("docker")
+def test_no_rollout_is_offered_if_a_container_would_lose_its_gpu(admin, site):
+    assert "rollout" not in printed(admin.converge(HALVES))
+    assert site.run("rollout", section=HALVES, restart_workloads=True).stats["reasons"] == {NAME: "DevicesWouldBeLost"}
+
+
+@on("docker")
+@pytest.mark.parametrize("section", [MPS, SECOND_GPU, {"nvidia-driver": {"branch": "580"}}], ids=str)
+def test_no_rollout_is_offered_on_a_host_with_a_virtual_machine(host, admin, site, section):
+    start_guest(host, 90000, "router", address(host.machine.cards[0]))
+    advice = printed(admin.converge(section))
+
+    assert "waits" in advice
+    assert "rollout" not in advice
+    assert "virtual machine" in site.run("rollout", section=section, restart_workloads=True).summary
+
+
+@on("docker")
+def test_no_rollout_is_offered_that_a_hold_on_another_gpu_would_stop(admin, site):
+    serve_on_hold(site)
+    advice = printed(admin.converge({**TOOLKIT, **SECOND_GPU}))
+
+    assert "waits" in advice
+    assert "rollout" not in advice
+
+
+@on("docker")
+def test_the_rollout_that_the_agent_names_changes_the_driver(host, admin, site):
+    for container in host.containers:
+        container.driver = "cdi"
+        host.start(container)
+    admin.converge(new_driver(host), spare_driver=True)
+
+    assert_done(follow(site, run_agent(), section=new_driver(host)))
+
+
+@on("docker")
+def test_the_status_names_the_run_that_finishes_a_planned_rollout(host, admin, site):
+    host.run_container("train", "python3", "cdi", "1", computes=True)
+    site.run("rollout", section=new_driver(host), restart_workloads=True)
+    host.play(("docker", "stop", "train"))
+    host.containers.pop()
+
+    assert_done(follow(site, admin.module("host_status")["rollout"]["message"], section=new_driver(host)))

@@ -328,7 +328,7 @@ def test_steps_above_max_disruption_are_deferred_and_reported(cases: Cases) -> N
     """The mode `tasks` ends with the task of the mode `single`, so both have to pass the limit on."""
     (unit,) = cases.status("limited")["units"]
     assert [wait["reason"] for wait in unit["pending"]] == ["HeldBack"]
-    assert "Run again with bcd_converge_max_disruption: " in unit["pending"][0]["message"]
+    assert "it needs bcd_converge_max_disruption: " in unit["pending"][0]["message"]
     assert cases.failure("limited") == ""
     assert cases.host("limited").read(NESTED) == "N\n"
 

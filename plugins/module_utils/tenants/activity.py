@@ -9,21 +9,11 @@ import re
 
 from ..engine.host import Host
 from ..errors import Unreadable
+from .model import is_desktop
 from .survey import UVM_NODE, Opener
 
 MODESET_NODE = "/dev/nvidia-modeset"
 GRAPHICS_LIBRARY = r"/libnvidia-e?glcore\.so"  # of OpenGL, EGL and Vulkan
-# Display servers, compositors, login screens, and the helpers that an idle desktop starts
-DESKTOP = re.compile(
-    r"X|Xorg(\.bin)?|Xwayland|gnome-(shell|session.*|remote-de.*|initial-s.*)|gsd-.*|gjs(-console)?|mutter.*|kwin.*"
-    r"|plasmashell|ksmserver|kded\d|kaccess|kscreenlocker.*|polkit-.*|org_kde_.*|xfwm4|cinnamon|marco|picom|sway|weston"
-    r"|Hyprland|cosmic-comp|.*-greeter.*|xdg-desktop-por.*|snapd-desktop-i.*"
-)
-
-
-def is_desktop(program: str) -> bool:
-    """Return whether the program runs on a desktop that nobody uses."""
-    return DESKTOP.fullmatch(program) is not None
 
 
 def may_use_cuda(host: Host, opener: Opener) -> bool:

@@ -11,6 +11,7 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 from ..formats.pci_address import normalize_pci_address
+from ..formats.text import join_first
 from ..nvidia.gpu import Gpu, is_atom, is_slot, parent_gpu
 
 
@@ -44,6 +45,12 @@ UNKNOWN = "(unknown)"  # the name of a tenant that stands for a source
 KUBELET = "kubelet"  # the program of such a tenant, if the source is one of the kubelet's records
 HOLDS = (Kind.HOLD, Kind.KUBERNETES_HOLD, Kind.RELEASE)
 RESTART_DOCKER_ADVICE = "Run systemctl restart docker when it suits you"
+# Display servers, compositors, login screens, and the helpers that an idle desktop starts
+DESKTOP = re.compile(
+    r"X|Xorg(\.bin)?|Xwayland|gnome-(shell|session.*|remote-de.*|initial-s.*)|gsd-.*|gjs(-console)?|mutter.*|kwin.*"
+    r"|plasmashell|ksmserver|kded\d|kaccess|kscreenlocker.*|polkit-.*|org_kde_.*|xfwm4|cinnamon|marco|picom|sway|weston"
+    r"|Hyprland|cosmic-comp|.*-greeter.*|xdg-desktop-por.*|snapd-desktop-i.*"
+)
 # The descriptions that several tenants can share: the pattern of one, and the clause for all their names.
 PLURALS = (
     (r"container (.+) has a GPU", "containers {} have a GPU"),
@@ -121,6 +128,11 @@ def unreadable(kind: Kind, subject: str, error: str, devices: tuple[str, ...] | 
     return Tenant(kind, UNKNOWN, devices, f"{subject} cannot be determined ({error.removesuffix('.')})", True)
 
 
+def is_desktop(program: str) -> bool:
+    """Return whether the program runs on a desktop that nobody uses."""
+    return DESKTOP.fullmatch(program) is not None
+
+
 def has_hold(tenants: Iterable[Tenant]) -> bool:
     """Return whether one of the tenants is a hold that has not been released."""
     return any(tenant.kind in (Kind.HOLD, Kind.KUBERNETES_HOLD) and not tenant.unreadable for tenant in tenants)
@@ -158,16 +170,14 @@ def describe(tenants: Iterable[Tenant], limit: int = 10) -> str:
     first: dict[object, str] = {}
     for tenant in tenants:  # a process may be several tenants
         first.setdefault(tenant.pid or tenant.description, tenant.description)
-    descriptions = list(first.values())
     alike: dict[str, dict[str, str]] = {}
-    for description in descriptions[:limit]:
+    for description in first.values():
         plural, name = _split_description(description)
         alike.setdefault(plural, {})[name] = description
-    clauses = []
+    clauses: list[str] = []
     for plural, by_name in alike.items():
-        clauses += [plural.format(", ".join(by_name))] if len(by_name) > 1 else by_name.values()
-    rest = f" and {len(descriptions) - limit} more" if descriptions[limit:] else ""
-    return "; ".join(clauses) + rest
+        clauses += [plural.format(join_first(by_name, limit))] if len(by_name) > 1 else by_name.values()
+    return join_first(clauses, limit, "; ")
 
 
 def _split_description(description: str) -> tuple[str, str]:

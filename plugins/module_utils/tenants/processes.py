@@ -22,9 +22,9 @@ from ..nvidia.mps import PIPE
 from ..nvidia.smi.client import IDENTITY_FIELDS, ComputeApp, compute_apps
 from ..nvidia.smi.per_gpu import each_gpu
 from ..system.maintenance.rollout_record import MID_CHANGE, read_record
-from .activity import is_desktop, may_use_cuda, renders
+from .activity import may_use_cuda, renders
 from .container_names import ContainerNames
-from .model import Kind, Tenant, ids_of, overlaps_any, unreadable
+from .model import Kind, Tenant, ids_of, is_desktop, overlaps_any, unreadable
 from .survey import CAPABILITY_NODES, GPU_NODE, UVM_NODE, Opener, Survey
 
 MPS_PROGRAM = "nvidia-cuda-mps"  # the control daemon and the server, which computes on behalf of its clients

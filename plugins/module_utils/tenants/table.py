@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable
 from enum import Enum
 from typing import NamedTuple
 
-from .model import HOLDS, KUBELET, Kind, Tenant
+from .model import HOLDS, KUBELET, Kind, Tenant, is_desktop
 from .waivers import Waivers
 
 
@@ -289,6 +289,6 @@ def blockers(
 
 def is_drainable(users: Iterable[Tenant], tenants: Iterable[Tenant], *, keeps_holds: bool = False) -> bool:
     """Return whether a rollout would admit a host with these `tenants`, and would drain or pause the `users`."""
-    if any(user.unreadable or user.kind in OUTLAST_ROLLOUT for user in users):
+    if any(user.unreadable or user.kind in OUTLAST_ROLLOUT or is_desktop(user.program) for user in users):
         return False
     return all(keeps_holds and owner.kind in HOLDS for owner in blockers(tenants, Action.ROLLOUT))

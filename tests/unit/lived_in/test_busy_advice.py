@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from tests.gpu.nodes import address
-from tests.unit.fakes.tenants import start_guest
+from tests.unit.fakes.tenants import Tenants, start_guest
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.host import TOOLKIT as TOOLKIT_PACKAGE
@@ -57,6 +57,14 @@ def test_no_rollout_is_offered_on_a_host_with_a_virtual_machine(host, admin, sit
     assert "waits" in advice
     assert "rollout" not in advice
     assert "virtual machine" in site.run("rollout", section=section, restart_workloads=True).summary
+
+
+@on("docker")
+def test_no_rollout_is_offered_that_an_x_server_would_stop(host, admin, site, tmp_path):
+    Tenants(host, host.machine.cards[1], tmp_path).client()
+
+    assert "Xorg" in site.run("rollout", section=SECOND_GPU, restart_workloads=True, check=True).summary
+    assert "rollout" not in printed(admin.converge(SECOND_GPU))
 
 
 @on("docker")

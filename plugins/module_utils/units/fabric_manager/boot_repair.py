@@ -95,7 +95,7 @@ def _converge_packages(host: Host, requirement: Requirement) -> Outcome:
 
     def plan(_settings: Any, packages: Packages, history: History) -> Plan:
         builder = PlanBuilder()
-        plan_packages(builder, packages, history, requirement, lambda: "")
+        plan_packages(builder, packages, history, requirement, lambda _change: False)
         return builder.plan()
 
     unit = Unit(FABRIC_MANAGER, (), dict, probe, plan, lambda *_: Plan(), recorded=False)

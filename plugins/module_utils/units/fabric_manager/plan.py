@@ -111,7 +111,7 @@ def plan_image(_settings: Settings, observed: State, history: History) -> Plan:
         of_ubuntu=observed.of_ubuntu,
     )
     plan_repair_service(builder, observed.repair)
-    work = plan_packages(builder, observed.packages, history, requirement, lambda: "")
+    work = plan_packages(builder, observed.packages, history, requirement, lambda _change: False)
     if not work.stuck:
         _plan_service(builder, observed, history, work.planned)
     builder.defer("Install nvlsm, if the board has NVLink 5 switches")

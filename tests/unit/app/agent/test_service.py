@@ -324,7 +324,7 @@ def test_an_unattended_pass_keeps_the_last_disruption_limit(shelf: Shelf) -> Non
     kept = Kept(host)
     assert kept.rc == 0
     assert host.text("/etc/gpu-settings") == "x"
-    assert "max_disruption is service" in kept.said[-1]
+    assert "this run allows service" in kept.said[-1]
     converge(host, units={"gpu-settings": Y}, max_disruption="gpu")
     host.put("/etc/gpu-settings", "drifted")
     assert Kept(host).rc == 0
@@ -338,7 +338,7 @@ def test_an_invalid_disruption_limit_allows_no_disruption(shelf: Shelf) -> None:
     kept = Kept(host)
     assert kept.rc == 0
     assert host.text("/etc/gpu-settings") is None
-    assert "max_disruption is none" in kept.said[-1]
+    assert "this run allows none" in kept.said[-1]
 
 
 def test_the_disruption_limit_of_a_unit_module_applies_too(shelf: Shelf, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -118,10 +118,10 @@ def test_nvidias_plugin_counts_until_it_uses_cdi(strategy, depends):
 
 
 @pytest.mark.parametrize(("settings", "stays_open"), [(OPEN, True), ({"forceCdiOnly": True}, False)])
-def test_each_advised_setting_ends_the_wait(settings, stays_open):
+def test_each_setting_ends_the_wait(settings, stays_open):
     create_container(host := docker_host())
     [wait] = converge_unit(UNIT, host, {}).pending
-    assert json.dumps(settings).strip("{}").replace('"', "") in wait.message
+    assert "Set cdiOnly: false" in wait.message
     assert converge_unit(UNIT, host, settings).state == "converged"
     assert is_open(host) == stays_open
     second_pass_is_quiet(UNIT, host, settings)

@@ -14,7 +14,7 @@ from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.host import TOOLKIT as TOOLKIT_PACKAGE
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.sections import HALVES, MPS, SECOND_GPU, TOOLKIT, apply, new_driver, on
-from tests.unit.lived_in.steering import follow
+from tests.unit.lived_in.steering import after, follow, kill
 from tests.unit.lived_in.test_driver_advice import roll_out_as_advised
 from tests.unit.lived_in.test_holds import serve_on_hold
 from tests.unit.lived_in.test_toolkit_version import NEW, toolkit
@@ -94,3 +94,15 @@ def test_the_status_names_the_run_that_finishes_a_planned_rollout(host, admin, s
     host.containers.pop()
 
     assert_done(follow(site, admin.module("host_status")["rollout"]["message"], section=new_driver(host)))
+
+
+@on("docker")
+def test_the_status_names_the_task_file_of_an_unfinished_patch_as_patch_does(admin, site):
+    site.host.put("/run/reboot-required", "")
+    tasks = site.task_file("firmware.yml", lambda: None)
+    site.run("patch", bcd_reboot_patch_tasks=tasks, restart_workloads=True, hook=after("firmware.yml", kill))
+    site.clock.sleep(86400)
+    site.host.unix += 86400
+    advice = admin.module("host_status")["rollout"]["message"]
+
+    assert f"bettercompute.bcd.patch -e bcd_patch_tasks={tasks}" in advice

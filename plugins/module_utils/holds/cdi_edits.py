@@ -71,7 +71,11 @@ def find_vendor_entry(visible: str, vendors: Sequence[Vendor], wsl: bool) -> Ven
             if any(entries.get(name, {}).values()):
                 return VendorEntry(vendor.path, entries[name], vendor.spec.get("containerEdits") or {})
     files = ", ".join(vendor.path for vendor in vendors)
-    raise StepFailed(f"No device {visible} with edits was found in {files}. {REGENERATE_HINT}")
+    listed = [device["name"] for vendor in vendors if vendor.spec for device in vendor.spec["devices"]]
+    fix = REGENERATE_HINT
+    if visible.startswith("GPU-") and any(name.startswith("MIG-") for name in listed):
+        fix = f"If that GPU is in MIG mode, hold one of its MIG devices instead. {fix}"
+    raise StepFailed(f"No device {visible} with edits was found in {files}. {fix}")
 
 
 def find_vendor_entries(visible: Iterable[str], vendors: Sequence[Vendor], wsl: bool) -> dict[str, VendorEntry]:

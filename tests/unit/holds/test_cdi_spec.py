@@ -293,6 +293,12 @@ def test_a_device_that_no_file_names_is_waited_for() -> None:
     failed = refused(held(A), vendor({B: node("/dev/b")}), for_others)
     assert failed.retryable
     assert failed.message.startswith(f"No device {A} with edits was found in {JSON}, {YAML}. ")
+    assert "MIG" not in failed.message
+
+
+def test_a_whole_gpu_beside_mig_devices_gets_advice_on_mig():
+    failed = refused(held(A), vendor({"MIG-00000001-0000-4000-8000-000000000001": node("/dev/nvidia0")}))
+    assert "hold one of its MIG devices" in failed.message
 
 
 def test_an_entry_without_edits_counts_as_missing() -> None:

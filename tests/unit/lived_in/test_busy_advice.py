@@ -106,3 +106,4 @@ def test_the_status_names_the_task_file_of_an_unfinished_patch_as_patch_does(adm
     advice = admin.module("host_status")["rollout"]["message"]
 
     assert f"bettercompute.bcd.patch -e bcd_patch_tasks={tasks}" in advice
+    assert_done(follow(site, advice))

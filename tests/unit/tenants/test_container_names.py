@@ -76,5 +76,5 @@ def test_a_reboot_advises_about_pods_only_where_one_runs(host):
     start_container(host, 77, "/dev/nvidia0")
     [container] = read_tenants(host, kinds=[Kind.GPU_CONTAINER])
     process = container._replace(kind=Kind.PROCESS)
-    assert reboot_warning(process).endswith("a GPU. To wait for processes, set bcd_reboot_restart_workloads.")
-    assert reboot_warning(process._replace(kind=Kind.POD)).endswith("To evict pods first, set bcd_reboot_drain.")
+    assert reboot_warning(process).endswith("a GPU. To wait for processes, set bcd_reboot_restart_workloads: true.")
+    assert reboot_warning(process._replace(kind=Kind.POD)).endswith("To evict pods first, set bcd_reboot_drain: true.")

@@ -19,6 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.next_command imp
     repeat_command,
 )
 
+WHERE = "in its survey, or else in the inventory for that one job"
 RUN = "Run ansible-playbook bettercompute.bcd.rollout"
 
 
@@ -36,7 +37,9 @@ def test_a_job_of_ansible_runner_gets_variables(monkeypatch):
 
     message = complete_commands(f"{RUN} -e bcd_rollout_pause_containers=notebook.", "gpu-01", True)
 
-    assert message == "Run the rollout playbook, adding bcd_hosts=gpu-01 and bcd_rollout_pause_containers=notebook."
+    assert message == (
+        f"Run the rollout playbook, adding bcd_hosts=gpu-01 and bcd_rollout_pause_containers=notebook {WHERE}."
+    )
     assert repeat_command((), "bcd_rollout_retry=true") == "the same job again, adding bcd_rollout_retry=true"
 
 
@@ -137,10 +140,13 @@ def test_a_sites_playbook_may_have_input_of_its_own(advise, tmp_path, keywords, 
 @pytest.mark.parametrize(
     ("message", "shown"),
     [
-        ("Add -e bcd_a=1 -e bcd_b=2 to pause it.", "Add the variables bcd_a=1 and bcd_b=2 to pause it."),
-        ("Go ahead with -e bcd_a=true.", "Go ahead with the variable bcd_a=true."),
+        (
+            "Add -e bcd_a=1 -e bcd_b=2 to pause it.",
+            "Add the survey or inventory variables bcd_a=1 and bcd_b=2 to pause it.",
+        ),
+        ("Go ahead with -e bcd_a=true.", "Go ahead with the survey or inventory variable bcd_a=true."),
         ("Restore it, or exclude it with --limit.", "Restore it, or exclude it with the limit."),
-        (f"{RUN} -e bcd_a=1.", "Run the rollout playbook, adding bcd_a=1."),
+        (f"{RUN} -e bcd_a=1.", f"Run the rollout playbook, adding bcd_a=1 {WHERE}."),
         ("Run nvidia-smi -e 0.", "Run nvidia-smi -e 0."),
     ],
 )

@@ -128,5 +128,8 @@ class RolloutGate:
         )
 
     def _wait(self, unit: str) -> Pending:
-        message = f"{unit}: The change is held back for a rollout that is unfinished or has failed. Finish the rollout."
+        message = (
+            f"{unit}: The change is held back for a rollout that is unfinished or has failed. Finish the rollout, "
+            "unless you set ignore_rollout: true."
+        )
         return Pending("HeldBack", message, by_rollout=True)

@@ -651,7 +651,7 @@ def test_terminal_control_characters_are_escaped() -> None:
     }
     result = {"changed": False, "units": [unit], "section": {"state": "FAILED"}}
     told = output.format_report(result, None, plans=False, diff=False)
-    assert "    Refused: \\x1b[2J\\x07\\x0d\\x9b1m\\x7f\\u202e\n" in told
+    assert "    Refused: \\x1b[2J\\x07 \\x9b1m\\x7f\\u202e\n" in told
 
 
 def test_an_interrupted_call_has_no_traceback(

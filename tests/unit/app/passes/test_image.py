@@ -94,7 +94,7 @@ def test_a_bare_container_gets_the_files_and_no_unit_is_called_converged(converg
 
 
 def test_the_error_in_a_container_names_the_option_and_that_works(converge):
-    assert converge(container(), KERNEL_UNITS, target="host")["msg"].count("target: image") == 1
+    assert converge(container(), KERNEL_UNITS, target="host")["msg"].count("set target: image") == 1
     params = {"state": "present", "signed_spec": None, "max_disruption": "gpu"}
     assert "target: image" in module_result("iommu", registry.unit, params, False)["msg"]
     assert "msg" not in module_result("iommu", registry.unit, {**params, "target": "image"}, False)

@@ -62,7 +62,7 @@ def test_other_settings_are_held_back_and_other_units_converge(host, route, want
     assert held_units(planned) == held_units(result) == [MIG]
     assert result["section"]["state"] == "PROGRESSING"
     assert result["removed"] == []
-    assert "old to new" in result["section"]["message"]
+    assert "ignore_rollout: true" in result["section"]["message"]
     assert remedy_of("HeldBack", result["units"][1]).arguments == ("-e", "bcd_converge_ignore_rollout=true")
     host.agent()
     assert texts(host) == ["new", "old"]

@@ -119,7 +119,7 @@ def test_an_administrators_drain_is_left_alone_until_the_printed_override(tmp_pa
     run = pool.patch()
     assert run.stats["rebooted"] == ["a1"]
     assert not run.end["errors"]
-    assert "bcd_patch_skip_drained=false" in run.stats["left_out"]["a0"]
+    assert "bcd_reboot_skip_drained=false" in run.stats["left_out"]["a0"]
 
     assert pool.patch(skip_drained=False).stats["rebooted"] == ["a0"]
 

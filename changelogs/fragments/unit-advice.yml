@@ -7,8 +7,8 @@ bugfixes:
   - bcd agent - the rollout that it advised for a new driver skipped a host with GPU containers.
   - status - "hosts have had a complete patch" hid that newer updates may be pending. It now says as of when the hosts are
     patched, and that ``patch --check`` shows newer updates.
+  - cdi_holds - a hold of a whole GPU in MIG mode only advised to regenerate the CDI spec, which does not help.
 minor_changes:
   - converge, plan, status - a wait lists containers and processes in one clause, instead of repeating "has a GPU" for each.
   - converge, plan - a failure or a wait that is the same for several GPUs is printed once.
   - converge - "held back for a rollout" no longer quotes the whole earlier wait.
-  - cdi_holds - a hold of a whole GPU in MIG mode only advised to regenerate the CDI spec, which does not help.

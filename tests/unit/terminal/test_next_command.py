@@ -40,7 +40,7 @@ def test_a_job_of_ansible_runner_gets_variables(monkeypatch):
     assert message == (
         f"Run the rollout playbook, adding bcd_hosts=gpu-01 and bcd_rollout_pause_containers=notebook {WHERE}."
     )
-    assert repeat_command((), "bcd_rollout_retry=true") == "the same job again, adding bcd_rollout_retry=true"
+    assert repeat_command((), "bcd_rollout_retry=true") == f"the same job again, adding bcd_rollout_retry=true {WHERE}"
 
 
 @pytest.fixture

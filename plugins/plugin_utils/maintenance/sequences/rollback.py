@@ -53,7 +53,10 @@ def _roll_back(context: Context, failure: Blocker) -> Outcome:
         result = change_drained_host(context).result
         outcome = finish_change(context, phases.ROLLED_BACK)
     except Stop as stop:
-        failure = failure._replace(code="RollbackFailed").with_second_cause(stop.blocker, ROLLBACK_FAILED.lstrip())
+        second = stop.blocker
+        if second.cause == failure.cause:
+            second = second._replace(cause="the same error remains.")
+        failure = failure._replace(code="RollbackFailed").with_second_cause(second, ROLLBACK_FAILED.lstrip())
         _record_failure(context, failure)
         return _failed(context, failure)
     notes = (result.get("rollback_note", ""), _describe_added_units(context.options, result))

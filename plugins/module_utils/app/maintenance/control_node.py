@@ -14,7 +14,8 @@ from ...errors import BcdError
 from ...system.kubernetes import cordon
 from ...system.maintenance.pool_notes import KUBERNETES, SLURM
 from ...system.maintenance.unverified import read_unverified
-from ...system.slurm.probe import is_controller_down
+from ...system.slurm.probe import is_controller_down, is_named_controller
+from ...system.systemd.probe import is_enabled_by_link
 
 SLURMCTLD = "slurmctld"
 STATIC_PODS = ("etcd", "kube-apiserver")
@@ -30,6 +31,9 @@ def control_facts(host: Host) -> dict[str, Any]:
     expected = set(_static_pods(host))
     if record and "baseline" in record:
         expected.update(record["baseline"]["abilities"].get("control") or ())
+    # The unit alone is no proof: Debian's slurm-wlm enables it on workers too.
+    if is_enabled_by_link(host, f"{SLURMCTLD}.service") and is_named_controller(host):
+        expected.add(SLURMCTLD)
     if _is_control_plane(host):
         scheduler = KUBERNETES
     elif SLURMCTLD in expected or SLURMCTLD in _running_programs(host):

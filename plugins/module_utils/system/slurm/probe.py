@@ -121,13 +121,26 @@ def boot_time(host: Host) -> int:
 
 def is_controller_down(host: Host) -> bool:
     """Return whether a ping shows that no slurmctld answers. Without scontrol or slurm.conf, it shows nothing."""
-    if not host.which("scontrol"):
-        return False
     try:
-        output = host.ask(Clients().scontrol("ping"), PING_TIMEOUT).out
+        states = _controller_states(host).values()
     except Hung:
         return True
-    return " is DOWN" in output and " is UP" not in output
+    return "DOWN" in states and "UP" not in states
+
+
+def is_named_controller(host: Host) -> bool:
+    """Return whether a ping lists this host as a controller. slurm.conf names one by its short host name."""
+    name = (host.read("/proc/sys/kernel/hostname") or "").strip()
+    try:
+        return not {name, name.partition(".")[0]}.isdisjoint(_controller_states(host))
+    except Hung:
+        return False
+
+
+def _controller_states(host: Host) -> dict[str, str]:
+    if not host.which("scontrol"):
+        return {}
+    return dict(re.findall(r"(\S+) is (UP|DOWN)", host.ask(Clients().scontrol("ping"), PING_TIMEOUT).out))
 
 
 def _ping(host: Host, clients: Clients) -> bool:

@@ -141,7 +141,7 @@ def read_notes(entries: list[Entry], now: float) -> PoolNotes:
 
 def _needs_notes(entry: Entry) -> bool:
     pool = PoolOptions(entry.options)
-    if pool.unattended or pool.skip_unreachable:
+    if pool.unattended or pool.skip_unreachable or entry.member.is_control:
         return True
     return bool(DrainOptions(entry.options).max_drain_days or PatchOptions(entry.options).ignore_failed)
 

@@ -56,6 +56,16 @@ def test_a_slurmctld_that_does_not_answer_is_lost():
     assert "slurmctld" in loss.message
 
 
+@pytest.mark.parametrize(("name", "facts"), [("one.lan", {"scheduler": "Slurm", "stopped": ["slurmctld"]}), ("w1", {})])
+def test_an_enabled_slurmctld_that_has_crashed_counts_only_on_a_controller(name, facts):
+    unit = "/usr/lib/systemd/system/slurmctld.service"
+    link = "/etc/systemd/system/multi-user.target.wants/slurmctld.service"
+    host = FakeHost({unit: "[Service]\n", "/proc/sys/kernel/hostname": f"{name}\n"}, links={link: unit})
+    ping = "Slurmctld(primary) at one is DOWN\nSlurmctld(backup) at two is UP\n"
+    host.programs["scontrol"] = lambda *_: Answer(0, ping)
+    assert control_facts(host) == facts
+
+
 def test_a_controller_that_has_rebooted_without_slurmctld_keeps_its_role():
     baseline = {"abilities": read_abilities(host_with("slurmctld"))._asdict(), "failed": []}
     host = FakeHost()

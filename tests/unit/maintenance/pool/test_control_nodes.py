@@ -107,6 +107,16 @@ def test_a_timer_remembers_the_role_of_a_dead_host(tmp_path, scheduler, dead, sk
     assert fleet.run("reboot", unattended=True, **PATCH).stats["reasons"] == {dead: "Unreachable", **skipped}
 
 
+def test_a_run_by_hand_remembers_it_too_so_that_no_override_reboots_the_last_controller(tmp_path):
+    fleet = cluster(tmp_path, control=["a0", "a1"], scheduler="Slurm")
+    fleet.run("reboot", **PATCH)
+    fleet["a0"].is_down = True
+
+    run = fleet.run("reboot", ignore_failed="a0", **{**PATCH, "request": "2027-02"})
+
+    assert run.stats["reasons"]["a1"] == SKIPPED
+
+
 def test_a_change_without_a_drain_ignores_the_peers(tmp_path):
     fleet = cluster(tmp_path)
     fleet["a0"].cordoned_by = "others"

@@ -42,6 +42,7 @@
           delegate_to: "{{ item }}"
           delegate_facts: true
           loop: "{{ bcd_run.anchors }}"
+          when: not bcd_run.files
 
         - name: End the planning
           ansible.builtin.meta: end_play
@@ -53,6 +54,16 @@
             file: "{{ item }}"
             apply: {when: false, tags: never}
           loop: "{{ bcd_run.files }}"
+
+        # A second task, so that a run without task files prints nothing for them.
+        - name: Take the leases now that the files load
+          bettercompute.bcd._maintenance_step:
+            step: lease
+            host: "{{ item }}"
+          delegate_to: "{{ item }}"
+          delegate_facts: true
+          loop: "{{ bcd_run.anchors }}"
+          when: bcd_run.files | length > 0
 
     - name: End the planning of a playbook without a section
       ansible.builtin.meta: end_play

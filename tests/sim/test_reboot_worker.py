@@ -88,7 +88,7 @@ def test_a_worker_is_drained_rebooted_and_uncordoned_although_the_run_is_killed(
     worker.cluster.pod("web", HOST)
     worker.cluster.pod("agent", HOST, owner="DaemonSet")
     before = worker.boots
-    killed = worker.reboot(interrupt.kill_at("Applying the units that waited"), bcd_reboot_drain=True)
+    killed = worker.reboot(interrupt.kill_at("Applying cpu"), bcd_reboot_drain=True)
     assert killed.rc == -signal.SIGKILL, killed
     assert worker.is_cordoned is True, killed
     played = worker.reboot(bcd_reboot_drain=True)

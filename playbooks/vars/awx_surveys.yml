@@ -33,7 +33,7 @@ bcd_awx_question_unavailable:
 # A launch can set only the variables of its survey.
 bcd_awx_only_for_programs:
   question_name: The same limit under the name of reboot
-  question_description: Only for programs that launch with it. bcd_patch_max_unavailable overrides it, even from the inventory
+  question_description: Only for programs. bcd_patch_max_unavailable overrides it, even from the inventory
 
 bcd_awx_question_drain:
   question_name: Drain Kubernetes workers

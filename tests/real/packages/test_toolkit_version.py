@@ -137,7 +137,7 @@ def test_a_lock_of_the_site_stops_the_change_until_the_printed_command(host, man
     administer(host, f"apt-mark hold {LIBRARY}")
     message = converge_unit(UNIT, host, {"version": OLD}).failure.message
     assert_at(manager, CANDIDATE)
-    administer(host, message.partition("run: ")[2])
+    administer(host, message.split("`")[1])
     converge(host, {"version": OLD}, UNIT)
     assert_at(manager, OLD)
 

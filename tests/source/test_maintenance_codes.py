@@ -24,12 +24,14 @@ def codes_in_source():
                     yield code.value
                 elif isinstance(code, ast.Name) and code.id.isupper():
                     yield getattr(blocker, code.id, None) or getattr(patch_record, code.id)
+            elif isinstance(call, ast.keyword) and call.arg == "code" and isinstance(call.value, ast.Constant):
+                yield call.value.value
 
 
 def test_the_reference_has_every_code_and_no_other():
     page = (TOP / "docs/reference/maintenance.md").read_text(encoding="utf-8")
     table = page.partition("### Reason codes")[2].partition("\n## ")[0]
-    assert set(re.findall(r"^\| `(\w+)` \|", table, re.MULTILINE)) == set(codes_in_source())
+    assert set(re.findall(r"^\| `(\w+)` \|", table, re.MULTILINE)) == set(codes_in_source()) - {""}
 
 
 def test_every_code_that_a_decision_reads_is_given_somewhere():

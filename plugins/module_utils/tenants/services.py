@@ -43,7 +43,9 @@ def guard_services(host: Host, step: Step) -> Pending | None:
     # A monitor keeps the old driver loaded, so the reboot that a driver change then needs restarts it anyway.
     harm = describe_cut_off(host, with_monitors=not step.changes_driver)
     if harm and (step.optional or not _is_drained(host)):
-        message = f"The change waits, because {harm}. Stop those containers for one run."
+        # With any other user left, the new driver would be installed and not loaded, which breaks new GPU programs.
+        users = "everything that uses the GPUs" if step.changes_driver else "those containers"
+        message = f"The change waits, because {harm}. Stop {users} for one run."
         return Pending("Busy", message, drainable=not step.optional and _admits_rollout(host))
     return None
 

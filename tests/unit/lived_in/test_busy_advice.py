@@ -43,6 +43,18 @@ def test_the_printed_rollout_changes_the_toolkit_under_containers(host, admin, s
 
 
 @on("docker")
+def test_a_new_driver_loads_once_everything_that_the_wait_names_has_stopped(host, admin):
+    section = new_driver(host)
+    assert "Stop everything that uses the GPUs" in printed(admin.converge(section))
+
+    for container in host.containers:
+        host.play(("docker", "stop", container.name))
+    host.play(("systemctl", "stop", "netdata.service"))
+
+    assert admin.converge(section)["state"] == "converged"
+
+
+@on("docker")
 def test_no_rollout_is_offered_if_a_container_would_lose_its_gpu(admin, site):
     assert "rollout" not in printed(admin.converge(HALVES))
     assert site.run("rollout", section=HALVES, restart_workloads=True).stats["reasons"] == {NAME: "DevicesWouldBeLost"}

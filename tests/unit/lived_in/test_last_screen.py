@@ -64,7 +64,7 @@ def test_a_timeout_names_its_variable_with_a_longer_time(site):
 
     cause, outage, fix, boot_menu = block(run, f"Failed (1): {NAME}")
     assert cause == "    It has not come back 1800 seconds after its reboot."
-    assert outage == "    Its workloads stay paused: No route to host."
+    assert outage == "    Its workloads stay paused, because bcd cannot resume them: No route to host."
     assert inventory_line(fix) == {"bcd_patch_reboot_timeout": 3600}
     assert boot_menu == f"    If kernel {NEW_KERNEL} hangs, choose {RELEASE} in the boot menu."
     assert "after its reboot" in timer(site, again=True, **inventory_line(fix)).summary.partition(" 3600 seconds ")[2]

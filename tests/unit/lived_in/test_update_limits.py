@@ -151,6 +151,17 @@ def test_a_kernel_that_does_not_fit_is_refused_before_the_drain(host, admin, sit
     assert_done(site.run(playbook, **given, **exclusion(failure)))
 
 
+def test_the_room_that_it_advises_lets_the_kernel_in(host, site):
+    publish_updates(host)
+    limit_boot(host, free_mib=2)
+    assert "Make room in /boot." in site.run("patch").summary
+
+    limit_boot(host, free_mib=80)
+
+    assert_done(site.run("patch"))
+    assert host.kernels.running == NEW_KERNEL
+
+
 def test_a_full_boot_with_a_spare_kernel_advises_only_its_removal(host, site):
     spare = "6.8.0-50-generic"
     files = [f"/boot/vmlinuz-{spare}", f"/lib/modules/{spare}/modules.order"]

@@ -36,8 +36,8 @@ SLURMD = "slurmd"
 DAEMONS = {PLUGIN[:15]: PLUGIN, "slurmd": SLURMD, "slurmd-wlm": SLURMD}  # by the kernel's name
 GRES_CONFS = ("/etc/slurm/gres.conf", "/etc/slurm-llnl/gres.conf", "/run/slurm/conf/gres.conf")
 RECREATE = (
-    "In MIG mode, a container that requests a GPU by index, count or UUID gets none. Recreate it with a MIG device, "
-    "such as 0:0."
+    "In MIG mode, a container that requests a GPU by index, count or UUID gets none. Remove each with docker rm, "
+    "and recreate it after the change with a MIG device, such as 0:0."
 )
 ADMITS_PODS = (
     "NVIDIA's device plugin admits new pods until the Node is cordoned or the plugin is stopped (ignoreNewPods: true "

@@ -120,7 +120,7 @@ def _advise_declaration(names: list[str], options: Options) -> str:
     lines = _servers_line(names, options)
     if not options.workloads.restart_workloads:
         lines += f" and {options.restart_switch}: true"
-    return f"Let a job end. For a server, set {lines} in this host's variables."
+    return f"If it is a job, let it end. For a server, set {lines} in this host's variables."
 
 
 def advise_pod_declaration(patterns: Sequence[str], options: Options) -> str:
@@ -133,7 +133,7 @@ def advise_pod_declaration(patterns: Sequence[str], options: Options) -> str:
 def advise_guest_declaration(names: Iterable[str], options: Options) -> str:
     """Return the inventory's line for these guests. The list takes no spaces, which their names may have."""
     line = _servers_line([re.sub(r"[^\w.@:-]", "?", name) for name in names], options)
-    return f"Let a job end. For a server that stops and starts with the host, set {line} in this host's variables."
+    return f"If it is a job, let it end. For a server that starts with the host, set {line} in this host's variables."
 
 
 def _servers_line(names: Sequence[str], options: Options) -> str:

@@ -111,7 +111,7 @@ def restore_clients(context: Context, *, force: bool = False) -> None:
         lacks_hold = bool(result.get("lacks_hold"))
         remedy = Remedy([f"{context.options.variable('keep_holds')}=true"]) if lacks_hold else Remedy()
         if "fix" not in result:  # the host has not got as far as its workloads
-            cause = f"Its workloads stay paused: {cause}"
+            cause = f"Its workloads stay paused, because bcd cannot resume them: {cause}"
         state.failure = Blocker(
             "ClientsNotRestored", Effect.FAIL, sentences(cause), fix, remedy, rules_out_kernel=lacks_hold
         )

@@ -193,4 +193,12 @@ def test_a_control_node_is_never_to_leave_the_inventory(tmp_path):
 
     site["a0"].is_down = True
 
+    assert "inventory" not in site.start().text
+
+
+def test_a_dead_host_that_no_run_has_seen_may_be_a_control_node(tmp_path):
+    site = Site(tmp_path, "rollout", "reboot", BAD_GPU, is_timer=False)
+    site["a1"].facts["control"] = {"scheduler": "Kubernetes"}
+    site["a0"].is_down = True
+
     assert site.start().text.endswith("Never take out a control node.")

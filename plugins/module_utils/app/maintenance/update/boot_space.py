@@ -44,7 +44,8 @@ def require_boot_space(
     room = f"would have {free // MIB} MiB free without the old kernels" if old else f"has {free // MIB} MiB free"
     others = (present - old - {next_kernel(host)}).intersection(host.names("/lib/modules"))
     spare = sorted((it for it in others if version_key(it) < version_key(running)), key=version_key)
-    fix = f"To patch without the new kernel, {advise_exclusion(new[-1], has_debs=observed.manager == 'apt')}."
+    exclusion = advise_exclusion(new[-1], has_debs=observed.manager == "apt")
+    fix = f"Make room in /boot. To patch without the new kernel, {exclusion}."
     if spare:
         fix = f"Remove the packages of kernel {spare[0]}, which is not in use."
     raise StepFailed(f"/boot {room}, but kernel {' with '.join(new)} needs about {needed // MIB} MiB.", fix=fix)

@@ -36,7 +36,7 @@ def earlier_run_may_have_caused_outage(situation: Situation) -> str | Reason:
     changes_host = WorkKind.CHANGE in situation.work.kinds or (request.is_given and request.has_patch)
     if situation.facts.is_probed or not changes_host:
         return ""
-    advice = "Restore it, or exclude it with --limit." if situation.moment is Moment.PREVIEW else ""
+    advice = "Restore it." if situation.moment is Moment.PREVIEW else ""
     return Reason(situation.facts.probe_error, advice)
 
 

@@ -177,9 +177,9 @@ def roll_out() -> None:
     output = play("rollout", "-e", "bcd_rollout_rollback=true", status=2, pass_report=False)
     show(message_of("Show the waves", output))
     show("".join(STAGE.findall(output)))
-    summary = message_of("Report the results", output)
+    summary = message_of("Report the results", output.partition("TASK [Fail the hosts that had errors]")[2])
     show(summary)
-    outcomes = dict(re.findall(r"(?:Failed|Skipped) \(1\): (\S+): (\S+ \w+ \w+)", summary))
+    outcomes = dict(re.findall(r"(?:Failed|Skipped) \(1\): ([\w-]+):?\s+(\S+ \w+ \w+)", summary))
     expected = {CANARY: "GPU verification failed", SPARED: f"{CANARY} stopped the", HELD: "Allocations hold the"}
     expect("The start of each host's reason", outcomes, expected)
     expect("The hosts that installed driver 580", [name for name in NAMES if has_installed_580(name)], [CANARY])

@@ -80,7 +80,7 @@ def test_the_lease_is_renewed_during_the_run_and_released_after_it(tmp_path, ven
         assert taken
         wait_until(lambda: host.read(LEASE) not in (taken, None), "the lease's renewal")
 
-    with interrupt.before("Collect the results", wait_for_renewal) as environment:
+    with interrupt.before("Report the results", wait_for_renewal) as environment:
         played = roll_out(fleet, venv, transport, {"one-01:22": host}, **environment)
         assert played.rc == 0
         assert stats(played)["changed"] == ["one-01"]

@@ -19,6 +19,8 @@ def test_only_the_controller_is_a_control_node(cluster):
     assert probe(cluster.controller, FACTS) == {"scheduler": "Slurm", "stopped": []}
     assert probe(cluster.controller, "control_node.working_programs") == ["slurmctld"]
     assert probe(cluster.nodes[0], FACTS) == {}
+    named = [probe(host, "control_node.is_named_controller") for host in (cluster.controller, cluster.nodes[0])]
+    assert named == [True, False]
 
 
 @pytest.mark.matrix

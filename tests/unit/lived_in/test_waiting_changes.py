@@ -52,7 +52,7 @@ def stored(host, name):
 @on("kubernetes")
 def test_the_agent_leaves_a_driver_that_needs_a_reboot_to_the_rollout(host, admin, site):
     leave_waiting(admin, NEW)
-    assert "Run ansible-playbook bettercompute.bcd.rollout" in run_agent_in_a_drain(host)
+    assert "run ansible-playbook bettercompute.bcd.rollout" in run_agent_in_a_drain(host)
     assert host.faults() == []
     assert_done(site.run("rollout", section=NEW))
 
@@ -228,7 +228,7 @@ def test_the_agent_leaves_a_layout_that_outdates_the_plugin_to_the_rollout(host,
     if has_begun:
         host.cluster.admin("kubectl cordon gpu-01")
         admin.converge(LAYOUT)
-    assert "Run ansible-playbook bettercompute.bcd.rollout" in run_agent_in_a_drain(host)
+    assert "run ansible-playbook bettercompute.bcd.rollout" in run_agent_in_a_drain(host)
     assert [bool(card.instances) for card in host.machine.cards] == [False, has_begun]
     host.play(("systemctl", "start", "netdata.service"))
     assert_done(site.run("rollout", section=LAYOUT))

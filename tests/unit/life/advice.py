@@ -68,7 +68,7 @@ def do_chores(life, output):
         if re.search(rf"{name}: .*Or end the workloads", text) and host.has_scheduler:
             host.set_load(host.load)  # which ends the running work
         if "The container tenant ran on the GPUs before" in text and not host.tenant:  # it left with its hold
-            life.inventory.settings.update(dict.fromkeys(re.findall(r"set (\w+)=clients", text), "clients"))
+            life.inventory.settings[re.search(r"set (\w+): \[clients\]", text)[1]] = ["clients"]
         if "Delete its pod" in text:
             host.restart_plugin()
 

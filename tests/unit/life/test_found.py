@@ -141,6 +141,9 @@ WALKS = {
     "a Node is uncordoned while its plugin offers the old MIG layout": (
         "operator unmonitored keeps-draining: load long; patch kill@drained; set mig-2g; converge only-mig; reboot"
     ),
+    "a tenant leaves with its hold while a reset is unfinished": (
+        "docker restarts: hold; converge; xid 95; reset kill@12; release; converge; set 350w; rollout"
+    ),
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

@@ -19,7 +19,7 @@ from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.pool import Pool
 from tests.unit.lived_in.steering import after
-from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates
+from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates, system_update
 from tests.unit.lived_in.test_slow_boot import timer
 from tests.unit.lived_in.test_way_back import exclusion, follow
 from tests.unit.lived_in.workloads import bench
@@ -42,7 +42,7 @@ def block(run, head):
 
 
 def inventory_line(text):
-    return yaml.safe_load(re.search(r"set (bcd_\w+: (\[.*?\]|\w+))", text)[1])
+    return yaml.safe_load(re.search(r"[Ss]et (bcd_\w+: (\[.*?\]|\w+))", text)[1])
 
 
 def test_a_lost_mount_does_not_offer_the_old_kernel(host, site):
@@ -88,7 +88,9 @@ def test_an_idle_notebook_kernel_is_not_awaited(host, site, way_on):
         assert_done(site.run("patch", **run.advice[0]))
 
 
-def test_a_canary_that_falls_sick_fails_alone_and_has_the_way_back(monkeypatch, tmp_path):
+@pytest.fixture
+def pool(monkeypatch, tmp_path):
+    """Two hosts, of which the patched one has fallen sick."""
     hosts = {name: Workstation() for name in ("a", "b")}
     for host in hosts.values():
         host.apt.offer([Deb("openssl", "1")])
@@ -97,19 +99,29 @@ def test_a_canary_that_falls_sick_fails_alone_and_has_the_way_back(monkeypatch, 
     pool = Pool("gpus", hosts, monkeypatch, tmp_path)
     assert pool.run("patch", limit=["a"]).stats["rebooted"] == ["a"]
     xid(hosts["a"], 0, 119)
+    return pool
 
+
+def test_a_canary_that_falls_sick_fails_alone_and_has_the_way_back(pool):
     run = pool.run("patch")
 
     fix = " ".join(map(str.strip, block(run, "Failed (1): a")))
     assert "\nSkipped (1): b: a stopped the pool.\n" in run.last_screen
-    assert run.last_screen.count("fell sick") == 1
+    assert run.last_screen.count("reported a GPU error") == 1
     assert run.end["errors"].keys() == {"a"}
     assert run.stats["reasons"]["b"] == "CanaryFailed"
     assert "drain the host, run `" in fix
 
-    follow(hosts["a"], fix)
+    follow(pool.hosts["a"], fix)
     assert not pool.run("patch", **exclusion(fix)).has_failed
-    assert [host.kernels.running for host in hosts.values()] == [RELEASE, RELEASE]
+    assert [host.kernels.running for host in pool.hosts.values()] == [RELEASE, RELEASE]
+
+
+def test_an_ignored_canary_is_not_merely_up_to_date(pool):
+    run = pool.run("patch", ignore_failed="a", max_unavailable=2)
+
+    assert run.stats["rebooted"] == ["b"]
+    assert "It reported a GPU error after its patch" in run.last_screen
 
 
 def test_a_preview_comes_last(site):
@@ -118,3 +130,30 @@ def test_a_preview_comes_last(site):
     assert run.last_screen.startswith(f"Patch and reboot (1): {NAME}: It has updates to install.\n")
     assert run.last_screen.splitlines()[-1].startswith("Next: this was a dry run. To patch and reboot 1 host, run ")
     assert "wave" not in run.last_screen
+
+
+def test_a_preview_outside_the_window_says_so_and_its_command_begins_at_once(site):
+    given = {"bcd_patch_window": "Mon 00:00-00:01 UTC"}
+    site.clock.now = site.host.unix
+
+    run = site.run("patch", check=True, **given)
+
+    assert "wait until the window is open, and run" in run.last_screen
+    [(name, value)] = re.findall(r"(?m)^Or, to begin now, run .* -e (\w+)=(\w+)$", run.last_screen)
+    assert_done(site.run("patch", **{**given, name: value}))
+
+
+def test_a_host_that_only_reboots_reports_no_update(host, site):
+    system_update(host, driver=False)
+
+    run = site.run("patch")
+
+    assert_done(run)
+    assert "0 packages" not in run.last_screen
+    assert "0 other" not in run.last_screen
+
+
+def test_a_patch_that_would_install_nothing_finishes_with_the_advised_option(site):
+    run = site.run("patch", bcd_patch_update_system=False)
+
+    assert_done(site.run("patch", **inventory_line(run.error)))

@@ -104,7 +104,7 @@ def test_an_excluded_driver_is_not_blamed_on_its_lock(host, admin, site):
     assert "a unit's lock" not in run.summary
 
 
-def test_a_reboot_that_leaves_a_locked_kernel_names_both_ways_on(host, admin, site):
+def test_a_reboot_that_leaves_a_locked_kernel_names_the_way_on(host, admin, site):
     use_prebuilt_modules(host)
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
     publish_updates(host)
@@ -112,7 +112,18 @@ def test_a_reboot_that_leaves_a_locked_kernel_names_both_ways_on(host, admin, si
     [message] = site.run("reboot", request="2027-01", update_system=True).stats["not_patched"].values()
 
     assert "bettercompute.bcd.patch" in message
-    assert "holdKernel: false" in message
+
+
+def test_a_kernel_that_is_locked_with_the_driver_follows_with_the_advised_option(host, admin, site):
+    use_prebuilt_modules(host)
+    admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
+    publish_updates(host)
+
+    [message] = site.run("patch", bcd_patch_update_driver=False).stats["not_patched"].values()
+
+    assert "Set bcd_patch_update_driver: true." in message
+    assert_done(site.run("patch", bcd_patch_update_driver=True))
+    assert host.kernels.running == NEW_KERNEL
 
 
 @pytest.mark.parametrize("pattern", [f"linux-image-{NEW_KERNEL}*", "^invalid.*$"])

@@ -24,6 +24,7 @@ from tests.output_schemas import NODE_STATUS
 
 WIRE = [{"unit": "sysctl", "settings": '{"vm.swappiness":10}'}]
 HOLD = {"allocationId": "a4", "binding": "BINDING_HOLD", "devices": [{"id": "0"}], "env": ["T={{ .5ecret }} é"]}
+ROLLED_BACK = {"state": "failed", "phase": "rolled_back", "interrupted": False, "message": "It was rolled back."}
 BOTH = {"generation": 7, "host": WIRE, "devices": [HOLD]}
 
 
@@ -146,7 +147,7 @@ def test_the_status_is_private_and_stays_in_its_directory(node, tmp_path):
         (result(), result("FAILED"), "FAILED", 7),
         (result("PROGRESSING", 6), result("FAILED"), "PROGRESSING", 6),
         (result(ansible_facts={"bcd_layout_waits": "GPU 0 is held."}), result(), "PROGRESSING", None),
-        (result(rollout={"state": "failed", "message": "It was rolled back."}), result(), "FAILED", 7),
+        (result(rollout=ROLLED_BACK), result(), "FAILED", 7),
         (lambda: {"failed": True, "msg": "No Python."}, result(), "FAILED", None),
         (result(), lambda: {"skipped": True}, "UNKNOWN", None),
     ],
@@ -158,10 +159,14 @@ def test_a_host_is_converged_only_if_both_sections_are(node, tmp_path, units, ho
     assert read_status(tmp_path)["observed_generation"] == observed
 
 
-def test_an_advised_rollout_is_to_get_the_same_spec(node, tmp_path):
-    rollout = {"state": "failed", "message": "Run ansible-playbook bettercompute.bcd.rollout."}
-    task(node(BOTH), "host", result(rollout=rollout))
-    assert read_status(tmp_path)["sections"]["host"]["message"].endswith("Give that playbook the same NodeSpec.")
+@pytest.mark.parametrize(
+    ("phase", "is_interrupted", "is_advised"),
+    [("failed", False, True), ("applying", True, True), ("applying", False, False)],
+)
+def test_an_advised_rollout_is_to_get_the_same_spec(node, tmp_path, phase, is_interrupted, is_advised):
+    task(node(BOTH), "host", result(rollout={**ROLLED_BACK, "phase": phase, "interrupted": is_interrupted}))
+    message = read_status(tmp_path)["sections"]["host"]["message"]
+    assert message.endswith("Give that playbook the same NodeSpec.") == is_advised
 
 
 @pytest.mark.parametrize(("error", "state"), [(AnsibleConnectionFailure, "UNREACHABLE"), (SystemExit, "UNKNOWN")])

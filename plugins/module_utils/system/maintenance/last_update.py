@@ -23,7 +23,7 @@ def save_changes(host: Host, updates: Updates, before: Versions | None) -> None:
     """Save what an update has done to a host that ran the versions `before`."""
     fields = {
         "at": host.time(),
-        "summary": describe_changes(before or updates["versions"], updates),
+        "summary": describe_changes(before or updates["versions"], updates) or "0 packages.",
         "packages": list_changes(updates),
         "warnings": updates["warnings"],
     }

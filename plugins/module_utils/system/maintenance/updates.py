@@ -144,7 +144,7 @@ def describe_left_out(left_out: Iterable[LeftOut], max_names: int = MAX_NAMES) -
 
 
 def describe_changes(before: Versions, updates: Updates) -> str:
-    """Name the new kernel and driver, count the other packages, and name every removal."""
+    """Name the new kernel and driver, count the other packages, and name every removal. Return "" for no change."""
     after = updates["versions"]
     others = [change for change in updates["changes"] if change["new"]]
     parts = []
@@ -155,9 +155,11 @@ def describe_changes(before: Versions, updates: Updates) -> str:
         parts.append(f"driver {before['driver'] or 'none'} to {after['driver']}")
         others = [change for change in others if after["driver"] not in change["new"]]
     noun = "package" if len(others) == 1 else "packages"
-    parts.append(f"{len(others)} other {noun}" if parts else f"{len(others)} {noun}")
+    if others:
+        parts.append(f"{len(others)} other {noun}" if parts else f"{len(others)} {noun}")
     removed = ", ".join(f"{change['name']} {change['old']}" for change in updates["changes"] if not change["new"])
-    return ", ".join(parts) + (f". Removals: {removed}." if removed else ".")
+    sentences = [", ".join(parts), f"Removals: {removed}" if removed else ""]
+    return " ".join(f"{sentence}." for sentence in sentences if sentence)
 
 
 def list_changes(updates: Updates) -> list[str]:

@@ -45,7 +45,7 @@ def _describe_fault(facts: Facts, record: PatchRecord) -> str:
     if _runs_older(facts, canary.failed):
         return f"went back to {name_pair(facts.running_versions)}"
     if canary.sickness and canary.failed == facts.running_versions:
-        return f"fell sick after its patch: {canary.sickness}"
+        return f"reported a GPU error after its patch: {canary.sickness}"
     return ""
 
 

@@ -17,7 +17,6 @@ from .member import Member
 from .waves import pool_budget
 
 LOST = "It went down during its maintenance, which may do the same to other hosts."
-EXCLUDE = "If the cause lies elsewhere, exclude it with --limit."
 ALL_DOWN = "No other host of its pool answers either."
 
 
@@ -30,9 +29,9 @@ def judge_unreachable(members: list[Member], notes: Mapping[str, Note], playbook
         if blocker and member.is_skipped_unreachable:
             if notes.get(member.host, Note()).is_in_maintenance:
                 effect = Effect.FAIL if playbook == RESET else Effect.STOP_POOL
-                advice = advise_override([member.host], playbook) if playbook in (REBOOT, PATCH) else EXCLUDE
                 blocker = Blocker("LostInMaintenance", effect, sentences(LOST, blocker.cause), "Restore it.")
-                blocker = blocker.with_fix(advice)
+                if playbook in (REBOOT, PATCH):
+                    blocker = blocker.with_fix(advise_override([member.host], playbook))
             elif is_all_down:
                 blocker = blocker.with_effect(Effect.FAIL).with_outage(ALL_DOWN if len(members) > 1 else "")
         judged.append(member._replace(blocker=blocker))

@@ -28,6 +28,7 @@ NOT_FULLY_PATCHED = "Not fully patched"
 LACKS_URGENT = "Urgent patch unfinished"
 BROKEN_BOOT = "Broken next boot"
 NEEDS_SPEC = "Needs its NodeSpec"
+ALL_IS_WELL = (UP_TO_DATE, NOT_DUE)  # how these labels read
 
 
 class HostPreview(NamedTuple):

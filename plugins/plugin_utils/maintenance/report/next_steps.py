@@ -104,7 +104,7 @@ class NextSteps:
         steps += self._manual_steps()
         if not steps:
             steps.append(self._finished())
-        alternatives = [] if is_preview else self._alternatives()
+        alternatives = self._begin_now() if is_preview else self._alternatives()
         return [f"Next: {steps[0]}", *(f"Then: {step}" for step in steps[1:]), *alternatives]
 
     def _finished(self) -> str:
@@ -136,11 +136,18 @@ class NextSteps:
 
     def _begin(self) -> str:
         plan = self.tally.plan
-        switch = f"bcd_{self.typed_playbook}_dry_run" if self.tally.briefing.has_dry_run_variable else ""
-        command = repeat_without_dry_run(self.argv, self._own(self.shared), switch)
         due = list(plan.turns.values()).count(WORK)
         purpose = f"{VERBS[self.typed_playbook]} {number_of_hosts(due)}" if due else "begin"
-        return f"this was a dry run. To {purpose}, run {command}"
+        wait = "wait until the window is open, and " if self.tally.briefing.closed_windows else ""
+        return f"this was a dry run. To {purpose}, {wait}run {self._without_dry_run()}"
+
+    def _begin_now(self) -> list[str]:
+        command = self._without_dry_run(f"bcd_{self.typed_playbook}_window={ALWAYS}")
+        return [f"Or, to begin now, run {command}"] if self.tally.briefing.closed_windows else []
+
+    def _without_dry_run(self, *settings: str) -> str:
+        switch = f"bcd_{self.typed_playbook}_dry_run" if self.tally.briefing.has_dry_run_variable else ""
+        return repeat_without_dry_run(self.argv, self._own([*self.shared, *settings]), switch)
 
     def _continue(self) -> list[str]:
         steps = [

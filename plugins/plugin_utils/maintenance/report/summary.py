@@ -14,7 +14,7 @@ from ..model.names import first_names
 from ..model.outcome import WORK, Outcome
 from ..pool.waves import WORK_NOUNS
 from ..stages.losses import NOT_BACK
-from .lines import NOT_DUE, UP_TO_DATE, Paragraph, describe_groups
+from .lines import ALL_IS_WELL, Paragraph, describe_groups
 from .tally import Tally
 
 PAST_TENSE = {"rollout": "changed", "reboot": "rebooted", "reset": "reset"}
@@ -49,7 +49,7 @@ def summarize(tally: Tally) -> list[Paragraph]:
 
 def _describe_notes(tally: Tally) -> Iterator[Paragraph]:
     for label, texts in tally.notes.items():
-        hidden = tally.failed if label in (UP_TO_DATE, NOT_DUE) else ()  # which would read as if all were well
+        hidden = tally.failed if label in ALL_IS_WELL else ()
         yield from describe_groups(label, {host: text for host, text in texts.items() if host not in hidden})
 
 

@@ -38,6 +38,7 @@ class Briefing(NamedTuple):
     outside: Sequence[str] = ()  # the hosts that --limit leaves out, and the rest of the pools with work
     unnamed: Sequence[str] = ()  # the inventory's hosts that bcd_hosts leaves out
     local: Sequence[str] = ()  # the hosts on which Ansible runs
+    closed_windows: Sequence[str] = ()  # the hosts that a dry run takes although their window is closed
     is_retry: bool = False
     has_patch: bool = False
     has_dry_run_variable: bool = False

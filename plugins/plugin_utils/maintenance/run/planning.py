@@ -14,7 +14,8 @@ from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
 from ....module_utils.system.maintenance.patch_watch import DAY
 from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT
 from ...roles.maintenance_settings import ChangeOptions, PoolOptions
-from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, Blocker, Effect
+from ...sentences import sentences
+from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, WINDOW_CLOSED, Blocker, Effect
 from ..pool.admission import Pool
 from ..pool.canaries import canary_dates
 from ..pool.control_nodes import protect_control_nodes
@@ -22,6 +23,7 @@ from ..pool.member import Member
 from ..pool.outages import end_long_drains, judge_unreachable
 from ..pool.plan import Plan
 from ..pool.waves import plan_waves
+from ..report.lines import ALL_IS_WELL
 from ..report.preview import Preview, preview_run
 from ..report.tally import Briefing
 from ..variables.task_files import needs_lockstep
@@ -194,7 +196,8 @@ def _briefing(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mapping[s
     notes: dict[str, dict[str, str]] = {}
     for host, entry in targets.items():
         for label, text in entry.preview.notes.items():
-            notes.setdefault(label, {})[host] = text
+            fault = f"It {entry.trial.fault}." if entry.trial.fault and label in ALL_IS_WELL else ""
+            notes.setdefault(label, {})[host] = sentences(text, fault)
     return Briefing(
         next_runs={entry.member.host: entry.next_run for entry in own if entry.next_run and _matters(entry, plan)},
         fails_if_skipped={host: entry.fails_if_skipped for host, entry in targets.items()},
@@ -206,10 +209,15 @@ def _briefing(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mapping[s
         outside=sorted({entry.member.host for entry in entries}.union(scope.limited).difference(targets)),
         unnamed=scope.unnamed,
         local=[host for host, entry in targets.items() if entry.is_local],
+        closed_windows=[host for host in plan.queue if plan.is_dry and _awaits_window(targets[host].member)],
         is_retry=any(ChangeOptions(entry.options).retry for entry in entries),
         has_patch=any(entry.request.has_patch for entry in entries),
         has_dry_run_variable=_has_dry_run_variable(entries),
     )
+
+
+def _awaits_window(member: Member) -> bool:
+    return member.blocker is not None and member.blocker.code == WINDOW_CLOSED
 
 
 def _matters(entry: Entry, plan: Plan) -> bool:

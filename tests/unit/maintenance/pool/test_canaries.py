@@ -79,7 +79,7 @@ def test_a_sick_canary_names_the_versions_to_go_back_to(tmp_path):
     run = with_sick_canary(tmp_path).patch(limit=["a1"])
 
     outside, innocent = run.end["lines"][:2]
-    assert outside.startswith("Failed outside this run (1): a0: It fell sick after its patch: ")
+    assert outside.startswith("Failed outside this run (1): a0: It reported a GPU error after its patch: ")
     assert f"If kernel {NEW} is the cause, " in outside
     assert innocent == "Failed (1): a1: a0 stopped the pool."
     assert "xid-119" in run.end["errors"]["a1"]

@@ -107,6 +107,8 @@ def _not_installed(observed: Packages, pending: list[Change]) -> list[LeftOut]:
 
 
 def _describe(changes: list[Change]) -> str:
+    if not changes:
+        return "No package needs an update"
     count = sum(bool(change["new"]) for change in changes)
     summary = f"Updated or installed {count} {'package' if count == 1 else 'packages'}"
     if removed := dict.fromkeys(change["name"] for change in changes if not change["new"]):

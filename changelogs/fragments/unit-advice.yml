@@ -9,6 +9,9 @@ bugfixes:
   - status - "hosts have had a complete patch" hid that newer updates may be pending. It now says as of when the hosts
     are patched, and that ``patch --check`` shows newer updates.
   - cdi_holds - a hold of a whole GPU in MIG mode only advised to regenerate the CDI spec, which does not help.
+  - vfio, mig_layout - a wait advised a rollout that would take a container's GPU, or that skips a host with its own CDI
+    spec.
+  - doctor, iommu - the reboot that they advised skipped a host with GPU containers.
 minor_changes:
   - converge, plan, status - a wait lists containers and processes in one clause, instead of repeating "has a GPU"
     for each.

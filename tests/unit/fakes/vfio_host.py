@@ -25,11 +25,15 @@ class VfioHost(WholeHost):
         self.dynamic_ids: set[str] = set()  # the functions that vfio-pci takes without an override, as with ids=
         self.serials: dict[str, str] = {}
         super().__init__(switched=switched, gpus=gpus)
-        self.cards = {address(card): card for card in self.machine.cards}
         if driver:
             self.bring("nvidia-headless-550-server")
             self.bring("nvidia-utils-550-server")
             self.machine.loaded = VERSION
+        self.add_bus()
+
+    def add_bus(self) -> None:
+        """Give each GPU its audio function, its bridge and its IOMMU group."""
+        self.cards = {address(card): card for card in self.machine.cards}
         self.programs.update(tee=self._tee, modprobe=self._modprobe)
         for group, gpu in enumerate(self.cards, 10):
             audio, bridge = f"{gpu[:-1]}1", f"0000:00:{group:02x}.0"

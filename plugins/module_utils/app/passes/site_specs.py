@@ -33,7 +33,8 @@ def converge_with_site_spec(
     hook = _ReadSpecBeforeChange(goal, name, host, records)
     outcome = loop(goal.with_hook(hook), host, records, limit)
     if hook.forecast and outcome.state == "progressing":
-        return outcome._replace(pending=(*outcome.pending, *hook.forecast))
+        waits = (wait._replace(drainable=False) for wait in outcome.pending)  # a rollout would skip the host
+        outcome = outcome._replace(pending=(*waits, *(hook.forecast if host.predicted else ())))
     awaits_only_gres = outcome.pending and not outcome.failure and all(wait.by_slurm_conf for wait in outcome.pending)
     has_its_devices = outcome.state == "converged" or awaits_only_gres
     if not has_its_devices or goal.settings is None or not records.history(name).follow_ups:
@@ -50,10 +51,7 @@ def _changes_gpus(planned: Plan) -> bool:
 
 
 class _ReadSpecBeforeChange(Hook):
-    """Saves the follow-up under `name`, at the first plan that changes the GPUs.
-
-    In check mode it puts a layout's coming wait into `forecast` instead. A driver's rollout has its own check.
-    """
+    """Saves the follow-up under `name`, and forecasts a layout's wait, at the first plan that changes the GPUs."""
 
     def __init__(self, goal: Goal, name: str, host: Host, records: StateFiles) -> None:
         self._goal = goal
@@ -79,7 +77,8 @@ class _ReadSpecBeforeChange(Hook):
             return
         if not self._host.predicted:
             self._records.add_follow_ups(self._name, CHECK)
-        elif unit == MIG_LAYOUT and not spec.can_refresh and not self._goal.given.writes_cdi_spec:
+        # A driver's rollout has its own check.
+        if unit == MIG_LAYOUT and not spec.can_refresh and not self._goal.given.writes_cdi_spec:
             message = (
                 f"{MIG_LAYOUT}: The new layout outdates the CDI spec {spec.path}. Run converge and generate the spec "
                 f"again, or add {CONTAINER_TOOLKIT} with cdi: true and cdiOnly: false."

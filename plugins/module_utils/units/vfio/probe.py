@@ -227,11 +227,11 @@ def _host_users(host: Host, card: Card, gpus: tuple[Gpu, ...], openers: ResetBlo
         busy.append("it has vGPUs")
     users = _driver_users(host, card.gpu, openers, services) if card.is_on_nvidia else Users()
     busy += users.busy
-    is_in_gres = any(user.kind is Kind.SITE_SLURM for user in found)  # which the site has to edit
+    awaits_site = any(user.kind in (Kind.SITE_SLURM, Kind.GPU_CONTAINER) and not user.pod for user in found)
     return users._replace(
         busy=tuple(dict.fromkeys(filter(None, (others, *busy)))),
         is_held=has_hold(found),
-        is_drainable=not (busy or is_in_gres) and is_drainable(found, tenants),
+        is_drainable=not (busy or awaits_site) and is_drainable(found, tenants),
     )
 
 

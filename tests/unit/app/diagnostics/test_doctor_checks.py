@@ -397,7 +397,7 @@ def test_state_files_follow_ups_and_reboots_are_checked() -> None:
     for age, level, words in (
         (None, OK, "A reboot is pending. cpu: reboot the node"),
         (2 * DAY, OK, "A reboot is pending"),
-        (9 * DAY, WARNING, "pending for 9 days. Run the reboot playbook. cpu: reboot the node"),
+        (9 * DAY, WARNING, "pending for 9 days. Run the reboot playbook"),
     ):
         ((found, message),) = of("reboot", records=Records(reboot=waiting, reboot_age=age))
         assert found == level, message

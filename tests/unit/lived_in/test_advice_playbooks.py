@@ -17,7 +17,7 @@ from tests.unit.fakes.kube_passes import passed
 from tests.unit.fakes.vfio_host import VfioHost
 from tests.unit.lived_in.administrator import Administrator, printed
 from tests.unit.lived_in.docker_server import DockerServer
-from tests.unit.lived_in.host import MONITOR
+from tests.unit.lived_in.host import MONITOR, NAME
 from tests.unit.lived_in.kube_worker import KubeWorker
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.playbooks import Site
@@ -200,6 +200,22 @@ def test_no_rollout_is_offered_that_takes_the_gpu_of_a_container_for_vfio(passth
 
     assert "embedder" in advice
     assert "rollout" not in advice
+
+
+@pytest.mark.quick
+def test_a_rollout_waits_until_the_container_on_the_gpu_for_vfio_is_removed(passthrough):
+    host = passthrough.host
+    remove_container(host, "notebook")
+    host.run_container("embedder", "tei", "cdi", "1", restart="always")
+    settings = {"section": SECOND_TO_VFIO, "restart_workloads": True}
+
+    run = passthrough.run("rollout", **settings)
+
+    assert run.stats["reasons"] == {NAME: "DevicesWouldBeLost"}, run.summary
+    assert "vfio-pci: embedder. Remove them" in run.summary
+    assert host.faults() == []
+    remove_container(host, "embedder")
+    assert_done(passthrough.run("rollout", **settings))
 
 
 def remove_container(host, name):

@@ -96,6 +96,7 @@ RULES = (
     Rule("DevicesWouldBeLost", SKIP, change.unit_needs_gpu_reserved_for_slurm, WorkKind.DRAINED_CHANGE),
     Rule("DevicesHeld", SKIP, change.hold_or_vm_would_survive_drain, CHANGE_OR_ROLLBACK, Moment.BEFORE_EVICTION),
     Rule("DevicesWouldBeLost", SKIP, change.container_would_lose_gpu_to_mig, WorkKind.DRAINED_CHANGE),
+    Rule("DevicesWouldBeLost", SKIP, change.container_would_lose_gpu_to_vfio, WorkKind.DRAINED_CHANGE),
     Rule("GpuInUse", SKIP, change.gpu_process_would_survive_drain, CHANGE_OR_ROLLBACK, Moment.BEFORE_EVICTION),
     Rule("GpuInUse", SKIP, change.gpu_processes_cannot_be_listed, WorkKind.DRAINED_CHANGE),
     Rule("CannotRebootController", SKIP, boot.change_would_reboot_controller, WorkKind.DRIVER_RESTART),

@@ -15,7 +15,7 @@ from ....module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, restorable
 from ....module_utils.system.maintenance.patch_record import Attempt, PatchRecord
 from ....module_utils.system.maintenance.state import PATCH, REBOOT
 from ....module_utils.system.maintenance.updates import Scope, Updates
-from ....module_utils.tenants.model import Kind, Tenant
+from ....module_utils.tenants.model import Kind, Tenant, overlaps_any
 from ....module_utils.tenants.table import CLIENTS, POSSIBLE_WORK, Action, blockers
 from ....module_utils.tenants.waivers import Waivers
 from .blocker import Blocker
@@ -58,6 +58,12 @@ class Needs(NamedTuple):
             return True
         taken = [gpus for action, gpus in self.actions if action in (Action.REPARTITION, Action.MOVE_TO_VFIO)]
         return not taken or any(gpus is None or hold.has_any(gpus) for gpus in taken)
+
+    def moves_to_vfio(self, tenant: Tenant) -> bool:
+        """Return whether every GPU of the tenant is known to move to vfio-pci."""
+        moving = [gpu for action, gpus in self.actions if action is Action.MOVE_TO_VFIO for gpu in gpus or ()]
+        devices = tenant.devices or ()
+        return bool(devices) and all(overlaps_any(device, moving) for device in devices)
 
     def programs_in_the_way(self, tenants: Iterable[Tenant], waivers: Waivers) -> list[Tenant]:
         """Return the programs that would keep a unit from its GPUs."""

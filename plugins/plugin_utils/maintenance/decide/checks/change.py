@@ -113,12 +113,29 @@ def hold_or_vm_would_survive_drain(situation: Situation) -> Reason:
     return describe_owners(owner for owner in owners if not situation.may_be_moved(owner))
 
 
-def container_would_lose_gpu_to_mig(situation: Situation) -> str | Reason:
-    """A container that returns after the change would get no GPU in MIG mode."""
+def _returning_tenants(situation: Situation) -> list[Tenant]:
+    """Return the tenants that are paused for the change, or outlast its drain."""
     remaining = situation.remaining
     paused = [tenant for tenant in situation.tenants if tenant not in remaining]
-    lasting = situation.outlasting([*_workloads(situation), *_in_the_way_of_units(situation)])
-    returning = {tenant.container for tenant in (*paused, *lasting)}
+    return [*paused, *situation.outlasting([*_workloads(situation), *_in_the_way_of_units(situation)])]
+
+
+def container_would_lose_gpu_to_vfio(situation: Situation) -> str | Reason:
+    """A container that returns after the change would have no GPU left."""
+    needs = situation.work.change.needs
+    containers = [tenant for tenant in _returning_tenants(situation) if tenant.kind is Kind.GPU_CONTAINER]
+    names = sorted({tenant.container for tenant in containers if needs.moves_to_vfio(tenant)} - {""})
+    if not names:
+        return ""
+    return Reason(
+        f"The GPUs of these containers would move to vfio-pci: {', '.join(names)}.",
+        "Remove them, or create them with another GPU.",
+    )
+
+
+def container_would_lose_gpu_to_mig(situation: Situation) -> str | Reason:
+    """A container that returns after the change would get no GPU in MIG mode."""
+    returning = {tenant.container for tenant in _returning_tenants(situation)}
     names = [name for name in situation.work.change.needs.to_recreate if name in returning]
     if not names:
         return ""

@@ -18,7 +18,7 @@ from ..engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ..system.packages.backends import backend_for
 from ..system.packages.index import offers_query
 from ..system.packages.locks import managed_locks, recorded_names, unlock_command
-from ..system.packages.model import Packages, version_key
+from ..system.packages.model import Packages, is_driver_version, upstream, version_key
 from .kernel_lock import (
     IMAGES,
     PREBUILT,
@@ -34,7 +34,6 @@ from .package_lineage import SIGNED_MODULES
 CHECKED = "/run/bcd-kernel-checked"  # spares later passes the query, which can take seconds
 INDEX_FOLDERS = {"apt": "/var/lib/apt/lists", "dnf": "/var/cache/dnf"}  # a refresh renames its files into them
 UPDATE_BOTH = "run the playbook bettercompute.bcd.patch"
-ADD_DRIVER = f"add the unit {NVIDIA_DRIVER} with the installed branch and converge"
 UPDATE_PRECOMPILED = "converge with hold: false, patch the host, and converge with hold: true again"
 
 
@@ -43,6 +42,12 @@ class LastCheck(NamedTuple):
 
     stamp: str = ""
     waiting: str | None = None
+
+
+def describe_adding_driver(version: str) -> str:
+    """Return the clause that has bcd manage the installed driver, whose version may be unknown."""
+    branch = f'branch: "{version.partition(".")[0]}"' if version else "the installed branch"
+    return f"converge {NVIDIA_DRIVER} with {branch}"
 
 
 def probe_last_check(host: Host, packages: Packages, unit: str) -> LastCheck:
@@ -61,7 +66,7 @@ def report_kernel_lock(builder: PlanBuilder, packages: Packages, last: LastCheck
     query = _waiting_query(packages)
     if not query:
         return
-    advice = _ways_out(packages, (unit,))
+    advice = _way_out(packages, (unit,))
     waiting = last.waiting
     if waiting is None:
         answer = history.ask(query)
@@ -71,7 +76,8 @@ def report_kernel_lock(builder: PlanBuilder, packages: Packages, last: LastCheck
     if waiting:
         builder.warn(waiting)
     else:
-        builder.advise(f"The kernel is locked with the driver, whose module is prebuilt. {advice}")
+        opt_out = f"To manage the kernel yourself, set holdKernel: false on {unit}."
+        builder.advise(f"The kernel is locked with the driver, whose module is prebuilt. {advice} {opt_out}")
 
 
 def waiting_kernel(host: Host) -> str:
@@ -82,7 +88,7 @@ def waiting_kernel(host: Host) -> str:
     query = _waiting_query(packages)
     if not query:
         return ""
-    advice = _ways_out(packages, StateFiles(host).applied())
+    advice = _way_out(packages, StateFiles(host).applied())
     return _describe_waiting(packages, host.ask(query), advice)
 
 
@@ -102,28 +108,25 @@ def _describe_waiting(packages: Packages, answer: Answer, advice: str) -> str:
     newer = [version for name, version in offered if version_key(version) > version_key(packages.version(name))]
     if not newer:
         return ""
-    return (
-        f"Kernel {max(newer, key=version_key)} and its security fixes are kept back, because the NVIDIA driver is "
-        f"locked and its module is prebuilt. {advice}"
-    )
+    return f"Kernel {max(newer, key=version_key)} and its security fixes are kept back by the driver's lock. {advice}"
 
 
-def _ways_out(packages: Packages, units: Collection[str]) -> str:
+def _way_out(packages: Packages, units: Collection[str]) -> str:
     """Return how to get the next kernel on a host with these units."""
     update = UPDATE_PRECOMPILED if any(map(PRECOMPILED.fullmatch, packages.installed)) else UPDATE_BOTH
-    opt_out = "To manage the kernel yourself, set holdKernel: false on"
-    if NVIDIA_DRIVER in units:
-        return f"To update both, {update}. {opt_out} {NVIDIA_DRIVER}."
-    if FABRIC_MANAGER in units:
-        return f"To update both with Fabric Manager, {ADD_DRIVER}, then {update}. {opt_out} {FABRIC_MANAGER}."
     names = tuple(lock.name for lock in managed_locks(packages, History()))
+    if NVIDIA_DRIVER in units:
+        return f"To update both, {update}."
+    if FABRIC_MANAGER in units:
+        version = next(filter(is_driver_version, map(packages.version, names)), "")
+        return f"To update both, {describe_adding_driver(upstream(version))}, then {update}."
     return f"To let system updates move both, run: {unlock_command(packages, names)}"
 
 
 def report_remaining_lock(builder: PlanBuilder, packages: Packages, history: History, removed: str) -> None:
     """Warn if the kernel's lock outlasts the `removed` unit."""
     if kernel_locks(packages, history):
-        advice = _ways_out(packages, history.applied.keys() - {removed})
+        advice = _way_out(packages, history.applied.keys() - {removed})
         builder.warn(f"The kernel stays locked with the driver, and gets no security fixes. {advice}")
 
 

@@ -197,7 +197,7 @@ def test_fabric_manager_alone_keeps_the_kernel_of_a_signed_driver(stock):
         host.real.enable(source)
     host.update_system("apt-get -y dist-upgrade")
     assert host.kernels()[-1] in host.modules
-    assert "add the unit nvidia-driver" in str(converge_all(host, alone))
+    assert "converge nvidia-driver with branch: " in str(converge_all(host, alone))
     converge_all(host, {**driver, **alone})
     assert_updates_both(host, {**driver, **alone})
 

@@ -58,16 +58,16 @@ def test_the_kernel_waits_and_the_advice_moves_all_three(host, admin, site):
     assert host.faults() == []
     for text in (settle(admin, ALONE), str(doctor_result())):
         assert WAITS in text
-        assert "add the unit nvidia-driver" in text
+        assert 'converge nvidia-driver with branch: "580"' in text
 
     before = snapshot(host)
     refused = update_both(site)
     assert refused.has_failed
-    assert "add the unit nvidia-driver" in refused.summary
+    assert 'converge nvidia-driver with branch: "580"' in refused.summary
     assert snapshot(host) == before
 
     units = {"nvidia-driver": {"branch": "580"}, **ALONE}
-    assert "add the unit" not in settle(admin, units)
+    assert "converge nvidia-driver" not in settle(admin, units)
     assert_done(update_both(site))
     assert host.kernels.running == NEW_KERNEL
     assert host.version_of("nvidia-fabricmanager") == DRIVER_UPDATES[580]

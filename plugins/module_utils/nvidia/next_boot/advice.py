@@ -10,16 +10,15 @@ from __future__ import annotations
 
 from ...engine.codes import BootProblem
 from ...engine.host import Host
+from ...engine.predicted_host import deferred, is_known
+from ...engine.state_files import StateFiles
+from ...engine.unit_names import NVIDIA_DRIVER
 from ...system.boot.kernel_files import installed_initramfs, lacks_image
 from ...system.boot.menu import GRUB_MENUS, Entry, reads_entry_files
 from ..driver import library_version
 from .builders import dkms_module, dkms_sources, failed_build_log, failed_dkms_log, has_headers, uses_akmods
 
 MAKE_ROOM = "Free space in /boot if it is full, then run"
-UPDATE_DRIVER = (
-    "Unless nvidia-driver is applied, converge it with the installed branch. Then run the playbook "
-    "bettercompute.bcd.patch, or raise its version if that is set."
-)
 
 
 def describe_kernel(host: Host, entry: Entry, release: str, unconfigured: str) -> dict[BootProblem, str]:
@@ -85,8 +84,9 @@ def _module_fix(host: Host, release: str, library: str) -> str:
         commands.insert(0, _install_headers(host, release))
     if log := failed_build_log(host, release, library):
         return (
-            f"Its build failed: see {log}. The kernel may need a newer driver than {library}. {UPDATE_DRIVER} If the "
-            f"branch has none, roll out a newer branch. For another cause, fix it and run {_quoted(commands)}."
+            f"Its build failed: see {log}. If the kernel needs a newer driver than {library}, "
+            f"{_update_driver(host, library)}, or roll out a newer branch. Otherwise fix the cause and run "
+            f"{_quoted(commands)}."
         )
     return f"Run {_quoted(commands)}."
 
@@ -117,10 +117,19 @@ def _install_headers(host: Host, release: str) -> str:
 def _prebuilt_fix(host: Host, release: str, library: str) -> str:
     if host.which("nvidia-uninstall"):
         return f"Run `sh NVIDIA-Linux-*-{library}.run --kernel-module-only --kernel-name={release}`."
-    return (
-        f"Its prebuilt module may need a newer driver than {library}. {UPDATE_DRIVER} Or lift your own locks on the "
-        "driver and install this kernel's module package."
-    )
+    return f"It may need a newer driver than {library}. To install its module, {_update_driver(host, library)}."
+
+
+def _update_driver(host: Host, library: str) -> str:
+    """Return the clause that gets this host the newest driver of its branch."""
+    from ..waiting_kernel import UPDATE_BOTH, describe_adding_driver  # only for a broken boot
+
+    applied = deferred(StateFiles(host).applied)
+    if not is_known(applied) or NVIDIA_DRIVER not in applied:
+        return f"{describe_adding_driver(library)}, then {UPDATE_BOTH}"
+    if version := applied[NVIDIA_DRIVER].get("version"):
+        return f'remove or raise version: "{version}" in {NVIDIA_DRIVER} and converge, then {UPDATE_BOTH}'
+    return UPDATE_BOTH
 
 
 def _quoted(commands: list[str]) -> str:

@@ -24,7 +24,7 @@ from ....formats.playbook_commands import variable_name
 from ....nvidia.driver import library_version
 from ....nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ....nvidia.next_boot.check import check_next_boot
-from ....nvidia.waiting_kernel import ADD_DRIVER, UPDATE_PRECOMPILED
+from ....nvidia.waiting_kernel import UPDATE_PRECOMPILED, describe_adding_driver
 from ....system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Scope, is_kernel_excluded
 from ....system.packages.index import refresh
 from ....system.packages.locks import foreign_locks
@@ -86,9 +86,11 @@ def _omitted(omission: str, obstacle: StepFailed) -> DriverUpdate:
 def forecast_driver(host: Host, records: StateFiles, scope: Scope, *, refreshes: bool = False) -> DriverUpdate:
     """Return what `follow_branch` would do. Raises StepFailed if the scope requires a driver that cannot follow."""
     if NVIDIA_DRIVER not in records.applied():
-        if scope.requires_driver and (version := library_version(host)):
-            raise StepFailed(f"bcd does not manage driver {version}.", fix=f"To update it, first {ADD_DRIVER}.")
-        return DriverUpdate(kernel_advice=f"The kernel is locked with the driver. To update both, {ADD_DRIVER}.")
+        version = library_version(host) or ""
+        adding = describe_adding_driver(version)
+        if scope.requires_driver and version:
+            raise StepFailed(f"bcd does not manage driver {version}.", fix=f"To update it, first {adding}.")
+        return DriverUpdate(kernel_advice=f"The kernel is locked with the driver. To update both, {adding}.")
     if not scope.follows_driver:
         variable = variable_name(scope.playbook, "update_driver")
         return DriverUpdate(kernel_advice=f"{KERNEL_IS_LOCKED} Set {variable}: true.")

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
@@ -45,6 +46,12 @@ class Pending(NamedTuple):
     by_hold: bool = False  # a hold is among the tenants in the way
     drainable: bool = False  # a rollout can drain or pause all of those tenants
     way_back: str = ""  # the settings of the driver that stays loaded, in place of the requested one
+    details: tuple[str, ...] = ()  # the parts of `message` after its cause, which a person gets on lines of their own
+
+    def in_parts(self) -> Pending:
+        """Return the wait with each further line of its message as a detail. A tool's indented lines stay in theirs."""
+        cause, *details = re.split(r"\n(?! )", self.message.strip())
+        return self._replace(message=join_texts(cause, *details), details=tuple(details))
 
 
 class Condition(NamedTuple):

@@ -178,7 +178,7 @@ class PlanBuilder:
         by_hold: bool = False,
         drainable: bool = False,
     ) -> None:
-        """Report something that the unit waits for. See `Pending`."""
+        """Report something that the unit waits for, with the cause and the fix on separate lines. See `Pending`."""
         self._pending.append(Pending(reason, message, self._group, ineffective, by_hold=by_hold, drainable=drainable))
 
     def wait_for_gpus(
@@ -230,7 +230,7 @@ class PlanBuilder:
         """Return the finished plan."""
         return Plan(
             tuple(self._steps),
-            tuple(self._pending),
+            tuple(wait.in_parts() for wait in self._pending),
             tuple(self._conditions),
             tuple(self._notes),
             dict(self._extra_results),

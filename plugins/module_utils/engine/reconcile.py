@@ -572,7 +572,7 @@ class _Pass:
         quote = self.records.quotes(self.name).get(wait.group)
         if not quote or wait.reason == "Busy":
             return wait
-        return wait._replace(message=f"{wait.message} {quote}")
+        return wait._replace(message=f"{wait.message} {quote}", details=(*wait.details, quote))
 
     def _has_unknown_steps(self) -> bool:
         """Return whether check mode has a "known after" line, which counts as a possible change."""

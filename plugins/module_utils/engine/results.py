@@ -33,6 +33,7 @@ class _OptionalWaitKeys(TypedDict, total=False):
     by_hold: bool
     drainable: bool
     way_back: str
+    details: list[str]
     gpus: list[str]
     containers: list[str]
 

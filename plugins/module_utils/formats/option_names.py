@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-MESSAGE_KEYS = ("msg", "message", "notes", "advice", "warnings")
+MESSAGE_KEYS = ("msg", "message", "details", "notes", "advice", "warnings")
 VERBATIM_KEYS = ("invocation", "diff")
 # A name with an underscore that is not quoted, part of a path or a key of config.toml ("[table] key", "the key");
 # or any name in "Invalid name" and in Ansible's "argument 'name'".

@@ -25,6 +25,21 @@ LAUNCHERS = re.compile(
 )
 
 
+def with_service_named(host: Host, tenant: Tenant) -> Tenant:
+    """Add a process's service to its description, because systemd would restart a process that was only killed."""
+    if tenant.pid and not tenant.pod:
+        with suppress(BcdError, NotKnownYet):
+            if service := _service_of(host.read(f"/proc/{tenant.pid}/cgroup") or ""):
+                description = tenant.description.replace(tenant.name, f"{tenant.name} of {service}", 1)
+                return tenant._replace(description=description)
+    return tenant
+
+
+def _service_of(cgroup: str) -> str:
+    service = SERVICE.search(cgroup)
+    return service[1] if service and not LAUNCHERS.match(service[1]) else ""
+
+
 class Origins:
     """Reads Docker's containers and the Node's pods at most once."""
 
@@ -45,9 +60,8 @@ class Origins:
         if tenant.container:
             return self._in_container(tenant, tenant.container)
         cgroup = self.host.read(f"/proc/{tenant.pid}/cgroup") or ""
-        service = SERVICE.search(cgroup)
-        if service and not LAUNCHERS.match(service[1]):
-            return tenant._replace(service=service[1], is_permanent=self._starts_at_boot(service[1]))
+        if service := _service_of(cgroup):
+            return tenant._replace(service=service, is_permanent=self._starts_at_boot(service))
         if container := CONTAINER_ID.search(cgroup):
             return self._in_container(tenant, container[1])
         return tenant

@@ -33,9 +33,9 @@ def guard_services(host: Host, step: Step) -> Pending | None:
     if users := _interrupted(host, step):
         message = f"{' and '.join(step.interrupts)} is left running while it is in use: {users}."
         if "docker.service" in step.interrupts:
-            message += f" {RESTART_DOCKER_ADVICE}."
+            message += f"\n{RESTART_DOCKER_ADVICE}."
         is_runtime = not {"docker.service", CONTAINERD}.isdisjoint(step.interrupts)  # which runs more than GPU work
-        return Pending("Busy", message, drainable=not is_runtime and _admits_rollout(host))
+        return Pending("Busy", message, drainable=not is_runtime and _admits_rollout(host)).in_parts()
     if not step.reloads:
         return None
     from .device_rules import describe_cut_off  # like the sources, not for a converged pass
@@ -45,8 +45,8 @@ def guard_services(host: Host, step: Step) -> Pending | None:
     if harm and (step.optional or not _is_drained(host)):
         # With any other user left, the new driver would be installed and not loaded, which breaks new GPU programs.
         users = "everything that uses the GPUs" if step.changes_driver else "those containers"
-        message = f"The change waits, because {harm}. Stop {users} for one run."
-        return Pending("Busy", message, drainable=not step.optional and _admits_rollout(host))
+        message = f"The change waits, because {harm}.\nStop {users} for one run."
+        return Pending("Busy", message, drainable=not step.optional and _admits_rollout(host)).in_parts()
     return None
 
 

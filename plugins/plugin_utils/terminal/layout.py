@@ -42,7 +42,8 @@ def wrap(text: str, width: int = COLUMNS, indent: str = HANGING_INDENT) -> list[
 
 def find_playbook_commands(text: str) -> list[str]:
     """Return the commands of ansible-playbook in a message, without their punctuation."""
-    return [command.rstrip(".,") for command in re.findall(COMMAND, text) if command.startswith("ansible-playbook")]
+    commands = re.findall(COMMAND, text, re.MULTILINE)
+    return [command.rstrip(".,") for command in commands if command.startswith("ansible-playbook")]
 
 
 def format_table(rows: Sequence[Sequence[str]]) -> list[str]:

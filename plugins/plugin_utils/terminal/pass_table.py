@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
 
 from ...module_utils.app.run import summary
+from ...module_utils.app.run.notices import parts_of
 from ...module_utils.app.run.summary import describe_agent_action, describe_releases, describe_removals, with_removal
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import NEXT_BOOT_BROKEN, Removal
@@ -25,7 +26,7 @@ from ..report.messages import describe_progress, describe_rollout, mask_host_nam
 from ..report.page_labels import counted
 from ..report.shapes import TEXT, Each, Maybe, maybe
 from ..sentences import sentences
-from .layout import format_table, wrap
+from .layout import HANGING_INDENT, format_table, wrap
 from .plans import describe_plan, planned_steps
 from .text import sanitize, truncate
 from .waits import IS_LOCAL, Caller, Remedy, planned_remedy_of, remedy_of
@@ -42,7 +43,7 @@ NOT_RETRYABLE = "Fix this before retrying."
 IGNORED = "The play ignored or rescued this error."
 
 GPU_UUID = re.compile(r"\b(GPU|MIG)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-WAIT_HINTS = ("blocked", "by_hold", "by_site", "drainable", "way_back")
+WAIT_HINTS = ("blocked", "by_hold", "by_site", "details", "drainable", "way_back")
 MAX_NOTE_LENGTH = 300  # characters; the result has the full note
 MAX_CELL_WIDTH = 120  # columns of a cell of the table
 MAX_LINE_WIDTH = 4000  # columns of a message below the table
@@ -209,7 +210,10 @@ class PassReport:
             for message in describe(name)
         ]
         plans = [(name, "\n".join(map(sanitize, describe_plan(self._planned_units(name))))) for name in names]
-        details = [f"{_first_hosts(hosts)}: {message}" for hosts, message in _group_by_message(messages)]
+        details = []
+        for hosts, message in _group_by_message(messages):
+            cause, *rest = message.split("\n")
+            details += [f"{_first_hosts(hosts)}: {cause}", *(HANGING_INDENT + line for line in rest)]
         for hosts, plan in _group_plans(plans):
             if plan:
                 details += wrap(sanitize(f"{', '.join(hosts)} would:"), indent="")
@@ -250,7 +254,7 @@ class PassReport:
             "waits_for": waits,
             "failed": failed,
             "failures": self._failures(host),
-            "waits": [*self._rollout(host), *self._waits(host)],
+            "waits": [*self._rollout(host), *self._waits(host, in_parts=False)],
             "conditions": self._conditions(host),
             "notes": self._remarks(host, str),
             "steps": [line for unit in self._planned_units(host) for line in planned_steps(unit)],
@@ -363,14 +367,15 @@ class PassReport:
             *describe_releases(devices if latest.get("predicted") else {**devices, "released": []}, planned=True),
         ]
 
-    def _waits(self, host: str) -> list[str]:
+    def _waits(self, host: str, in_parts: bool = True) -> list[str]:
         """Return why units are not converged. Planned steps are listed separately."""
 
         def waits(unit: _Unit) -> list[str]:
             if unit["predicted"] and not unit["pending"]:
                 return []
+            texts = {wait["message"]: "\n".join(parts_of(wait)) for wait in unit["pending"] if in_parts}
             return [
-                message
+                texts.get(message, message)
                 for message in summary.unconverged_reasons(unit)
                 if "reason" not in unit or message != unit["msg"]
             ]
@@ -419,7 +424,8 @@ class PassReport:
                 for wait in unit["pending"]:
                     if remedy := find_remedy(wait["reason"], unit, unit["caller"]):
                         hosts.setdefault(remedy, {})[name] = None
-        return [sanitize(remedy.describe(waiting, becomes)) for remedy, waiting in hosts.items()]
+        texts = [remedy.describe(waiting, becomes) for remedy, waiting in hosts.items()]
+        return [sanitize(line) for text in texts for line in text.split("\n")]
 
 
 def _normalize_with_hints(result: Mapping[str, Any]) -> UnitResult:

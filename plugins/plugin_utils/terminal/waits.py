@@ -18,6 +18,7 @@ from ...module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ..command_line import PREFIX, PROGRAM
 from ..fleet.gate_names import WAITS
 from ..next_command import describe_arguments, playbook_command
+from ..sentences import join_lines
 from .text import sanitize
 
 DEVICES = "devices"
@@ -31,14 +32,14 @@ class Remedy(NamedTuple):
     text: str
     playbook: str = ""
     arguments: tuple[str, ...] = ()
+    caveat: str = ""  # a line before it
 
     def describe(self, hosts: Iterable[str], becomes: bool = False) -> str:
         """Return the sentence for these hosts. `becomes` is whether the run's tasks have the keyword become."""
         words = ["--limit", ",".join(hosts), *self.arguments]
-        if not self.playbook:
-            return f"{self.text}: {describe_arguments(words)}"
-        command = playbook_command(self.playbook, becomes, words)
-        return f"{self.text}: {command}" if command.startswith(PROGRAM) else f"{self.text} {command}"
+        command = playbook_command(self.playbook, becomes, words) if self.playbook else describe_arguments(words)
+        is_described = self.playbook and not command.startswith(PROGRAM)
+        return join_lines(self.caveat, f"{self.text} {command}" if is_described else f"{self.text}: {command}")
 
 
 class Caller(NamedTuple):
@@ -72,7 +73,9 @@ def remedy_of(reason: WaitReason, unit: UnitResult, caller: Caller = ROLE) -> Re
     if caller.way_back and unit["unit"] != NVIDIA_DRIVER and reason != "HeldBack":  # the driver comes first
         return None
     if reason == "RebootRequired":
-        return _reboot_remedy(unit, caller)
+        remedy = _reboot_remedy(unit, caller)
+        way_back = caller.way_back and f"To go back to the loaded driver, set {caller.way_back} and run again."
+        return remedy._replace(caveat=way_back) if remedy else None
     if not caller.is_role:
         return None
     if reason == "HeldBack":
@@ -89,7 +92,7 @@ def planned_remedy_of(reason: WaitReason, unit: UnitResult, caller: Caller = ROL
     is_in_use = (reason == "Busy" and _is_drainable(unit)) or (reason == "RebootRequired" and caller.way_back)
     if unit["unit"] != NVIDIA_DRIVER or not is_in_use or not caller.is_role:
         return None
-    return _rollout_remedy(unit, "The driver is in use, so do not change it with converge. ")
+    return _rollout_remedy(unit)._replace(caveat="The driver is in use, so do not change it with converge.")
 
 
 def describe_for_task(
@@ -113,7 +116,8 @@ def describe_for_task(
         if layout := result.get("ansible_facts", {}).get(WAITS):
             units.append({"unit": MIG_LAYOUT, "steps": [], "pending": [{"reason": "NotReady", "message": layout}]})
         result = {**result, "units": [unit for unit in units if not _is_left_out(unit, only)]}
-    return [sanitize(line) for line in describe_result(result, host, planned, describe_remedy, caller.is_role)]
+    warnings = describe_result(result, host, planned, describe_remedy, caller.is_role)
+    return ["\n".join(map(sanitize, warning.splitlines())) for warning in warnings]
 
 
 def _is_left_out(unit: UnitResult, only: Collection[str] | None) -> bool:
@@ -126,15 +130,14 @@ def _is_left_out(unit: UnitResult, only: Collection[str] | None) -> bool:
 def _reboot_remedy(unit: UnitResult, caller: Caller) -> Remedy | None:
     if is_held_for_rollout(unit) or any(step["disruption"] != "reboot" for step in steps_left(unit)):
         return None
-    back = f"To go back to the loaded driver, set {caller.way_back} and run again. " if caller.way_back else ""
     if any(wait.get("blocked") for wait in unit["pending"]):
-        return Remedy(f"{back}Do not reboot yet. Once the next boot is repaired, run again with")
+        return Remedy("Do not reboot yet. Once the next boot is repaired, run again with")
     if caller.is_local:
-        return Remedy(f"{back}Ansible cannot reboot its own machine. Reboot it yourself, then run again with")
-    if back and caller.is_role:
-        return _rollout_remedy(unit, back)
+        return Remedy("Ansible cannot reboot its own machine. Reboot it yourself, then run again with")
+    if caller.way_back and caller.is_role:
+        return _rollout_remedy(unit)
     # A plain reboot would end a training run, and leave containers without a restart policy stopped.
-    return Remedy(f"{back}To reboot, run", "reboot", ("-e", "bcd_reboot_restart_workloads=true"))
+    return Remedy("To reboot, run", "reboot", ("-e", "bcd_reboot_restart_workloads=true"))
 
 
 def _held_back_remedy(unit: UnitResult) -> Remedy:
@@ -157,7 +160,7 @@ def _is_held(unit: UnitResult) -> bool:
     return any(wait.get("by_hold") for wait in unit["pending"])
 
 
-def _rollout_remedy(unit: UnitResult, lead: str = "") -> Remedy:
+def _rollout_remedy(unit: UnitResult) -> Remedy:
     """Return a rollout with the settings without which it would skip the host."""
     arguments: tuple[str, ...] = ("-e", "bcd_rollout_restart_workloads=true")
     if _is_held(unit):
@@ -165,5 +168,5 @@ def _rollout_remedy(unit: UnitResult, lead: str = "") -> Remedy:
     if unit.get("removal"):
         only = f"bcd_converge_only={unit['unit']}"  # or it would remove every unit that the section lacks
         arguments += ("-e", "bcd_rollout_remove_units=true", "-e", only)
-    text = f"{lead}A rollout can make the change: it drains the host and restarts its servers."
-    return Remedy(f"{text} Once no job runs outside a scheduler, run", "rollout", arguments)
+    text = "A rollout drains the host and restarts its servers. Once no job runs outside a scheduler, run"
+    return Remedy(text, "rollout", arguments)

@@ -55,6 +55,18 @@ def test_a_new_driver_loads_once_everything_that_the_wait_names_has_stopped(host
 
 
 @on("docker")
+def test_the_mig_wait_has_a_line_for_each_part_and_names_the_service_of_a_monitor(admin):
+    result = admin.converge(HALVES)
+
+    cause, users, recreate, again = printed(result).partition(" waits: mig-layout: ")[2].splitlines()
+    assert cause == "Workloads use GPU 0, GPU 1; they are repartitioned once those end."
+    assert "(netdata) of netdata.service has /dev/nvidia0 open" in users
+    assert "docker rm" in recreate
+    assert again.endswith(f"--limit {NAME}")
+    assert not any("\n" in wait["message"] for unit in result["units"] for wait in unit["pending"])
+
+
+@on("docker")
 def test_no_rollout_is_offered_if_a_container_would_lose_its_gpu(admin, site):
     assert "rollout" not in printed(admin.converge(HALVES))
     assert site.run("rollout", section=HALVES, restart_workloads=True).stats["reasons"] == {NAME: "DevicesWouldBeLost"}

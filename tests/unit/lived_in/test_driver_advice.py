@@ -46,7 +46,7 @@ def training(host, admin):
 def test_the_rollout_that_a_plan_names_changes_the_driver(host, admin, site):
     report = PassReport()
     report.add(NAME, admin.plan(new_driver(host)), planned=True)
-    [advice] = report.remedies()
+    advice = "\n".join(report.remedies())
     assert_done(roll_out_as_advised(site, advice, new_driver(host)))
 
 

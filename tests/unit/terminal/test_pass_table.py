@@ -337,7 +337,8 @@ def test_names_and_messages_cannot_control_the_terminal() -> None:
     lines = report.lines()
     assert all(line.isprintable() for line in lines)
     assert lines[4:] == [
-        "a?[2J: sysctl: no?]0;owned? ?txet. A retry may help.",
+        "a?[2J: sysctl: no?]0;owned?",
+        "    ?txet. A retry may help.",
         "b: unreachable: ?31mred",
         "c: note: cpu: x?[1Ay",
     ]

@@ -48,7 +48,42 @@ def test_no_rollout_is_offered_that_would_end_only_some_waits():
 def test_a_wait_of_several_gpus_is_printed_once():
     messages = [f"GPU {index} (GPU-0000000{index}-0000-4000-8000-000000000000) is busy." for index in range(3)]
     [line] = describe_for_task(unit("Busy", (*messages, "GPU 3 is dead.")), "a", Caller(is_role=False))
-    assert line == f"a waits: cpu: {messages[0]} The same applies to GPU 1, 2. GPU 3 is dead."
+    assert line == f"a waits: cpu: {messages[0]}\n    The same applies to GPU 1, 2.\n    GPU 3 is dead."
+
+
+def test_a_fix_that_two_waits_share_follows_both_causes():
+    causes = ["The container notebook is in the way.", "The container transcoder is in the way."]
+    fix = "Remove each with docker rm."
+    result = unit("Busy", [f"{cause} {fix}" for cause in causes])
+    for wait in result["pending"]:
+        wait["details"] = [fix]
+    [warning] = describe_for_task(result, "a")
+    assert warning.splitlines() == [
+        f"a waits: cpu: {causes[0]}",
+        f"    {causes[1]}",
+        f"    {fix}",
+        "    Once that is resolved, run again with: --limit a",
+    ]
+
+
+def test_the_callback_prints_a_wait_in_lines_and_gives_programs_one():
+    result = unit("Busy", ["It is in use. Stop it."])
+    result["pending"][0]["details"] = ["Stop it."]
+    report = PassReport()
+    report.add("a", result)
+    assert report.details() == ["a: cpu: It is in use.", "    Stop it."]
+    assert report.document()["hosts"]["a"]["waits"] == ["cpu: It is in use. Stop it."]
+
+
+def test_a_tolerated_failure_keeps_the_lines_of_its_tool():
+    failed = {**unit(), "reason": "StepFailed", "msg": "apt-get failed.\n    E: one\x1b[2J\n    E: two\nRun again."}
+    [warning] = describe_for_task({"units": [failed]}, "a")
+    assert warning.splitlines() == [
+        "a: cpu failed: StepFailed: apt-get failed.",
+        "        E: one\\x1b[2J",
+        "        E: two",
+        "    Run again.",
+    ]
 
 
 def test_a_reboot_is_offered_only_when_it_would_help(monkeypatch):

@@ -10,6 +10,7 @@ from difflib import unified_diff
 from typing import Any
 
 from ...engine import unit_names
+from ...formats.command_output import on_one_line
 from ...formats.text import group_similar, join_first, printable_text, without_cpu_numbers
 from ...system.maintenance.rollout_status import rollout_label, state_with_rollout
 from ..run import summary
@@ -121,7 +122,7 @@ def _step_lines(steps: Iterable[Result], plans: bool) -> Iterator[str]:
 
 def _unit_lines(unit: Result, result: Result, plans: bool) -> list[str]:
     name = unit.get("unit", "")
-    lines = describe_failures(unit)
+    lines = [on_one_line(failure) for failure in describe_failures(unit)]
     lines += _step_lines(unit.get("steps", []), plans)
     lines += [
         f"waiting ({wait['reason']}): {unit_names.unnamed(name, wait['message'])}" for wait in unit.get("pending", [])

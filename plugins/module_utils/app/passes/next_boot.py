@@ -30,7 +30,11 @@ def boot_conditions(host: Host, is_quick: bool = True) -> tuple[Condition, ...] 
 def postpone_reboot(outcome: Outcome) -> Outcome:
     """Return the outcome with messages that ask for the repair first."""
     waits = [
-        wait._replace(message=with_reboot_postponed(wait.message), blocked=wait.reason == "RebootRequired")
+        wait._replace(
+            message=with_reboot_postponed(wait.message),
+            details=tuple(map(with_reboot_postponed, wait.details)),
+            blocked=wait.reason == "RebootRequired",
+        )
         for wait in outcome.pending
     ]
     if failure := outcome.failure:

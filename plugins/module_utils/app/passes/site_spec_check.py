@@ -51,9 +51,9 @@ def _plan(unit: str, spec: SiteSpec | None, history: History) -> Plan:
     else:
         builder.wait(
             "NotReady",
-            f"{unit}: The change outdated the CDI spec {spec.path}, so containers get no GPU from it. Run nvidia-ctk "
-            f"cdi generate --output={spec.path}, remove the file if it is unused, or let {CONTAINER_TOOLKIT} keep it "
-            "current with cdi: true and cdiOnly: false.",
+            f"{unit}: The CDI spec {spec.path} is outdated, so containers get no GPU from it.\n"
+            f"Run nvidia-ctk cdi generate --output={spec.path}, or remove the file if it is unused.\n"
+            f"To keep it current from now on, set cdi: true and cdiOnly: false in {CONTAINER_TOOLKIT}.",
         )
     return builder.plan()
 

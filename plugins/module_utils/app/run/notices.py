@@ -12,12 +12,14 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from ...engine.unit_names import named, unnamed
-from ...formats.command_output import on_one_line
+from ...errors import join_texts, sentence
+from ...formats.command_output import INDENT
 from ...formats.text import merge_gpu_messages, printable_line
 from .summary import describe_agent_action, group_by_text
 
 Result = Mapping[str, Any]
 DescribeRemedy = Callable[[Any, Any], str]  # (a wait's reason, its unit's result) -> how to end the wait, or ""
+SHORT = 110  # characters of a warning that stays on one line
 
 
 def describe_result(
@@ -39,7 +41,16 @@ def describe_result(
     verb = "would wait" if planned else "waits"
     waits = [(unit["unit"], text) for unit in units for text in _waits(unit, remedy)]
     lines += [f"{host} {verb}: {', '.join(names)}: {text}" for names, text in group_by_text(waits)]
-    return [printable_line(line) for line in lines]
+    return [_as_block(line) for line in lines]
+
+
+def _as_block(text: str) -> str:
+    """Indent all lines but the first, so that none can pass for a line of Ansible's. A tool's lines go deeper."""
+    first, *rest = text.split("\n")
+    if len(text) <= SHORT and "\n " not in text:
+        return printable_line(text)
+    lines = [INDENT * (2 if line.startswith(" ") else 1) + printable_line(line) for line in rest if line.strip()]
+    return "\n".join((printable_line(first), *lines))
 
 
 def units_of(result: Result) -> list[Result]:
@@ -54,9 +65,9 @@ def units_of(result: Result) -> list[Result]:
 def describe_failures(unit: Result) -> list[str]:
     """Return why a unit or its holds failed. A failed step of the holds has its message only in `section`."""
     if "reason" in unit:
-        message = on_one_line(unit.get("msg") or unit.get("section", {}).get("message", ""))
+        message = unit.get("msg") or unit.get("section", {}).get("message", "")
         for wait in unit.get("pending", ()):
-            message = message.replace(f" {on_one_line(wait['message'])}", "")
+            message = message.replace(f" {wait['message']}", "").replace(f"\n{wait['message']}", "")
         return [f"{unit['reason']}: {unnamed(unit.get('unit', ''), message)}"]
     return [f"{hold['allocation_id']}: {hold['reason']}: {hold['message']}" for hold in unit.get("failures", ())]
 
@@ -91,9 +102,19 @@ def describe_conditions(unit: Result) -> list[str]:
     return [f"{entry['type']}: {entry['message']}" for entry in conditions]
 
 
+def parts_of(wait: Result) -> list[str]:
+    """Return a wait's cause, and its details unless its message has been reworded since."""
+    details = wait.get("details", ())
+    cause = wait["message"].removesuffix(join_texts(*details))
+    return [cause] if cause == wait["message"] else [cause.rstrip(), *details]
+
+
 def _waits(unit: Result, remedy: DescribeRemedy | None) -> Iterator[str]:
-    for messages, reason in group_by_text((wait["message"], wait["reason"]) for wait in unit["pending"]):
-        parts = [f"{unnamed(unit['unit'], message).removesuffix('.')}." for message in merge_gpu_messages(messages)]
+    """Yield the lines of the waits of each reason. A fix that several share follows the last of them."""
+    for reason in dict.fromkeys(wait["reason"] for wait in unit["pending"]):
+        parts = [part for wait in unit["pending"] if wait["reason"] == reason for part in parts_of(wait)]
+        distinct = reversed(dict.fromkeys(unnamed(unit["unit"], part) for part in reversed(parts)))
+        lines = [part if "\n" in part else sentence(part) for part in merge_gpu_messages(distinct)]
         if remedy:
-            parts.append(remedy(reason, unit))
-        yield " ".join(parts).rstrip()
+            lines.append(remedy(reason, unit))
+        yield "\n".join(lines).rstrip()

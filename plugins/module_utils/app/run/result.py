@@ -54,25 +54,9 @@ def render(outcome: Outcome) -> UnitResult:
 
 def _wait_entry(wait: Pending) -> WaitEntry:
     entry: WaitEntry = {"reason": wait.reason, "message": wait.message}
-    if wait.by_rollout:
-        entry["by_rollout"] = True
-    if wait.by_site:
-        entry["by_site"] = True
-    if wait.by_slurm_conf:
-        entry["by_slurm_conf"] = True
-    if wait.by_hold:
-        entry["by_hold"] = True
-    if wait.drainable:
-        entry["drainable"] = True
-    if wait.way_back:
-        entry["way_back"] = wait.way_back
-    if wait.blocked:
-        entry["blocked"] = True
-    if wait.gpus:
-        entry["gpus"] = list(wait.gpus)
-    if wait.containers:
-        entry["containers"] = list(wait.containers)
-    return entry
+    values = {key: getattr(wait, key) for key in WaitEntry.__optional_keys__}
+    given = {key: list(value) if isinstance(value, tuple) else value for key, value in sorted(values.items()) if value}
+    return cast(WaitEntry, {**entry, **given})
 
 
 def _step_entry(step: StepResult) -> StepEntry:

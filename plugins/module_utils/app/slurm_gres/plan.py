@@ -66,8 +66,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             _drain_for_replaced_gpu(builder, observed)
             builder.wait(
                 "Busy",
-                f"Slurm's GPUs stay as they are, because a device that it would get is in use: {users}. Run again "
-                "when it is free, or exclude it.",
+                f"Slurm's GPUs stay as they are, because a device that it would get is in use: {users}.\nRun "
+                "again when it is free, or exclude it.",
             )
         else:
             _Change(builder, observed, history, goal, choice).plan(text, counts)
@@ -284,10 +284,10 @@ class _Change:
         if self.goal.stopped and not self.observed.is_paused:
             self.builder.add(write(files.PAUSE, files.PAUSE_TEXT, f"Keep {SERVICE} from starting at boot"))
         change = f"Set Gres={gres} for the node" if gres else "Remove the GPUs from the node's Gres"
-        stopped = " Until then, the node stays drained and bcd leaves slurmd stopped." if self.goal.stopped else ""
+        outage = "The node stays drained, with slurmd stopped.\n" if self.goal.stopped else ""
         self.builder.wait_for_slurm_conf(
-            f"Slurm expects Gres={outdated or '(null)'} on node {node.name}. {change} in slurm.conf, copy the same "
-            f"file to the controller and the nodes, restart slurmctld, and run again.{stopped}",
+            f"Slurm expects Gres={outdated or '(null)'} on node {node.name}.\n{outage}"
+            f"{change} in slurm.conf on the controller and all nodes, restart slurmctld, and run again."
         )
 
     def _start_slurmd(self, node: SlurmNode | None) -> bool:
@@ -303,8 +303,8 @@ class _Change:
         if node and (node.slurmd_started < self.goal.stopped or "INVALID_REG" in node.state):
             self.builder.wait(
                 "NotReady",
-                f"slurmd has not registered node {node.name} with its new GPUs. Check that this machine's slurm.conf "
-                "has the same Gres as slurmctld's, and see journalctl -u slurmd.",
+                f"slurmd has not registered node {node.name} with its new GPUs.\nCheck that this machine's "
+                "slurm.conf has the same Gres as slurmctld's, and see journalctl -u slurmd.",
             )
             return False
         self._save(stopped=0)

@@ -94,7 +94,7 @@ def plan_closing(builder: PlanBuilder, settings: Settings, observed: Requests, v
             return
         if problem := _daemon_problem(version, observed.daemons, history):
             builder.wait_for_site(
-                f"{UNIT}: CDI cannot be the only way to request a GPU yet. {problem}, or set cdiOnly: false.",
+                f"{UNIT}: CDI cannot be the only way to request a GPU yet.\n{problem}, or set cdiOnly: false.",
             )
             return
     warning = f"{UNIT}: With only CDI allowed, {AFFECTED} give no GPU. Use {USE_CDI}. To keep them, set cdiOnly: false."
@@ -111,8 +111,8 @@ def describe_users(users: tuple[str, ...]) -> str:
 def _wait_for_users(builder: PlanBuilder, users: tuple[str, ...]) -> None:
     builder.add_result("non_cdi_users", list(users))
     builder.wait_for_site(
-        f"{UNIT}: If only CDI were allowed, these would get no GPU at their next start: {describe_users(users)}. Set "
-        f"cdiOnly: false to keep them working. Or remove them and use {USE_CDI}.",
+        f"{UNIT}: If only CDI were allowed, these would get no GPU at their next start: {describe_users(users)}.\n"
+        f"Set cdiOnly: false to keep them working.\nOr remove them and use {USE_CDI}.",
         "Busy",
     )
 

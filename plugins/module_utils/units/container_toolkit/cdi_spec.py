@@ -147,7 +147,7 @@ def _plan_files(builder: PlanBuilder, observed: SpecState, spec: Any, old: Any, 
         # A spec that a boot has already brought up to date is no drift.
         builder.add(step if has_changed or observed.stamp is None else step._replace(kind="record"))
     if problems := describe_duplicates(_overriding(builder, observed)):
-        builder.wait_for_site(f"{UNIT}: {problems[0]} Remove all but one, and stop whatever writes them.")
+        builder.wait_for_site(f"{UNIT}: {problems[0]}\nRemove all but one, and stop whatever writes them.")
     for path, error in observed.broken:
         builder.advise(f"{path} is not a CDI spec ({error}), so runtimes ignore it. Fix or remove it.")
 
@@ -255,7 +255,7 @@ def _report_generate_failure(builder: PlanBuilder, observed: SpecState, answer: 
         builder.wait(
             "RebootRequired",
             f"{UNIT}: nvidia-ctk cannot generate a CDI spec, because the loaded driver and its library have different "
-            "versions. To load the installed driver, reboot the node.",
+            "versions.\nTo load the installed driver, reboot the node.",
         )
     else:
         raise StepFailed(

@@ -149,7 +149,7 @@ def _report_unregistered(builder: PlanBuilder, observed: State) -> None:
         )
     problem = describe_unregistered(observed.fabric)
     builder.condition(DOWN_CONDITION, "NotRunning", f"{problem}.")
-    builder.wait("NotReady", f"{UNIT}: {problem}. {advice}")
+    builder.wait("NotReady", f"{UNIT}: {problem}.\n{advice}")
 
 
 def describe_unregistered(gpus: tuple[FabricState, ...]) -> str:
@@ -229,7 +229,7 @@ def _wait_for_users(builder: PlanBuilder, observed: State, change: str) -> bool:
     """Return whether anyone would lose their NVLinks in a restart, and if so wait for them."""
     users = blockers(observed.tenants, Action.RESTART_FABRIC_MANAGER)
     if users:
-        message = f"{UNIT}: {change} once the GPUs are free: {describe(users)}."
+        message = f"{UNIT}: {change} once the GPUs are free.\nBlocked by: {describe(users)}."
         builder.wait("Busy", message, by_hold=has_hold(users), drainable=is_drainable(users, observed.tenants))
     return bool(users)
 

@@ -144,9 +144,9 @@ def _wait_if_busy(
     users = [user for user in blockers(observed.tenants, action, uuids) if _is_affected(user, observed, kept)]
     if users:
         change = f"{SERVICE} will be changed" if observed.runs else f"{SERVICE} will be started"
-        message = f"{UNIT}: {change} once the GPUs are free: {describe(users)}."
+        message = f"{UNIT}: {change} once the GPUs are free.\nBlocked by: {describe(users)}."
         if observed.unit.file is None and not observed.runs:
-            message += f" {HOW_TO_SHARE}"
+            message += f"\n{HOW_TO_SHARE}"
         if any(user.kind is Kind.SLURM for user in users):  # which no drain moves
             builder.wait_for_gpus(uuids, message, by_hold=has_hold(users))
         else:

@@ -163,7 +163,7 @@ def _plan_kubelet(builder: PlanBuilder, observed: MemberState, history: History)
         error = history.given.masked(history.tried.get(START) or observed.kubelet_error) or "none"
         builder.wait(
             "NotReady",
-            f"{SERVICE} does not stay running ({kubelet.active or 'unknown'}). Last error: {error.rstrip('.')}. "
+            f"{SERVICE} does not stay running ({kubelet.active or 'unknown'}). Last error: {error.rstrip('.')}.\n"
             f"Check journalctl -u {SERVICE}, fix the error and run again.",
         )
         return

@@ -50,7 +50,7 @@ def wait_for_busy_gpus(
     """Add one wait for all the GPUs, and the result key `blocked_by`."""
     users = [user for busy in waiting.values() for user in busy.users]
     losses = dict.fromkeys(loss for busy in waiting.values() for loss in busy.losses)
-    message = " ".join((f"{UNIT}: {_summarize(waiting)} Blocked by: {describe(users)}.", *losses))
+    message = "\n".join((f"{UNIT}: {_summarize(waiting)}", f"Blocked by: {describe(users)}.", *losses))
     ids = [name for gpu in waiting for name in ids_of(gpu)]
     drainable = not containers and is_drainable(users, tenants)
     builder.wait_for_gpus(ids, message, containers, by_hold=has_hold(users), drainable=drainable)
@@ -59,25 +59,15 @@ def wait_for_busy_gpus(
 
 
 def _summarize(waiting: Mapping[Gpu, BusyGpu]) -> str:
-    """Return a sentence that names each GPU once, by the kind of its users."""
-    slurm = []
-    held = []
-    used = []
-    for gpu, busy in waiting.items():
-        kinds = {user.kind for user in busy.users}
-        if Kind.SLURM_JOB in kinds:
-            slurm.append(f"GPU {gpu.index}")
-        elif kinds.intersection(HOLDS):
-            held.append(gpu.uuid)
-        else:
-            used.append(f"GPU {gpu.index}")
+    """Name each GPU once. The specification quotes the sentence on the held ones."""
+    held = [gpu.uuid for gpu, busy in waiting.items() if any(user.kind in HOLDS for user in busy.users)]
+    used = [f"GPU {gpu.index}" for gpu in waiting if gpu.uuid not in held]
     clauses = []
     if held:
         verb = "hold" if len(held) > 1 else "holds"
         clauses.append(f"{', '.join(held)} {verb} allocations")
     if used:
-        clauses.append(f"workloads use {', '.join(used)}")
-    if slurm:
-        clauses.append(f"Slurm jobs may use {', '.join(slurm)}")
+        subject = "workloads" if held else "Workloads"
+        clauses.append(f"{subject} use {', '.join(used)}")
     subject = "they are" if len(waiting) > 1 else "it is"
     return f"{' and '.join(clauses)}; {subject} repartitioned once those end."

@@ -39,7 +39,7 @@ def plan_mode(
     if needs_reset(gpu, mig, on) and blockers.drm:
         builder.wait(
             "RebootRequired",
-            f"{UNIT}: MIG mode of {label(gpu)} waits for a GPU reset, but {DRM} is in use (refcnt {blockers.drm}). "
+            f"{UNIT}: MIG mode of {label(gpu)} waits for a GPU reset, but {DRM} is in use (refcnt {blockers.drm}).\n"
             "Stop the display server that uses it, or reboot the node.",
         )
         return False
@@ -93,13 +93,13 @@ def _still_pending_message(gpu: Gpu, step: Step, error: str, blockers: ResetBloc
     remaining = tuple(name for name in blockers.programs if name not in stopped)
     subject = f"{UNIT}: MIG mode of {label(gpu)}"
     if resetting and error and (not remaining or IN_USE not in error):
-        return f"{subject} waits for a GPU reset, which failed (reboot the node). {error}"
+        return f"{subject} waits for a GPU reset, which failed (reboot the node).\n{error}"
     programs = f"stop the programs that have the GPUs open ({', '.join(remaining)})"
     if resetting and error:
-        return f"{subject} waits for a GPU reset, which failed (reboot the node). To avoid the reboot, {programs}."
+        return f"{subject} waits for a GPU reset, which failed (reboot the node).\nTo avoid the reboot, {programs}."
     advice = (
         f"To apply the mode, {programs}, or reboot the node." if remaining else "To apply the mode, reboot the node."
     )
     if resetting:
-        return f"{subject} waits for a GPU reset, which had no effect. {advice}"
+        return f"{subject} waits for a GPU reset, which had no effect.\n{advice}"
     return join_texts(f"{subject} is still pending.", advice, error)

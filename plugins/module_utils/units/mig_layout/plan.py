@@ -339,7 +339,7 @@ def _wait_for_containers(builder: PlanBuilder, gpu: Gpu, names: list[str]) -> bo
     """Wait for the stopped containers, and return whether there are any."""
     if names:
         problem = f"{UNIT}: Stopped containers request {label(gpu)}: {', '.join(names)}."
-        builder.wait_for_site(f"{problem} {RECREATE}", "Busy")
+        builder.wait_for_site(f"{problem}\n{RECREATE}", "Busy")
     return bool(names)
 
 

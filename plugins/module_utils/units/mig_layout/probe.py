@@ -49,7 +49,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     requests: dict[str, tuple[str, ...]] = {}
     if changing:
         gpu_operator.refuse_beside(host, gpu_operator.MIG_MANAGER, MIG_LAYOUT)
-        tenants = deferred(read_tenants, host, Action.RESTORE_LAYOUT)  # or REPARTITION
+        tenants = deferred(_read_users, host)
         requests = deferred(_read_requests, host)
         if any(
             deferred(_may_need_reset, observed_gpu, settings.of(observed_gpu.gpu)) is True for observed_gpu in changing
@@ -74,6 +74,13 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         program=smi_path(host),
         site=site,
     )
+
+
+def _read_users(host: Host) -> tuple[Tenant, ...]:
+    from ...tenants.origins import with_service_named  # not for a converged pass
+
+    tenants = read_tenants(host, Action.RESTORE_LAYOUT)  # or REPARTITION
+    return tuple(with_service_named(host, tenant) for tenant in tenants)
 
 
 def _read_requests(host: Host) -> dict[str, tuple[str, ...]]:

@@ -36,8 +36,8 @@ SLURMD = "slurmd"
 DAEMONS = {PLUGIN[:15]: PLUGIN, "slurmd": SLURMD, "slurmd-wlm": SLURMD}  # by the kernel's name
 GRES_CONFS = ("/etc/slurm/gres.conf", "/etc/slurm-llnl/gres.conf", "/run/slurm/conf/gres.conf")
 RECREATE = (
-    "In MIG mode, a container that requests a GPU by index, count or UUID gets none. Remove each with docker rm, "
-    "and recreate it after the change with a MIG device, such as 0:0."
+    "In MIG mode, a container that requests a whole GPU gets none. Remove each with docker rm, and recreate it after "
+    "the change with a MIG device, such as 0:0."
 )
 ADMITS_PODS = (
     "NVIDIA's device plugin admits new pods until the Node is cordoned or the plugin is stopped (ignoreNewPods: true "
@@ -46,8 +46,8 @@ ADMITS_PODS = (
 ADVICE = {
     PLUGIN: "Delete its pod on this Node, and check that its migStrategy suits the layout.",
     SLURMD: (
-        "Keep the node drained. List the new devices in gres.conf (with AutoDetect=nvml or the module slurm_gres), "
-        "update the node's Gres=, and restart slurmctld and slurmd."
+        "With the node drained, set AutoDetect=nvml in gres.conf in place of its devices, or use the module slurm_gres."
+        "\nThen update the node's Gres= in slurm.conf, and restart slurmctld and slurmd."
     ),
 }
 
@@ -272,14 +272,14 @@ def record_daemons(site: Site) -> tuple[Step, ...]:
 def describe_outdated(site: Site) -> list[str]:
     """Return a wait's message for each daemon that has to restart."""
     messages = [
-        f"{UNIT}: {name} (PID {pid}) still hands out the devices of the old layout. {ADVICE[name]}"
+        f"{UNIT}: {name} (PID {pid}) still hands out the devices of the old layout.\n{ADVICE[name]}"
         for pid, name in site.outdated.items()
         if not (name == PLUGIN and site.restarts_plugin)
     ]
     if site.offered_whole and PLUGIN not in site.outdated.values() and not site.restarts_plugin:
         messages.append(
             f"{UNIT}: NVIDIA's device plugin offers {', '.join(site.offered_whole)} whole despite MIG mode, so pods "
-            "get no GPU. Set its migStrategy to mixed or single, and restart it."
+            "get no GPU.\nSet its migStrategy to mixed or single, and restart it."
         )
     return messages
 
@@ -288,10 +288,10 @@ def describe_slurm_wait(site: Site, is_changing: bool) -> str:
     """Return what the site has to do about its gres.conf, or ""."""
     if is_changing and SLURMD in site.daemons.values():
         return (
-            f"{UNIT}: The new layout needs a change to your gres.conf or Gres=, which a rollout cannot make. Drain the "
-            "node, run converge on it, and update Slurm as that run advises."
+            f"{UNIT}: The new layout needs a change to your gres.conf or Gres=, which a rollout cannot make.\nDrain "
+            "the node, run converge on it, and update Slurm as that run advises."
         )
     if site.listed_whole and not is_changing and SLURMD not in site.outdated.values():
         files = ", ".join(site.listed_whole)
-        return f"{UNIT}: gres.conf still lists {files} despite MIG mode, so jobs get no GPU. {ADVICE[SLURMD]}"
+        return f"{UNIT}: gres.conf still lists {files} despite MIG mode, so jobs get no GPU.\n{ADVICE[SLURMD]}"
     return ""

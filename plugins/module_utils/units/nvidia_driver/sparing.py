@@ -35,10 +35,10 @@ class SpareDriver(Hook):
             return plan
         message = f"{NVIDIA_DRIVER}: Driver {observed.library} stays, because a change would break it until a reboot."
         if observed.usage and (users := blocking_users(observed.usage)):
-            message += f" Blocked by: {'; '.join(users)}."
+            message += f"\nBlocked by: {'; '.join(users)}."
         tenants = observed.usage.tenants if observed.usage else ()
-        wait = Pending(self._reason, f"{message} {self._advice}".rstrip(), drainable=is_drainable((), tenants))
-        return plan._replace(steps=(), pending=(*plan.pending, wait))
+        wait = Pending(self._reason, f"{message}\n{self._advice}", drainable=is_drainable((), tenants))
+        return plan._replace(steps=(), pending=(*plan.pending, wait.in_parts()))
 
 
 def _driver_works(observed: State) -> bool:

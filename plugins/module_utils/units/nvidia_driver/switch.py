@@ -108,10 +108,10 @@ def wait_if_held(builder: PlanBuilder, target: Target, observed: State, history:
     change = f"Driver {target.description} will be installed"
     if observed.library and observed.library != observed.loaded.version:
         change = f"The libraries are {observed.library} already. Driver {target.description} will be completed"
-    message = f"{UNIT}: {change} once the GPUs are free: {users}."
+    message = f"{UNIT}: {change} once the GPUs are free.\nBlocked by: {users}."
     if is_only_default:
         keeps, changes = ("false", "true") if target.flavour == OPEN else ("true", "false")
-        message += f" Only the default of open differs. Set open: {keeps} to keep the driver, or else {changes}."
+        message += f"\nOnly the default of open differs. Set open: {keeps} to keep the driver, or else {changes}."
         if observed.installation:  # no system update may change the driver meanwhile
             plan_holds(builder, target, observed.installation, history)
     drainable = is_drainable(tenants, usage.tenants, keeps_holds=True)
@@ -310,11 +310,11 @@ def _unload_blocker(target: Target, observed: State, history: History) -> tuple[
     disk = f"{observed.on_disk.version} ({observed.on_disk.flavour})" if observed.on_disk else target.description
     message = (
         f"{UNIT}: driver {observed.loaded.version} is in use; reboot the node to load {target.request}. Loaded: "
-        f"{loaded}. Installed: {disk}. Blocked by: {summary}."
+        f"{loaded}. Installed: {disk}.\nBlocked by: {summary}."
     )
     keeps_version = observed.known_after and target.accepts(observed.loaded.version, target.flavour)  # in check mode
     if observed.library != observed.loaded.version and not keeps_version:
-        message += f" {FAILS_UNTIL_REBOOT}"
+        message += f"\n{FAILS_UNTIL_REBOOT}"
     return "RebootRequired", message
 
 

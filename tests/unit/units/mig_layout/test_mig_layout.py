@@ -254,7 +254,7 @@ def test_a_gpu_used_only_by_a_process_reports_no_allocation() -> None:
     host.machine.occupy(0, pid=4242, name="python3")
     (wait,) = converge_layout(host, {"layout": "7g.80gb"}).pending
     uuid = host.machine.cards[0].uuid
-    assert wait.message.startswith("mig-layout: workloads use GPU 0; it is repartitioned once those end. Blocked by: ")
+    assert wait.message.startswith("mig-layout: Workloads use GPU 0; it is repartitioned once those end. Blocked by: ")
     assert "allocation" not in wait.message
     assert wait.message.count(uuid) == 1
 
@@ -265,7 +265,7 @@ def test_gpus_used_only_by_allocations_report_them() -> None:
     (wait,) = converge_layout(host, {"layout": "7g.80gb"}).pending
     uuids = ", ".join(card.uuid for card in host.machine.cards)
     assert wait.message.startswith(f"mig-layout: {uuids} hold allocations; they are repartitioned once those end")
-    assert "workloads use" not in wait.message
+    assert "workloads use" not in wait.message.lower()
 
 
 def test_a_layout_that_only_a_hold_blocks_says_so() -> None:

@@ -35,4 +35,8 @@ build_ignore:
   - execution-environment
   - extensions
   - pyproject.toml
-  - tests
+  # All of tests but config.yml, which ansible-test reads. A pattern cannot be negated.
+  - tests/[!c]*
+  - tests/c[!o]*
+  - tests/compat
+  - tests/conftest.py

@@ -49,11 +49,13 @@ print(render_page(fleet_document({})))
 """
 # Two callers who differ in what must make no difference.
 CALLERS = {"022": {"LC_ALL": "C", "TZ": "UTC"}, "077": {"LC_ALL": "tr_TR.ISO-8859-9", "TZ": "Asia/Tokyo"}}
-# The tarball's top level. Tests, development files and whatever a tool left in the checkout stay out.
+# The tarball's top level. Development files and whatever a tool left in the checkout stay out.
 SHIPPED = {
     *("CHANGELOG.md", "CONTRIBUTING.md", "FILES.json", "LICENSE", "MANIFEST.json", "README.md", "SECURITY.md"),
-    *("changelogs", "docs", "meta", "playbooks", "plugins", "roles"),
+    *("changelogs", "docs", "meta", "playbooks", "plugins", "roles", "tests"),
 }
+# Without it, ansible-test 2.16 holds every module to the rules of Python 2.
+TEST_CONFIG = "tests/config.yml"
 
 
 def ansible(program: str, *words: str, installed: Path = INSTALLED) -> subprocess.CompletedProcess[str]:
@@ -77,15 +79,18 @@ def unwanted(tarball: Path) -> list[str]:
     """Names in the tarball that should not have been packed."""
     with tarfile.open(tarball) as archive:
         names = archive.getnames()
-    return [name for name in names if name.split("/")[0] not in SHIPPED or "__pycache__" in name.split("/")]
+    tests = [name for name in names if name.startswith("tests/") and name != TEST_CONFIG]
+    others = [name for name in names if name.split("/")[0] not in SHIPPED or "__pycache__" in name.split("/")]
+    return tests + others
 
 
-def missing_examples(tarball: Path) -> list[str]:
-    """Files of the examples that the tarball lacks, such as a role's own tests."""
+def missing_files(tarball: Path) -> list[str]:
+    """Files that build_ignore could drop by mistake and that the tarball lacks, such as an example role's tests."""
     with tarfile.open(tarball) as archive:
         names = set(archive.getnames())
     files = [path for path in (paths.TOP / "docs/examples").rglob("*") if "__pycache__" not in path.parts]
-    return sorted({str(path.relative_to(paths.TOP)) for path in files} - names)
+    wanted = {TEST_CONFIG, *(str(path.relative_to(paths.TOP)) for path in files)}
+    return sorted(wanted - names)
 
 
 def missing_modules() -> list[str]:
@@ -164,8 +169,8 @@ def checks() -> dict[str, str]:
     INSTALLED.mkdir(parents=True)
     packed = unwanted(tarball)
     found = {"build": f"the tarball holds {packed[:5]}: add it to galaxy.yml's build_ignore" if packed else ""}
-    if lost := missing_examples(tarball):
-        found["examples"] = f"the tarball lacks {lost[:5]}: check galaxy.yml's build_ignore"
+    if lost := missing_files(tarball):
+        found["files"] = f"the tarball lacks {lost[:5]}: check galaxy.yml's build_ignore"
     install = ("collection", "install", "--offline", "--collections-path", str(INSTALLED), str(tarball))
     for name, words in {"install": install, "verify": ("collection", "verify", "--offline", COLLECTION)}.items():
         done = ansible("ansible-galaxy", *words)

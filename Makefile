@@ -140,10 +140,13 @@ test-matrix: venv  ## As root: run every version, distribution and variant, or o
 	@$(MAKE) --no-print-directory --keep-going $(call timed,$(addprefix matrix-,$(SUBJECTS)))
 
 # If the newest release needs a newer Python, the run must fail. By default, pip would take an older release.
-.PHONY: test-latest-core
-test-latest-core: $(LATEST_CORE)/.ready  ## Run a few playbook tests on the newest ansible-core in the package index
+.PHONY: upgrade-latest-core
+upgrade-latest-core: $(LATEST_CORE)/.ready
 	@$(LATEST_CORE)/bin/pip install --quiet --disable-pip-version-check --upgrade --ignore-requires-python ansible-core
 	@$(LATEST_CORE)/bin/pip freeze | grep ^ansible-core
+
+.PHONY: test-latest-core
+test-latest-core: upgrade-latest-core  ## Run a few playbook tests on the newest ansible-core in the package index
 	@$(LATEST_CORE)/bin/python -m $(COMPILE_SIMULATOR)
 	@$(LATEST_CORE)/bin/python -m $(PYTEST) $(BY_FILE) -m "not matrix" $(LATEST_CORE_TESTS)
 
@@ -223,9 +226,20 @@ oldest-python: $(BUILD)/host-oldest/.ready  ## Part of test-slow: the engine and
 portable: venv  ## Part of test-slow: the demo as an ordinary user, without namespaces or git, in a path with a space
 	@$(RUN) tests.tools.portable demo
 
+# pylint, pep8 and import take minutes, and mostly repeat ruff, mypy and test_imports.py. The last line fails if
+# ansible-test 2.16 takes the modules for Python 2 code.
 .PHONY: sanity
-sanity: venv  ## Part of test-package: ansible-test sanity
-	@$(RUN) tests.tools.run_sanity
+sanity: venv $(BUILD)/old-core/.ready  ## Part of test-package: the quick tests of ansible-test sanity, on the tarball
+	@$(RUN) tests.tools.run_sanity --skip-test import --skip-test pylint --skip-test pep8
+	@$(BUILD)/old-core/bin/python -m tests.tools.run_sanity --test metaclass-boilerplate
+
+.PHONY: sanity-oldest-core
+sanity-oldest-core: $(BUILD)/old-core/.ready  ## Run all of ansible-test sanity on the tarball, with ansible-core 2.16
+	@$(BUILD)/old-core/bin/python -m tests.tools.run_sanity
+
+.PHONY: sanity-latest-core
+sanity-latest-core: upgrade-latest-core  ## The same with the newest ansible-core in the package index
+	@$(LATEST_CORE)/bin/python -m tests.tools.run_sanity
 
 # --- the matrix -----------------------------------------------------------------------------------------------------
 
@@ -254,11 +268,7 @@ matrix-oldest-python:
 matrix-portable: demo venv
 	@$(RUN) tests.tools.portable demo test
 
-matrix-sanity: venv
-	@$(RUN) tests.tools.run_sanity --python 3.9 --test import --exclude tests/ --exclude extensions/
-	@version="$$($(VENV)/bin/python -c 'import sysconfig; print(sysconfig.get_python_version())')"; \
-	$(RUN) tests.tools.run_sanity --python "$$version" --test import --exclude tests/ --exclude extensions/ --exclude plugins/module_utils/
-	@$(RUN) tests.tools.run_sanity --test pylint --test pep8 --exclude tests/ --exclude extensions/
+matrix-sanity: sanity-oldest-core sanity-latest-core ;
 
 matrix-galaxy: galaxy-import docs ;
 

@@ -34,6 +34,28 @@ jobs:
         env:
           BCD_FAIL_ON_SKIP: "1"
 
+  sanity:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        core: [oldest, latest]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          # The oldest of a host, the newest of ansible-core 2.16, and the default
+          python-version: |
+            3.9
+            3.12
+            3.13
+          cache: pip
+          cache-dependency-path: tests/requirements/*.txt
+      - run: make sanity-${{ matrix.core }}-core
+
   latest-core:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04

@@ -1,11 +1,13 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Run ansible-test sanity on a copy of the checkout, with this Python and the oldest that a host may have.
+"""Build and install the tarball, and run this environment's ansible-test sanity on the installed collection.
 
 usage: python -m tests.tools.run_sanity [ARGUMENTS OF ansible-test sanity]
 
-Run it in the environment that has ansible-core. It neither reads nor writes the user's home directory.
+Run it in the environment of the ansible-core to test with. It runs the selected tests, by default all, with this
+Python. Without --test or --python, it repeats compile and import with the oldest Python that a host may have.
+It neither reads nor writes the user's home directory, except to read pip's configuration.
 """
 
 from __future__ import annotations
@@ -15,22 +17,23 @@ import re
 import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 import ansible_test
+from ansible.release import __version__ as core_version
 from ansible_test._internal import python_requirements
 
-from tests.tools import paths
-from tests.tools.pythons import KNOWN
+from tests.tarball import install_tarball
+from tests.tools import get_pip, paths, pythons
 
-TOOLS = paths.TOP / "tests" / "tools"
-BUILD = paths.TOP / ".build"
-COPY = BUILD / "sanity" / "ansible_collections" / "bettercompute" / "bcd"
-HOME = BUILD / "sanity" / "home"
-LIBRARY = BUILD / "sanity" / "lib"
+HOME = paths.TOP / ".build" / "sanity" / core_version
+# ansible-test exits with 0 after these.
+SKIPPED = ("WARNING: Skipping sanity test", "WARNING: All targets skipped")
+SHOWN = ("Running sanity", "ERROR", "FATAL", "See documentation", *SKIPPED)
 
 
-class AnyPython:
+class ThisPython:
     """What ansible-test asks a Python for when it names the pip to install: its version."""
 
     version = f"{sys.version_info[0]}.{sys.version_info[1]}"
@@ -45,13 +48,13 @@ def own_pip_configuration() -> Path | None:
     return None
 
 
-def environment() -> dict[str, str]:
+def environment(scratch: Path) -> dict[str, str]:
     """ansible-test's environment: a home of its own, this venv's tools and every Python first on PATH."""
     values = {name: value for name, value in os.environ.items() if not name.startswith("ANSIBLE_")}
     values["HOME"] = str(HOME)
-    values["PYTHONPATH"] = str(LIBRARY)
+    values["PYTHONPATH"] = str(scratch / "lib")
     values["LC_ALL"] = "C.UTF-8"
-    values["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), str(BUILD / "pythons"), os.environ["PATH"]])
+    values["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), str(scratch / "pythons"), os.environ["PATH"]])
     return values
 
 
@@ -65,56 +68,60 @@ def link_pip_configuration() -> None:
         target.symlink_to(own)
 
 
-def copy_ansible_test() -> None:
+def copy_ansible_test(library: Path) -> None:
     """Copy ansible-test so that it needs only a package index: 2.22 pins dill to a GitHub commit, for Python 3.15."""
     installed = Path(ansible_test.__file__).parent
-    shutil.rmtree(LIBRARY, ignore_errors=True)
-    shutil.copytree(installed, LIBRARY / "ansible_test", symlinks=True)
-    (LIBRARY / "ansible").symlink_to(installed.parent / "ansible")
-    requirements = LIBRARY / "ansible_test/_data/requirements/sanity.pylint.txt"
+    shutil.copytree(installed, library / "ansible_test", symlinks=True)
+    (library / "ansible").symlink_to(installed.parent / "ansible")
+    requirements = library / "ansible_test/_data/requirements/sanity.pylint.txt"
     requirements.write_text(re.sub(r"(?m)^dill @ .*$", "dill==0.4.1", requirements.read_text()))
 
 
-def sanity(words: list[str]) -> int:
-    """Run it, show its output without pip's chatter; returns its exit status."""
-    argv = [str(Path(sys.executable).parent / "ansible-test"), "sanity", "--color", "no", "--venv", *words]
-    pipe = subprocess.PIPE
+def plan_runs(words: list[str]) -> list[list[str]]:
+    """Return the arguments of each run of ansible-test sanity."""
+    if "--python" in words:
+        return [words]
+    main_run = ["--python", ThisPython.version, *words]
+    if "--test" in words:
+        return [main_run]
+    return [main_run, ["--python", pythons.KNOWN[0], "--test", "compile", "--test", "import", *words]]
+
+
+def run_sanity(scratch: Path, words: list[str]) -> int:
+    """Run ansible-test sanity, show its output without pip's, and return its exit status, or 1 if it skipped a test."""
+    print(f"ansible-core {core_version}: ansible-test sanity {' '.join(words)}", flush=True)
     process = subprocess.Popen(
-        argv, cwd=COPY, env=environment(), stdin=subprocess.DEVNULL, stdout=pipe, stderr=subprocess.STDOUT, text=True
+        [str(Path(sys.executable).parent / "ansible-test"), "sanity", "--color", "no", "--local", *words],
+        cwd=scratch / "installed/ansible_collections/bettercompute/bcd",
+        env=environment(scratch),
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
     )
     lines = []
     for line in process.stdout or ():
         lines.append(line.rstrip())
-        if line.startswith(("Running sanity", "ERROR", "FATAL", "See documentation", "WARNING: Skipping")):
+        if line.startswith(SHOWN):
             print(line, end="", flush=True)
     status = process.wait()
     if status and not any(line.startswith("ERROR") for line in lines):
         print("\n".join(lines[-40:]))
-    return status
+    has_skipped = any(line.startswith(SKIPPED) for line in lines)
+    return status or int(has_skipped)
 
 
 def main(argv: list[str]) -> int:
-    pip = python_requirements.get_venv_packages(AnyPython())["pip"]
-    for command in (
-        [str(TOOLS / "pythons.py"), "link", str(BUILD / "pythons")],
-        [str(TOOLS / "copy_tree.py"), str(COPY)],
-        [str(TOOLS / "get_pip.py"), str(HOME), pip],
-    ):
-        done = subprocess.run([sys.executable, *command], check=False)
-        if done.returncode:
-            return done.returncode
+    if status := get_pip.main([str(HOME), python_requirements.get_venv_packages(ThisPython())["pip"]]):
+        return status
     link_pip_configuration()
-    copy_ansible_test()
-    if argv:
-        return sanity(argv)
-    # The tests are not shipped, and ruff checks them. test_imports.py imports module_utils, on the oldest Python too.
-    # pylint, pep8 and import take minutes and mostly repeat those checks and mypy, so `make test-matrix` runs them.
-    shipped = ["--exclude", "tests/", "--exclude", "extensions/"]
-    runs = (
-        ["--python", AnyPython.version, "--skip-test", "import", "--skip-test", "pylint", "--skip-test", "pep8"],
-        ["--python", KNOWN[0], "--test", "compile"],
-    )
-    return max(sanity([*words, *shipped]) for words in runs)
+    # Outside the checkout, where ansible-test would ask git for the files and find them all ignored.
+    with tempfile.TemporaryDirectory(prefix="bcd-sanity-") as name:
+        scratch = Path(name)
+        install_tarball(scratch / "installed")
+        pythons.link(scratch / "pythons")
+        copy_ansible_test(scratch / "lib")
+        return max(run_sanity(scratch, words) for words in plan_runs(argv))
 
 
 if __name__ == "__main__":

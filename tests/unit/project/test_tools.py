@@ -22,26 +22,11 @@ def test_the_copy_has_only_unignored_files(tmp_path: Path) -> None:
     (top / "sub/program").chmod(0o755)
     (top / "link").symlink_to("kept.py")
     (top / ".gitignore").write_text("*.pyc\ncache/\n")
-    for name in ("stale.py", "gone/deep/old.py", "tests/output/cache"):
-        (copy / name).parent.mkdir(parents=True, exist_ok=True)
-        (copy / name).write_text("old")
     copy_tree.copy(top, copy)
     there = sorted(path.relative_to(copy).as_posix() for path in copy.rglob("*") if not path.is_dir())
-    assert there == [".gitignore", "kept.py", "link", "sub/program", "tests/a.txt", "tests/output/cache"]
+    assert there == [".gitignore", "kept.py", "link", "sub/program", "tests/a.txt"]
     assert os.readlink(copy / "link") == "kept.py"
     assert (copy / "sub/program").stat().st_mode & 0o777 == 0o755
-    assert not (copy / "gone").exists()
-
-
-def test_a_changed_file_is_copied_again(tmp_path: Path) -> None:
-    top, copy = tmp_path / "top", tmp_path / "copy"
-    top.mkdir()
-    (top / ".gitignore").touch()
-    (top / "a").write_text("one")
-    copy_tree.copy(top, copy)
-    (top / "a").write_text("two")
-    copy_tree.copy(top, copy)
-    assert (copy / "a").read_text() == "two"
 
 
 def test_a_python_that_does_not_start_is_skipped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

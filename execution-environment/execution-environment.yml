@@ -25,7 +25,7 @@ dependencies:
     collections:
       - name: collections/bettercompute-bcd-1.5.0.tar.gz
         type: file
-  python: requirements.txt
+  # The Python requirements come from the collection's meta/execution-environment.yml.
   system: bindep.txt
 additional_build_files:
   - src: ../.build/dist/bettercompute-bcd-1.5.0.tar.gz

@@ -24,6 +24,7 @@ from tests.tools import paths
 BIN = Path(sys.executable).parent
 DEFINITION = paths.TOP / "execution-environment" / "execution-environment.yml"
 CONTEXT = paths.TOP / ".build" / "execution-environment"
+COLLECTIONS = paths.TOP / ".build" / "execution-environment-collections"
 # What a job needs of the system, by the name of its package.
 SYSTEM = {"openssh-clients", "sshpass"}
 
@@ -62,6 +63,7 @@ def missing_stages() -> str:
         definition["dependencies"]["ansible_core"]["package_pip"],
         definition["dependencies"]["ansible_runner"]["package_pip"],
         "ansible-galaxy collection install",
+        "introspect.py introspect",
         "COPY _build /build",
     }
     missing = sorted(each for each in needed if each not in text)
@@ -70,11 +72,10 @@ def missing_stages() -> str:
 
 def collection() -> str:
     """Whether the stage `galaxy` finds the collection: its own command, in its own folder; "" when it does."""
-    place = CONTEXT.parent / "execution-environment-collections"
-    shutil.rmtree(place, ignore_errors=True)
-    words = ("collection", "install", "--offline", "-r", "requirements.yml", "--collections-path", str(place))
+    shutil.rmtree(COLLECTIONS, ignore_errors=True)
+    words = ("collection", "install", "--offline", "-r", "requirements.yml", "--collections-path", str(COLLECTIONS))
     status, said = run("ansible-galaxy", *words, cwd=CONTEXT / "_build")
-    playbook = place / "ansible_collections" / "bettercompute" / "bcd" / "playbooks" / "converge.yml"
+    playbook = COLLECTIONS / "ansible_collections" / "bettercompute" / "bcd" / "playbooks" / "converge.yml"
     if status:
         return f"ansible-galaxy {' '.join(words)}: {said.strip()[-500:]}"
     return "" if playbook.is_file() else f"the collection of the image has no {playbook.name}"
@@ -87,9 +88,19 @@ def packages() -> str:
         return f"bindep.txt cannot be read: {said.strip()[-500:]}"
     listed = (CONTEXT / "_build" / "bindep.txt").read_text(encoding="utf-8")
     lacking = sorted(each for each in SYSTEM if f"\n{each} [platform:rpm]" not in listed)
-    python = (CONTEXT / "_build" / "requirements.txt").read_text(encoding="utf-8")
-    lacking += [] if "\ncryptography>=" in f"\n{python}" else ["cryptography"]
     return f"the image would lack {', '.join(lacking)}" if lacking else ""
+
+
+def python_requirements() -> str:
+    """Whether ansible-builder finds the Python requirements in the installed collection; "" when it does."""
+    found = CONTEXT.parent / "execution-environment-requirements.txt"
+    found.unlink(missing_ok=True)
+    status, said = run("ansible-builder", "introspect", "--write-pip", str(found), str(COLLECTIONS), cwd=paths.TOP)
+    if status:
+        return f"ansible-builder introspect: {said.strip()[-500:]}"
+    if not found.exists() or "cryptography>=" not in found.read_text(encoding="utf-8"):
+        return "the image would lack cryptography: check meta/execution-environment.yml"
+    return ""
 
 
 def wrong() -> str:
@@ -97,7 +108,7 @@ def wrong() -> str:
     fault = lay()
     if fault:
         return fault
-    return "; ".join(each for each in (missing_stages(), collection(), packages()) if each)
+    return "; ".join(each for each in (missing_stages(), collection(), packages(), python_requirements()) if each)
 
 
 def main(argv: list[str]) -> int:

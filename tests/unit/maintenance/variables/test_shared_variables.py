@@ -131,6 +131,25 @@ def test_a_name_of_patch_in_the_template_of_reboots_stays_the_sites_own():
     assert options.patch.request == "2026-12"
 
 
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("option", "value", "user"),
+    [("window", "2026-12", "bcd_reboot_request"), ("canary", "gpu-01", "bcd_hosts"), ("servers", "gpus", "bcd_hosts")],
+)
+def test_a_name_of_patch_that_feeds_another_input_stays_the_sites_own(option, value, user):
+    """Release 1.5.0 ignored a name that the template of a known variable used."""
+    name = f"bcd_patch_{option}"
+    feeding = read_patch(**{name: value, user: as_template(f"{{{{ {name} }}}}")})
+    assert feeding.given == read_patch(**{user: value}).given
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("user", ["bcd_reset_max_unavailable", "bcd_patch_canary"])
+def test_a_name_of_patch_applies_although_a_new_name_or_another_playbook_copies_it(user):
+    options = read_patch(bcd_patch_max_unavailable=3, **{user: as_template("{{ bcd_patch_max_unavailable }}")})
+    assert options.pool.max_unavailable == "3"
+
+
 def test_the_advice_of_patch_overrides_its_name_in_the_inventory(tmp_path):
     inventory = {"bcd_patch_dry_run": True, "bcd_patch_if_needed": True, "bcd_patch_update_system": False}
     argv = ["ansible-playbook", "bettercompute.bcd.patch"]

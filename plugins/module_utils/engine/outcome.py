@@ -107,6 +107,7 @@ class Outcome(NamedTuple):
     warnings: tuple[str, ...] = ()  # those of the applied steps, which are among the notes too
     step_notes: tuple[str, ...] = ()  # the notes that come from applied steps, which a later pass cannot repeat
     is_new: bool = False  # the goal differs from the last applied settings
+    postponed: Step | None = None  # see `RunContext.postpones_shared`
 
     @property
     def advice(self) -> list[str]:

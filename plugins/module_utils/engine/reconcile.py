@@ -125,6 +125,7 @@ class _Pass:
         self.declined: set[str] = set()  # the failed groups whose value the kernel rejects
         self.held_back: dict[str, Pending] = {}
         self.held_follow_ups: set[str] = set()  # the follow-ups of steps that were held back
+        self.postponed: Step | None = None
 
         # The outcome
         self.results: list[StepResult] = []
@@ -284,6 +285,9 @@ class _Pass:
                 self._fail(step, StepFailed(step.text, retryable=step.retry))
             elif DISRUPTIONS.index(step.disruption) > self.max_disruption_rank or step.disruption == "reboot":
                 self._hold_back(step)
+            elif step.is_shared and self.goal.given.postpones_shared:
+                self.postponed = step
+                self.ended[step.group] = None
             elif self._wait_for_secret(step) or self._wait_for_users(step) or self._refuse_menu(step):
                 continue
             elif self._apply_step(step):
@@ -457,7 +461,9 @@ class _Pass:
         if step.warning:
             self.warnings.append(step.warning)
         if step.completes:
-            self.records.clear_follow_ups(self.name, step.completes)
+            sharing = (unit for unit, shared in self.goal.given.postponed.items() if shared.key == step.key)
+            for unit in (self.name, *sharing):
+                self.records.clear_follow_ups(unit, step.completes)
         for follow_up in step.completes:
             self.completed_by.setdefault(follow_up, set()).add(step.key)
             if not self.host.predicted:
@@ -516,14 +522,15 @@ class _Pass:
         """
         follow_ups = tuple(self.records.history(self.name).follow_ups)
         # Nothing is planned or pending, so these follow-ups ran in a pass that was killed before it could clear them.
-        if follow_ups and not (self.plan.steps or self.plan.pending):
+        if follow_ups and not (self.plan.steps or self.plan.pending or self.postponed):
             self.records.clear_follow_ups(self.name, follow_ups)
         if not self.goal.unit.recorded:
             return
-        self.records.save_reboot_waits(self.name, self.plan.pending)
+        if not self.postponed:
+            self.records.save_reboot_waits(self.name, self.plan.pending)
         is_blocked = any(wait.reason != "RebootRequired" for wait in self.plan.pending)
         is_waiting = any(wait.reason in ("Busy", "HeldBack") for wait in self.plan.pending)
-        unfinished = self._failed_groups() or self.held_back or is_blocked
+        unfinished = self._failed_groups() or self.held_back or self.postponed or is_blocked
         if not unfinished:
             self.records.end_waiting(self.name)
         elif self.is_new and (self.held_back or is_waiting):
@@ -558,12 +565,13 @@ class _Pass:
             warnings=warnings,
             is_new=self.is_new,
             step_notes=(*self.step_notes, *self.warnings),
+            postponed=self.postponed,
         )
         if self.host.is_image:
             outcome = outcome._replace(extra_results={**outcome.extra_results, "deferred": list(self.plan.deferred)})
         if failure is not None:
             return outcome._replace(state="progressing" if failure.retryable else "failed")
-        if pending or outcome.differs or self.plan.deferred:
+        if pending or outcome.differs or self.postponed or self.plan.deferred:
             return outcome._replace(state="progressing")
         return outcome
 

@@ -69,6 +69,8 @@ class RunContext(NamedTuple):
     force_leave: bool = False
     units: frozenset[str] = frozenset()
     writes_cdi_spec: bool = False  # one of `units` regenerates NVIDIA's CDI spec
+    postpones_shared: bool = False  # the unit stops at a step that `is_shared`, and is reconciled again later
+    postponed: Mapping[str, Step] = {}  # by unit: the shared step at which it has stopped
 
     def missing(self, reference: str, predicted: bool = False) -> str:
         """Return the end of a message that names a missing secret and, outside check mode, how to supply it."""

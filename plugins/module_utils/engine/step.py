@@ -22,6 +22,10 @@ Follow-ups (`schedules`, `completes`)
     the pass is killed, until a step that `completes` it succeeds. A planner must plan the follow-up whenever its name
     is there. If the result can be probed, such as a generated grub.cfg, probe it as well.
 
+Shared follow-ups (`is_shared`)
+    If several units of a pass plan the same command, one run completes it for all that have reached it. Until then
+    their follow-ups stay saved, and they neither converge nor ask for a reboot. See app/run/order.py.
+
 Tries (`tries`, `retry`)
     Some steps may legitimately fall short: the kernel allocates fewer huge pages than requested, or a GPU reset fails.
     With `tries`, that is not a failure. The loop saves the result with the boot ID, and the planner finds it in
@@ -90,6 +94,7 @@ class Step(NamedTuple):
     settle: float = 0.0  # seconds
     schedules: tuple[str, ...] = ()
     completes: tuple[str, ...] = ()
+    is_shared: bool = False
     effects: tuple[Effect, ...] = ()
     secret: str = ""  # run: the reference of the secret that replaces secret.SLOT in `text`
     tries: str = ""  # the key of this step's result in `History.tried`

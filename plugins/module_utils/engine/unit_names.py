@@ -49,6 +49,7 @@ DEPENDENTS = {
     MIG_LAYOUT: (GPU_SHARING, CONTAINER_TOOLKIT),
 }
 WITH_BOOT_ARGUMENTS = (KERNEL_ARGUMENTS, IOMMU, HUGEPAGES, CPU)
+WITH_SHARED_STEP = (KERNEL_MODULES, NVIDIA_DRIVER)  # the rebuild of the initramfs
 
 
 def restorable(units: Iterable[str]) -> list[str]:

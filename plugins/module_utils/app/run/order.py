@@ -15,7 +15,7 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import CONTAINER_TOOLKIT, KERNEL_MODULES, NVIDIA_DRIVER, WITH_BOOT_ARGUMENTS
+from ...engine.unit_names import CONTAINER_TOOLKIT, KERNEL_MODULES, NVIDIA_DRIVER, WITH_BOOT_ARGUMENTS, WITH_SHARED_STEP
 from ...errors import BcdError, Refused, StepFailed
 from .accepted_input import remembering_unit
 from .result import failed_outcome
@@ -63,12 +63,14 @@ def reconcile_units(
     """Return each unit's outcome by name. One unit's failure does not stop the others.
 
     After a unit changes the host, the units before it are reconciled again, unless they failed for a reason
-    that it cannot have removed.
+    that it cannot have removed. A shared step that another unit may need too runs in the second round, in the first
+    unit that reached it, because check mode cannot always predict the later unit.
     """
     context = context._replace(units=frozenset(request.unit for request in requests if not request.leaves))
     context = context._replace(writes_cdi_spec=any(map(_writes_cdi_spec, requests)))
     outcomes: dict[str, Outcome] = {}
     due = {request.unit for request in requests}
+    sharing = due.intersection(WITH_SHARED_STEP)  # until their first reconcile
     changed: set[str] = set()
     own = None
     if host.predicted:
@@ -79,7 +81,14 @@ def reconcile_units(
             if request.unit not in due:
                 continue
             due.discard(request.unit)
+            may_share = request.unit in sharing
+            sharing.discard(request.unit)
+            context = context._replace(postpones_shared=may_share and bool(sharing or context.postponed))
             outcome = reconcile_unit(request, catalog, host, records, max_disruption, context)
+            if outcome.postponed:
+                if outcome.failure is None or not context.postponed:  # else the earlier unit runs the step
+                    due.add(request.unit)
+                context = context._replace(postponed={**context.postponed, request.unit: outcome.postponed})
             earlier = outcomes.get(request.unit)
             if own is not None:
                 outcome = own.filter(outcome, earlier)

@@ -166,7 +166,8 @@ def _rebuild(observed: Initramfs, path: str, kept: bool) -> Step:
         argv += ("--no-hostonly", "--no-hostonly-cmdline")
     if observed.tool == "rpm-ostree":
         argv += ("--force-sync", f"--track={path}") if kept else (f"--untrack={path}",)
-    return run(argv, f"Rebuild the initramfs with {observed.tool}", group=FOLLOW_UP, completes=(FOLLOW_UP,))
+    step = run(argv, f"Rebuild the initramfs with {observed.tool}", group=FOLLOW_UP, completes=(FOLLOW_UP,))
+    return step._replace(is_shared=True)
 
 
 def missing_tool_note(path: str) -> str:

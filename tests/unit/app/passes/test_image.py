@@ -22,6 +22,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import Plan, Unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step import run, set_value, write
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
+from tests.gpu.fake import RELEASE
 from tests.unit.fakes import boot_machines, promises
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.whole_host import UNITS, VERSION, WholeHost
@@ -127,6 +128,17 @@ def test_dracut_does_not_tailor_the_initramfs_to_the_builder(converge):
     host.programs["dracut"] = lambda *_: Answer(0, "")
     prepare(converge, host, KERNEL_UNITS)
     assert any("--no-hostonly" in call for call in host.calls)
+
+
+def test_two_units_share_one_rebuild_of_the_initramfs(converge):
+    host = WholeHost()
+    for release in (boot_machines.FIRST, boot_machines.SECOND):
+        del host.files[f"/lib/modules/{release}/modules.dep"]
+    prepare(converge, host, {"kernel-modules": {"blacklist": ["floppy"]}, "nvidia-driver": UNITS["nvidia-driver"]})
+    assert sum("update-initramfs" in call for call in host.calls) == 1
+    image = host.text(f"/boot/initrd.img-{RELEASE}")
+    assert "blacklist floppy" in image
+    assert "blacklist nouveau" in image
 
 
 def test_the_first_run_after_the_boot_finishes_a_virtual_machines_image(converge):

@@ -21,7 +21,7 @@ def documented(page, header, column=0):
 
 
 def test_the_manual_has_exactly_the_reason_codes():
-    assert documented("troubleshooting.md", "| Reason | Meaning |") == set(get_args(codes.Reason))
+    assert documented("troubleshooting.md", "| Reason | Cause | Fix |") == set(get_args(codes.Reason))
     assert documented("troubleshooting.md", "| Reason in `failures` |") == set(get_args(codes.AssignmentReason))
 
 

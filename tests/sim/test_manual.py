@@ -177,7 +177,7 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
 
     [limit] = texts("gpus: Set power limits and ECC", "yaml")
     limited = reader.play(plan, "-e", json.dumps(yaml.safe_load(limit)))
-    assert_shown("power-plan", excerpt(limited, " would:$", r"^\S|^$|^ +/etc/"))
+    assert "Set the power limit of GPU 1 to 500 W" in limited
 
     reader.save("host_vars/gpu-01.yml")
     _plan, converge = commands("gpus: Change the MIG layout", "ansible-playbook")

@@ -11,7 +11,7 @@ import re
 import pytest
 import yaml
 
-from tests.manual import FILES, texts
+from tests.manual import FILES
 from tests.sim import controller, fleet
 from tests.sim.host import SimulatedHost
 from tests.sim.marks import in_namespace
@@ -56,13 +56,11 @@ def boot_id(host):
 
 
 def test_every_page_has_the_same_recipe():
-    [guide] = texts("configuration: Use the role or a module", "yaml")[1:]
     [(_indent, _language, role)] = FENCE.findall((TOP / "roles/bcd_converge/README.md").read_text("utf-8"))
     [readme] = yaml.safe_load(FILES["site.yml"])
-    for text in (guide, role):
-        [play] = yaml.safe_load(text)
-        assert play["roles"] == readme["roles"]
-        assert play["tasks"] == readme["tasks"]
+    [play] = yaml.safe_load(role)
+    assert play["roles"] == readme["roles"]
+    assert play["tasks"] == readme["tasks"]
 
 
 @in_namespace

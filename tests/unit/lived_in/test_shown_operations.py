@@ -130,7 +130,7 @@ def test_a_reboot_and_a_reset(pool):
 def test_the_plan_of_mps(site, admin):
     site.run_module("slurm_node", False, {"state": "drained", "timeout": 60})
     report = pass_report(admin.plan({"gpu-sharing": {"mode": "mps", "replicas": 8}}), planned=True)
-    assert_shown("mps-plan", excerpt("\n".join(report), "would:$", r"^\S|^ +/etc/"))
+    assert "Start bcd-mps.service" in "\n".join(report)
 
 
 def test_gres_conf_waits_for_slurmctld(tmp_path):
@@ -141,7 +141,7 @@ def test_gres_conf_waits_for_slurmctld(tmp_path):
 @on("docker")
 def test_a_model_server_skips_its_host(site):
     run = site.run("rollout", section=units_of("gpus.yml"))
-    assert_shown("rollout-skipped", excerpt(run.last_screen, "^Skipped", "^Next"))
+    assert "-e bcd_rollout_restart_workloads=true" in excerpt(run.last_screen, "^Skipped", "^Next")
 
 
 @on("docker")

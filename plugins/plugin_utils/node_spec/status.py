@@ -9,7 +9,6 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...module_utils.app.run.summary import CONVERGED, FAILED, PROGRESSING, join_messages, message_of
-from ...module_utils.system.maintenance.rollout_status import AT_REST
 from ..ansible_internals.values import warning_text
 from ..fleet.gate_names import WAITS
 from .document import NodeSpec
@@ -142,7 +141,7 @@ def _host_section(result: Mapping[str, Any]) -> dict[str, Any]:
     if waits := result.get("ansible_facts", {}).get(WAITS):
         section.update(state=PROGRESSING, observed_generation=None, message=f"{section['message']} {waits}".strip())
     if rollout := result.get("rollout"):
-        needs_run = rollout["interrupted"] or rollout["phase"] in AT_REST
+        needs_run = rollout["state"] == "failed" or rollout["phase"] in ("planned", "waiting")
         same_spec = "Give that playbook the same NodeSpec." if needs_run else ""
         section["message"] = f"{section['message']} {rollout['message']} {same_spec}".strip()
         if section["state"] == CONVERGED or rollout["state"] == "failed":

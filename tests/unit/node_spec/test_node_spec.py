@@ -24,7 +24,7 @@ from tests.output_schemas import NODE_STATUS
 
 WIRE = [{"unit": "sysctl", "settings": '{"vm.swappiness":10}'}]
 HOLD = {"allocationId": "a4", "binding": "BINDING_HOLD", "devices": [{"id": "0"}], "env": ["T={{ .5ecret }} é"]}
-ROLLED_BACK = {"state": "failed", "phase": "rolled_back", "interrupted": False, "message": "It was rolled back."}
+ROLLED_BACK = {"state": "failed", "phase": "rolled_back", "message": "It was rolled back."}
 BOTH = {"generation": 7, "host": WIRE, "devices": [HOLD]}
 
 
@@ -160,11 +160,11 @@ def test_a_host_is_converged_only_if_both_sections_are(node, tmp_path, units, ho
 
 
 @pytest.mark.parametrize(
-    ("phase", "is_interrupted", "is_advised"),
-    [("failed", False, True), ("applying", True, True), ("applying", False, False)],
+    ("phase", "state", "is_advised"),
+    [("applying", "failed", True), ("planned", "progressing", True), ("applying", "progressing", False)],
 )
-def test_an_advised_rollout_is_to_get_the_same_spec(node, tmp_path, phase, is_interrupted, is_advised):
-    task(node(BOTH), "host", result(rollout={**ROLLED_BACK, "phase": phase, "interrupted": is_interrupted}))
+def test_an_advised_rollout_is_to_get_the_same_spec(node, tmp_path, phase, state, is_advised):
+    task(node(BOTH), "host", result(rollout={**ROLLED_BACK, "phase": phase, "state": state}))
     message = read_status(tmp_path)["sections"]["host"]["message"]
     assert message.endswith("Give that playbook the same NodeSpec.") == is_advised
 

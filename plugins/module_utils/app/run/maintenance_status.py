@@ -18,18 +18,11 @@ from ...system.maintenance import kept_drain, patch_record
 from ...system.maintenance.paused import read_pause
 from ...system.maintenance.rollout_plan import mark_facts, read_mark
 from ...system.maintenance.rollout_record import APPLYING, FAILED, ROLLED_BACK, ROLLING_BACK, read_record
-from ...system.maintenance.rollout_status import (
-    AT_REST,
-    PAUSED,
-    PHASES,
-    PLANNED,
-    UNKNOWN,
-    UNVERIFIED,
-    WAITING,
-    RolloutStatus,
-)
+from ...system.maintenance.rollout_status import PAUSED, PHASES, PLANNED, UNKNOWN, UNVERIFIED, WAITING, RolloutStatus
 from ...system.maintenance.state import ROLLOUT, Maintenance, Need, NextRun, Phase, Records, Symptom
 from ...system.maintenance.unverified import read_unverified
+
+AT_REST = (PLANNED, WAITING, FAILED, ROLLED_BACK)  # the phases in which no run has to be working on the host
 
 
 def read_maintenance(host: Host) -> Maintenance:

@@ -16,7 +16,6 @@ PAUSED = "paused"
 UNVERIFIED = "unverified"
 UNKNOWN = "unknown"
 WAITING = "waiting"
-AT_REST = (PLANNED, WAITING, FAILED, ROLLED_BACK)  # the phases in which no run has to be working on the host
 PHASES = {
     PLANNED: "A rollout has yet to change this host, and other runs hold that change back",
     DRAINING: "A rollout has begun to drain this host",

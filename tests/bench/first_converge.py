@@ -13,8 +13,9 @@ from pathlib import Path
 
 from tests.bench.measure import ROLE, Figure, install_release, medians, progress, run_playbook
 from tests.bench.over_ssh import PEERS
-from tests.bench.stock_server import CALLS, repository, stock_server
+from tests.bench.stock_server import CALLS, INITRAMFS, add_nouveau, repository, stock_server
 from tests.real import install
+from tests.real.container import Container
 from tests.real.systemd.driver_state import assert_installed, loaded_driver
 from tests.real.systemd.gpu_container import UUID
 from tests.real.systemd.nvidia_packages import OPEN, Driver
@@ -42,7 +43,7 @@ COUNTED = {
     "index queries": r"apt-cache ",
     "resolver previews": r"apt-get .*-s ",
     "transactions": r"apt-get -y ",
-    "initramfs builds": r"update-initramfs ",
+    "initramfs builds": r"mkinitramfs ",
 }
 
 
@@ -58,15 +59,30 @@ def measure(rounds):
             "bcd": (ROLE, TOP / ".build"),
             "release": (ROLE, install_release(scratch / "release")),
             "tasks": (ORDINARY_TASKS, peers),
+            "bcd with nouveau": (ROLE, TOP / ".build", True),
+            "tasks with nouveau": (ORDINARY_TASKS, peers, True),
         }
-        cost = medians("First converges", cases, rounds, lambda case, _is_warm_up: set_up(scratch, *cases[case]))
-    bcd, release, tasks = cost.values()
+
+        def run(case: str, is_warm_up: bool) -> dict[str, float]:
+            if is_warm_up and "nouveau" in case:  # the other cases warm the same caches
+                return dict.fromkeys(("wall", *COUNTED), 0)
+            return set_up(scratch, *cases[case])
+
+        cost = medians("First converges", cases, rounds, run)
+    bcd, release, tasks, bcd_nouveau, tasks_nouveau = cost.values()
     yield Figure("first converge, × ordinary tasks", bcd["wall"] / tasks["wall"], at_most=0.5)
     yield Figure("first converge, seconds", bcd["wall"])
     yield Figure("ordinary tasks, seconds", tasks["wall"])
     yield Figure("first converge", bcd["wall"] / release["wall"], of_release=True)
     for name in COUNTED:
         yield Figure(f"{name} in a first converge (the release has {release[name]:g})", bcd[name])
+    variant = "with nouveau in the initramfs"
+    ratio = bcd_nouveau["wall"] / tasks_nouveau["wall"]
+    yield Figure(f"first converge {variant}, × ordinary tasks", ratio, at_most=0.5)
+    yield Figure(f"first converge {variant}, seconds", bcd_nouveau["wall"])
+    yield Figure(f"ordinary tasks {variant}, seconds", tasks_nouveau["wall"])
+    builds = "initramfs builds"
+    yield Figure(f"{builds} {variant} (the tasks have {tasks_nouveau[builds]:g})", bcd_nouveau[builds], at_most=1)
 
 
 def prepare(scratch):
@@ -90,9 +106,11 @@ def prepare(scratch):
     (scratch / "inventory.json").write_text(json.dumps({"all": {"hosts": {"host": host}}}))
 
 
-def set_up(scratch, playbook, collections):
+def set_up(scratch, playbook, collections, has_nouveau=False):
     """Run a playbook on a new server, check the result, and return the wall time and the counts."""
     with stock_server((scratch / "key.pub").read_text()) as server:
+        if has_nouveau:
+            add_nouveau(server)
         settings = {
             "ANSIBLE_COLLECTIONS_PATH": str(collections),
             "ANSIBLE_PIPELINING": "true",
@@ -103,6 +121,8 @@ def set_up(scratch, playbook, collections):
         arguments = [playbook, "--inventory", "inventory.json"]
         seconds = run_playbook(scratch, arguments, settings, may_change=True, prefix=in_its_network)
         _assert_set_up(server)
+        if has_nouveau:
+            _assert_image_blacklists_nouveau(server)
         calls = server.read(CALLS)
     counts = {name: len(re.findall(f"(?m)^{pattern}", calls)) for name, pattern in COUNTED.items()}
     return {"wall": seconds, **counts}
@@ -116,3 +136,10 @@ def _assert_set_up(server):
     assert "nvidia-kernel-open-dkms" in server.run("apt-mark showhold").stdout
     assert "enable_cdi = true" in server.run("containerd config dump").stdout
     assert UUID in server.run("cat /etc/cdi/* /run/cdi/*", check=False).stdout
+
+
+def _assert_image_blacklists_nouveau(server: Container) -> None:
+    server.run("unmkinitramfs", INITRAMFS, "/var/tmp/image")
+    assert server.run("find /var/tmp/image -name 'nouveau.ko*'").stdout
+    modprobe_files = server.run("find /var/tmp/image -path '*/etc/modprobe.d/*.conf' -exec cat {} +").stdout
+    assert "blacklist nouveau" in modprobe_files.splitlines()

@@ -36,6 +36,11 @@ cp {kernel}/boot/config-* boot/config-{release}
 chroot . depmod {release}
 chroot . update-initramfs -c -k {release}
 """
+HOOKS = "/etc/initramfs-tools/hooks"
+HOOK = '#!/bin/sh\n[ "$1" != prereqs ] || exit 0\n. /usr/share/initramfs-tools/hook-functions\n{}\n'
+LOG_BUILD = HOOK.format(f"echo mkinitramfs $version >>{CALLS}")  # also when a package's script starts the build
+ADD_NOUVEAU = HOOK.format("manual_add_modules nouveau")
+INITRAMFS = f"/boot/initrd.img-{os.uname().release}"
 # mkinitramfs does not search /usr/local, so it still gets the real modprobe.
 MODPROBE = """#!/bin/sh -e
 for module; do :; done
@@ -110,6 +115,19 @@ def stock_server(public_key):
         server.write("/usr/local/sbin/modprobe", MODPROBE, 0o755)
         for program in LOGGED:
             server.write(f"/usr/local/sbin/{Path(program).name}", LOGGER.format(log=CALLS, program=program), 0o755)
+        server.write(f"{HOOKS}/log", LOG_BUILD, 0o755)
         server.run(START, stdin=public_key)
         wait_until(lambda: server.run("ss -Hltn sport 8000").stdout, "the mirror")
         yield server
+
+
+def add_nouveau(server: Container) -> None:
+    """Put nouveau into the server's initramfs and into every later one. The image is built once, and cached."""
+    server.write(f"{HOOKS}/nouveau", ADD_NOUVEAU, 0o755)
+
+    def build(folder: Path) -> None:
+        server.run(f"/usr/sbin/update-initramfs -u && lsinitramfs {INITRAMFS} | grep /nouveau.ko && rm {CALLS}")
+        shutil.copyfile(image, folder / "initrd")
+
+    image = f"/proc/{server.pid}/root{INITRAMFS}"
+    shutil.copyfile(install.cached("bench-nouveau", (_root().name, ADD_NOUVEAU), build) / "initrd", image)

@@ -285,12 +285,16 @@ $(PEERS)/.ready: $(REQUIREMENTS)/peers.txt
 	@touch $@
 
 .PHONY: bench
-bench: $(VENV)/.develop $(PEERS)/.ready  ## As root: benchmark a first converge, a converged host over ssh, and 50 simulated hosts; fails on a regression
+bench: $(VENV)/.develop $(PEERS)/.ready  ## As root: benchmark a first converge, a patch, a converged host over ssh, and 50 simulated hosts; fails on a regression
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --rounds $(BENCH_ROUNDS)
 
 .PHONY: bench-first
 bench-first: $(VENV)/.develop $(PEERS)/.ready  ## As root: only the first part of bench: a first converge beside ordinary tasks
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --first --rounds $(BENCH_ROUNDS)
+
+.PHONY: bench-patch
+bench-patch: $(VENV)/.develop  ## As root: only the second part of bench: a patch beside a plain playbook
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --patch --rounds $(BENCH_ROUNDS)
 
 .PHONY: bench-release
 bench-release: $(VENV)/.develop  ## As root: only the last part of bench, with more rounds: CPU time beside the newest release

@@ -12,7 +12,7 @@ import argparse
 import os
 import sys
 
-from tests.bench import first_converge, fleet, over_ssh
+from tests.bench import first_converge, fleet, over_ssh, patch
 from tests.bench.measure import report
 
 
@@ -22,6 +22,7 @@ def main():
     parser.add_argument("--scale", action="store_true", help="run 1,000 hosts instead")
     parser.add_argument("--release", action="store_true", help="only compare the costs with the newest release's")
     parser.add_argument("--first", action="store_true", help="only measure a first converge")
+    parser.add_argument("--patch", action="store_true", help="only measure a patch")
     options = parser.parse_args()
     if os.geteuid():
         sys.exit("The benchmark makes namespaces and control groups, so it has to run as root.")
@@ -29,9 +30,11 @@ def main():
         return report(fleet.measure_scale())
     if options.first:
         return report(first_converge.measure(options.rounds))
+    if options.patch:
+        return report(patch.measure(options.rounds))
     parts = [fleet.measure_against_release]
     if not options.release:
-        parts = [first_converge.measure, over_ssh.measure, fleet.measure, *parts]
+        parts = [first_converge.measure, patch.measure, over_ssh.measure, fleet.measure, *parts]
     return report(figure for measure in parts for figure in measure(options.rounds))
 
 

@@ -52,17 +52,20 @@ esac
 mkdir -p "/sys/module/$module/holders"
 echo live >"/sys/module/$module/initstate"
 """
+SERVE = "python3 -m http.server --bind 127.0.0.1 --directory /srv/mirror 8000"
 START = f"""
 useradd --create-home --password '*' bench
 echo 'bench ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/bench
 mkdir /home/bench/.ssh && cat >/home/bench/.ssh/authorized_keys
 echo 'deb {MIRROR}/debian trixie main' >/etc/apt/sources.list
 echo 'Acquire::Languages "none"; Acquire::By-Hash "no";' >/etc/apt/apt.conf.d/mirror
-systemd-run --quiet python3 -m http.server --bind 127.0.0.1 --directory /srv/mirror 8000
+printf '[Service]\\nExecStart={SERVE}\\n[Install]\\nWantedBy=multi-user.target\\n' >/etc/systemd/system/mirror.service
+systemctl enable --quiet --now mirror
 """
 
 
-def _root():
+def root():
+    """Return the cached root of such a server."""
     kernel = install.debian_layer("bench-kernel", base_root(), "trixie", "linux-image-amd64")
     hook = INSTALL_KERNEL.format(kernel=kernel, release=os.uname().release)
     packages = (*PACKAGES, "openssh-server", "initramfs-tools", "zstd")
@@ -109,7 +112,7 @@ def repository():
 def stock_server(public_key):
     """Start a server on which the account `bench` has this ssh key, and sudo."""
     binds = {"/srv/mirror": mirror(), f"{code_cache.SITE}/compiled.pth": os.devnull}  # a real host has no code cache
-    with Container(root=str(_root()), binds=binds, covered={"/proc/devices": gpu_container.DEVICES}) as server:
+    with Container(root=str(root()), binds=binds, covered={"/proc/devices": gpu_container.DEVICES}) as server:
         server.run(gpu_container.SETUP.partition("rm /usr/sbin")[0])
         server.write("/opt/modprobe", (PROGRAMS / "modprobe").read_text(), 0o755)
         server.write("/usr/local/sbin/modprobe", MODPROBE, 0o755)
@@ -130,4 +133,4 @@ def add_nouveau(server: Container) -> None:
         shutil.copyfile(image, folder / "initrd")
 
     image = f"/proc/{server.pid}/root{INITRAMFS}"
-    shutil.copyfile(install.cached("bench-nouveau", (_root().name, ADD_NOUVEAU), build) / "initrd", image)
+    shutil.copyfile(install.cached("bench-nouveau", (root().name, ADD_NOUVEAU), build) / "initrd", image)

@@ -22,7 +22,7 @@ def update_driver(host, only_checks):
 
 
 def _update(host, scope, only_checks):
-    updates = patch.read_updates(host, StateFiles(host), scope, refreshes=True, is_preview=False)
+    updates = patch.read_updates(host, StateFiles(host), scope, refreshes=True, downloads=True, is_preview=False)
     if only_checks:
         return {"changed": False, "updates": updates}
     return patch.install_updates(host, StateFiles(host), scope)

@@ -31,7 +31,9 @@ HELD = {"branch": "580", "hold": True}
 
 
 def read(host, *exclude, is_preview=False):
-    return read_updates(host, StateFiles(host), Scope(exclude=exclude), refreshes=True, is_preview=is_preview)
+    return read_updates(
+        host, StateFiles(host), Scope(exclude=exclude), refreshes=True, downloads=not is_preview, is_preview=is_preview
+    )
 
 
 def patch(host, *exclude):

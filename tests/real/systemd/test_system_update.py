@@ -17,7 +17,7 @@ from module_utils.app.maintenance.update.patch import install_updates, read_upda
 from module_utils.engine.host import Host
 from module_utils.engine.state_files import StateFiles
 from module_utils.system.maintenance.updates import Scope
-read_updates(Host(), StateFiles(Host()), Scope(), refreshes=True, is_preview=False)
+read_updates(Host(), StateFiles(Host()), Scope(), refreshes=True, downloads=True, is_preview=False)
 print(install_updates(Host(), StateFiles(Host()), Scope())["update"])
 """
 POSTINST = "#!/bin/sh -e\nsystemctl enable --now agent.service\n"

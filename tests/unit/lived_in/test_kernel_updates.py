@@ -365,7 +365,7 @@ def test_a_kernel_that_waits_for_the_driver_names_the_playbooks_own_variable(hos
 
     for playbook in ("patch", "reboot"):
         scope = Scope(follows_driver=False, playbook=playbook)
-        updates = read_updates(host, StateFiles(host), scope, refreshes=True, is_preview=False)
+        updates = read_updates(host, StateFiles(host), scope, refreshes=True, downloads=True, is_preview=False)
         assert f"Set bcd_{playbook}_update_driver: true." in describe_left_out(updates["left_out"])
 
     assert_done(update_both(site))

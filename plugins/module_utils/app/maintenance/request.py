@@ -122,7 +122,7 @@ def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
     }
 
 
-def read_updates(host: Host, scope: Fields, *, refreshes: bool, is_preview: bool) -> Fields:
+def read_updates(host: Host, scope: Fields, *, refreshes: bool, downloads: bool, is_preview: bool) -> Fields:
     from ...system.maintenance.updates import Scope
     from .update import patch
 
@@ -130,7 +130,9 @@ def read_updates(host: Host, scope: Fields, *, refreshes: bool, is_preview: bool
         raise StepFailed("Only root can read a host's updates. Set become: true for this play.", retryable=False)
     with open_host(check_mode=is_preview, what="patch") as (opened, records):
         real = CachedHost(host) if is_preview else opened  # a preview takes no lock, but writes a private index
-        updates = patch.read_updates(real, records, Scope(**scope), refreshes=refreshes, is_preview=is_preview)
+        updates = patch.read_updates(
+            real, records, Scope(**scope), refreshes=refreshes, downloads=downloads, is_preview=is_preview
+        )
     return {"updates": updates}
 
 

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
@@ -24,6 +25,8 @@ from ..model.work import Packages
 from .journal import Journal
 from .stops import Displaced, stop_if
 
+READING = "reading"
+READING_SECONDS = 300  # for which a reading is current; the installation resolves the update again in any case
 NOT_RECORDED = "Cannot record the work on the host: "
 
 
@@ -189,14 +192,32 @@ class RemoteHost(Journal):
             return self._send_leased("restore_clients", timeouts=timeouts)
         return self._send("restore_clients", timeouts=timeouts)
 
-    def read_updates(self, scope: Scope, *, refreshes: bool, is_preview: bool = False) -> Updates:
+    def read_updates(
+        self, scope: Scope, *, refreshes: bool, downloads: bool = False, is_preview: bool = False
+    ) -> Updates:
         """Return what an update would do. Raises Stop if it is refused."""
-        downloads = refreshes and not is_preview
         self.say("Looking for updates, and downloading them" if downloads else "Looking for updates", prints=False)
-        result = self._send("read_updates", scope=scope._asdict(), refreshes=refreshes, is_preview=is_preview)
+        result = self._send(
+            "read_updates", scope=scope._asdict(), refreshes=refreshes, downloads=downloads, is_preview=is_preview
+        )
         code = "PackagesUnavailable" if result.get("is_outage") else "UpdateFailed"
         stop_if(reason_of(result), code)
         return cast("Updates", result["updates"])
+
+    def current_updates(self, scope: Scope, *, downloads: bool) -> Updates:
+        """Like `read_updates` from a fresh index, but reuse the run's last reading unless the host has waited since."""
+        last = self.recall(READING)
+        is_current = bool(last) and last["scope"] == json.dumps(scope) and self.clock() - last["at"] < READING_SECONDS
+        if is_current and (last["has_downloaded"] or not downloads):
+            return cast("Updates", last["updates"])
+        updates = self.read_updates(scope, refreshes=not is_current, downloads=downloads)
+        reading = {"scope": json.dumps(scope), "at": self.clock(), "has_downloaded": downloads, "updates": updates}
+        self.remember(READING, reading)
+        return updates
+
+    def forget_updates(self) -> None:
+        """Make `current_updates` read again."""
+        self.remember(READING, None)
 
     def install_updates(self, scope: Scope) -> Updates:
         """Install an update from the index of the last reading. Print and return the result."""

@@ -43,6 +43,12 @@ class Link(Protocol):
     def request_pair(self, request: PairRequest) -> Blocker | None:
         """Return why the pool refuses the host a kernel and a driver, or None. Raises CanaryDue."""
 
+    def remember(self, name: str, value: Any) -> None:
+        """Keep a JSON value of this host for the rest of the run."""
+
+    def recall(self, name: str) -> Any:
+        """Return such a value, or None."""
+
     def say(self, line: str, *, prints: bool = True) -> None:
         """Name what the host does now. It is repeated from time to time, for as long as that takes."""
 
@@ -119,6 +125,12 @@ class Journal:
     def request_pair(self, request: PairRequest) -> Blocker | None:
         refusal = self._once(lambda: self._link.request_pair(request))
         return from_json(Blocker, refusal) if refusal else None
+
+    def remember(self, name: str, value: Any) -> None:
+        self._once(lambda: self._link.remember(name, value))
+
+    def recall(self, name: str) -> Any:
+        return self._once(lambda: self._link.recall(name))
 
     def clock(self) -> float:
         return self._once(self._link.clock)

@@ -108,6 +108,14 @@ class ActionLink:
             raise CanaryDue(request)
         return admission.blocker
 
+    def remember(self, name: str, value: Any) -> None:
+        """Keep a JSON value of this host for the rest of the run."""
+        self._ledger.write(name, self._host, value)
+
+    def recall(self, name: str) -> Any:
+        """Return such a value, or None."""
+        return self._ledger.read(name, self._host)
+
     def say(self, line: str, *, prints: bool = True) -> None:
         """Name what the host does now."""
         self.narrator.say(line, prints=prints)

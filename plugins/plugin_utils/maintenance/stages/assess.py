@@ -93,7 +93,10 @@ def _read_updates(host: RemoteHost, facts: Facts, options: Options) -> Reading:
     if is_in_maintenance or not (request.updates_system and is_before_cutoff(facts, request)):
         return NO_READING
     try:
-        return Reading(host.read_updates(request.scope, refreshes=True, is_preview=options.is_dry))
+        if options.is_dry:
+            return Reading(host.read_updates(request.scope, refreshes=True, is_preview=True))
+        # All hosts of a run download at once, except that a timer's host may be queued for days.
+        return Reading(host.current_updates(request.scope, downloads=not options.pool.unattended))
     except Stop as stop:
         return Reading(refusal=stop.blocker)
 

@@ -40,7 +40,9 @@ def drain_host(context: Context) -> list[str]:
         _empty_node(context, cordoned)
     if context.work.leftovers.owns_drain:
         context.host.end_kept_drain()
-    context.host.run_tasks("drain", context.options.drain.drain_tasks)
+    if tasks := context.options.drain.drain_tasks:
+        context.host.run_tasks("drain", tasks)
+        context.host.forget_updates()  # they may have changed a source or a lock
     return rejected_pods
 
 

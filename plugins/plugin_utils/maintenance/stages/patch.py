@@ -51,22 +51,19 @@ def check_updates(context: Context, *, is_drained: bool) -> None:
     """Raise Stop unless the requested updates may be installed. A drained host also waits for their canary."""
     if WorkKind.PATCH not in context.work.kinds:
         return
-    versions = _predict_versions(context, is_drained=is_drained)
+    versions = _predict_versions(context)
     if versions:
         stop_if(refuse_undeclared_driver(context.start, context.options, versions["driver"]), "UpdateFailed")
     require_canary(context, versions, waits=is_drained)
 
 
-def _predict_versions(context: Context, *, is_drained: bool) -> Versions | None:
-    """Return the kernel and the driver after the update, or None if only the site's tasks can change them."""
-    reboot = context.work.reboot
-    request = reboot.request
+def _predict_versions(context: Context) -> Versions | None:
+    """Download the update. Return its kernel and driver, or None if only the site's tasks can change them."""
+    request = context.work.reboot.request
     if not request.has_update:
         return None
-    if reboot.reading.updates and not is_drained:  # from the start of this turn
-        return reboot.reading.updates["versions"]
     try:
-        updates = context.host.read_updates(request.scope, refreshes=True)
+        updates = context.host.current_updates(request.scope, downloads=True)
     except Stop as stop:
         raise Stop(stop.blocker.after_run(_run_before_update(context))) from None
     return updates["versions"] if request.updates_system or updates["changes"] else None

@@ -237,8 +237,10 @@ def test_a_kept_drain_outlasts_a_failure_of_the_second_reading(tmp_path):
     pool["a0"].facts = facts
     pool.patch()
     pool["a0"].tenants = []
+    slow_drain = at("slurm_node drained", lambda _machine: pool.clock.sleep(600))
+    failure = at("read_updates", lambda _machine: FAILURE, nth=2)
 
-    pool.patch(hook=both(at("read_updates", lambda _machine: FAILURE, nth=2), pool.settings["hook"]))
+    pool.patch(hook=both(both(slow_drain, failure), pool.settings["hook"]))
 
     assert pool.out_of_service == ["a0"]
     assert pool.patch().stats["rebooted"] == ["a0"]

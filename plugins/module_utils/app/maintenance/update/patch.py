@@ -48,14 +48,15 @@ class _Forecast(NamedTuple):
     updates: Updates
 
 
-def read_updates(host: Host, records: StateFiles, scope: Scope, *, refreshes: bool, is_preview: bool) -> Updates:
-    """Return what `install_updates` would do. Outside a preview, a refresh also downloads that. Raises StepFailed."""
+def read_updates(
+    host: Host, records: StateFiles, scope: Scope, *, refreshes: bool, downloads: bool, is_preview: bool
+) -> Updates:
+    """Return what `install_updates` would do. A preview refreshes a private index. Raises StepFailed."""
     if scope.updates_system:
         require_package_manager(host, scope.playbook)
     observed = system.probe_all(host)
-    prepares = refreshes and not is_preview
     with private_folder(host) as folder, ExitStack() as stack:
-        problems = stack.enter_context(renewed_keys(host)) if prepares else []
+        problems = stack.enter_context(renewed_keys(host)) if refreshes and not is_preview else []
         if refreshes and is_preview:
             host = RefreshedHost(host, *private_index(host, observed.manager, folder))
         if refreshes and scope.updates_system:  # which needs every source, whereas the driver needs only its own
@@ -65,7 +66,7 @@ def read_updates(host: Host, records: StateFiles, scope: Scope, *, refreshes: bo
         if refreshes:
             outgoing = forecast.old_kernels.packages if scope.removes_old_kernels else transaction.removed_builds
             require_boot_space(host, observed, transaction.installed, outgoing)
-        if prepares and forecast.updates["changes"]:
+        if downloads and forecast.updates["changes"]:
             download_driver(host, forecast.driver)
             if scope.updates_system:
                 system.download_updates(host, observed, forecast.upgrade)

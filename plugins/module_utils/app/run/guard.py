@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The rule for destructive steps: none follows from a refused input or an older generation (docs/configuration.md).
+"""The rule for destructive steps: none follows from a refused input or an older generation.
 
 The role, the modules, the helper, the agent and the CLI all reach these checks through section.py and holds.py.
 accepted_input.py has the other half of the rule: a refused input is not remembered.

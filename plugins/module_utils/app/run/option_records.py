@@ -5,9 +5,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache
-from typing import Annotated, Any, Literal, NamedTuple, Protocol, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Literal, NamedTuple, TypeVar, Union, get_args, get_origin, get_type_hints
 
 ORIGIN = "origin"  # the one field that is no option
 JSON_TYPES: dict[Any, type] = {Mapping: dict, Sequence: list, Literal: str}
@@ -33,11 +33,7 @@ class Declared(NamedTuple):
     sparse: bool
 
 
-class _Record(Protocol):
-    def _asdict(self) -> dict[str, Any]: ...
-
-
-Record = TypeVar("Record", bound=_Record)
+Record = TypeVar("Record", bound=NamedTuple)
 
 
 @cache
@@ -71,7 +67,7 @@ def argument_spec(record: type[Record]) -> dict[str, Any]:
     return {name: option.spec for name, option in declared(record).items()}
 
 
-def from_params(record: type[Record], params: Mapping[str, Any]) -> Record:
+def from_params(record: Callable[..., Record], params: Mapping[str, Any]) -> Record:
     """Return the record for the validated parameters of a module or request. They cannot set the origin."""
     return record(**{name: params[name] for name in declared(record).keys() & params.keys()})
 

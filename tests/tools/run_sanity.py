@@ -121,7 +121,8 @@ def main(argv: list[str]) -> int:
         install_tarball(scratch / "installed")
         pythons.link(scratch / "pythons")
         copy_ansible_test(scratch / "lib")
-        return max(run_sanity(scratch, words) for words in plan_runs(argv))
+        statuses = [run_sanity(scratch, words) for words in plan_runs(argv)]
+    return 1 if any(statuses) else 0
 
 
 if __name__ == "__main__":

@@ -80,7 +80,7 @@ class Argument(NamedTuple):
         cut = {}
         name = whole = ""
         for word in filter(str.strip, split_args(self.value)):
-            [(key, text)] = parse_kv(word.strip()).items()
+            key, text = parse_kv(word.strip()).popitem()
             if key != LEFT_OVER:
                 name, whole = key, text
             elif name and whole.lower() not in SWITCH_VALUES:

@@ -16,6 +16,7 @@ So a refused or killed run never lifts the agent's limit for settings that it di
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from functools import partial
 from typing import Any
 
 from ...engine.codes import DISRUPTIONS
@@ -145,7 +146,7 @@ def remembering_holds(
         chosen = {**selections.earlier(), **chosen}
     if chosen != selections.earlier():
         parts["selections"] = chosen
-    return unit.with_hook(_SaveWhenAccepted(lambda: records.save_accepted_input(**parts)))
+    return unit.with_hook(_SaveWhenAccepted(partial(records.save_accepted_input, **parts)))
 
 
 class _SaveWhenAccepted(Hook):

@@ -6,3 +6,5 @@ bugfixes:
   - ansible-test sanity - on ansible-core 2.16, the installed collection failed ``future-import-boilerplate`` and
     ``metaclass-boilerplate``, because its modules were checked as Python 2 code. The tarball now has
     ``tests/config.yml``, which declares Python 3.9 or newer.
+  - ansible-test sanity - on ansible-core 2.16, ``pep8`` reported ``E704``, and ``pylint`` reported
+    ``unnecessary-lambda`` and ``unbalanced-dict-unpacking``.

@@ -35,8 +35,9 @@ build_ignore:
   - execution-environment
   - extensions
   - pyproject.toml
-  # All of tests but config.yml, which ansible-test reads. A pattern cannot be negated.
-  - tests/[!c]*
+  # All of tests but config.yml and sanity, which ansible-test reads. A pattern cannot be negated.
+  - tests/[!cs]*
   - tests/c[!o]*
   - tests/compat
   - tests/conftest.py
+  - tests/s[!a]*

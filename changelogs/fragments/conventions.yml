@@ -8,3 +8,5 @@ bugfixes:
     ``tests/config.yml``, which declares Python 3.9 or newer.
   - ansible-test sanity - on ansible-core 2.16, ``pep8`` reported ``E704``, and ``pylint`` reported
     ``unnecessary-lambda`` and ``unbalanced-dict-unpacking``.
+  - ansible-test sanity - on ansible-core 2.16, ``validate-modules`` reported ``invalid-documentation`` for
+    ``gpu_verify``, and ``collections-no-underscore-on-deprecation`` for the private plugins.

@@ -79,13 +79,13 @@ options:
     choices: [fabric, nvlink, cdi, rdma, memlock, acs, imex]
     default: []
   fail_on:
-    description: The results that fail the task. See RV(state).
+    description:
+      - The results that fail the task. See RV(state). V(partial) fails unless every device passed.
+      - V(untested) fails if anything failed, or if the host has GPUs and none could be tested.
+      - V(failed) fails only if a device or a check failed.
+      - V(never) succeeds with any result. Invalid options and a missing root privilege still fail the task.
     type: str
-    choices:
-      partial: Fail unless every device passed.
-      untested: Fail if anything failed, or if the host has GPUs and none could be tested.
-      failed: Fail only if a device or a check failed.
-      never: Succeed with any result. Invalid options and a missing root privilege still fail the task.
+    choices: [partial, untested, failed, never]
     default: untested
 extends_documentation_fragment:
   - bettercompute.bcd.everywhere

@@ -54,8 +54,8 @@ SHIPPED = {
     *("CHANGELOG.md", "CONTRIBUTING.md", "FILES.json", "LICENSE", "MANIFEST.json", "README.md", "SECURITY.md"),
     *("changelogs", "docs", "meta", "playbooks", "plugins", "roles", "tests"),
 }
-# Without it, ansible-test 2.16 holds every module to the rules of Python 2.
-TEST_CONFIG = "tests/config.yml"
+# What ansible-test reads. Without config.yml, 2.16 holds every module to the rules of Python 2.
+SANITY_FILES = {"tests/config.yml", *(f"tests/sanity/{path.name}" for path in paths.TOP.glob("tests/sanity/*"))}
 
 
 def ansible(program: str, *words: str, installed: Path = INSTALLED) -> subprocess.CompletedProcess[str]:
@@ -79,7 +79,7 @@ def unwanted(tarball: Path) -> list[str]:
     """Names in the tarball that should not have been packed."""
     with tarfile.open(tarball) as archive:
         names = archive.getnames()
-    tests = [name for name in names if name.startswith("tests/") and name != TEST_CONFIG]
+    tests = [name for name in names if name.startswith("tests/") and name not in {"tests/sanity", *SANITY_FILES}]
     others = [name for name in names if name.split("/")[0] not in SHIPPED or "__pycache__" in name.split("/")]
     return tests + others
 
@@ -89,7 +89,7 @@ def missing_files(tarball: Path) -> list[str]:
     with tarfile.open(tarball) as archive:
         names = set(archive.getnames())
     files = [path for path in (paths.TOP / "docs/examples").rglob("*") if "__pycache__" not in path.parts]
-    wanted = {TEST_CONFIG, *(str(path.relative_to(paths.TOP)) for path in files)}
+    wanted = {*SANITY_FILES, *(str(path.relative_to(paths.TOP)) for path in files)}
     return sorted(wanted - names)
 
 

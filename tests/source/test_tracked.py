@@ -83,8 +83,12 @@ def test_each_file_carries_the_licence() -> None:
     assert [name for name in with_header() if not header.match(text(name))] == []
 
 
-def test_sanity_ignores_nothing() -> None:
-    assert [name for name in FILES if re.match(r"tests/sanity/ignore", name)] == []
+def test_sanity_ignores_only_the_underscore_of_private_plugins() -> None:
+    """ansible-core 2.16 takes it for a deprecation; 2.17 dropped that rule."""
+    assert [name for name in FILES if name.startswith("tests/sanity/ignore")] == ["tests/sanity/ignore-2.16.txt"]
+    private = [name for name in FILES if re.fullmatch(r"plugins/(lookup|modules)/_[a-z]\w*\.py", name)]
+    entries = [line.partition(" # ")[0] for line in text("tests/sanity/ignore-2.16.txt").splitlines()]
+    assert entries == [f"{name} validate-modules:collections-no-underscore-on-deprecation" for name in private]
 
 
 def test_the_licence_is_the_gpl() -> None:

@@ -365,12 +365,13 @@ $(IMPORTER)/.ready: $(REQUIREMENTS)/importer.txt
 	@touch $@
 
 # The importer exits with 0 after a warning, and Galaxy shows warnings to users. `make lint-ansible` runs its lint profile.
+# One warning is expected: ansible-core 2.16 needs an ignore file for the names of private plugins.
 .PHONY: galaxy-import
 galaxy-import: build $(IMPORTER)/.ready  ## Run Galaxy's importer on the tarball
 	@cd $(IMPORTER); env -u ANSIBLE_COLLECTIONS_PATH HOME="$$PWD" PATH="$$PWD/bin:$$PATH" \
 	  GALAXY_IMPORTER_RUN_ANSIBLE_LINT=false python -m galaxy_importer.main ../dist/*.tar.gz \
 	  > import.log 2>&1 < /dev/null || { cat import.log; exit 1; }
-	@! grep -E '^(WARNING|ERROR)' $(IMPORTER)/import.log
+	@! grep -E '^(WARNING|ERROR)' $(IMPORTER)/import.log | grep -v 'found ignore-2.16.txt'
 
 .PHONY: execution-environment
 execution-environment: build  ## Write the podman build context of the AWX image to .build/execution-environment

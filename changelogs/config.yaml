@@ -19,6 +19,7 @@ prelude_section_title: Release Summary
 sanitize_changelog: true
 trivial_section_name: trivial
 use_fqcn: true
+vcs: auto # or a release copies .build, whose simulated hosts have dangling links
 ignore_other_fragment_extensions: true
 sections:
   - [major_changes, Major Changes]

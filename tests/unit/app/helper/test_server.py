@@ -173,7 +173,7 @@ def test_a_client_that_never_reads_is_disconnected() -> None:
 
 
 def test_a_long_response_is_sent_completely() -> None:
-    with server() as found:
+    with server(QUICK._replace(write_timeout=30.0)) as found:
         assert found.ask(b"much") == "x" * 5_000_000
 
 

@@ -1,8 +1,8 @@
 ---
 release_summary: >-
   Maintenance protects the control nodes of Kubernetes and Slurm, and verifies declared servers. Settings that have no
-  effect get a warning, and an error prints its cause and its fix on separate lines. After the upgrade, run ``enroll``
-  on enrolled hosts, and then ``doctor``.
+  effect get a warning, and an error prints its cause and its fix on separate lines. ``patch`` is quicker. After the
+  upgrade, run ``enroll`` on enrolled hosts, and then ``doctor``.
 breaking_changes:
   - >-
     **If a script passes a value with a space**, as in ``-e "bcd_patch_exclude=slurm*, containerd"``, Ansible drops the
@@ -39,6 +39,9 @@ minor_changes:
   - >-
     converge playbook - "held back for a rollout" no longer quotes the whole earlier wait.
   - >-
+    execution environments - ``ansible-builder introspect`` found no Python requirements for the collection. It now
+    finds ``cryptography``, which ``sign_spec`` needs on the controller.
+  - >-
     gpu_server.yml example - it now changes the driver of a host whose GPUs are idle, as ``converge`` does.
   - >-
     host_status module - ``devices`` has the new key ``advice``, with the warnings about holds. The ``status`` playbook
@@ -48,6 +51,12 @@ minor_changes:
     name with the prefix ``bcd_patch_``, which overrides ``bcd_reboot_*``.
   - >-
     patch playbook - ``--diff`` lists one package a line.
+  - >-
+    patch playbook - each host refreshed its package index and downloaded its updates three times. It now does so once,
+    and again only after a wait.
+  - >-
+    patch playbook - a host that waits for its window or its turn no longer downloads its packages in every run of the
+    timer.
   - >-
     patch, reboot and reset playbooks - an ordinary run prints no ``skipping`` tasks.
   - >-
@@ -82,6 +91,16 @@ bugfixes:
     with "cannot select units".
   - >-
     all playbooks - on AWX, ``Next:`` advised variables that the template refuses, and the artifacts advised ``-e``.
+  - >-
+    ansible-test sanity - on ansible-core 2.16, the installed collection failed ``future-import-boilerplate`` and
+    ``metaclass-boilerplate``, because its modules were checked as Python 2 code. The tarball now has
+    ``tests/config.yml``, which declares Python 3.9 or newer.
+  - >-
+    ansible-test sanity - on ansible-core 2.16, ``pep8`` reported ``E704``, and ``pylint`` reported
+    ``unnecessary-lambda`` and ``unbalanced-dict-unpacking``.
+  - >-
+    ansible-test sanity - on ansible-core 2.16, ``validate-modules`` reported ``invalid-documentation`` for
+    ``gpu_verify``, and ``collections-no-underscore-on-deprecation`` for the private plugins.
   - >-
     bcd-patch.service example - systemd did not find an ``ansible-playbook`` from pipx or a venv. The example now has a
     full path, which you set in your copy.
@@ -125,6 +144,10 @@ bugfixes:
     GPU, huge pages in use, an X server or a container that would lose its GPU.
   - >-
     converge playbook - a NodeStatus advised a rollout, but did not say that the rollout needs the same NodeSpec.
+  - >-
+    converge playbook - one run rebuilt the initramfs twice, with ``update-initramfs`` or ``dracut``, if both
+    ``kernel-modules`` and ``nvidia-driver`` needed a rebuild. They now share one, which is listed among the last steps
+    of ``kernel-modules``.
   - >-
     cpu module - ``governor`` was silently ignored on a host without cpufreq. It now gets a warning.
   - >-

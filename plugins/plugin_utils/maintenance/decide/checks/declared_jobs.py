@@ -46,7 +46,7 @@ def guest_would_be_lost(situation: Situation) -> str | Reason:
         if error := situation.facts.error("guests"):
             return Reason(f"Cannot tell whether a virtual machine runs: {error}", override)
         if jobs := sorted(guest.name for guest in situation.guests(servers=False)):
-            problem = f"These virtual machines count as declared jobs: {join_first(jobs, MAX_WORKLOADS)}."
+            problem = f"A reboot would end these virtual machines: {join_first(jobs, MAX_WORKLOADS)}."
             return Reason(problem, join_lines(advise_guest_declaration(jobs, options), override))
     manual = [guest.name for guest in situation.guests(servers=True) if guest.lacks_autostart]
     if not manual or GUESTS in options.verification.ignore_lost:

@@ -331,7 +331,8 @@ bugfixes:
     ``status`` lacked the driver's packages.
   - >-
     rollout playbook - a container whose only GPU moved to ``vfio`` was stopped and could not start again. Its host is
-    now skipped with ``DevicesWouldBeLost`` until you remove the container or give it another GPU.
+    now skipped with ``DevicesWouldBeLost`` until you remove the container or give it another GPU, unless
+    ``bcd_maintenance_ignore_lost`` has ``devices``.
   - >-
     rollout playbook - a failed host that could not be repaired blocked its pool, and the run printed no way past it.
   - >-

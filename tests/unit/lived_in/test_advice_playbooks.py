@@ -218,6 +218,19 @@ def test_a_rollout_waits_until_the_container_on_the_gpu_for_vfio_is_removed(pass
     assert_done(passthrough.run("rollout", **settings))
 
 
+def test_the_printed_override_moves_the_gpu_of_a_container_that_takes_any(passthrough):
+    host = passthrough.host
+    remove_container(host, "notebook")
+    container = host.run_container("embedder", "tei", "cdi", "1", restart="always")
+    container.device = "0"  # at its next start, as with --gpus 1
+    settings = {"section": SECOND_TO_VFIO, "restart_workloads": True}
+
+    [(name, kind)] = re.findall(r"set (\w+): \[(\w+)\]", passthrough.run("rollout", **settings).last_screen)
+
+    assert_done(passthrough.run("rollout", **settings, **{name: [kind]}))
+    assert_converged(host, passthrough.admin, SECOND_TO_VFIO)
+
+
 def remove_container(host, name):
     [container] = (it for it in host.containers if it.name == name)
     host.play(("docker", "stop", name))

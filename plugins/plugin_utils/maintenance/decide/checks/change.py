@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from .....module_utils.engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER
 from .....module_utils.nvidia.mig.layout_syntax import wants_mig
 from .....module_utils.system.maintenance import rollout_record as phases
-from .....module_utils.system.maintenance.abilities import UNITS
+from .....module_utils.system.maintenance.abilities import DEVICES, UNITS
 from .....module_utils.system.maintenance.paused import HOLD
 from .....module_utils.system.maintenance.state import REBOOT
 from .....module_utils.tenants.model import RESTART_DOCKER_ADVICE, Kind, Tenant, describe
@@ -24,6 +24,7 @@ from ....sentences import sentences
 from ...model.blocker import Reason, join_reasons
 from ...model.facts import Node
 from ...model.work import Needs, WorkKind
+from ..regressions import advise_accepting
 from ..remedies import advise_pause, describe_owners, describe_users
 from ..situation import Moment, Situation
 from .boot import describe_mismatch
@@ -125,11 +126,12 @@ def container_would_lose_gpu_to_vfio(situation: Situation) -> str | Reason:
     needs = situation.work.change.needs
     containers = [tenant for tenant in _returning_tenants(situation) if tenant.kind is Kind.GPU_CONTAINER]
     names = sorted({tenant.container for tenant in containers if needs.moves_to_vfio(tenant)} - {""})
-    if not names:
+    if not names or DEVICES in situation.options.verification.ignore_lost:
         return ""
     return Reason(
         f"The GPUs of these containers would move to vfio-pci: {', '.join(names)}.",
-        "Remove them, or create them with another GPU.",
+        "Remove them, or create them with another GPU.\n"
+        f"If they take any GPU that is left, {advise_accepting(situation.options, [DEVICES])}.",
     )
 
 

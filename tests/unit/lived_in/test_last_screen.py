@@ -139,7 +139,7 @@ def test_a_preview_outside_the_window_says_so_and_its_command_begins_at_once(sit
     run = site.run("patch", check=True, **given)
 
     assert "wait until the window is open, and run" in run.last_screen
-    [(name, value)] = re.findall(r"(?m)^Or, to begin now, run .* -e (\w+)=(\w+)$", run.last_screen)
+    [(name, value)] = re.findall(r"(?m)^Or, to ignore the window, run .* -e (\w+)=(\w+)$", run.last_screen)
     assert_done(site.run("patch", **{**given, name: value}))
 
 

@@ -136,14 +136,18 @@ class NextSteps:
 
     def _begin(self) -> str:
         plan = self.tally.plan
-        due = list(plan.turns.values()).count(WORK)
-        purpose = f"{VERBS[self.typed_playbook]} {number_of_hosts(due)}" if due else "begin"
-        wait = "wait until the window is open, and " if self.tally.briefing.closed_windows else ""
+        closed = self.tally.briefing.closed_windows
+        due = {host for host, turn in plan.turns.items() if turn == WORK}
+        in_window = due.difference(closed)
+        purpose = f"{VERBS[self.typed_playbook]} {number_of_hosts(len(in_window or due))}" if due else "begin"
+        if closed and in_window:
+            purpose += " whose window is open"
+        wait = "wait until the window is open, and " if closed and not in_window else ""
         return f"this was a dry run. To {purpose}, {wait}run {self._without_dry_run()}"
 
     def _begin_now(self) -> list[str]:
         command = self._without_dry_run(f"bcd_{self.typed_playbook}_window={ALWAYS}")
-        return [f"Or, to begin now, run {command}"] if self.tally.briefing.closed_windows else []
+        return [f"Or, to ignore the window, run {command}"] if self.tally.briefing.closed_windows else []
 
     def _without_dry_run(self, *settings: str) -> str:
         switch = f"bcd_{self.typed_playbook}_dry_run" if self.tally.briefing.has_dry_run_variable else ""

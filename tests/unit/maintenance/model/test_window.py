@@ -10,7 +10,7 @@ from datetime import datetime
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.window import parse_windows
-from tests.unit.maintenance.support.fleet import SYSCTL, Fleet, at, kill
+from tests.unit.maintenance.support.fleet import SYSCTL, Fleet, Run, at, kill
 
 OPEN, LATER = "Thu 00:00-00:10 UTC", "Fri 00:00-04:00 UTC"
 
@@ -88,3 +88,16 @@ def test_the_preview_shows_the_waves_of_the_next_window(tmp_path):
     run = Fleet(tmp_path).run(window=LATER, check=True)
     assert run.stats["waves"] == [["a0"], ["a1"]]
     assert f"Not now (2): a0, a1: Its window is closed: {LATER}." in run.plan["lines"]
+
+
+def test_the_preview_counts_the_hosts_that_its_command_takes_at_once(tmp_path):
+    fleet = Fleet(tmp_path, 3)
+    preview = Run(fleet, check=True)
+    rollout = Run(fleet)
+    for run in (preview, rollout):
+        run.variables["hostvars"]["a0"]["bcd_rollout_window"] = LATER
+        fleet.run_together(run)
+
+    assert " 2 hosts whose window is open, " in preview.last_screen
+    assert "wait until" not in preview.last_screen
+    assert rollout.stats["changed"] == ["a1", "a2"]

@@ -53,10 +53,10 @@ def test_a_kubelet_that_may_list_nodes_names_only_the_cordons_of_others(member):
 def test_a_cordoned_worker_is_emptied_and_patched_and_the_cordon_stays(member):
     publish_update(member)
     member.cluster.kubectl("cordon", member.name)
-    assert "bcd_reboot_skip_drained=false" in patch(member).output
+    assert "bcd_patch_skip_drained=false" in patch(member).output
     assert member.runs_etcd()
 
-    run = patch(member, bcd_reboot_skip_drained=False)
+    run = patch(member, bcd_patch_skip_drained=False)
 
     assert run.rc == 0
     assert "Still drained (1)" in run.output

@@ -57,7 +57,7 @@ def test_an_attended_run_takes_the_node_after_the_canary_and_keeps_its_drain(clu
         ("node1", "Rebooting"),
         ("node1", "Done, and still drained"),
     ]
-    assert re.search(rf"Still drained \(1\):\W+node1: .*{REASON}", output)
+    assert re.search(rf"Still drained \(1\):\W+node1 .*{REASON}", output)
     assert "DRAIN" in drained.state()
     assert drained.reason() == REASON
     assert idle.state() == {"IDLE"}

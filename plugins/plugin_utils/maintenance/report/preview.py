@@ -85,7 +85,9 @@ def _describe_control_nodes(plan: Plan) -> list[Paragraph]:
 
 
 def _describe_waves(plan: Plan) -> list[Paragraph]:
-    if sum(pool.size for pool in plan.pools.values()) == 1:
+    """A single host needs no waves, unless they name its turn, such as a rollback."""
+    is_single = sum(pool.size for pool in plan.pools.values()) == 1
+    if is_single and all(turn == WORK for turn in plan.turns.values()):
         return []
     lines = []
     for name, pool in plan.pools.items():

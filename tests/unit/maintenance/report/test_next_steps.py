@@ -51,6 +51,12 @@ def test_the_rollback_after_a_failed_retry_does_not_retry_and_the_next_retry_doe
     assert "Applying the change" in str(follow(again).said)
 
 
+def test_the_preview_of_a_single_host_names_its_rollback(tmp_path):
+    fleet = Fleet(tmp_path, 1, bad_driver=NEW)
+    fleet.run()
+    assert "a0 (roll back)" in fleet.run(rollback=True, check=True).last_screen
+
+
 def test_no_retry_is_offered_that_would_leave_the_failed_host_out(tmp_path):
     fleet = Fleet(tmp_path, 2, bad_driver=NEW)
     fleet.run(limit=["a0"])

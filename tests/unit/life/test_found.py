@@ -69,7 +69,6 @@ WALKS = {
     "an exact pin outlasts a lock": "slurm: set 580-exact; rollout; set 580-locked; rollout; set 580",
     "two hosts wait for each other's budget": "operator pair cordons: bad-driver; set 595; rollout; xid 95 2; agent",
     "nodes that await their Gres block a reset": "gres pair unmonitored: set mig-3g; converge; patch; xid 95 2; agent",
-    "nodes that converge drained block each other": "gres pair: set mig-3g; converge",
     "converge repartitions under new pods": "operator unmonitored: set mig-3g; converge crash@6",
     "two sick Nodes keep their pods": "operator pair cordons: xid 95; xid 79 2; agent; reset",
     "a newer inventory fails a reboot": "kubernetes cordons: xid 79; agent; load idle; set 580; converge; set 595",
@@ -152,6 +151,10 @@ WALKS = {
 @pytest.mark.parametrize("fault", WALKS)
 def test_the_fault_stays_fixed(fault):
     run(Walk.parse(WALKS[fault]))
+
+
+def test_the_advice_of_converge_returns_the_nodes_that_it_has_drained_for_a_layout():
+    run(Walk.parse("gres pair: set mig-3g; converge"))
 
 
 def test_a_rollback_warns_when_it_needs_dkms(capsys):

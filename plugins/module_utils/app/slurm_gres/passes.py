@@ -95,7 +95,9 @@ def _plan_drain(settings: drain.Settings, observed: drain.State, _history: Histo
     """Drain only if the pass may also change the layout."""
     planned = drain.plan(settings, observed)
     disruption: Disruption = "gpu" if settings.state == drain.DRAINED else "none"
-    return planned._replace(steps=tuple(step._replace(disruption=disruption) for step in planned.steps))
+    steps = tuple(step._replace(disruption=disruption) for step in planned.steps)
+    waits = tuple(wait._replace(drainable=wait.group == drain.JOBS_GROUP) for wait in planned.pending)
+    return planned._replace(steps=steps, pending=waits)
 
 
 DRAIN_UNIT = drain.UNIT._replace(plan=_plan_drain)

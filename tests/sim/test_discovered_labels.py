@@ -104,7 +104,7 @@ def test_plan_reboot_and_rollout_see_the_labels_and_report_an_unreachable_host(t
     assert list(waiting(site.host("amd"))) == ["cpu"]
     played = site.play("reboot", "--limit", "amd-01", "-e", "bcd_reboot_max_unavailable=2")
     assert played.rc == 0, played.out
-    assert "amd-01: No unit needs a reboot any more. Run converge for sysctl." in played.err
+    assert "amd-01: Not converged: sysctl." in played.out
     played = site.play("rollout", "--limit", "amd-01", "-e", "bcd_rollout_max_unavailable=2")
     assert played.rc == 0, played.out
     assert site.host("amd").read("/proc/sys/vm/swappiness") == "7\n", played.out

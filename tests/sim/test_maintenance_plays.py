@@ -101,7 +101,7 @@ class TestTaskFiles:
         assert not (hosts.scratch / "evaluated").exists()
 
     def test_a_host_that_becomes_unreachable_stops_its_pool_and_is_in_the_summary(self, hosts, played):
-        assert "stopped at lost-01" in stats(played)["left_out"]["behind-01"]
+        assert "lost-01 stopped the pool" in stats(played)["left_out"]["behind-01"]
         assert hosts.host("behind").read(SYSCTL_FILE) is None
         last = played.events()["tasks"][-1]["result"]["msg"]
         assert any(line.startswith("Failed (1): lost-01: Ansible dropped the host") for line in last)

@@ -218,7 +218,9 @@ def test_a_run_lasts_until_a_server_has_loaded_its_model(host, start):
 
 def jobs_in(host):
     preview = maintain(host, "rollout", "--check", bcd_converge_units=units(version=OLD)).messages
-    return dict(re.findall(r"In container (\S+), (.+?) looks like", preview))
+    jobs = re.findall(r"In container (\S+), (.+?) looks like", preview)
+    kernels = re.findall(r"A restart of (\S+) would lose (.+?) and its data", preview)
+    return dict(jobs + kernels)
 
 
 @pytest.mark.parametrize("runtime", ["docker", "podman"])
@@ -255,7 +257,7 @@ def test_a_real_notebook_is_spared_only_while_a_cell_runs(host, start, ipykernel
         start("docker", name, serve, f"--volume={prefix}:{prefix}:ro", "--env=SHELL=/usr/bin/bash")
         wait_until(lambda name=name: "is running at" in host.run("docker", "logs", name).stderr, "Jupyter")
         host.run("docker", "exec", name, f"{prefix}/bin/python", "-c", RUN_CELL, cell)
-    assert jobs_in(host) == dict.fromkeys(BUSY_CELLS, "python3.12 ipykernel_launcher")
+    assert jobs_in(host) == dict.fromkeys(BUSY_CELLS, "a notebook's kernel")
 
 
 def test_a_reboot_names_what_it_ends_for_good(host):

@@ -60,7 +60,7 @@ def do_chores(life, output):
     for name, host in life.hosts.items():
         life.terminal.select(name)
         # Only the label counts, because both hosts' messages have the same name for their Slurm node.
-        text = "\n".join(re.findall(rf"(?m)^(?:[^:\n]*\): )?[^:\n]*{name}[^:\n]*:.*", output.summary))
+        text = "\n".join(re.findall(rf"(?m)^(?:[^:\n]*\): )?[^:\n]*{name}[^:\n]*:.*(?:\n +.*)*", output.summary))
         if gres := re.search(r"Set Gres=(\S*\w)", text):
             set_gres(host, gres[1])
         if re.search(r"[Rr]un slurm_gres", text):

@@ -57,7 +57,7 @@ def test_the_module_and_the_playbooks_warn_of_an_edited_hold(tmp_path):
         printed = output(hosts.play("converge", *options))
         for name in ("program", "module", "spec"):
             assert printed.count(f"{name}-01: {WARNING}") == 1, printed
-        assert f"unmanaged-01: {IGNORED}" in printed
+        assert printed.count(f"unmanaged-01: {IGNORED}") == 1
     [warning] = json.loads((tmp_path / "bcd-status/spec-01.json").read_text())["warnings"]
     assert WARNING in warning
 

@@ -25,6 +25,7 @@ from typing import Any
 from ansible import constants
 from ansible.errors import AnsibleActionFail
 from ansible.module_utils.parsing.convert_bool import boolean
+from ansible.utils.display import Display
 
 from ...module_utils.installation import TASK_SETS_PROXY
 from ..ansible_internals.actions import has_own_module_runner, has_posix_shell
@@ -162,6 +163,9 @@ def skipped(reason: str) -> dict[str, Any]:
 
 def add_warnings(result: dict[str, Any], warnings: Sequence[str]) -> dict[str, Any]:
     """Return the result with further warnings for Ansible to print."""
+    if result.get("skipped"):  # Ansible hides its warnings before 2.19, and without display_skipped_hosts
+        for warning in warnings:
+            Display().warning(warning)
     return {**result, "warnings": [*result.get("warnings", ()), *warnings]} if warnings else result
 
 

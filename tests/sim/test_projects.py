@@ -115,12 +115,13 @@ def test_under_ansible_runner(tmp_path):
     boot = project.host.read(BOOT_ID)
 
     refusal = project.run("ansible-runner run .. -p site.yml", fails=True)
-    assert "add the variable bcd_ignore_project_vars=true" in refusal
+    assert "add the survey or inventory variable bcd_ignore_project_vars=true" in refusal
     Path(re.search(r"group_vars into (\S+),", refusal)[1], "group_vars").symlink_to(project.root / "group_vars")
 
-    advice = re.search(
-        r"run the reboot playbook,\s+adding(.*?=true)", project.run("ansible-runner run .. -p site.yml"), re.DOTALL
-    )
+    project.run("ansible-runner run .. -p site.yml")
+    # AWX shows the events. On a busy machine, ansible-runner's own stdout can lack a warning.
+    shown = (json.loads(path.read_text())["stdout"] for path in tmp_path.glob("artifacts/*/job_events/*.json"))
+    advice = re.search(r"run the reboot playbook, adding(.*?=true)", "\n".join(shown))
     project.write("../env/extravars", json.dumps(dict(re.findall(r"(\w+)=(\S+)", advice[1]))))
     project.run("ansible-runner run .. -p reboot.yml")
 

@@ -108,7 +108,8 @@ class TestAHoldArrivesAfterPlanning:
         assert end(played)["rebooted"] == ["next-01"]
         assert reboots(hosts, "next") == [1]
         assert hosts.host("next").read("/sys/devices/system/cpu/isolated") == "2-3\n"
-        assert "next-01: No unit needs a reboot any more. All units are converged." in played.err
+        assert "next-01: Back in service" in played.err
+        assert "Not converged" not in played.out
 
 
 @pytest.mark.matrix
@@ -144,7 +145,8 @@ class TestARunThatSkipsHosts:
         return played
 
     def test_a_host_that_needs_no_reboot_is_only_probed(self, hosts, played):
-        tasks = [event["task"] for event in played.events()["tasks"] if event["host"] == "idle-01"]
+        events = [event for event in played.events()["tasks"] if event["host"] == "idle-01"]
+        tasks = [event["task"] for event in events if event["status"] != "skipped"]
         assert "Maintain the host" not in tasks
         assert "idle-01" not in json.dumps(end(played))
         assert reboots(hosts, "idle") == [0]
@@ -223,12 +225,12 @@ class TestARunInWhichHostsFail:
         assert why.count(f"{RECORDS}/reboot.json") == 1
         assert "Inspect it, then move it away" in why
         assert "become" not in why
-        assert "set become" in failed(played)["private-01"]
+        assert "add --become" in failed(played)["private-01"]
         assert reboots(hosts, "damaged", "private") == [0, 0]
 
     def test_an_interrupted_run_resumes_with_a_verification_that_uses_the_overrides(self, hosts, played):
         assert "resumed-01: Already rebooted, but not yet verified: cpu." in planned(played)
-        assert " resumed-01: No unit needs a reboot any more. Run converge for sysctl." in played.err
+        assert " resumed-01: Not converged: sysctl." in played.out
         assert reboots(hosts, "resumed") == [1]
 
     def test_another_pool_continues_with_its_next_wave(self, played):

@@ -93,8 +93,10 @@ def test_the_default_output_has_the_change_then_its_stages_and_last_the_summary(
     assert f"Drain and change (1): gpu-01: nvidia-driver: {OLD} to {GOOD}" in plan
     assert "the GPUs from container of process 77 (dcgm-exporter). Restart them" in " ".join(plan.split())
     stages = re.findall(r"^\d\d:\d\d:\d\d gpu-01: (\w+).*(?<! so far\))$", run, re.MULTILINE)
-    assert stages == ["Wave", "Changing", "Applying", "Testing", "Back"]
-    assert re.search(r"Changed and verified \(1\): gpu-01.*Next: nothing is left", run.split("TASK [")[-1], re.DOTALL)
+    assert stages == ["Changing", "Applying", "Testing", "Back"]
+    *_earlier, summary, end = run.split("TASK [")
+    assert re.search(r"Changed and verified \(1\): gpu-01.*Next: nothing is left", summary, re.DOTALL)
+    assert end.startswith("End the run]")
 
 
 @pytest.mark.matrix

@@ -76,7 +76,8 @@ def test_a_reboot_is_verified_against_the_signed_spec(site: Site) -> None:
     assert site.play(CONVERGE, bcd_converge_signed_spec=signed).status["reboot_required"]
     rebooted = site.run("bettercompute.bcd.reboot", bcd_converge_signed_spec=signed)
     assert rebooted.rc == 0, rebooted.out
-    assert "All units are converged." in rebooted.err, rebooted.out
+    assert "Applying cpu, and verifying" in rebooted.err, rebooted.out
+    assert "Next: nothing is left to do." in rebooted.out
     assert site.host.read("/sys/devices/system/cpu/isolated") == "2-3\n"
 
 

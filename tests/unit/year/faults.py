@@ -346,7 +346,9 @@ class UrgentPatch(ManualRun):
 
 class Rollout(ManualRun):
     def start(self, pool):
-        pool.run_by_hand("rollout", section={"gpu-settings": {"ecc": False}})
+        """It leaves the busy hosts drained, which the monthly settings ask only of a patch."""
+        section = {"gpu-settings": {"ecc": False}}
+        pool.run_by_hand("rollout", section=section, unattended=True, max_unavailable=pool.budget)
 
     def is_done(self, host):
         return not host.machine.cards[0].ecc

@@ -68,7 +68,7 @@ def test_wrongly_counted_hosts_are_found_and_only_the_chosen_one_reboots_again(r
     preview = text_of(hosts.play(playbook.removeprefix("bettercompute.bcd."), *options))
 
     assert "Up to date (1): complete-01" in preview
-    assert f"Not fully patched (1): old_kernel-01: The patch brought kernel {NEW_KERNEL}" in preview
+    assert f"Not fully patched (1): old_kernel-01 The patch brought kernel {NEW_KERNEL}" in preview
     assert "Patch and reboot (1): omitted-01" in preview
 
     hosts.host("complete").write("/run/reboot-required", "")

@@ -272,7 +272,7 @@ def test_the_advice_for_a_kernel_whose_module_is_not_published_yet(make_site):
     host.begin_month(0)
     host.shell("rm -r /var/lib/apt/lists")  # apt ignores an index that is older than its own
     run = site.run("reboot", request="advice", update_driver=True)
-    assert "run this again once the repositories have that module" in " ".join(run.summary.split())
+    assert "Run this again once the repositories have that module" in " ".join(run.summary.split())
 
     host.begin_month(1)
     assert_done(site.run("reboot", request="advice", update_driver=True))

@@ -355,7 +355,7 @@ def test_an_update_that_leaves_the_next_kernel_without_a_module_fails_its_check(
     converge(admin, version="580.105.08", holdKernel=False)
     system_update(host)
 
-    with pytest.raises(StepFailed, match=f"kernel {NEW_KERNEL}, which boots next"):
+    with pytest.raises(StepFailed, match=f"kernel {NEW_KERNEL}, which boots next.\\s+Roll out a newer version"):
         update_driver(host, only_checks=True)
 
 

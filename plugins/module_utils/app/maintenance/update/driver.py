@@ -102,11 +102,11 @@ def forecast_driver(host: Host, records: StateFiles, scope: Scope, *, refreshes:
         return _omitted(CONFLICT, error)
     update: DriverUpdate = results["forecast"]
     if scope.requires_driver:
-        _require_driver(host, update)
+        _require_driver(host, update, is_pinned=bool(records.applied()[NVIDIA_DRIVER].get("version")))
     return update
 
 
-def _require_driver(host: Host, update: DriverUpdate) -> None:
+def _require_driver(host: Host, update: DriverUpdate, *, is_pinned: bool) -> None:
     """Also refuse a prebuilt module if a newer kernel would still boot next without one."""
     if update.obstacle:
         raise update.obstacle
@@ -114,9 +114,10 @@ def _require_driver(host: Host, update: DriverUpdate) -> None:
         return
     boot = check_next_boot(host)
     if "ModuleMissing" in boot.problems and version_key(boot.release or "") > version_key(update.prebuilt_for):
+        wait = "Run this again once the repositories have that module. If the branch has ended, roll out a newer one."
         raise StepFailed(
             f"No driver that the settings allow has a prebuilt module for kernel {boot.release}, which boots next.",
-            fix="Roll out a newer version or branch.",
+            fix="Roll out a newer version or branch." if is_pinned else wait,
         )
 
 

@@ -53,7 +53,6 @@ from ..plugin_utils.fleet.launch import (
 )
 from ..plugin_utils.next_command import adapt_advice
 from ..plugin_utils.roles.cut_values import describe_cut_values
-from ..plugin_utils.roles.playbook_inputs import is_dry_run, variables_read
 from ..plugin_utils.roles.tags import find_ignored_run_tag, find_ignored_skip_tag, is_selected
 from ..plugin_utils.site_playbooks import READ_ONLY, Route, find_routes, shipped_playbook
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
@@ -121,6 +120,8 @@ class LookupModule(LookupBase):
 def _check_cut_values(playbook: str, variables: Any, *, may_stop: bool) -> None:
     if LEFT_OVER not in variables:
         return
+    from ..plugin_utils.roles.playbook_inputs import is_dry_run, variables_read  # which loads the NodeSpec's parser
+
     names = {PATTERN, *variables_read(playbook, variables)}
     if playbook == "reboot":  # the inventory, which is unknown here, may turn its updates on
         names.add("bcd_patch_exclude")

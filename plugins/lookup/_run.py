@@ -16,9 +16,10 @@ options:
     description:
       - V(wave_hosts) and V(last_hosts) return the hosts of a play, and V(serial) and V(strategy) those keywords.
       - V(other_hosts) returns the hosts outside the run that have to be probed.
-      - V(has_work) returns whether the current host's turn goes on, and V(is_abandoned) whether a stop has ended all.
+      - V(has_work) returns whether the current host's turn goes on, and V(is_over) whether no turn does.
+      - V(is_abandoned) returns whether a stop has ended all turns.
     type: str
-    choices: [wave_hosts, last_hosts, serial, strategy, other_hosts, has_work, is_abandoned]
+    choices: [wave_hosts, last_hosts, serial, strategy, other_hosts, has_work, is_over, is_abandoned]
     required: true
   named:
     description: The hosts that C(bcd_hosts) names, for V(other_hosts).
@@ -53,6 +54,7 @@ from ..plugin_utils.maintenance.run.plays import (
     choose_other_hosts,
     has_work,
     is_abandoned,
+    is_over,
     last_hosts,
     wave_hosts,
 )
@@ -75,6 +77,7 @@ class LookupModule(LookupBase):
             "serial": lambda: batch_sizes(ledger),
             "strategy": lambda: "linear" if ledger.plan().is_lockstep else "host_pinned",
             "has_work": lambda: has_work(ledger, variables["inventory_hostname"]),
+            "is_over": lambda: is_over(ledger),
             "is_abandoned": lambda: is_abandoned(ledger),
             "other_hosts": lambda: choose_other_hosts(ledger, variables, kwargs["named"]),
         }

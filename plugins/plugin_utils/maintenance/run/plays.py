@@ -76,6 +76,11 @@ def is_abandoned(ledger: Ledger) -> bool:
     """Return whether a pool has stopped, and no host has anything left to do."""
     if not any(ledger.pool(name).has_stopped for name in ledger.plan().pools):
         return False
+    return is_over(ledger)
+
+
+def is_over(ledger: Ledger) -> bool:
+    """Return whether no host has anything left to do."""
     return not any(has_work(ledger, host) for host in reversed(wave_hosts(ledger)))
 
 

@@ -17,6 +17,9 @@ breaking_changes:
     To leave such Nodes alone, set the variable only for Slurm hosts.
 minor_changes:
   - >-
+    all modules and playbooks - a task was slow to start on a host that had not cached the ``bcd`` program, as in a
+    first ``--check``. The host compiled each imported module twice, and now does so once.
+  - >-
     awx_setup playbook - the survey of ``bcd patch`` also takes ``bcd_patch_max_unavailable``. Run ``awx_setup`` again,
     or that variable in the inventory overrides the survey's answer.
   - >-

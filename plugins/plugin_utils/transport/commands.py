@@ -33,6 +33,8 @@ RECEIVE = "; ".join(
         "sys.path.insert(0, file.name)",
         "import atexit",
         "atexit.register(file.close)",
+        "from bcd.app.program.importer import use_source_importer",
+        "use_source_importer(file.name)",
         "from bcd.app.program.cache import run_and_store",
         "sys.exit(run_and_store(archive, sys.argv[1]))",
     )

@@ -13,6 +13,7 @@ import shutil
 import subprocess
 import sys
 import zipfile
+import zlib
 from pathlib import Path
 
 import pytest
@@ -20,6 +21,8 @@ from ansible import constants
 from ansible.errors import AnsibleError
 
 from ansible_collections.bettercompute.bcd.plugins.lookup.program import LookupModule
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.protocol import TEMPORARY_FOLDER
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.commands import RECEIVE
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.program import SOURCES, Program, program
 from tests.tools import pythons
 from tests.tools.paths import TOP
@@ -30,6 +33,7 @@ sys.path.insert(0, sys.argv[1])
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.program import program
 print(hashlib.sha256(program(sys.argv[2]).data).hexdigest())
 """
+PRINT_COMPILED = 'import sys; sys.addaudithook(lambda event, details: event == "compile" and print(details[1]))'
 OLDEST = pythons.find("3.9")
 
 
@@ -125,6 +129,21 @@ def test_python_runs_the_zip_without_other_files(made: Program, tmp_path: Path) 
     wrong = subprocess.run([*argv, "fly"], capture_output=True, text=True, check=False, cwd="/")
     assert wrong.returncode == 64
     assert "'fly'" in wrong.stderr
+
+
+@pytest.mark.parametrize("python", [sys.executable, *([OLDEST] if OLDEST else [])])
+def test_a_sent_program_compiles_a_module_once(made, python, tmp_path):
+    receive = RECEIVE.replace(f'"{TEMPORARY_FOLDER}"', repr(str(tmp_path)))
+    compressed = zlib.compress(made.data, 1)
+    without_request = b"%d\n" % len(compressed) + compressed
+
+    argv = [python, "-Ic", f"{PRINT_COMPILED}; {receive}", ""]
+    done = subprocess.run(argv, input=without_request, capture_output=True, check=False)
+
+    assert done.returncode == 64, done.stderr
+    compiled = [path.partition("/bcd/")[2] for path in done.stdout.decode().splitlines()]
+    for path in ("app/program/request.py", "engine/__init__.py", "engine/host.py"):
+        assert compiled.count(path) == 1
 
 
 def test_the_lookup_writes_the_complete_file_to_the_directory_of_the_run(

@@ -11,7 +11,7 @@ from zipimport import zipimporter
 
 
 class SourceImporter(zipimporter):
-    """For a zip without bytecode. zipimporter compiles each module a second time, only to learn its file's name."""
+    """Import sources from a zip, compiling each once. zipimporter compiles a second time, to learn the file name."""
 
     def get_filename(self, fullname: str) -> str:
         path = os.path.join(self.archive, *fullname.split("."))

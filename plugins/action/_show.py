@@ -12,7 +12,7 @@ from typing import Any
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils.roles.failure import wants_brief_failure
-from ..plugin_utils.terminal.plain_lines import of_host, show
+from ..plugin_utils.terminal.plain_lines import show
 
 MAX_BRIEF = 240  # characters of an error that the playbook has printed in full
 NOT_REPEATED = ("warnings", "deprecations", "exception", "failed_when_result")  # Ansible would act on them again
@@ -33,10 +33,7 @@ class ActionModule(ActionBase):
             return {**result, "failed": True, "msg": args["error"]}
         if "msg" not in args:
             return result
-        lines = _lines_of(args["msg"])
-        if args.get("host"):
-            lines = of_host(args["host"], lines)
-        return show(self._task, args["msg"], lines)
+        return show(self._task, args["msg"], _lines_of(args["msg"]), str(args.get("host") or ""))
 
 
 def _lines_of(message: Any) -> list[str]:

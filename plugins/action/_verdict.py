@@ -12,7 +12,7 @@ from ansible.plugins.action import ActionBase
 
 from ..module_utils.app.run.summary import FAIL_ON
 from ..plugin_utils.report.document import STATUS, verdict
-from ..plugin_utils.terminal.plain_lines import of_host, show
+from ..plugin_utils.terminal.plain_lines import show
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 
 DEFAULT_FAIL_ON = "failed"
@@ -35,7 +35,7 @@ def _judge_status(task: Any, name: str, status: Mapping[str, Any]) -> dict[str, 
     """Return a failure, or print the status."""
     if error := verdict(status, DEFAULT_FAIL_ON):
         return {"failed": True, "msg": error}
-    return show(task, status.get("report"), of_host(name, status.get("report") or ()))
+    return show(task, status.get("report"), status.get("report") or (), name)
 
 
 def _judge_plan(host: Variables) -> dict[str, Any]:

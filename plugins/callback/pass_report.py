@@ -21,6 +21,7 @@ description:
   - An error that the play ignores or rescues does not make a host V(failed), unless Ansible's recap counts the host as
     failed or unreachable. If it leaves a unit failed, the host's state is V(ignored). Any other such error is a note.
   - Ends with the commands that would end the waits. The roles and playbooks leave plans and waits to this callback.
+  - In an AWX job, also prints the end of each long diff, which AWX's Output page cuts off.
   - Prints nothing if the run used none of the collection's modules.
   - During the run, shows a progress line at the bottom of the terminal, with the number of hosts that have finished the
     task and the hosts that have been running longest. The line is erased before any other output and at the end. It is
@@ -89,10 +90,12 @@ from typing import Any, Literal
 from ansible import constants, context
 from ansible.plugins.callback import CallbackBase
 
+from ..plugin_utils.command_line import is_launched
 from ..plugin_utils.files import PRIVATE, as_json, write_atomically
 from ..plugin_utils.fleet.gate_names import WAITS
 from ..plugin_utils.report.document import task_error
 from ..plugin_utils.roles.failure import unfold_failure
+from ..plugin_utils.terminal.events import as_events, end_of_diff
 from ..plugin_utils.terminal.layout import wrap
 from ..plugin_utils.terminal.pass_table import PassReport
 from ..plugin_utils.terminal.progress import Progress
@@ -181,6 +184,16 @@ class CallbackModule(CallbackBase):
         self._pass.add_error(_part(result, "host").get_name(), why, is_bcd_task=_is_bcd_task(result))
         self._finish_task(result, lost=True)
 
+    def v2_on_file_diff(self, result: Any) -> None:
+        """In a job, print the end of a long diff."""
+        if not is_launched() or not _action(result).startswith(COLLECTION_PREFIX):
+            return
+        values = _part(result, "result")
+        items = values.get("results", ()) if _part(result, "task").loop else [values]
+        diffs = [self._get_diff(item["diff"]) for item in items if item.get("changed") and item.get("diff")]
+        for event in end_of_diff("".join(diffs), _part(result, "host").get_name()):
+            self._display.display(event)
+
     def v2_playbook_on_stats(self, stats: Any) -> None:
         """Print the table and write the JSON file."""
         self._close_line()
@@ -192,7 +205,8 @@ class CallbackModule(CallbackBase):
             lines += wrap(remedy)
         if lines:
             self._display.banner("PASS REPORT")
-            self._display.display("\n".join(lines))  # one call, because AWX makes an event of each
+            for event in as_events("\n".join(lines)):
+                self._display.display(event)
         self._write_json()
 
     def _record(self, result: Any, failed: bool = False) -> bool:

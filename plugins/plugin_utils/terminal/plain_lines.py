@@ -10,9 +10,9 @@ from collections.abc import Iterable
 from typing import Any
 
 from ansible import constants
-from ansible.utils.display import Display
 
 from ..next_command import adapt_advice
+from .events import display
 from .layout import wrap
 from .text import sanitize
 
@@ -30,16 +30,16 @@ def format_lines(lines: Iterable[str]) -> str:
     return "\n".join(part for line in lines for part in wrap(sanitize(adapt_advice(line))))
 
 
-def show(task: Any, message: Any, lines: Iterable[str]) -> dict[str, Any]:
-    """Print the lines, and return a result with the message. Any other callback prints that as it does for `debug`."""
+def show(task: Any, message: Any, lines: Iterable[str], host: str = "") -> dict[str, Any]:
+    """Print the lines, below the name of their host if they have one, and return a result with the message.
+
+    Any other callback prints that message as it does for `debug`.
+    """
     if not is_for_people():
         return {"msg": message, "_ansible_verbose_always": True}
+    if host:
+        lines = [f"{host}:", *(f"  {line}" for line in lines)]
     text = format_lines(lines)
     if text and not task.no_log:
-        Display().display(text)  # one call, because AWX makes an event of each
+        display(text, host=sanitize(host))
     return {"msg": message}
-
-
-def of_host(host: str, lines: Iterable[str]) -> list[str]:
-    """Put one host's lines below its name."""
-    return [f"{host}:", *(f"  {line}" for line in lines)]

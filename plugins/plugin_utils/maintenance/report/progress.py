@@ -8,8 +8,7 @@ from __future__ import annotations
 import threading
 import time
 
-from ansible.utils.display import Display
-
+from ...terminal.events import display
 from ...terminal.plain_lines import format_lines, is_for_people
 from ..model.blocker import Effect
 from ..model.outcome import Outcome
@@ -56,7 +55,7 @@ class Narrator:
 
     def _print(self, line: str) -> None:
         text = format_lines([f"{time.strftime('%H:%M:%S')} {self._host}: {line}"])
-        Display().display(text, stderr=not is_for_people())
+        display(text, host=self._host, stderr=not is_for_people())
 
 
 def describe_outcome(outcome: Outcome) -> str:

@@ -9,7 +9,6 @@ import queue
 import re
 import threading
 import time
-from types import SimpleNamespace
 
 import pytest
 
@@ -19,7 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.repo
 @pytest.fixture
 def printed(monkeypatch):
     lines = queue.Queue()
-    monkeypatch.setattr(progress, "Display", lambda: SimpleNamespace(display=lambda text, stderr: lines.put(text)))
+    monkeypatch.setattr(progress, "display", lambda text, **_where: lines.put(text))
     monkeypatch.setattr(progress, "FIRST_REMINDER", 0.001)
     return lines
 

@@ -108,6 +108,6 @@ def test_the_judge_notices_a_missing_canary(monkeypatch):
 def test_the_judge_notices_an_unfair_order(monkeypatch, is_fair):
     """Dead hosts use up the budget from the middle of one month's patch until the next month."""
     if not is_fair:
-        monkeypatch.setattr(order, "_by_rank", lambda members: sorted(member.host for member in members))
+        monkeypatch.setattr(order, "_by_rank", lambda members, _canaries: sorted(member.host for member in members))
     found = violations("slurm", [faults.DeadRack(1, day=4), faults.DeadRack(1, day=4)], months=2)
     assert found.keys() - {"coverage"} == (set() if is_fair else {"fairness"})

@@ -62,6 +62,7 @@ class Pool:
     anchors: list[str] = field(default_factory=list)  # the hosts that carry the pool's lease
     earlier: list[str] = field(default_factory=list)  # changed by the interrupted rollout that this run resumes
     control_nodes: list[str] = field(default_factory=list)
+    canary_candidates: list[str] = field(default_factory=list)  # the workers of which one precedes those
     is_unattended: bool = False
     # Why it has stopped
     culprit: str = ""
@@ -130,12 +131,8 @@ class Pool:
             return Admission("probe", hosts=tuple(self.probing[host]))
         if self._next_in_line() != host or self.probing or len(self.active) >= self.free_budget:
             return NOT_YET
-        if host not in self.unavailable and len({*self.unavailable, *self.active}) >= self.budget:
-            return NOT_YET if self.active else Admission("leave", blocker=self._budget_blocker())
-        has_place = host in self.unavailable or host in self.reserved
-        if not has_place and len({*self.unavailable, *self.active, *self.reserved}) >= self.budget:
-            message = f"The next place in the budget is kept for the reset of {first_names(self.reserved)}."
-            return NOT_YET if self.active else Admission("leave", blocker=QUEUED._replace(cause=message))
+        if blocker := self._lack_of_place(host):
+            return NOT_YET if self.active else Admission("leave", blocker=blocker)
         if wait := self._wait_for_canary(host, now):
             return wait
         return self._admit_to_wave(host, now) if self.canary else GO
@@ -145,10 +142,23 @@ class Pool:
         unfinished = (host for host in self.turns if host not in self.ended)
         return next((host for host in unfinished if host not in self.active or self.turns[host] != WORK), "")
 
-    def _budget_blocker(self) -> Blocker:
-        if self.draining():
-            return QUEUED
-        return budget_used_up(self.name, self.unavailable, self.budget, self.playbook)
+    def _lack_of_place(self, host: str) -> Blocker | None:
+        """Return why a host may not leave service now. The control nodes also share a budget of one."""
+        if host in self.unavailable:
+            return None
+        taken = {*self.unavailable, *self.active}
+        if len(taken) >= self.budget:
+            used_up = budget_used_up(self.name, self.unavailable, self.budget, self.playbook)
+            return QUEUED if self.draining() else used_up
+        if host not in self.reserved and len(taken.union(self.reserved)) >= self.budget:
+            return _kept_for(self.reserved)
+        if host not in self.control_nodes:
+            return None
+        awaited = self.control_nodes if self.passed() else [*self.control_nodes, *self.canary_candidates]
+        if draining := [name for name in self.draining() if name in awaited]:
+            return follows_drain(draining[0])
+        sick_peers = [name for name in self.reserved if name in self.control_nodes]
+        return _kept_for(sick_peers) if sick_peers and host not in sick_peers else None
 
     def _admit_to_wave(self, host: str, now: float) -> Admission:
         passed = self.passed()
@@ -281,6 +291,15 @@ class Pool:
         order = list(self.turns)
         awaited = {*order[: order.index(host)], *self.active, *self.probing}
         return [name for name in awaited if name not in self.ended and name not in self.present]
+
+
+def follows_drain(host: str) -> Blocker:
+    """Return the wait of a control node for a host with a kept drain."""
+    return QUEUED._replace(cause=f"It is a control node, and follows {host}, which is draining.")
+
+
+def _kept_for(sick: list[str]) -> Blocker:
+    return QUEUED._replace(cause=f"The next place in the budget is kept for the reset of {first_names(sick)}.")
 
 
 def _ending(outcome: Outcome) -> Ending:

@@ -11,6 +11,7 @@ from ....module_utils.system.maintenance.pool_notes import KUBERNETES, Note
 from ....module_utils.system.maintenance.state import PATCH, REBOOT
 from ..model.blocker import Blocker, Effect
 from ..model.outcome import WORK
+from .admission import follows_drain
 from .member import Member
 
 
@@ -42,6 +43,8 @@ def peer_blocker(member: Member, peers: Iterable[Member], notes: Mapping[str, No
         cause = f"{down.host} {kind}, and is unavailable ({down.control_outage})."
         fix = "Only if it belongs to another cluster, give it another bcd_pool."
     elif drained and not member.unavailable:  # or two cordoned nodes would wait for each other for ever
+        if drained.has_kept_drain:
+            return follows_drain(drained.host)
         cause = f"{drained.host} is another, and is out of service ({drained.unavailable})."
         run = REBOOT if playbook == REBOOT else PATCH
         fix = f"If it will stay up during a long repair, run {run} once with -e bcd_{run}_ignore_failed={drained.host}."

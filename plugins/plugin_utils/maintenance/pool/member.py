@@ -42,6 +42,7 @@ class Member(NamedTuple):
     gives_way_at: int = 0  # when its kept drain reaches max_drain_days
     # Its place in the budget
     unavailable: str = ""  # why it counts now
+    has_kept_drain: bool = False  # of any playbook
     stays_unavailable: bool = False  # this run cannot bring it back
     is_stranded: bool = False  # it is out of service until a run recovers or finishes it
     is_exempt_from_budget: bool = False  # its work takes nothing more out of service
@@ -54,6 +55,22 @@ class Member(NamedTuple):
     @property
     def is_control(self) -> bool:
         return self.role not in ("", WORKER)
+
+    @property
+    def goes_alone(self) -> bool:
+        """Whether no other host of any pool may be in progress during its turn."""
+        return self.is_control or self.goes_last
+
+    @property
+    def needs_place(self) -> bool:
+        """Whether it is in service, or a control node that keeps someone else's drain and so frees no place."""
+        keeps_foreign_drain = self.is_exempt_from_budget and not self.is_stranded
+        return not self.unavailable or (self.is_control and keeps_foreign_drain)
+
+    @property
+    def has_given_way(self) -> bool:
+        """Whether it has ended a drain for other hosts since its last patch, and is still busy."""
+        return self.has_jobs and self.gave_way_at > self.patched_at
 
     @property
     def effect(self) -> Effect | None:

@@ -6,11 +6,37 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from enum import IntEnum
 from itertools import groupby, zip_longest
+from math import inf
 from typing import NamedTuple
 
 from ..model.outcome import WORK, Turn
 from .member import Member
+
+
+class Tier(IntEnum):
+    """The order among the kinds of hosts."""
+
+    WORKER = 0  # also a broken control node, because its peers wait for it
+    CONTROL_NODE = 1
+    REQUEUED_WORKER = 2  # it has had a turn since a control node began to wait, which would otherwise never get one
+    CONTROLLER = 3
+
+
+class Rank(NamedTuple):
+    """A host's place in the order. The first field that differs decides, and the lower value goes first."""
+
+    needs_place: bool  # in the budget. The other hosts free theirs.
+    is_new_work: bool
+    awaits_patch_reboot: bool
+    tier: Tier
+    has_foreign_drain: bool
+    is_harmless: bool
+    can_wait: bool
+    waiting_since: int
+    last_request: str  # for the records of release 1.3.0, which have no date
+    has_jobs: bool
 
 
 def wave_sizes(canary: int, free_budget: int) -> Iterator[int]:
@@ -22,63 +48,70 @@ def wave_sizes(canary: int, free_budget: int) -> Iterator[int]:
         size *= 2
 
 
+def canary_candidates(members: list[Member]) -> list[str]:
+    """Return the workers of which one goes before any control node, or [] if a host has had the work already."""
+    targets = [member for member in members if member.is_target and member.is_probed]
+    if not all(member.is_due for member in targets):
+        return []
+    return [member.host for member in targets if member.canary and not (member.is_control or member.has_given_way)]
+
+
 def order_waves(targets: list[Member], turns: Mapping[str, Turn], sizes: Iterator[int]) -> list[list[str]]:
-    """Return the waves: first the ends of earlier runs, then the hosts that are unavailable anyway, then the others."""
-    waves = []
-    if first := [host for host, turn in turns.items() if turn != WORK]:
-        waves.append(first)
-    due = [member for member in targets if turns.get(member.host) == WORK and not member.goes_last]
-    waves += _chunks(_by_rank([member for member in due if member.unavailable]), sizes)
-    waves += _chunks(_by_rank([member for member in due if not member.unavailable]), sizes)
-    control_nodes = {member.host for member in targets if member.is_control}
-    return [part for wave in waves for part in _isolate(wave, control_nodes)]
+    """Return the waves: first the ends of earlier runs, then the hosts with work, by their `Rank`."""
+    due = {member.host: member for member in targets if turns.get(member.host) == WORK}
+    queue = _by_rank(list(due.values()), canary_candidates(targets))
+    waves = [[host for host in turns if host not in due]]
+    for _needs_place, hosts in groupby(queue, key=lambda host: due[host].needs_place):
+        waves += _chunks(list(hosts), sizes)
+    alone = {member.host for member in targets if member.goes_alone}
+    return [part for wave in waves for part in _isolate(wave, alone)]
 
 
-def _isolate(wave: list[str], control_nodes: set[str]) -> list[list[str]]:
-    """Split a wave so that each control node has one of its own."""
-    return [list(hosts) for _key, hosts in groupby(wave, key=lambda host: host if host in control_nodes else "")]
+def _isolate(wave: list[str], alone: set[str]) -> list[list[str]]:
+    """Split a wave so that each of the hosts `alone` has one of its own."""
+    return [list(hosts) for _key, hosts in groupby(wave, key=lambda host: host if host in alone else "")]
 
 
-class Rank(NamedTuple):
-    """A host's place in the order. The first field that differs decides, and the lower value goes first."""
-
-    is_new_work: bool
-    awaits_patch_reboot: bool
-    has_foreign_drain: bool
-    is_harmless: bool
-    can_wait: bool
-    waiting_since: int
-    last_request: str  # for the records of release 1.3.0, which have no date
-    is_working_control_node: bool
-    has_jobs: bool
-
-
-def _by_rank(members: list[Member]) -> list[str]:
+def _by_rank(members: list[Member], canaries: list[str]) -> list[str]:
     """Order the hosts by their `Rank`, and within a rank the longest unpatched first."""
     members = sorted(members, key=lambda member: member.patched_at)
-    # All hosts with the same last request count as equally old, so that the idle ones among them can go first.
-    request_ended = {member.last_request: member.patched_at for member in members}
+    since = _waiting_since(members)
+    control_since = min((since[member.host] for member in members if member.is_control), default=inf)
     groups: dict[Rank, list[Member]] = {}
     for member in members:
-        groups.setdefault(_rank(member, request_ended[member.last_request]), []).append(member)
+        is_requeued = since[member.host] > control_since and member.host not in canaries
+        rank = Rank(
+            needs_place=member.needs_place,
+            is_new_work=not (member.unavailable and member.has_unproven_work),
+            awaits_patch_reboot=member.awaits_patch_reboot,
+            tier=_tier(member, is_requeued=is_requeued),
+            has_foreign_drain=member.has_foreign_drain,
+            is_harmless=member.is_harmless,
+            can_wait=not member.is_sick or member.has_given_way,
+            waiting_since=since[member.host],
+            last_request=member.last_request,
+            has_jobs=member.has_jobs,
+        )
+        groups.setdefault(rank, []).append(member)
     return [host for rank in sorted(groups) for host in _interleave_sites(groups[rank])]
 
 
-def _rank(member: Member, waiting_since: int) -> Rank:
-    if member.has_jobs:  # a host that has given way queues again
-        waiting_since = max(waiting_since, member.gave_way_at)
-    has_given_way = member.has_jobs and member.gave_way_at > member.patched_at
-    return Rank(
-        is_new_work=not (member.unavailable and member.has_unproven_work),
-        awaits_patch_reboot=member.awaits_patch_reboot,
-        has_foreign_drain=member.has_foreign_drain,
-        is_harmless=member.is_harmless,
-        can_wait=not member.is_sick or has_given_way,
-        waiting_since=waiting_since,
-        last_request=member.last_request,
-        is_working_control_node=member.is_control and not member.control_outage,
-        has_jobs=member.has_jobs,
-    )
+def _waiting_since(oldest_first: list[Member]) -> dict[str, int]:
+    """Return when each host joined the queue. One that has given way has joined it again."""
+    # All hosts with the same last request count as equally old, so that the idle ones among them can go first.
+    request_ended = {member.last_request: member.patched_at for member in oldest_first}
+    return {
+        member.host: max(request_ended[member.last_request], member.gave_way_at if member.has_jobs else 0)
+        for member in oldest_first
+    }
+
+
+def _tier(member: Member, *, is_requeued: bool) -> Tier:
+    if member.goes_last:
+        return Tier.CONTROLLER
+    if member.is_control:
+        return Tier.WORKER if member.control_outage else Tier.CONTROL_NODE
+    return Tier.REQUEUED_WORKER if is_requeued else Tier.WORKER
 
 
 def _interleave_sites(members: Iterable[Member]) -> list[str]:

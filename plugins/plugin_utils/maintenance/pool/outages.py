@@ -14,6 +14,7 @@ from ..model.blocker import GAVE_WAY, Blocker, Effect
 from ..model.outcome import WORK
 from .canaries import advise_override
 from .member import Member
+from .order import canary_candidates
 from .waves import pool_budget
 
 LOST = "It went down during its maintenance, which may do the same to other hosts."
@@ -39,15 +40,23 @@ def judge_unreachable(members: list[Member], notes: Mapping[str, Note], playbook
 
 
 def end_long_drains(members: list[Member], playbook: str, now: float) -> list[Member]:
-    """Let the drains that have reached max_drain_days give way, as far as other hosts wait for their places."""
-    if sum(1 for member in members if member.unavailable) < pool_budget(members):
-        return members
+    """Let the drains that have reached max_drain_days give way, as far as other hosts wait for them."""
     ready = [member for member in members if member.is_target and member.turn == WORK]
+    draining = [member for member in ready if member.unavailable and member.has_jobs]
+    draining.sort(key=lambda member: member.gives_way_at)
+    stuck = [member.host for member in draining if 0 < member.gives_way_at <= now]
     queued = {member.host for member in ready if not member.unavailable}
     queued |= {member.host for member in members if member.claims_place}
-    stuck = [member for member in ready if member.has_jobs and 0 < member.gives_way_at <= now]
-    stuck.sort(key=lambda member: member.gives_way_at)
-    leaving = {member.host for member in stuck[: len(queued)]}
+    control_nodes = {member.host for member in members if member.is_control}
+
+    leaving = set()
+    wanted_places = len(queued - control_nodes)
+    if queued & control_nodes:
+        awaited = {member.host for member in draining} & {*control_nodes, *canary_candidates(members)}
+        leaving = awaited.intersection(stuck)
+        wanted_places += 0 if awaited else 1  # they go one at a time
+    if sum(1 for member in members if member.unavailable) >= pool_budget(members):
+        leaving.update(stuck[:wanted_places])
     message = (
         f"Its jobs have outlasted bcd_{playbook}_max_drain_days, so it returns to service and other hosts go first."
     )

@@ -21,8 +21,10 @@ class PoolPlan:
     free_budget: int  # the budget that is left
     unavailable: dict[str, str]  # host -> why
     releasable: list[str]  # the hosts that an earlier run has drained, and not changed
+    reserved: list[str]  # the sick hosts that get the next free places
     culprit: str  # the host whose error blocks the pool
     canary: int  # the size of the first wave; 0 without a canary
+    canary_candidates: list[str]  # the workers of which one precedes the control nodes
     waves: list[list[str]]
 
 

@@ -16,7 +16,7 @@ from ..model.budget import allowed_hosts, parse_limit
 from ..model.names import MAX_HOSTS, number_of_hosts, pool_label
 from ..model.outcome import UNCORDON, WORK, Turn
 from .member import Member
-from .order import order_waves, wave_sizes
+from .order import canary_candidates, order_waves, wave_sizes
 from .plan import Plan, PoolPlan
 
 WORK_NOUNS = {"rollout": "change", "reboot": "reboot", "reset": "reset"}
@@ -31,24 +31,22 @@ def plan_waves(members: Iterable[Member], playbook: str) -> Plan:
     plan = Plan(REBOOT, is_patch=True) if playbook == PATCH else Plan(playbook)
     for name, hosts in pools.items():
         _add_pool(plan, name, hosts)
-    plan.control_nodes = {member.host: member.role for member in chain(*pools.values()) if member.is_control}
-    plan.alone = [host for host in plan.control_nodes if host in plan.turns]
+    hosts = list(chain(*pools.values()))
+    plan.control_nodes = {member.host: member.role for member in hosts if member.is_control}
+    hosts.sort(key=lambda member: member.goes_last)
+    plan.alone = [member.host for member in hosts if member.goes_alone and member.host in plan.turns]
     plan.waves = _merge_pools([pool.waves for pool in plan.pools.values()], plan.alone)
-    for member in chain(*pools.values()):
-        if member.goes_last and plan.turns.get(member.host) == WORK:
-            plan.pools[member.pool].waves.append([member.host])
-            plan.waves.append([member.host])
-            plan.alone.append(member.host)
     return plan
 
 
 def _merge_pools(pools: list[list[list[str]]], alone: list[str]) -> list[list[str]]:
-    """Put the pools' waves side by side. One of the hosts `alone` follows when no pool can go on without one."""
+    """Put the pools' waves side by side. The hosts `alone` follow in their order, when no other host is next."""
     queues = [deque(waves) for waves in pools]
     merged = []
     while waiting := [queue for queue in queues if queue]:
         together = [queue for queue in waiting if queue[0][0] not in alone]
-        merged.append([host for queue in together or waiting[:1] for host in queue.popleft()])
+        chosen = together or [min(waiting, key=lambda queue: alone.index(queue[0][0]))]
+        merged.append([host for queue in chosen for host in queue.popleft()])
     return merged
 
 
@@ -79,8 +77,10 @@ def _add_pool(plan: Plan, name: str, members: list[Member]) -> None:
         free_budget=free_budget,
         unavailable={member.host: member.unavailable for member in members if member.unavailable},
         releasable=[member.host for member in targets if member.leftovers.needs_release],
+        reserved=[member.host for member in members if member.claims_place],
         culprit=culprit.host if culprit else "",
         canary=canary,
+        canary_candidates=canary_candidates(targets),
         waves=order_waves(targets, turns, wave_sizes(canary, free_budget)),
     )
 

@@ -219,6 +219,7 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
         awaits_patch_reboot=awaits_patch_reboot(facts),
         has_foreign_drain=WorkKind.REBOOT in work.kinds and bool(borrowed_drain(facts, options.drain)),
         unavailable=decision.unavailable,
+        has_kept_drain=bool(availability.state.waiting) and not availability.is_out_of_reach,
         stays_unavailable=decision.stays_unavailable,
         is_stranded=is_stranded(facts, availability.state),
         is_exempt_from_budget=availability.is_included,

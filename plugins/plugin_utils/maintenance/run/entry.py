@@ -25,6 +25,7 @@ ENTRY_OPTIONS = (
     "ignore_lost",
     "unattended",
     "skip_unreachable",
+    "keep_draining",
     "max_drain_days",
     "ignore_failed",
 )

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
 from ....module_utils.system.maintenance.patch_watch import DAY
 from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT
-from ...roles.maintenance_settings import ChangeOptions, PoolOptions
+from ...roles.maintenance_settings import ChangeOptions, DrainOptions, PoolOptions
 from ...sentences import sentences
 from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, WINDOW_CLOSED, Blocker, Effect
 from ..pool.admission import Pool
@@ -108,7 +108,6 @@ def plan_run(
     marks = {name: PoolMarks() if name in plan.taken else plan_pool_marks(of_pool) for name, of_pool in by_pool.items()}
     pools = [_new_pool(name, plan, of_pool, notes[name].witnesses, evidence[name]) for name, of_pool in by_pool.items()]
     for pool in pools:
-        pool.reserved = [member.host for member in members if member.claims_place and member.pool == pool.name]
         notes[pool.name].begin_turns(pool.turns, now)
     briefing = _briefing(plan, entries, scope, _overdue(entries, notes, now))
     briefing = _with_long_waits(briefing, [it for it in entries if it.member.pool not in plan.taken], notes, now)
@@ -145,7 +144,8 @@ def _members(
     members = []
     for entry in entries:
         member = evidence.applied_to(entry, is_dry=is_dry)
-        member = member._replace(gave_way_at=notes.of(member.host).gave_way_at)
+        if DrainOptions(entry.options).keep_draining:
+            member = member._replace(gave_way_at=notes.of(member.host).gave_way_at)
         claimed_at = notes.of(member.host).claimed_at
         if has_patch and claimed_at and member.is_sick and not member.unavailable:
             member = member._replace(claims_place=now < claimed_at + CLAIM_SECONDS)
@@ -257,7 +257,9 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str],
         soak=max(PoolOptions(entry.options).soak for entry in entries),
         unavailable=dict(planned.unavailable),
         releasable=planned.releasable,
+        reserved=planned.reserved,
         control_nodes=[host for host in trials if host in plan.control_nodes],
+        canary_candidates=planned.canary_candidates,
         anchors=[] if name in plan.taken else _anchors(list(turns), entries, witnesses),
         earlier=[entry.member.host for entry in entries if entry.earlier.returned.get("run") in unfinished_runs],
         is_unattended=_is_unattended(entries),

@@ -9,12 +9,12 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from ..model.blocker import Blocker, Effect
+from ..model.blocker import Blocker
 from ..model.json_records import from_json
 from ..model.options import Options
 from ..model.outcome import DROPPED, UNCORDON, WORK, Outcome, Turn
 from ..model.trial import PairRequest
-from ..pool.admission import GO, QUEUED, Admission
+from ..pool.admission import GO, Admission
 from ..pool.control_nodes import peer_blocker
 from ..remote.host import RemoteHost
 from ..remote.journal import Link
@@ -119,9 +119,6 @@ class TurnRunner:
         peers = [self.ledger.visited(host)._replace(role=self.plan.control_nodes[host]) for host in self._peers()]
         notes = self.ledger.notes(self.pool).hosts
         blocker = peer_blocker(self.ledger.entry(self.host).member, peers, notes, self.plan.typed_playbook)
-        draining = [peer.host for peer in peers if peer.host in pool.draining()]
-        if blocker and blocker.effect is Effect.SKIP and draining:
-            blocker = QUEUED._replace(cause=f"It is a control node, and follows {draining[0]}, which is draining.")
         return Admission("leave", blocker=blocker) if blocker else GO
 
     def _run(self, turn: Turn) -> Next:

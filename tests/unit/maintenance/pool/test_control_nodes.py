@@ -11,6 +11,7 @@ import pytest
 
 from tests.unit.maintenance.support.fleet import SYSCTL, Fleet, at, change, kill
 from tests.unit.maintenance.support.machine import POD, XID
+from tests.unit.maintenance.support.timer import Timer
 
 pytestmark = pytest.mark.quick
 PATCH = {"request": "2027-01", "patch_tasks": "patch.yml", "max_unavailable": 3, "forks": 6}
@@ -194,3 +195,124 @@ def test_the_preview_warns_of_control_nodes_in_several_pools(tmp_path):
     fleet = cluster(tmp_path, {"a": 1, "b": 2}, control=["a0", "b0", "b1"])
 
     assert "the same bcd_pool" in " ".join(fleet.run("reboot", check=True, **PATCH).plan["lines"])
+
+
+def timer(folder, size, control, scheduler="slurm", **settings):
+    pool = Timer(folder, size, scheduler, **settings)
+    for host in control:
+        pool[host].facts = {"control": {"scheduler": scheduler.title()}}
+    return pool
+
+
+@pytest.mark.parametrize(("scheduler", "taken_out"), [("slurm", "drained_by"), ("kubernetes", "cordoned_by")])
+@pytest.mark.parametrize("is_unattended", [False, True])
+def test_it_goes_last_in_a_downtime(tmp_path, scheduler, taken_out, is_unattended):
+    pool = timer(tmp_path, 3, ["a0"], scheduler, bcd_maintenance_unattended=is_unattended)
+    for host in ("a1", "a2"):
+        setattr(pool[host], taken_out, "others")
+
+    assert pool.patch(skip_drained=False, max_unavailable=3).stats["rebooted"] == ["a1", "a2", "a0"]
+
+
+def test_it_goes_last_if_only_its_own_node_is_drained(tmp_path):
+    pool = timer(tmp_path, 2, ["a0"])
+    pool["a0"].drained_by = "others"
+
+    assert pool.run("rollout", include_drained=True, max_unavailable=2).stats["changed"] == ["a1", "a0"]
+
+
+def test_a_sick_gpu_does_not_make_it_the_canary(tmp_path):
+    pool = timer(tmp_path, 2, ["a0"])
+    pool["a0"].findings = [XID]
+
+    assert pool.patch(check=True).stats["waves"] == [["a1"], ["a0"]]
+
+
+def test_after_a_missed_round_it_follows_only_the_canary(tmp_path):
+    pool = timer(tmp_path, 3, ["a0"])
+    pool.patch(limit=["a1", "a2"])
+    pool.wait(30)
+    pool.book("a2")
+    assert pool.patch("2027-02", limit=["a0", "a1"], check=True).stats["waves"] == [["a1"], ["a0"]]
+
+    pool.patch("2027-02", limit=["a1"])
+
+    assert pool.patch("2027-02").stats["rebooted"] == ["a0"]
+
+
+def test_it_waits_for_a_canary_that_is_draining(tmp_path):
+    pool = timer(tmp_path, 3, ["a0"], max_unavailable=3)
+    pool.book("a1", "a2")
+    run = pool.patch()
+    assert run.stats["left_out"]["a0"] == "It is a control node, and follows a1, which is draining."
+
+    pool.free("a1")
+
+    assert pool.patch().stats["rebooted"] == ["a1", "a0"]
+
+
+@pytest.mark.parametrize("budget", [1, 3])
+def test_workers_that_never_empty_do_not_keep_it_unpatched(tmp_path, budget):
+    pool = timer(tmp_path, 3, ["a0"], max_unavailable=budget)
+    pool.book("a1", "a2")
+    pool.patch(limit=["a1"])
+
+    for _day in range(15):
+        pool.wait(1)
+        pool.patch()
+
+    assert pool.having(boots=1) == ["a0"]
+
+
+def test_a_run_by_hand_takes_it_after_a_worker_that_once_ended_its_drain(tmp_path):
+    pool = timer(tmp_path, 2, ["a0"])
+    pool.book("a1")
+    pool.patch()
+    pool.wait(7)
+    pool.patch()
+
+    assert pool.patch("2027-02", bcd_maintenance_unattended=False, check=True).stats["waves"] == [["a1"], ["a0"]]
+
+
+@pytest.mark.parametrize("budget", [2, 1])
+@pytest.mark.parametrize("scheduler", ["kubernetes", "slurm"])
+def test_its_long_drain_ends_for_its_peers(tmp_path, scheduler, budget):
+    pool = timer(tmp_path, 3, ["a0", "a1", "a2"], scheduler, max_unavailable=budget)
+    pool.book("a0", "a1", "a2")
+    pool.patch()
+    pool.free("a1", "a2")
+    pool.wait(6)
+    assert pool.patch().stats["rebooted"] == []
+
+    pool.wait(1)
+    run = pool.patch()
+
+    assert run.stats["reasons"] == {"a0": "GaveWay"}
+    assert run.stats["rebooted"] == ["a1", "a2"]
+    assert pool.out_of_service == []
+
+
+def test_a_worker_keeps_its_long_drain_if_the_waiting_host_could_not_use_its_place(tmp_path):
+    pool = timer(tmp_path, 4, ["a0", "a1"], max_unavailable=2)
+    pool.book("a0", "a1", "a2")
+    pool.patch(limit=["a2", "a3"])
+    pool.wait(3)
+    pool.patch()
+    pool.wait(4)
+
+    assert pool.patch().stats["reasons"] == {"a0": "JobsRunning", "a1": "Queued", "a2": "JobsRunning"}
+
+
+def test_a_sick_one_is_reset_before_the_next_peer_is_drained(tmp_path):
+    pool = timer(tmp_path, 3, ["a0", "a1", "a2"], max_unavailable=3)
+    pool.book("a1", "a2")
+    pool.patch()
+    pool["a0"].findings = [XID]
+    pool.let_leases_expire()
+    assert pool.run("reset", unattended=True, max_unavailable=3).stats["reasons"]["a0"] == "Queued"
+
+    pool.free("a1")
+    assert pool.patch().stats["reasons"] == {"a2": "Queued"}
+
+    assert pool.run("reset", unattended=True, max_unavailable=3).stats["reset"] == ["a0"]
+    assert pool.patch().stats["reasons"] == {"a2": "JobsRunning"}

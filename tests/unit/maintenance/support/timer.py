@@ -32,12 +32,12 @@ class Timer(Fleet):
         for host in hosts:
             self[host].tenants = [JOB if self[host].has_slurm else POD]
             self[host].jobs_end_at = inf
-            self[host].facts = {"has_job_pods": self[host].has_node}
+            self[host].facts["has_job_pods"] = self[host].has_node
 
     def free(self, *hosts):
         for host in hosts:
             self[host].tenants = []
-            self[host].facts = {}
+            self[host].facts.pop("has_job_pods", None)
 
     @property
     def out_of_service(self):

@@ -15,7 +15,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import unverified
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.abilities import find_losses
+from tests.cluster.control_plane import Cluster
 from tests.unit.fakes.fake_host import FakeHost
+from tests.unit.lived_in.kube_worker import KubeWorker
 
 pytestmark = pytest.mark.quick
 HOST_NETWORK, POD_NETWORK = "net:[4026531840]", "net:[4026532999]"
@@ -46,6 +48,89 @@ def test_an_applications_etcd_is_not_the_control_planes(network, stopped):
     host = host_with("etcd", POD, network)
     host.put("/etc/kubernetes/manifests/etcd.yaml", "")
     assert control_facts(host) == {"scheduler": "Kubernetes", "stopped": stopped}
+
+
+@pytest.mark.parametrize(
+    ("label", "facts"),
+    [
+        ("node.kubernetes.io/microk8s-controlplane", {"scheduler": "Kubernetes", "stopped": []}),
+        ("node.k0sproject.io/role", {"scheduler": "Kubernetes", "stopped": []}),
+        ("node.kubernetes.io/microk8s-worker", {}),
+    ],
+)
+def test_a_distributions_own_label_makes_a_control_node(label, facts):
+    with Cluster() as cluster:
+        host = KubeWorker(cluster)
+        host.labels[label] = "x"
+        host.boot()
+        assert control_facts(host) == facts
+
+
+def enable(host, service):
+    unit = f"/etc/systemd/system/{service}.service"
+    host.put(unit, "[Service]\n")
+    host.links[f"/etc/systemd/system/multi-user.target.wants/{service}.service"] = unit
+
+
+MICROK8S = "/var/snap/microk8s/current"
+MICROK8S_SERVICES = ["snap.microk8s.daemon-kubelite", "snap.microk8s.daemon-k8s-dqlite"]
+MICROK8S_FILES = [f"{MICROK8S}/args/kubelite", f"{MICROK8S}/args/k8s-dqlite"]
+
+
+@pytest.mark.parametrize(
+    ("services", "files", "programs"),
+    [
+        pytest.param(["etcd"], ["/etc/etcd.env"], ["etcd"], id="kubespray's etcd"),
+        pytest.param([], ["/var/lib/rancher/rke2/agent/pod-manifests/etcd.yaml"], ["etcd"], id="RKE2"),
+        pytest.param(["k3s"], ["/var/lib/rancher/k3s/server/tls/server-ca.crt"], ["k3s-server"], id="k3s"),
+        pytest.param(
+            ["k0scontroller"],
+            ["/var/lib/k0s/pki/ca.crt", "/var/lib/k0s/etcd/member/snap/db"],
+            ["etcd", "kube-apiserver"],
+            id="k0s",
+        ),
+        pytest.param(["k0scontroller"], ["/var/lib/k0s/pki/ca.crt"], ["kube-apiserver"], id="k0s with kine"),
+        pytest.param(MICROK8S_SERVICES, MICROK8S_FILES, ["k8s-dqlite", "kubelite"], id="MicroK8s"),
+    ],
+)
+def test_each_distributions_control_node_is_known_without_its_api_server(services, files, programs):
+    host = host_with("sshd")
+    for service in services:
+        enable(host, service)
+    for path in files:
+        host.put(path, "")
+    assert control_facts(host) == {"scheduler": "Kubernetes", "stopped": programs}
+
+    for pid, program in enumerate(programs, 80):
+        host.put(f"/proc/{pid}/comm", f"{program}\n")
+        host.links[f"/proc/{pid}/ns/net"] = HOST_NETWORK
+    assert control_facts(host) == {"scheduler": "Kubernetes", "stopped": []}
+    assert working_programs(host) == programs
+
+
+@pytest.mark.parametrize(
+    ("services", "files", "program"),
+    [
+        pytest.param(["etcd"], [], "etcd", id="an application's etcd"),
+        pytest.param(["k3s"], ["/var/lib/rancher/k3s/server/manifests/a.yaml"], "k3s-agent", id="k3s"),
+        pytest.param(["k0sworker"], ["/var/lib/k0s/pki/ca.crt"], "kubelet", id="k0s"),
+        pytest.param(
+            MICROK8S_SERVICES,
+            [*MICROK8S_FILES, f"{MICROK8S}/var/lock/clustered.lock", f"{MICROK8S}/var/lock/no-k8s-dqlite"],
+            "kubelite",
+            id="MicroK8s",
+        ),
+        pytest.param([], MICROK8S_FILES, "sshd", id="after microk8s stop"),
+    ],
+)
+def test_each_distributions_worker_is_no_control_node(services, files, program):
+    host = host_with(program)
+    for service in services:
+        enable(host, service)
+    for path in files:
+        host.put(path, "")
+    assert control_facts(host) == {}
+    assert working_programs(host) == []
 
 
 def test_a_slurmctld_that_does_not_answer_is_lost():

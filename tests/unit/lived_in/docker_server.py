@@ -75,7 +75,8 @@ class Container:
     @property
     def request(self):
         if self.driver == "cdi":
-            return {"Driver": "cdi", "Count": 0, "DeviceIDs": [f"{self.kind}={self.device}"], "Capabilities": None}
+            names = [f"{self.kind}={device}" for device in self.device.split(",")]
+            return {"Driver": "cdi", "Count": 0, "DeviceIDs": names, "Capabilities": None}
         count = {"all": -1, "0": 1}.get(self.device, 0)
         ids = None if count else [self.device]
         return {"Driver": self.driver, "Count": count, "DeviceIDs": ids, "Capabilities": [["gpu"]]}
@@ -176,7 +177,8 @@ class DockerServer(LivedInHost):
             return cards
         if container.driver != "cdi":
             return toolkit.by_variable(self, container.device, is_privileged=container.program == EXPORTER)
-        return toolkit.by_cdi(self, container.device, container.kind) if self.has_cdi else []
+        found = [toolkit.by_cdi(self, device, container.kind) for device in container.device.split(",")]
+        return [card for cards in found for card in cards] if self.has_cdi and all(found) else []
 
     def start(self, container):
         self._halt(container)

@@ -251,6 +251,45 @@ def test_the_printed_override_moves_the_gpu_of_a_container_that_takes_any(passth
     assert_converged(host, passthrough.admin, SECOND_TO_VFIO)
 
 
+@pytest.mark.quick
+@pytest.mark.parametrize(("request_", "moves"), [("0,1", 1), ("1", 0)], ids=["one of two", "a later index"])
+def test_a_rollout_waits_for_a_container_whose_request_the_move_to_vfio_would_break(passthrough, request_, moves):
+    host = passthrough.host
+    for name in ("notebook", "llm-serve-1", "transcoder"):
+        remove_container(host, name)
+    host.run_container("embedder", "tei", "cdi", request_, restart="always")
+    settings = {"section": {**SECOND_TO_VFIO, "vfio": {"gpus": [moves]}}, "restart_workloads": True}
+
+    assert "embedder" in printed(passthrough.admin.converge(settings["section"]))
+    run = passthrough.run("rollout", **settings)
+
+    assert run.stats["reasons"] == {NAME: "DevicesWouldBeLost"}, run.summary
+    assert "embedder" in run.summary
+    assert "vfio-pci" not in host.bound.values()
+    assert host.faults() == []
+
+
+@pytest.mark.quick
+def test_a_container_that_takes_all_gpus_does_not_keep_one_from_vfio(passthrough):
+    run = passthrough.run("rollout", section=SECOND_TO_VFIO, restart_workloads=True)
+
+    assert_done(run)
+    assert "vfio-pci" in passthrough.host.bound.values()
+
+
+@pytest.mark.quick
+def test_a_stopped_container_that_requests_the_gpu_for_vfio_gets_a_warning(passthrough):
+    host = passthrough.host
+    remove_container(host, "notebook")
+    host.run_container("embedder", "tei", "cdi", "1", restart="unless-stopped")
+    host.play(("docker", "stop", "embedder"))
+
+    warned = printed(passthrough.admin.converge(SECOND_TO_VFIO))
+
+    assert "stopped containers will not start, or will get another GPU: embedder" in warned
+    assert_done(passthrough.run("rollout", section=SECOND_TO_VFIO, restart_workloads=True))
+
+
 def remove_container(host, name):
     [container] = (it for it in host.containers if it.name == name)
     host.play(("docker", "stop", name))

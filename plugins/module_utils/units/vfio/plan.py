@@ -184,6 +184,7 @@ def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[lis
             if problem := _why_unfit(cards, history):
                 builder.add(fail(f"Move GPU {card.gpu.pci} to vfio-pci", problem, retryable=False))
                 continue
+            _warn_of_stopped_containers(builder, card)
             busy = card.users.busy or [
                 f"GPU {peer.gpu.pci} of its IOMMU group is in use" for peer in cards if peer.users.busy
             ]
@@ -191,6 +192,7 @@ def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[lis
                 builder.wait_for_gpus(
                     ids_of(card.gpu),
                     f"{UNIT}: GPU {card.gpu.pci} is in use and was not moved: {'; '.join(busy)}.",
+                    card.users.containers,
                     by_hold=card.users.is_held,
                     drainable=all(peer.users.is_drainable for peer in cards if peer.users.busy),
                 )
@@ -210,6 +212,14 @@ def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[lis
             elif card.gpu.pci not in history.failed:
                 moving.append(card)
     return admitted, moving
+
+
+def _warn_of_stopped_containers(builder: PlanBuilder, card: Card) -> None:
+    if names := ", ".join(card.users.stopped_containers):
+        builder.warn(
+            f"{UNIT}: Without GPU {card.gpu.pci}, these stopped containers will not start, or will get another GPU: "
+            f"{names}. Create them again, with the UUIDs of other GPUs."
+        )
 
 
 def _plan_files(

@@ -33,7 +33,8 @@ from ...tenants.imex import reset_blockers
 from ...tenants.libvirt import defined_guests
 from ...tenants.model import Kind, Tenant, describe, has_hold, ids_of, possible_ids
 from ...tenants.table import Action, blockers, is_drainable
-from ...tenants.waivers import Waivers
+from ...tenants.waivers import Waivers, read_waivers
+from .containers import dependent_containers
 from .files import HOOK, IDENTITY_FUNCTION, SERVICE, WANTED_BY
 from .owners import driverctl_owners, vfio_owners
 from .settings import Settings
@@ -226,6 +227,8 @@ def _host_users(host: Host, card: Card, gpus: tuple[Gpu, ...], openers: ResetBlo
         busy.append("it has vGPUs")
     users = _driver_users(host, card.gpu, openers, services) if card.is_on_nvidia else Users()
     busy += users.busy
+    if names := ", ".join(users.containers):
+        busy.append(f"these containers would not get the GPUs that they request: {names} (recreate them with others)")
     if _shows_console(host, address):
         users = users._replace(resident=(*users.resident, "it shows the host's console, which goes dark when it moves"))
     awaits_site = any(user.kind in (Kind.SITE_SLURM, Kind.GPU_CONTAINER) and not user.pod for user in found)
@@ -273,4 +276,14 @@ def _driver_users(host: Host, selected: Gpu, openers: ResetBlockers, services: l
             busy.append(service.description)
         else:
             resident.append(service.description)
-    return Users(tuple(busy), tuple(resident), row["persistence_mode"] == "Enabled")
+    users = Users(tuple(busy), tuple(resident), row["persistence_mode"] == "Enabled")
+    return _with_containers(host, users, gpu)
+
+
+def _with_containers(host: Host, users: Users, gpu: Gpu) -> Users:
+    containers = dependent_containers(host, gpu)
+    running = [container.name for container in containers if container.is_running]
+    stopped = [container.name for container in containers if container.is_kept and not container.is_running]
+    if Waivers.CONTAINERS in read_waivers(host):
+        running = []
+    return users._replace(containers=tuple(sorted(running)), stopped_containers=tuple(sorted(stopped)))

@@ -38,6 +38,8 @@ class Users(NamedTuple):
     persistent: bool = False  # persistence mode keeps the GPU open without a process
     is_held: bool = False
     is_drainable: bool = False  # a rollout would end all of `busy`
+    containers: tuple[str, ...] = ()  # the running ones whose request for GPUs the move would break
+    stopped_containers: tuple[str, ...] = ()  # likewise; they only get a warning
 
 
 class Card(NamedTuple):

@@ -46,7 +46,7 @@ class Needs(NamedTuple):
     waiting: frozenset[str] = frozenset()  # the units that wait for tenants
     actions: tuple[tuple[Action, list[str] | None], ...] = ()  # each with its GPUs, or None for all
     takes_devices: bool = False  # a hold may lose its devices for good
-    to_recreate: tuple[str, ...] = ()  # the containers that would get no GPU afterwards
+    to_recreate: Mapping[str, str] = {}  # the containers that would not get their GPUs afterwards, with the unit
     reboots: frozenset[str] = frozenset()  # the units that are known to need a reboot
     not_ready: frozenset[str] = frozenset()  # the units that cannot be planned yet
 
@@ -58,6 +58,10 @@ class Needs(NamedTuple):
             return True
         taken = [gpus for action, gpus in self.actions if action in (Action.REPARTITION, Action.MOVE_TO_VFIO)]
         return not taken or any(gpus is None or hold.has_any(gpus) for gpus in taken)
+
+    def containers_broken_by(self, unit: str) -> set[str]:
+        """Return the running containers whose request for GPUs the unit's change would break."""
+        return {container for container, cause in self.to_recreate.items() if cause == unit}
 
     def moves_to_vfio(self, tenant: Tenant) -> bool:
         """Return whether every GPU of the tenant is known to move to vfio-pci."""

@@ -10,7 +10,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from .....module_utils.engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER
+from .....module_utils.engine.unit_names import (
+    CONTAINER_TOOLKIT,
+    GPU_SHARING,
+    K8S_JOIN,
+    MIG_LAYOUT,
+    NVIDIA_DRIVER,
+    VFIO,
+)
 from .....module_utils.nvidia.mig.layout_syntax import wants_mig
 from .....module_utils.system.maintenance import rollout_record as phases
 from .....module_utils.system.maintenance.abilities import DEVICES, UNITS
@@ -123,15 +130,17 @@ def _returning_tenants(situation: Situation) -> list[Tenant]:
 
 
 def container_would_lose_gpu_to_vfio(situation: Situation) -> str | Reason:
-    """A container that returns after the change would have no GPU left."""
+    """A container that returns after the change would lose a GPU that it requests, or have none left."""
     needs = situation.work.change.needs
     containers = [tenant for tenant in _returning_tenants(situation) if tenant.kind is Kind.GPU_CONTAINER]
-    names = sorted({tenant.container for tenant in containers if needs.moves_to_vfio(tenant)} - {""})
+    without_gpu = {tenant.container for tenant in containers if needs.moves_to_vfio(tenant)}
+    broken = {tenant.container for tenant in containers} & needs.containers_broken_by(VFIO)
+    names = sorted((without_gpu | broken) - {""})
     if not names or DEVICES in situation.options.verification.ignore_lost:
         return ""
     return Reason(
-        f"The GPUs of these containers would move to vfio-pci: {', '.join(names)}.",
-        "Remove them, or create them with another GPU.\n"
+        f"These containers would not get the GPUs that they request after the move to vfio-pci: {', '.join(names)}.",
+        "Remove them, or create them with the UUIDs of other GPUs.\n"
         f"If they take any GPU that is left, {advise_accepting(situation.options, [DEVICES])}.",
     )
 
@@ -139,7 +148,7 @@ def container_would_lose_gpu_to_vfio(situation: Situation) -> str | Reason:
 def container_would_lose_gpu_to_mig(situation: Situation) -> str | Reason:
     """A container that returns after the change would get no GPU in MIG mode."""
     returning = {tenant.container for tenant in _returning_tenants(situation)}
-    names = [name for name in situation.work.change.needs.to_recreate if name in returning]
+    names = sorted(situation.work.change.needs.containers_broken_by(MIG_LAYOUT) & returning)
     if not names:
         return ""
     return Reason(

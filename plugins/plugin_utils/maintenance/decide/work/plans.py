@@ -88,7 +88,7 @@ def read_needs(plan: SectionResult, section: Section, applied: Collection[str]) 
         waiting=names,
         actions=tuple(actions),
         takes_devices=bool(layout_wait(plan)) or any(map(_takes_devices, waiting)),
-        to_recreate=tuple(container for _name, wait in waits for container in wait.get("containers", ())),
+        to_recreate={container: name for name, wait in waits for container in wait.get("containers", ())},
         reboots=_waiting_for(units, "RebootRequired"),
         not_ready=_waiting_for(units, "NotReady"),
     )

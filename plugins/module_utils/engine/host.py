@@ -24,7 +24,7 @@ from typing import TypeVar
 
 from ..errors import StepFailed, Unreadable
 from ..formats.command_output import SOURCE_IN, failure_lines, shorten_lists, with_output
-from ..formats.package_sources import failing_files, layout_of
+from ..formats.package_sources import failing_files, layout_of, mask_ids
 from ..formats.redaction import shorten_urls
 from ..installation import PROXY_CONFIG
 from . import proxy, rootfs
@@ -125,7 +125,7 @@ class Host:
 
     def ask(self, argv: tuple[str, ...], timeout: float = QUERY_TIMEOUT, stdin: str = "") -> Answer:
         """Run a read-only command. A missing program returns status 127, and a timeout raises Hung."""
-        return _without_site_urls(argv, self._spawn(argv, timeout, stdin))
+        return _without_site_urls(self, argv, self._spawn(argv, timeout, stdin))
 
     def ask_privately(self, argv: tuple[str, ...], variables: Mapping[str, str], timeout: float) -> Answer:
         """Like `ask`, with environment variables that no process list shows. The output may be a secret."""
@@ -241,7 +241,7 @@ class Host:
             answer = self._spawn(step.argv, step.timeout, step.text)
         if answer.rc not in step.ok:
             raise command_error(self, step, answer)
-        return _without_site_urls(step.argv, answer)
+        return _without_site_urls(self, step.argv, answer)
 
     def send(self, method: str, url: str, timeout: float, **options: str) -> Answer:
         """Make an HTTPS request that changes something. Only a step's `call` may. The options are those of `get`."""
@@ -287,7 +287,7 @@ def command_error(host: Host, step: Step, answer: Answer) -> StepFailed:
     cause = f"{short_command(step.argv)} exited with {answer.rc}"
     if paths := _failing_sources(host, step.argv, answer.err):
         cause = f"{SOURCE_IN} {' and '.join(paths)} failed, and {cause}"
-    shown = _without_site_urls(step.argv, answer)
+    shown = _without_site_urls(host, step.argv, answer)
     lines = failure_lines(shown.out, shown.err, partial(_read_if_possible, host))
     return StepFailed(with_output(f"Cannot {shorten_lists(step.phrase)}: {cause}", lines))
 
@@ -295,12 +295,18 @@ def command_error(host: Host, step: Step, answer: Answer) -> StepFailed:
 def _failing_sources(host: Host, argv: tuple[str, ...], err: str) -> list[str]:
     """Return the files of the package sources that an error is about. Their shortened URLs may all look alike."""
     program = (strip_env(argv) or argv)[0]
-    if program in proxy.DOWNLOADERS:
-        layout = layout_of(program)
-        with suppress(Unreadable):
-            files = {path: _read_if_possible(host, path) for path in layout.paths(host.names(layout.folder))}
-            return failing_files(program, err, files)
-    return []
+    if program not in proxy.DOWNLOADERS:
+        return []
+    files = read_source_files(host, program)
+    return [mask_ids(path, files.values()) for path in failing_files(program, err, files)]
+
+
+def read_source_files(host: Host, program: str) -> dict[str, str]:
+    """Return the texts of a package manager's source files by path, as far as they can be read."""
+    layout = layout_of(program)
+    with suppress(Unreadable):
+        return {path: _read_if_possible(host, path) for path in layout.paths(host.names(layout.folder))}
+    return {}
 
 
 def _read_if_possible(host: Host, path: str) -> str:
@@ -310,11 +316,14 @@ def _read_if_possible(host: Host, path: str) -> str:
         return ""
 
 
-def _without_site_urls(argv: tuple[str, ...], answer: Answer) -> Answer:
-    """Shorten the URLs in the output that a message may quote."""
-    if not (QUOTE_SITE_URLS.intersection(strip_env(argv)[:1]) and (answer.rc or answer.err)):
+def _without_site_urls(host: Host, argv: tuple[str, ...], answer: Answer) -> Answer:
+    """Shorten the URLs in the output that a message may quote, and mask the ids that dnf has made of them."""
+    program = (strip_env(argv) or argv)[0]
+    if program not in QUOTE_SITE_URLS or not (answer.rc or answer.err):
         return answer
-    return Answer(answer.rc, shorten_urls(answer.out) if answer.rc else answer.out, shorten_urls(answer.err))
+    sources = read_source_files(host, program).values() if program == "dnf" else ()
+    out = shorten_urls(mask_ids(answer.out, sources)) if answer.rc else answer.out
+    return Answer(answer.rc, out, shorten_urls(mask_ids(answer.err, sources)))
 
 
 def fix_hint(error: OSError) -> str:

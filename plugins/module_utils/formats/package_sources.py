@@ -6,16 +6,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import product
 from typing import NamedTuple
 from urllib.parse import unquote
+
+from .redaction import MASK, URL
 
 APT_LIST = "/etc/apt/sources.list"
 APT_FOLDER = f"{APT_LIST}.d"
 DNF_FOLDER = "/etc/yum.repos.d"
 ZYPPER_FOLDER = "/etc/zypp/repos.d"
 DISABLED = ("no", "false", "without", "off", "0")
+TOKEN = r"[A-Za-z0-9]{16,}"
 
 
 class SourceLayout(NamedTuple):
@@ -74,11 +77,45 @@ def _deb822_sources(text: str) -> Iterator[AptSource]:
 
 def rpm_sources(text: str) -> Iterator[tuple[str, list[str]]]:
     """Yield the id and the base URLs of each enabled section of a .repo file."""
-    parts = re.split(r"^\[([^\]\n]+)\][ \t]*$", text, flags=re.MULTILINE)
-    for name, body in zip(parts[1::2], parts[2::2]):
+    for name, body in _rpm_sections(text):
         values = dict(re.findall(r"^[ \t]*(\w+)[ \t]*=[ \t]*(.*(?:\n[ \t]+\S.*)*)", body, re.MULTILINE))
         if values.get("enabled", "1").strip().lower() not in DISABLED:
             yield name, re.findall(r"[^\s,]+", values.get("baseurl", ""))
+
+
+def _rpm_sections(text: str) -> Iterator[tuple[str, str]]:
+    parts = re.split(r"^\[([^\]\n]+)\][ \t]*$", text, flags=re.MULTILINE)
+    return zip(parts[1::2], parts[2::2])
+
+
+def masked_ids(text: str) -> dict[str, str]:
+    """Return the ids in a .repo file that contain a secret, each with a masked form, which dnf accepts as a pattern.
+
+    dnf config-manager names a source and its file after the URL, with the password and any token, but without the
+    punctuation by which a URL's secrets are otherwise recognized.
+    """
+    masked = {name: _mask_id(name, body) for name, body in _rpm_sections(text)}
+    return {name: shown for name, shown in masked.items() if shown != name}
+
+
+def _mask_id(name: str, body: str) -> str:
+    for url in re.finditer(URL, body):
+        before, server, after = name.partition(url["host"].partition(":")[0].removeprefix("www.") or "/")
+        if not server:
+            continue
+        login = url["login"] or ""
+        if any(part in before for part in re.findall(r"[A-Za-z0-9]+", login)):
+            before = MASK
+        return before + server + re.sub(TOKEN, MASK, after)
+    return name
+
+
+def mask_ids(text: str, files: Iterable[str]) -> str:
+    """Return a message or a path without the secrets in the ids of these .repo files' texts."""
+    masked = {name: shown for file in files for name, shown in masked_ids(file).items()}
+    for name in sorted(masked, key=len, reverse=True):  # one id may contain another
+        text = text.replace(name, masked[name])
+    return text
 
 
 def failing_files(program: str, err: str, files: Mapping[str, str]) -> list[str]:

@@ -44,6 +44,7 @@ BOOT_LOGINS = (
 URL = r"""(?P<scheme>\b[a-z][a-z0-9+]*://)(?P<login>\S*@)?(?P<host>[\w.:\[\]-]*)(?P<path>(?:\S*[^\s'"\\\]),.:])?)"""
 VENDOR_HOSTS = ("developer.download.nvidia.com", "nvidia.github.io", "pkgs.k8s.io")
 PACKAGE_FILE = r"/((In)?Release|Packages|repomd\.xml|[^/]+\.(deb|rpm))$"
+DNF_SOURCE_NAME = r"(created by dnf config-manager) from \S*"  # dnf cuts it off, even within a password
 APT_INDEX = r"(/lists/(?:partial/)?[^\s_/]*_)\S+"  # apt names an index after its URL
 
 
@@ -58,6 +59,7 @@ def shorten_urls(output: str) -> str:
         login = f"{MASK}@" if url["login"] else ""
         return f"{url['scheme']}{login}{url['host']}{path}"
 
+    output = re.sub(DNF_SOURCE_NAME, r"\1", output)
     return re.sub(APT_INDEX, r"\1...", re.sub(URL, shorten, output))
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.package_sources import failing_files
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.package_sources import failing_files, mask_ids
 
 APT_FILES = {
     "a.list": "deb [signed-by=/a.asc] https://me@ppa.example/a/ubuntu/ noble main\n",
@@ -46,3 +46,18 @@ def test_apt(err: str, paths: list[str]) -> None:
 def test_a_repository_that_dnf_skips_is_not_named(err: str, paths: list[str]) -> None:
     files = {f"{name}.repo": f"[{name}]\nbaseurl=https://el.example/{name}\n" for name in ("optional", "dead")}
     assert failing_files("dnf", err, files) == paths
+
+
+@pytest.mark.parametrize(
+    ("url", "name", "shown"),
+    [
+        ("site:s3cr%40t@el.example/9/os", "s3cr40tel.example_9_os", "***el.example_9_os"),
+        ("site:s3cr%40t@el.example/9/os", "s3cr_2540t_40el.example_9_os", "***el.example_9_os"),
+        ("el.example:8443/9", "el.example_8443_9", "el.example_8443_9"),
+        ("t0ken@www.el.example/9", "t0kenwww.el.example_9", "***el.example_9"),
+        ("el.example/Zx81kQ0pLm3VbT7a/rpm", "el.example_Zx81kQ0pLm3VbT7a_rpm", "el.example_***_rpm"),
+        ("site:s3cret@mirror/9", "rocky-mirror", "rocky-mirror"),
+    ],
+)
+def test_the_secrets_in_an_id_that_dnf_made_from_a_url_are_masked(url: str, name: str, shown: str) -> None:
+    assert mask_ids(f"repo '{name}'", [f"[{name}]\nbaseurl=https://{url}\n"]) == f"repo '{shown}'"

@@ -10,11 +10,12 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from ...engine import host as machine
-from ...engine.host import Host
+from ...engine.host import Host, read_source_files
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import has_shape
 from ...errors import BcdError, Refused, StepFailed
+from ...formats.package_sources import mask_ids
 from ...installation import VERSION
 from ..diagnostics.doctor.run import diagnose
 from ..health.check import check_host
@@ -48,7 +49,9 @@ def capture(real: Host, spec: Mapping[str, Any] | None = None) -> tuple[str, lis
         raise StepFailed(NEEDS_ROOT, retryable=False)
     recorder = TapeHost({}, real)
     original = _examine(recorder, spec)
-    answers, spec = redact(recorder.tape, spec, recorder.credentials)
+    # The id of a dnf source is in file names, commands and their output, and may contain a password.
+    tape = json.loads(mask_ids(json.dumps(recorder.tape), read_source_files(real, "dnf").values()))
+    answers, spec = redact(tape, spec, recorder.credentials)
     copy = TapeHost({}, TapeHost(answers))
     results = _examine(copy, spec)
     differing = [part for part in results if _without_diffs(results[part]) != _without_diffs(original[part])]

@@ -87,12 +87,17 @@ def refresh_one(repository: str) -> tuple[str, ...]:
 
 def disable_excludes(repository: str) -> tuple[str, ...]:
     """Return dnf 4's option to ignore a repository's excludes."""
-    return (f"--disableexcludes={repository}",)
+    return (f"--disableexcludes={_without_pattern(repository)}",)
 
 
 def disable_excludes5(repository: str) -> tuple[str, ...]:
     """Return dnf 5's option to ignore a repository's excludes; it rejects that of dnf 4."""
-    return (f"--setopt=disable_excludes={repository}",)
+    return (f"--setopt=disable_excludes={_without_pattern(repository, everything='*')}",)
+
+
+def _without_pattern(repository: str, everything: str = "all") -> str:
+    """These options take no pattern, and an id that has been masked as one contains a password."""
+    return everything if "*" in repository else repository
 
 
 def offers_query(names: tuple[str, ...]) -> tuple[str, ...]:

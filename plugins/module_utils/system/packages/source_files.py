@@ -16,7 +16,7 @@ from typing import NamedTuple
 from ...engine.file_steps import HEADER
 from ...engine.host import Host
 from ...engine.observations import File
-from ...formats.package_sources import apt_sources, index_address, layout_of, rpm_sources
+from ...formats.package_sources import apt_sources, index_address, layout_of, mask_ids, rpm_sources
 from ..distribution import Distribution
 from .model import Packages
 from .repository import Repository
@@ -123,7 +123,7 @@ def find_definition(path: str, text: str, repository: Repository) -> ExistingRep
     if path.endswith(".repo"):
         address = index_address(repository.url)
         names = [name for name, urls in rpm_sources(text) if address in map(index_address, urls)]
-        return ExistingRepository(path, names[0]) if names else None
+        return ExistingRepository(mask_ids(path, [text]), mask_ids(names[0], [text])) if names else None
     addresses = [index_address(it.url, it.suite) for it in apt_sources(path, text) if it.kind == "deb"]
     return ExistingRepository(path) if index_address(repository.url, repository.suite or "/") in addresses else None
 

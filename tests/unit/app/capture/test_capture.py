@@ -10,10 +10,12 @@ import json
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture import run
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import capture, replay
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.tape import TapeHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli.main import main
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.cached_host import CachedHost
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import read_source_files
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import JOIN_TOKEN
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed, Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats import redaction
@@ -72,6 +74,16 @@ def test_holds_are_planned_without_their_secrets():
     assert warnings == []
     assert SECRET not in text
     assert replay(text).results["devices"]["bound"] == ["a"]
+
+
+def test_the_password_in_the_name_of_a_dnf_source_is_not_captured(monkeypatch):
+    host = WholeHost()
+    name = f"{SECRET}el.example_9"
+    host.put(f"/etc/yum.repos.d/{name}.repo", f"[{name}]\nbaseurl=https://me:{SECRET}@el.example/9\n")
+    monkeypatch.setattr(run, "_examine", lambda tape, _spec: {"host": read_source_files(tape, "dnf")})
+    text, _warnings = capture(host, {})
+    assert "el.example_9.repo" in text
+    assert SECRET not in text
 
 
 def test_a_workers_capture_has_no_token_password_or_key():

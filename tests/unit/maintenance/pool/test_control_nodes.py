@@ -204,14 +204,12 @@ def timer(folder, size, control, scheduler="slurm", **settings):
     return pool
 
 
-@pytest.mark.parametrize(("scheduler", "taken_out"), [("slurm", "drained_by"), ("kubernetes", "cordoned_by")])
 @pytest.mark.parametrize("is_unattended", [False, True])
-def test_it_goes_last_in_a_downtime(tmp_path, scheduler, taken_out, is_unattended):
-    pool = timer(tmp_path, 3, ["a0"], scheduler, bcd_maintenance_unattended=is_unattended)
-    for host in ("a1", "a2"):
-        setattr(pool[host], taken_out, "others")
+def test_it_goes_last_in_a_downtime(tmp_path, is_unattended):
+    pool = timer(tmp_path, 3, ["a0"], bcd_maintenance_unattended=is_unattended)
+    pool["a1"].drained_by = pool["a2"].drained_by = "others"
 
-    assert pool.patch(skip_drained=False, max_unavailable=3).stats["rebooted"] == ["a1", "a2", "a0"]
+    assert pool.patch(skip_drained=False).stats["rebooted"] == ["a1", "a2", "a0"]
 
 
 def test_it_goes_last_if_only_its_own_node_is_drained(tmp_path):

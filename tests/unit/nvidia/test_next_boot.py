@@ -12,6 +12,12 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.check import check_next_boot
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.menu_guard import guard_boot_menu
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.vfio import RECORD as VFIO_RECORD
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.plan import (
+    MODULES_LOAD_FILE as FABRIC_FILE,
+)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.kernel import MODULES_FILE as K8S_FILE
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_modules.settings import LOAD
 from tests.unit.fakes import boot_machines
 from tests.unit.fakes.fake_host import FakeHost
 
@@ -194,3 +200,91 @@ def test_a_module_that_builds_on_the_driver_counts_once_the_driver_is_there():
     storage = {"/proc/modules": loaded("nvidia_fs"), **indexed(OLD, "updates/nvidia-fs.ko")}
     assert list(check_next_boot(updated_host({**storage, MODULE: None})).problems) == ["ModuleMissing"]
     assert list(check_next_boot(updated_host(storage)).problems) == ["OtherModuleMissing"]
+
+
+TCP = "kernel/drivers/nvme/host/nvme-tcp.ko.zst"
+DECLARED = {LOAD: "# Managed by bcd\nnvme_tcp\n", "/etc/os-release": "ID=ubuntu\n", **indexed(OLD, TCP)}
+DECLARED_ZFS = {**ZFS, "/proc/modules": "", LOAD: "zfs\n"}
+EXTRA = f"linux-modules-extra-{NEW}"
+BUILT_IN_BEFORE = {**indexed(OLD), f"/lib/modules/{OLD}/modules.builtin": "kernel/nvme-tcp.ko\n"}
+VFIO_GPU = {"index": 1, "uuid": "", "name": "", "drivers": {"0000:01:00.0": "vfio-pci"}}
+DECLARED_MISSING = {
+    "in the extra package": ({}, f"nvme_tcp, which kernel-modules loads at boot. Run `apt-get install {EXTRA}`."),
+    "in another package": (
+        {f"/var/lib/dpkg/info/linux-modules-nvme-{OLD}.list": f"/usr/lib/modules/{OLD}/{TCP}\n"},
+        f"apt-get install linux-modules-nvme-{NEW}",
+    ),
+    "no longer built in": (BUILT_IN_BEFORE, EXTRA),
+    "dropped": ({f"/var/lib/dpkg/info/{EXTRA}.list": "/lib/modules/other.ko\n"}, "if there is one"),
+    "on Debian": ({"/etc/os-release": "ID=debian\n"}, "if there is one"),
+    "DKMS without headers": ({**DECLARED_ZFS, **ZFS_DKMS, HEADERS: None}, "dkms install --force zfs/2.1"),
+    "a failed build": ({**DECLARED_ZFS, **ZFS_FAILED}, ZFS_LOG),
+    "of k8s-join": ({LOAD: None, K8S_FILE: "nvme-tcp\n"}, "which k8s-join loads"),
+    "of fabric-manager": ({LOAD: None, FABRIC_FILE: "nvme_tcp\n"}, "which fabric-manager loads"),
+    "of vfio": (
+        {
+            **indexed(OLD, "kernel/vfio-pci.ko"),
+            VFIO_RECORD: json.dumps({"version": 1, "gpus": {"0000:01:00.0": VFIO_GPU}}),
+        },
+        "vfio_pci, which vfio loads",
+    ),
+}
+DECLARED_HARMLESS = {
+    "compressed otherwise": indexed(NEW, "kernel/nvme_tcp.ko.xz"),
+    "weak-updates": indexed(NEW, "weak-updates/mlnx/nvme-tcp.ko"),
+    "built in": {f"/lib/modules/{NEW}/modules.builtin": "kernel/nvme-tcp.ko\n"},
+    "the running kernel lacks it too": indexed(OLD),
+    "DKMS at boot": {**DECLARED_ZFS, **ZFS_DKMS},
+    "akmods at boot": {**DECLARED_ZFS, **ZFS_AKMODS},
+    "the site's own file": {LOAD: None, "/etc/modules-load.d/site.conf": "nvme_tcp\n"},
+    "a damaged record of vfio": {LOAD: None, VFIO_RECORD: "{"},
+    "no index": {f"/lib/modules/{NEW}/modules.dep": None},
+    "a module of the driver": {LOAD: "nvidia_uvm\n", **indexed(OLD, "updates/nvidia-uvm.ko")},
+}
+
+
+def host_with_declared_modules(changes):
+    """modprobe knows no alias. tests/real/boot has those, with the real one."""
+    host = updated_host({**DECLARED, **changes})
+    host.programs["modprobe"] = lambda _host, argv: Answer(1, "", f"modprobe: FATAL: Module {argv[-1]} not found in")
+    return host
+
+
+@pytest.mark.parametrize("case", DECLARED_MISSING)
+def test_a_kernel_needs_the_modules_that_the_units_load(case):
+    changes, advice = DECLARED_MISSING[case]
+    host = host_with_declared_modules(changes)
+    boot = check_next_boot(host)
+    assert list(boot.problems) == ["OtherModuleMissing"]
+    assert advice in boot.message
+    assert ("remove it from load" in boot.message) != case.startswith("of ")
+    assert check_next_boot(host, is_quick=True) == boot
+
+
+@pytest.mark.parametrize("case", DECLARED_HARMLESS)
+def test_declared_modules_that_block_nothing(case):
+    assert check_next_boot(host_with_declared_modules(DECLARED_HARMLESS[case])).problems == {}
+
+
+def test_a_declared_name_may_be_an_alias_if_modprobe_does_not_answer():
+    assert check_next_boot(updated_host(DECLARED)).problems == {}
+
+
+@pytest.mark.parametrize(
+    ("owner", "package"),
+    [
+        ("kernel-modules-extra", "kernel-modules-extra"),
+        ("kernel-modules", "kernel-modules"),
+        ("kernel-core", "kernel-modules-extra"),
+        ("kernel-uek-modules-core", "kernel-uek-modules-extra"),
+    ],
+)
+def test_dnf_is_given_the_first_package_that_may_have_the_module_and_is_not_installed(owner, package):
+    def rpm(_host, argv):
+        if "--file" in argv:
+            return Answer(0, f"{owner}\n")
+        return Answer(0 if "-core-" in argv[-1] else 1, "")
+
+    host = host_with_declared_modules({"/etc/os-release": "ID=rocky\n"})
+    host.programs["rpm"] = rpm
+    assert f"Run `dnf install {package}-{NEW}`." in check_next_boot(host).message

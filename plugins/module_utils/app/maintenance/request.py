@@ -290,6 +290,12 @@ def restore(_host: Host, units: list[str], rebooted_for: list[str] | None, limit
     return restore_host(units, rebooted_for, limit)
 
 
+def check_units(host: Host, units: list[str]) -> Fields:
+    from .restore import describe_broken
+
+    return {"lost": describe_broken(CachedHost(host), units)}
+
+
 def check_health(_host: Host) -> None:
     from ..health.check import check_in_pass
 
@@ -308,5 +314,6 @@ CHANGES = _by_name(
     check_toolkit,
     install_updates,
     restore,
+    check_units,
     check_health,
 )

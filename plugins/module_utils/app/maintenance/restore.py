@@ -13,13 +13,13 @@ from ...engine.codes import DISRUPTIONS, Disruption
 from ...engine.host import Host
 from ...engine.outcome import Outcome
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_UNITS, MIG_LAYOUT, NVIDIA_DRIVER, in_order, restorable
+from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_UNITS, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER, in_order, restorable
 from ...errors import BcdError
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.smi.client import listed_gpus
 from ...system.maintenance import patch_record
 from ...system.maintenance.abilities import to_abilities
-from ...system.maintenance.unverified import UnitBaseline, read_unverified
+from ...system.maintenance.unverified import UnitBaseline, read_unverified, saved_baseline
 from ...units import registry
 from ..passes.features import obeying_rollout, refresh_holds, with_slurm
 from ..run.accepted_input import agent_limit, is_refused
@@ -53,6 +53,11 @@ def read_unit_baselines(units: Collection[str], host: Host) -> dict[str, UnitBas
     }
 
 
+def describe_broken(host: Host, units: Collection[str]) -> str:
+    """Describe those of the units that the work has broken, and apply nothing. Raises BcdError."""
+    return _describe(_find_broken(host, units))
+
+
 def restore_host(units: Collection[str], rebooted_for: list[str] | None, limit: Limit) -> dict[str, Any]:
     """After a reboot, apply the units that it was for. Once they work, restore those of `units` that got worse."""
     result: dict[str, Any] = {"changed": False, "units": [], "not_ready": []}
@@ -72,8 +77,8 @@ def restore_host(units: Collection[str], rebooted_for: list[str] | None, limit: 
 def _restore_units(host: Host, records: StateFiles, units: Collection[str], limit: Disruption) -> dict[str, Any]:
     """Restore those of the units that got worse. Raises BcdError.
 
-    The result has the `restored` units, and describes the GPU units that are `lost` and the others that are
-    `unconverged`. It `is_settling` if a retry may help.
+    The result has the `restored` units, and describes the units that are `lost`, which fail the host, and the others
+    that are `unconverged`. It `is_settling` if a retry may help.
     """
     before = _earlier_unit_baselines(host, units)
     limit = min(limit, agent_limit(records.accepted_input()), key=DISRUPTIONS.index)
@@ -85,17 +90,22 @@ def _restore_units(host: Host, records: StateFiles, units: Collection[str], limi
         baseline = before[name]
         planned = plan_applied([name], host)[name]  # only now, because restoring one unit may undo the next
         if not (_needs_restoring(planned, baseline) or _is_half_made(planned, host)):
-            unconverged.append(planned)
+            if _has_broken(planned, baseline):
+                lost.append(planned)
+            else:
+                unconverged.append(planned)
             continue
         keeps_runtimes = name == CONTAINER_TOOLKIT and baseline["waits"]  # a restart that waited keeps waiting
         outcome = _apply(name, host, records, "none" if keeps_runtimes else limit)
         applied.append(outcome)
         if keeps_runtimes and not (outcome.failure or _waits_for(outcome, "NotReady")):
             unconverged += plan_applied([name], host).values()
-        elif _is_lost(outcome, baseline, host):
+        elif _has_broken(outcome, baseline) or _is_lost(outcome, baseline, host):
             lost.append(outcome)
         else:
             unconverged.append(outcome)
+    if K8S_JOIN in units:  # which is never applied unasked
+        lost += _find_broken(host, [K8S_JOIN])
 
     warnings = refresh_holds(applied, host, records)
     if applied and (journal := condition_journal(host, records)):
@@ -108,6 +118,18 @@ def _restore_units(host: Host, records: StateFiles, units: Collection[str], limi
         "is_settling": any(_waits_for(outcome, "NotReady") for outcome in lost),
         "warnings": warnings,
     }
+
+
+def _find_broken(host: Host, units: Collection[str]) -> list[Outcome]:
+    """Return the plans of the units that were converged before the work, and fail now."""
+    before = saved_baseline(host).get("units") or {}
+    plans = plan_applied(before.keys() & set(units), host)
+    return [planned for name, planned in plans.items() if _has_broken(planned, before[name])]
+
+
+def _has_broken(outcome: Outcome, before: UnitBaseline) -> bool:
+    was_converged = not (before["shortfalls"] or before["waits"])
+    return was_converged and outcome.failure is not None
 
 
 def _earlier_unit_baselines(host: Host, units: Collection[str]) -> dict[str, UnitBaseline]:

@@ -8,10 +8,10 @@ Every pass asks, so the code for the driver and for the advice is imported only 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from ...engine.codes import BootProblem
+from ...engine.codes import OTHER_MODULE_MISSING, BootProblem
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import KERNEL_MODULES, NVIDIA_DRIVER
@@ -99,8 +99,24 @@ def check_entry(host: Host, entry: Entry, is_quick: bool = False) -> NextBoot:
 
 
 def _check_other_modules(host: Host, release: str, lacks_driver: bool) -> dict[BootProblem, str]:
-    """Look for the installed and loaded modules of other vendors in a kernel."""
+    """Look in a kernel for the loaded modules of other vendors, and for the modules that the units load at boot."""
     ignored = (*DRIVER_MODULES, *BUILT_ON_DRIVER) if lacks_driver else DRIVER_MODULES
+    loaded = _find_missing_loaded(host, release, ignored)
+    declared = []
+    if release != running_release(host):
+        from .declared_modules import find_missing
+
+        declared = find_missing(host, release, ignored=(*ignored, *loaded))
+    if not (loaded or declared):
+        return {}
+    from .other_modules import describe_declared, describe_loaded
+
+    texts = [*describe_loaded(host, release, loaded), *describe_declared(host, release, declared)]
+    return {OTHER_MODULE_MISSING: " ".join(texts)} if texts else {}
+
+
+def _find_missing_loaded(host: Host, release: str, ignored: Collection[str]) -> dict[str, list[str]]:
+    """Return the installed and loaded modules of other vendors that a kernel lacks, each with its users."""
     absent = {}
     for name, users in modules.out_of_tree_modules(host).items():
         if name in ignored or name.startswith(LIVE_PATCHERS) or modules.has_module(host, release, name):
@@ -109,11 +125,7 @@ def _check_other_modules(host: Host, release: str, lacks_driver: bool) -> dict[B
         is_dkms_package = name in map(modules.kernel_name, host.names("/var/lib/dkms"))
         if is_dkms_package or modules.module_path(host, running_release(host), name):
             absent[name] = users
-    if not absent:
-        return {}
-    from .other_modules import check_other_modules
-
-    return check_other_modules(host, release, absent)
+    return absent
 
 
 def _check_unknown_kernel(host: Host) -> NextBoot:

@@ -1,26 +1,28 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Judge the loaded modules of other vendors, such as ZFS or Lustre, that the next kernel lacks."""
+"""Judge the modules that the next kernel lacks: loaded ones of other vendors, such as ZFS, and those of the units."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
 
-from ...engine.codes import OTHER_MODULE_MISSING, BootProblem
 from ...engine.host import Host
+from ...engine.unit_names import KERNEL_MODULES
 from ...formats.text import join_first
 from ...system.kernel.modules import has_module, kernel_name, module_path, running_release
 from .advice import describe_other_fix
 from .builders import AKMODS_CACHE, DKMS, ENABLED, dkms_sources, failed_dkms_log, has_headers
+from .declared_modules import DeclaredModule
+from .module_packages import advise_package
 
 # A part of a module's path, and the vendor's service that builds the module when it starts.
 BUILT_BY_SERVICE = {"/beegfs_autobuild/": "beegfs-client.service", "/misc/vbox": "vboxdrv.service"}
 
 
-def check_other_modules(host: Host, release: str, absent: Mapping[str, Sequence[str]]) -> dict[BootProblem, str]:
-    """Return the problem, if any. `absent` has each such module with the modules that use it."""
+def describe_loaded(host: Host, release: str, absent: Mapping[str, Sequence[str]]) -> list[str]:
+    """Return the problems with their fixes. `absent` has each such module with the modules that use it."""
     by_fix: dict[str, list[str]] = {}
     for name, users in sorted(absent.items()):
         source = _dkms_owner(host, name)
@@ -28,11 +30,36 @@ def check_other_modules(host: Host, release: str, absent: Mapping[str, Sequence[
         if log or _would_be_missed(host, release, name, users, source):
             by_fix.setdefault(describe_other_fix(host, release, source, log), []).append(name)
     if not by_fix:
-        return {}
+        return []
     texts = [
         f"Kernel {release} lacks the loaded module(s) {join_first(names, 5)}. {fix}" for fix, names in by_fix.items()
     ]
-    return {OTHER_MODULE_MISSING: " ".join((*texts, "If the host does not need a module, uninstall it."))}
+    return [*texts, "If the host does not need a module, uninstall it."]
+
+
+def describe_declared(host: Host, release: str, absent: Sequence[DeclaredModule]) -> list[str]:
+    """Return the problems with their fixes."""
+    groups: dict[tuple[str, str], list[str]] = {}
+    for declared in absent:
+        if fix := _advise_on_declared(host, release, declared.module):
+            groups.setdefault((declared.unit, fix), []).append(declared.name)
+    texts = [
+        f"Kernel {release} lacks the module(s) {join_first(names, 5)}, which {unit} loads at boot. {fix}"
+        for (unit, fix), names in groups.items()
+    ]
+    if any(unit == KERNEL_MODULES for unit, _fix in groups):
+        texts.append(f"If the host does not need a module, remove it from load in {KERNEL_MODULES}, and converge.")
+    return texts
+
+
+def _advise_on_declared(host: Host, release: str, module: str) -> str:
+    """Return how to get a module for the kernel, or "" if the boot builds it."""
+    path = module_path(host, running_release(host), module)
+    source = _dkms_owner(host, module)
+    log = failed_dkms_log(host, release, source)
+    if not log and has_headers(host, release) and _is_built_at_boot(host, release, path, source):
+        return ""
+    return describe_other_fix(host, release, source, log) if source else advise_package(host, release, path)
 
 
 def _dkms_owner(host: Host, module: str) -> str:

@@ -233,6 +233,10 @@ class RemoteHost(Journal):
         """Apply the units that waited for a reboot, and then those of `units` that the work has undone."""
         return self._send_leased("restore", units=list(units), rebooted_for=rebooted_for, limit=limit)
 
+    def check_units(self, units: Sequence[str]) -> Result:
+        """Find those of `units` that were converged before the work, and fail now."""
+        return self._send_leased("check_units", units=list(units))
+
     def check_health(self) -> Result:
         """Run the health check of a monitored host, which lifts its own cordon."""
         return self._send_leased("check_health")

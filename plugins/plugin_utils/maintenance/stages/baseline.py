@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from ....module_utils.engine.unit_names import restorable
+from ....module_utils.engine.unit_names import NVIDIA_DRIVER, in_order
 from ....module_utils.system.maintenance import rollout_record as phases
 from ....module_utils.system.maintenance.state import Phase
 from ....module_utils.system.maintenance.unverified import Baseline, Unverified
@@ -40,7 +40,7 @@ def record_start(context: Context, subjects: Iterable[str]) -> None:
 
 
 def record_baseline(context: Context, units: Collection[str]) -> Baseline:
-    """Have the host record what it can do, unless it has. `units` are the applied ones that may need a restore.
+    """Have the host record what it can do, unless it has. `units` are the applied ones that the work may break.
 
     Call it after the drain, whose losses are intended. A failure that an earlier run may have caused is not recorded.
     """
@@ -54,7 +54,7 @@ def record_baseline(context: Context, units: Collection[str]) -> Baseline:
     return context.host.save_baseline(
         tests_gpus=context.options.verification.verify_gpus and is_untouched,
         spared=[*context.work.reset.gpus, *(finding.pci for finding in start.nvidia.findings or ())],
-        units=restorable(units) if is_untouched else [],
+        units=in_order(set(units) - {NVIDIA_DRIVER}) if is_untouched else [],
         gpu_test=dict(context.options.gpu_test),
         declarations={"servers": list(workloads.servers), "jobs": list(workloads.jobs)},
     )

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from ....module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER, dependents_of, in_order
+from ....module_utils.engine.unit_names import K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER, dependents_of, in_order
 from ....module_utils.formats.text import join_first
 from ....module_utils.system.maintenance import rollout_record as phases
 from ...roles.maintenance_settings import VerificationOptions
@@ -29,7 +29,7 @@ from .drain import abort_if_pool_stopped, drain_host
 from .pause import await_idle, pause_idle_host
 from .reboot import reboot_host
 from .release import return_to_service
-from .restore import require_restorable, require_restored, restore_units
+from .restore import check_units, require_restorable, require_restored, restore_units
 from .verify import verify_host
 
 FINISH = "Finish an earlier run."
@@ -98,6 +98,7 @@ def change_in_service(context: Context) -> bool:
         verdict = _settle(context).verdict
         if not verdict.needs_drain:
             stop_if(verdict.problem, "NotConverged", prefix=NOT_CONVERGED)
+            require_restored(context, check_units(context, _left_out(context)))
     return not verdict.needs_drain
 
 
@@ -218,4 +219,10 @@ def _run_pass(context: Context) -> Result:
 
 
 def _left_out(context: Context) -> list[str]:
-    return context.work.change.left_out(context.start.stored.applied)
+    """Return the applied units that the change may break. The host restores all of them but k8s-join."""
+    change = context.work.change
+    applied = context.start.stored.applied
+    units = change.left_out(applied)
+    if K8S_JOIN in applied and all(unit["unit"] != K8S_JOIN for unit in change.units):
+        units.append(K8S_JOIN)
+    return units

@@ -26,7 +26,7 @@ class Restored(NamedTuple):
 
     reapplied: Sequence[UnitResult] = ()  # the units that waited for the reboot, and their dependents
     reapply_problem: str = ""
-    lost: str = ""  # describes the other GPU units that stay worse than before the work
+    lost: str = ""  # describes the other units that the work has broken
     unconverged: str = ""  # the same for those that do not fail the host
 
 
@@ -50,12 +50,20 @@ def restore_units(context: Context, units: Sequence[str], rebooted_for: Sequence
     return Restored(reapplied, lost=problem or result.get("lost", ""), unconverged=result.get("unconverged", ""))
 
 
+def check_units(context: Context, units: Sequence[str]) -> Restored:
+    """Find those of `units` that a change in service has broken. Such a change restores nothing."""
+    if not units:
+        return Restored()
+    result = context.host.check_units(units)
+    return Restored(lost=problem_of(result) or result["lost"])
+
+
 def _awaited(result: Result) -> str:
     return str(result["lost"]) if result.get("is_settling") else sentences(*result.get("not_ready", ()))
 
 
 def require_restored(context: Context, restored: Restored) -> None:
-    """Raise Stop if a GPU unit is lost, unless the site accepts that."""
+    """Raise Stop if a unit is lost, unless the site accepts that."""
     options = context.options
     if restored.lost and UNITS not in options.verification.ignore_lost:
         fix = f"To go on without that, {advise_accepting(options, [UNITS])}."

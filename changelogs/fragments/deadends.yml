@@ -1,0 +1,6 @@
+bugfixes:
+  - patch, reboot and rollout playbooks - a host was rebooted into a kernel that lacked a module of ``kernel-modules``,
+    ``k8s-join``, ``fabric-manager`` or ``vfio``, as when ``linux-modules-extra`` has no metapackage. The next-boot check now
+    reports ``OtherModuleMissing`` and names the package. ``bcd_reboot_ignore_next_boot`` overrides it.
+  - maintenance playbooks - a host was verified although a unit that had been converged now failed, such as ``kernel-modules``
+    with "Cannot load kernel module". It now fails with ``RestoreFailed``, unless ``bcd_maintenance_ignore_lost`` has ``units``.

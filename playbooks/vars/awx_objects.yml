@@ -7,7 +7,8 @@
 # lacks its playbook, as one that was copied from an earlier release does: AWX would refuse it.
 #
 # Job slicing suits only playbooks that treat each host independently. Maintenance counts whole pools, and would
-# mistake each slice for a whole pool.
+# mistake each slice for a whole pool. plan and status report the whole fleet, but AWX passes on only the artifacts of
+# the slice that ends last.
 ---
 bcd_awx_template:
   inventory: "@inventory"
@@ -159,7 +160,7 @@ bcd_awx_levels:
       fields: >-
         {{ bcd_awx_template | combine({
            'description': 'Reports drift and the steps that would fix it. Changes nothing',
-           'playbook': bcd_awx_path ~ 'plan.yml', 'diff_mode': true}) }}
+           'playbook': bcd_awx_path ~ 'plan.yml', 'job_slice_count': 1, 'diff_mode': true}) }}
       credentials: "{{ bcd_awx_attached }}"
       survey: ["{{ bcd_awx_question_hosts }}"]
 
@@ -171,7 +172,7 @@ bcd_awx_levels:
       fields: >-
         {{ bcd_awx_template | combine({
            'description': 'Reports the state of each host and any pending reboot. Changes nothing',
-           'playbook': bcd_awx_path ~ 'status.yml'}) }}
+           'playbook': bcd_awx_path ~ 'status.yml', 'job_slice_count': 1}) }}
       credentials: "{{ bcd_awx_attached }}"
       survey: ["{{ bcd_awx_question_hosts }}"]
 

@@ -41,3 +41,20 @@ def job_inventory(exported: dict[str, Any], number: int = 1, slices: int = 1) ->
 def encode_specs(specs: dict[str, Any]) -> str:
     """Return a control plane's answer to the survey of the template for NodeSpecs."""
     return base64.b64encode(json.dumps({host: json.dumps(spec) for host, spec in specs.items()}).encode()).decode()
+
+
+def synced_inventory(stored: dict[str, Any], exported: dict[str, Any]) -> dict[str, Any]:
+    """Return an inventory after a sync with overwrite and overwrite_vars (commands/inventory_import.py).
+
+    The sync replaces the variables of groups and hosts, but only adds to the inventory's own (_update_inventory).
+    """
+    variables = {**stored["all"].get("vars", {}), **exported["all"].get("vars", {})}
+    return {**exported, "all": {**exported["all"], "vars": variables}}
+
+
+def passed_artifacts(slices: list[dict[str, Any]]) -> dict[str, Any]:
+    """Return what the next node gets from a job's slices, in the order in which they ended.
+
+    awx/main/models/workflow.py, get_effective_artifacts: a later slice replaces each artifact as a whole.
+    """
+    return {name: value for artifacts in slices for name, value in artifacts.items()}

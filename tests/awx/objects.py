@@ -28,7 +28,7 @@ SETTINGS = {
     "bcd_awx_delay": 1,
     "bcd_awx_project_url": "https://token-in-url@git.example.com/fleet.git",
 }
-SETTINGS["bcd_awx_extra_vars"]["bcd_converge_join_token"] = "token-in-extra-vars"
+SETTINGS.setdefault("bcd_awx_extra_vars", {})["bcd_converge_join_token"] = "token-in-extra-vars"
 WITHOUT_SUDO = {**SETTINGS, "bcd_awx_become": "false", "bcd_awx_root_credentials": "admin key"}
 # Each is a commit, or "" for the working tree, and its settings.
 VARIANTS = {

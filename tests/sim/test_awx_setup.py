@@ -33,6 +33,7 @@ SAYS = ("Report the changes", "Report the deleted nodes", "Report that the proje
 PROJECT = Path(controller.CHECKOUT) / "docs" / "awx-project"
 SECRETS = (TOKEN, LOGIN[1], base64.b64encode(":".join(LOGIN).encode()).decode(), "token-in-url", "token-in-extra-vars")
 MAINTENANCE = ("patch", "reboot", "rollout")
+UNSLICED = ("plan", "status", *MAINTENANCE)
 PLAYBOOKS = ("converge", "plan", "status", "doctor", "health", "verify", *MAINTENANCE)
 
 
@@ -90,7 +91,7 @@ def test_the_inventory_comes_from_the_fleet_config_of_the_project(declared: Awx)
 
 
 @newest_core
-def test_each_playbook_has_a_template_and_only_those_that_ignore_pools_are_sliced(declared: Awx) -> None:
+def test_each_playbook_has_a_template_and_only_those_without_a_report_or_a_budget_are_sliced(declared: Awx) -> None:
     credential, image = declared.one("credentials", name="fleet key")["id"], declared.one("execution_environments")
     for playbook in PLAYBOOKS:
         template = named(declared, "job_templates", playbook)
@@ -103,7 +104,7 @@ def test_each_playbook_has_a_template_and_only_those_that_ignore_pools_are_slice
         assert template["survey"]["spec"][0]["variable"] == "bcd_hosts"
         assert json.loads(template["extra_vars"]) == SETTINGS["bcd_awx_extra_vars"]
         # A sliced reboot would take each slice for the whole pool, and so would a limited one.
-        assert template["job_slice_count"] == (1 if playbook in MAINTENANCE else 4)
+        assert template["job_slice_count"] == (1 if playbook in UNSLICED else 4)
         assert template["ask_limit_on_launch"] is (playbook not in MAINTENANCE)
         assert template["ask_job_type_on_launch"] is (playbook in ("converge", *MAINTENANCE))
         assert template["diff_mode"] is (playbook == "plan")
@@ -129,6 +130,7 @@ def test_the_forms_of_a_release_are_corrected_and_still_take_its_answers(release
     for playbook in PLAYBOOKS:
         template = named(awx, "job_templates", playbook)
         assert template["survey"] == named(declared, "job_templates", playbook)["survey"]
+        assert template["job_slice_count"] == (1 if playbook in UNSLICED else 4)
         assert extra_variables(template, {}) == SETTINGS["bcd_awx_extra_vars"]
         assert extra_variables(template, {}, workflow) == SETTINGS["bcd_awx_extra_vars"]
     for template, questions in forms:

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from tests.awx import server
-from tests.awx.launch import extra_variables, job_inventory
+from tests.awx.launch import extra_variables, job_inventory, passed_artifacts, synced_inventory
 from tests.awx.objects import filled, named
 from tests.sim import controller, fleet
 from tests.sim.few_hosts import BOOT_ID
@@ -258,18 +258,32 @@ def test_without_the_plugin_such_a_slice_fails(awx: Awx, monkeypatch) -> None:
 
 
 def test_a_limit_may_leave_a_group_empty_and_a_deleted_variable_is_named(awx: Awx) -> None:
-    everyone = awx.inventory["all"]  # a sync only adds to its variables (_update_inventory in inventory_import.py)
-    inventory = {**awx.inventory, "all": {**everyone, "vars": {"bcd_reboot_with_holds": True, **everyone["vars"]}}}
+    inventory = synced_inventory({"all": {"vars": {"bcd_reboot_with_holds": True}}}, awx.inventory)
     job = awx._replace(inventory=inventory).run("every", "-l node-02", bcd_hosts="bcd_pool_fra")
     assert job.status == "successful", job.printed()
     assert job.changed() == set(), job.printed()
     assert job.printed().count("The AWX inventory sets bcd_reboot_with_holds for all hosts") == 1
 
 
+@pytest.mark.parametrize("playbook", ["status", pytest.param("plan", marks=pytest.mark.matrix)])
+def test_with_the_guides_settings_the_next_node_gets_a_report_of_all_hosts(awx: Awx, playbook: str) -> None:
+    template = named(filled(server.Awx()), "job_templates", playbook)
+    variables = extra_variables(template, {})
+    assert "bcd_report_dir" not in variables  # a default pod has no volume, and its user cannot write below /var/lib
+
+    count = min(template["job_slice_count"], len(awx.hosts))
+    slices = [awx._replace(inventory=job_inventory(awx.inventory, number + 1, count)) for number in range(count)]
+    passed = passed_artifacts([each.run(playbook, **variables).artifacts() for each in slices])
+
+    assert passed["bcd_fleet_summary"]["hosts"] == len(awx.hosts)
+    assert passed["bcd_report"].endswith("/project/bcd-report/fleet.html")
+    assert "bcd_converge_reboot_required" in passed
+
+
 def test_the_workflow_hands_its_artifacts_on_although_a_host_fails(awx: Awx) -> None:
     objects = filled(server.Awx())
     workflow, template = objects.one("workflow_job_templates"), named(objects, "job_templates", "reboot")
-    template["extra_vars"] = ""  # the example's report directory is outside the test's
+    template["extra_vars"] = ""  # the tests' join token
     answers = extra_variables(template, {}, workflow)
     awx.hosts["node-02"].write("/etc/bcd/config.toml", "[host]\nunits = false\n")
     first = awx.run("converge", **answers)

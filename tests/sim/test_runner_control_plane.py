@@ -44,10 +44,10 @@ class ControlPlane:
             spec["generation"] += 1
             spec["host"].update(units)
 
-    def launch(self, name, specs=None, options="", status="successful", **answers):
-        """Launch a template with nothing but the answers to its survey."""
+    def launch(self, name, specs=None, options="", status="successful", variables=(), **answers):
+        """Launch a template with the answers to its survey, after adding `variables` to it."""
         template = named(self.templates, "job_templates", name)
-        template["extra_vars"] = json.dumps({"bcd_node_spec_complete": True})
+        template["extra_vars"] = json.dumps(dict(variables, bcd_node_spec_complete=True))
         if specs:
             answers["bcd_node_specs_base64"] = encode_specs(specs)
         job = self.awx.run(template["playbook"].removesuffix(".yml"), options, **extra_variables(template, answers))
@@ -144,9 +144,7 @@ def test_without_specs_an_operator_rolls_back_and_finishes_an_accepted_change_bu
     assert plane.drivers() == [OLD, OLD]
 
     plane.desire(nvidia_driver={"branch": "580"})
-    plane.awx.inventory["all"].setdefault("vars", {})["bcd_rollout_retry"] = True
-    plane.launch("node specs rollout", plane.specs)
-    del plane.awx.inventory["all"]["vars"]["bcd_rollout_retry"]
+    plane.launch("node specs rollout", plane.specs, variables={"bcd_rollout_retry": True})
     assert states(plane.send()) == {"CONVERGED"}
 
     plane.desire(nvidia_driver=driver(GOOD))

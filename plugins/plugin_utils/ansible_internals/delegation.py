@@ -1,10 +1,12 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Make a delegated task reach its delegate, also if a connection variable depends on `inventory_hostname`.
+"""Make a delegated task reach its delegate. Ansible would connect to another machine in two cases.
 
-Ansible renders a delegate's variables with the name of the delegating host. With
-`ansible_host: "{{ inventory_hostname }}.example.com"`, every delegated task would run on that host instead.
+- It renders a delegate's variables with the name of the delegating host. With
+  `ansible_host: "{{ inventory_hostname }}.example.com"`, every delegated task would run on that host instead.
+- Since 2.21, it writes the connection of a loop's item into the task. The next delegate without `ansible_connection`
+  inherits it, and after a `local` one is the controller.
 """
 
 from __future__ import annotations
@@ -30,7 +32,7 @@ BECOME_PREFIX = "ansible_become_"
 
 
 def connect_to_delegate(action: Any, task_vars: dict[str, Any], *action_variables: str) -> None:
-    """Replace the action's connection by the delegate's own, if any of its settings comes from a template.
+    """Replace the action's connection by the delegate's own, if that is inherited or has a templated setting.
 
     `action_variables` are further variables of the delegate that the action reads.
     """
@@ -38,8 +40,14 @@ def connect_to_delegate(action: Any, task_vars: dict[str, Any], *action_variable
     templar = action._templar
     delegated = task_vars["ansible_delegated_vars"][task.delegate_to]
     common = (*COMMON, *action_variables)
-    if all(is_plain(delegated.get(name)) for name in (*common, *_variables_of(action._connection))):
+    given = action._connection
+    default = task._parent.connection  # the play's, or that of --connection
+    given.ansible_name = default  # Ansible copies this into the task after the item
+    is_default = task.connection == default or given.matches_name([default])
+    is_own = is_default or delegated.get("ansible_connection") is not None
+    if is_own and all(is_plain(delegated.get(name)) for name in (*common, *_variables_of(given))):
         return
+    task.connection = default
     before = templar.available_variables
     try:
         connection, context = _load_connection(action, task_vars, common)

@@ -6,7 +6,10 @@
 from __future__ import annotations
 
 import json
+import shlex
+import socket
 import sys
+from pathlib import Path
 from typing import NamedTuple
 
 import pytest
@@ -17,6 +20,7 @@ from tests.real.container import wait_until
 from tests.sim import interrupt, slurm
 from tests.sim.driver_rollout import stats
 from tests.sim.few_hosts import SYSCTL, build
+from tests.tools.paths import TOP
 
 PACKAGES = ("mitogen==0.3.54", "paramiko==4.0.0", "ansible-core==2.19.14")  # 2.22 has no paramiko plugin
 LEASE = "/run/bcd-hostconfig/lease.json"
@@ -30,6 +34,8 @@ class Transport(NamedTuple):
 
 PARAMIKO = pytest.param(Transport("paramiko_ssh", "linear"), id="paramiko")
 MITOGEN = pytest.param(Transport("ssh", "mitogen_linear"), id="mitogen", marks=pytest.mark.matrix)
+NEWEST_CORE = pytest.param(sys.executable, id="newest")
+OLDEST_CORE = pytest.param(str(TOP / ".build/old-core/bin/python"), id="oldest", marks=pytest.mark.matrix)
 
 
 @pytest.fixture(scope="module")
@@ -85,3 +91,46 @@ def test_the_lease_is_renewed_during_the_run_and_released_after_it(tmp_path, ven
         assert played.rc == 0
         assert stats(played)["changed"] == ["one-01"]
     assert host.read(LEASE) is None
+
+
+@pytest.fixture
+def closed_port():
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield reserved.getsockname()[1]
+
+
+@pytest.mark.parametrize("python", [NEWEST_CORE, OLDEST_CORE])
+def test_a_dead_host_does_not_inherit_the_connection_of_the_host_before_it(tmp_path, closed_port, python):
+    """The loop probes head, dead, simulated and live in this order. Only head and simulated name their connection."""
+    fleet = build(tmp_path, dict.fromkeys(("one", "head", "simulated", "live"), SYSCTL))
+    slurm.install(fleet.host("live").tree, "live-01", up=False)
+    over_ssh = sshd.serve(tmp_path / "sshd", {"one-01:22": fleet.host("one"), "live-01:2222": fleet.host("live")})
+    hosts = {
+        "one-01": {**over_ssh, "bcd_converge_units": SYSCTL},
+        "head-01": {"ansible_connection": "local"},
+        "dead-01": {"ansible_host": "127.0.0.1", "ansible_port": closed_port},
+        "simulated-01": {"ansible_connection": "sim", "sim_tree": fleet.host("simulated").tree},
+        "live-01": {**over_ssh, "ansible_port": 2222},
+    }
+    shared = {"ansible_python_interpreter": "/.sim/venv/bin/python", "ansible_shell_executable": "/bin/sh"}
+    hosts["simulated-01"]["ansible_python_interpreter"] = python
+    Path(fleet.inventory).write_text(json.dumps({"all": {"hosts": hosts, "vars": shared}}))
+    # Every local connection runs in this shell, and so reaches the simulated head instead of this machine.
+    shell = tmp_path / "shell"
+    enter_head = shlex.join(fleet.host("head").entry("/bin/sh"))
+    shell.write_text(f'#!/bin/sh\ncase "$2" in *trees/simulated*) exec /bin/sh "$@";; esac\nexec {enter_head} "$@"\n')
+    shell.chmod(0o755)
+
+    arguments = ("--check", "--limit", "one-01", "-e", "bcd_rollout_max_unavailable=2")
+    played = fleet.play(
+        "rollout", *arguments, python=python, as_json=True, variables={"ANSIBLE_EXECUTABLE": str(shell)}
+    )
+
+    assert played.rc == 0, played.out + played.err
+    assert stats(played)["waves"] == []
+    reason = stats(played)["left_out"]["one-01"]
+    assert "dead-01 (" in reason
+    assert "live-01 (its Slurm node cannot be queried)" in reason
+    assert "head-01" not in reason
+    assert "simulated-01" not in reason

@@ -8,7 +8,7 @@
 # reads, keeps the others, and may renumber the groups. With --check --diff, it only shows the file.
 ---
 - name: Adopt the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', 'adopt') }}"
+  hosts: "{{ lookup('bettercompute.bcd._check_hosts', 'adopt') }}"
   gather_facts: false
   strategy: linear # the file is written once, after every host has answered
   tasks:

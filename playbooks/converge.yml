@@ -11,7 +11,7 @@
 # Both roles need root. A non-root account can use the helper; otherwise set become in the inventory or pass --become.
 ---
 - name: Converge the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', 'converge') }}"
+  hosts: "{{ lookup('bettercompute.bcd._check_hosts', 'converge') }}"
   gather_facts: false
   # post_tasks, because with tasks the free and host_pinned strategies walk the rest of the play for every finished host
   # each time they look for work.

@@ -7,7 +7,7 @@
 # Hosts fail only after all are checked. docs/reference/variables.md lists the variables.
 ---
 - name: Diagnose the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', 'doctor') }}"
+  hosts: "{{ lookup('bettercompute.bcd._check_hosts', 'doctor') }}"
   gather_facts: false
   tasks:
     - name: Check the names of the variables

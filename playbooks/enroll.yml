@@ -17,7 +17,7 @@
 # Requires become even if the helper is already running, because only root may change the trusted signers.
 ---
 - name: Enroll the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', 'enroll') }}"
+  hosts: "{{ lookup('bettercompute.bcd._check_hosts', 'enroll') }}"
   gather_facts: false
   tasks:
     - name: Check the variables

@@ -10,7 +10,7 @@
 # Of the sick hosts of a pool (bcd_pool), only as many cordon themselves as the health setting max_cordons allows.
 ---
 - name: Check the health of the GPUs
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', 'health') }}"
+  hosts: "{{ lookup('bettercompute.bcd._check_hosts', 'health') }}"
   gather_facts: false
   tasks:
     - name: Check the variables

@@ -6,7 +6,7 @@
 # the statistic bcd_node_statuses, which AWX keeps as an artifact of the job (docs/awx.md). --check changes nothing.
 ---
 - name: Check the launch
-  hosts: "{{ 'localhost' if lookup('bettercompute.bcd._check_hosts', 'node_specs') }}"
+  hosts: "{{ lookup('bettercompute.bcd._check_hosts', 'node_specs', hosts='localhost') }}"
   connection: local
   gather_facts: false
   become: false

@@ -10,7 +10,7 @@
 # bcd_converge_fail_on and bcd_devices_fail_on specify. A host with drift shows as changed.
 ---
 - name: Plan the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', 'plan') }}"
+  hosts: "{{ lookup('bettercompute.bcd._check_hosts', 'plan') }}"
   gather_facts: false
   tasks:
     # It registers bcd_discovery, bcd_plan and bcd_devices_plan, and fails no host, so that the report has them all.

@@ -7,7 +7,7 @@
 # does. A host fails only if it was unreachable or could not be queried. The report includes such hosts.
 ---
 - name: Report the status of the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', 'status') }}"
+  hosts: "{{ lookup('bettercompute.bcd._check_hosts', 'status') }}"
   gather_facts: false
   tasks:
     - name: Query the status

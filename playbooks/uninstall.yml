@@ -9,7 +9,7 @@
 # it again resumes an interrupted run. See docs/upgrading.md.
 ---
 - name: Uninstall bcd
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', 'uninstall') }}"
+  hosts: "{{ lookup('bettercompute.bcd._check_hosts', 'uninstall') }}"
   gather_facts: false
   tasks:
     - name: Remove bcd

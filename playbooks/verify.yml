@@ -7,7 +7,7 @@
 # Each bcd_verify_* variable sets the module's option of that name. Requires become. See docs/health.md.
 ---
 - name: Verify the GPUs
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', 'verify') }}"
+  hosts: "{{ lookup('bettercompute.bcd._check_hosts', 'verify') }}"
   gather_facts: false
   tasks:
     - name: Run the verification

@@ -6,8 +6,8 @@
 ---
 - name: Plan the waves
   hosts: >-
-    {{ query('bettercompute.bcd._launch_hosts', among=bcd_hosts | default('all'))
-       if lookup('bettercompute.bcd._check_hosts', bcd_playbook | default('')) }}
+    {{ lookup('bettercompute.bcd._check_hosts', bcd_playbook | default(''),
+              hosts=query('bettercompute.bcd._launch_hosts', among=bcd_hosts | default('all'))) }}
   gather_facts: false
   strategy: linear # under its full name, ansible.posix.json overwrites the preview with the next task
   any_errors_fatal: true # no host has been changed yet
@@ -41,7 +41,7 @@
             host: "{{ item }}"
           delegate_to: "{{ item }}"
           delegate_facts: true
-          loop: "{{ bcd_run.anchors }}"
+          loop: "{{ bcd_run.anchors | default([]) }}" # Ansible renders delegate_to even for a skipped task
           when: not bcd_run.files
 
         - name: End the planning
@@ -62,7 +62,7 @@
             host: "{{ item }}"
           delegate_to: "{{ item }}"
           delegate_facts: true
-          loop: "{{ bcd_run.anchors }}"
+          loop: "{{ bcd_run.anchors | default([]) }}"
           when: bcd_run.files | length > 0
 
     - name: End the planning of a playbook without a section
@@ -80,7 +80,7 @@
         host: "{{ item }}"
       delegate_to: "{{ item }}"
       delegate_facts: true
-      loop: "{{ bcd_run.outside }}"
+      loop: "{{ bcd_run.outside | default([]) }}"
 
 # Each host waits for its place in the budget inside its action, so that none waits for a slower one. Only a
 # task file that Ansible cannot run that way makes the waves go in lockstep.

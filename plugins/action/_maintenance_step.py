@@ -23,6 +23,7 @@ from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.maintenance.decide.overdue import read_patch_age
 from ..plugin_utils.maintenance.model.budget import parse_limit
 from ..plugin_utils.maintenance.model.facts import Facts
+from ..plugin_utils.maintenance.model.names import first_names
 from ..plugin_utils.maintenance.model.options import Options, Section
 from ..plugin_utils.maintenance.model.parse_facts import parse_facts, published_facts
 from ..plugin_utils.maintenance.model.results import problem_of
@@ -45,9 +46,10 @@ from ..plugin_utils.maintenance.run.keeper import dismiss_keepers, start_keeper
 from ..plugin_utils.maintenance.run.lease import describe_run, take_lease
 from ..plugin_utils.maintenance.run.ledger import Ledger
 from ..plugin_utils.maintenance.run.link import ActionLink
+from ..plugin_utils.maintenance.run.machines import describe_aliases
 from ..plugin_utils.maintenance.run.marks import hosts_to_unmark, mark_host, supersede, unmark_host
 from ..plugin_utils.maintenance.run.planning import Scope, plan_run
-from ..plugin_utils.maintenance.run.plays import left_paused
+from ..plugin_utils.maintenance.run.plays import left_paused, read_play_hosts
 from ..plugin_utils.maintenance.run.turn import TurnRunner
 from ..plugin_utils.maintenance.run.visit import visit_host
 from ..plugin_utils.maintenance.run.witnesses import note_outcomes, save_first_notes, save_notes
@@ -284,9 +286,12 @@ class ActionModule(_section.ActionModule):
     def _step_plan(self) -> Result:
         """Plan the run and print its preview, or fail it if a precheck failed."""
         values = self.variables.values
-        in_play = list(values["ansible_play_hosts"])
+        hosts = read_play_hosts(self.ledger)
+        in_play = list(hosts.assessed)
         entries = [self.ledger.entry(host) for host in (*in_play, *self.ledger.read("others"))]
-        entries += map(self._lost_entry, sorted({*values["ansible_play_hosts_all"]} - {*in_play}))
+        entries += map(self._lost_entry, hosts.lost)
+        for warning in describe_aliases(self.ledger, entries):
+            Display().warning(warning)
         scope = Scope(**self.ledger.read("scope", ""))
         planned = plan_run(
             self.typed_playbook, entries, scope, now=self.remote.clock(), check_mode=self._task.check_mode
@@ -394,7 +399,7 @@ class ActionModule(_section.ActionModule):
         selects_units = self.playbook == ROLLOUT and bool(values.get(ONLY) or selection(values).skipped)
         now = self.remote.clock()
         next_steps = NextSteps(tally, typed_words(sys.argv, values), selects_units=selects_units, now=int(now))
-        summary = [*summarize(tally), *map(Paragraph, next_steps.lines())]
+        summary = [*summarize(tally), *self._describe_excluded(), *map(Paragraph, next_steps.lines())]
         self.ledger.write("printed", "", [*self.ledger.read("preview"), *for_people(summary)])
         errors = host_errors(tally, is_brief=wants_brief_failure())
         marked = hosts_to_unmark(self.ledger, tally)
@@ -413,6 +418,11 @@ class ActionModule(_section.ActionModule):
             "errors": defuse_templates(errors),
             "ansible_stats": {"data": data, "per_host": False, "aggregate": False},
         }
+
+    def _describe_excluded(self) -> list[Paragraph]:
+        hosts = read_play_hosts(self.ledger).excluded
+        head = f"Left out by the import's `when` ({len(hosts)}): {first_names(hosts)}"
+        return [Paragraph(head, "Your playbook skips them until that condition is true.")] if hosts else []
 
     def _step_unmark(self) -> Result:
         """Save the pool's notes, remove a needless mark, and end an earlier run's pause on a host without a turn."""

@@ -16,6 +16,7 @@ from ansible.plugins.action import ActionBase
 from ..module_utils.errors import Refused
 from ..plugin_utils.files import PUBLIC, write_atomically
 from ..plugin_utils.fleet import adopted
+from ..plugin_utils.play_hosts import included_hosts
 
 OPTIONS: dict[str, dict[str, Any]] = {
     "results": {"type": "str", "required": True},
@@ -44,7 +45,7 @@ class ActionModule(ActionBase):
         sections = {}
         not_adopted = {}
         configured = []
-        for host in variables["ansible_play_hosts_all"]:
+        for host in included_hosts(variables):
             own = variables["hostvars"][host]
             try:
                 sections[host] = adopted.section_of(host, own.get(params["results"]))

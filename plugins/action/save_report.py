@@ -16,6 +16,7 @@ from ansible.plugins.action import ActionBase
 
 from ..module_utils.app.diagnostics.owners import is_sick
 from ..plugin_utils.fleet.gate_names import WAITS
+from ..plugin_utils.play_hosts import included_hosts
 from ..plugin_utils.report.document import PLACE_KEYS, PLAN, STATUS, fleet_document, places, reboot_reasons, removals_of
 from ..plugin_utils.report.files import ReportWriteError, write_report
 from ..plugin_utils.report.messages import host_lines
@@ -51,9 +52,7 @@ class ActionModule(ActionBase):
         variables = task_vars or {}
         registered = [params["results"], params["devices"], params["facts"]]
         names = [*filter(None, registered), *(f"bcd_{key}" for key in PLACE_KEYS)]
-        hosts = {
-            host: _variables_of(host, variables["hostvars"], names) for host in variables["ansible_play_hosts_all"]
-        }
+        hosts = {host: _variables_of(host, variables["hostvars"], names) for host in included_hosts(variables)}
         results, devices, facts = (_registered(hosts, name) for name in registered)
         document = fleet_document(results, devices, facts, places(hosts.keys(), hosts), params["source"])
         page = None

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 name: _check_hosts
-short_description: Fail a play that would silently leave out hosts or ignore input
+short_description: Return a play's hosts, or fail if it would silently leave out hosts or ignore input
 version_added: 1.1.0
 description:
   - Private to this collection's playbooks, which call it once with their name, in a play's C(hosts).
@@ -16,20 +16,30 @@ description:
   - Warns if the playbook would ignore a unit's tag, or a variable in the project's C(group_vars) or C(host_vars). Fails
     instead if the run would then change hosts. The same goes for a value of C(-e) that Ansible has cut at a space.
   - For C(uninstall), also fails unless C(bcd_hosts) or C(--limit) names the hosts.
+  - If the playbook is imported under a C(when), the hosts for which that is false come last. If it is false for all,
+    only a problem of the inventory or of C(bcd_hosts) fails the run.
+options:
+  _terms:
+    description: The playbook's name.
+    type: str
+    required: true
+  hosts:
+    description: The play's host pattern. By default it is C(bcd_hosts), or else V(all).
+    type: raw
 author:
   - bettercompute (@bettercompute)
 """
 
 EXAMPLES = r"""
 - name: Converge the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', 'converge') }}"
+  hosts: "{{ lookup('bettercompute.bcd._check_hosts', 'converge') }}"
 """
 
 RETURN = r"""
 _raw:
-  description: Always V(true).
+  description: The value for C(hosts).
   type: list
-  elements: bool
+  elements: raw
 """
 
 import os
@@ -42,6 +52,7 @@ from ansible.plugins.lookup import LookupBase
 from ansible.utils.display import Display
 from ansible.utils.vars import load_extra_vars
 
+from ..plugin_utils.ansible_internals.import_conditions import excludes_all_hosts, order_hosts
 from ..plugin_utils.command_line import LEFT_OVER
 from ..plugin_utils.fleet.launch import (
     PATTERN,
@@ -52,6 +63,7 @@ from ..plugin_utils.fleet.launch import (
     unread_fleet_error,
 )
 from ..plugin_utils.next_command import adapt_advice
+from ..plugin_utils.play_hosts import NO_HOSTS
 from ..plugin_utils.roles.cut_values import describe_cut_values
 from ..plugin_utils.roles.tags import find_ignored_run_tag, find_ignored_skip_tag, is_selected
 from ..plugin_utils.site_playbooks import READ_ONLY, Route, find_routes, shipped_playbook
@@ -64,8 +76,8 @@ PREVIEWS = ("check", "listhosts", "listtags", "listtasks")  # the options with w
 class LookupModule(LookupBase):
     """Check the inventory, the host pattern, the tags and the project of a play."""
 
-    def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[bool]:
-        """Return true, or raise."""
+    def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[Any]:
+        """Return the play's hosts, or raise."""
         playbook = terms[0]
         try:
             pattern = Variables(variables, self._templar).get(PATTERN)
@@ -77,8 +89,19 @@ class LookupModule(LookupBase):
         if PATTERN in load_extra_vars(self._loader):
             _report(pattern_error(pattern, variables, shared), is_fatal=True)
         _report(stale_variables_warning(shared), is_fatal=False)
+        named = "all" if pattern is UNSET else pattern
+        try:
+            self._check_playbook(playbook, pattern, variables, shared)
+        except AnsibleLookupError:
+            if excludes_all_hosts(named):
+                return [NO_HOSTS]
+            raise
+        return [order_hosts(kwargs.get("hosts", named))]
+
+    def _check_playbook(self, playbook: str, pattern: Any, variables: Any, shared: Any) -> None:
+        """Check what matters only if the playbook runs on a host."""
         if context.CLIARGS.get("syntax"):
-            return [True]
+            return
         if playbook == "uninstall" and pattern is UNSET and not variables.get("ansible_limit"):
             _report(NOT_NAMED, is_fatal=True)
 
@@ -95,7 +118,6 @@ class LookupModule(LookupBase):
                 _report(ignored.message, is_fatal=may_stop and ignored.is_harmful)
                 _check_cut_values(playbook, variables, may_stop=may_stop)
                 self._check_project(playbook, route, pattern, variables, shared, may_stop=may_stop)
-        return [True]
 
     def _check_project(
         self, playbook: str, route: Route, pattern: Any, variables: Any, shared: Any, *, may_stop: bool

@@ -37,10 +37,10 @@ from ansible.errors import AnsibleLookupError
 from ansible.plugins.loader import lookup_loader
 from ansible.plugins.lookup import LookupBase
 
+from ..plugin_utils.ansible_internals.import_conditions import excludes_all_hosts
 from ..plugin_utils.node_spec.launch import SPECS, read_launch
+from ..plugin_utils.play_hosts import NO_HOSTS
 from ..plugin_utils.variables import InvalidVariable
-
-NO_HOSTS = ["!all"]  # Ansible refuses an empty list
 
 
 class LookupModule(LookupBase):
@@ -54,6 +54,8 @@ class LookupModule(LookupBase):
         patterns = list(among) if isinstance(among, list) else [among]
         if "among" in kwargs and SPECS not in variables:
             return patterns
+        if excludes_all_hosts(patterns or "all"):  # so it needs no valid launch
+            return NO_HOSTS
         try:
             launch = read_launch(variables)
         except InvalidVariable as error:

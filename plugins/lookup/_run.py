@@ -48,6 +48,7 @@ from typing import Any
 
 from ansible.plugins.lookup import LookupBase
 
+from ..plugin_utils.ansible_internals.import_conditions import drop_condition
 from ..plugin_utils.maintenance.run.ledger import Ledger
 from ..plugin_utils.maintenance.run.plays import (
     batch_sizes,
@@ -58,8 +59,7 @@ from ..plugin_utils.maintenance.run.plays import (
     last_hosts,
     wave_hosts,
 )
-
-NO_HOSTS = ["!all"]  # Ansible refuses an empty list, and warns of a name that it does not know
+from ..plugin_utils.play_hosts import NO_HOSTS
 
 
 class LookupModule(LookupBase):
@@ -71,6 +71,8 @@ class LookupModule(LookupBase):
         # Ansible does not flush its output, so a log file would get a stage's line only hours later.
         if isinstance(sys.stdout, io.TextIOWrapper) and not sys.stdout.line_buffering:
             sys.stdout.reconfigure(line_buffering=True)
+        if terms[0] == "last_hosts":  # a run that has begun must report, even if it has made its import's `when` false
+            drop_condition()
         answers = {
             "wave_hosts": lambda: wave_hosts(ledger) or NO_HOSTS,
             "last_hosts": lambda: last_hosts(ledger) or NO_HOSTS,

@@ -24,6 +24,7 @@ from ..remote.stops import CanaryDue
 from ..report.progress import Narrator
 from .keeper import run_process
 from .ledger import Ledger
+from .machines import check_answer
 
 # A rollout never forces a worker out of its cluster, and makes the change that spare_driver leaves to it.
 # The plan after a reboot applies nothing, so it has no generation.
@@ -54,7 +55,11 @@ class ActionLink:
         call = Call(name, {**self.lease, **options} if name == "_maintenance" else options, spec, {})
         result = self._guarded(lambda: self._action.run_module(call, self.variables, check=check))
         self.has_changed |= bool(result.get("changed")) and not check
-        self.facts = published_facts(result) or self.facts
+        facts = published_facts(result)
+        if mistake := check_answer(self._ledger, self._host, facts):
+            self._action.close_connection()
+            return {"unreachable": True, "msg": mistake.message}
+        self.facts = facts or self.facts
         return result
 
     def section(self, options: Mapping[str, Any], *, plan: bool = False) -> Result:

@@ -5,10 +5,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from itertools import groupby
-from typing import Any
+from typing import Any, NamedTuple
 
+from ...play_hosts import included_hosts
+from ...variables import InvalidVariable
 from ..model.blocker import HOST_DROPPED
 from ..model.outcome import WORK
 from ..pool.plan import Plan
@@ -17,16 +19,47 @@ from .ledger import Ledger
 from .turn import Progress, read_progress
 
 
+class PlayHosts(NamedTuple):
+    """The hosts of the run's first play."""
+
+    assessed: Sequence[str] = ()
+    lost: Sequence[str] = ()  # by an earlier play
+    excluded: Sequence[str] = ()  # by the `when` of the import; they are outside the run, as with --limit
+
+
+def read_play_hosts(ledger: Ledger) -> PlayHosts:
+    """Return the hosts as `choose_other_hosts` has found them."""
+    return PlayHosts(*ledger.read("hosts") or ())
+
+
+def _assessed_hosts(ledger: Ledger, variables: Mapping[str, Any]) -> list[str]:
+    """Return the hosts that Ansible has not skipped. Raises InvalidVariable if it would skip their planning."""
+    hosts = variables["ansible_play_hosts"]
+    assessed = [host for host in hosts if ledger.path("entry", host).exists()]
+    if assessed and assessed[0] != hosts[0]:
+        raise InvalidVariable(
+            f"The `when` of the import is false for {hosts[0]}, which has to plan the run. Use a condition that needs "
+            "only the host's own variables, or select the hosts with bcd_hosts in the import's vars."
+        )
+    return assessed
+
+
 def choose_other_hosts(ledger: Ledger, variables: Mapping[str, Any], named: Collection[str]) -> list[str]:
     """Record and return the hosts outside the run that count towards the budget of a pool with work to do.
 
     `named` are the hosts of bcd_hosts.
     """
-    inside = set(variables["ansible_play_hosts_all"])
+    assessed = _assessed_hosts(ledger, variables)
+    if not assessed:  # Ansible evaluates a loop also for a task that it skips
+        return []
+    lost = sorted(set(included_hosts(variables)).difference(variables["ansible_play_hosts"]))
+    inside = {*assessed, *lost}
+    excluded = [host for host in variables["ansible_play_hosts_all"] if host not in inside]
+    ledger.write("hosts", "", PlayHosts(assessed, lost, excluded))
     named = set(named)
     outside = [host for host in variables["groups"]["all"] if host not in inside]
     ledger.write("scope", "", {"limited": sorted(named - inside), "unnamed": sorted(set(outside) - named)})
-    entries = [ledger.entry(host) for host in variables["ansible_play_hosts"]] if outside else []
+    entries = [ledger.entry(host) for host in assessed] if outside else []
     wanted = {entry.member.pool for entry in entries if entry.member.has_work or entry.earlier.is_marked}
     wanted |= {entry.member.pool for entry in entries if entry.member.is_skipped_unreachable}  # for their notes
     peers = {entry.member.pool: entry.member.host for entry in reversed(entries)}
@@ -48,7 +81,8 @@ def wave_hosts(ledger: Ledger) -> list[str]:
     plan = ledger.plan()
     if plan.is_dry or not plan.queue:
         return []
-    return [*plan.queue, *[host for host in plan.in_play if host not in plan.turns][:1]]
+    idle = [host for host in (*plan.in_play, *read_play_hosts(ledger).excluded) if host not in plan.turns]
+    return [*plan.queue, *idle[:1]]
 
 
 def batch_sizes(ledger: Ledger) -> list[int | str]:
@@ -95,6 +129,7 @@ def last_hosts(ledger: Ledger) -> list[str]:
     failing = [host for host in reachable if host in errors]
     # Without a host that passes, Ansible would skip the later plays of a playbook that imports this one.
     passing = [host for host in reachable if host not in errors]
+    passing += read_play_hosts(ledger).excluded
     return [*failing, *passing[:1]]
 
 

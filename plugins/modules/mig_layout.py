@@ -263,7 +263,7 @@ deferred:
   version_added: 1.2.0
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
-  returned: when there are any, unless the host had already converged
+  returned: when there are any, but a mere caveat only until the host has converged
   type: list
   elements: str
   version_added: 1.2.0

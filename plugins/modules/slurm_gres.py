@@ -175,7 +175,7 @@ notes:
   elements: str
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
-  returned: when there are any, unless the host had already converged
+  returned: when there are any, but a mere caveat only until the host has converged
   type: list
   elements: str
   version_added: 1.2.0

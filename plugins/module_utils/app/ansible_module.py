@@ -60,7 +60,7 @@ def exit_with(module: AnsibleModule, result: dict[str, Any], msg: str | None = N
     if host := os.environ.get(TASK_HOST):
         warnings = [f"{host}: {warning}" for warning in warnings]
         if TASK_IS_ASYNC in os.environ:
-            warnings += describe_result(output, host, module.check_mode)
+            warnings += describe_result({**output, "warnings": warnings}, host, module.check_mode)
     for warning in warnings:
         module.warn(redact(warning, module.no_log_values))
     if message:

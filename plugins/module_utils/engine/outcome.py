@@ -113,10 +113,9 @@ class Outcome(NamedTuple):
 
     @property
     def advice(self) -> list[str]:
-        """The notes to warn of. A unit that had already converged to these settings has none."""
-        if not (self.is_new or self.steps or self.pending or self.failure):
-            return []
-        return [str(note) for note in self.notes if isinstance(note, Advice)]
+        """The notes that need attention: the warnings, and the caveats unless the unit had already converged."""
+        has_news = self.is_new or self.steps or self.pending or self.failure
+        return [str(note) for note in self.notes if note in self.warnings or (has_news and isinstance(note, Advice))]
 
     @property
     def differs(self) -> bool:

@@ -15,6 +15,7 @@ from ...module_utils.app.run.summary import is_held_for_rollout, needs_consent, 
 from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
+from ..ansible_internals.values import warning_text
 from ..command_line import PREFIX, PROGRAM
 from ..fleet.gate_names import WAITS
 from ..next_command import describe_arguments, playbook_command
@@ -111,6 +112,7 @@ def describe_for_task(
             return ""
         return remedy.describe([host], caller.becomes)
 
+    result = {**result, "warnings": [warning_text(warning) for warning in result.get("warnings", ())]}
     if "units" in result:
         units: list[Any] = units_of(result)
         if layout := result.get("ansible_facts", {}).get(WAITS):

@@ -87,6 +87,25 @@ def test_holds_report_a_release_and_why_a_step_failed(monkeypatch):
     assert "a: devices failed: StepFailed: The disk is full." in said(result)
 
 
+def test_an_edited_hold_is_advice_beside_its_warning_and_is_printed_once(monkeypatch):
+    host = hold_host()
+    connect(monkeypatch, host)
+    job = assign("job", uuids(host)[0])
+    run_holds(HoldsOptions(assignments=[job]), False)
+    result = run_holds(HoldsOptions(assignments=[{**job, "env": ["RANK=1"]}]), False)
+    [advice] = result["advice"]
+    assert advice.startswith("job: The assignment changed its env")
+    assert said(result) == [advice]
+    assert format_report(None, result, False, False).count("The assignment changed") == 1
+
+
+def test_a_warning_of_a_unit_is_also_its_advice_and_is_printed_once(bare):
+    result = bare.converge({"container-toolkit": {"cdi": False, "runtimes": [], "defaultRuntime": True}})
+    [advice] = result["units"][0]["advice"]
+    assert "defaultRuntime has no effect" in advice
+    assert said(result) == [advice]
+
+
 def test_a_loop_over_holds_is_shown_one_task_for_all(monkeypatch):
     host = hold_host()
     connect(monkeypatch, host)

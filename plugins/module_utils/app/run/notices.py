@@ -31,7 +31,7 @@ def describe_result(
     for unit in units:
         if not result.get("msg"):  # otherwise the task fails with them
             messages += [f"{unit['unit']} failed: {text}" for text in describe_failures(unit)]
-        messages += [named(unit["unit"], text) for text in (*describe_conditions(unit), *unit.get("advice", ()))]
+        messages += [named(unit["unit"], text) for text in (*describe_conditions(unit), *_new_advice(unit, result))]
     rollout = result.get("rollout")
     is_held = any(wait.get("by_rollout") for unit in units for wait in unit["pending"])
     if "section" in result and rollout and (is_held or rollout.get("state") == "failed"):
@@ -42,6 +42,12 @@ def describe_result(
     waits = [(unit["unit"], text) for unit in units for text in _waits(unit, remedy)]
     lines += [f"{host} {verb}: {', '.join(names)}: {text}" for names, text in group_by_text(waits)]
     return [_as_block(line) for line in lines]
+
+
+def _new_advice(unit: Result, result: Result) -> list[str]:
+    """Return a unit's advice, without what the result's own warnings say. Those may begin with a host or a unit."""
+    warnings = result.get("warnings", ())
+    return [note for note in unit.get("advice", ()) if not any(warning.endswith(note) for warning in warnings)]
 
 
 def _as_block(text: str) -> str:

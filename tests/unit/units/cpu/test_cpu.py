@@ -133,7 +133,7 @@ def test_a_machine_without_cpufreq_converges_with_a_warning(flags: str, is_repea
     host.put("/proc/cpuinfo", f"processor\t: 0\nflags\t\t: {flags}\n")
     first = converge_cpu(host, {"governor": "performance"})
     assert first.state == "converged"
-    [message] = (*first.warnings, *first.advice)
+    [message] = first.advice
     assert "The governor performance is not set" in message
     again = converge_cpu(host, {"governor": "performance"})
     assert bool(again.warnings or again.advice) == is_repeated

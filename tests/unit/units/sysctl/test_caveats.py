@@ -99,11 +99,11 @@ def test_a_late_module_that_has_the_value_by_default_is_reported_only_once(value
     settings = {"net.bridge.bridge-nf-call-iptables": value}
     host = machine(settings, {"/sys/module/br_netfilter/refcnt": "0\n"})
     first = converge_unit(UNIT, host, settings)
-    [message] = (*first.warnings, *first.advice)
+    [message] = first.advice
     assert "{load: [br_netfilter]}" in message
     second = converge_unit(UNIT, host, settings)
     assert bool(second.warnings) == is_lost
-    assert second.advice == []
+    assert second.advice == list(second.warnings)
 
 
 @pytest.mark.parametrize(("files", "value", "is_lost"), [(KUBELET, 2, True), (KUBELET, 1, False), ({}, 2, False)])

@@ -28,6 +28,7 @@ RELEASES = [
     "af9f8aa9",  # 1.3.0
     "2eac9325",  # 1.4.0
     "a961f051",  # 1.5.0
+    "2835fbbe",  # 1.6.0
 ]
 
 CHECKOUT = Path(__file__).resolve().parents[2]

@@ -15,8 +15,6 @@ from ..plugin_utils.transport.request import Call
 from ..plugin_utils.variables import InvalidVariable, Variables
 
 DRY_RUN = "bcd_maintenance_dry_run"
-# These would release other hosts' holds, or reboot them.
-LIMITED = ("converge", "health", "reboot", "reset")
 
 
 class ActionModule(ModuleAction):
@@ -33,5 +31,5 @@ class ActionModule(ModuleAction):
         if "msg" not in result:
             return result
         host = task_vars["inventory_hostname"]
-        message = complete_commands(result["msg"], host, bool(self._task.become), LIMITED)
+        message = complete_commands(result["msg"], host, bool(self._task.become))
         return {**result, "msg": as_data(message)}

@@ -18,7 +18,7 @@ from typing import Any
 
 from ansible import constants, context
 
-from ..module_utils.formats.playbook_commands import COMMAND, IF_NEEDED
+from ..module_utils.formats.playbook_commands import COMMAND, ONLY_HOST
 from .command_line import (
     PLAYBOOK,
     PREFIX,
@@ -40,8 +40,7 @@ TAGS = ("--tags", "-t")
 BECOME = ("--become", "-b")
 SHOWN_KEYS = ("msg", "warnings", "lines", "errors")
 MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|patch|reboot|reset|maintenance)_(\w+)")
-HOSTS_COMMAND = re.compile(re.escape(COMMAND) + r"(\w+)((?: -e (?:'[^']*'|[\w@%+=:,./-]*[\w%=]))*)")
-NAMES_WORKLOADS = re.compile(r"bcd_[a-z]+_(pause_services|pause_containers|servers|jobs)=")
+HOSTS_COMMAND = re.compile(rf"{re.escape(COMMAND)}(\w+)(?: {ONLY_HOST})?((?: -e (?:'[^']*'|[\w@%+=:,./-]*[\w%=]))*)")
 WHERE_TO_SET = "in its survey, or else in the inventory for that one job"  # a template refuses other variables
 ADVISED_LIMIT = re.compile(r"\b(Add|with) --limit")
 ADVISED_SETTINGS = re.compile(r"(?<!\S)-e '?bcd_\S+(?: -e '?bcd_\S+)*")
@@ -56,14 +55,14 @@ def repeat_command(argv: Sequence[str], *settings: str, limit: Sequence[str] = (
     return _described("the same job again" if is_launched() else "the same command again", more)
 
 
-def repeat_without_dry_run(argv: Sequence[str], settings: Sequence[str], switch: str) -> str:
+def repeat_without_dry_run(argv: Sequence[str], settings: Sequence[str], switch: str, limit: Sequence[str] = ()) -> str:
     """Return the command that does what a dry run has planned. `switch` is the variable to turn off, or ""."""
     typed = parse_arguments(argv)
     if not _is_printable(typed):
-        return _described("it without the dry run", _additions(settings))
+        return _described("it without the dry run", _additions(settings, limit))
     if switch:
         settings = [*settings, f"{switch}=false"]
-    return _build(_without(typed, *CHECK), _additions(settings))
+    return _build(_without(typed, *CHECK), _additions(settings, limit))
 
 
 def repeat_with_playbook(
@@ -80,6 +79,18 @@ def repeat_with_playbook(
     return _with_playbook(parse_arguments(argv), playbook, _additions(settings, limit), shared)
 
 
+def shell_command(argv: Sequence[str], playbook: str, setting: str, shared: Collection[str], host: str) -> str:
+    """Return a playbook's command for a shell, even after a job, whose messages have no -e."""
+    if parse_arguments(argv):
+        return repeat_with_playbook(argv, playbook, [setting], shared, [host])
+    return shlex.join([PROGRAM, "-i", "INVENTORY", PREFIX + playbook, "--extra-vars", setting, "--limit", host])
+
+
+def has_limit(argv: Sequence[str]) -> bool:
+    """Return whether the typed command has --limit."""
+    return bool(_values_of(parse_arguments(argv), *LIMIT))
+
+
 def playbook_command(playbook: str, becomes: bool, more: Sequence[str] = ()) -> str:
     """Return this run's command with a playbook, without its limit, and with `more` pairs of a flag and a value."""
     typed = _without(_arguments_of_run(), *LIMIT)
@@ -88,18 +99,11 @@ def playbook_command(playbook: str, becomes: bool, more: Sequence[str] = ()) -> 
     return _with_playbook(typed, playbook, _pairs(more))
 
 
-def complete_commands(text: str, host: str, becomes: bool, limited: Collection[str] = ()) -> str:
-    """Add this run's arguments to the commands in a host's message.
-
-    The command takes only that host if it reboots on request, names workloads, or has a `limited` playbook.
-    """
+def complete_commands(text: str, host: str, becomes: bool) -> str:
+    """Add this run's arguments to the commands in a host's message, and limit them to that host."""
 
     def complete(match: re.Match[str]) -> str:
-        playbook = match[1]
-        more = shlex.split(match[2])
-        if playbook in limited or IF_NEEDED in more or any(map(NAMES_WORKLOADS.match, more)):
-            more = ["--limit", host, *more]
-        return playbook_command(playbook, becomes, more)
+        return playbook_command(match[1], becomes, ["--limit", host, *shlex.split(match[2])])
 
     return HOSTS_COMMAND.sub(complete, text)
 
@@ -121,7 +125,7 @@ def adapt_advice(text: str) -> str:
         noun = "variable" if len(settings) == 1 else "variables"
         return f"the survey or inventory {noun} {' and '.join(settings)}"
 
-    text = HOSTS_COMMAND.sub(lambda match: playbook_command(match[1], False, shlex.split(match[2])), text)
+    text = complete_commands(text, "HOST", False)
     return ADVISED_LIMIT.sub(r"\1 the limit", ADVISED_SETTINGS.sub(name_variables, text))
 
 

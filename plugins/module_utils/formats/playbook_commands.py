@@ -5,13 +5,21 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable
 
 COMMAND = "ansible-playbook bettercompute.bcd."  # the controller adds its inventory
+ONLY_HOST = "--limit HOST"  # a host does not know its name in the inventory, so the controller fills that in
 IF_NEEDED = "bcd_reboot_if_needed=true"
 AGAIN = "bcd_reboot_again=true"
 RETRY = "bcd_rollout_retry=true"
 ROLL_BACK = "bcd_rollout_rollback=true"
+
+
+def host_command(playbook: str, *settings: str) -> str:
+    """Return the command that runs a playbook on only this host. Each setting is NAME=VALUE."""
+    variables = (f"-e {shlex.quote(setting)}" for setting in settings)
+    return " ".join((COMMAND + playbook, ONLY_HOST, *variables))
 
 
 def variable_name(playbook: str, option: str) -> str:

@@ -25,7 +25,7 @@ from ..variables import InvalidVariable, Variables
 from .progress import showing_progress
 from .request import Call
 
-READ_ONLY_MODULES = ("gpu_verify", "host_gather", "host_info", "host_plan", "host_status")
+READ_ONLY_MODULES = ("gpu_verify", "host_doctor", "host_gather", "host_info", "host_plan", "host_status")
 
 
 class ModuleAction(ActionBase):

@@ -16,6 +16,8 @@ from .terminal import PREFIX
 ARGUMENTS = r"(?: (?:-e|--limit) \S*[\w=])*"
 COMMAND = re.compile(rf"ansible-playbook(?: -i \S+)? bettercompute\.bcd\.(?!status)\w+{ARGUMENTS}")
 REPEAT = re.compile(rf"run (?:again with:|the same command again, adding)({ARGUMENTS})")
+ELSEWHERE = re.compile(r"for (gpu-\d+), run the playbook from another machine, over ssh, adding (--limit \S*\w)\.$")
+PARAGRAPH = re.compile(r"(?m)^\S.*(?:\n +.*)*")
 
 CONSENT = re.compile(r"or set (bcd_rollout_remove_units)=true")
 ROLLBACK_VERSION = re.compile(r"(gpu-\d+): A host never accepts .*? has version: (\S+)")
@@ -28,16 +30,48 @@ PHRASES = {
 }
 
 
+class Command(str):  # noqa: SLOT000 - a str cannot have slots
+    """`about` are the hosts that its line names, if any. `is_remote` is whether to run it from another machine."""
+
+    about = frozenset()
+    is_remote = False
+
+    @classmethod
+    def printed(cls, text, lead, is_remote=False):
+        command = cls(text)
+        command.about, command.is_remote = frozenset(re.findall(r"gpu-\d+", lead)), is_remote
+        return command
+
+    def replaces(self, older):
+        return playbook_of(self) == playbook_of(older) and (not self.about or older.about <= self.about)
+
+
 def commands(output):
     """Return the printed commands in their order, or the offer of a reboot. A killed run is to be repeated."""
     if output.is_killed or "Fix that, and run again" in output.summary:
-        return [output.command]
+        return [_repeated(output)]
     if reboots := [command for command in alternatives(output) if command.endswith("allow_reboot=true")]:
         return reboots
     text = "\n".join(re.findall(r"(?m)^(?:Next|Then): .*", output.summary)) or output.summary
-    repeats = [output.command + arguments for arguments in REPEAT.findall(text)]
-    named = [PREFIX + job for phrase, job in PHRASES.items() if phrase in text]
-    return list(dict.fromkeys(COMMAND.findall(text) or named or repeats))
+    repeats = [_repeated(output, arguments) for arguments in REPEAT.findall(text)]
+    named = [Command(PREFIX + job) for phrase, job in PHRASES.items() if phrase in text]
+    printed = [
+        command for line in PARAGRAPH.findall(text) if "anyway, run" not in line for command in _in(line, output)
+    ]
+    return list(dict.fromkeys(printed or named or repeats))
+
+
+def _in(paragraph, output):
+    if match := ELSEWHERE.search(paragraph.removesuffix(" Or reboot it yourself.")):
+        return [Command.printed(f"{output.command} {match[2]}", match[1], is_remote=True)]
+    lead = paragraph.partition("ansible-playbook")[0]
+    if "the fault is only in" in lead:  # the command is for the others
+        lead = ""
+    return [Command.printed(command, lead) for command in COMMAND.findall(paragraph)]
+
+
+def _repeated(output, arguments=""):
+    return Command.printed(output.command + arguments, "", getattr(output.command, "is_remote", False))
 
 
 def playbook_of(command):
@@ -45,7 +79,7 @@ def playbook_of(command):
 
 
 def alternatives(output):
-    return COMMAND.findall("\n".join(re.findall(r"(?m)^Or, .*", output.summary)))
+    return [command for line in re.findall(r"(?m)^Or, .*", output.summary) for command in _in(line, output)]
 
 
 def do_chores(life, output):
@@ -57,6 +91,9 @@ def do_chores(life, output):
         life.inventory.settings[variable] = True
     for name, version in ROLLBACK_VERSION.findall(output.summary):
         life.inventory.earlier[name][DRIVER]["version"] = version
+    for name in re.findall(r"reboot (gpu-\d+) yourself, then run", output.summary):
+        if life.hosts[name].boots == output.boots[name]:
+            life.boot(name)
     for name, host in life.hosts.items():
         life.terminal.select(name)
         # Only the label counts, because both hosts' messages have the same name for their Slurm node.

@@ -50,7 +50,9 @@ def waits(change, _finding):
     return ""
 
 
-def keeps(change, _unit):
+def keeps(change, unit):
+    if unit == DRIVER and change.output.reasons.get(change.name) == "AwaitsReboot":
+        return "The drained host has its new driver, and the run asks for its reboot."
     if change.output.is_killed:
         return "A killed run names nothing. The recovery has to restore the unit."
     if change.name in change.output.failed:
@@ -71,8 +73,9 @@ def preview(change, unit):
         return "Any boot or reset applies an ECC or MIG mode that a killed run has set. A layout then has to follow."
     if unit == DRIVER and change.before.units[DRIVER][1] == change.after.units[DRIVER][1]:
         return "Any boot loads the driver that is already installed."
-    if unit == DRIVER and "bcd_reboot_patch_tasks" in change.output.variables:
-        return "No preview knows what the site's own tasks install."
+    has_versions = re.search(rf"(?m)^Update \(.*{change.name}.*driver", change.preview.text)
+    if unit == DRIVER and (has_versions or "bcd_reboot_patch_tasks" in change.output.variables):
+        return "A patch's preview names the driver by its versions. None knows what the site's own tasks install."
     return ""
 
 

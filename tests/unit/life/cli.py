@@ -10,11 +10,12 @@ import secrets
 import sys
 import time
 from concurrent.futures import ProcessPoolExecutor
+from functools import partial
 
 import tests.conftest  # noqa: F401 - the settings of Hypothesis and of the garbage collector
 from tests.unit import real_machine
 
-from .machine import draw
+from .machine import SITES, draw
 from .walk import Walk, failure_of, run, shrink
 
 
@@ -23,18 +24,18 @@ def guard_machine():
     real_machine.is_allowed = False
 
 
-def try_seed(seed):
+def try_seed(seed, kinds):
     started = time.process_time()
-    failure, walk = failure_of(draw(seed))
+    failure, walk = failure_of(draw(seed, kinds))
     return failure, walk, time.process_time() - started
 
 
-def run_seeds(seeds, jobs, shrinks):
+def run_seeds(seeds, kinds, jobs, shrinks):
     """Return whether all walks passed. The shortest walk of each kind of failure is shrunk at the end."""
     print(f"Seeds {seeds[0]} to {seeds[-1]}", flush=True)
     passed, failed, seconds = [], [], 0.0
     with ProcessPoolExecutor(jobs, initializer=guard_machine) as pool:
-        for seed, (failure, walk, cost) in zip(seeds, pool.map(try_seed, seeds)):
+        for seed, (failure, walk, cost) in zip(seeds, pool.map(partial(try_seed, kinds=kinds), seeds)):
             seconds += cost
             if failure:
                 failed.append((walk, failure))
@@ -55,6 +56,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--walks", type=int, default=300)
     parser.add_argument("--seed", type=int, default=secrets.randbelow(10**9), help="that of the first walk")
+    parser.add_argument("--kinds", nargs="+", choices=SITES, default=SITES)
     parser.add_argument("--jobs", type=int, default=2)
     parser.add_argument("--no-shrink", action="store_true")
     parser.add_argument("--replay", type=Walk.parse, metavar="WALK")
@@ -62,7 +64,7 @@ def main():
     if given.replay:
         guard_machine()
         run(given.replay)
-    elif not run_seeds(range(given.seed, given.seed + given.walks), given.jobs, not given.no_shrink):
+    elif not run_seeds(range(given.seed, given.seed + given.walks), given.kinds, given.jobs, not given.no_shrink):
         sys.exit(1)
 
 

@@ -5,13 +5,15 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 
 from tests.cluster.control_plane import Cluster
 from tests.unit.fakes.gres_host import CONF, SLURMD
+from tests.unit.lived_in.control_nodes import ControlPlane, add_slurmctld
 from tests.unit.lived_in.docker_server import Container, DockerServer
 from tests.unit.lived_in.host import MONITOR, NAME
-from tests.unit.lived_in.kube_worker import KubeWorker
+from tests.unit.lived_in.kube_worker import TRAINING, KubeWorker
 from tests.unit.lived_in.operator_worker import OperatorWorker
 from tests.unit.lived_in.slurm_node import JOB, MIG_MANAGER, SlurmNode
 from tests.unit.lived_in.system_update import DRIVER_UPDATES, publish_updates, use_prebuilt_modules
@@ -29,8 +31,11 @@ class Apt:
     def locks(self):
         return set(self.apt.held)
 
-    def upgrade(self):
+    def publish(self):
         publish_updates(self, driver=self.machine.branch in DRIVER_UPDATES)
+
+    def upgrade(self):
+        self.publish()
         self.apt.upgrade()
 
 
@@ -151,8 +156,23 @@ class Operated(Apt, Kubernetes, OperatorWorker):
     pass
 
 
+class ControlWorker(ControlPlane, Worker):
+    """Its long work is a Job's, for which a timer keeps the Node cordoned."""
+
+    def schedule(self):
+        super().schedule()
+        if self.load == "long" and self.gpu_pods:
+            self.cluster.pods["default", TRAINING]["metadata"]["ownerReferences"][0]["kind"] = "Job"
+
+
 class Dgx(Apt, Slurm, SlurmNode):
     pass
+
+
+class Head(Dgx):
+    def __init__(self, folder, stack):
+        super().__init__(folder, stack)
+        add_slurmctld(self)
 
 
 class Rocky(Slurm, RockyNode):
@@ -175,6 +195,8 @@ class Gres(Dgx):
 
 
 KINDS = {"docker": Docker, "kubernetes": Worker, "operator": Operated, "slurm": Dgx, "gres": Gres, "rocky": Rocky}
+# Small sites, each one pool. Ansible runs on a `Head`.
+CLUSTERS = {"trio": (ControlWorker, ControlWorker, ControlWorker), "head": (Head, Dgx, Dgx)}
 
 
 def use_a100s(machine):
@@ -185,8 +207,13 @@ def use_a100s(machine):
     machine.blockers = lambda card, mode=False: [it for it in blockers(card, mode) if mode or it != "nv-fabricmanager"]
 
 
-def make_host(kind, traits, folder, stack):
-    host = KINDS[kind](folder, stack)
+def make_hosts(kind, traits, folder, stack):
+    classes = CLUSTERS.get(kind) or [KINDS[kind]] * (2 if "pair" in traits else 1)
+    names = (f"gpu-{number:02}" for number in itertools.count(1))
+    return {name: _furnish(build(folder / name, stack), traits) for name, build in zip(names, classes)}
+
+
+def _furnish(host, traits):
     if "a100" in traits:
         use_a100s(host.machine)
     if "prebuilt" in traits:

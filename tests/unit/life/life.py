@@ -15,8 +15,9 @@ import pytest
 from tests.unit.fakes import sick_host
 
 from . import advice, allowed, properties
+from .clusters import Drains, Quorum, check_scope
 from .events import Event, power_cut
-from .hosts import make_host
+from .hosts import CLUSTERS, Head, make_hosts
 from .inventory import Inventory
 from .observe import snapshot, uses_dkms
 from .properties import Change, Violation
@@ -25,6 +26,7 @@ from .terminal import PREFIX, Output, Terminal
 
 MAX_RUNS = 3  # to bring a host back to service
 MAX_COMMANDS = 6  # for a host, including the work that it does not need for that
+SCRATCH = "/var/cache/bcd-patch-"  # where a preview refreshes its own copy of the package index
 PAUSE_SECONDS = 600  # between two runs
 
 
@@ -36,15 +38,18 @@ class Life:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         monkeypatch = stack.enter_context(pytest.MonkeyPatch.context())
         speed_up(monkeypatch)
-        names = ("gpu-01", "gpu-02") if "pair" in traits else ("gpu-01",)
-        self.hosts = {name: make_host(kind, traits, folder / name, stack) for name in names}
+        self.hosts = make_hosts(kind, traits, folder, stack)
         self.inventory = Inventory(kind, traits, self.hosts["gpu-01"].machine.branch)
         self.terminal = Terminal(self.hosts, self.inventory, monkeypatch, folder)
+        if kind in CLUSTERS:
+            self.terminal.use_calendar()
         self.terminal.task_file("patch.yml", self._patch)
-        self.settled = dict.fromkeys(names, self.inventory.units)
+        self.settled = dict.fromkeys(self.hosts, self.inventory.units)
         self.last = Output("", [])
         self.has_rolled_back_to_dkms = False
-        for name in names:
+        self.head = next((host for host in self.hosts.values() if isinstance(host, Head)), None)
+        self.drains = Drains(self.terminal)
+        for name in self.hosts:
             self._adopt(name)
         self.intact = {name: snapshot(host).units for name, host in self.hosts.items()}
 
@@ -78,13 +83,19 @@ class Life:
         self.log(f"$ {command}")
         if not command.startswith(PREFIX):
             raise Violation("way-out", "the command lacks the inventory", command)
+        printed = command if isinstance(command, advice.Command) else advice.Command(command)
+        self.terminal.controller = None if printed.is_remote else self.head
         before = self._begin()
         preview = None if event else self._preview(command)
         prebuilt = [name for name, host in self.hosts.items() if not uses_dkms(host)]
-        output = self.last = self.terminal.enter(command, Event(event, self.terminal, self.log))
+        quorum = Quorum(self.terminal, Event(event, self.terminal, self.log))
+        output = self.last = self.terminal.enter(command, quorum)
         if any(f"{name}: Rolling back after" in output.text and uses_dkms(self.hosts[name]) for name in prebuilt):
             self.has_rolled_back_to_dkms = True
         self._judge(before, output, preview)
+        quorum.check(output)
+        if printed.about and not event:
+            check_scope(printed.about, before, self.hosts)
         return output
 
     def tick(self):
@@ -101,7 +112,7 @@ class Life:
         self._judge(before, Output("boot", [name], progress=said))
 
     def follow(self, output):
-        """Run the printed commands until there are none. A playbook's newer command replaces its older one."""
+        """Run the printed commands until there are none. A newer command replaces an older one for its hosts."""
         runs, runs_while_out, queue = Counter(), Counter(), advice.commands(output)
         advice.do_chores(self, output)
         while queue:
@@ -112,8 +123,7 @@ class Life:
             still_out = [name for name in output.hosts if name in was_out and self.hosts[name].faults()]
             runs_while_out.update(name for name in still_out if not allowed.way_out(output, name))
             newer = advice.commands(output)
-            playbooks = set(map(advice.playbook_of, newer))
-            queue = newer + [command for command in queue if advice.playbook_of(command) not in playbooks]
+            queue = newer + [older for older in queue if not any(command.replaces(older) for command in newer)]
             if MAX_RUNS in runs_while_out.values():
                 raise Violation("way-out", f"still out of service after {output.playbook}", output.summary)
             if queue and MAX_COMMANDS in runs.values():
@@ -132,7 +142,7 @@ class Life:
         for host in self.hosts.values():
             host.calls.clear()
         preview = self.terminal.enter(f"{command} --check")
-        if calls := [call for host in self.hosts.values() for call in host.calls]:
+        if calls := [call for host in self.hosts.values() for call in host.calls if SCRATCH not in call]:
             raise Violation("preview", "it changed a host", calls[0])
         self.log(textwrap.indent(preview.progress.strip(), "(preview) "))
         return preview
@@ -140,6 +150,7 @@ class Life:
     def _judge(self, before, output, preview=None):
         if output.playbook != "boot":
             self.log(output.text.strip())
+        self.drains.check(output)
         for name, host in self.hosts.items():
             has_section = name in output.hosts and output.playbook in ("converge", "rollout")
             wanted = self.inventory.units if has_section else self.settled[name]

@@ -13,7 +13,7 @@ import hypothesis
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
 
-from .hosts import KINDS
+from .hosts import CLUSTERS, KINDS
 from .inventory import CHOICES, DRIVER, VARIABLES
 from .walk import Walk
 
@@ -23,6 +23,7 @@ TRAITS = ("pair", "a100", "signed", "locked", "cordons", "unmonitored", *VARIABL
 # Elsewhere a new MIG layout takes the site's own work on its containers or its gres.conf.
 WITH_MIG = ("kubernetes", "operator", "gres")
 WITH_HOLDS = ("docker",)
+SITES = (*KINDS, *CLUSTERS)
 WITH_PREBUILT = ("docker", "operator")
 
 
@@ -77,6 +78,8 @@ class HostLife(RuleBasedStateMachine):
     @initialize(data=st.data())
     def choose_site(self, data):
         traits = (*TRAITS, "prebuilt") if self.kind in WITH_PREBUILT else TRAITS
+        if self.kind in CLUSTERS:
+            traits = [trait for trait in traits if trait != "pair"]
         self.traits = tuple(trait for trait in traits if data.draw(one_of(False, False, True)))
 
     @precondition(has_other_drivers)
@@ -154,9 +157,30 @@ class HostLife(RuleBasedStateMachine):
         self.is_drained = not self.is_drained
 
 
-def draw(seed):
-    """Return a seed's walk. Successive seeds take turns with the kinds of host."""
-    kind, walks = list(KINDS)[seed % len(KINDS)], []
+class ClusterLife(HostLife):
+    """A small cluster also has a timer that patches it."""
+
+    @rule(event=EVENTS, then=one_of("next", "timer", "agent"))
+    def run_timer(self, event, then):
+        self.add("publish", f"timer {event}", then)
+
+    @rule(host=one_of(1, 2, 3), others=one_of("idle", "busy"))
+    def outlast_drain(self, host, others):
+        self.add("publish", f"load {others}", f"load long {host}", "timer", "days 14", "timer")
+
+    @rule(hosts=one_of("", "first"), event=EVENTS)
+    def patch_by_hand(self, hosts, event):
+        self.add("publish", f"patch-by-hand {hosts} {event}", "next")
+
+    @rule()
+    def begin_next_month(self):
+        self.add("days 35", "timer")
+
+
+def draw(seed, kinds=SITES):
+    """Return a seed's walk. Successive seeds take turns with the kinds of site."""
+    kind, walks = kinds[seed % len(kinds)], []
+    machine = ClusterLife if kind in CLUSTERS else HostLife
     settings = hypothesis.settings(
         max_examples=4,
         stateful_step_count=OPERATIONS + 1,
@@ -167,6 +191,6 @@ def draw(seed):
     attempt = 0
     while not walks:
         attempt += 1
-        factory = hypothesis.seed(f"{seed}.{attempt}")(lambda: HostLife(kind, walks))
+        factory = hypothesis.seed(f"{seed}.{attempt}")(lambda: machine(kind, walks))
         run_state_machine_as_test(factory, settings=settings)
     return walks[0]

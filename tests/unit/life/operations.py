@@ -9,6 +9,7 @@ from tests.unit.fakes import sick_host
 from tests.unit.fakes.driver_archives import R595
 
 from . import advice, uninstall
+from .clusters import DAY
 from .inventory import CHOICES, DRIVER, WINDOW, WINDOWS
 from .observe import snapshot
 from .properties import Violation
@@ -86,6 +87,12 @@ class Operations:
         self.month += 1
         self._play(f"reboot -e bcd_reboot_request=month-{self.month} -e bcd_reboot_patch_tasks=patch.yml", words)
 
+    def timer(self, *words):
+        self._play("patch -e bcd_patch_unattended=true", words)
+
+    def patch_by_hand(self, *words):
+        self._play("patch", words)
+
     def agent(self):
         self.life.tick()
 
@@ -123,9 +130,17 @@ class Operations:
     def power_cut(self, number=1):
         self.life.boot(self._name(number))
 
-    def load(self, load):
+    def publish(self):
         for host in self.life.hosts.values():
-            if host.has_scheduler:
+            host.publish()
+
+    def days(self, number):
+        self.life.terminal.clock.sleep(int(number) * DAY)
+
+    def load(self, load, number=None):
+        """Set the load of one host, or of all."""
+        for name, host in self.life.hosts.items():
+            if host.has_scheduler and (number is None or name == self._name(number)):
                 host.set_load(load)
 
     def drain(self, number=1):

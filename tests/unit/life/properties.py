@@ -87,7 +87,7 @@ def returns(change):
 def waits(change):
     output, before, after = change.output, change.before, change.after
     is_closed = output.variables.get(f"bcd_{output.playbook}_window", output.variables.get(WINDOW)) == WINDOWS["closed"]
-    if not is_closed or output.playbook not in PLAYBOOKS or before.has_unfinished_work:
+    if not is_closed or output.playbook not in (*PLAYBOOKS, "patch") or before.has_unfinished_work:
         return
     if after.power_cuts != before.power_cuts:
         return

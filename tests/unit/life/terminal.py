@@ -11,17 +11,21 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 
+import pytest
+
 from ansible_collections.bettercompute.bcd.plugins.action import _converge, _devices
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils import next_command
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
+from tests.unit.lived_in.control_nodes import run_ansible_on
 from tests.unit.lived_in.maintenance import DONE
 from tests.unit.lived_in.pool import Pool, PoolRun
 from tests.unit.maintenance.support.clock import Killed
 from tests.unit.maintenance.support.controller import controller_side
 
 PREFIX = "ansible-playbook -i pool.yml bettercompute.bcd."
+WEEK = 7 * 86400
 PARSER = argparse.ArgumentParser("ansible-playbook", exit_on_error=False)
 PARSER.add_argument("playbook")
 PARSER.add_argument("-i", dest="inventory", required=True)
@@ -43,7 +47,13 @@ class Output:
     summary: str = ""
     passed: list[str] = field(default_factory=list)
     failed: list[str] = field(default_factory=list)
+    reasons: dict = field(default_factory=dict)
+    boots: dict = field(default_factory=dict)
     is_killed: bool = False
+
+    @property
+    def is_timer(self):
+        return self.variables.get("bcd_patch_unattended") == "true"
 
     @property
     def text(self):
@@ -82,10 +92,18 @@ def undisturbed(_operation, perform):
 
 
 class Terminal(Pool):
+    """`controller` is the host on which Ansible runs, if any."""
+
+    controller = None
+
     def __init__(self, hosts, inventory, monkeypatch, folder):
         super().__init__("gpus", hosts, monkeypatch, folder)
         self.inventory = inventory
         monkeypatch.setattr(machine, "open_machine", lambda: self.host)
+
+    def use_calendar(self):
+        """Give the controller the hosts' date, which a timer needs. It is a Thursday, like the day of time 0."""
+        self.clock.now, self.epoch = self.epoch - self.epoch % WEEK + WEEK, 0
 
     def select(self, name):
         self.host = self.hosts[name]
@@ -109,6 +127,7 @@ class Terminal(Pool):
                 output.is_killed = False
         else:
             self._maintain(output, typed, hook)
+        output.boots = {name: host.boots for name, host in self.hosts.items()}
         return output
 
     def tick(self):
@@ -151,11 +170,14 @@ class Terminal(Pool):
         run.variables["ansible_limit"] = typed.limit
         for name, variables in run.variables["hostvars"].items():
             variables.update((key, it) for key, it in self.inventory.variables(name).items() if key not in run.given)
-        with controller_side(self.clock):
+        with controller_side(self.clock), pytest.MonkeyPatch.context() as monkeypatch:
+            if self.controller:
+                run_ansible_on(self.controller, monkeypatch)
             run.play()
         output.progress = "\n".join((*run.plan.get("lines", ()), *run.said))
         if run.end:
             output.summary = run.text
             output.passed, output.failed = run.stats[DONE[run.playbook]], list(run.stats["failed"])
+            output.reasons = run.stats["reasons"]
         else:
             output.summary, output.is_killed = run.error, not run.error

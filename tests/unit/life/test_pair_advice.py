@@ -49,3 +49,19 @@ def test_a_limited_run_includes_the_changed_host_that_has_since_failed(life):
     sick_host.xid(life.hosts["gpu-01"], 0, 95)
     [command] = advice.commands(life.run(advice.commands(first)[0]))
     assert command.endswith("--limit gpu-02,gpu-01")
+
+
+def test_the_command_that_converge_prints_cancels_a_reverted_change():
+    with ExitStack() as stack:
+        life = Life("docker", ("pair",), stack, print)
+        earlier = life.inventory.units
+        life.inventory.set("nvidia-driver", {"branch": "595"})
+        assert life.run(f"{PREFIX}rollout").reasons == {"gpu-01": "GpuInUse", "gpu-02": "GpuInUse"}
+        held_back = life.run(f"{PREFIX}converge --limit gpu-01")
+        assert "To cancel the change, revert it in the section first." in held_back.summary
+
+        life.inventory.units = earlier
+        life.run(advice.commands(held_back)[0])
+
+        assert life.terminal.enter(f"{PREFIX}status --limit gpu-01").summary == "gpu-01: \n"
+        assert life.run(f"{PREFIX}converge --limit gpu-01").passed == ["gpu-01"]

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.unit.life.hosts import KINDS
 from tests.unit.life.machine import draw
 from tests.unit.life.walk import run
 
@@ -15,6 +16,6 @@ from tests.unit.life.walk import run
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1, 2, 3, 10, 5])
 def test_the_properties_hold(seed):
-    walk = draw(seed)
+    walk = draw(seed, list(KINDS))
     print(f"make walks WALK='{walk}'")
     run(walk)

@@ -49,10 +49,11 @@ def run(walk, log=print):
         log("--- the last boot")
         for name in life.hosts:
             life.boot(name)
-        walked = [remains(host) for host in life.hosts.values()]
+        walked = {name: remains(host) for name, host in life.hosts.items()}
     log("--- a host that gets the last inventory directly")
-    expected = _direct_remains(life)
-    for found in walked:
+    direct = _direct_remains(life)
+    for name, found in walked.items():
+        expected = direct.get(name, direct["gpu-01"])
         lines = [line for line in sorted(found ^ expected) if not allowed.residue(life, line)]
         if lines:
             diff = "".join(f"\n{'-' if line in expected else '+'} {line[:200]}" for line in lines[:6])
@@ -64,8 +65,9 @@ def _direct_remains(life):
         direct = Life(life.kind, [trait for trait in life.traits if trait != "pair"], stack, life.log)
         direct.inventory.units, direct.inventory.holds = life.inventory.units, life.inventory.holds
         Operations(direct).recover()
-        direct.boot("gpu-01")
-        return remains(direct.hosts["gpu-01"])
+        for name in direct.hosts:
+            direct.boot(name)
+        return {name: remains(host) for name, host in direct.hosts.items()}
 
 
 def failure_of(walk):

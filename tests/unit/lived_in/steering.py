@@ -20,7 +20,8 @@ def kill():
 
 def follow(site, text, **inventory):
     """Run the first command in the text."""
-    playbook, arguments = re.search(r"ansible-playbook bettercompute\.bcd\.(\w+)((?: -e \S*\w)*)", text).groups()
+    command = r"ansible-playbook bettercompute\.bcd\.(\w+)(?: --limit \S*\w)?((?: -e \S*\w)*)"
+    playbook, arguments = re.search(command, text).groups()
     return site.run(playbook, **dict(word.split("=") for word in shlex.split(arguments)[1::2]), **inventory)
 
 

@@ -129,5 +129,5 @@ def test_the_status_names_the_task_file_of_an_unfinished_patch_as_patch_does(adm
     site.host.unix += 86400
     advice = admin.module("host_status")["rollout"]["message"]
 
-    assert f"bettercompute.bcd.patch -e bcd_patch_tasks={tasks}" in advice
+    assert f"bettercompute.bcd.patch --limit HOST -e bcd_patch_tasks={tasks}" in advice
     assert_done(follow(site, advice))

@@ -235,7 +235,7 @@ def test_maintenance_has_to_end(host, admin, site):
 
     host.upgrade_kernel()
     assert_done(site.run("reboot", if_needed=True, hook=try_uninstall))
-    assert messages[0].endswith("Run ansible-playbook bettercompute.bcd.reboot.")
+    assert messages[0].endswith("Run ansible-playbook bettercompute.bcd.reboot --limit HOST.")
     assert_lasts(host)
 
 

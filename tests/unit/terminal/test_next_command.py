@@ -18,18 +18,22 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.next_command imp
     playbook_command,
     repeat_command,
 )
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import mask_host_name, unmask_host_name
 
 WHERE = "in its survey, or else in the inventory for that one job"
 RUN = "Run ansible-playbook bettercompute.bcd.rollout"
 
 
-@pytest.mark.parametrize("setting", ["bcd_rollout_pause_containers=notebook", "'bcd_rollout_servers=llm-*'"])
-def test_a_command_that_names_workloads_takes_only_their_host(setting):
-    assert complete_commands(f"{RUN} -e {setting}.", "gpu-01", False).endswith(f"--limit gpu-01 -e {setting}.")
+@pytest.mark.parametrize("limit", [" --limit HOST", ""], ids=["today's helper", "an older helper"])
+@pytest.mark.parametrize("settings", ["", " -e bcd_rollout_retry=true", " -e 'bcd_rollout_servers=llm-*'"])
+def test_a_hosts_command_takes_only_that_host(limit, settings):
+    assert complete_commands(f"{RUN}{limit}{settings}.", "gpu-01", False) == f"{RUN} --limit gpu-01{settings}."
 
 
-def test_a_retry_takes_the_whole_pool():
-    assert "--limit" not in complete_commands(f"{RUN} -e bcd_rollout_retry=true.", "gpu-01", False)
+@pytest.mark.parametrize("selection", ["--limit ", "bcd_hosts="])
+def test_the_command_that_a_report_shows_for_several_hosts_names_them_all(selection):
+    shared = mask_host_name("a", f"{RUN} {selection}a.")
+    assert unmask_host_name(["a", "b"], shared) == f"{RUN} {selection}a,b."
 
 
 def test_a_job_of_ansible_runner_gets_variables(monkeypatch):
@@ -146,7 +150,7 @@ def test_a_sites_playbook_may_have_input_of_its_own(advise, tmp_path, keywords, 
         ),
         ("Go ahead with -e bcd_a=true.", "Go ahead with the survey or inventory variable bcd_a=true."),
         ("Restore it, or exclude it with --limit.", "Restore it, or exclude it with the limit."),
-        (f"{RUN} -e bcd_a=1.", f"Run the rollout playbook, adding bcd_a=1 {WHERE}."),
+        (f"{RUN} -e bcd_a=1.", f"Run the rollout playbook, adding bcd_hosts=HOST and bcd_a=1 {WHERE}."),
         ("Run nvidia-smi -e 0.", "Run nvidia-smi -e 0."),
     ],
 )

@@ -86,7 +86,7 @@ def test_a_pool_moves_to_patch_in_the_middle_of_a_round():
         pool.select("node-02")
         message = pool.run_module("host_status", False, {})["rollout"]["message"]
         assert message.startswith("A patch has kept the host drained since 2029-01-01 01:")
-        assert message.endswith("bettercompute.bcd.patch -e bcd_patch_keep_draining=true.")
+        assert message.endswith("bettercompute.bcd.patch --limit HOST -e bcd_patch_keep_draining=true.")
 
         for host in busy:
             host.end_job()

@@ -12,7 +12,7 @@ from ...engine.lease import read_lease
 from ...engine.plan import Unit
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
-from ...formats.playbook_commands import COMMAND
+from ...formats.playbook_commands import host_command
 from ...system.maintenance.rollout_record import ROLLED_BACK
 from ...system.maintenance.rollout_status import PLANNED
 from ...units import registry
@@ -21,15 +21,15 @@ from ..run.maintenance_status import rollout_status
 from ..run.order import Catalog
 from ..run.ownership import OMITTED, waiting_units
 
-ROLL_OUT = f"With the host's section or spec, run {COMMAND}rollout -e bcd_rollout_restart_workloads=true."
+ROLL_OUT = f"With the host's section or spec, run {host_command('rollout', 'bcd_rollout_restart_workloads=true')}."
 NEEDS_ROLLOUT = f"The agent never reboots. {ROLL_OUT}"
 NEEDS_RESTART = (
     f"{MIG_LAYOUT}: The new layout waits, because NVIDIA's device plugin or slurmd would keep handing out the old "
     f"devices, and the agent cannot restart them. {ROLL_OUT}"
 )
 NEEDS_SECTION = (
-    f"The agent does not begin this change, because a later rollout's section omits this unit. Run {COMMAND}converge "
-    "with the host's whole section, which applies or removes the unit."
+    "The agent does not begin this change, because a later rollout's section omits this unit. "
+    f"Run {host_command('converge')} with the host's whole section, which applies or removes the unit."
 )
 
 

@@ -28,6 +28,8 @@ from ..run import summary
 from ..run.summary import describe_agent_action, describe_releases, with_removal
 from .owners import all_gpus, health_label, is_sick, labels, mig_part, owned_slots, owners_of, part_owners
 
+# It runs to the end of its clause. Its first part alone would take every host.
+PLAYBOOK_COMMAND = re.compile(r"ansible-playbook (?:-i \S+|.)*?(?:[.,](?= )|$)")
 COLUMNS = 100
 MAX_ITEMS = 10  # per list
 NAMED_OTHERWISE = ("RebootRequired", "GpuUnhealthy", "NextBootBroken")  # a host's state has its own words for these
@@ -45,7 +47,7 @@ Facts = Mapping[str, Any]
 
 
 def wrapped(head: str, text: str) -> list[str]:
-    """Wrap the text after `head` with a hanging indent. Names and ids are never split."""
+    """Wrap the text after `head` with a hanging indent. Names, ids and a playbook's command are never split."""
     wrapper = TextWrapper(
         COLUMNS,
         initial_indent=head,
@@ -53,7 +55,8 @@ def wrapped(head: str, text: str) -> list[str]:
         break_long_words=False,
         break_on_hyphens=False,
     )
-    return wrapper.wrap(printable_line(text)) or [head.rstrip()]
+    joined = PLAYBOOK_COMMAND.sub(lambda match: match[0].replace(" ", "\0"), printable_line(text))
+    return [line.replace("\0", " ") for line in wrapper.wrap(joined)] or [head.rstrip()]
 
 
 def table(rows: Iterable[tuple[str, ...]], indent: str = "  ") -> list[str]:

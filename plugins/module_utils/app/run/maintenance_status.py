@@ -5,14 +5,13 @@
 
 from __future__ import annotations
 
-import shlex
 from contextlib import suppress
 
 from ...engine.host import Host
 from ...engine.lease import Lease, read_lease
 from ...engine.predicted_host import PredictedHost
 from ...errors import BcdError, NotKnownYet, StepFailed
-from ...formats.playbook_commands import COMMAND, RETRY, ROLL_BACK, own_settings
+from ...formats.playbook_commands import RETRY, ROLL_BACK, host_command, own_settings
 from ...nvidia.driver import has_mismatch
 from ...system.maintenance import kept_drain, patch_record
 from ...system.maintenance.paused import read_pause
@@ -68,7 +67,7 @@ def read_rollout(host: Host) -> RolloutStatus | None:
     if status and status["phase"] not in (PLANNED, WAITING):
         phase = PAUSED if status["phase"] == UNVERIFIED else status["phase"]
         return {**status, "phase": phase, "message": f"{message} {status['message']}"}
-    message += f" Run {COMMAND}{pause.playbook} again."
+    message += f" Run {host_command(pause.playbook)} again."
     return {"phase": PAUSED, "state": "failed", "interrupted": True, "units": [], "reason": "", "message": message}
 
 
@@ -146,12 +145,11 @@ def _meaning(state: Maintenance, phase: str, reason: str) -> str:
 def _advice(run: NextRun, phase: str, lease: Lease | None) -> str:
     if lease:
         return f"Wait for that run ({lease.holder})."
-    settings = own_settings(run.playbook, run.settings)
-    command = COMMAND + shlex.join([run.playbook, *(word for setting in settings for word in ("-e", setting))])
+    command = host_command(run.playbook, *own_settings(run.playbook, run.settings))
     if phase == WAITING:
         return f"After that, run {command}."
     if phase == PLANNED:
-        return f"Unless it is still running, run {command}. To cancel it, use rollout_state with state: unplanned."
+        return f"Unless it is still running, run {command}. To cancel the change, revert it in the section first."
     if run.can_roll_back and RETRY in run.settings:
         return f"Fix the cause and run {command}, or roll back with {command.replace(RETRY, ROLL_BACK)}."
     if phase == ROLLED_BACK:

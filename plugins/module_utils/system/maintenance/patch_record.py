@@ -55,7 +55,7 @@ KEYS = {"verified_at": "updated_at", "any_patch": "patched_at", "system_update":
 PLAIN = re.compile(r"[\w./:+-]+", re.ASCII)  # Ansible would evaluate or split other values of -e
 AWAITS_REBOOT = "AwaitsReboot"
 REBOOT_BY_HAND = (
-    "It has its updates, but Ansible cannot reboot its own machine. Reboot it yourself, then run patch again, which "
+    "It has its updates, but Ansible cannot reboot its own machine. Reboot it yourself, then run patch on it, which "
     "verifies it and starts its paused workloads."
 )
 IF_REMOVED = "the host then repeats a finished bcd_reboot_request, and may return to service half patched"

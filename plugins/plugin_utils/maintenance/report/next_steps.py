@@ -1,7 +1,10 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The last lines of a run: the commands that follow from its hosts' remedies and states."""
+"""The last lines of a run: the commands that follow from its hosts' remedies and states.
+
+A command takes only the hosts that its line is about. Their pools' other hosts still count against the budget.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,14 @@ from ....module_utils.formats.playbook_commands import ROLL_BACK as ROLLBACK_SET
 from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
 from ....module_utils.system.maintenance.state import PATCH, REBOOT, RESET, ROLLOUT, NextRun
 from ...command_line import is_launched
-from ...next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
+from ...next_command import (
+    describe_arguments,
+    has_limit,
+    repeat_command,
+    repeat_with_playbook,
+    repeat_without_dry_run,
+    shell_command,
+)
 from ...roles.maintenance_settings import ALL
 from ..model.blocker import (
     CANNOT_REBOOT_CONTROLLER,
@@ -90,6 +100,8 @@ class NextSteps:
         self.remedies = {host: settings for host, settings in remedies.items() if settings and not is_shared}
         # The next runs that this run's own command serves
         self.repeats = {host: run for host, run in self.next_runs.items() if self._is_repeat(host, run)}
+        self.unfinished = [host for host in self.targets if host in self.blockers or host in self.repeats]
+        self.is_unattended = any(pool.is_unattended for pool in tally.pools.values())
         self.restorable = [
             host for host, run in tally.next_runs.items() if run.can_roll_back and self.playbook == ROLLOUT
         ]
@@ -99,13 +111,29 @@ class NextSteps:
         is_preview = self.tally.plan.is_dry and bool(self.tally.plan.queue)
         steps = [self._begin()] if is_preview else self._continue()
         if self.to_reboot:
-            steps.insert(0, f"{self._reboot_lead(self.to_reboot)} {repeat_without_dry_run(self.argv, (), '')}")
+            command = repeat_without_dry_run(self.argv, (), "", self._limit(self.to_reboot))
+            steps.insert(0, f"{self._reboot_lead(self.to_reboot)} {command}")
         steps += self._other_needs()
         steps += self._manual_steps()
-        if not steps:
-            steps.append(self._finished())
         alternatives = self._begin_now() if is_preview else self._alternatives()
+        if not steps:
+            steps.append(self._work_anyway() or self._finished())
         return [f"Next: {steps[0]}", *(f"Then: {step}" for step in steps[1:]), *alternatives]
+
+    def _work_anyway(self) -> str:
+        """Return how to reboot or reset the chosen hosts although none needs it, or ""."""
+        briefing = self.tally.briefing
+        is_chosen = has_limit(self.argv) or briefing.outside or briefing.unnamed
+        if not is_chosen or self.tally.plan.turns or self.is_unattended:
+            return ""
+        if self.playbook == RESET:
+            command = repeat_command(self.argv, "bcd_reset_gpus=all")
+            return f"to reset all GPUs of {first_names(list(self.targets))} anyway, run {command}"
+        hosts = [host for host in self.targets if host not in briefing.local]
+        if self.typed_playbook != REBOOT or not hosts or IF_NEEDED in self.argv:
+            return ""
+        verb = VERBS[PATCH if briefing.has_patch else REBOOT]
+        return f"to {verb} {first_names(hosts)} anyway, run {self._new_request(hosts)}"
 
     def _finished(self) -> str:
         status = repeat_with_playbook(self.argv, "status")
@@ -174,25 +202,29 @@ class NextSteps:
         tally = self.tally
         steps = []
         if due := tally.notes.get(NEEDS_REQUEST, {}).keys() - tally.next_runs.keys():
-            command = repeat_command(self.argv, *self._own([IF_NEEDED]))
+            playbook = REBOOT if self.playbook == RESET else self.typed_playbook
+            command = self._command(playbook, [IF_NEEDED], sorted(due))
             steps.append(f"to reboot the hosts that need it, {self._reboot_lead(due)} {command}")
         if hosts := list(tally.notes.get(NEEDS_SPEC, ())):
             steps.append(f"for {first_names(hosts)}, run the rollout with their NodeSpecs.")
         if hosts := list(tally.notes.get(NOT_READY, ())):
-            steps.append(f"for {first_names(hosts)}, resolve the wait above, then run {repeat_command(self.argv)}")
+            command = repeat_command(self.argv, limit=self._limit(hosts))
+            steps.append(f"for {first_names(hosts)}, resolve the wait above, then run {command}")
         if hosts := list(tally.notes.get(LACKS_URGENT, ())):
             steps.append(f"to have later runs patch {first_names(hosts)}, put that bcd_patch_since into the inventory.")
         if incomplete := list(tally.notes.get(NOT_FULLY_PATCHED, ())):
-            again = f"run {repeat_command(self.argv)}" if tally.plan.is_patch else f"{self._new_request()}."
-            steps.append(f"for {first_names(incomplete)}, apply the fix above, and {again}")
+            again = repeat_command(self.argv, limit=self._limit(incomplete))
+            command = again if tally.plan.is_patch else self._new_request(incomplete)
+            steps.append(f"for {first_names(incomplete)}, apply the fix above, and run {command}")
         handled = {*incomplete, *self.blockers, *self.controllers, *self.to_reboot, *tally.plan.turns}
         if hosts := sorted({*tally.notes.get(NOT_PATCHED, ()), *(tally.overdue.keys() - handled)}):
-            steps.append(f"to patch {first_names(hosts)}, {self._new_request()}.")
+            steps.append(f"to patch {first_names(hosts)}, run {self._new_request(hosts)}")
         return steps
 
-    def _new_request(self) -> str:
+    def _new_request(self, hosts: Sequence[str]) -> str:
+        """Return the command with a request that no host has finished yet."""
         name = time.strftime("%Y-%m-%dT%H:%M", time.gmtime(self.now))
-        return f"give bcd_{self.typed_playbook}_request a new name, such as {name}"
+        return repeat_command(self.argv, f"bcd_{self.typed_playbook}_request={name}", limit=self._limit(hosts))
 
     def _reboot_lead(self, hosts: Collection[str]) -> str:
         """Return the words before a command that reboots on need. On the controller, it can only verify."""
@@ -202,14 +234,7 @@ class NextSteps:
     def _manual_steps(self) -> list[str]:
         """Return the work that no playbook can do from here."""
         tally = self.tally
-        steps = []
-        if self.controllers:
-            step = f"for {first_names(self.controllers)}, run the playbook from another machine, over ssh."
-            if tally.briefing.has_patch:
-                step += " Or run patch in a shell on that host, with -e bcd_patch_unattended=false."
-            elif self.playbook == REBOOT:
-                step += " Or reboot it yourself."
-            steps.append(step)
+        steps = list(map(self._controller_step, self.controllers))
         if KERNEL_WAITS in tally.notes:
             steps.append("update the kernels that are kept back, as described above.")
         if hosts := list(tally.notes.get(BROKEN_BOOT, ())):
@@ -219,6 +244,15 @@ class NextSteps:
         if any(outcome.not_back for outcome in tally.outcomes.values()):
             steps.append("start or repair what did not come back, if you need it.")
         return steps
+
+    def _controller_step(self, host: str) -> str:
+        """Return the step for the host that runs Ansible. This run's command may have a local connection."""
+        limit = describe_arguments(["--limit", host])
+        step = f"for {host}, run the playbook from another machine, over ssh, adding {limit}."
+        if self.tally.briefing.has_patch:
+            command = shell_command(self.argv, PATCH, "bcd_patch_unattended=false", CARRIED, host)
+            return f"{step} Or, in a shell on that host, run {command}"
+        return f"{step} Or reboot it yourself." if self.playbook == REBOOT else step
 
     def _remedy_steps(self, hosts: Sequence[str]) -> list[str]:
         """Return one command for each group of hosts with the same remedy."""
@@ -258,10 +292,11 @@ class NextSteps:
         if self.remedies.keys() >= {*self.repeats, *filter(self._needs_repeat, self.blockers)}:
             return []
         if self.tally.waiting.keys() >= {*self.repeats, *self.blockers}:
-            return [f"when {self._awaited_event()}, run {repeat_command(self.argv)}"]
+            return [f"when {self._awaited_event()}, run {repeat_command(self.argv, limit=self._rest())}"]
         settings = [setting for host in self.repeats for setting in self._settings_to_resume(host)]
-        outside = [pool.culprit for pool in self.tally.pools.values() if pool.stop_code == FAILED_OUTSIDE_RUN]
-        limit = [*self.targets, *outside] if outside else []
+        limit = self._limit(self.unfinished) if settings and self.playbook != ROLLOUT else self._rest()
+        if outside := [pool.culprit for pool in self.tally.pools.values() if pool.stop_code == FAILED_OUTSIDE_RUN]:
+            limit = [*(limit or self.targets), *outside]
         return [f"resolve the reasons above, then run {self._repeat_for(limit, *settings)}"]
 
     def _awaited_event(self) -> str:
@@ -294,11 +329,11 @@ class NextSteps:
         lines += self._overrides() if self.playbook == REBOOT else self._without_culprits()
         if self.awaits_window:
             lines.append(f"Or, to begin now, run {self._repeat(f'{prefix}window={ALWAYS}')}")
-        if not self.targets.isdisjoint(self.restorable):
+        if restorable := [host for host in self.restorable if host in self.targets]:
             settings = [ROLLBACK_SETTING]
             if self.tally.briefing.is_retry:  # which would apply the change again
                 settings.append("bcd_rollout_retry=false")
-            lines.append(f"Or, to restore the failed hosts, run {self._repeat(*settings)}")
+            lines.append(f"Or, to restore the failed hosts, run {self._repeat_for(self._limit(restorable), *settings)}")
         sick = [
             host for host, run in self.tally.next_runs.items() if run.playbook == RESET and host in self.tally.failed
         ]
@@ -344,7 +379,20 @@ class NextSteps:
 
     def _repeat(self, *settings: str) -> str:
         """Return this run's command with more settings."""
-        return repeat_command(self.argv, *self._own([*self.shared, *settings]))
+        return repeat_command(self.argv, *self._own([*self.shared, *settings]), limit=self._rest())
+
+    def _rest(self) -> list[str]:
+        """Return the limit that keeps this run's command from the hosts that it has finished, if it needs one.
+
+        A rollout, a reboot and a timer pass over those. By hand, patch would install whatever has appeared since, and
+        reset would reset the named GPUs again.
+        """
+        is_repeatable = self.is_unattended or self.typed_playbook in (ROLLOUT, REBOOT)
+        return [] if is_repeatable else self._limit(self.unfinished)
+
+    def _limit(self, hosts: Sequence[str]) -> list[str]:
+        """Return the limit with which this run's command takes only these hosts, or [] if it does so already."""
+        return [] if self.targets == set(hosts) else list(hosts)
 
     def _own(self, settings: Sequence[str]) -> list[str]:
         return own_settings(self.typed_playbook, settings)
@@ -363,9 +411,11 @@ class NextSteps:
 
     def _command(self, playbook: str, settings: Sequence[str], hosts: list[str]) -> str:
         """Return the command of a playbook for only these hosts."""
-        limit = [] if self.targets == set(hosts) else hosts
+        limit = self._limit(hosts)
         if playbook in self.own_playbooks:
             return self._repeat_for(limit, *settings)
+        if self.tally.briefing.outside or self.tally.briefing.unnamed:  # a job's survey or a site's play chose them
+            limit = hosts
         argv = self.argv if self.targets >= set(hosts) else _without_names(self.argv)
         carried = CARRIED if playbook in (*ALL, PATCH) else ()
         more = [*own_settings(playbook, settings), *self._widened(limit)]

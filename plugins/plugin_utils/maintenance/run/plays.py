@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from itertools import groupby
 from typing import Any, NamedTuple
 
+from ...command_line import is_launched
 from ...play_hosts import included_hosts
 from ...variables import InvalidVariable
 from ..model.blocker import HOST_DROPPED
@@ -63,10 +64,12 @@ def choose_other_hosts(ledger: Ledger, variables: Mapping[str, Any], named: Coll
     wanted = {entry.member.pool for entry in entries if entry.member.has_work or entry.earlier.is_marked}
     wanted |= {entry.member.pool for entry in entries if entry.member.is_skipped_unreachable}  # for their notes
     peers = {entry.member.pool: entry.member.host for entry in reversed(entries)}
+    # AWX's templates have no limit, so a job's list of host names stands for one, and leaves the pools whole.
+    is_limit = is_launched() and set(str(variables.get("bcd_hosts")).split(",")) == named
     hosts = []
     for host in outside if wanted else ():
         pool = str(variables["hostvars"][host].get("bcd_pool") or "")
-        if pool in wanted and (pool or host in named):
+        if pool in wanted and (pool or host in named or is_limit):
             ledger.write("peer", host, peers[pool])
             hosts.append(host)
     ledger.write("others", "", hosts)

@@ -38,7 +38,7 @@ OLD, NEW = {"sysctl": {"vm.swappiness": 10}}, {"sysctl": {"vm.swappiness": 20}}
 CHANGE, FAILURE = "swappiness: 10 to 20", "Xid 79"
 # The states to record and whether a run is alive; then the label, the host's state and words of the message.
 CASES = [
-    ("", False, "rollout planned", "progressing", (CHANGE, "state: unplanned")),
+    ("", False, "rollout planned", "progressing", (CHANGE, "To cancel the change")),
     ("draining", True, "rollout draining", "progressing", (CHANGE, "alice")),
     ("applying", True, "rollout applying", "progressing", (CHANGE, "alice")),
     ("draining", False, "rollout interrupted", "failed", (CHANGE, "Resume")),

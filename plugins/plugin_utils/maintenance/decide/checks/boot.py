@@ -172,6 +172,6 @@ def describe_mismatch(facts: Facts) -> str | Reason:
         return ""
     return Reason(
         f"GPU programs fail, because driver {driver.loaded} is loaded and {driver.library} is installed.",
-        f"Run the reboot playbook with -e {IF_NEEDED} first.",
+        f"Run the reboot playbook on this host with -e {IF_NEEDED} first.",
         Remedy(first_run=NextRun(REBOOT, [IF_NEEDED])),
     )

@@ -17,7 +17,7 @@ from ..work.change import has_uncleared_failure
 
 REBOOT_FACTS = ("reboot_required", "reboot_reasons", "rebooted_for")  # from one state file
 PATCH_FAILED = "The host's patch failed or was interrupted."
-GIVE_UP = "To give it up, run reboot without a request, and with an empty file: -e bcd_reboot_patch_tasks=empty.yml."
+GIVE_UP = "To give it up, run reboot on it with no request and an empty file: -e bcd_reboot_patch_tasks=empty.yml."
 
 
 def host_is_unreachable(situation: Situation) -> str:
@@ -85,7 +85,7 @@ def run_omits_unfinished_patch(situation: Situation) -> str | Reason:
 def _advise_finishing(attempt: Attempt) -> str:
     playbook = PATCH if attempt.is_of_patch_playbook else REBOOT
     arguments = "".join(f" -e {setting}" for setting in own_settings(playbook, attempt.settings_to_repeat()))
-    return join_lines(f"First repeat its own run: {playbook}{arguments}.", GIVE_UP)
+    return join_lines(f"First repeat its own run on this host: {playbook}{arguments}.", GIVE_UP)
 
 
 def last_reboot_had_no_effect(situation: Situation) -> str | Reason:

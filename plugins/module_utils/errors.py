@@ -66,6 +66,10 @@ class MirrorOutage(StepFailed):
     """A package source does not answer, so the same request may work later."""
 
 
+class DiskFull(StepFailed):
+    """Packages do not fit on the disk. Nothing has been installed."""
+
+
 class TooLarge(StepFailed):
     """A response exceeds the size limit."""
 

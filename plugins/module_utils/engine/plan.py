@@ -256,6 +256,7 @@ class History(NamedTuple):
     targets: frozenset[str] = frozenset()  # the `Step.targets` of the steps started in this pass
     is_image: bool = False
     ineffective_reboots: frozenset[str] = frozenset()  # the units that wait for a reboot which has had no effect
+    checks_space: bool = True  # false if the caller checks the disk space for all of a plan's packages together
 
     def ask(self, argv: tuple[str, ...], files: tuple[tuple[str, str], ...] = ()) -> Answer:
         """Return the output of a read-only command, such as a validator for a file that the planner has rendered.

@@ -71,7 +71,7 @@ def resume_downloads(host: Host, owner: str, settings: Mapping[str, Any]) -> Non
     downloads = read_downloads(host)
     record = read_record(host)
     if downloads and record and record.phase == APPLYING and downloads.driver == settings:
-        _save(host, downloads._replace(run=owner))
+        _save(host, downloads._replace(run=owner, space=None))
 
 
 def follow_phase(host: Host, record: Record | None) -> None:

@@ -33,7 +33,8 @@ from ...system.kernel.modules import running_release
 from ...system.kernel.secure_boot import signature_requirement
 from ...system.packages.index import offers, refresh
 from ...system.packages.model import Packages, upstream
-from ...system.packages.probe import probe_packages
+from ...system.packages.probe import detect_manager, probe_packages
+from ...system.packages.space import require_space
 from ...units.nvidia_driver import archive_pin
 from ...units.nvidia_driver import state as driver_state
 from ...units.nvidia_driver.auto import plan_no_branch
@@ -191,6 +192,7 @@ def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles)
 
     Raise StepFailed if the sources lack it, or a companion that the host needs. Check mode raises that only for a fresh
     index. A real run refreshes the index, and has the settings' repository in place only while it checks.
+    It raises DiskFull if the driver does not fit.
     """
     trial = PredictedHost(host) if host.predicted else host
     owner = downloading_run(host)
@@ -204,7 +206,11 @@ def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles)
         if outcome.pending:  # the repository cannot be read
             raise StepFailed(outcome.pending[0].message)
         version = str(outcome.extra_results.get("version", ""))
-        download(host, owner, outcome.extra_results.get("downloads", ()), f"driver {version}", driver=dict(settings))
+        if commands := outcome.extra_results.get("downloads"):
+            manager = detect_manager(host, distribution(host))
+            need = require_space(host.ask, manager, outcome.extra_results["transaction"])
+            space = need._asdict() if need.folders else None
+            download(host, owner, commands, f"driver {version}", driver=dict(settings), space=space)
     return version
 
 

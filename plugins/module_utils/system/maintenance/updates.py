@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
-from typing import NamedTuple, TypedDict
+from typing import Any, NamedTuple, TypedDict
 
 from ...formats.text import join_first
 
@@ -71,7 +71,11 @@ class Versions(TypedDict):
     driver: str
 
 
-class Updates(TypedDict):
+class _Downloaded(TypedDict, total=False):
+    space: dict[str, Any]  # the fields of the `Need` of a downloaded update, if that is known
+
+
+class Updates(_Downloaded):
     """What an update would do, or has done. The host then has `versions` from its next boot on."""
 
     changes: list[Change]

@@ -162,6 +162,7 @@ def parse_simulation(answer: Answer) -> Transaction:
         tuple(Package(name, new) for name, old, new in rows if old and version_key(new) >= version_key(old)),
         tuple(Package(name, new) for name, old, new in rows if old and version_key(new) < version_key(old)),
         tuple(re.findall(r"^(?:Remv|Purg) (\S+)", out, re.MULTILINE)),
+        order=tuple(re.findall(r"^(?:Inst|Remv|Purg) (\S+)", out, re.MULTILINE)),
     )
 
 

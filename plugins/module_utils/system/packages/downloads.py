@@ -17,13 +17,14 @@ from ...engine.state_format import STATE, Fields, StateFile
 from ...errors import StepFailed
 
 PATH = f"{STATE}/package-downloads.json"
-SHAPE = {"run": str, "driver": (dict, None), "has_rollback": bool, "keys": [str], "files": [str]}
+SHAPE = {"run": str, "driver": (dict, None), "has_rollback": bool, "keys": [str], "files": [str], "space": (dict, None)}
 
 
 class Downloads(NamedTuple):
     """`driver` has the settings that the packages are for, and `keys` the public keys of the driver's sources.
 
-    `files` are the packages that were added to dnf's cache. apt and zypper get a folder of their own.
+    `files` are the packages that were added to dnf's cache. apt and zypper get a folder of their own. `space` has
+    the fields of the new driver's `Need`.
     """
 
     run: str = ""
@@ -31,12 +32,13 @@ class Downloads(NamedTuple):
     has_rollback: bool = False
     keys: tuple[str, ...] = ()
     files: tuple[str, ...] = ()
+    space: dict[str, Any] | None = None
 
 
 def _decode(fields: Fields) -> Downloads:
     keys = tuple(fields["keys"])
     files = tuple(fields["files"])
-    return Downloads(fields["run"], fields.get("driver"), fields["has_rollback"], keys, files)
+    return Downloads(fields["run"], fields.get("driver"), fields["has_rollback"], keys, files, fields.get("space"))
 
 
 FILE = StateFile(PATH, shape=SHAPE, decode=_decode, encode=Downloads._asdict, mode=0o644, disposable=True)

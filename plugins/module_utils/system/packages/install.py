@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import Effect, Step, fail, run, write
-from ...errors import Refused, join_texts
+from ...errors import DiskFull, Refused, join_texts
 from ...formats.command_output import shorten_lists
 from .backends import backend_for, download_command, installed_query, is_installed, keeping_downloads
 from .index import REFRESHED, is_fresh, not_offered, refresh
@@ -140,6 +140,8 @@ def install_packages(
     change = _Change(request, due, order, preview(observed, history, order))
     if _report_obstacle(builder, observed, history, change, refreshed):
         return InstallOutcome(stuck=True)
+    if history.checks_space and _report_full_disk(builder, observed, history, change):
+        return InstallOutcome(stuck=True)
     _plan_change(builder, observed, history, change, stream_steps)
     return InstallOutcome(planned=True)
 
@@ -194,6 +196,19 @@ def _report_obstacle(
         problem = join_texts(problem, request.prerequisites)
     not_offered(builder, f"Install {_first_packages(change.due)}", problem, refreshed)
     return True
+
+
+def _report_full_disk(builder: PlanBuilder, observed: Packages, history: History, change: _Change) -> bool:
+    """Return whether the transaction does not fit on the disk, and plan a step that says so."""
+    from .space import require_space  # which a converged host does not need
+
+    try:
+        require_space(history.ask, observed.manager, change.transaction, is_downloaded=observed.has_downloads)
+    except DiskFull as error:
+        packages = _first_packages(change.due)
+        builder.add(fail(f"Install {packages}", f"Cannot install {packages}. {error.cause}\n{error.fix}"))
+        return True
+    return False
 
 
 def _plan_change(

@@ -82,6 +82,9 @@ class Transaction(NamedTuple):
     dependencies: tuple[Wanted, ...] = ()
     removed_builds: tuple[Package, ...] = ()  # on rpm systems, where other versions may stay
     incoming_i686: tuple[Package, ...] = ()  # those of dnf's incoming packages that are 32-bit
+    order: tuple[str, ...] = ()  # apt: the names, as dpkg unpacks or removes them
+    growth: int | None = None  # zypper: the change of the installed size, in bytes
+    download_size: int = 0  # zypper
 
     @property
     def incoming(self) -> tuple[Package, ...]:
@@ -104,8 +107,13 @@ class Transaction(NamedTuple):
 
 def combined(first: Transaction, second: Transaction) -> Transaction:
     """Return the effects of two transactions that were resolved apart."""
-    fields = {name: getattr(first, name) + getattr(second, name) for name in Transaction._fields}
-    return Transaction(**fields)._replace(removed_builds=tuple(dict.fromkeys(fields["removed_builds"])))
+    totals = ("growth", "download_size")
+    fields = {name: getattr(first, name) + getattr(second, name) for name in Transaction._fields if name not in totals}
+    fields["removed_builds"] = tuple(dict.fromkeys(fields["removed_builds"]))
+    if first.growth is None or set(first.incoming) <= set(second.incoming):
+        return Transaction(**fields, growth=second.growth, download_size=second.download_size)
+    growth = first.growth + (second.growth or 0)
+    return Transaction(**fields, growth=growth, download_size=first.download_size + second.download_size)
 
 
 class Packages(NamedTuple):

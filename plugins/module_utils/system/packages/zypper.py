@@ -129,6 +129,9 @@ def parse_preview(answer: Answer) -> Transaction:
 
     removed = tuple(package.name for package in section("remove"))
     incoming = Transaction(section("install"), section("upgrade|reinstall"), section("downgrade"))
+    totals = re.search(r'<install-summary download-size="(\d+)" space-usage-diff="(-?\d+)"', answer.out)
+    if totals and incoming.incoming:
+        incoming = incoming._replace(download_size=int(totals[1]), growth=int(totals[2]))
     return incoming._replace(obsoleted=removed, removed_builds=section("remove"))
 
 

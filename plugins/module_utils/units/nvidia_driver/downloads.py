@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from fnmatch import fnmatchcase
+from functools import reduce
 from itertools import islice, zip_longest
 
 from ...engine.plan import History, PlanBuilder
@@ -18,7 +19,7 @@ from ...nvidia.package_names import PIN
 from ...system.packages.backends import backend_for, download_command, is_installed
 from ...system.packages.index import offers, refresh
 from ...system.packages.inventory import read_inventory
-from ...system.packages.model import Offer, Order, Packages, Wanted
+from ...system.packages.model import Offer, Order, Packages, Transaction, Wanted, combined
 from ...system.packages.preview import preview
 from .companions import catch_up
 from .components import plan_components
@@ -36,16 +37,19 @@ MOST_DAEMONS = 4  # builds of each to download
 def plan_downloads(
     builder: PlanBuilder, target: Target, choice: Choice | None, observed: State, history: History
 ) -> None:
-    """Set the result `downloads` to those of the unit's transactions, or fail if the unit would refuse one.
+    """Set the results `downloads` and `transaction` for the unit's transactions, or fail if it would refuse one.
 
     Without `choice`, the driver itself is installed.
     """
+    history = history._replace(checks_space=False)
     steps = _trial_steps(target, choice, observed, history)
     packages = observed.installation.packages if observed.installation else observed.companions.packages
     uses_index = any(step.download or step.kind == "later" for step in steps)
     if uses_index and packages and refresh(builder, packages, history):
         return
     builder.add(*(step for step in steps if step.kind == "fail"))
+    transactions = (step.transaction for step in steps if step.transaction)
+    builder.add_result("transaction", reduce(combined, transactions, Transaction()))
     if choice and packages:
         steps += _steps_for_other_daemons(choice, packages, history)
     builder.add_result("downloads", [step.download for step in steps if step.download])

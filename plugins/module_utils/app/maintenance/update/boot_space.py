@@ -51,6 +51,15 @@ def require_boot_space(
     raise StepFailed(f"/boot {room}, but kernel {' with '.join(new)} needs about {needed // MIB} MiB.", fix=fix)
 
 
+def initramfs_size(host: Host, observed: Packages, incoming: Iterable[Package]) -> int:
+    """Return the bytes that the initramfs images of the incoming kernels will take."""
+    new = [release for release in kernel_releases(observed, incoming) if not host.exists(f"/boot/vmlinuz-{release}")]
+    if not new:
+        return 0
+    running = running_release(host)
+    return len(new) * _size(host, (name.format(running) for name in INITRAMFS_NAMES))
+
+
 def _size(host: Host, names: Iterable[str]) -> int:
     paths = (f"/boot/{name}" for name in names)
     return sum(host.size(path) or 0 for path in paths if host.link(path) is None)

@@ -210,6 +210,7 @@ def _forecast(settings: Settings, observed: State, history: History) -> DriverUp
 
 
 def _plan(settings: Settings, observed: State, history: History) -> Plan:
+    history = history._replace(checks_space=False)  # the whole update is checked
     builder = PlanBuilder()
     builder.wait("RebootRequired", "The reboot loads the driver.")  # which keeps the unit's follow-ups until then
     builder.add_result("prebuilt_for", "")

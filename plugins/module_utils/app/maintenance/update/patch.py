@@ -17,14 +17,15 @@ from ....system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, S
 from ....system.packages.backends import backend_for
 from ....system.packages.inventory import installed_by_architecture
 from ....system.packages.kernels import OldKernels, remove_old_kernels
-from ....system.packages.model import Package, Transaction, combined
+from ....system.packages.model import Package, Packages, Transaction, combined
 from ....system.packages.overrides import RefreshedHost, private_folder, private_index
 from ....system.packages.probe import query_database
+from ....system.packages.space import Need, require_space, require_space_again
 from ....system.packages.upgrade import Upgrade, require_finished_dnf, upgrade_for
 from ....system.packages.upgrade_resolver import Resolver, resolver_for
 from ....units.nvidia_driver.settings import AUTO
 from . import reading, system
-from .boot_space import require_boot_space
+from .boot_space import initramfs_size, require_boot_space
 from .branch import explain_driver, keep_branch
 from .driver import DriverUpdate, download_driver, follow_branch, forecast_driver
 from .exclusions import (
@@ -68,16 +69,32 @@ def read_updates(
         if refreshes:
             outgoing = forecast.old_kernels.packages if scope.removes_old_kernels else transaction.removed_builds
             require_boot_space(host, observed, transaction.installed, outgoing)
+        need = _require_space(host, observed, forecast) if refreshes or downloads else Need()
         if downloads and forecast.updates["changes"]:
             download_driver(host, forecast.driver)
             if scope.updates_system:
                 system.download_updates(host, observed, forecast.upgrade)
+            if need.folders:
+                require_space_again(host.ask, need)
+                forecast.updates["space"] = need._asdict()
     forecast.updates["warnings"] += problems
     versions = forecast.updates["versions"]
     versions["kernel"] = kernel_to_boot(host, observed, versions["kernel"], scope.exclude, transaction.incoming)
     _add_removals(forecast.updates, forecast.old_kernels.packages)
     _add_repairs(forecast.updates, installed_by_architecture(host, observed))
     return forecast.updates
+
+
+def _require_space(host: Host, observed: Packages, forecast: _Forecast, *, is_downloaded: bool = False) -> Need:
+    return require_space(
+        host.ask,
+        observed.manager,
+        forecast.transaction,
+        removed_first=forecast.old_kernels.packages,
+        initramfs=initramfs_size(host, observed, forecast.transaction.incoming),
+        is_downloaded=is_downloaded,
+        may_exclude=True,
+    )
 
 
 def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, Any]:
@@ -88,6 +105,7 @@ def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, 
     manager = before.packages.manager
     with private_folder(host) as folder:
         forecast = _forecast(host, records, scope, folder)
+        _require_space(host, before.packages, forecast, is_downloaded=True)
         old = forecast.old_kernels
         remove_old_kernels(host, manager, old.packages)
         host = RefreshedHost(host, *old.options)

@@ -41,7 +41,9 @@ BECOME = ("--become", "-b")
 SHOWN_KEYS = ("msg", "warnings", "lines", "errors")
 MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|patch|reboot|reset|maintenance)_(\w+)")
 HOSTS_COMMAND = re.compile(rf"{re.escape(COMMAND)}(\w+)(?: {ONLY_HOST})?((?: -e (?:'[^']*'|[\w@%+=:,./-]*[\w%=]))*)")
-WHERE_TO_SET = "in its survey, or else in the inventory for that one job"  # a template refuses other variables
+# A launch refuses variables that the survey lacks, and its sync erases those that a host or a group was given in AWX.
+WHERE_TO_SET = "in its survey, or else in its template's Variables for that one job"
+ADVISED_INVENTORY = re.compile(r"\b(?:in|into|out of) (?:the|its own) inventory(?!'s| file)")
 ADVISED_LIMIT = re.compile(r"\b(Add|with) --limit")
 ADVISED_SETTINGS = re.compile(r"(?<!\S)-e '?bcd_\S+(?: -e '?bcd_\S+)*")
 
@@ -116,16 +118,17 @@ def describe_arguments(words: Sequence[str]) -> str:
 
 
 def adapt_advice(text: str) -> str:
-    """Return a message as its reader can follow it: a job of AWX has variables and a limit, but no flags."""
+    """Return a message as its reader can follow it: a job of AWX has a template and a project, but no flags."""
     if not is_launched():
         return text
 
     def name_variables(match: re.Match[str]) -> str:
         settings = match[0].removeprefix("-e ").split(" -e ")
         noun = "variable" if len(settings) == 1 else "variables"
-        return f"the survey or inventory {noun} {' and '.join(settings)}"
+        return f"the survey or template {noun} {' and '.join(settings)}"
 
     text = complete_commands(text, "HOST", False)
+    text = ADVISED_INVENTORY.sub(r"\g<0> files of the project", text)
     return ADVISED_LIMIT.sub(r"\1 the limit", ADVISED_SETTINGS.sub(name_variables, text))
 
 

@@ -128,7 +128,7 @@ def test_under_ansible_runner_the_failed_hosts_event_has_the_cause_and_no_advice
     advice = job.artifacts()["bcd_reboot"]["failed"]["build-01"]
     assert "bcd_reboot_request=december" in advice
     assert " -e " not in advice
-    assert "in its survey, or else in the inventory" in " ".join(job.printed().split())
+    assert "in its survey, or else in its template's Variables" in " ".join(job.printed().split())
 
 
 @pytest.mark.matrix

@@ -20,7 +20,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.next_command imp
 )
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import mask_host_name, unmask_host_name
 
-WHERE = "in its survey, or else in the inventory for that one job"
+WHERE = "in its survey, or else in its template's Variables for that one job"
 RUN = "Run ansible-playbook bettercompute.bcd.rollout"
 
 
@@ -146,11 +146,14 @@ def test_a_sites_playbook_may_have_input_of_its_own(advise, tmp_path, keywords, 
     [
         (
             "Add -e bcd_a=1 -e bcd_b=2 to pause it.",
-            "Add the survey or inventory variables bcd_a=1 and bcd_b=2 to pause it.",
+            "Add the survey or template variables bcd_a=1 and bcd_b=2 to pause it.",
         ),
-        ("Go ahead with -e bcd_a=true.", "Go ahead with the survey or inventory variable bcd_a=true."),
+        ("Go ahead with -e bcd_a=true.", "Go ahead with the survey or template variable bcd_a=true."),
         ("Restore it, or exclude it with --limit.", "Restore it, or exclude it with the limit."),
         (f"{RUN} -e bcd_a=1.", f"Run the rollout playbook, adding bcd_hosts=HOST and bcd_a=1 {WHERE}."),
+        ("Put bcd_a into the inventory.", "Put bcd_a into the inventory files of the project."),
+        ("Take it out of the inventory.", "Take it out of the inventory files of the project."),
+        ("Set bcd_a in the inventory files of the project.", "Set bcd_a in the inventory files of the project."),
         ("Run nvidia-smi -e 0.", "Run nvidia-smi -e 0."),
     ],
 )

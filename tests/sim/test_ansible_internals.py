@@ -20,6 +20,15 @@ pytestmark = pytest.mark.oldest_core
 # capitals tell that output from the command line.
 SSH = '#!/bin/sh\necho "$@" | tr a-z A-Z >&2\nexit 1\n'
 LOCAL = {"vars": {"ansible_connection": "local"}}
+ADMIN = {"ansible_user": "admin", "ansible_port": 2222, "ansible_become": True, "ansible_become_user": "operator"}
+LOOPED = {
+    "special": {"ansible_host": "special.invalid", **ADMIN},
+    "plain": {"ansible_host": "plain.invalid"},
+    "local": {"ansible_host": "local.invalid", "ansible_connection": "local"},
+    "templated": {},
+    "local_again": {"ansible_connection": "local"},
+    "last": {"ansible_host": "last.invalid"},
+}
 CASES = {
     "other_action": {},
     "temporary_directory": LOCAL,
@@ -45,7 +54,9 @@ def played(tmp_path_factory):
         "vault_file": str(folder / "vault"),
     }
     hosts = {"first": {}, "second": {"ansible_become": True, "ansible_become_user": "{{ inventory_hostname }}-admin"}}
+    hosts.update(LOOPED)
     tasks = [{"name": case, "internals": {"case": case}, **keywords} for case, keywords in CASES.items()]
+    tasks.append({"name": "loop", "internals": {"case": "delegate"}, "delegate_to": "{{ item }}", "loop": [*LOOPED]})
     files = {
         "ssh": SSH,
         "password": "password",
@@ -100,6 +111,15 @@ def test_a_delegates_templates_are_rendered_with_its_own_name(played):
     command = observed(played, "delegate")
     assert "SECOND.INVALID" in command
     assert "-U SECOND-ADMIN" in command
+
+
+@pytest.mark.parametrize("host", ["plain", "templated", "last"])
+def test_a_delegate_inherits_nothing_from_the_earlier_items_of_a_loop(played, host):
+    commands = {item["item"]: item["observed"] for item in task_of(played, "loop")["result"]["results"]}
+    assert f"{host.upper()}.INVALID" in commands[host]
+    for setting in ('USER="ADMIN"', "PORT=2222", "-U OPERATOR"):
+        assert setting in commands["special"]
+        assert setting not in commands[host]
 
 
 def test_a_vault_file_and_a_vault_value_are_decrypted(played):

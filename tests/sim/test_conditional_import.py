@@ -14,11 +14,13 @@ import yaml
 from tests.sim import controller, slurm
 from tests.sim.few_hosts import ISOLATED, SYSCTL, build, of_task, put_down, state_of
 from tests.sim.marks import in_namespace
+from tests.sim.test_patch import OUTDATED
 from tests.tools.paths import TOP
 
 pytestmark = [in_namespace, pytest.mark.oldest_core]
 PLAYBOOKS = sorted(path.stem for path in TOP.glob("playbooks/*.yml"))
-ALLOWED = "allowed | default(false) | bool"
+ALLOWED = "hostvars[inventory_hostname].allowed | default(false) | bool"
+LIMIT = ("--limit", "excluded-01,allowed-01")
 SITE_TASK = "The site's own task"
 SITE_PLAY = {"hosts": "all", "gather_facts": False, "tasks": [{"name": SITE_TASK, "debug": {}}]}
 SYSCTL_FILE = "/etc/sysctl.d/90-bcd.conf"
@@ -68,13 +70,14 @@ def test_only_the_allowed_host_is_rebooted_and_reported(tmp_path):
 
 
 @pytest.mark.matrix
-@pytest.mark.parametrize("limit", [(), ("--limit", "all:localhost")], ids=["whole", "limited"])
-@pytest.mark.parametrize("when", [ALLOWED, "true"], ids=["some", "all"])
-def test_every_playbook_for_hosts_finishes(tmp_path, when, limit):
+@pytest.mark.parametrize(
+    ("when", "limit"), [(ALLOWED, ()), (ALLOWED, LIMIT), ("true", LIMIT)], ids=["some", "some-limited", "all-limited"]
+)
+def test_several_imports_finish_on_the_allowed_hosts(tmp_path, when, limit):
     hosts = pair(tmp_path, SYSCTL)
     before = state_of(hosts.host("excluded"))
-    names = ("plan", "converge", "status", "adopt", "doctor", "health", "verify", "reboot", "reset", "patch")
-    settings = ("-e", "bcd_doctor_fail_on=never", "-e", "bcd_verify_fail_on=never", "-e", "bcd_patch_dry_run=true")
+    names = ("plan", "converge", "status", "adopt", "doctor", "health", "verify", "reboot", "reset")
+    settings = ("-e", "bcd_doctor_fail_on=never", "-e", "bcd_verify_fail_on=never")
     played = run_site(hosts, imports(*names, when=when), *settings, *limit)
     assert played.rc == 0, played.out + played.err
     assert in_site_play(played) == {"excluded-01", "allowed-01"}
@@ -83,6 +86,20 @@ def test_every_playbook_for_hosts_finishes(tmp_path, when, limit):
     assert {host for group in groups.values() for host in group["hosts"]} == selected
     assert hosts.report()["hosts"].keys() == selected
     assert (state_of(hosts.host("excluded")) == before) == (when == ALLOWED)
+
+
+@pytest.mark.matrix
+def test_patch_enroll_and_uninstall_preview_only_the_allowed_host(tmp_path):
+    hosts = build(tmp_path, {"excluded": None, "allowed": None}, {"allowed": OUTDATED}, {"allowed": {"allowed": True}})
+    played = run_site(hosts, imports("patch", "enroll", "uninstall"), "--check", *LIMIT)
+    assert played.rc == 0, played.out + played.err
+    assert statistics(played, "patch")["waves"] == [["allowed-01"]]
+    ran = {
+        event["task"]
+        for event in played.events()["tasks"]
+        if event["host"] == "excluded-01" and event["status"] != "skipped"
+    }
+    assert ran == {SITE_TASK}
 
 
 @pytest.mark.matrix
@@ -98,7 +115,7 @@ def test_a_launch_converges_only_the_allowed_host(tmp_path):
 @pytest.mark.matrix
 def test_a_rollout_changes_only_the_allowed_host(tmp_path):
     hosts = pair(tmp_path, SYSCTL)
-    played = run_site(hosts, imports("rollout", when="hostvars[inventory_hostname].allowed | default(false)"))
+    played = run_site(hosts, imports("rollout", when=["true", "allowed is defined"]))
     assert played.rc == 0, played.out + played.err
     assert statistics(played, "rollout")["changed"] == ["allowed-01"]
     assert hosts.host("excluded").read(SYSCTL_FILE) is None

@@ -9,6 +9,7 @@ hosts if the condition is false for that one. So the hosts that meet it have to 
 
 from __future__ import annotations
 
+import contextvars
 import inspect
 from contextlib import suppress
 from typing import Any
@@ -82,7 +83,8 @@ def _is_excluded(play: Any, host: Any) -> bool:
     templar = Templar(loader, variables)
     first_block = (play.tasks or play.post_tasks)[0]  # it has the conditions of all imports, and none of its own
     with suppress(Exception):  # ansible-core 2.16 lets a filter's own exceptions through
-        return not _evaluate(first_block, templar, variables)
+        # In a lookup's own context, a missing attribute would raise even before `default`.
+        return not contextvars.Context().run(_evaluate, first_block, templar, variables)
     return False
 
 

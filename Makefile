@@ -333,11 +333,11 @@ walks: $(VENV)/.quick  ## Chain jobs at random on in-memory hosts: WALKS (300) f
 	@PYTHONPATH=$(BUILD) $(RUN) tests.unit.life.cli --walks $(WALKS) --jobs $(JOBS) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(WALK),--replay '$(WALK)')
 
-POOLS ?= slurm kubernetes docker
+POOLS ?= slurm kubernetes docker trio head
 SEEDS ?= 1 2 3 4 5
 
 .PHONY: year
-year: $(VENV)/.quick  ## Run the manual's timers for a simulated year on 24 hosts, for each of POOLS and SEEDS (five), on JOBS cores
+year: $(VENV)/.quick  ## Run the manual's timers for a simulated year, for each of POOLS and SEEDS (five), on JOBS cores
 	@PYTHONPATH=$(BUILD) $(RUN) tests.unit.year.cli --pools $(POOLS) --seeds $(SEEDS) --jobs $(JOBS) --logs $(BUILD)/year
 
 FUZZ_SECONDS ?= 10

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Run the manual's timers for a year on pools of 24 hosts, and report each violated property."""
+"""Run the manual's timers for a year on pools of 24 hosts and on small clusters, and report each violated property."""
 
 from __future__ import annotations
 
@@ -9,17 +9,30 @@ import argparse
 import sys
 import time
 from concurrent.futures import ProcessPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 from random import Random
 
 from tests.unit.life.cli import guard_machine
 
 from .dates import DAY
-from .faults import draw_year
-from .hosts import KINDS
-from .pool import open_pool
+from .faults import draw_small_year, draw_year
+from .hosts import KINDS, SMALL_WORLDS
+from .pool import open_pool, open_small_world
 
 HOSTS, MONTHS = 24, 12
+
+
+@contextmanager
+def open_year(kind, seed, write):
+    random = Random(f"{kind} {seed}")
+    if kind in SMALL_WORLDS:
+        with open_small_world(kind, draw_small_year(random), seed, write) as pool:
+            yield pool
+    else:
+        with open_pool(kind, HOSTS, draw_year(random), seed, write) as pool:
+            pool.become_whole_cluster()
+            yield pool
 
 
 def live_year(kind, seed, folder):
@@ -27,9 +40,7 @@ def live_year(kind, seed, folder):
     label = f"{kind}, seed {seed}"
     path = folder / f"{kind}-{seed}.log"
     started = time.process_time()
-    faults = draw_year(Random(f"{kind} {seed}"))
-    with path.open("w") as log, open_pool(kind, HOSTS, faults, seed, lambda text: print(text, file=log)) as pool:
-        pool.become_whole_cluster()
+    with path.open("w") as log, open_year(kind, seed, lambda text: print(text, file=log)) as pool:
         pool.hold_drivers()
         judge = pool.judge
         for month in range(1, MONTHS + 1):
@@ -54,7 +65,7 @@ def live_year(kind, seed, folder):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--pools", nargs="+", choices=KINDS, required=True)
+    parser.add_argument("--pools", nargs="+", choices=[*KINDS, *SMALL_WORLDS], required=True)
     parser.add_argument("--seeds", nargs="+", type=int, required=True)
     parser.add_argument("--jobs", type=int, default=2)
     parser.add_argument("--logs", type=Path, required=True, help="the folder for the output of every run")

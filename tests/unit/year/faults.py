@@ -217,6 +217,25 @@ class BlockingBudget(ForgottenPod):
         host.cluster.faults.eviction = 0
 
 
+class LongJob(Fault):
+    """A job outlasts the longest drain twice. It begins before the month's patch."""
+
+    kinds = ("slurm", "kubernetes")
+    days = 16
+
+    def choose(self, hosts, _budget):
+        """The one that is next in the queue, which is the busy one that was patched first."""
+        return [min(hosts, key=lambda host: (host.is_out, host.up_at, host.name))]
+
+    def strike(self, host):
+        if not host.is_booked:
+            host.start_job()
+        host.booked_until = self.ends
+
+    def repair(self, host):
+        pass
+
+
 class BadUpdate(Fault):
     """CUDA fails with the month's release. The administrator downgrades the host, and a fixed release appears."""
 
@@ -391,3 +410,10 @@ def draw_year(random):
     for fault in (DeadHost, PowerCut, Xid119, Xid79, AdminDrain, GpuSwap, ForgottenPod, BlockingBudget, MirrorOutage):
         faults.append(fault(random.choice(months), random.randint(1, fault.latest_day)))
     return [*faults, CanaryRepair(11)]
+
+
+def draw_small_year(random):
+    """Return the faults of a small world, one a month: two at once would leave too few hosts to strike."""
+    kinds = [LongJob, LongJob, DeadHost, PowerCut, Xid119, Xid79, AdminDrain, GpuSwap, BadUpdate]
+    months = random.sample([month for month in range(1, 12) if month != KERNEL_MONTH], len(kinds))
+    return [kind(month, random.randint(1, kind.latest_day)) for kind, month in zip(kinds, months)]

@@ -9,6 +9,7 @@ import json
 
 from tests.cluster.control_plane import Cluster
 from tests.unit.fakes.driver_archives import Deb
+from tests.unit.lived_in.control_nodes import ControlPlane, add_slurmctld
 from tests.unit.lived_in.docker_server import DockerServer
 from tests.unit.lived_in.host import NAME, LivedInHost
 from tests.unit.lived_in.kube_worker import TRAINING, KubeWorker
@@ -34,7 +35,7 @@ class PoolHost:
     is_down = is_booked = is_sick = is_offline = False
     booked_until = 0
     control_nodes = 0  # of a whole cluster
-    is_control = False
+    is_control = runs_ansible = False
     boot_seconds = BOOT_SECONDS
     up_at = 0  # the end of its last boot
 
@@ -91,6 +92,7 @@ class PoolHost:
 
 
 class Slurm(PoolHost, SlurmNode):
+    kind = "slurm"
     control_nodes = 2
 
     def __init__(self, folder, _stack):
@@ -108,8 +110,7 @@ class Slurm(PoolHost, SlurmNode):
         return self.play(("scontrol", "show", "nodes")).out
 
     def _take_control(self):
-        self.add_daemon("slurmctld.service", lambda runs: self.spawn("slurmctld") if runs else self.end("slurmctld"))
-        self.restart("slurmctld.service")
+        add_slurmctld(self)
 
     def _start_job(self):
         self.node.change(jobs={JOB: None}, jobs_started=self.unix + 1)
@@ -122,6 +123,7 @@ class Slurm(PoolHost, SlurmNode):
 class Kubernetes(PoolHost, KubeWorker):
     """Each worker has a control plane of its own, because a kubelet sees only its own Node and pods."""
 
+    kind = "kubernetes"
     control_nodes = 3
     reported_boot = None
 
@@ -164,6 +166,7 @@ class Kubernetes(PoolHost, KubeWorker):
 class Docker(PoolHost, DockerServer):
     """It is out of service while one of its servers is stopped. Nothing keeps a user from starting the next job."""
 
+    kind = "docker"
     has_scheduler = False
     booked_share = 0.25
 
@@ -188,4 +191,24 @@ class Docker(PoolHost, DockerServer):
             self.files = {path: file for path, file in self.files.items() if job.id not in path}
 
 
-KINDS = {"slurm": Slurm, "kubernetes": Kubernetes, "docker": Docker}
+class ControlWorker(ControlPlane, Kubernetes):
+    is_control = True
+
+
+class Head(Slurm):
+    """It runs slurmctld and the timers, and takes jobs too."""
+
+    is_control = runs_ansible = True
+    booked_share = 0.5
+
+    def __init__(self, folder, stack):
+        super().__init__(folder, stack)
+        add_slurmctld(self)
+
+    def reboot(self, boot_id):
+        """The controller recognizes its own machine by the boot ID."""
+        super().reboot(f"head-{boot_id}")
+
+
+KINDS = {host.kind: host for host in (Slurm, Kubernetes, Docker)}
+SMALL_WORLDS = {"trio": (ControlWorker, ControlWorker, ControlWorker), "head": (Head, Slurm, Slurm, Slurm)}

@@ -13,6 +13,7 @@ from tests.unit.lived_in.system_update import DRIVER_UPDATES
 from .dates import DAY, HOUR, stamp, start_of
 from .faults import AdminDrain, BadUpdate, ForgottenPod
 from .hosts import KERNEL_MONTH, release_of
+from .timers import LONGEST_DRAIN
 
 OVERDUE = 45 * DAY
 LONGEST_IDLE = DAY + 3 * HOUR  # the timers skip some hours
@@ -91,7 +92,7 @@ class Judge:
         return host.is_control and any(other.is_control and other.is_out for other in self.hosts if other is not host)
 
     def _can_be_taken(self, host):
-        return host.can_be_taken and not self._has_peer_out(host)
+        return host.can_be_taken and not host.runs_ansible and not self._has_peer_out(host)
 
     def note_shutdown(self, host):
         if host.is_control:
@@ -155,6 +156,9 @@ class Judge:
 
     def _check_failure(self, run):
         pool = self.pool
+        overdue_controllers = [host.name for host in self.overdue(pool.clock.now) if host.runs_ansible]
+        if overdue_controllers and run.named == overdue_controllers:  # only a person can patch it
+            return
         needs_person = any(fault.needs_person(pool) for fault in pool.active_faults)
         if pool.month not in self.faulty_months:
             self.report("quiet months", f"{run.playbook} failed in a month without a fault: {run.summary}")
@@ -177,6 +181,16 @@ class Judge:
         for host, since in self.idle_since.items():
             if now - max(since, self.failed_at) > LONGEST_IDLE:
                 self.report("idle hosts", f"{host.name} has been drained and empty for a day, and no run has failed")
+        self._check_long_drains()
+
+    def _check_long_drains(self):
+        """A control node keeps its drain past the limit only if no peer waits for its patch."""
+        now = self.pool.clock.now
+        peers = [host for host in self.hosts if host.is_control and not (host.is_out or host.runs_ansible)]
+        waiting = [host for host in peers if host in self.unpatched()]
+        for host, since in self.pool.out_since.items():
+            if host.is_control and host.is_booked and waiting and now - since > LONGEST_DRAIN + 3 * HOUR:
+                self.report("long drains", f"{host.name} stays drained past its limit while {waiting[0].name} waits")
 
     def end_month(self):
         """The hosts that a fault has delayed carry it into the next month."""

@@ -18,21 +18,36 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from tests.unit.lived_in.administrator import SECTION_OPTIONS, connect
+from tests.unit.lived_in.control_nodes import run_ansible_on
 from tests.unit.lived_in.playbooks import Site
 from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates
 from tests.unit.maintenance.support.controller import controller_side
 
+from .advice import Operator
 from .dates import DAY, HOUR, stamp, start_of
-from .hosts import KERNEL_MONTH, KINDS, release_of
+from .hosts import KERNEL_MONTH, KINDS, SMALL_WORLDS, release_of
 from .judge import Judge
 from .runs import TimerRun, read_recipe
 from .speed import speed_up
 from .timers import PatchTimer, ResetTimer
 
 
-@contextmanager
 def open_pool(kind, size, faults, seed, write=print, playbook="patch"):
     """Yield a pool that will have those of the faults that apply to its kind. `write` gets its log."""
+    return _open([KINDS[kind]] * size, faults, seed, write, playbook)
+
+
+@contextmanager
+def open_small_world(world, faults, seed, write=print):
+    """Yield one of `SMALL_WORLDS`, with the manual's budget for its size, and an operator who follows the advice."""
+    with _open(SMALL_WORLDS[world], faults, seed, write, "patch") as pool:
+        pool.set_budget(2)
+        pool.operator = Operator(pool)
+        yield pool
+
+
+@contextmanager
+def _open(classes, faults, seed, write, playbook):
     with ExitStack() as stack:
         folder = Path(stack.enter_context(TemporaryDirectory()))
         stack.callback(time.tzset)
@@ -41,12 +56,14 @@ def open_pool(kind, size, faults, seed, write=print, playbook="patch"):
         time.tzset()
         speed_up(monkeypatch)
         hosts = {}
-        for number in range(1, size + 1):
+        for number, build in enumerate(classes, 1):
             name = f"node-{number:02}"
             (folder / name).mkdir()
-            hosts[name] = KINDS[kind](folder / name, stack)
+            hosts[name] = build(folder / name, stack)
             hosts[name].join(name)
-        pool = Pool(hosts, [fault for fault in faults if kind in fault.kinds], seed, write, playbook)
+            if build.runs_ansible:
+                run_ansible_on(hosts[name], monkeypatch)
+        pool = Pool(hosts, [fault for fault in faults if classes[0].kind in fault.kinds], seed, write, playbook)
         connect(monkeypatch, pool.host)
         monkeypatch.setattr(machine, "open_machine", lambda: pool.host)
         stack.enter_context(controller_side(pool.clock))
@@ -69,6 +86,7 @@ class Pool(Site):
         self.active_faults = []
         self.out_since = {}
         self.judge = Judge(self)
+        self.operator = None
         self.timers = PatchTimer(self), ResetTimer(self)
 
     def log(self, text):
@@ -84,11 +102,17 @@ class Pool(Site):
         return Random(f"{self.seed} {int(self.clock.now // DAY)} {subject}")
 
     def shuffled(self):
-        return self.random("faults").sample(list(self.hosts.values()), len(self.hosts))
+        """Return the hosts that a fault may strike. Without the one that runs Ansible, there would be no run."""
+        hosts = [host for host in self.hosts.values() if not host.runs_ansible]
+        return self.random("faults").sample(hosts, len(hosts))
 
     def publish(self, release):
         for host in self.hosts.values():
             host.apt.offer([release])
+
+    def set_budget(self, hosts):
+        self.budget = hosts
+        self.recipe.update(bcd_patch_max_unavailable=hosts, bcd_reset_max_unavailable=hosts)
 
     def become_whole_cluster(self):
         """The inventory begins with the control nodes, and its last host boots in 15 minutes."""
@@ -108,6 +132,7 @@ class Pool(Site):
         run = TimerRun(self, playbook, **given)
         run.play()
         self.log(f"{playbook} by hand\n{run.printed.strip()}")
+        self._note_outages()
         return run
 
     def live_month(self, *, skips_hours=True):
@@ -123,6 +148,8 @@ class Pool(Site):
             for timer in self.timers:
                 if timer.is_due() or not skips_hours:
                     self._run_timer(timer)
+            if self.operator and hour % DAY == 10 * HOUR:
+                self.operator.work()
             self.judge.end_hour()
         self.judge.end_month()
 
@@ -179,4 +206,4 @@ class Pool(Site):
                 fault.ends = (self.clock.now // DAY + self.random(fault).randint(2, 5)) * DAY
         self._end_faults()
         self._note_outages()
-        timer.note_run(before)
+        timer.note_run(run, before)

@@ -40,10 +40,12 @@ def read_recipe(playbook, *, has_scheduler):
 class TimerRun(SiteRun):
     """It has more forks than the budget, so that only bcd limits how many hosts are in progress."""
 
-    def __init__(self, pool, playbook, section=None, **extra):
+    def __init__(self, pool, playbook, section=None, limit=(), **extra):
         argv = ["ansible-playbook", f"bettercompute.bcd.{playbook}"]
+        argv += ["--limit", ",".join(limit)] if limit else []
         argv += [word for name, value in extra.items() for word in ("-e", f"{name}={value}")]
-        super().__init__(pool, playbook, argv=argv, section=section, forks=pool.budget + 1, **pool.recipe | extra)
+        variables = pool.recipe | extra
+        super().__init__(pool, playbook, argv=argv, section=section, limit=limit, forks=pool.budget + 1, **variables)
         pool.runs[-1] = self.id  # only their number matters
 
     def _variables(self, section):

@@ -19,17 +19,12 @@ from tests.unit.year.runs import TimerRun
 pytestmark = pytest.mark.slow
 
 
-def set_budget(pool, hosts):
-    pool.budget = hosts
-    pool.recipe.update(bcd_patch_max_unavailable=hosts, bcd_reset_max_unavailable=hosts)
-
-
 @contextmanager
 def round_in_progress(patched):
     """Yield a pool of four, whose other hosts had jobs during the first run."""
     with open_pool("slurm", 4, [], seed=1) as pool:
         pool.clock.now = start_of(1)
-        set_budget(pool, 3)
+        pool.set_budget(3)
         hosts = list(pool.hosts.values())
         for host in hosts:
             publish_updates(host)
@@ -38,7 +33,7 @@ def round_in_progress(patched):
         assert len(patch(pool).stats["rebooted"]) == patched
         for host in hosts[patched:]:
             host.end_job()
-        set_budget(pool, 4)  # a place for the reset
+        pool.set_budget(4)  # a place for the reset
         yield pool
 
 

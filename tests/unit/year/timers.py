@@ -20,6 +20,7 @@ class Timer:
         self.pool = pool
         window = pool.recipe.get(self.window_variable) or pool.recipe.get("bcd_maintenance_window", "always")
         self.windows = parse_windows(window, "window")
+        self.last_run = None
         self.seen = None
         self.seen_ready = set()
 
@@ -54,9 +55,10 @@ class Timer:
     def is_due(self):
         return self.situation() != self.seen or not self.ready_hosts() <= self.seen_ready
 
-    def note_run(self, before):
+    def note_run(self, run, before):
         """A run that got somewhere is followed by another if it has left both budget and a host to spend it on."""
-        waiting = [host for host in self.hosts_with_work() if not host.is_out]
+        self.last_run = run
+        waiting = [host for host in self.hosts_with_work() if not (host.is_out or host.runs_ansible)]
         has_room = len(self.pool.out_since) < self.pool.budget
         self.seen_ready = self.ready_hosts()
         if has_room and any(host.has_scheduler or host in self.seen_ready for host in waiting):

@@ -4,3 +4,7 @@ bugfixes:
     reports ``OtherModuleMissing`` and names the package. ``bcd_reboot_ignore_next_boot`` overrides it.
   - maintenance playbooks - a host was verified although a unit that had been converged now failed, such as ``kernel-modules``
     with "Cannot load kernel module". It now fails with ``RestoreFailed``, unless ``bcd_maintenance_ignore_lost`` has ``units``.
+  - maintenance playbooks - a declared service that had failed was reported only after up to 21 minutes, while bcd waited for the
+    servers that need it. It is now reported at once, unless systemd will start it again. So is a failed GPU client, and a
+    container that Docker could not start.
+  - reboot and patch playbooks - after a boot, bcd waited 15 minutes for a ``docker compose up`` of which one container had exited.

@@ -96,6 +96,8 @@ class Container(NamedTuple):
     scheduler: str = ""  # which alone may stop and start it
     binds: tuple[str, ...] = ()  # paths of the host
     volumes: tuple[str, ...] = ()  # the names of Docker's local ones
+    started_at: str = ""  # in RFC 3339, which Docker writes in UTC
+    has_start_error: bool = False  # its last start failed before its command ran, which no restart policy repeats
     lacked: str = ""  # the key of START_ERRORS with which its last start failed
 
 
@@ -217,6 +219,8 @@ def to_container(
         scheduler=next((name for label, name in SCHEDULERS.items() if labels.get(label)), ""),
         binds=tuple(mount["Source"] for mount in mounts if mount.get("Source")),
         volumes=tuple(mount["Name"] for mount in of_docker if mount.get("Driver") == "local"),
+        started_at=state.get("StartedAt") or "",
+        has_start_error=bool(state.get("Error")),
         lacked=_lacked(config),
     )
 

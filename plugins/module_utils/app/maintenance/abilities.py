@@ -30,10 +30,13 @@ from ...system.kubernetes.kubelet import find_kubelet
 from ...system.kubernetes.model import DOMAIN
 from ...system.kubernetes.probe import read_cluster
 from ...system.maintenance.abilities import Abilities
+from ...system.maintenance.paused import CONTAINER, SERVICE, Entry
+from ...system.maintenance.unverified import saved_baseline
 from ...system.mounts import read_boot_mounts
 from ...system.slurm.probe import find_clients, read_node
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...tenants.pods import OWN_PLUGIN
+from .clients.failures import find_failed
 from .control_node import working_programs
 from .usable import read_healthy_devices
 
@@ -52,7 +55,7 @@ def read_abilities(real: Host) -> Abilities:
     host = CachedHost(real)
     found = Abilities()
     of_gpus = (_with_gpus, _with_devices, _with_kubelet, _with_node, _with_dra, _with_slurm, _with_clients)
-    for add in (*of_gpus, _with_mounts, _with_ports, _with_control):
+    for add in (*of_gpus, _with_failed, _with_mounts, _with_ports, _with_control):
         try:
             found = add(host, found)
         except BcdError as error:
@@ -204,6 +207,13 @@ def _with_clients(host: Host, found: Abilities) -> Abilities:
     running = clients.union(*map(owners, set(cgroups.values())))
     running.update(f"pod of {program_name(host, str(pid))}" for pid, cgroup in cgroups.items() if "kubepods" in cgroup)
     return found._replace(clients=sorted(clients), running=sorted(running))
+
+
+def _with_failed(host: Host, found: Abilities) -> Abilities:
+    """A pod is left out, because the kubelet starts its containers again without end."""
+    missing = [name for name in saved_baseline(host)["abilities"].get("clients", ()) if name not in found.running]
+    entries = [Entry(*name.split(" ", 1)) for name in missing if name.startswith((f"{SERVICE} ", f"{CONTAINER} "))]
+    return found._replace(failed=[entry.title for entry in find_failed(host, entries)])
 
 
 def _enabled_services(host: Host) -> set[str]:

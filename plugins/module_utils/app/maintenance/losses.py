@@ -17,6 +17,7 @@ from ...system.maintenance.unverified import Workloads
 from .clients import servers
 from .clients.bystanders import find_running
 from .clients.declarations import Declarations
+from .clients.failures import find_failed
 from .clients.model import read_processes
 from .clients.readiness import read_status
 from .clients.service_status import find_stable, having_crashed
@@ -48,7 +49,8 @@ class Lost(NamedTuple):
 def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
     """Wait for the workloads of the baseline, and return those that do not work. Raises BcdError.
 
-    Without a reboot, one that has ended without an error was not ended by the maintenance.
+    Without a reboot, one that has ended without an error was not ended by the maintenance. A declared server that
+    has failed for good is returned at once and alone, because the others have not had their time.
     """
     record = unverified.read_unverified(host)
     if not record or "workloads" not in record.get("baseline", ()):
@@ -60,11 +62,16 @@ def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
     required = [entry for entry in declared if has_rebooted and recorded[entry.title]["is_named"]]
     if has_rebooted and timeouts.needs_servers:
         servers.await_start(host, declared, required, timeouts)
-    losses = dict.fromkeys(_await_boot(host, before, timeouts) if has_rebooted else (), "")
+    essential = servers.find_essential(host, timeouts)
+    losses = dict.fromkeys(_await_boot(host, before, timeouts, essential) if has_rebooted else (), "")
     entries = [Entry(CONTAINER, name, was_healthy=was_healthy) for name, was_healthy in before["containers"].items()]
     entries += [Entry(SERVICE, name) for name in having_crashed(host, before["services"])]
-    problems = await_stable(host, list(dict.fromkeys([*entries, *declared])), timeouts)
+    problems = await_stable(host, list(dict.fromkeys([*entries, *declared])), timeouts, essential=essential)
     moment = CachedHost(host)
+    if failed := find_failed(moment, essential):
+        losses = {}
+        entries = []
+        declared = failed
     for entry in entries:
         status = read_status(moment, entry)
         if status.is_running and entry in problems:
@@ -80,7 +87,7 @@ def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
     return Lost(losses, errors)
 
 
-def _await_boot(host: Host, before: Workloads, timeouts: ReadinessTimeouts) -> list[str]:
+def _await_boot(host: Host, before: Workloads, timeouts: ReadinessTimeouts, essential: Collection[Entry]) -> list[str]:
     """Give the boot time to start everything. Return the guests and the rootless containers that it has not."""
     deadline = host.clock() + timeouts.stable_time
     while before["containers"] or before["rootless"] or before["guests"]:
@@ -88,7 +95,7 @@ def _await_boot(host: Host, before: Workloads, timeouts: ReadinessTimeouts) -> l
         missing = [f"virtual machine {name}" for name in before["guests"] if name not in now["guests"]]
         missing += [f"container {name}" for name in _missing_rootless(before["rootless"], now["rootless"])]
         is_complete = not missing and now["containers"].keys() >= before["containers"].keys()
-        if is_complete or host.clock() >= deadline:
+        if is_complete or host.clock() >= deadline or find_failed(host, essential):
             return missing
         host.sleep(POLL_SECONDS)
     return []

@@ -54,6 +54,7 @@ class Abilities(NamedTuple):
     slurm: Mapping[str, int] = {}  # GPUs by GRES name
     clients: Sequence[str] = ()  # those that have a GPU open and start by themselves
     running: Sequence[str] = ()  # those, and all other services and containers: a server may open its GPU on demand
+    failed: Sequence[str] = ()  # the clients of the baseline that nothing will start again
     mounts: Mapping[str, bool] | None = None  # for each mount point of a boot: whether it is mounted. None if unknown
     active_ports: Mapping[str, str] = {}  # the names of RDMA ports, by adapter and number
     inactive_ports: Sequence[str] = ()
@@ -72,6 +73,7 @@ class Loss(NamedTuple):
     kind: str
     message: str
     fix: str = ""
+    is_final: bool = False  # no wait ends it
 
 
 def to_abilities(fields: Mapping[str, Any] | None) -> Abilities:
@@ -109,9 +111,8 @@ def find_losses(before: Abilities, after: Abilities, units: Collection[str] = ()
     for client in before.clients:
         is_intended = STOPPED_BY.get(client) in units or (has_left and client.startswith("pod "))
         if client not in after.running and not is_intended:
-            yield Loss(
-                CLIENTS, f"The {client} ran on the GPUs before, and does not now.", f"Check the log of the {client}."
-            )
+            message = f"The {client} ran on the GPUs before, and does not now."
+            yield Loss(CLIENTS, message, f"Check the log of the {client}.", is_final=client in after.failed)
 
 
 def lost_mounts_and_ports(before: Abilities, after: Abilities) -> Iterator[Loss]:

@@ -9,7 +9,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
-from ....module_utils.system.maintenance.abilities import MOUNTS, SERVERS
+from ....module_utils.system.maintenance.abilities import CLIENTS, MOUNTS, SERVERS
 from ....module_utils.system.maintenance.kept_drain import KeptDrain
 from ....module_utils.system.maintenance.patch_record import PatchRecord, to_fields
 from ....module_utils.system.maintenance.patch_watch import PatchWatch
@@ -54,6 +54,7 @@ def readiness_timeouts(options: Options) -> dict[str, Any]:
         "playbook": options.typed_playbook,
         "needs_mounts": MOUNTS not in options.verification.ignore_lost,
         "needs_servers": SERVERS not in options.verification.ignore_lost,
+        "needs_clients": CLIENTS not in options.verification.ignore_lost,
     }
 
 

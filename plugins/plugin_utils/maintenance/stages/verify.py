@@ -9,6 +9,7 @@ from collections.abc import Collection, Sequence
 
 from ....module_utils.system.maintenance.abilities import (
     CLIENTS,
+    DEVICES,
     GUESTS,
     MOUNTS,
     RDMA,
@@ -132,6 +133,10 @@ def _required_baseline(facts: Facts, options: Options) -> Baseline | None:
     return {**baseline, "abilities": {**baseline["abilities"], "clients": clients}}
 
 
+def _has_final_loss(losses: Sequence[Loss], options: Options) -> bool:
+    return any(loss.is_final and loss.kind not in options.verification.ignore_lost for loss in losses)
+
+
 def _await_devices(context: Context, tolerated: Collection[str], units: Collection[str]) -> Facts:
     """Wait until the host has all that it had, and return its facts. Raises Stop."""
     options = context.options
@@ -147,10 +152,13 @@ def _await_devices(context: Context, tolerated: Collection[str], units: Collecti
     def awaited(facts: Facts) -> str:
         if any(f"{finding.pci} {finding.code}" not in tolerated for finding in facts.nvidia.findings or ()):
             return ""  # no wait ends a finding
-        return sentences(*(loss.message for loss in losses(facts) if loss.kind not in options.verification.ignore_lost))
+        refused = [loss for loss in losses(facts) if loss.kind not in options.verification.ignore_lost]
+        return "" if _has_final_loss(refused, options) else sentences(*(loss.message for loss in refused))
 
     facts = context.poll_facts(awaited, options.verification.ready_timeout, health=True)
     lost = losses(facts)
+    if _has_final_loss(lost, options):  # the rest has not had its time, but a missing GPU may be the cause
+        lost = [loss for loss in lost if loss.is_final or loss.kind in ("", DEVICES)]
     prefix = "" if all(loss.kind in (MOUNTS, RDMA, GUESTS, CLIENTS) for loss in lost) else "The GPUs are not usable: "
     _require_no_loss(context, lost, facts, prefix)
     for loss in lost:

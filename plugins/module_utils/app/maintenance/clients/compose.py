@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import posixpath
 import re
+import time
 
 from ....engine.host import Host
 from ....system import podman
@@ -83,6 +84,18 @@ def _is_starting(host: Host, paused: set[str]) -> bool:
             return True  # it would have ended with its last container, so it has yet to start the first
         project = [container for container in attached if container.name in ran]
         is_unpaused = any(it.name in paused and (it.is_running or it.is_new) for it in project)
-        if is_unpaused and not all(container.is_running for container in project):
+        if is_unpaused and not all(it.is_running or _has_run_in_this_boot(host, it) for it in project):
             return True
     return False
+
+
+def _has_run_in_this_boot(host: Host, container: Container) -> bool:
+    uptime = (host.read("/proc/uptime") or "").partition(".")[0]
+    if not uptime.isdecimal():
+        return False
+    return container.started_at >= time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(host.time() - int(uptime)))
+
+
+def is_up_running(host: Host) -> bool:
+    """Return whether any `compose up` runs, which may yet start a container."""
+    return any(UP.search(_command(host, pid)) for pid in host.names("/proc") if pid.isdecimal())

@@ -223,7 +223,8 @@ def read_status(host: Host, entry: Entry) -> WorkloadStatus:
         return WorkloadStatus()
     logs = f"{container.installation.client} logs {container.name}"
     if container.is_restarting or not (container.is_running and _has_process(host, container)):
-        return WorkloadStatus(container.is_restarting, container.is_running or container.has_crashed, logs=logs)
+        has_crashed = container.is_running or container.has_crashed
+        return WorkloadStatus(container.is_restarting, has_crashed, logs=logs, has_failed=_is_given_up(container))
     return WorkloadStatus(
         is_running=True,
         run=str(container.pid),
@@ -233,6 +234,14 @@ def read_status(host: Host, entry: Entry) -> WorkloadStatus:
         health_delay=container.health_delay,
         logs=logs,
     )
+
+
+def _is_given_up(container: Container) -> bool:
+    """Return whether the restart policy has given up. Without one, a service may be about to start the container."""
+    if container.is_running or not container.has_crashed or container.restart_policy == "no":
+        return False
+    retries = container.restart_policy.partition(":")[2]
+    return container.has_start_error or (bool(retries) and container.restarts >= int(retries))
 
 
 def _has_process(host: Host, container: Container) -> bool:

@@ -98,6 +98,7 @@ class WorkloadStatus(NamedTuple):
     health_delay: float = 0
     logs: str = ""  # the command that shows them
     is_starting: bool = False  # systemd has queued or begun its start
+    has_failed: bool = False  # it has crashed, and neither systemd nor Docker will start it again
 
     @property
     def is_stable(self) -> bool:

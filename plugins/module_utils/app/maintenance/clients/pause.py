@@ -33,8 +33,9 @@ from ....system.maintenance.paused import (
 from ....system.maintenance.state import ROLLOUT
 from ....system.maintenance.unverified import read_unverified, saved_baseline
 from ....units.mig_layout.site import outdated_plugins
-from . import bystanders, compose, containers, holds, pods, services, storage
+from . import bystanders, compose, containers, holds, pods, servers, services, storage
 from .addresses import Proxies, in_address_order, read_addresses
+from .failures import find_failed
 from .model import Selection, read_processes
 from .readiness import with_expectations
 from .stability import ReadinessTimeouts, advise_on, await_stable, describe_problem
@@ -174,7 +175,7 @@ def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, lis
     failed = _start_with_bystanders(host, local, ended)
     fix = ""
     if started := [entry for entry in (*others, *local) if entry not in failed]:
-        unstable, fix = _watch_all(host, started, timeouts, proxies)
+        unstable, fix = _watch_all(host, started, timeouts, proxies, _essential(host, local, timeouts))
         failed.update(unstable)
     missing = {entry: holds.describe_missing(host, entry, timeouts.playbook) for entry in failed}
     accepted = [] if timeouts.needs_servers else _declared_servers(host, [*others, *local])
@@ -192,8 +193,15 @@ def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, lis
 
 
 def _declared_servers(host: Host, entries: Iterable[Entry]) -> list[Entry]:
-    servers = saved_baseline(host).get("servers", {})
-    return [entry for entry in entries if entry.title in servers]
+    declared = saved_baseline(host).get("servers", {})
+    return [entry for entry in entries if entry.title in declared]
+
+
+def _essential(host: Host, paused: Sequence[Entry], timeouts: ReadinessTimeouts) -> list[Entry]:
+    """Return the services whose failure fails the host. bcd itself may start a container again."""
+    accepted = [] if timeouts.needs_servers else _declared_servers(host, paused)
+    own = [entry for entry in paused if entry.was_up and entry not in accepted]
+    return [entry for entry in (*own, *servers.find_essential(host, timeouts)) if entry.kind == SERVICE]
 
 
 def _start_with_bystanders(host: Host, local: Sequence[Entry], ended: Sequence[Entry]) -> dict[Entry, str]:
@@ -258,15 +266,15 @@ def _start_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
 
 
 def _watch_all(
-    host: Host, entries: Sequence[Entry], timeouts: ReadinessTimeouts, proxies: Proxies
+    host: Host, entries: Sequence[Entry], timeouts: ReadinessTimeouts, proxies: Proxies, essential: Sequence[Entry]
 ) -> tuple[dict[Entry, str], str]:
     """Return an error for each started workload that does not work as it did, and the fix. A bystander may finish."""
     host.sleep(SETTLE_SECONDS)
     proxies.refresh()
-    errors = _watch_servers(host, [entry for entry in entries if entry.computed])
+    errors = _watch_servers(host, [entry for entry in entries if entry.computed], essential)
     watched = [entry for entry in entries if entry.is_watched and entry not in errors]
     startable = [entry for entry in watched if entry.kind != SERVICE and not entry.computed]
-    problems = await_stable(host, watched, timeouts, startable, proxies.refresh)
+    problems = await_stable(host, watched, timeouts, startable, proxies.refresh, essential)
     for entry in entries:
         if entry.kind in LOCAL_KINDS and entry.was_up and entry not in errors:
             errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].require_running, host, entry))
@@ -275,7 +283,7 @@ def _watch_all(
     return errors, advise_on(problems, timeouts, _declared_servers(host, problems))
 
 
-def _watch_servers(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
+def _watch_servers(host: Host, entries: Sequence[Entry], essential: Sequence[Entry]) -> dict[Entry, str]:
     """Wait until the servers compute again. Return an error for each that does not, and has exited meanwhile."""
     waiting = {(entry.kind, entry.name): entry for entry in entries}
     selection = Selection(
@@ -286,7 +294,7 @@ def _watch_servers(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
     first_pids: dict[Entry, set[int]] = {}
     errors: dict[Entry, str] = {}
     deadline = host.clock() + WARM_UP_SECONDS
-    while waiting and host.clock() < deadline:
+    while waiting and host.clock() < deadline and not find_failed(host, essential):
         running = {(client.kind, client.name): client for client in find_clients(host, selection)}
         for key, entry in list(waiting.items()):
             client = running.get(key)

@@ -11,11 +11,12 @@ from ....engine.cached_host import CachedHost
 from ....engine.host import Host
 from ....system.maintenance.abilities import SERVERS, Loss
 from ....system.maintenance.paused import CONTAINER, JOB, SERVER, SERVICE, Entry
-from ....system.maintenance.unverified import Server, Workloads
+from ....system.maintenance.unverified import Server, Workloads, saved_baseline
 from ....system.systemd.model import property_query
-from ....system.systemd.probe import is_active, is_enabled_by_link
+from ....system.systemd.probe import is_enabled_by_link
 from .bystanders import find_running
 from .declarations import Declarations
+from .failures import find_failed, starts_on_demand
 from .readiness import LOAD_SECONDS, read_status, with_server_expectations
 from .stability import CRASHES, POLL_SECONDS, UNHEALTHY, ReadinessTimeouts, advise_patience, name_problem
 
@@ -57,10 +58,20 @@ def to_entries(servers: Mapping[str, Server]) -> list[Entry]:
     return entries
 
 
+def find_essential(host: Host, timeouts: ReadinessTimeouts) -> list[Entry]:
+    """Return the recorded servers whose loss the site does not accept. One with a GPU is a client too."""
+    if not timeouts.needs_servers:
+        return []
+    baseline = saved_baseline(host)
+    accepted = () if timeouts.needs_clients else baseline["abilities"].get("clients", ())
+    return [entry for entry in to_entries(baseline.get("servers", {})) if entry.title not in accepted]
+
+
 def await_start(host: Host, entries: Sequence[Entry], required: Sequence[Entry], timeouts: ReadinessTimeouts) -> None:
     """Give the boot time to start the servers. One that systemd is starting gets the time to load its data too."""
     deadline = host.clock() + timeouts.ready_timeout
-    while True:
+    essential = find_essential(host, timeouts)
+    while not find_failed(host, essential):
         moment = CachedHost(host)
         if not any(_may_yet_start(moment, entry, deadline, must_run=entry in required) for entry in entries):
             return
@@ -77,7 +88,7 @@ def _may_yet_start(host: Host, entry: Entry, deadline: float, *, must_run: bool)
         return entry.kind == CONTAINER or status.is_running
     if status.is_running:
         return status.is_starting
-    return must_run and not _starts_on_demand(host, entry)
+    return must_run and not starts_on_demand(host, entry)
 
 
 def describe_failure(
@@ -91,7 +102,7 @@ def describe_failure(
         problem = CRASHES
     elif must_run and status.is_starting:
         problem = problem or STARTING
-    elif must_run and not (status.is_running or _starts_on_demand(host, entry)):
+    elif must_run and not (status.is_running or starts_on_demand(host, entry)):
         problem = "does not run"
     if not problem:
         return None
@@ -99,11 +110,6 @@ def describe_failure(
     if problem in (STARTING, UNHEALTHY):
         return Loss(SERVERS, text, f"Check {status.logs}. {advise_patience(timeouts)}")
     return Loss(SERVERS, text, f"Check {status.logs}, and start it." if status.logs else "Create it again.")
-
-
-def _starts_on_demand(host: Host, entry: Entry) -> bool:
-    """Return whether a socket, a timer or a path unit waits to start the service."""
-    return entry.kind == SERVICE and any(is_active(host, it) for it in _property(host, entry.name, "TriggeredBy"))
 
 
 def _property(host: Host, unit: str, name: str) -> list[str]:

@@ -55,12 +55,19 @@ def _read_all_status(host: Host, names: Sequence[str]) -> dict[str, WorkloadStat
 def _to_status(host: Host, name: str, values: Mapping[str, str]) -> WorkloadStatus:
     state = values.get("ActiveState")
     started = values.get(STARTED) or "0"
-    has_crashed = state == "failed" or values.get("SubState", "").startswith("auto-restart")
-    if state == "inactive" and BOOT_TARGET in values.get("WantedBy", "") and not values.get("Job"):
-        has_crashed = values.get("ConditionTimestampMonotonic") == "0"  # it was never tried, for a failed dependency
-    status = WorkloadStatus(state in (*RUNNING_STATES, "deactivating"), has_crashed, logs=f"journalctl -u {name}")
-    is_queued = state == "inactive" and bool(values.get("Job"))
-    status = status._replace(is_starting=is_queued or (state == "activating" and not has_crashed))
+    is_queued = state in ("inactive", "failed") and bool(values.get("Job"))
+    awaits_restart = "auto-restart" in values.get("SubState", "")  # also while it is "failed-before-auto-restart"
+    has_failed = state == "failed" and not (is_queued or awaits_restart)
+    if state == "inactive" and BOOT_TARGET in values.get("WantedBy", "") and not is_queued:
+        has_failed = values.get("ConditionTimestampMonotonic") == "0"  # it was never tried, for a failed dependency
+    has_crashed = has_failed or awaits_restart
+    status = WorkloadStatus(
+        is_running=awaits_restart or state in (*RUNNING_STATES, "deactivating"),
+        has_crashed=has_crashed,
+        logs=f"journalctl -u {name}",
+        is_starting=not has_crashed and (is_queued or state == "activating"),
+        has_failed=has_failed,
+    )
     if has_crashed or not status.is_running:
         return status
     age = max(host.clock() - int(started) / MICROSECONDS, 0)

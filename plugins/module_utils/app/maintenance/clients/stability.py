@@ -18,6 +18,7 @@ from ....errors import BcdError
 from ....formats.playbook_commands import variable_name
 from ....system.maintenance.paused import SERVICE, Entry
 from . import containers
+from .failures import find_failed
 from .model import LOOP_SECONDS, WorkloadStatus
 from .readiness import read_status
 
@@ -38,6 +39,7 @@ class ReadinessTimeouts(NamedTuple):
     playbook: str  # whose variables these are
     needs_mounts: bool = True  # false if the site accepts their loss
     needs_servers: bool = True  # likewise
+    needs_clients: bool = True  # likewise
 
 
 class _Watch:
@@ -114,8 +116,12 @@ def await_stable(
     timeouts: ReadinessTimeouts,
     startable: Collection[Entry] = (),
     after_look: Callable[[], None] = lambda: None,
+    essential: Collection[Entry] = (),
 ) -> dict[Entry, str]:
-    """Return the problem of each workload that has one. The `startable` containers are started after a crash."""
+    """Return the problem of each workload that has one. The `startable` containers are started after a crash.
+
+    Once an `essential` workload has failed for good, only they are still watched, and only crashes count as problems.
+    """
     if not timeouts.stable_time:
         return {}
     watches = [_Watch(entry, timeouts, entry in startable) for entry in entries]
@@ -123,14 +129,19 @@ def await_stable(
     grace_end = began + GRACE_SECONDS
     while True:
         moment = CachedHost(host)
+        has_failure = bool(find_failed(moment, essential))
         for watch in watches:
             watch.look(moment)
-            if watch.is_loading and watch.started_at < began + GRACE_SECONDS + timeouts.ready_timeout:
+            is_recent = watch.started_at < began + GRACE_SECONDS + timeouts.ready_timeout
+            if watch.is_loading and is_recent and not has_failure:
                 grace_end = host.clock() + GRACE_SECONDS
         after_look()
         waiting = [watch for watch in watches if watch.may_recover(host.clock(), grace_end)]
+        if has_failure:
+            waiting = [watch for watch in waiting if watch.may_start and watch.problem == CRASHES]
         if not waiting:
-            return {watch.entry: watch.problem for watch in watches if watch.problem}
+            judged = [watch for watch in watches if watch.status.has_crashed or not has_failure]
+            return {watch.entry: watch.problem for watch in judged if watch.problem}
         for watch in waiting:
             watch.start_again(host)
         host.sleep(POLL_SECONDS)

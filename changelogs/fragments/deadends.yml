@@ -8,3 +8,8 @@ bugfixes:
     servers that need it. It is now reported at once, unless systemd will start it again. So is a failed GPU client, and a
     container that Docker could not start.
   - reboot and patch playbooks - after a boot, bcd waited 15 minutes for a ``docker compose up`` of which one container had exited.
+  - reset and reboot playbooks - the last lines advised another reset or reboot for a GPU that these had just not cured, even after
+    "bcd does not try again". They now lead from a reset to a reboot, and then to the hardware.
+  - rollout playbook - the summary said "Do not use this GPU" of a host that was rolled back and verified.
+  - kube_node and maintenance playbooks - in a cluster of one node, a PodDisruptionBudget blocked the drain, and the advised
+    ``evict_at_once`` did not help. The message now has the ``kubectl`` command that lifts the budget.

@@ -156,5 +156,8 @@ def _describe_problem(answer: Answer, progress: dict[str, Any]) -> str:
             "and the libcuda of driver 450 or newer."
         )
     if not progress["intact"]:
-        return f"The data read back from the device differs from the data written. {CHECK_LOG} Do not use this GPU."
+        return (
+            "The data read back from the device differs from the data written, so it is unsafe until it passes this "
+            f"test. {CHECK_LOG}"
+        )
     return ""

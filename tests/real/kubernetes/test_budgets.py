@@ -6,6 +6,8 @@
 from __future__ import annotations
 
 import json
+import re
+import shlex
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -103,3 +105,19 @@ def test_a_declared_server_is_evicted_and_another_endless_pod_stays(worker):
     result = worker.task("kube_node", state="drained", wait_for_jobs=True, servers=result["possible_servers"])
     assert result["state"] == "converged"
     assert not running(worker, "machine")
+
+
+@pytest.mark.parametrize("spec", [{"minAvailable": 2}, {"maxUnavailable": 1}], ids=lambda spec: next(iter(spec)))
+def test_the_printed_command_lets_the_only_node_drain(worker, spec):
+    worker.task("kube_node", state="schedulable")
+    name = next(iter(spec)).lower()
+    worker.deploy("Deployment", name, worker.pod_spec(), replicas=2)
+    worker.create("policy/v1", "PodDisruptionBudget", name, spec={**spec, "selector": {"matchLabels": {"app": name}}})
+    kubectl(worker, "wait", "--timeout=300s", "--for=jsonpath={.status.currentHealthy}=2", f"pdb/{name}")
+    [wait] = worker.task("kube_node", state="drained", timeout=2, keep_cordon=True)["pending"]
+    assert worker.task("kube_node", state="drained", timeout=2, keep_cordon=True, evict_at_once=True)["pending"]
+
+    worker.cluster.kubectl(*shlex.split(re.search("`kubectl (.+)`", wait["message"])[1]))
+
+    assert worker.task("kube_node", state="drained", timeout=120)["state"] == "converged"
+    assert not running(worker, name)

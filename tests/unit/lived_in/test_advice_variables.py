@@ -46,6 +46,25 @@ def test_the_variable_of_a_blocked_drain_lets_the_other_pods_leave_first(host, s
     assert host.faults() == []
 
 
+@pytest.mark.parametrize("job", ["rollout", "patch"])
+@on("kubernetes")
+def test_the_only_node_is_told_to_lift_its_budget(host, site, job):
+    """tests/real/kubernetes/test_budgets.py runs the command itself."""
+    host.run_pod("db", owner="StatefulSet")
+    host.cluster.budget("database", "db")
+    host.put("/run/reboot-required", "")
+    given = {"section": NEW} if job == "rollout" else {}
+
+    assert (
+        "as in a cluster of one node, set its minAvailable to 0" in site.run(job, evict_at_once=True, **given).summary
+    )
+    summary = site.run(job, **given).summary
+
+    name = re.search(r"as in a cluster of one node, .*`kubectl -n default patch pdb (\S+) ", summary)[1]
+    host.cluster.budgets[name].allowed = 1
+    assert_done(site.run(job, **given))
+
+
 def config_with(monkeypatch, options):
     """Return the config.toml that host_config writes. Lived-in hosts lack the programs for its group."""
     with monkeypatch.context() as patched:

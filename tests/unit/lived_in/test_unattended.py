@@ -117,8 +117,11 @@ def test_a_host_that_stays_sick_is_left_alone_until_its_repair(host, site, admin
 
     host.machine.cards[0].cuda = ""
     if way_out == "boot":
+        advice = admin.module("host_status")["rollout"]["message"]
         host.boot()
-        assert_done(site.run("reset", allow_reboot=True))
+        assert_done(follow(site, advice))
+    elif fault == 79:
+        assert_done(site.run("reboot", if_needed=True, again=True))
     else:
-        assert_done(follow(site, admin.module("host_status")["rollout"]["message"]))
+        assert_done(site.run("reset", bcd_reboot_again=True))
     assert host.faults() == []

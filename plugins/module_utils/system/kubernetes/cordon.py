@@ -11,6 +11,7 @@ health check still needs (see health_cordon.py).
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
@@ -42,6 +43,7 @@ US = "us"
 HEALTH = "health"
 OTHERS = "others"
 
+LIFTED_BUDGET = '{"spec":{"minAvailable":0,"maxUnavailable":null}}'
 IF_RECORD_REMOVED = "bcd then no longer knows that it cordoned the Node: run kubectl uncordon"
 
 
@@ -304,14 +306,29 @@ def _report_remaining_pods(
         )
         return
     if refusal:
+        problem = refusal.rstrip(".")
         advice = (
-            "Have the pods' owners allow the eviction, or raise the timeout, and run again. If the other pods must "
-            "leave first, set bcd_maintenance_evict_at_once=true, or evict_at_once: true in kube_node."
+            "Otherwise have the pods' owners allow the eviction, or raise the timeout. If the other pods must leave "
+            "first, set bcd_maintenance_evict_at_once=true, or evict_at_once: true in kube_node."
         )
-        builder.wait("Busy", f"{refusal.rstrip('.')}{undone}. {advice}")
-        return
-    advice = "Check the pods and their PodDisruptionBudgets, or raise the timeout, and run again."
-    builder.wait("Busy", f"{describe_timeout(pods, node.name, settings.timeout)}{undone}. {advice}")
+    else:
+        problem = describe_timeout(pods, node.name, settings.timeout)
+        advice = "Otherwise check the pods, or raise the timeout."
+    builder.wait("Busy", f"{problem}{undone}. {_advise_on_budget(refusal)} {advice} Then run again.")
+
+
+def _advise_on_budget(refusal: str) -> str:
+    """Return the fix for a budget that no wait satisfies. A kubelet may not list the Nodes, so bcd cannot count them.
+
+    The `refusal` begins with a protected pod, and has the API server's cause, which names that pod's budget.
+    """
+    lead = "If a PodDisruptionBudget protects pods that no other node can take, as in a cluster of one node"
+    budget = re.search(r"The disruption budget (\S+)", refusal)
+    if budget is None:
+        return f"{lead}, set its minAvailable to 0 until the host is back. `kubectl get pdb -A` lists the budgets."
+    namespace = refusal.partition("/")[0]
+    command = f"kubectl -n {namespace} patch pdb {budget[1]} --type=merge -p '{LIFTED_BUDGET}'"
+    return f"{lead}, note its values, and lift it until the host is back: `{command}`."
 
 
 def _plan_uncordon(builder: PlanBuilder, observed: State, joined: Joined, node: Node, owner: str | None) -> None:

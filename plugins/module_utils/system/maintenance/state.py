@@ -24,7 +24,9 @@ ROLLOUT = "rollout"
 REBOOT = "reboot"
 RESET = "reset"
 PATCH = "patch"  # the sequence of REBOOT with other defaults
-GIVEN_UP = "A reboot has not cured the host's GPU either, so bcd does not try again. Check the hardware."
+GIVEN_UP = (
+    "A reboot has not cured the host's GPU either, so bcd does not try again. Check the hardware, and boot the host."
+)
 
 
 class Phase(Enum):
@@ -83,6 +85,7 @@ class NextRun(NamedTuple):
     settings: Sequence[str] = ()
     reason: str = ""
     can_roll_back: bool = False
+    needs_repair: bool = False  # of a GPU, before the run, which has been tried already
 
 
 class Maintenance(NamedTuple):
@@ -215,8 +218,8 @@ class Maintenance(NamedTuple):
             return None if self.phase is Phase.IN_SERVICE else self._rollout_run()
         need = self.needs[0]
         reason = self.describe()
-        if self.is_given_up and need is not Need.REBOOT:
-            return NextRun(RESET, [AGAIN], reason)
+        if self.is_given_up:
+            return NextRun(RESET, reason=reason, needs_repair=True)
         drain = self.waiting
         if drain:
             sequence = REBOOT if drain.playbook == PATCH else drain.playbook
@@ -234,7 +237,7 @@ class Maintenance(NamedTuple):
         is_unrepaired = need is Need.VERIFICATION and self.begun_by == REBOOT and self.records.has_mismatch
         if need is Need.REBOOT or is_unrepaired:
             settings += [IF_NEEDED, AGAIN] if self.has_rebooted else [IF_NEEDED]
-        return NextRun(playbook, settings, reason, self.records.phase == phases.FAILED)
+        return NextRun(playbook, settings, reason, self.records.phase == phases.FAILED, self._has_incurable_gpu)
 
     def describe(self) -> str:
         """Say what a host with needs is waiting for."""
@@ -252,6 +255,15 @@ class Maintenance(NamedTuple):
     @property
     def _subjects(self) -> list[str]:
         return self.records.unverified["subjects"] if self.records.unverified else []
+
+    @property
+    def _has_incurable_gpu(self) -> bool:
+        """Whether the GPUs still need what the work has given them, a reboot included."""
+        if not (self.recovery_action and self.has_rebooted) or self.is_worse:
+            return False
+        is_reset_done = self.begun_by == RESET and not self.records.has_open_reset
+        tried = ("reboot", "reset") if is_reset_done else ("reboot",)
+        return any(symptom.verdict in tried for symptom in self.records.symptoms)
 
     @property
     def _has_open_rollout(self) -> bool:

@@ -153,6 +153,8 @@ class NextSteps:
         """Return whether this run's command serves the host. With IF_NEEDED, it would take other hosts too."""
         if host in self.tally.waiting:
             return True
+        if run.needs_repair:
+            return False
         briefing = self.tally.briefing
         needs_other_patch = host in self.blockers and self.blockers[host].code == OTHER_PATCH
         if briefing.has_patch and (needs_other_patch or host in briefing.other_drains):
@@ -272,15 +274,17 @@ class NextSteps:
         return self.repeats[host].settings
 
     def _other_playbooks(self) -> list[str]:
-        groups: dict[tuple[str, tuple[str, ...]], list[str]] = {}
+        groups: dict[tuple[str, tuple[str, ...], bool], list[str]] = {}
         for playbook in RUN_ORDER:
             for host, run in self.next_runs.items():
                 if run.playbook == playbook and host not in self.repeats:
-                    groups.setdefault((playbook, tuple(run.settings)), []).append(host)
+                    groups.setdefault((playbook, tuple(run.settings), run.needs_repair), []).append(host)
         steps = []
-        for (playbook, settings), hosts in groups.items():
+        for (playbook, settings, needs_repair), hosts in groups.items():
             lead = "fix the host or its settings, then run" if RETRY in settings else "run"
-            if IF_NEEDED in settings:
+            if needs_repair:
+                lead = "power off, check or replace the GPU, power on, and run"
+            elif IF_NEEDED in settings:
                 lead = self._reboot_lead(hosts)
             steps.append(f"for {first_names(hosts)}, {lead} {self._command(playbook, settings, hosts)}")
         return steps
@@ -317,7 +321,9 @@ class NextSteps:
     def _needs_repeat(self, host: str) -> bool:
         """Return whether the host needs this run again. A sick host's reboot takes the place of a reset or a reboot."""
         run = self.tally.next_runs.get(host)
-        return run is None or IF_NEEDED not in run.settings or self.playbook == ROLLOUT
+        if run is None or self.playbook == ROLLOUT:
+            return True
+        return not (IF_NEEDED in run.settings or run.needs_repair)
 
     def _alternatives(self) -> list[str]:
         prefix = f"bcd_{self.typed_playbook}_"
@@ -334,14 +340,6 @@ class NextSteps:
             if self.tally.briefing.is_retry:  # which would apply the change again
                 settings.append("bcd_rollout_retry=false")
             lines.append(f"Or, to restore the failed hosts, run {self._repeat_for(self._limit(restorable), *settings)}")
-        sick = [
-            host for host, run in self.tally.next_runs.items() if run.playbook == RESET and host in self.tally.failed
-        ]
-        if sick and self.playbook == RESET:
-            if remote := [host for host in sick if host not in self.tally.briefing.local]:
-                lines.append(f"Or, if a reset does not help, run {self._command(REBOOT, (IF_NEEDED, AGAIN), remote)}")
-            else:
-                lines.append(f"Or, if a reset does not help, reboot {first_names(sick)} yourself.")
         return lines
 
     def _overrides(self) -> list[str]:

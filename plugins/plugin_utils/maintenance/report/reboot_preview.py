@@ -173,7 +173,7 @@ def _notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
         notes["Already finished"] = f"Request {request.name} is done. To repeat it, use a new name."
     elif request.has_patch and not request.cutoff:
         notes[NOT_PATCHED] = "To patch every host, set bcd_reboot_request to a new name, such as 2027-01."
-    if reboot.units:
+    if reboot.units or facts.maintenance.is_given_up:
         return notes
     if problems := facts.boot.next.problems:
         notes[BROKEN_BOOT] = sentences(*problems.values())

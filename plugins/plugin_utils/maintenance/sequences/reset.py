@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-from ....module_utils.system.maintenance.state import RESET
+from ....module_utils.system.maintenance.state import RESET, NextRun
 from ..decide.decision import Decision
 from ..decide.situation import Moment
 from ..decide.work.reset import may_reboot_for_reset
-from ..model.blocker import Blocker, Effect
+from ..model.blocker import Blocker, Effect, Reason, Remedy
 from ..model.facts import Facts
 from ..model.outcome import UNCORDON, Outcome, Turn
 from ..model.results import Result
@@ -19,6 +19,7 @@ from ..stages.baseline import record_baseline, record_start
 from ..stages.context import Context, raise_blocker
 from ..stages.drain import drain_host, keep_out
 from ..stages.pause import await_idle, pause_idle_host
+from ..stages.reboot import REBOOT_AGAIN
 from ..stages.release import hand_over, release_unchanged, return_to_service
 from ..stages.reset import give_up_gpu, is_gpu_failure, reset_and_verify
 
@@ -60,12 +61,26 @@ def _recover(context: Context, facts: Facts) -> Result | None:
     try:
         return reset_and_verify(context, facts)
     except Stop as stop:
-        if not (may_reboot_for_reset(context.options) and is_gpu_failure(context, stop)):
+        if not is_gpu_failure(context, stop):
             raise
+        if not may_reboot_for_reset(context.options):
+            raise Stop(_after_useless_reset(context, stop.blocker), is_changed=stop.is_changed) from None
         if _has_had_reboot(context):
             raise Stop(stop.blocker.with_fix(give_up_gpu(context)), is_changed=stop.is_changed) from None
         context = context.with_work(context.work.with_reboot())
         return _recover(context, _free_all_gpus(context, stop))
+
+
+def _after_useless_reset(context: Context, failure: Blocker) -> Blocker:
+    """Return the failure with the step that follows a reset: a reboot or, if the GPU has had one, a repair."""
+    state = context.probe(health=True).maintenance
+    if state.has_rebooted and not state.is_worse:
+        return failure.after_run(NextRun(RESET, needs_repair=True))
+    if state.recovery_action:
+        return failure.after_run(REBOOT_AGAIN)
+    if context.options.is_local:
+        return failure.with_fix("If another reset does not help, reboot the host yourself.")
+    return failure.with_fix(Reason(remedy=Remedy(alternatives=["allow_reboot"])))  # reboot would find nothing to do
 
 
 def _has_had_reboot(context: Context) -> bool:

@@ -60,9 +60,14 @@ def _roll_back(context: Context, failure: Blocker) -> Outcome:
         _record_failure(context, failure)
         return _failed(context, failure)
     notes = (result.get("rollback_note", ""), _describe_added_units(context.options, result))
-    return outcome._replace(
-        blocker=failure.with_outage(sentences("The host was rolled back and verified.", *notes)), is_rolled_back=True
-    )
+    return outcome._replace(blocker=_as_rolled_back(failure, sentences(*notes)), is_rolled_back=True)
+
+
+def _as_rolled_back(failure: Blocker, notes: str) -> Blocker:
+    """Return the failure of a host that works again. Its outage has ended, and its fix concerns only a retry."""
+    outage = sentences("The host was rolled back and verified, so it no longer has that error.", notes)
+    fix = failure.fix and f"If a retry fails that way too: {failure.fix}"
+    return failure._replace(outage=outage, fix=fix).after_run(None)
 
 
 def _describe_added_units(options: Options, result: Result) -> str:

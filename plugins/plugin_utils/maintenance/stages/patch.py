@@ -45,6 +45,7 @@ from .canary import hold_reboot, require_canary
 from .context import Context
 from .pause import pause_clients
 from .reboot import REBOOT_AGAIN, STILL_DUE
+from .verify import without_advice
 
 
 def check_updates(context: Context, *, is_drained: bool) -> None:
@@ -220,8 +221,9 @@ def require_causes_gone(context: Context, record: PatchRecord) -> None:
         causes.update(facts.boot.causes)
     left = {cause: text for cause, text in causes.items() if cause in record.attempt.causes}
     if list(left) == [HEALTH_CAUSE]:
-        message = f"The reboot did not recover the GPU: {left[HEALTH_CAUSE]}"
-        raise Stop(Blocker(GPU_STILL_UNHEALTHY, Effect.FAIL, message).after_run(REBOOT_AGAIN))
+        message = f"The reboot did not recover the GPU: {without_advice(left[HEALTH_CAUSE])}"
+        after_repair = REBOOT_AGAIN._replace(needs_repair=True)
+        raise Stop(Blocker(GPU_STILL_UNHEALTHY, Effect.FAIL, message).after_run(after_repair))
     fix = "Check which boot loader and entry the host uses." if KERNEL in left else ""
     stop_if(Reason(sentences(*left.values()), fix), "RebootIneffective", prefix=STILL_DUE)
 

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from ....module_utils.health.description import ADVICE
+from ....module_utils.health.verdicts import REBOOT, RESET
 from ....module_utils.system.maintenance.abilities import (
     CLIENTS,
     DEVICES,
@@ -73,7 +75,8 @@ def _require_no_loss(context: Context, losses: list[Loss], facts: Facts, prefix:
     if cause:
         kinds = {loss.kind for loss in losses}.difference(context.options.verification.ignore_lost)
         rules_out_kernel = kinds <= {MOUNTS, SERVERS}
-        raise Stop(Blocker("VerificationFailed", Effect.FAIL, prefix + cause, fix, rules_out_kernel=rules_out_kernel))
+        cause = prefix + without_advice(cause)
+        raise Stop(Blocker("VerificationFailed", Effect.FAIL, cause, fix, rules_out_kernel=rules_out_kernel))
 
 
 def require_recovery(context: Context, work: str) -> None:
@@ -82,7 +85,13 @@ def require_recovery(context: Context, work: str) -> None:
     stop_if(facts.probe_error, UNREACHABLE)
     if facts.maintenance.recovery_action:
         findings = sentences(*(finding.message for finding in facts.nvidia.findings or ()))
-        raise Stop(Blocker(GPU_STILL_UNHEALTHY, Effect.FAIL, f"The {work} did not recover the GPU: {findings}"))
+        cause = f"The {work} did not recover the GPU: {without_advice(findings)}"
+        raise Stop(Blocker(GPU_STILL_UNHEALTHY, Effect.FAIL, cause))
+
+
+def without_advice(findings: str) -> str:
+    """A health check does not know what the run has tried. The run's last line names what is left."""
+    return findings.replace(f" {ADVICE[RESET]}", "").replace(f" {ADVICE[REBOOT]}", "")
 
 
 def _concerns(symptom: str, ids: tuple[str, ...]) -> bool:

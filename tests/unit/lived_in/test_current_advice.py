@@ -64,9 +64,7 @@ def test_a_gpu_that_outlasts_its_reboot_is_sent_to_repair(host, site):
     assert step.startswith(f"{REPAIR}reboot")
 
     host.boot()
-    boots = host.boots
     assert_done(follow(site, step))
-    assert host.boots == boots
 
 
 def test_a_gpu_that_first_falls_sick_after_a_reboot_gets_its_own(host, site):

@@ -82,7 +82,7 @@ def test_several_imports_finish_on_the_allowed_hosts(tmp_path, when, limit):
     assert played.rc == 0, played.out + played.err
     assert in_site_play(played) == {"excluded-01", "allowed-01"}
     selected = {"allowed-01"} if when == ALLOWED else {"excluded-01", "allowed-01"}
-    groups = yaml.safe_load((tmp_path / "bcd-adopted.yml").read_text())["all"]["children"]
+    groups = yaml.safe_load((tmp_path / "bcd-adopted.yml").read_text())
     assert {host for group in groups.values() for host in group["hosts"]} == selected
     assert hosts.report()["hosts"].keys() == selected
     assert (state_of(hosts.host("excluded")) == before) == (when == ALLOWED)

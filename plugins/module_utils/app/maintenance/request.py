@@ -19,7 +19,7 @@ from ...engine.lock import host_lock
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import StateFile
-from ...errors import BcdError, MirrorOutage, StepFailed
+from ...errors import BcdError, DiskFull, MirrorOutage, StepFailed
 from ...system.maintenance import kept_drain, patch_record, patch_watch, pool_notes, unverified
 from ..run.options import Limit
 from ..run.ownership import OMITTED, save_owners
@@ -44,6 +44,8 @@ def maintenance_result(params: Fields, check_mode: bool) -> dict[str, Any]:
         answer = {**QUERIES, **RECORDS, **CHANGES}[request](host, **params["arguments"])
     except MirrorOutage as error:
         return {**_failure(error), "is_outage": True}
+    except DiskFull as error:
+        return {**_failure(error), "is_disk_full": True}
     except BcdError as error:
         return _failure(error)
     return {**result, **(answer or {})}
@@ -109,14 +111,17 @@ def find_losses(host: Host, timeouts: Fields) -> Fields:
 
 
 def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
+    from ...system.packages.downloads import live_downloads
     from ...units.container_toolkit.settings import asks_for_cdi
     from .cdi_specs import static_cdi_specs
     from .driver_source import require_target
 
     with open_host(check_mode=not downloads, what="rollout") as (opened, records):
         version = require_target(settings, opened, records)
+    downloaded = live_downloads(host)
     return {
         "version": version,
+        "space": downloaded.space if downloaded else None,
         "static_cdi_specs": static_cdi_specs(host),
         "manages_cdi_spec": asks_for_cdi(records.applied()) and asks_for_cdi(records.accepted_units()),
     }
@@ -136,8 +141,16 @@ def read_updates(host: Host, scope: Fields, *, refreshes: bool, downloads: bool,
     return {"updates": updates}
 
 
+def check_space(host: Host, need: Fields) -> None:
+    from ...system.packages.space import Need, require_space_again
+
+    require_space_again(host.ask, Need(**need))
+
+
 # These are answered in check mode too.
-QUERIES = _by_name(probe, read_applied, read_spec_units, forecast_gres, find_losses, check_driver, read_updates)
+QUERIES = _by_name(
+    probe, read_applied, read_spec_units, forecast_gres, find_losses, check_driver, check_space, read_updates
+)
 
 
 def save_unverified(host: Host, record: unverified.Unverified) -> None:

@@ -25,6 +25,7 @@ from ..model.work import Packages
 from .journal import Journal
 from .stops import Displaced, stop_if
 
+SPACE = "space"
 READING = "reading"
 READING_SECONDS = 300  # for which a reading is current; the installation resolves the update again in any case
 NOT_RECORDED = "Cannot record the work on the host: "
@@ -104,10 +105,17 @@ class RemoteHost(Journal):
         return self._send("find_losses", timeouts=timeouts)
 
     def check_driver(self, settings: Result, *, downloads: bool) -> Packages:
-        """Return whether a source offers the driver. Only with `downloads` is the index refreshed first."""
+        """Return whether a source offers the driver. Only with `downloads` is the index refreshed first.
+
+        Raises Stop if the download shows that the driver does not fit.
+        """
         result = self._send("check_driver", settings=settings, downloads=downloads)
+        if result.get("is_disk_full"):
+            stop_if(reason_of(result), "UpdateFailed")
         if problem := problem_of(result):
             return Packages(problem)
+        if downloads:
+            self.remember(SPACE, result.get("space"))
         return Packages(
             driver_version=result["version"],
             static_cdi_specs=result["static_cdi_specs"],
@@ -203,6 +211,8 @@ class RemoteHost(Journal):
         )
         code = "PackagesUnavailable" if result.get("is_outage") else "UpdateFailed"
         stop_if(reason_of(result), code)
+        if downloads:
+            self.remember(SPACE, result["updates"].get("space"))
         return cast("Updates", result["updates"])
 
     def current_updates(self, scope: Scope, *, downloads: bool) -> Updates:
@@ -219,6 +229,19 @@ class RemoteHost(Journal):
     def forget_updates(self) -> None:
         """Make `current_updates` read again."""
         self.remember(READING, None)
+
+    def require_space(self) -> None:
+        """Raise Stop if the packages that this run has downloaded no longer fit on the disk."""
+        need = self.recall(SPACE)
+        if not need:
+            return
+        result = self._send("check_space", need=need)
+        if result.get("is_disk_full"):
+            stop_if(reason_of(result), "UpdateFailed")
+
+    def forget_space(self) -> None:
+        """Note that the downloaded packages may have been installed."""
+        self.remember(SPACE, None)
 
     def install_updates(self, scope: Scope) -> Updates:
         """Install an update from the index of the last reading. Print and return the result."""

@@ -155,6 +155,8 @@ def _await_go_ahead(context: Context) -> Facts:
     facts = await_idle(context, waits=context.options.drain.evicts or context.work.reboot.awaits_workloads)
     context.require(Moment.RECHECK, facts)
     abort_if_pool_stopped(context)
+    if WorkKind.PATCH in context.work.kinds:
+        context.host.require_space()
     return facts
 
 

@@ -94,6 +94,7 @@ def _waivers(options: Options) -> dict[str, bool]:
 def change_in_service(context: Context) -> bool:
     """Apply the steps that disturb nothing. Return whether those were all, which a plan cannot foresee. Raises Stop."""
     record_baseline(context, _left_out(context))
+    context.host.forget_space()
     with changing():
         verdict = _settle(context).verdict
         if not verdict.needs_drain:
@@ -104,6 +105,7 @@ def change_in_service(context: Context) -> bool:
 
 def empty_for_change(context: Context) -> None:
     """Drain the host, and pause its clients once it is idle. Raises Stop."""
+    _require_space(context)  # the rollback's packages came after the last check
     drain_host(context)
     if WorkKind.ROLLBACK not in context.work.kinds:
         baseline = record_baseline(context, _left_out(context))
@@ -111,7 +113,13 @@ def empty_for_change(context: Context) -> None:
             require_restorable(baseline, dependents_of(context.work.change.changing, _left_out(context)))
     facts = await_idle(context)
     abort_if_pool_stopped(context)
+    _require_space(context)  # hours may have passed
     pause_idle_host(context, facts)
+
+
+def _require_space(context: Context) -> None:
+    if WorkKind.ROLLBACK not in context.work.kinds:
+        context.host.require_space()
 
 
 def change_drained_host(context: Context) -> Applied:

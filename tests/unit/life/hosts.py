@@ -208,7 +208,10 @@ def use_a100s(machine):
 
 
 def make_hosts(kind, traits, folder, stack):
+    """Return a site's hosts. The trait `sample` leaves only the first of each class."""
     classes = CLUSTERS.get(kind) or [KINDS[kind]] * (2 if "pair" in traits else 1)
+    if "sample" in traits:
+        classes = dict.fromkeys(classes)
     names = (f"gpu-{number:02}" for number in itertools.count(1))
     return {name: _furnish(build(folder / name, stack), traits) for name, build in zip(names, classes)}
 

@@ -164,9 +164,9 @@ class ClusterLife(HostLife):
     def run_timer(self, event, then):
         self.add("publish", f"timer {event}", then)
 
-    @rule(host=one_of(1, 2, 3), others=one_of("idle", "busy"))
-    def outlast_drain(self, host, others):
-        self.add("publish", f"load {others}", f"load long {host}", "timer", "days 14", "timer")
+    @rule(host=one_of(1, 2, 3), load=one_of("idle", "busy"))
+    def outlast_drain(self, host, load):
+        self.add("publish", "load long", "timer", f"load {load} {host}", "days 14", "timer")
 
     @rule(hosts=one_of("", "first"), event=EVENTS)
     def patch_by_hand(self, hosts, event):

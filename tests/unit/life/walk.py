@@ -53,16 +53,16 @@ def run(walk, log=print):
     log("--- a host that gets the last inventory directly")
     direct = _direct_remains(life)
     for name, found in walked.items():
-        expected = direct.get(name, direct["gpu-01"])
+        expected = direct.get(name, direct[max(direct)])
         lines = [line for line in sorted(found ^ expected) if not allowed.residue(life, line)]
         if lines:
-            diff = "".join(f"\n{'-' if line in expected else '+'} {line[:200]}" for line in lines[:6])
+            diff = "".join(f"\n{'-' if line in expected else '+'} {line[:200]}" for line in lines[:12])
             raise Violation("residue", lines[0].split()[0], diff)
 
 
 def _direct_remains(life):
     with ExitStack() as stack:
-        direct = Life(life.kind, [trait for trait in life.traits if trait != "pair"], stack, life.log)
+        direct = Life(life.kind, [*life.traits, "sample"], stack, life.log)
         direct.inventory.units, direct.inventory.holds = life.inventory.units, life.inventory.holds
         Operations(direct).recover()
         for name in direct.hosts:

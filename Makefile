@@ -331,7 +331,7 @@ WALKS ?= 300
 .PHONY: walks
 walks: $(VENV)/.quick  ## Chain jobs at random on in-memory hosts: WALKS (300) from SEED (a new one) on JOBS cores, or replay WALK
 	@PYTHONPATH=$(BUILD) $(RUN) tests.unit.life.cli --walks $(WALKS) --jobs $(JOBS) \
-	  $(if $(SEED),--seed $(SEED)) $(if $(WALK),--replay '$(WALK)')
+	  $(if $(SEED),--seed $(SEED)) $(if $(KINDS),--kinds $(KINDS)) $(if $(WALK),--replay '$(WALK)')
 
 POOLS ?= slurm kubernetes docker trio head
 SEEDS ?= 1 2 3 4 5

@@ -111,7 +111,7 @@ RESIDUE = {
     rf"/etc/kubernetes/|{STATE}/helper-intent.json|/etc/bcd/config.toml command_root": "Each site has its own keys.",
     r"package (linux-|nvidia-firmware-)": "Kernels and Ubuntu's firmware stay until apt's autoremove.",
     rf"{STATE}/(agent.json|health.json|tried.json|events/|package-index)": "They record what has happened.",
-    rf"{STATE}/patch.json (finished|patched_at|phase.idle)": "That patch is over.",
+    rf"{STATE}/patch.json (finished|(system_)?patched_at|phase.idle)": "That patch is over.",
     rf"{STATE}/patch.json (installed_at|updated_at|reboots)\.": "They tell a patch from a plain reboot.",
     rf"{STATE}/patch.json (before|after|known|failed|sickness)\.": "Later runs judge the host as a canary by these.",
     rf"{STATE}/patch.json left_out\.": "The status names what the last patch has left out, until the next one.",

@@ -291,7 +291,8 @@ def test_a_host_on_a_local_connection_is_not_patched(host, site, local_connectio
     assert "cannot reboot its own machine" in run.stats["failed"][NAME]
     assert snapshot(host) == untouched
     assert f"Next: for {NAME}, run the playbook from another machine" in run.summary
-    assert "ansible-playbook" not in run.summary
+    assert "bettercompute.bcd.reboot" not in run.summary
+    assert run.summary.endswith(f"bettercompute.bcd.patch -e bcd_patch_unattended=false --limit {NAME}")
     assert "again" not in run.end["errors"][NAME]
 
 

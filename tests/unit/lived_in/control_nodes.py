@@ -1,3 +1,6 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
 """Make a lived-in host a control node, or the machine on which Ansible runs.
 
 By kubeadm's "Implementation details", the kubelet runs etcd and the API server as static pods on the host's network.

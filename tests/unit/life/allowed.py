@@ -118,7 +118,7 @@ RESIDUE = {
     rf"{STATE}/pool-notes.json hosts\.\S+\.noted_at\.": "An empty note outdates a sick host's claim on the budget.",
     rf"{STATE}/pool-notes.json hosts\.\S+\.(pair|node|is_sick)\.": "They stand in for a canary that is down.",
     rf"{STATE}/(last-update|patch-watch).json ": "The status shows what the last patch has installed, and its cutoff.",
-    rf"{STATE}/pool-notes.json hosts\.\S+\.(role|unpatched_since|gave_way_at)\.": "A timer's later runs need these.",
+    rf"{STATE}/pool-notes.json hosts\.\S+\.(role|unpatched_since|gave_way_at|is_ignored)\.": "Later runs need these.",
     rf"{STATE}/pool-notes.json hosts\.\S+\.idle_since\.": "The next timer clears it on a host that is in service.",
     rf"{STATE}/rollout.json (returned|phase.(idle|done))": "That rollout is over.",
     rf"{STATE}/rollout.json (accepted|driver|clients|pinning|is_retry)": "The next rollout replaces this record.",

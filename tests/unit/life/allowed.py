@@ -113,7 +113,7 @@ RESIDUE = {
     rf"{STATE}/(agent.json|health.json|tried.json|events/|package-index)": "They record what has happened.",
     rf"{STATE}/patch.json (finished|(system_)?patched_at|phase.idle)": "That patch is over.",
     rf"{STATE}/patch.json (installed_at|updated_at|reboots)\.": "They tell a patch from a plain reboot.",
-    rf"{STATE}/patch.json (before|after|known|failed|sickness|is_ignored)\.": "Later runs judge the host as a canary by these.",
+    rf"{STATE}/patch.json (before|after|known|failed|sickness|is_ignored)\.": "Later runs judge a canary by these.",
     rf"{STATE}/patch.json left_out\.": "The status names what the last patch has left out, until the next one.",
     rf"{STATE}/pool-notes.json hosts\.\S+\.noted_at\.": "An empty note outdates a sick host's claim on the budget.",
     rf"{STATE}/pool-notes.json hosts\.\S+\.(pair|node|is_sick)\.": "They stand in for a canary that is down.",

@@ -292,7 +292,7 @@ class ActionModule(_section.ActionModule):
         entries += map(self._lost_entry, hosts.lost)
         for warning in describe_aliases(self.ledger, entries):
             Display().warning(warning)
-        scope = Scope(**self.ledger.read("scope", ""))
+        scope = Scope(**self.ledger.read("scope", ""), excluded=hosts.excluded)
         planned = plan_run(
             self.typed_playbook, entries, scope, now=self.remote.clock(), check_mode=self._task.check_mode
         )

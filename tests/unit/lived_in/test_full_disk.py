@@ -139,7 +139,7 @@ def test_converge_installs_no_driver_that_does_not_fit(host, admin, check):
 
     result = admin.converge(NEW_DRIVER, check=check)
 
-    assert "To override this estimate, install them with apt yourself." in result["msg"]
+    assert "stop the host's workloads and install them with apt yourself." in result["msg"]
     assert host.apt.versions() == before
 
 

@@ -54,12 +54,13 @@ class Download(NamedTuple):
 
 
 class Shortage(NamedTuple):
-    """A file system that is too full. `needed` includes `download`."""
+    """A file system that is too full. `needed` includes `download`, and `free` the `reserved` blocks."""
 
     mount: str
     free: int
     needed: int
     download: int = 0
+    reserved: int = 0
 
 
 def require_space(
@@ -113,10 +114,12 @@ def require_space_again(ask: Query, need: Need) -> None:
 def _refusal(shortage: Shortage, need: Need) -> DiskFull:
     free = shortage.free // MIB
     needed = -(-shortage.needed // MIB)
-    cause = f"The file system {shortage.mount} has {free} MiB free, but the packages need about {needed} MiB"
+    for_root = " with root's reserve" if shortage.reserved >= MIB else ""
+    cause = f"The file system {shortage.mount} has {free} MiB free{for_root}, but the packages need about {needed} MiB"
     if shortage.download >= MIB:
         cause += f", including {shortage.download // MIB} MiB for their download"
-    override = f"To override this estimate, install them with {need.manager.removesuffix('5')} yourself."
+    program = need.manager.removesuffix("5")
+    override = f"Only if you know that they fit, stop the host's workloads and install them with {program} yourself."
     if need.largest:
         override = f"To patch without the largest package, add '{need.largest}' to bcd_patch_exclude in the inventory."
     return DiskFull(f"{cause}.", fix=f"Free at least {needed - free} MiB on {shortage.mount}. {override}")
@@ -230,7 +233,8 @@ def _find_shortage(ask: Query, need: Need, download: Download) -> Shortage | Non
     for device, file_system in file_systems.items():
         downloaded = download.size if cache and cache.device == device else 0
         free = file_system.for_root if need.manager == "apt" else file_system.available
-        shortages.append(Shortage(file_system.mount, free, needed[device] + downloaded, downloaded))
+        reserved = free - file_system.available
+        shortages.append(Shortage(file_system.mount, free, needed[device] + downloaded, downloaded, reserved))
         shortages.append(Shortage(file_system.mount, file_system.available, downloaded, downloaded))
     return max((it for it in shortages if it.needed > it.free), key=lambda it: it.needed - it.free, default=None)
 

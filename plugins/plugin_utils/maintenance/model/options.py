@@ -36,6 +36,8 @@ CARRIED = ("pause_services", "pause_containers", "keep_holds", "restart_workload
 
 RunLocation = Literal["elsewhere", "host", "container"]  # of Ansible; the container is one on the host
 
+ONE_OFF = "once-"  # begins the name of a request that bcd has advised for a few hosts
+
 
 class Section(NamedTuple):
     """The units that a rollout brings to the host."""

@@ -39,7 +39,7 @@ from ..model.blocker import (
     Effect,
 )
 from ..model.names import first_names, number_of_hosts
-from ..model.options import CARRIED
+from ..model.options import CARRIED, ONE_OFF
 from ..model.outcome import WORK
 from ..model.schedule import format_moment
 from ..model.window import ALWAYS
@@ -192,13 +192,21 @@ class NextSteps:
         ]
         if steps:
             return steps
-        if hosts := self.tally.briefing.left_to_do:
+        if hosts := self._within_reach(self.tally.briefing.left_to_do):
             work = "rollout" if self.playbook == ROLLOUT else "request"
             return [f"to finish the {work} on {first_names(hosts)}, run {self._repeat_for(hosts)}"]
-        if self.playbook == ROLLOUT and self.tally.changed and (hosts := self.tally.briefing.outside):
+        if (
+            self.playbook == ROLLOUT
+            and self.tally.changed
+            and (hosts := self._within_reach(self.tally.briefing.outside))
+        ):
             preview = self._repeat_for(hosts, "bcd_rollout_dry_run=true")  # their sections are unknown
             return [f"this run left out {first_names(hosts)}. To see what is left to change there, run {preview}"]
         return []
+
+    def _within_reach(self, hosts: Sequence[str]) -> list[str]:
+        """Return the hosts that this run's command can take. No limit gets past the `when` of the site's import."""
+        return [host for host in hosts if host not in self.tally.briefing.excluded]
 
     def _other_needs(self) -> list[str]:
         tally = self.tally
@@ -224,8 +232,8 @@ class NextSteps:
         return steps
 
     def _new_request(self, hosts: Sequence[str]) -> str:
-        """Return the command with a request that no host has finished yet."""
-        name = time.strftime("%Y-%m-%dT%H:%M", time.gmtime(self.now))
+        """Return the command with a request that no host has finished yet, and that is for only these."""
+        name = ONE_OFF + time.strftime("%Y-%m-%dT%H:%M", time.gmtime(self.now))
         return repeat_command(self.argv, f"bcd_{self.typed_playbook}_request={name}", limit=self._limit(hosts))
 
     def _reboot_lead(self, hosts: Collection[str]) -> str:

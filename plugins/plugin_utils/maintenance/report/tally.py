@@ -36,6 +36,7 @@ class Briefing(NamedTuple):
     left_to_do: Sequence[str] = ()  # the hosts outside the run that still lack its rollout or its request
     other_drains: Sequence[str] = ()  # the hosts that are kept drained for another playbook or request
     outside: Sequence[str] = ()  # the hosts that --limit leaves out, and the rest of the pools with work
+    excluded: Sequence[str] = ()  # those of them for which the `when` of the site's import is false
     unnamed: Sequence[str] = ()  # the inventory's hosts that bcd_hosts leaves out
     local: Sequence[str] = ()  # the hosts on which Ansible runs
     closed_windows: Sequence[str] = ()  # the hosts that a dry run takes although their window is closed

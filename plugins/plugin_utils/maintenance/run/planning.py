@@ -16,6 +16,7 @@ from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT
 from ...roles.maintenance_settings import ChangeOptions, DrainOptions, PoolOptions
 from ...sentences import sentences
 from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, WINDOW_CLOSED, Blocker, Effect
+from ..model.options import ONE_OFF
 from ..pool.admission import Pool
 from ..pool.canaries import canary_dates
 from ..pool.control_nodes import protect_control_nodes
@@ -42,6 +43,7 @@ class Scope(NamedTuple):
 
     limited: Sequence[str] = ()  # --limit leaves them out
     unnamed: Sequence[str] = ()  # bcd_hosts does
+    excluded: Sequence[str] = ()  # the `when` of the site's import does
 
 
 WHOLE_INVENTORY = Scope()
@@ -207,6 +209,7 @@ def _briefing(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mapping[s
         left_to_do=_left_to_do(plan.playbook, own),
         other_drains=[entry.member.host for entry in own if entry.has_other_drain],
         outside=sorted({entry.member.host for entry in entries}.union(scope.limited).difference(targets)),
+        excluded=scope.excluded,
         unnamed=scope.unnamed,
         local=[host for host, entry in targets.items() if entry.is_local],
         closed_windows=[host for host in plan.queue if plan.is_dry and _awaits_window(targets[host].member)],
@@ -237,7 +240,8 @@ def _left_to_do(playbook: str, entries: list[Entry]) -> list[str]:
     outside = [entry for entry in entries if entry.member.is_probed and not entry.member.is_target]
     if playbook == ROLLOUT:
         return [entry.member.host for entry in outside if entry.earlier.is_marked]
-    requests = {entry.request.name for entry in entries} - {""}
+    names = {entry.request.name for entry in entries}
+    requests = {name for name in names if name and not name.startswith(ONE_OFF)}
     return [entry.member.host for entry in outside if requests.difference(entry.finished_requests)]
 
 

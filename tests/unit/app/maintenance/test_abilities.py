@@ -45,7 +45,7 @@ def lost(host, before, *units):
 
 def test_a_host_without_gpus_has_nothing_to_lose():
     host = FakeHost()
-    assert read_abilities(host) == Abilities(is_worker=False, mounts={}, inactive_ports=[], control=[])
+    assert read_abilities(host) == Abilities(is_worker=False, mounts={}, inactive_ports=[], control=[], failed=[])
     assert not host.asked
 
 

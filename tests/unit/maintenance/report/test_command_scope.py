@@ -125,7 +125,7 @@ def test_one_host_still_waits_for_the_others_that_have_no_pool(fleet, request, i
     assert run.stats["reasons"] == {"a0": "ControlNodeUnavailable" if is_control else "BudgetUsedUp"}
 
 
-@pytest.mark.parametrize(("playbook", "setting"), [("reboot", "bcd_reboot_request=2027-"), ("reset", "gpus=all")])
+@pytest.mark.parametrize(("playbook", "setting"), [("reboot", "bcd_reboot_request=once-2027-"), ("reset", "gpus=all")])
 def test_a_chosen_host_that_needs_nothing_gets_the_command_that_takes_it_anyway(fleet, playbook, setting):
     idle = enter(fleet, f"{PREFIX}{playbook} --limit a1")
     assert "nothing is left to do" not in idle.text

@@ -39,7 +39,7 @@ def test_a_host_is_named_and_the_printed_command_reboots_it_once(tmp_path, cause
     vars(fleet["a0"]).update(cause)
     run = fleet.run("reboot", argv=COMMAND)
     assert "Reboot needed (1): a0" in run.text
-    assert run.text.endswith("bettercompute.bcd.reboot -e bcd_reboot_if_needed=true")
+    assert run.text.endswith("bettercompute.bcd.reboot -e bcd_reboot_if_needed=true --limit a0")
     assert "nothing is left" not in run.text
     assert boots(fleet) == [0, 0]
 

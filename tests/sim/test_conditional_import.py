@@ -119,6 +119,7 @@ def test_a_rollout_changes_only_the_allowed_host(tmp_path):
     assert played.rc == 0, played.out + played.err
     assert statistics(played, "rollout")["changed"] == ["allowed-01"]
     assert hosts.host("excluded").read(SYSCTL_FILE) is None
+    assert "--limit excluded-01" not in played.out
 
 
 @pytest.mark.matrix

@@ -195,11 +195,8 @@ class NextSteps:
         if hosts := self._within_reach(self.tally.briefing.left_to_do):
             work = "rollout" if self.playbook == ROLLOUT else "request"
             return [f"to finish the {work} on {first_names(hosts)}, run {self._repeat_for(hosts)}"]
-        if (
-            self.playbook == ROLLOUT
-            and self.tally.changed
-            and (hosts := self._within_reach(self.tally.briefing.outside))
-        ):
+        hosts = self._within_reach(self.tally.briefing.outside)
+        if self.playbook == ROLLOUT and self.tally.changed and hosts:
             preview = self._repeat_for(hosts, "bcd_rollout_dry_run=true")  # their sections are unknown
             return [f"this run left out {first_names(hosts)}. To see what is left to change there, run {preview}"]
         return []

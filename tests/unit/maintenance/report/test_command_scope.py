@@ -135,6 +135,7 @@ def test_a_chosen_host_that_needs_nothing_gets_the_command_that_takes_it_anyway(
 
     assert disturbed(done) == ["a1"]
     assert "anyway" not in done.text
+    assert "Next: nothing is left to do on the hosts of this run" in done.text
 
 
 @pytest.mark.parametrize("playbook", ["reboot", "reset"])
@@ -144,7 +145,7 @@ def test_a_healthy_fleet_is_not_told_to_disrupt_itself(fleet, playbook):
 
 def test_a_job_for_one_host_gets_the_variable_that_takes_it_anyway(fleet, launched):
     run = fleet.run("reboot", limit=["a1"], bcd_hosts="a1")
-    assert "to reboot a1 anyway, run the same job again, adding bcd_reboot_request=2027-" in run.text
+    assert "to reboot a1 anyway, run the same job again, adding bcd_reboot_request=once-2027-" in run.text
 
 
 def test_reset_names_the_reboot_for_a_gpu_that_only_a_reboot_cures(fleet):

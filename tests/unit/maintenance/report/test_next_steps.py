@@ -148,7 +148,7 @@ def test_the_commands_after_a_limited_rollout_preview_and_change_the_other_hosts
 def test_a_host_that_is_not_patched_is_left_to_do(tmp_path):
     run = Fleet(tmp_path, 1).run("reboot", patch_tasks="patch.yml")
     assert run.end["lines"][-1] == (
-        "Next: to patch a0, run the same command again, adding -e bcd_reboot_request=1970-01-01T00:00"
+        "Next: to patch a0, run the same command again, adding -e bcd_reboot_request=once-1970-01-01T00:00"
     )
 
 

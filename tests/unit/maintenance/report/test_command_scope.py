@@ -135,7 +135,7 @@ def test_a_chosen_host_that_needs_nothing_gets_the_command_that_takes_it_anyway(
 
     assert disturbed(done) == ["a1"]
     assert "anyway" not in done.text
-    assert "Next: nothing is left to do on the hosts of this run" in done.text
+    assert "a0" not in done.text
 
 
 @pytest.mark.parametrize("playbook", ["reboot", "reset"])

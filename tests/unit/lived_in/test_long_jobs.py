@@ -110,7 +110,7 @@ def test_a_sick_gpu_waits_for_the_jobs_on_the_others(host, site):
     sick_host.xid(host, 1, 119)
     for _run in range(2):
         assert "Waiting (1)" in site.run("reset", keep_draining=True).summary
-    assert "reset -e bcd_reset_keep_draining=true" in status(site)["message"]
+    assert "reset --limit HOST -e bcd_reset_keep_draining=true" in status(site)["message"]
     end_job(host)
     assert_done(site.run("reset", keep_draining=True))
     assert host.faults() == []

@@ -197,7 +197,7 @@ def test_a_repair_that_was_killed_before_its_boot_is_advised_again(host, site):
     job(hook=kill_at_reboot, **SWITCH)
     host.unix += 5000  # the lease ends
     site.epoch += 5000
-    assert "reboot -e bcd_reboot_if_needed=true" in site.admin.module("host_status")["rollout"]["message"]
+    assert "reboot --limit HOST -e bcd_reboot_if_needed=true" in site.admin.module("host_status")["rollout"]["message"]
     assert "reboot -e bcd_reboot_if_needed=true" in site.run("reboot", **SWITCH).summary
     assert_done(job(**SWITCH))
     assert host.faults() == []

@@ -43,7 +43,7 @@ def test_a_timer_whose_request_never_changes_fails(tmp_path):
     run = pool.patch()
 
     assert list(run.end["errors"]) == ["a0"]
-    assert "Next: to patch a0, run the same command again, adding -e bcd_reboot_request=1970-02" in run.text
+    assert "Next: to patch a0, run the same command again, adding -e bcd_reboot_request=once-1970-02" in run.text
 
 
 def test_a_reboot_alone_counts_only_where_the_runs_have_no_patch(tmp_path):

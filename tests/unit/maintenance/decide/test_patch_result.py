@@ -95,7 +95,7 @@ def test_a_request_that_only_rebooted_is_no_finished_patch(tmp_path):
     run = fleet.run("reboot", request="2027-01", patch_tasks="patch.yml")
 
     assert "Not patched (1): a0: Request 2027-01 has only rebooted the host" in run.text
-    assert "adding -e bcd_reboot_request=1970-01" in run.text
+    assert "adding -e bcd_reboot_request=once-1970-01" in run.text
     assert "Already finished" not in run.text
     assert "patch.yml" in fleet.run("reboot", request="2027-01b", patch_tasks="patch.yml").by_host["a0"]
     assert fleet.run("reboot", request="2027-01", patch_tasks="patch.yml").stats["not_patched"] == {}

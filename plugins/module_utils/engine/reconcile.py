@@ -277,7 +277,7 @@ class _Pass:
         for step in steps:
             if not step.group and paused:
                 paused.add("")
-            if (self._is_stopped(step.group, paused) and not step.after_failure) or self._follows_held_back(step):
+            if self._is_skipped(step, paused):
                 continue
             if step.kind == "later":
                 self._end_as_unknown(step)
@@ -285,12 +285,7 @@ class _Pass:
                 self.host.apply(step._replace(kind="write"))
             elif step.kind == "fail":
                 self._fail(step, StepFailed(step.text, retryable=step.retry))
-            elif DISRUPTIONS.index(step.disruption) > self.max_disruption_rank or step.disruption == "reboot":
-                self._hold_back(step)
-            elif step.is_shared and self.goal.given.postpones_shared:
-                self.postponed = step
-                self.ended[step.group] = None
-            elif self._wait_for_secret(step) or self._wait_for_users(step) or self._refuse_menu(step):
+            elif self._withhold(step):
                 continue
             elif self._apply_step(step):
                 another_round = True
@@ -300,6 +295,22 @@ class _Pass:
         return another_round or ("" not in self.ended and self._failed_groups() != failed)
 
     # Steps that are not applied
+
+    def _is_skipped(self, step: Step, paused: set[str]) -> bool:
+        if self._is_stopped(step.group, paused) and not step.after_failure:
+            return True
+        return self._follows_held_back(step)
+
+    def _withhold(self, step: Step) -> bool:
+        """Leave the step out and return true if the run's options, a missing secret or a guard keep it from running."""
+        if DISRUPTIONS.index(step.disruption) > self.max_disruption_rank or step.disruption == "reboot":
+            self._hold_back(step)
+            return True
+        if step.is_shared and self.goal.given.postpones_shared:
+            self.postponed = step
+            self.ended[step.group] = None
+            return True
+        return self._wait_for_secret(step) or self._wait_for_users(step) or self._refuse_menu(step)
 
     def _is_stopped(self, group: str, paused: set[str]) -> bool:
         return "" in self.ended or group in self.ended or "" in paused or group in paused

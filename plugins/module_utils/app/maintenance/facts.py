@@ -58,7 +58,24 @@ def probe_host(
     `health` adds the findings and what the host can do. `diagnoses` adds the findings of a host that is out of service.
     """
     facts = info_result(True, labels, host)["ansible_facts"]["bcd"]
-    readers: dict[str, FactReader] = {
+    readers = _common_readers(selection)
+    if facts.get("node"):
+        readers["has_job_pods"] = lambda context: _has_job_pods(context, selection.declarations)
+    if diagnoses and (host.exists(unverified.PATH) or _is_quarantined(facts)):
+        readers["findings"] = _findings
+    is_witness = host.exists(pool_notes.FILE.path) and (facts.get("node") or facts.get("slurm_node"))
+    if health and diagnoses and is_witness:  # so only a few hosts of a pool ask, and not during their turn
+        readers["drained_nodes"] = lambda context: drained_by_others(context.host)
+    if health:
+        readers.update(_health_readers())
+    more = inventory(host, StateFiles(host), readers)
+    errors = {name: [*facts[name], *more[name]] for name in ("unreadable", "denied")}
+    return {"ansible_facts": {"bcd": {**facts, **more, **errors}}}
+
+
+def _common_readers(selection: Selection) -> dict[str, FactReader]:
+    """Return the readers of the facts that every probe has."""
+    return {
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "patch": lambda context: patch_record.to_fields(patch_record.read_record(context.host)),
         "kept_drain": lambda context: list(kept_drain.FILE.read(context.host) or ()),
@@ -80,25 +97,21 @@ def probe_host(
         "guests": lambda context: [it._asdict() for it in find_guests(context.host)],
         "paused": lambda context: read_pause(context.host).names(),
     }
-    if facts.get("node"):
-        readers["has_job_pods"] = lambda context: _has_job_pods(context, selection.declarations)
-    if diagnoses and (host.exists(unverified.PATH) or _is_quarantined(facts)):
-        readers["findings"] = _findings
-    is_witness = host.exists(pool_notes.FILE.path) and (facts.get("node") or facts.get("slurm_node"))
-    if health and diagnoses and is_witness:  # so only a few hosts of a pool ask, and not during their turn
-        readers["drained_nodes"] = lambda context: drained_by_others(context.host)
-    if health:
-        readers["waiting_kernel"] = lambda context: waiting_kernel(context.host)
-        readers["newest_kernel"] = lambda context: newest_kernel(context.host)
-        readers["packages_digest"] = lambda context: _packages_digest(context.host)
-        readers["accepted"] = lambda context: unit_names(accepted_config(context.host).host)
-        readers["reboot_causes"] = lambda context: reboot_causes(context.host)
-        readers["fragile_cdi_specs"] = lambda context: fragile_cdi_specs(context.host)
-        readers.update(findings=_findings, unusable=lambda context: unusable(context.host))
-        readers.update(abilities=lambda context: read_abilities(context.host)._asdict())
-    more = inventory(host, StateFiles(host), readers)
-    errors = {name: [*facts[name], *more[name]] for name in ("unreadable", "denied")}
-    return {"ansible_facts": {"bcd": {**facts, **more, **errors}}}
+
+
+def _health_readers() -> dict[str, FactReader]:
+    """Return the readers of the findings, of what the host can do, and of what its next boot changes."""
+    return {
+        "waiting_kernel": lambda context: waiting_kernel(context.host),
+        "newest_kernel": lambda context: newest_kernel(context.host),
+        "packages_digest": lambda context: _packages_digest(context.host),
+        "accepted": lambda context: unit_names(accepted_config(context.host).host),
+        "reboot_causes": lambda context: reboot_causes(context.host),
+        "fragile_cdi_specs": lambda context: fragile_cdi_specs(context.host),
+        "findings": _findings,
+        "unusable": lambda context: unusable(context.host),
+        "abilities": lambda context: read_abilities(context.host)._asdict(),
+    }
 
 
 def _pool_notes(context: FactContext) -> dict[str, list[object]]:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from ...engine.cached_host import CachedHost
@@ -69,22 +69,43 @@ def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
     problems = await_stable(host, list(dict.fromkeys([*entries, *declared])), timeouts, essential=essential)
     moment = CachedHost(host)
     if failed := find_failed(moment, essential):
-        losses = {}
-        entries = []
-        declared = failed
+        errors = _describe_failed_servers(moment, failed, required, problems, timeouts)
+        return Lost(losses=dict.fromkeys(errors, ""), servers=errors)
+    losses.update(_describe_lost(moment, entries, problems, has_rebooted))
+    errors = _describe_failed_servers(moment, declared, required, problems, timeouts)
+    for title in errors:
+        losses.setdefault(title, "")
+    return Lost(losses, errors)
+
+
+def _describe_lost(
+    host: Host, entries: Sequence[Entry], problems: Mapping[Entry, str], has_rebooted: bool
+) -> dict[str, str]:
+    """Return the containers and services that do not work, each with a clause or ""."""
+    losses = {}
     for entry in entries:
-        status = read_status(moment, entry)
+        status = read_status(host, entry)
         if status.is_running and entry in problems:
             losses[entry.title] = f"which {problems[entry]}"
         elif status.has_crashed or (has_rebooted and not status.is_running):
             losses[entry.title] = "which failed" if entry.kind == SERVICE else ""
+    return losses
+
+
+def _describe_failed_servers(
+    host: Host,
+    declared: Sequence[Entry],
+    required: Collection[Entry],
+    problems: Mapping[Entry, str],
+    timeouts: ReadinessTimeouts,
+) -> dict[str, Loss]:
+    """Return the error of each declared server that does not work. The `required` ones must also be running."""
     errors = {}
     for entry in declared:
         problem = problems.get(entry, "")
-        if error := servers.describe_failure(moment, entry, problem, timeouts, must_run=entry in required):
+        if error := servers.describe_failure(host, entry, problem, timeouts, must_run=entry in required):
             errors[entry.title] = error
-            losses.setdefault(entry.title, "")
-    return Lost(losses, errors)
+    return errors
 
 
 def _await_boot(host: Host, before: Workloads, timeouts: ReadinessTimeouts, essential: Collection[Entry]) -> list[str]:

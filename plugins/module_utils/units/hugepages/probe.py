@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from ...engine.file_steps import HEADER
 from ...engine.host import Host
 from ...engine.plan import History
@@ -42,10 +44,8 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     large = [size for size in LARGE_SIZES if settings is None or size in (SIZE_1G, native, *targets)]
     mounts = tuple(_read_mount(host, manager, size, targets) for size in large)
     is_short = falls_short(targets, pools) or (SIZE_2M in targets and pools[SIZE_2M].host is None)
-    grows = any(pools[size].at(None).persistent < sum(by_node.values()) for size, by_node in targets.items())
-    differs = any(
-        pools[size].at(node).persistent != count for size, by_node in targets.items() for node, count in by_node.items()
-    )
+    grows = _must_grow(targets, pools)
+    differs = _must_resize(targets, pools)
     policy = settings.transparent if settings else ""
     return State(
         memory=host_memory,
@@ -62,6 +62,18 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         sysctl_override=_describe_sysctl_override(host, targets, default_size(command_line, native)),
         tuned_override=tuned.describe_override(host, "vm", "transparent_hugepages", policy),
         kubelet=probe_kubelet(host, {} if host.is_image else targets, differs or RESIZE in history.targets),
+    )
+
+
+def _must_grow(targets: Wanted, pools: Mapping[Size, Pool]) -> bool:
+    """Return whether a pool has fewer pages in all than requested."""
+    return any(pools[size].at(None).persistent < sum(by_node.values()) for size, by_node in targets.items())
+
+
+def _must_resize(targets: Wanted, pools: Mapping[Size, Pool]) -> bool:
+    """Return whether a pool differs from its requested count on any node."""
+    return any(
+        pools[size].at(node).persistent != count for size, by_node in targets.items() for node, count in by_node.items()
     )
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
+from typing import NamedTuple
 
 from ....engine.cached_host import CachedHost
 from ....engine.host import Host
@@ -27,6 +28,7 @@ from ....system.maintenance.paused import (
     Client,
     Entry,
     Pause,
+    Running,
     read_pause,
     save_pause,
 )
@@ -87,15 +89,13 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     new = [*found, *others]
     if others or _pauses_workloads(clients, selection):  # monitors alone are not worth a minute on each host
         new = _with_expectations(CachedHost(host), new, clients)
-    repeated = {container.id: container.starts_over for container in running if container.starts_over}
-    new = [entry._replace(starts_over=repeated.get(entry.id)) for entry in new]
+    new = _with_starts_over(new, running)
     addresses = read_addresses(host, clients).union(pause.addresses)
     pause = pause._replace(entries=_merge_entries(earlier.entries, new), addresses=tuple(sorted(addresses)))
     if pause != earlier:
         save_pause(host, pause)
     _stop_all(host, pause)
-    pods.await_exit(host, [client for client in clients if client.pauses])
-    _require_stopped(host, [entry for entry in found if entry.kind in LOCAL_KINDS])
+    _await_stopped(host, clients, found)
     return pause
 
 
@@ -138,7 +138,15 @@ def _with_expectations(host: Host, entries: Sequence[Entry], clients: Sequence[C
     return [with_expectations(host, it, by_entry.get(it)) if it.kind in kinds else it for it in entries]
 
 
-def _require_stopped(host: Host, entries: Sequence[Entry]) -> None:
+def _with_starts_over(entries: Sequence[Entry], running: Sequence[Running]) -> list[Entry]:
+    repeated = {container.id: container.starts_over for container in running if container.starts_over}
+    return [entry._replace(starts_over=repeated.get(entry.id)) for entry in entries]
+
+
+def _await_stopped(host: Host, clients: Sequence[Client], found: Sequence[Entry]) -> None:
+    """Wait until the paused clients have exited. Raises BcdError, also if one is started again."""
+    pods.await_exit(host, [client for client in clients if client.pauses])
+    entries = [entry for entry in found if entry.kind in LOCAL_KINDS]
     if entries:
         host.sleep(SETTLE_SECONDS)
     for entry in entries:
@@ -152,6 +160,24 @@ def _entry(client: Client) -> Entry:
     return Entry(client.kind, client.name, client.id, client.setting, client.is_up, client.computes)
 
 
+class _Workloads(NamedTuple):
+    """The services and containers that the end of a pause starts or watches."""
+
+    paused: list[Entry]
+    bystanders: list[Entry]
+    blocked: dict[Entry, str]  # the errors of those that lack a mount, and so are in neither list
+
+
+class _Restart(NamedTuple):
+    """The result of starting and watching the workloads."""
+
+    ended: list[Entry]  # the bystanders that needed a start
+    started: list[Entry]  # these may have failed afterwards
+    failed: dict[Entry, str]
+    lacks_hold: bool  # whether one has failed because its hold is missing
+    fix: str
+
+
 def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, list[str]]:
     """End the pause. Return it, and the names of the reloaded proxies.
 
@@ -162,34 +188,74 @@ def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, lis
         pods.end_outdated_plugins(host)
         return pause, []
     proxies = Proxies(host, pause.addresses)
-    local = [*pause.of_kind(CONTAINER), *pause.of_kind(SERVICE)]
     errors = _restore_pods(host, pause)
     if kept := pause.of_kind(HOLD):
         errors.update(holds.restore(host, kept))
-    others = bystanders.affected(host, pause)
-    blocked = storage.find_blocked(CachedHost(host), [*local, *others]) if timeouts.needs_mounts else {}
-    errors.update(blocked)
-    local = [entry for entry in local if entry not in blocked]
-    others = [entry for entry in others if entry not in blocked]
-    ended = bystanders.not_running(host, others)
-    failed = _start_with_bystanders(host, local, ended)
-    fix = ""
-    if started := [entry for entry in (*others, *local) if entry not in failed]:
-        unstable, fix = _watch_all(host, started, timeouts, proxies, _essential(host, local, timeouts))
-        failed.update(unstable)
-    missing = {entry: holds.describe_missing(host, entry, timeouts.playbook) for entry in failed}
-    accepted = [] if timeouts.needs_servers else _declared_servers(host, [*others, *local])
-    errors.update((entry, missing[entry] or error) for entry, error in failed.items() if entry not in accepted)
-    _save_unrestored(host, pause, local, errors, blocked)
+    workloads = _find_workloads(host, pause, timeouts)
+    errors.update(workloads.blocked)
+    restart = _restart_workloads(host, workloads, timeouts, proxies)
+    errors.update(_unaccepted_failures(host, workloads, restart, timeouts))
+    _save_unrestored(host, pause, workloads.paused, errors, workloads.blocked)
     reloaded = sorted(proxies.reloaded)
     if errors:
-        messages = [*dict.fromkeys(errors.values()), *(f"Container {name} was reloaded." for name in reloaded)]
-        failure = holds.HoldMissing if any(missing.values()) else StepFailed
-        # The API server may return soon. A program that crashes would only pass by chance.
-        is_retryable = errors.keys().isdisjoint((*local, *started, *blocked))
-        raise failure("\n".join(messages), retryable=is_retryable, fix=fix)
-    restarted = [entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended]
-    return pause._replace(entries=tuple(entry for entry in restarted if entry not in failed)), reloaded
+        raise _combine_errors(errors, workloads, restart, reloaded)
+    return pause._replace(entries=_restored_entries(pause, restart)), reloaded
+
+
+def _find_workloads(host: Host, pause: Pause, timeouts: ReadinessTimeouts) -> _Workloads:
+    paused = [*pause.of_kind(CONTAINER), *pause.of_kind(SERVICE)]
+    others = bystanders.affected(host, pause)
+    blocked = storage.find_blocked(CachedHost(host), [*paused, *others]) if timeouts.needs_mounts else {}
+    return _Workloads(
+        paused=[entry for entry in paused if entry not in blocked],
+        bystanders=[entry for entry in others if entry not in blocked],
+        blocked=blocked,
+    )
+
+
+def _restart_workloads(host: Host, workloads: _Workloads, timeouts: ReadinessTimeouts, proxies: Proxies) -> _Restart:
+    """Start the workloads that do not run, and watch all of them."""
+    ended = bystanders.not_running(host, workloads.bystanders)
+    failed = _start_with_bystanders(host, workloads.paused, ended)
+    started = [entry for entry in (*workloads.bystanders, *workloads.paused) if entry not in failed]
+    fix = ""
+    if started:
+        unstable, fix = _watch_all(host, started, timeouts, proxies, _essential(host, workloads.paused, timeouts))
+        failed.update(unstable)
+    missing = {entry: holds.describe_missing(host, entry, timeouts.playbook) for entry in failed}
+    return _Restart(
+        ended=ended,
+        started=started,
+        failed={entry: missing[entry] or error for entry, error in failed.items()},
+        lacks_hold=any(missing.values()),
+        fix=fix,
+    )
+
+
+def _unaccepted_failures(
+    host: Host, workloads: _Workloads, restart: _Restart, timeouts: ReadinessTimeouts
+) -> dict[Entry, str]:
+    """Return the failures, without those of declared servers if the site accepts their loss."""
+    if timeouts.needs_servers:
+        return restart.failed
+    accepted = _declared_servers(host, [*workloads.bystanders, *workloads.paused])
+    return {entry: error for entry, error in restart.failed.items() if entry not in accepted}
+
+
+def _combine_errors(
+    errors: Mapping[Entry, str], workloads: _Workloads, restart: _Restart, reloaded: Sequence[str]
+) -> StepFailed:
+    messages = [*dict.fromkeys(errors.values()), *(f"Container {name} was reloaded." for name in reloaded)]
+    failure = holds.HoldMissing if restart.lacks_hold else StepFailed
+    # The API server may return soon. A program that crashes would only pass by chance.
+    is_retryable = errors.keys().isdisjoint((*workloads.paused, *restart.started, *workloads.blocked))
+    return failure("\n".join(messages), retryable=is_retryable, fix=restart.fix)
+
+
+def _restored_entries(pause: Pause, restart: _Restart) -> tuple[Entry, ...]:
+    """Return the entries that work again, without the bystanders that never stopped."""
+    restarted = [entry for entry in pause.entries if entry.kind != BYSTANDER or entry in restart.ended]
+    return tuple(entry for entry in restarted if entry not in restart.failed)
 
 
 def _declared_servers(host: Host, entries: Iterable[Entry]) -> list[Entry]:

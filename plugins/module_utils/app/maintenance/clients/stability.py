@@ -136,15 +136,25 @@ def await_stable(
             if watch.is_loading and is_recent and not has_failure:
                 grace_end = host.clock() + GRACE_SECONDS
         after_look()
-        waiting = [watch for watch in watches if watch.may_recover(host.clock(), grace_end)]
-        if has_failure:
-            waiting = [watch for watch in waiting if watch.may_start and watch.problem == CRASHES]
+        waiting = _worth_waiting_for(host, watches, grace_end, has_failure)
         if not waiting:
-            judged = [watch for watch in watches if watch.status.has_crashed or not has_failure]
-            return {watch.entry: watch.problem for watch in judged if watch.problem}
+            return _collect_problems(watches, has_failure)
         for watch in waiting:
             watch.start_again(host)
         host.sleep(POLL_SECONDS)
+
+
+def _worth_waiting_for(host: Host, watches: Sequence[_Watch], grace_end: float, has_failure: bool) -> list[_Watch]:
+    """Return the workloads that may recover. After an essential one has failed, only those that bcd starts again."""
+    recovering = [watch for watch in watches if watch.may_recover(host.clock(), grace_end)]
+    if has_failure:
+        return [watch for watch in recovering if watch.may_start and watch.problem == CRASHES]
+    return recovering
+
+
+def _collect_problems(watches: Sequence[_Watch], has_failure: bool) -> dict[Entry, str]:
+    judged = [watch for watch in watches if watch.status.has_crashed or not has_failure]
+    return {watch.entry: watch.problem for watch in judged if watch.problem}
 
 
 def name_problem(entry: Entry, problem: str) -> str:

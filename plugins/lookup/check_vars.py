@@ -86,7 +86,7 @@ class LookupModule(LookupBase):
         host = Variables(variables, self._templar)
         try:
             for name in names:
-                host.get(name)
+                host.check_usable(name)
             for name in self.get_option("booleans"):
                 host.check_boolean(name)
             for option, parse in (("durations", parse_seconds), ("host_counts", parse_limit)):

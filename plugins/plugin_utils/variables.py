@@ -95,6 +95,10 @@ class Variables:
                 return parsed
         return value
 
+    def check_usable(self, name: str) -> None:
+        """Reject a variable that is set but cannot be rendered, or is empty where that is ambiguous."""
+        self.get(name)
+
     def check_boolean(self, name: str) -> None:
         """Reject an unrecognized value, which the `bool` filter would treat as false."""
         value = self.get(name)

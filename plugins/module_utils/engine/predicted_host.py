@@ -291,10 +291,10 @@ class Unknown:
     """A placeholder that raises its error on any use, such as comparing, iterating or printing it."""
 
     def __init__(self, why: Exception) -> None:
-        self.__dict__["why"] = why
+        self.why = why
 
     def _raise(self, *_args: object, **_kwargs: object) -> NoReturn:
-        raise self.__dict__["why"]
+        raise self.why
 
     __eq__ = __ne__ = __lt__ = __le__ = __gt__ = __ge__ = _raise
     __bool__ = __len__ = __iter__ = __getitem__ = __contains__ = __getattr__ = _raise
@@ -316,6 +316,12 @@ def deferred(query: Callable[..., T], *args: Any) -> T:
 def is_known(value: object) -> bool:
     """Return whether a `deferred` value can be used without raising."""
     return not isinstance(value, Unknown)
+
+
+def require_known(value: object) -> None:
+    """Raise the error of a `deferred` value whose query has failed."""
+    if isinstance(value, Unknown):
+        raise value.why
 
 
 def _command_starts_with(line: str, declared: str) -> bool:

@@ -100,6 +100,10 @@ class StateFile(Generic[T]):
         """
         return self.decode(self._checked_fields(text))
 
+    def require_valid(self, text: str) -> None:
+        """Raise the errors of `parse`."""
+        self.parse(text)
+
     def _checked_fields(self, text: str) -> Fields:
         fields = _load(text)
         version = fields["version"] if has_shape(fields.get("version"), int) else 0

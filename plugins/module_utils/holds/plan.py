@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from ..engine.plan import History, Plan, PlanBuilder
-from ..engine.predicted_host import is_known
+from ..engine.predicted_host import is_known, require_known
 from ..engine.step import fail, remove, write
 from . import kubernetes_releases, passthrough, slices
 from .assignment import BINDINGS, KUBERNETES, Assignment, Device, Section
@@ -210,8 +210,8 @@ def _plan_kubernetes_releases(context: PlanContext) -> Mapping[str, tuple[Device
     for held in unassigned:  # later in the same group, so a hold is withdrawn only after its release is recorded
         _withdraw(context, held)
     kubernetes_releases.clear_lost_marker(builder, observed)
-    if observed.releases and not is_known(observed.pods):
-        bool(observed.pods)  # raises the error that hid the devices' users
+    if observed.releases:
+        require_known(observed.pods)
     return finished
 
 

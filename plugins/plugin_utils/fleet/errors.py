@@ -125,15 +125,20 @@ def value_error(path: str, expected: str, value: Any) -> InputError:
 
 
 def _describe_non_json(value: Any) -> str:
-    """Describe a value that JSON cannot represent. Older Ansible passes in undefined variables, which raise here."""
+    """Describe a value that JSON cannot represent. Raises for an undefined variable."""
     if type(value).__name__ in VAULT_TYPES:
         return "a !vault value"
-    str(value)
+    _require_defined(value)
     # Name the standard base type, because Ansible subclasses it to record a value's origin.
     known = [
         kind.__name__ for kind in type(value).__mro__ if kind.__module__ in NON_JSON_MODULES and kind is not object
     ]
     return f"a value of type {(known or [type(value).__name__])[0]}"
+
+
+def _require_defined(value: Any) -> None:
+    """Older Ansible passes in undefined variables, which raise their error when they become text."""
+    str(value)
 
 
 def join_names(names: Iterable[str]) -> str:

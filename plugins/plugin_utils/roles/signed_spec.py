@@ -45,7 +45,12 @@ def value_of(variables: Mapping[str, Any], name: str) -> Any:
         return None
     try:
         value = variables[name]
-        json.dumps(value, default=str)  # an undefined value raises only when it is used
+        _require_defined(value)
     except Exception:  # noqa: BLE001  # the exception depends on the lookup and the Ansible version
         return None
     return value
+
+
+def _require_defined(value: Any) -> None:
+    """Raise the error of an undefined value at any depth. Such a value raises only when it is used."""
+    json.dumps(value, default=str)

@@ -145,7 +145,7 @@ def _read_units(variables: Variables, has_wire_units: bool) -> Any:
         if variables.values.get(UNITS) == TEMPLATES[UNITS]:
             if has_wire_units:
                 return UNSET
-            variables.get("bcd_labels")  # without its labels a host would lose the units that depend on them
+            variables.check_usable("bcd_labels")  # without them a host would lose the units that depend on them
             units = units_of(variables)
             if units is not None:
                 return units

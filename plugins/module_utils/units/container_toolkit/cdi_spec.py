@@ -114,7 +114,7 @@ def plan_spec(builder: PlanBuilder, observed: SpecState, environment: ConfigFile
     if observed.driver is None:
         raise NotReady(f"{UNIT}: No NVIDIA driver is loaded. {observed.path} will be generated once it is.")
     if observed.stamp and observed.stamp.regular:
-        STAMP_FILE.parse(observed.stamp.text)  # raises if it is damaged or from a newer release
+        STAMP_FILE.require_valid(observed.stamp.text)
     spec = old = observed.managed.spec if _has_owner_and_mode(observed.file) else None
     stamp = _render_stamp(_host_digest(observed), inputs=_inputs_digest(observed))
     is_current = old is not None and _is_current(observed.managed, observed)

@@ -132,7 +132,7 @@ def _read_reservation(host: Host, sizes: list[Size], native: Size, is_short: boo
     records = {size: file for size in sizes if (file := host.file(RECORDS[size])) is not None}
     for size, record in records.items():
         if record.regular:
-            RECORD_FILES[size].parse(record.text)  # raises if it is damaged
+            RECORD_FILES[size].require_valid(record.text)
     reservation = Reservation(records, host.file(ARGUMENTS), native)
     if not (reservation.exists or is_short):
         return reservation

@@ -16,7 +16,7 @@ from ...engine.file_steps import HEADER, ensure_absent, ensure_file
 from ...engine.host import Host
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
-from ...engine.predicted_host import deferred, is_known
+from ...engine.predicted_host import deferred, is_known, require_known
 from ...engine.step import Effect, Step, fail, run, set_value
 from ...engine.unit_names import K8S_JOIN as UNIT
 from ...engine.unit_names import KERNEL_MODULES, SYSCTL
@@ -270,7 +270,7 @@ def _plan_value(builder: PlanBuilder, key: Key, observed: Kernel) -> None:
     live = observed.live[key.path]
     if not is_known(live):
         with builder.group(key.name):  # outside a group, the unknown value would end the whole plan
-            bool(live)  # raises NotKnownYet
+            require_known(live)
         return
     if live is None:
         if key == CALL_IP6TABLES and not observed.ipv6:

@@ -9,10 +9,10 @@ mounts are checked first. It is told to skip etcd: this machine has no control p
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ...engine.plan import History, PlanBuilder, follow_up
-from ...engine.predicted_host import is_known
+from ...engine.predicted_host import is_known, require_known
 from ...engine.step import Effect, fail, remove, run, unknown_step
 from ...engine.unit_names import K8S_JOIN as UNIT
 from ...errors import NotReady, Refused, StepFailed
@@ -301,10 +301,10 @@ def _evict(
             builder.add(step._replace(effects=effects, retry=attempt == DRAIN_AGAIN))
 
 
-def _why_unavailable(value: Any) -> str:
+def _why_unavailable(value: object) -> str:
     """Return why a probed value is unavailable, or "". NotKnownYet is not caught."""
     try:
-        repr(value)
+        require_known(value)
     except (NotReady, StepFailed) as error:
         return error.message
     return ""

@@ -185,6 +185,10 @@ format: $(VENV)/.quick  ## Format the Python files and apply ruff's fixes
 	@$(VENV)/bin/ruff check --fix .
 	@$(VENV)/bin/ruff format .
 
+.PHONY: schema
+schema: $(VENV)/.quick  ## Generate the units' part of docs/fleet-config.schema.json
+	@PYTHONPATH=$(BUILD) $(RUN) tests.tools.fleet_schema
+
 # Apart from `real`, so that the control planes stop when their tests end.
 .PHONY: clusters
 clusters: venv  ## Part of test-real: real Kubernetes and Slurm in namespaces

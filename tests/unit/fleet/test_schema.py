@@ -7,23 +7,25 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from functools import reduce
+from operator import getitem
 from typing import Any
 
 import pytest
 from jsonschema import Draft202012Validator
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.settings import Field
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu import SELECT
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.container_runtime import RUNTIMES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.settings import (
     fields_of,
 )
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet import config as fleet_config
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet import policy as pool_policy
-from tests.tools.paths import TOP
+from tests.tools import fleet_schema, schema_rules
 from tests.unit.fleet.fleets import BAD, GOOD, check_fleet
 
-SCHEMA: dict[str, Any] = json.loads((TOP / "docs" / "fleet-config.schema.json").read_text(encoding="utf-8"))
+SCHEMA: dict[str, Any] = json.loads(fleet_schema.PATH.read_text(encoding="utf-8"))
 VALIDATOR = Draft202012Validator(SCHEMA)
 DEFS = SCHEMA["$defs"]
 
@@ -62,8 +64,8 @@ def plain(path: str) -> str:
 # -- the same keys
 
 
-def keys(definition: Any, *without: str) -> set[str]:
-    return set(definition["properties"]) - {*without}
+def keys(definition: Any) -> set[str]:
+    return set(definition["properties"])
 
 
 def test_the_schema_has_every_document_key() -> None:
@@ -80,28 +82,47 @@ def test_the_schema_has_every_policy_key() -> None:
     assert keys(policy["kubernetes"]) == set(pool_policy.KUBERNETES_KEYS)
     assert policy["hugepages"]["properties"]["size"]["anyOf"][0]["enum"] == list(pool_policy.PAGE_SETTINGS)
     assert policy["sharing"]["properties"]["mode"]["anyOf"][0]["enum"] == list(pool_policy.MODES)
-    for key, unit in (("kernelModules", "kernel-modules"), ("cpu", "cpu"), ("iommu", "iommu"), ("gpu", "gpu-settings")):
-        assert keys(policy[key]) == {field.wire for field in fields_of(unit)}
 
 
-def test_the_schema_has_every_setting_of_every_unit() -> None:
-    units = DEFS["hostConfig"]["properties"]
-    assert list(units) == list(ORDER)
-    for name in ORDER:
-        fields = {field.wire for field in fields_of(name)} - {""}
-        assert keys(units[name], "when") == fields, name
-        for field in fields_of(name):
-            if field.fields:
-                inside = units[name]["properties"][field.wire]["items"]
-                assert keys(inside) == {each.wire for each in field.fields}
-    assert units["container-toolkit"]["properties"]["runtimes"]["items"]["anyOf"][0]["enum"] == list(RUNTIMES)
+def test_the_schema_has_every_selector_key() -> None:
     assert keys(DEFS["select"]) == {field.wire for field in SELECT}
+
+
+def test_the_units_part_is_current() -> None:
+    is_current = fleet_schema.PATH.read_text(encoding="utf-8") == fleet_schema.generate()
+    assert is_current, "A unit's FIELDS or its module's documentation has changed. Run make schema."
+
+
+def test_every_rule_is_for_an_existing_setting() -> None:
+    assert {*schema_rules.UNITS, *schema_rules.GPU_ENTRIES} <= set(ORDER)
+    for unit, settings in schema_rules.SETTINGS.items():
+        assert set(settings) <= {field.wire for field in fields_of(unit)}
+
+
+@pytest.mark.parametrize(
+    ("field", "accepted", "refused"),
+    [
+        (Field("fanSpeed", "fan_speed", (int,)), [80, "80", "{{ speed }}", None], ["fast", 1.5, [80]]),
+        (Field("fanSpeed", "fan_speed", (bool,)), [True, "yes", "{{ on }}", None], ["fast", 2]),
+        (Field("fanSpeed", "fan_speed", (str,), choices=("low",)), ["low", "{{ speed }}", None], ["fast", 1]),
+        (Field("fanSpeed", "fan_speed", (int,), coerce=str.strip), [80, "80 %"], []),
+    ],
+)
+def test_a_new_setting_needs_no_rule(field: Field, accepted: list[Any], refused: list[Any]) -> None:
+    unit = fleet_schema.mapping_schema("gpu-settings", (field,), {"fan_speed": {"description": "The speed."}}, "new")
+    validator = Draft202012Validator({**unit, "$defs": {**DEFS, "new": unit}})
+    for name in ("fanSpeed", "fan_speed", "fan-speed"):
+        assert [value for value in (*accepted, *refused) if validator.is_valid({name: value})] == accepted
 
 
 @pytest.mark.parametrize("name", ORDER)
 def test_a_pool_may_override_every_unit(name: str) -> None:
     overrides = VALIDATOR.evolve(schema=DEFS["overrides"])
     assert overrides.is_valid({name: None, name.replace("-", "_"): None})
+
+
+def resolve(reference: str) -> Any:
+    return reduce(getitem, reference.split("/")[1:], SCHEMA)
 
 
 def test_every_key_has_a_description() -> None:
@@ -111,7 +132,7 @@ def test_every_key_has_a_description() -> None:
         if isinstance(node, dict):
             for key, part in node.get("properties", {}).items():
                 if isinstance(part, dict) and "anyOf" not in at:
-                    told = part | (DEFS[part["$ref"].rpartition("/")[2]] if "$ref" in part else {})
+                    told = part | (resolve(part["$ref"]) if "$ref" in part else {})
                     if not {"description", "enum", "const"} & set(told):
                         yield f"{at}.{key}"
             for key, part in node.items():

@@ -12,6 +12,8 @@ from typing import Union
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Hung
+from tests.gpu.fields import FIELDS, answer_query, field_text
+from tests.gpu.model import Machine
 from tests.unit.fakes.fake_host import FakeHost
 
 COMPUTE_MODES = {"DEFAULT": "Default", "EXCLUSIVE_PROCESS": "Exclusive_Process"}
@@ -24,22 +26,14 @@ def uuid(number: int) -> str:
 
 
 def card(number: int, name: str = "NVIDIA H100 80GB HBM3", **values: str) -> dict[str, str]:
-    """One GPU's values as nvidia-smi prints them without units; a keyword has "_" for "."."""
+    """One GPU's values as nvidia-smi prints them without units: an H100's by default. A keyword has "_" for "."."""
+    h100 = Machine.from_products(["H100-80GB"])
     fields = {
+        **{field: field_text(h100, h100.cards[0], field) for field in FIELDS},
         "index": str(number),
         "uuid": uuid(number),
         "pci.bus_id": f"00000000:{0x1A + number:02X}:00.0",
         "name": name,
-        "power.limit": "700.00",
-        "power.min_limit": "200.00",
-        "power.max_limit": "700.00",
-        "persistence_mode": "Enabled",
-        "ecc.mode.current": "Enabled",
-        "ecc.mode.pending": "Enabled",
-        "mig.mode.current": "Disabled",
-        "mig.mode.pending": "Disabled",
-        "compute_mode": "Default",
-        "memory.total": "81920",
     }
     return {field: values.pop(field.replace(".", "_"), text) for field, text in fields.items()}
 
@@ -89,9 +83,8 @@ class Cards:
         return Answer(rc, f"{result}All done.\n{ends}")
 
     def _rows(self, chosen: list[dict[str, str]], fields: list[str]) -> Answer:
-        known = {"count": str(len(self.cards))}
-        lines = [", ".join(known.get(field) or values.get(field, "[N/A]") for field in fields) for values in chosen]
-        return Answer(0, "".join(f"{line}\n" for line in lines))
+        count = str(len(self.cards))
+        return Answer(*answer_query(fields, [{**values, "count": count} for values in chosen]))
 
     def _set(self, values: dict[str, str], words: list[str]) -> tuple[str, int]:
         pci = values["pci.bus_id"]

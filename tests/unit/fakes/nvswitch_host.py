@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from tests.gpu.fields import answer_query
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.package_machine import PackageHost, Shelf, apt_host, dnf_host, zypper_host
 from tests.unit.fakes.systemd import Systemd
@@ -157,9 +158,8 @@ def nvidia_smi(board: Board, argv: tuple[str, ...]) -> Answer:
     rows = []
     for at, gpu in enumerate(GPUS):
         mode = "Enabled" if gpu in board.mig else "Disabled"
-        message = {"index": str(at), "uuid": gpu, "count": str(len(GPUS)), "mig.mode.current": mode, **place}
-        rows.append(", ".join(message.get(field, "[N/A]") for field in fields.split(",")) + "\n")
-    return Answer(0, "".join(rows))
+        rows.append({"index": str(at), "uuid": gpu, "count": str(len(GPUS)), "mig.mode.current": mode, **place})
+    return Answer(*answer_query(fields.split(","), rows))
 
 
 def modprobe(host: FakeHost, argv: tuple[str, ...]) -> Answer:

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.smi.client import SHARED_FIELDS_WITH_FABRIC
 from tests.gpu import nodes
+from tests.gpu.fields import FIELDS
 from tests.gpu.model import Fault, Hang, Machine
 from tests.gpu.products import products
 
@@ -137,3 +139,8 @@ def test_kernel_files_show_instances_and_the_processes_that_use_them() -> None:
     opened = {target for path, target in links.items() if path.startswith("/proc/77/fd/")}
     assert {"/dev/nvidia0", "/dev/nvidia-caps/nvidia-cap21", "/dev/nvidia-caps/nvidia-cap22"} <= opened
     assert files["/sys/module/nvidia/refcnt"] == "3\n"  # two modules and a process
+
+
+def test_the_stand_ins_have_every_field_that_the_units_query() -> None:
+    unknown = [name for name in SHARED_FIELDS_WITH_FABRIC if name not in FIELDS]
+    assert not unknown, f"Add {', '.join(unknown)} to FIELDS in tests/gpu/fields.py."

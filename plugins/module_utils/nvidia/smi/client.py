@@ -39,23 +39,20 @@ IDENTITY_FIELDS = ("index", "uuid", "pci.bus_id", "name")  # every per-GPU query
 FABRIC = ("index", "uuid", "fabric.state", "fabric.status")
 MODES = ("index", "uuid", "mig.mode.current")  # the current modes, unaffected by mig-layout's steps
 LAYOUT_FIELDS = (*IDENTITY_FIELDS, "mig.mode.current", "mig.mode.pending", "driver_version")  # mig-layout's query
-# The combined query of all units. It has no volatile fields. A driver that lacks one of the
-# fields rejects the whole query.
-SHARED_FIELDS = (
+# The query of gpu-settings.
+SETTINGS_FIELDS = (
     *IDENTITY_FIELDS,
-    "count",
-    "driver_version",
-    "memory.total",
-    "persistence_mode",
-    "compute_mode",
     "power.limit",
     "power.min_limit",
     "power.max_limit",
+    "persistence_mode",
     "ecc.mode.current",
     "ecc.mode.pending",
-    "mig.mode.current",
-    "mig.mode.pending",
 )
+GENERAL_FIELDS = (*IDENTITY_FIELDS, "count", "driver_version", "memory.total", "persistence_mode", "compute_mode")
+# The combined query of all units. It has no volatile fields. A driver that lacks one of the
+# fields rejects the whole query.
+SHARED_FIELDS = tuple(dict.fromkeys((*GENERAL_FIELDS, *SETTINGS_FIELDS, *LAYOUT_FIELDS)))
 SHARED_FIELDS_WITH_FABRIC = (*SHARED_FIELDS, "fabric.state", "fabric.status")
 FABRIC_FROM = 535  # the first branch with the fabric fields
 APP_FIELDS = ("gpu_uuid", "pid", "process_name")
@@ -68,16 +65,6 @@ BRANCH = re.compile(r" (\d+)\.\d[\d.]* ")
 
 GPU_LINE = re.compile(r"GPU (\d{1,9}): (.+) \(UUID: (GPU-[^\s)]+)\)")
 MIG_DEVICE_LINE = re.compile(r" +MIG (\S+) +Device +(\d{1,9}): \(UUID: (MIG-[^\s)]+)\)")
-
-SETTINGS_FIELDS = (
-    *IDENTITY_FIELDS,
-    "power.limit",
-    "power.min_limit",
-    "power.max_limit",
-    "persistence_mode",
-    "ecc.mode.current",
-    "ecc.mode.pending",
-)
 
 
 class ComputeApp(NamedTuple):

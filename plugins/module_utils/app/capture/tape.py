@@ -12,6 +12,7 @@ from typing import Any
 from ... import errors
 from ...engine.host import QUERY_TIMEOUT, Host
 from ...engine.observations import Answer, Ask, File
+from .gpu_queries import closest_query, select_fields
 
 Tape = dict[str, Any]  # the answers as JSON values, by query; an error is the only answer that is an object
 # A later version of bcd may ask more than the tape has. It then finds nothing there.
@@ -109,7 +110,15 @@ class TapeHost(Host):
         return self._value("time")
 
     def ask(self, argv: tuple[str, ...], timeout: float = QUERY_TIMEOUT, stdin: str = "") -> Answer:
-        return Answer(*self._play(lambda real: real.ask(argv, timeout, stdin), "ask", argv, stdin))
+        """If the tape has a query of GPUs only with other fields, those that it lacks have no value."""
+        key = json.dumps(("ask", argv, stdin))
+        is_missing = self._real is None and key not in self.tape
+        recorded = closest_query(argv, self.tape) if is_missing else None
+        answer = Answer(*self._play(lambda real: real.ask(argv, timeout, stdin), "ask", recorded or argv, stdin))
+        if recorded is None:
+            return answer
+        self.missing.append(key)
+        return answer._replace(out=select_fields(answer.out, recorded, argv)) if answer.rc == 0 else answer
 
     def ask_privately(self, argv: tuple[str, ...], variables: Mapping[str, str], timeout: float) -> Answer:
         def query(real: Host) -> Answer:

@@ -19,8 +19,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import JOIN_TOKEN
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed, Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats import redaction
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.smi import client as smi
 from tests import captures, pki
 from tests.cluster.control_plane import Cluster
+from tests.gpu.fake import GpuHost
+from tests.gpu.model import Machine
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.kube_host import KubeHost
@@ -46,6 +49,33 @@ def summary(results):
 def test_a_stored_capture_gives_its_results(path):
     results, recorded, _missing = replay(path.read_text())
     assert summary(results) == summary(recorded)
+
+
+def test_a_stored_capture_replays_after_a_query_has_gained_a_field(monkeypatch):
+    text = (captures.FOLDER / "hosts/sick_gpus.capture.json").read_text()
+    before = replay(text).results
+    monkeypatch.setattr(smi, "SHARED_FIELDS_WITH_FABRIC", ("fan.speed", *smi.SHARED_FIELDS_WITH_FABRIC))
+    results, _recorded, missing = replay(text)
+    assert results == before
+    assert any("fan.speed" in query for query in missing)
+
+
+def test_a_new_field_has_no_value_and_the_others_are_those_of_the_same_gpu():
+    recorder = TapeHost({}, GpuHost(Machine.from_products(["H100-80GB", "T4"])))
+    for gpu in ("0", "1"):
+        smi.query_gpus(recorder, ("name",), gpu)
+        smi.query_gpus(recorder, ("name", "power.limit"), gpu)
+    rows = smi.query_gpus(TapeHost(recorder.tape), ("power.limit", "fan.speed", "name"), "1")
+    assert rows == ({"power.limit": "70.00", "fan.speed": "[N/A]", "name": "Tesla T4"},)
+
+
+def test_a_query_that_the_driver_rejected_is_still_rejected_with_a_new_field():
+    recorder = TapeHost({}, GpuHost(Machine.from_products(["T4"], driver="470.256.02")))
+    for fields in (("name", "fabric.state"), ("name",)):
+        recorder.ask(smi.query(fields))
+    host = TapeHost(recorder.tape)
+    assert host.ask(smi.query(("name", "fan.speed", "fabric.state"))).rc == 2
+    assert host.ask(smi.query(("name", "fan.speed"))).out == "Tesla T4, [N/A]\n"
 
 
 def test_every_query_of_a_host_is_taped():

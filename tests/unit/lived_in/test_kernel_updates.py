@@ -318,6 +318,21 @@ def test_a_rollout_takes_the_waiting_kernel_along_when_asked(host, admin, site):
     assert kernel_locks(host) == {name.replace("580", "595") for name in KERNEL_LOCKS}
 
 
+@pytest.mark.quick
+def test_a_working_driver_is_spared_a_change_that_needs_a_newer_kernel(host, admin):
+    publish_updates(host)
+    module, _dropped_metapackage = prebuilt_packages(RELEASE, "595", host.next_version)
+    host.apt.offer([module, *prebuilt_packages(NEW_KERNEL, "595", host.next_version)])
+    units = {"nvidia-driver": {"branch": "595", "allowNewKernel": True}}
+    packages = host.apt.versions()
+    assert "Only a newer kernel can have" in printed(admin.converge(units, check=True))
+
+    result = admin.converge(units, spare_driver=True)
+    assert host.apt.versions() == packages
+    assert host.faults() == []
+    assert "stays, because a change would break it until a reboot" in printed(result)
+
+
 def test_a_change_from_prebuilt_modules_to_dkms_is_announced(host, admin):
     assert "so DKMS builds it" in printed(admin.converge({"nvidia-driver": {"branch": "595"}}))
 

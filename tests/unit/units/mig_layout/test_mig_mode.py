@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import summary
@@ -366,6 +368,24 @@ def test_nothing_is_stopped_for_a_reset_that_is_held_back() -> None:
     assert not [call for call in host.calls if call.startswith(("nvidia-smi", "systemctl st", "rmmod", "modprobe"))]
     assert host.machine.clients == ["nvidia-persistenced"]
     assert host.machine.drm is True
+
+
+@pytest.mark.quick
+def test_nothing_is_stopped_for_a_reset_that_waits_for_a_stopped_container() -> None:
+    host = host_of(A100, clients=["nvidia-persistenced"])
+    host.machine.cards[0].mig_pending = True
+    folder = "/var/lib/docker/containers/77aa"
+    host.put(f"{folder}/config.v2.json", json.dumps({"Name": "/llm", "HasBeenManuallyStopped": True}))
+    host.put(f"{folder}/hostconfig.json", json.dumps({"DeviceRequests": [{"DeviceIDs": ["0"]}]}))
+
+    waiting = converge_layout(host, {"layout": "7g.40gb"})
+    assert [wait.reason for wait in waiting.pending] == ["Busy"]
+    assert "Stopped containers request GPU 0" in waiting.pending[0].message
+    assert not [call for call in host.calls if call.startswith(("nvidia-smi", "systemctl stop"))]
+
+    host.remove(f"{folder}/hostconfig.json")
+    assert converge_layout(host, {"layout": "7g.40gb"}).state == "converged"
+    assert [call for call in host.calls if call.startswith("systemctl stop nvidia-persistenced")]
 
 
 def test_a_pending_mode_set_by_others_is_reverted() -> None:

@@ -19,7 +19,6 @@ from ..model.blocker import (
     PATCH_UNFINISHED,
     Blocker,
     Effect,
-    Reason,
 )
 from ..model.facts import Facts
 from ..model.options import Options
@@ -97,9 +96,7 @@ def _first_blocker(situation: Situation) -> Blocker | None:
     for rule in RULES:
         if not rule.applies(situation.work, situation.moment):
             continue
-        found = rule.check(situation)
-        reason = Reason(found) if isinstance(found, str) else found
-        if reason.cause:
+        if reason := rule.check(situation):
             return Blocker(rule.code, rule.effect, sentences(reason.cause), reason.fix, reason.remedy)
     return None
 

@@ -41,7 +41,7 @@ def describe_holds(names: list[str]) -> str:
     return f"Allocations hold the host's devices: {join_first(names, MAX_HOLDS)}."
 
 
-def describe_owners(owners: Iterable[Tenant], override: str = "") -> Reason:
+def describe_owners(owners: Iterable[Tenant], override: str = "") -> Reason | None:
     """Return why holds or virtual machines keep the host up, if they do. `override` goes ahead regardless."""
     owners = tuple(owners)
     holds = sorted({owner.name for owner in owners if owner.kind in HOLDS and owner.name != UNKNOWN})
@@ -52,16 +52,16 @@ def describe_owners(owners: Iterable[Tenant], override: str = "") -> Reason:
     if others:
         reasons.append(f"The host is in use: {others}")
     if not reasons:
-        return Reason()
+        return None
     action = "Free its GPUs" if others else "Release them"
     fix = f"{action}, or {override}." if override else f"{action}."
     return Reason(sentences(*reasons), join_lines(fix, HOW_TO_RELEASE if holds else ""))
 
 
-def describe_users(lead: str, users: Sequence[Tenant], occupancy: Occupancy, override: str = "") -> Reason:
+def describe_users(lead: str, users: Sequence[Tenant], occupancy: Occupancy, override: str = "") -> Reason | None:
     """Name the users, if any, and how to finish despite them. `override` is the option that goes ahead regardless."""
     if not users:
-        return Reason()
+        return None
     clients = [occupancy.pause.client_of(user) for user in users]
     names = [f"{client.kind} {client.name}" for client in clients if client]
     others = describe(user for user, client in zip(users, clients) if not client)

@@ -25,7 +25,7 @@ class Rule(NamedTuple):
 
     code: str
     effect: Effect
-    check: Callable[[Situation], str | Reason]
+    check: Callable[[Situation], Reason | None]
     kinds: WorkKind  # it applies to work of any of these
     moments: Moment = Moment.BEFORE_DRAIN
     always: bool = False  # it also applies to a host whose work is not due

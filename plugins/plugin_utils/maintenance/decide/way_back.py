@@ -117,10 +117,10 @@ def versions_to_boot(facts: Facts, installed: Versions) -> Versions:
     return installed
 
 
-def refuse_abandoned_kernel(facts: Facts, options: Options, kernel: str | None) -> Reason:
+def refuse_abandoned_kernel(facts: Facts, options: Options, kernel: str | None) -> Reason | None:
     """Return why the host may not boot this kernel, if it may not."""
     if not kernel or kernel != abandoned_kernel(facts) or options.boot.again or options.boot.ignore_next_boot:
-        return Reason()
+        return None
     fix = join_lines(
         _advise_default(facts, kernel) or f"To patch without it, {_advise_exclusion(facts, kernel)}.",
         f"To try it again, add -e {options.variable('again')}=true.",

@@ -133,6 +133,11 @@ class Blocker(NamedTuple):
         return self._replace(remedy=self.remedy._replace(first_run=run))
 
 
+def reason_if(cause: str) -> Reason | None:
+    """Return a reason without a fix, or None if the cause is empty."""
+    return Reason(cause) if cause else None
+
+
 def join_reasons(*reasons: Reason) -> Reason:
     """Join the reasons part by part."""
     return Reason(

@@ -23,10 +23,10 @@ class Stop(Exception):
         self.is_changed = is_changed
 
 
-def stop_if(problem: str | Reason, code: str, effect: Effect = Effect.FAIL, prefix: str = "") -> None:
+def stop_if(problem: str | Reason | None, code: str, effect: Effect = Effect.FAIL, prefix: str = "") -> None:
     """Raise Stop if there is a problem."""
     reason = Reason(problem) if isinstance(problem, str) else problem
-    if reason.cause:
+    if reason and reason.cause:
         raise Stop(Blocker(code, effect, prefix + reason.cause, reason.fix, reason.remedy))
 
 

@@ -30,16 +30,14 @@ from ..work.plans import may_repair_boot
 OWN_MACHINE = "Ansible cannot reboot its own machine."
 
 
-def next_boot_is_broken(situation: Situation) -> Reason:
+def next_boot_is_broken(situation: Situation) -> Reason | None:
     """The default boot entry would not work, or has the kernel that the host went back from."""
     boot = situation.facts.boot.next
-    refusal = refuse_abandoned_kernel(situation.facts, situation.options, boot.release)
-    if refusal.cause:
+    if refusal := refuse_abandoned_kernel(situation.facts, situation.options, boot.release):
         return refusal
-    problem = describe_boot("The next boot is broken", boot.problems, situation.options)
-    if problem.cause:
+    if problem := describe_boot("The next boot is broken", boot.problems, situation.options):
         return join_reasons(Reason(fix=_advise_without_new_kernel(situation)), problem)
-    return problem
+    return None
 
 
 def _advise_without_new_kernel(situation: Situation) -> str:
@@ -53,56 +51,56 @@ def _advise_without_new_kernel(situation: Situation) -> str:
     return ""
 
 
-def patch_would_boot_abandoned_kernel(situation: Situation) -> Reason:
+def patch_would_boot_abandoned_kernel(situation: Situation) -> Reason | None:
     """The updates have no newer kernel than the one that the host went back from, which would boot."""
     updates = situation.work.reboot.reading.updates
     kernel = versions_to_boot(situation.facts, updates["versions"])["kernel"] if updates else None
     return refuse_abandoned_kernel(situation.facts, situation.options, kernel)
 
 
-def next_boot_would_stay_broken(situation: Situation) -> str | Reason:
+def next_boot_would_stay_broken(situation: Situation) -> Reason | None:
     """The default boot entry would not work, and the work before the reboot cannot repair it."""
     if WorkKind.PATCH in situation.work.kinds or may_repair_boot(
         situation.facts.boot.next.problems, situation.work.change.units
     ):
-        return ""
+        return None
     return next_boot_is_broken(situation)
 
 
-def next_boot_is_unreadable(situation: Situation) -> str | Reason:
+def next_boot_is_unreadable(situation: Situation) -> Reason | None:
     """The default boot entry cannot be read."""
     error = situation.facts.error("next_kernel")
     if not error or situation.options.boot.without_driver or situation.options.boot.ignore_next_boot:
-        return ""
+        return None
     fix = f"Fix that, or reboot anyway with -e {situation.options.variable('without_driver')}=true."
     return Reason(f"Cannot check the next kernel: {error}", fix)
 
 
-def next_boot_is_unreadable_without_patch(situation: Situation) -> str | Reason:
+def next_boot_is_unreadable_without_patch(situation: Situation) -> Reason | None:
     """The default boot entry cannot be read, and no patch comes first."""
-    return "" if WorkKind.PATCH in situation.work.kinds else next_boot_is_unreadable(situation)
+    return None if WorkKind.PATCH in situation.work.kinds else next_boot_is_unreadable(situation)
 
 
-def menu_lacks_newest_kernel(situation: Situation) -> str | Reason:
+def menu_lacks_newest_kernel(situation: Situation) -> Reason | None:
     """A patch has left its kernel out of the menu, so the old one would boot."""
     if not situation.work.reboot.request.is_given:  # the operator gives the patch up
-        return ""
+        return None
     return describe_boot(
         "The newest kernel did not reach the boot menu", situation.facts.boot.next.menu_problems, situation.options
     )
 
 
-def describe_boot(summary: str, problems: Mapping[str, str], options: Options) -> Reason:
+def describe_boot(summary: str, problems: Mapping[str, str], options: Options) -> Reason | None:
     """Return why these problems forbid a reboot, if they do."""
     comes_up = all(reason in DRIVER_PROBLEMS for reason in problems)
     if not problems or options.boot.ignore_next_boot or (comes_up and options.boot.without_driver):
-        return Reason()
+        return None
     override = options.variable("without_driver" if comes_up else "ignore_next_boot")
     cause = join_lines(f"{summary}, so the host is not rebooted.", *map(sentences, problems.values()))
     return Reason(cause, f"To reboot anyway, add -e {override}=true.")
 
 
-def mig_would_not_return(situation: Situation) -> str | Reason:
+def mig_would_not_return(situation: Situation) -> Reason | None:
     """Nothing would recreate the MIG devices."""
     options = situation.options
     if (
@@ -110,7 +108,7 @@ def mig_would_not_return(situation: Situation) -> str | Reason:
         or options.section.applies(MIG_LAYOUT)
         or DEVICES in options.verification.ignore_lost
     ):
-        return ""
+        return None
     return Reason(
         "The host would lose its MIG devices, because no known service recreates them.",
         f"Apply {MIG_LAYOUT} with the present layout, which the adopt playbook shows.\n"
@@ -118,37 +116,37 @@ def mig_would_not_return(situation: Situation) -> str | Reason:
     )
 
 
-def host_is_controller(situation: Situation) -> str | Reason:
+def host_is_controller(situation: Situation) -> Reason | None:
     """The host is the controller."""
     if not situation.options.is_local:
-        return ""
+        return None
     return Reason(OWN_MACHINE, "Run the playbook from another one, or reboot the host yourself.")
 
 
-def controller_is_unattended(situation: Situation) -> str | Reason:
+def controller_is_unattended(situation: Situation) -> Reason | None:
     """The host is the controller, and nobody is there to reboot it."""
-    return host_is_controller(situation) if situation.options.pool.unattended else ""
+    return host_is_controller(situation) if situation.options.pool.unattended else None
 
 
-def controller_cannot_patch_itself(situation: Situation) -> str | Reason:
+def controller_cannot_patch_itself(situation: Situation) -> Reason | None:
     """Only the playbook patch leaves the reboot to the operator. Its drain or update could end its own container."""
     options = situation.options
     if options.cutoff and WorkKind.PATCH in situation.work.kinds and options.run_location == "host":
-        return ""
+        return None
     return host_is_controller(situation)
 
 
-def controller_awaits_reboot(situation: Situation) -> str:
+def controller_awaits_reboot(situation: Situation) -> Reason | None:
     """The controller has its updates, and would boot."""
     if not (situation.options.is_local and situation.facts.awaits_manual_reboot):
-        return ""
-    return "" if next_boot_is_broken(situation).cause else REBOOT_BY_HAND
+        return None
+    return None if next_boot_is_broken(situation) else Reason(REBOOT_BY_HAND)
 
 
-def change_would_reboot_controller(situation: Situation) -> str | Reason:
+def change_would_reboot_controller(situation: Situation) -> Reason | None:
     """The host is the controller, and its change needs a reboot."""
     if not situation.options.is_local:
-        return ""
+        return None
     refusal = Reason(OWN_MACHINE, "Run the rollout from another one.")
     change = situation.work.change
     nvidia = situation.facts.nvidia
@@ -160,16 +158,16 @@ def change_would_reboot_controller(situation: Situation) -> str | Reason:
         return join_reasons(Reason(cause), refusal)
     users = situation.driver_users()
     if not users:
-        return ""
+        return None
     cause = f"The new driver needs a reboot: {describe(users)}"
     return join_reasons(Reason(cause), refusal, advise_pause(users, situation))
 
 
-def describe_mismatch(facts: Facts) -> str | Reason:
-    """Return why the driver needs a reboot before other work, or "" if it does not."""
+def describe_mismatch(facts: Facts) -> Reason | None:
+    """Return why the driver needs a reboot before other work, if it does."""
     driver = facts.nvidia.driver
     if not driver.has_mismatch or facts.stored.rollout.has_partial_disruptive_change:
-        return ""
+        return None
     return Reason(
         f"GPU programs fail, because driver {driver.loaded} is loaded and {driver.library} is installed.",
         f"Run the reboot playbook on this host with -e {IF_NEEDED} first.",

@@ -37,36 +37,36 @@ from ..situation import Moment, Situation
 from .boot import describe_mismatch
 
 
-def mismatch_prevents_device_check(situation: Situation) -> str | Reason:
+def mismatch_prevents_device_check(situation: Situation) -> Reason | None:
     """A mismatch of the driver hides whether the change takes devices from a tenant, and a reboot would show it."""
     facts = situation.facts
     if facts.maintenance.begun_by not in ("", REBOOT) or facts.boot.next.problems:
-        return ""
+        return None
     not_ready = situation.work.change.needs.not_ready
     kinds = {tenant.kind for tenant in situation.tenants}
     may_break_holds = Kind.HOLD in kinds and not_ready & {MIG_LAYOUT, GPU_SHARING}
     has_containers = Kind.GPU_CONTAINER in kinds and not situation.options.workloads.ignore_processes
     may_need_whole_gpus = has_containers or _keeps_sharing(situation)
     is_first_layout = MIG_LAYOUT in not_ready and MIG_LAYOUT not in facts.stored.applied
-    return describe_mismatch(facts) if may_break_holds or (may_need_whole_gpus and is_first_layout) else ""
+    return describe_mismatch(facts) if may_break_holds or (may_need_whole_gpus and is_first_layout) else None
 
 
-def mismatch_would_remain(situation: Situation) -> str | Reason:
+def mismatch_would_remain(situation: Situation) -> Reason | None:
     """The driver does not match its library, and the change would leave it so."""
-    return "" if WorkKind.DRIVER_RESTART in situation.work.kinds else describe_mismatch(situation.facts)
+    return None if WorkKind.DRIVER_RESTART in situation.work.kinds else describe_mismatch(situation.facts)
 
 
-def layout_leaves_no_gpu_for_mps(situation: Situation) -> str | Reason:
+def layout_leaves_no_gpu_for_mps(situation: Situation) -> Reason | None:
     """The layout leaves no GPU for an MPS daemon that the rollout would keep."""
     section = situation.options.section
     if not (_keeps_sharing(situation) and section.applies(MIG_LAYOUT)):
-        return ""
+        return None
     gpus = situation.facts.nvidia.gpus or ()
     served = [gpu for gpu in gpus if gpu.has_mps]
     if not served or any(wants_mig(section.settings, gpu.to_gpu()) is False for gpu in gpus):
-        return ""
+        return None
     if not all(gpu.mig_mode == "disabled" and wants_mig(section.settings, gpu.to_gpu()) for gpu in served):
-        return ""
+        return None
     return Reason(
         "The layout enables MIG on every GPU, which leaves none for the host's MPS daemon.",
         f"Remove {GPU_SHARING} first, or set bcd_rollout_remove_units=true, which removes every unit that you omit.",
@@ -78,32 +78,32 @@ def _keeps_sharing(situation: Situation) -> bool:
     return is_left_out and UNITS not in situation.options.verification.ignore_lost
 
 
-def hold_would_lose_devices(situation: Situation) -> str | Reason:
+def hold_would_lose_devices(situation: Situation) -> Reason | None:
     """A hold would lose its devices for good."""
     facts = situation.facts
     lost = [hold for hold in situation.plain_holds if situation.work.change.needs.takes_from(hold)]
     if facts.maintenance.has_partial_change:  # a unit may only wait to recreate them; the host refuses anything else
         lost = [hold for hold in lost if f"{HOLD} {hold.name}" not in facts.users.paused]
     if not lost:
-        return ""
+        return None
     fix = join_lines("Stop their users and release these holds.", HOW_TO_RELEASE)
     return Reason(f"The change takes held devices away: {describe(lost)}.", fix)
 
 
-def docker_restart_would_stop_containers(situation: Situation) -> str | Reason:
+def docker_restart_would_stop_containers(situation: Situation) -> Reason | None:
     """Docker must restart, and nothing will stop its containers first."""
     may_stop_them = situation.options.drain.drain_tasks or situation.facts.node or situation.facts.slurm_node
     if CONTAINER_TOOLKIT not in situation.work.change.needs.waiting or may_stop_them:
-        return ""
+        return None
     containers = blockers(situation.remaining, Action.RESTART_DOCKER)
     if not containers:
-        return ""
+        return None
     advice = advise_pause(containers, situation) if situation.pause.covers_workloads else Reason()
     cause = f"Docker must restart, but {describe(containers)}"
     return join_reasons(Reason(cause), advice, Reason(fix=sentences(RESTART_DOCKER_ADVICE)))
 
 
-def unit_needs_gpu_reserved_for_slurm(situation: Situation) -> str:
+def unit_needs_gpu_reserved_for_slurm(situation: Situation) -> Reason | None:
     """A unit needs one of Slurm's GPUs for good."""
     reservations = [tenant for tenant in situation.tenants if tenant.kind is Kind.SLURM]
     taken = [
@@ -112,11 +112,11 @@ def unit_needs_gpu_reserved_for_slurm(situation: Situation) -> str:
         for tenant in blockers(reservations, action, gpus)
     ]
     if not taken or situation.options.drain.drain_tasks:
-        return ""
-    return f"The change needs a GPU that no drain frees: {describe(taken)}."
+        return None
+    return Reason(f"The change needs a GPU that no drain frees: {describe(taken)}.")
 
 
-def hold_or_vm_would_survive_drain(situation: Situation) -> Reason:
+def hold_or_vm_would_survive_drain(situation: Situation) -> Reason | None:
     """A hold or a virtual machine will outlast the drain."""
     owners = blockers(situation.remaining, Action.ROLLOUT, waivers=_waivers(situation))
     return describe_owners(owner for owner in owners if not situation.may_be_moved(owner))
@@ -129,7 +129,7 @@ def _returning_tenants(situation: Situation) -> list[Tenant]:
     return [*paused, *situation.outlasting([*_workloads(situation), *_in_the_way_of_units(situation)])]
 
 
-def container_would_lose_gpu_to_vfio(situation: Situation) -> str | Reason:
+def container_would_lose_gpu_to_vfio(situation: Situation) -> Reason | None:
     """A container that returns after the change would lose a GPU that it requests, or have none left."""
     needs = situation.work.change.needs
     containers = [tenant for tenant in _returning_tenants(situation) if tenant.kind is Kind.GPU_CONTAINER]
@@ -137,7 +137,7 @@ def container_would_lose_gpu_to_vfio(situation: Situation) -> str | Reason:
     broken = {tenant.container for tenant in containers} & needs.containers_broken_by(VFIO)
     names = sorted((without_gpu | broken) - {""})
     if not names or DEVICES in situation.options.verification.ignore_lost:
-        return ""
+        return None
     return Reason(
         f"These containers would not get the GPUs that they request after the move to vfio-pci: {', '.join(names)}.",
         "Remove them, or create them with the UUIDs of other GPUs.\n"
@@ -145,19 +145,19 @@ def container_would_lose_gpu_to_vfio(situation: Situation) -> str | Reason:
     )
 
 
-def container_would_lose_gpu_to_mig(situation: Situation) -> str | Reason:
+def container_would_lose_gpu_to_mig(situation: Situation) -> Reason | None:
     """A container that returns after the change would get no GPU in MIG mode."""
     returning = {tenant.container for tenant in _returning_tenants(situation)}
     names = sorted(situation.work.change.needs.containers_broken_by(MIG_LAYOUT) & returning)
     if not names:
-        return ""
+        return None
     return Reason(
         f"In MIG mode, these containers would get no GPU: {', '.join(names)}.",
         "Remove them, and after the rollout create them with a MIG device, such as 0:0.",
     )
 
 
-def gpu_process_would_survive_drain(situation: Situation) -> Reason:
+def gpu_process_would_survive_drain(situation: Situation) -> Reason | None:
     """A program with a GPU will outlast the drain."""
     return _describe(
         "The host is in use",
@@ -167,24 +167,24 @@ def gpu_process_would_survive_drain(situation: Situation) -> Reason:
     )
 
 
-def gpu_processes_cannot_be_listed(situation: Situation) -> str | Reason:
+def gpu_processes_cannot_be_listed(situation: Situation) -> Reason | None:
     """nvidia-smi cannot list the processes of a GPU, although its driver is whole."""
     facts = situation.facts
     unlisted = [tenant for tenant in situation.tenants if tenant.kind is Kind.UNLISTED]
     is_expected = facts.nvidia.driver.has_mismatch or facts.stored.rollout.has_partial_disruptive_change
     if not unlisted or is_expected or situation.options.workloads.ignore_processes:
-        return ""
+        return None
     return Reason(
         f"The host may be in use: {describe(unlisted)}.", "Go ahead with -e bcd_rollout_ignore_processes=true."
     )
 
 
-def hold_or_vm_remains_after_drain(situation: Situation) -> Reason:
+def hold_or_vm_remains_after_drain(situation: Situation) -> Reason | None:
     """The drained host still has a hold or a virtual machine."""
     return describe_owners(blockers(situation.remaining, Action.ROLLOUT, waivers=_waivers(situation)))
 
 
-def gpu_in_use_after_drain(situation: Situation) -> Reason:
+def gpu_in_use_after_drain(situation: Situation) -> Reason | None:
     """The drained host still has a program in the way."""
     tenants = situation.remaining
     waiting = _needs(situation).waiting
@@ -210,7 +210,7 @@ def _in_the_way_of_units(situation: Situation) -> list[Tenant]:
     return _needs(situation).programs_in_the_way(tenants, _chosen_waivers(situation))
 
 
-def _describe(lead: str, workloads: Sequence[Tenant], others: Sequence[Tenant], situation: Situation) -> Reason:
+def _describe(lead: str, workloads: Sequence[Tenant], others: Sequence[Tenant], situation: Situation) -> Reason | None:
     """Name the users. `others` block a unit, which even under ignore_processes ignores only containers."""
     has_jobs = any(tenant.kind is Kind.SLURM_JOB for tenant in workloads)
     can_ignore = not has_jobs and all(tenant.kind is Kind.GPU_CONTAINER for tenant in others)

@@ -21,26 +21,26 @@ from ..remedies import advise_ending_jobs, advise_guest_declaration
 from ..situation import Moment, Situation
 
 
-def job_would_survive_drain(situation: Situation) -> str | Reason:
+def job_would_survive_drain(situation: Situation) -> Reason | None:
     """The work needs a reboot, and the drain neither ends a declared job nor waits for it."""
     if _is_decided_after_drain(situation):
-        return ""
+        return None
     awaited = set()
     if WorkKind.REBOOT not in situation.work.kinds or situation.work.reboot.awaits_workloads:
         awaited = {tenant.pid for tenant in local_jobs(situation.tenants)}
     return _describe([name for name, pids in situation.declared_jobs().items() if pids.isdisjoint(awaited)], situation)
 
 
-def job_remains_after_drain(situation: Situation) -> str | Reason:
+def job_remains_after_drain(situation: Situation) -> Reason | None:
     """The work needs a reboot, and the drained host still has a declared job."""
     return _describe(situation.declared_jobs(), situation)
 
 
-def guest_would_be_lost(situation: Situation) -> str | Reason:
+def guest_would_be_lost(situation: Situation) -> Reason | None:
     """A patch would end a virtual machine that is a job, or a server that nothing starts again."""
     options = situation.options
     if not options.cutoff or _is_decided_after_drain(situation):
-        return ""
+        return None
     if options.workloads.protects_declared_jobs:
         override = advise_ending_jobs(options)
         if error := situation.facts.error("guests"):
@@ -50,7 +50,7 @@ def guest_would_be_lost(situation: Situation) -> str | Reason:
             return Reason(problem, join_lines(advise_guest_declaration(jobs, options), override))
     manual = [guest.name for guest in situation.guests(servers=True) if guest.lacks_autostart]
     if not manual or GUESTS in options.verification.ignore_lost:
-        return ""
+        return None
     commands = "; ".join(f"virsh autostart {shlex.quote(name)}" for name in manual)
     return Reason(
         "Virtual machines that are servers need autostart.",
@@ -64,15 +64,15 @@ def _is_decided_after_drain(situation: Situation) -> bool:
     return bool(may_end) and situation.moment in Moment.BEFORE_EVICTION
 
 
-def _describe(jobs: Collection[str], situation: Situation) -> str | Reason:
+def _describe(jobs: Collection[str], situation: Situation) -> Reason | None:
     workloads = situation.options.workloads
     if not (workloads.protects_declared_jobs and _will_reboot(situation)):
-        return ""
+        return None
     override = advise_ending_jobs(situation.options)
     if workloads.jobs and (error := situation.facts.error("work")):
         return Reason(f"Cannot tell whether a declared job runs: {error}", override)
     if not jobs:
-        return ""
+        return None
     names = join_first(sorted(jobs), MAX_WORKLOADS)
     return Reason(f"The reboot would end declared jobs: {names}.", f"Run again when they have ended. {override}")
 

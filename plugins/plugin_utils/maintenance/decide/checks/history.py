@@ -10,7 +10,7 @@ from .....module_utils.system.maintenance import rollout_record as phases
 from .....module_utils.system.maintenance.patch_record import PATCHING, Attempt
 from .....module_utils.system.maintenance.state import GIVEN_UP, PATCH, REBOOT
 from ....sentences import join_lines, sentences
-from ...model.blocker import Reason
+from ...model.blocker import Reason, reason_if
 from ...model.work import WorkKind
 from ..situation import Moment, Situation
 from ..work.change import has_uncleared_failure
@@ -20,65 +20,65 @@ PATCH_FAILED = "The host's patch failed or was interrupted."
 GIVE_UP = "To give it up, run reboot on it with no request and an empty file: -e bcd_reboot_patch_tasks=empty.yml."
 
 
-def host_is_unreachable(situation: Situation) -> str:
+def host_is_unreachable(situation: Situation) -> Reason | None:
     """The host does not answer."""
-    return situation.facts.probe_error
+    return reason_if(situation.facts.probe_error)
 
 
-def host_is_unreachable_and_skippable(situation: Situation) -> str:
+def host_is_unreachable_and_skippable(situation: Situation) -> Reason | None:
     """The host does not answer, and the run goes on past such hosts. pool/outages.py has the exceptions."""
-    return situation.facts.probe_error if situation.options.pool.skip_unreachable else ""
+    return reason_if(situation.facts.probe_error) if situation.options.pool.skip_unreachable else None
 
 
-def earlier_run_may_have_caused_outage(situation: Situation) -> str | Reason:
+def earlier_run_may_have_caused_outage(situation: Situation) -> Reason | None:
     """The host does not answer, and an earlier run of the same change or patch may be the cause."""
     request = situation.work.reboot.request
     changes_host = WorkKind.CHANGE in situation.work.kinds or (request.is_given and request.has_patch)
     if situation.facts.is_probed or not changes_host:
-        return ""
+        return None
     advice = "Restore it." if situation.moment is Moment.PREVIEW else ""
     return Reason(situation.facts.probe_error, advice)
 
 
-def state_file_is_unreadable(situation: Situation) -> str | Reason:
+def state_file_is_unreadable(situation: Situation) -> Reason | None:
     """A state file that maintenance depends on cannot be read."""
     facts = situation.facts
     if facts.boot.is_required is not None:
-        return facts.error("unverified") or facts.error("patch") or facts.error("kept_drain")
+        return reason_if(facts.error("unverified") or facts.error("patch") or facts.error("kept_drain"))
     errors = dict.fromkeys(error for name in REBOOT_FACTS for error in facts.errors.get(name, ()))
     problem = f"Cannot read the host's reboot reasons from its state file: {'; '.join(errors)}"
     return Reason(problem, "Only root can read it: add --become." if "reboot_required" in facts.denied else "")
 
 
-def earlier_rollout_failed(situation: Situation) -> str | Reason:
+def earlier_rollout_failed(situation: Situation) -> Reason | None:
     """An earlier rollout has failed here, or its record cannot be read."""
     record = situation.facts.stored.rollout
     if not has_uncleared_failure(record, situation.options.change):
-        return situation.facts.error("rollout")
+        return reason_if(situation.facts.error("rollout"))
     summary = "An earlier rollout failed"
     if record.phase == phases.ROLLED_BACK:
         summary += " and was rolled back"
     return Reason(f"{summary}: {record.reason}", f"To clear the failure and try again, run with -e {RETRY}.")
 
 
-def run_differs_from_unfinished_patch(situation: Situation) -> str | Reason:
+def run_differs_from_unfinished_patch(situation: Situation) -> Reason | None:
     """The host's patch has failed, and this run has another one."""
     attempt = situation.facts.stored.patch.attempt
     if attempt.phase != PATCHING or situation.options.gives_up_patch:
-        return ""
+        return None
     request = situation.work.reboot.request
     corrects_tasks = request.tasks and request.is_given and request.name == attempt.request
     omits_tasks = attempt.tasks and attempt.tasks != request.tasks and not corrects_tasks
     omits_update = attempt.updates_system and not request.updates_system
     if not (omits_tasks or omits_update):
-        return ""
+        return None
     return Reason(f"{PATCH_FAILED} This run would not finish it.", _advise_finishing(attempt))
 
 
-def run_omits_unfinished_patch(situation: Situation) -> str | Reason:
+def run_omits_unfinished_patch(situation: Situation) -> Reason | None:
     """The host's patch has failed, and this run has none."""
     if situation.facts.stored.patch.attempt.phase != PATCHING or WorkKind.PATCH in situation.work.kinds:
-        return ""
+        return None
     return Reason(f"{PATCH_FAILED} This run has none.", _advise_finishing(situation.facts.stored.patch.attempt))
 
 
@@ -88,12 +88,12 @@ def _advise_finishing(attempt: Attempt) -> str:
     return join_lines(f"First repeat its own run on this host: {playbook}{arguments}.", GIVE_UP)
 
 
-def last_reboot_had_no_effect(situation: Situation) -> str | Reason:
+def last_reboot_had_no_effect(situation: Situation) -> Reason | None:
     """Every unit that waits for a reboot has had one already."""
     boot = situation.facts.boot
     is_forced = situation.options.boot.again or situation.options.change.retry
     if is_forced or not boot.reasons or not set(boot.reasons).issubset(boot.ineffective):
-        return ""
+        return None
     again = situation.options.variable("again")
     return Reason(
         sentences(*boot.reasons.values(), "The last reboot had no effect, so the host is not rebooted again."),
@@ -101,32 +101,32 @@ def last_reboot_had_no_effect(situation: Situation) -> str | Reason:
     )
 
 
-def reset_and_reboot_both_failed(situation: Situation) -> str:
+def reset_and_reboot_both_failed(situation: Situation) -> Reason | None:
     """Neither a reset nor a reboot has recovered the host's GPU."""
-    return GIVEN_UP if situation.facts.maintenance.is_given_up and not situation.options.boot.again else ""
+    return Reason(GIVEN_UP) if situation.facts.maintenance.is_given_up and not situation.options.boot.again else None
 
 
-def unfinished_work_needs_other_run(situation: Situation) -> str | Reason:
+def unfinished_work_needs_other_run(situation: Situation) -> Reason | None:
     """Only another run can continue the host's unfinished maintenance."""
     if not situation.work.leftovers.needs_other_run:
-        return ""
+        return None
     if error := situation.facts.error("rollout"):
-        return error
+        return Reason(error)
     run = situation.facts.maintenance.next_run()
-    return Reason(run.reason, f"Run the {run.playbook} playbook.") if run else ""
+    return Reason(run.reason, f"Run the {run.playbook} playbook.") if run and run.reason else None
 
 
-def unfinished_reset_needs_other_run(situation: Situation) -> str | Reason:
+def unfinished_reset_needs_other_run(situation: Situation) -> Reason | None:
     """An earlier reset has left a host that only another run can continue."""
-    return unfinished_work_needs_other_run(situation) if situation.work.reset.is_begun else ""
+    return unfinished_work_needs_other_run(situation) if situation.work.reset.is_begun else None
 
 
-def gpu_became_unhealthy_during_drain(situation: Situation) -> str:
+def gpu_became_unhealthy_during_drain(situation: Situation) -> Reason | None:
     """A GPU has become unhealthy while the host waited for its jobs."""
     state = situation.availability.state
-    return state.describe() if state.waiting and state.recovery_action else ""
+    return Reason(state.describe()) if state.waiting and state.recovery_action else None
 
 
-def work_cannot_be_determined(situation: Situation) -> str:
+def work_cannot_be_determined(situation: Situation) -> Reason | None:
     """The facts do not show whether the host needs a reboot, or which GPUs a reset."""
-    return situation.work.reboot.error or situation.work.reset.error
+    return reason_if(situation.work.reboot.error or situation.work.reset.error)

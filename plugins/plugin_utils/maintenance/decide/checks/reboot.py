@@ -16,10 +16,10 @@ from ..situation import Moment, Situation
 from ..work.patch import refuse_undeclared_driver
 
 
-def host_has_hold_or_vm(situation: Situation) -> str | Reason:
+def host_has_hold_or_vm(situation: Situation) -> Reason | None:
     """A hold or a virtual machine keeps the host up. A Kubernetes hold does while it has pods that will stay."""
     if situation.options.workloads.with_holds:
-        return ""
+        return None
     pods_will_leave = situation.options.drain.evicts and situation.moment is not Moment.DRAINED
     has_pods = any(tenant.kind is Kind.POD for tenant in situation.tenants)
     waiver = situation.cordon_waiver if pods_will_leave or not has_pods else Waivers.NONE
@@ -30,17 +30,17 @@ def host_has_hold_or_vm(situation: Situation) -> str | Reason:
     return describe_owners(found, f"reboot anyway with -e {situation.options.variable('with_holds')}=true")
 
 
-def workload_would_survive_drain(situation: Situation) -> str | Reason:
+def workload_would_survive_drain(situation: Situation) -> Reason | None:
     """A workload that the reboot must not end will outlast the drain."""
     workloads = _workloads(situation)
     lasting = situation.outlasting(workloads)
     if not lasting:
-        return ""
+        return None
     named = [tenant for tenant in workloads if tenant in lasting or situation.pause.client_of(tenant)]
     return describe_users("The host is in use", named, situation, "ignore_processes")
 
 
-def workload_remains_after_drain(situation: Situation) -> Reason:
+def workload_remains_after_drain(situation: Situation) -> Reason | None:
     """The drained host still has a workload that the reboot must not end."""
     return describe_users("The host is in use", _workloads(situation), situation, "ignore_processes")
 
@@ -58,13 +58,13 @@ def _workloads(situation: Situation) -> Sequence[Tenant]:
     return [tenant for tenant in workloads if tenant.has_any(held)]
 
 
-def driver_update_would_break_cdi_spec(situation: Situation) -> str | Reason:
+def driver_update_would_break_cdi_spec(situation: Situation) -> Reason | None:
     """Containers would get no GPU if the patch brought a new driver."""
     nvidia = situation.facts.nvidia
     if not nvidia.fragile_cdi_specs or situation.options.workloads.ignore_cdi_specs:
-        return ""
+        return None
     if situation.work.reboot.open_record or nvidia.driver.has_mismatch:  # the host needs its repair either way
-        return ""
+        return None
     override = situation.options.variable("ignore_cdi_specs")
     return Reason(
         f"If the patch updates the driver, containers get no GPU from {', '.join(nvidia.fragile_cdi_specs)}.",
@@ -73,31 +73,31 @@ def driver_update_would_break_cdi_spec(situation: Situation) -> str | Reason:
     )
 
 
-def update_is_refused(situation: Situation) -> str | Reason:
+def update_is_refused(situation: Situation) -> Reason | None:
     """The host cannot read or install its updates. A kept drain outlasts that, which its turn sees to."""
     refusal = situation.work.reboot.reading.refusal
-    return Reason(refusal.cause, refusal.fix) if refusal and not situation.facts.stored.kept_drain else ""
+    return Reason(refusal.cause, refusal.fix) if refusal and not situation.facts.stored.kept_drain else None
 
 
-def update_brings_undeclared_driver(situation: Situation) -> Reason:
+def update_brings_undeclared_driver(situation: Situation) -> Reason | None:
     """The host has not applied the branch or version in its variables, so nothing keeps the update to it."""
     updates = situation.work.reboot.reading.updates
     driver = updates["versions"]["driver"] if updates else ""
     return refuse_undeclared_driver(situation.facts, situation.options, driver)
 
 
-def timer_waits_for_mirror(situation: Situation) -> str | Reason:
+def timer_waits_for_mirror(situation: Situation) -> Reason | None:
     """A package source is down, and a later run follows by itself. After a day, report/tally.py fails the host."""
     refusal = situation.work.reboot.reading.refusal
     is_timer = situation.options.pool.unattended and not situation.options.is_dry
-    return update_is_refused(situation) if is_timer and refusal and refusal.code == PACKAGES_UNAVAILABLE else ""
+    return update_is_refused(situation) if is_timer and refusal and refusal.code == PACKAGES_UNAVAILABLE else None
 
 
-def is_no_longer_needed(situation: Situation) -> str:
+def is_no_longer_needed(situation: Situation) -> Reason | None:
     """The host has lost its reasons for a reboot since the preview."""
     boot = situation.facts.boot
     reboot = situation.work.reboot
     is_repeat = reboot.units and boot.rebooted_for and boot.id == situation.start.boot.id  # no pass records that need
     if boot.reasons or reboot.request_reason or is_repeat:
-        return ""
-    return "The host no longer needs a reboot: it was rebooted or reconfigured since the run began."
+        return None
+    return Reason("The host no longer needs a reboot: it was rebooted or reconfigured since the run began.")

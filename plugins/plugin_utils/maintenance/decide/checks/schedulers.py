@@ -15,14 +15,14 @@ from ..remedies import advise
 from ..situation import Situation
 
 
-def node_is_unreadable_and_skippable(situation: Situation) -> str | Reason:
+def node_is_unreadable_and_skippable(situation: Situation) -> Reason | None:
     """A scheduler cannot be queried, and the run goes on past such hosts."""
     if not situation.options.pool.skip_unreachable:
-        return ""
+        return None
     return kubernetes_node_is_unreadable(situation) or slurm_node_is_unreadable(situation)
 
 
-def node_to_drain_is_unreadable(situation: Situation) -> str | Reason:
+def node_to_drain_is_unreadable(situation: Situation) -> Reason | None:
     """A scheduler that a rollout would need cannot be queried."""
     schedulers = situation.availability.schedulers
     if error := schedulers.node_error:
@@ -33,37 +33,37 @@ def node_to_drain_is_unreadable(situation: Situation) -> str | Reason:
         return Reason(
             f"Cannot query the host's Slurm node: {error}", "To go ahead without it, set bcd_rollout_slurm=false."
         )
-    return ""
+    return None
 
 
-def kubernetes_node_is_unreadable(situation: Situation) -> str | Reason:
+def kubernetes_node_is_unreadable(situation: Situation) -> Reason | None:
     """The Node cannot be queried."""
     error = situation.availability.schedulers.node_error
     if not error:
-        return ""
+        return None
     advice = ""
     if WorkKind.REBOOT in situation.work.kinds:
         advice = advise(situation.options, {"cordon": "false", "drain": "false"}, "reboot without a drain").fix
     return Reason(f"Cannot determine whether the Node is cordoned: {error}", advice)
 
 
-def slurm_node_is_unreadable(situation: Situation) -> str:
+def slurm_node_is_unreadable(situation: Situation) -> Reason | None:
     """The Slurm node cannot be queried."""
     error = situation.availability.schedulers.slurm_error
-    return f"Cannot determine whether the host runs Slurm jobs: {error}" if error else ""
+    return Reason(f"Cannot determine whether the host runs Slurm jobs: {error}") if error else None
 
 
-def host_is_shutting_down(situation: Situation) -> str:
+def host_is_shutting_down(situation: Situation) -> Reason | None:
     """Someone has begun a shutdown."""
     going_down = situation.facts.boot.going_down
-    return f"The host is already shutting down: {going_down}" if going_down else ""
+    return Reason(f"The host is already shutting down: {going_down}") if going_down else None
 
 
-def node_was_drained_by_others(situation: Situation) -> str | Reason:
+def node_was_drained_by_others(situation: Situation) -> Reason | None:
     """Someone else has taken the Slurm node out of service."""
     node = situation.facts.slurm_node
     if not (node and situation.availability.has_foreign_drain):
-        return ""
+        return None
     options = situation.options
     reason = Reason(f"{node.describe_foreign_drain()}, so the host is left alone.", "Have an administrator resume it.")
     if WorkKind.REBOOT in situation.work.kinds and node.was_emptied_by_others:  # no remedy: it may ruin their work
@@ -74,11 +74,11 @@ def node_was_drained_by_others(situation: Situation) -> str | Reason:
     return reason
 
 
-def node_was_cordoned_by_others(situation: Situation) -> str | Reason:
+def node_was_cordoned_by_others(situation: Situation) -> Reason | None:
     """Someone else has cordoned the Node."""
     node = situation.facts.node
     if not (node and situation.availability.schedulers.has_foreign_cordon):
-        return ""
+        return None
     if situation.options.drain.takes_cordoned:
         cause = f"Node {node.name} was cordoned outside bcd, and still has jobs."
         return Reason(cause, "Run again when they have ended.")
@@ -90,66 +90,68 @@ def node_was_cordoned_by_others(situation: Situation) -> str | Reason:
     return Reason(f"Node {node.name} was cordoned outside bcd, so the host is left alone.", fix)
 
 
-def host_would_stay_out_of_service(situation: Situation) -> str | Reason:
+def host_would_stay_out_of_service(situation: Situation) -> Reason | None:
     """The host is out of service for a reason that no change would end."""
     facts = situation.facts
     availability = situation.availability
     if not availability.outage or is_out_for_a_change(facts, availability.state):
-        return ""
+        return None
     if Need.CHANGE in availability.state.needs and awaits_new_gres(facts):  # only a rollout can return it
-        return ""
+        return None
     if availability.has_own_drain or availability.is_included or facts.stored.rollout.drained:
-        return ""
+        return None
     return Reason(f"The host is out of service: {availability.outage}.", "Restore it.")
 
 
-def drained_node_is_unreadable(situation: Situation) -> str:
+def drained_node_is_unreadable(situation: Situation) -> Reason | None:
     """A node that the run has drained can no longer be queried."""
     facts = situation.facts
     drain = situation.options.drain
     if drain.cordons and situation.start.node and not facts.node:
-        return f"Cannot query the host's Node: {facts.error('node') or 'It no longer exists'}"
+        return Reason(f"Cannot query the host's Node: {facts.error('node') or 'It no longer exists'}")
     if drain.slurm and situation.start.slurm_node and not facts.slurm_node:
-        return f"Cannot query the host's Slurm node: {facts.error('slurm_node') or 'It is gone'}"
-    return ""
+        return Reason(f"Cannot query the host's Slurm node: {facts.error('slurm_node') or 'It is gone'}")
+    return None
 
 
-def drain_was_undone(situation: Situation) -> str:
+def drain_was_undone(situation: Situation) -> Reason | None:
     """Someone has undone the run's drain, so new work may have reached the host."""
     drain = situation.options.drain
     node = situation.facts.node
     owners = ("us", "others") if borrows_cordon(situation.start, drain) else ("us",)
     if drain.cordons and situation.start.node and node and node.cordoned_by not in owners:
-        return f"Someone uncordoned Node {node.name} after its drain, so it may have new pods. Check who did."
+        return Reason(f"Someone uncordoned Node {node.name} after its drain, so it may have new pods. Check who did.")
     slurm = situation.facts.slurm_node
     if drain.slurm and situation.start.slurm_node and slurm and (slurm.jobs or not slurm.drained_by):
-        return f"Someone resumed Slurm node {slurm.name} after its drain, so it may have new jobs. Check who did."
-    return ""
+        return Reason(
+            f"Someone resumed Slurm node {slurm.name} after its drain, so it may have new jobs. Check who did."
+        )
+    return None
 
 
-def slurm_node_has_jobs(situation: Situation) -> str:
+def slurm_node_has_jobs(situation: Situation) -> Reason | None:
     """The host has Slurm jobs although it had no node to drain."""
     node = situation.availability.schedulers.slurm_node
     if not (node and node.jobs):
-        return ""
-    return f"The Slurm node has jobs again: {first_names(node.jobs)}. Check who resumed it."
+        return None
+    return Reason(f"The Slurm node has jobs again: {first_names(node.jobs)}. Check who resumed it.")
 
 
-def slurm_drain_by_others_has_ended(situation: Situation) -> str:
+def slurm_drain_by_others_has_ended(situation: Situation) -> Reason | None:
     """The site's own drain, on which the run relies, has ended."""
     before = situation.start.slurm_node or SlurmNode()
     now = situation.facts.slurm_node or SlurmNode()
     if situation.options.drain.slurm and before.drained_by == "others" and not now.was_emptied_by_others:
-        return "The Slurm node is no longer drained and empty."
-    return ""
+        return Reason("The Slurm node is no longer drained and empty.")
+    return None
 
 
-def window_is_closed(situation: Situation) -> str:
+def window_is_closed(situation: Situation) -> Reason | None:
     """The host may not begin a disruption at this time."""
     windows = situation.options.pool.window
     if not windows or any(window.is_open(situation.now) for window in windows) or _is_disrupted(situation.facts):
-        return ""
-    return f"Its window is closed: {'; '.join(window.text for window in windows)}."
+        return None
+    return Reason(f"Its window is closed: {'; '.join(window.text for window in windows)}.")
 
 
 def _is_disrupted(facts: Facts) -> bool:

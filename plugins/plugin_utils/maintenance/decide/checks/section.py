@@ -12,23 +12,23 @@ from .....module_utils.nvidia.driver import OPEN
 from .....module_utils.system.maintenance import rollout_record as phases
 from .....module_utils.units.container_toolkit.settings import asks_for_cdi
 from ....sentences import sentences
-from ...model.blocker import Reason
+from ...model.blocker import Reason, reason_if
 from ...model.options import ROLLBACK_SPEC, Options
 from ...model.results import Result, pass_error
 from ..situation import Situation
 from ..work.plans import may_repair_boot
 
 
-def plan_failed_because_of_host(situation: Situation) -> str:
+def plan_failed_because_of_host(situation: Situation) -> Reason | None:
     """The plan has failed for a cause in the host."""
     problem, is_in_host = _plan_error(situation)
-    return problem if is_in_host else ""
+    return reason_if(problem) if is_in_host else None
 
 
-def plan_failed_because_of_input(situation: Situation) -> str:
+def plan_failed_because_of_input(situation: Situation) -> Reason | None:
     """The plan has failed for a cause in the input."""
     problem, is_in_host = _plan_error(situation)
-    return "" if is_in_host else problem
+    return None if is_in_host else reason_if(problem)
 
 
 def _plan_error(situation: Situation) -> tuple[str, bool]:
@@ -56,7 +56,7 @@ def _may_fail_for_now(unit: UnitResult, situation: Situation) -> bool:
     return awaits_menu and may_repair_boot(situation.facts.boot.next.menu_problems, situation.work.change.units)
 
 
-def needs_join_or_unselected_units(situation: Situation) -> str | Reason:
+def needs_join_or_unselected_units(situation: Situation) -> Reason | None:
     """The section needs more than a rollout does."""
     change = situation.work.change
     if change.plan["secrets_needed"]:
@@ -64,25 +64,25 @@ def needs_join_or_unselected_units(situation: Situation) -> str | Reason:
     unselected = [unit for unit in change.plan["units"] if unit not in change.units]
     others = [unit["unit"] for unit in unselected if unit["steps"] or unit["removal"]]
     if situation.options.section.spec is None or not others:
-        return ""
+        return None
     return Reason(
         f"The agent applies the whole signed spec, so it would also change or remove {', '.join(others)}.",
         "Sign a spec that keeps them as they are, or set bcd_rollout_remove_units=true and unset bcd_converge_only.",
     )
 
 
-def pending_rollback_lacks_spec(situation: Situation) -> str | Reason:
+def pending_rollback_lacks_spec(situation: Situation) -> Reason | None:
     """The host is to be rolled back now, and the run lacks a signed spec for that."""
     if not situation.work.leftovers.needs_rollback:
-        return ""
+        return None
     driver = situation.facts.stored.rollout.driver if NVIDIA_DRIVER in situation.options.section.units else None
     return _rollback_spec_error(situation.options, driver)
 
 
-def change_lacks_rollback_spec(situation: Situation) -> str | Reason:
+def change_lacks_rollback_spec(situation: Situation) -> Reason | None:
     """The run lacks a signed spec for rolling this change back."""
     if not situation.options.change.rollback:
-        return ""
+        return None
     if not situation.work.change.changes_driver:
         return _rollback_spec_error(situation.options, None)
     record = situation.facts.stored.rollout
@@ -91,11 +91,11 @@ def change_lacks_rollback_spec(situation: Situation) -> str | Reason:
     return _rollback_spec_error(situation.options, record.driver if record.phase in phases.MID_CHANGE else current)
 
 
-def _rollback_spec_error(options: Options, driver: Result | None) -> str | Reason:
-    """Return why the rollback's spec would not restore this driver, or "". The host itself checks the signature."""
+def _rollback_spec_error(options: Options, driver: Result | None) -> Reason | None:
+    """Return why the rollback's spec would not restore this driver, or None. The host itself checks the signature."""
     section = options.section
     if not section.spec:
-        return ""
+        return None
     spec = section.rollback_spec or {}
     generation = section.spec["generation"]
     is_usable = "units" in spec and isinstance(spec["generation"], int) and spec["generation"] > generation
@@ -115,36 +115,37 @@ def _rollback_spec_error(options: Options, driver: Result | None) -> str | Reaso
     if dropped and not options.change.remove_units:
         cause = f"{ROLLBACK_SPEC} would remove {', '.join(dropped)}."
         return Reason(cause, "Add them, or set bcd_rollout_remove_units=true.")
-    return ""
+    return None
 
 
-def unit_waits_for_operator(situation: Situation) -> str:
+def unit_waits_for_operator(situation: Situation) -> Reason | None:
     """A unit has a wait that only the operator or the site can end."""
     waits = [wait for unit in situation.work.change.units for wait in unit["pending"]]
-    return sentences(*(wait["message"] for wait in waits if wait["reason"] == "HeldBack" or wait.get("by_site")))
+    messages = [wait["message"] for wait in waits if wait["reason"] == "HeldBack" or wait.get("by_site")]
+    return reason_if(sentences(*messages))
 
 
-def repositories_lack_packages(situation: Situation) -> str:
+def repositories_lack_packages(situation: Situation) -> Reason | None:
     """The sources lack the packages of the change, or of its rollback."""
-    return situation.work.change.packages.problem
+    return reason_if(situation.work.change.packages.problem)
 
 
-def new_driver_would_break_cdi_spec(situation: Situation) -> str | Reason:
+def new_driver_would_break_cdi_spec(situation: Situation) -> Reason | None:
     """Containers would not start on the new driver."""
     packages = situation.work.change.packages
     options = situation.options
     driver = situation.facts.nvidia.driver
     if not packages.static_cdi_specs or options.workloads.ignore_cdi_specs or packages.driver_version == driver.loaded:
-        return ""
+        return None
     if driver.has_mismatch:  # the spec is outdated already, and the host needs its repair
-        return ""
+        return None
     if options.section.applies(CONTAINER_TOOLKIT):
         is_regenerated = asks_for_cdi(options.section.settings)
     else:
         is_removed = options.change.remove_units and options.section.selects(CONTAINER_TOOLKIT)
         is_regenerated = packages.manages_cdi_spec and not is_removed
     if is_regenerated:
-        return ""
+        return None
     paths = ", ".join(packages.static_cdi_specs)
     return Reason(
         f"The rollout does not regenerate {paths} for the new driver, so containers would get no GPU.",
@@ -153,6 +154,6 @@ def new_driver_would_break_cdi_spec(situation: Situation) -> str | Reason:
     )
 
 
-def is_already_converged(situation: Situation) -> str:
+def is_already_converged(situation: Situation) -> Reason | None:
     """The host has been converged since the preview."""
-    return "" if situation.work.is_due else "The host no longer needs a change."
+    return None if situation.work.is_due else Reason("The host no longer needs a change.")

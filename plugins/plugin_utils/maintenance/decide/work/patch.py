@@ -52,11 +52,11 @@ def _can_catch_up(facts: Facts, request: Request, updates: Updates) -> bool:
     return not missing(expected_left_out(facts, request, updates))
 
 
-def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Reason:
+def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Reason | None:
     """Return why a patch may not install this driver, if so. A host follows only the settings that it has applied."""
     installed = facts.nvidia.driver.library or ""
     if not options.cutoff or driver in ("", installed):
-        return Reason()
+        return None
     version = options.section.declared_driver.get("version")
     branch = str(options.section.declared_driver.get("branch") or "").lstrip("Rr")
     if version and version != driver:
@@ -64,7 +64,7 @@ def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Rea
     elif branch.isdecimal() and driver.partition(".")[0] not in (branch, installed.partition(".")[0]):
         setting = f"branch {branch}"
     else:
-        return Reason()
+        return None
     return Reason(
         f"The update would install driver {driver}, but nvidia-driver has {setting}.",
         "Apply that first with the playbook rollout, or change it.",

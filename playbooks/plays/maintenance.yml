@@ -41,7 +41,7 @@
             host: "{{ item }}"
           delegate_to: "{{ item }}"
           delegate_facts: true
-          loop: "{{ bcd_run.anchors | default([]) }}" # Ansible renders delegate_to even for a skipped task
+          loop: "{{ bcd_run.lease_hosts | default([]) }}" # Ansible renders delegate_to even for a skipped task
           when: not bcd_run.files
 
         - name: End the planning
@@ -62,7 +62,7 @@
             host: "{{ item }}"
           delegate_to: "{{ item }}"
           delegate_facts: true
-          loop: "{{ bcd_run.anchors | default([]) }}"
+          loop: "{{ bcd_run.lease_hosts | default([]) }}"
           when: bcd_run.files | length > 0
 
     - name: End the planning of a playbook without a section
@@ -91,9 +91,9 @@
   serial: "{{ lookup('bettercompute.bcd._run', 'serial') }}"
   any_errors_fatal: false # overrides ansible.cfg: one host's failure must not stop other pools
   tasks:
-    - name: Take the host through its turn
+    - name: Begin the host's maintenance
       ansible.builtin.import_tasks:
-        file: ../tasks/turn.yml
+        file: ../tasks/maintain_host.yml
 
     - name: Skip the remaining waves
       ansible.builtin.meta: end_play

@@ -42,6 +42,7 @@ from ..plugin_utils.maintenance.run.assessment import (
 )
 from ..plugin_utils.maintenance.run.controller import locate_run
 from ..plugin_utils.maintenance.run.entry import PEER_OPTIONS, Entry
+from ..plugin_utils.maintenance.run.host_runner import HostRunner
 from ..plugin_utils.maintenance.run.keeper import dismiss_keepers, start_keeper
 from ..plugin_utils.maintenance.run.lease import describe_run, take_lease
 from ..plugin_utils.maintenance.run.ledger import Ledger
@@ -50,9 +51,8 @@ from ..plugin_utils.maintenance.run.machines import describe_aliases
 from ..plugin_utils.maintenance.run.marks import hosts_to_unmark, mark_host, supersede, unmark_host
 from ..plugin_utils.maintenance.run.planning import Scope, plan_run
 from ..plugin_utils.maintenance.run.plays import left_paused, read_play_hosts
-from ..plugin_utils.maintenance.run.turn import TurnRunner
-from ..plugin_utils.maintenance.run.visit import visit_host
-from ..plugin_utils.maintenance.run.witnesses import note_outcomes, save_first_notes, save_notes
+from ..plugin_utils.maintenance.run.recheck import recheck_host
+from ..plugin_utils.maintenance.run.replicas import note_outcomes, save_first_notes, save_notes
 from ..plugin_utils.maintenance.stages.canary import save_fault
 from ..plugin_utils.maintenance.variables.control_plane import SpecUnits, describe_bare_spec, query_spec_units
 from ..plugin_utils.maintenance.variables.options import (
@@ -307,7 +307,7 @@ class ActionModule(_section.ActionModule):
         return {
             "lines": lines,
             **show(self._task, lines, planned.preview.first),
-            "anchors": planned.hosts_to_prepare,
+            "lease_hosts": planned.hosts_to_prepare,
             "outside": [host for marks in planned.marks.values() for host in marks.outside],
             "files": plan.files,
             "is_planned": not (planned.hosts_to_prepare and (plan.files or self.playbook == ROLLOUT)),
@@ -328,7 +328,7 @@ class ActionModule(_section.ActionModule):
     # The run
 
     def _step_lease(self) -> Result:
-        """Take a pool's lease on an anchor for the whole run. Save its notes on a witness, and a fault on a canary."""
+        """Prepare a host that stores its pool's lease, a replica of the pool's notes, or a canary's error."""
         entry = self.ledger.entry(self.host)
         self.link.lease["lock_timeout"] = VerificationOptions(entry.options).ready_timeout
         if take_lease(self.ledger, self.remote, entry.member):
@@ -361,14 +361,14 @@ class ActionModule(_section.ActionModule):
         mark_host(self.ledger, self.remote, entry)
         return {}
 
-    def _step_turn(self) -> Result:
-        """Take the host through its turn, up to a task file or a visit to other hosts."""
+    def _step_maintain(self) -> Result:
+        """Maintain the host, until it needs a task file or a recheck of other hosts."""
         options = self._whole_options()
         self.link.lease["lock_timeout"] = options.verification.ready_timeout
-        runner = TurnRunner(self.ledger, self.link, self.host, options, self._keep_lease)
+        runner = HostRunner(self.ledger, self.link, self.host, options, self._keep_lease)
         step = runner.advance(self._task_error(), set(self.variables.values["ansible_play_hosts"]))
         facts = {"bcd": self.link.facts} if self.link.facts else {}
-        following = {"file": step.file, "visits": list(step.visits), "call": f"c{secrets.token_hex(8)}"}
+        following = {"file": step.file, "rechecks": list(step.rechecks), "call": f"c{secrets.token_hex(8)}"}
         return {"changed": self.link.has_changed, **following, "ansible_facts": facts}
 
     def _task_error(self) -> str:
@@ -379,10 +379,10 @@ class ActionModule(_section.ActionModule):
             return ""
         return f"{error['task']}: {error['message']}" if error.get("task") else str(error["message"])
 
-    def _step_visit(self) -> Result:
+    def _step_recheck(self) -> Result:
         """Probe a changed host of the pool."""
         entry = self.ledger.entry(self.host)
-        visit_host(
+        recheck_host(
             self.ledger,
             self.remote,
             entry,
@@ -395,21 +395,21 @@ class ActionModule(_section.ActionModule):
     def _step_summarize(self) -> Result:
         """Return the summary and the statistics. Close the run unless a host has yet to fail or be cleaned up."""
         values = self.variables.values
-        tally = self.ledger.tally()
+        summary = self.ledger.summary()
         selects_units = self.playbook == ROLLOUT and bool(values.get(ONLY) or selection(values).skipped)
         now = self.remote.clock()
-        next_steps = NextSteps(tally, typed_words(sys.argv, values), selects_units=selects_units, now=int(now))
-        summary = [*summarize(tally), *self._describe_excluded(), *map(Paragraph, next_steps.lines())]
-        self.ledger.write("printed", "", [*self.ledger.read("preview"), *for_people(summary)])
-        errors = host_errors(tally, is_brief=wants_brief_failure())
-        marked = hosts_to_unmark(self.ledger, tally)
-        paused = left_paused(self.ledger, tally.plan)
-        witnesses = note_outcomes(self.ledger, tally, now)
-        self.ledger.write("leftovers", "", {"marks": marked, "pauses": paused, "notes": witnesses})
-        lines = defuse_templates(for_programs(summary))
-        unmark = list(dict.fromkeys([*witnesses, *marked, *paused]))
+        next_steps = NextSteps(summary, typed_words(sys.argv, values), selects_units=selects_units, now=int(now))
+        paragraphs = [*summarize(summary), *self._describe_excluded(), *map(Paragraph, next_steps.lines())]
+        self.ledger.write("printed", "", [*self.ledger.read("preview"), *for_people(paragraphs)])
+        errors = host_errors(summary, is_brief=wants_brief_failure())
+        marked = hosts_to_unmark(self.ledger, summary)
+        paused = left_paused(self.ledger, summary.plan)
+        replicas = note_outcomes(self.ledger, summary, now)
+        self.ledger.write("cleanup", "", {"marks": marked, "pauses": paused, "notes": replicas})
+        lines = defuse_templates(for_programs(paragraphs))
+        unmark = list(dict.fromkeys([*replicas, *marked, *paused]))
         is_closed = not unmark and (not errors or self._task.check_mode)
-        data = {f"bcd_{self.typed_playbook}": defuse_templates(adapt_texts(tally.statistics()))}
+        data = {f"bcd_{self.typed_playbook}": defuse_templates(adapt_texts(summary.statistics()))}
         return {
             **(self._close(lines) if is_closed else {"msg": lines}),
             "is_closed": is_closed,
@@ -425,17 +425,17 @@ class ActionModule(_section.ActionModule):
         return [Paragraph(head, "Your playbook skips them until that condition is true.")] if hosts else []
 
     def _step_unmark(self) -> Result:
-        """Save the pool's notes, remove a needless mark, and end an earlier run's pause on a host without a turn."""
-        leftovers = self.ledger.read("leftovers")
-        if self.host in leftovers["notes"]:
+        """Save the pool's notes, remove a needless mark, and end an earlier run's pause on a host without work."""
+        cleanup = self.ledger.read("cleanup")
+        if self.host in cleanup["notes"]:
             save_notes(self.ledger, self.remote, self.ledger.entry(self.host).member)
-        if self.host in leftovers["marks"]:
+        if self.host in cleanup["marks"]:
             problem = unmark_host(self.remote, self.ledger.entry(self.host).mark)
             if problem:
                 Display().warning(f"{self.host}: converge still holds the rollout's change back. {problem}")
-        if self.host not in leftovers["pauses"]:
+        if self.host not in cleanup["pauses"]:
             return {}
-        if problem := problem_of(self.remote.restore_clients(self.ledger.read("paused", self.host), is_in_turn=False)):
+        if problem := problem_of(self.remote.restore_clients(self.ledger.read("paused", self.host), is_admitted=False)):
             return {"failed": True, "msg": defuse_templates(f"Cannot start {self.host}'s paused workloads: {problem}")}
         return {"changed": self.link.has_changed}
 

@@ -16,8 +16,8 @@ options:
     description:
       - V(wave_hosts) and V(last_hosts) return the hosts of a play, and V(serial) and V(strategy) those keywords.
       - V(other_hosts) returns the hosts outside the run that have to be probed.
-      - V(has_work) returns whether the current host's turn goes on, and V(is_over) whether no turn does.
-      - V(is_abandoned) returns whether a stop has ended all turns.
+      - V(has_work) returns whether the current host's maintenance goes on, and V(is_over) whether no host's does.
+      - V(is_abandoned) returns whether a stop has ended the maintenance of all hosts.
     type: str
     choices: [wave_hosts, last_hosts, serial, strategy, other_hosts, has_work, is_over, is_abandoned]
     required: true

@@ -16,7 +16,7 @@ options:
   step:
     description: The step.
     type: str
-    choices: [assess, others, probe, plan, lease, mark, turn, visit, summarize, unmark, close]
+    choices: [assess, others, probe, plan, lease, mark, maintain, recheck, summarize, unmark, close]
     required: true
   host:
     description: The host to which the task is delegated.
@@ -34,7 +34,7 @@ options:
     type: list
     elements: str
   error:
-    description: With O(step=turn), the C(message) of the last task file that failed, and the C(call) that asked for it.
+    description: With O(step=maintain), the C(message) of the last task file that failed, and its C(call).
     type: dict
 author:
   - bettercompute (@bettercompute)

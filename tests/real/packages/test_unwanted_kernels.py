@@ -18,8 +18,8 @@ from tests.unit.lived_in.administrator import Administrator
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.playbooks import Site
+from tests.unit.lived_in.test_rollback_advice import exclusion
 from tests.unit.lived_in.test_update_limits import limit_boot, way_on
-from tests.unit.lived_in.test_way_back import exclusion
 
 
 class ChoosingHost(AgeingHost):

@@ -18,7 +18,7 @@ from tests.unit.lived_in.docker_server import DockerServer
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, snapshot
 from tests.unit.lived_in.system_update import publish_updates
-from tests.unit.lived_in.test_way_back import UNITS, exclusion
+from tests.unit.lived_in.test_rollback_advice import UNITS, exclusion
 
 NEW_DRIVER = {"nvidia-driver": {"branch": "580"}}
 

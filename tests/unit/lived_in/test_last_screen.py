@@ -20,8 +20,8 @@ from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.pool import Pool
 from tests.unit.lived_in.steering import after
 from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates, system_update
+from tests.unit.lived_in.test_rollback_advice import exclusion, follow
 from tests.unit.lived_in.test_slow_boot import timer
-from tests.unit.lived_in.test_way_back import exclusion, follow
 from tests.unit.lived_in.workloads import bench
 from tests.unit.lived_in.workstation import Workstation
 

@@ -19,7 +19,7 @@ from tests.unit.lived_in.system_update import (
     system_update,
     use_prebuilt_modules,
 )
-from tests.unit.lived_in.test_way_back import fail_patch, follow
+from tests.unit.lived_in.test_rollback_advice import fail_patch, follow
 from tests.unit.lived_in.workstation import Workstation
 
 

@@ -15,7 +15,7 @@ from tests.unit.fakes.driver_archives import Deb
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, snapshot
 from tests.unit.lived_in.system_update import MENU, NEW_KERNEL, publish_updates, system_update
-from tests.unit.lived_in.test_way_back import UNITS, exclusion, follow
+from tests.unit.lived_in.test_rollback_advice import UNITS, exclusion, follow
 from tests.unit.lived_in.workstation import Workstation
 from tests.updates import update_system
 

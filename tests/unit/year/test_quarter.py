@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool import admission, order
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.report import tally
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.report import run_summary
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run import planning
 from tests.unit.year import faults
 from tests.unit.year.pool import open_pool
@@ -66,7 +66,7 @@ def test_the_properties_hold_under_the_monthly_reboot_request():
 @pytest.mark.parametrize("raises_alarm", [True, False])
 def test_the_judge_notices_a_stranded_host(monkeypatch, raises_alarm):
     if not raises_alarm:
-        monkeypatch.setattr(tally, "_fail_long_waits", lambda _tally: None)
+        monkeypatch.setattr(run_summary, "_fail_long_waits", lambda _summary: None)
     found = violations("slurm", [faults.Rollout(1, day=18)], months=1)
     assert found.keys() - {"coverage", "recovery"} == (set() if raises_alarm else {"idle hosts"})
 

@@ -46,7 +46,7 @@ from .clients.pause import find_clients
 from .clients.work import find_guests, find_work
 from .control_node import control_facts
 from .other_nodes import drained_by_others
-from .update.way_back import old_kernel_commands
+from .update.rollback_advice import old_kernel_commands
 from .usable import unusable
 
 
@@ -63,8 +63,8 @@ def probe_host(
         readers["has_job_pods"] = lambda context: _has_job_pods(context, selection.declarations)
     if diagnoses and (host.exists(unverified.PATH) or _is_quarantined(facts)):
         readers["findings"] = _findings
-    is_witness = host.exists(pool_notes.FILE.path) and (facts.get("node") or facts.get("slurm_node"))
-    if health and diagnoses and is_witness:  # so only a few hosts of a pool ask, and not during their turn
+    is_replica = host.exists(pool_notes.FILE.path) and (facts.get("node") or facts.get("slurm_node"))
+    if health and diagnoses and is_replica:  # so only a few hosts of a pool ask, and not during their maintenance
         readers["drained_nodes"] = lambda context: drained_by_others(context.host)
     if health:
         readers.update(_health_readers())

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Answer the requests of a rollout, reboot or reset. Each is a function of the same name as `RemoteHost`'s method.
 
-A host gets a dozen requests in its turn, and most of them need little code. So each imports its code late.
+A host's maintenance takes a dozen requests, and most of them need little code. So each imports its code late.
 """
 
 from __future__ import annotations

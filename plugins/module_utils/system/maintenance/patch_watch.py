@@ -36,7 +36,7 @@ class PatchWatch(NamedTuple):
         )
 
     def is_met(self, record: PatchRecord) -> bool:
-        """Return whether the host has had its turn for the request, or else since the cutoff."""
+        """Return whether the host has been handled for the request, or else since the cutoff."""
         if self.request:
             return self.request in record.requests.finished
         return max(record.complete_as_of.any_patch, record.last.installed_at) >= self.cutoff

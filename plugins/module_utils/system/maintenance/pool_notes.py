@@ -37,17 +37,17 @@ class Note(NamedTuple):
     noted_at: int = 0
     is_in_maintenance: bool = False  # so if it does not answer, bcd's work may be the cause
     unpatched_since: int = 0
-    gave_way_at: int = 0  # it could not be emptied, and gave its place in the budget to other hosts
-    pair: str = ""  # the kernel and the driver that its last patch has proved
+    drain_ended_at: int = 0  # it could not be emptied, and gave its place in the budget to other hosts
+    versions: str = ""  # the kernel and the driver that its last patch has verified
     idle_since: int = 0  # bcd keeps it drained, although it has no job
     outage_since: int = 0  # of its package sources
     claimed_at: int = 0  # it is sick, and the run that would cure it found no place in the budget
     role: str = ""  # only in a pool with control nodes
-    # A host with a pair, when it last answered
+    # A host with versions, when it last answered
     node: str = ""  # its name in its scheduler
-    is_sick: bool = False  # since it got that pair
+    is_sick: bool = False  # since it got those versions
     is_drained: bool = False  # by its administrator
-    is_ignored: bool = False  # by bcd_reboot_ignore_failed, until its next patch; also without a pair
+    is_ignored: bool = False  # by bcd_reboot_ignore_failed, until its next patch; also without versions
 
 
 def merge_notes(copies: Iterable[Mapping[str, Note]]) -> dict[str, Note]:
@@ -59,11 +59,19 @@ def merge_notes(copies: Iterable[Mapping[str, Note]]) -> dict[str, Note]:
     return merged
 
 
+# The file's key for each field
+KEYS = {**{name: name for name in Note._fields}, "versions": "pair", "drain_ended_at": "gave_way_at"}
+
+
 def _decode(fields: Fields) -> dict[str, Note]:
     return {
-        host: Note(**{name: note[name] for name in Note._fields if note.get(name)})
+        host: Note(**{name: note[key] for name, key in KEYS.items() if note.get(key)})
         for host, note in fields["hosts"].items()
     }
+
+
+def _encode(notes: Mapping[str, Note]) -> Fields:
+    return {"hosts": {host: dict(zip(KEYS.values(), note)) for host, note in notes.items()}}
 
 
 # Disposable, because the next run restores it from another copy.
@@ -72,6 +80,6 @@ FILE = StateFile(
     shape={"hosts": {str: {**SHAPE, **OPTIONAL_SHAPE}}},
     is_valid=lambda fields: all(is_unix_time(note["unpatched_since"]) for note in fields["hosts"].values()),
     decode=_decode,
-    encode=lambda notes: {"hosts": {host: note._asdict() for host, note in notes.items()}},
+    encode=_encode,
     disposable=True,
 )

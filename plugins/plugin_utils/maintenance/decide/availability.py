@@ -177,7 +177,7 @@ def control_outage(facts: Facts) -> str:
     return _host_outage(facts)
 
 
-def has_unproven_work(facts: Facts) -> bool:
+def has_unverified_work(facts: Facts) -> bool:
     """Return whether the host has had a change, a patch or a reboot that has not passed, and might harm others."""
     state = facts.maintenance
     if not state.is_verifiable or facts.stored.rollout.phase == ROLLED_BACK:

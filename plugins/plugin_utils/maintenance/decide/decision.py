@@ -58,13 +58,13 @@ class Decision(NamedTuple):
     @property
     def stays_unavailable(self) -> bool:
         """Whether this run cannot return the host to service."""
-        if self.availability.is_out_of_reach or self.work.leftovers.needs_other_run:
+        if self.availability.is_out_of_reach or self.work.unfinished_work.needs_other_run:
             return True
         return self.code in (HOST_BROKEN, OUT_OF_SERVICE)
 
 
 def decide(facts: Facts, options: Options, work: Work, moment: Moment, now: float) -> Decision:
-    """Return the decision for the preview, or for the start of the host's turn."""
+    """Return the decision for the preview, or for the start of the host's maintenance."""
     situation = Situation.before_drain(facts, options, work, moment, now)
     blocker = find_blocker(situation)
     finishes_patch = work.reboot.request_reason and work.reboot.open_record

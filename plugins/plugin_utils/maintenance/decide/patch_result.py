@@ -26,7 +26,7 @@ from ....module_utils.system.maintenance.updates import (
 from ....module_utils.system.packages.model import version_key
 from ..model.facts import Facts
 from ..model.work import Request
-from .way_back import abandoned_kernel, left_by_way_back
+from .rollback_advice import abandoned_kernel, left_by_rollback
 
 REMEMBERED_REQUESTS = 20
 ONLY_DRIVER = "Only the driver was updated. To update the rest, run patch."
@@ -60,7 +60,7 @@ def finished_record(record: PatchRecord, facts: Facts, request: Request, now: in
         return history
     last = record.last
     installed = last.after["kernel"] if last.after else ""
-    abandoned = left_by_way_back(facts, installed, last.left_out, request.exclude)
+    abandoned = left_by_rollback(facts, installed, last.left_out, request.exclude)
     left_out = [*(abandoned or unbooted_kernel(facts, installed)), *last.left_out]
     history = history._replace(
         last=last._replace(left_out=left_out, verified_at=now), requests=history.requests._replace(reboots=[])

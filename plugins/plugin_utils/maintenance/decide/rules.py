@@ -5,7 +5,7 @@
 
 A check returns the cause if the rule applies, or a `Reason` if there is a fix too. Otherwise it returns "".
 
-The preview applies each effect as it stands. During a turn, the host's sequence has the last word: any blocker fails a
+The preview applies each effect as it stands. Later, the host's sequence has the last word: any blocker fails a
 host that is already changed, a reset stops no pool, and a reboot only skips a host that it cannot reach.
 """
 

@@ -21,7 +21,7 @@ class Moment(Flag):
     """When the rules are asked."""
 
     PREVIEW = auto()  # for the plan of the run
-    START = auto()  # of the host's turn, which may be hours later
+    START = auto()  # of the host's maintenance, which may be hours later
     DISRUPTION = auto()  # right before a host in service is first disturbed
     RECHECK = auto()  # under the cordon: before pods are evicted, and before the reboot playbook changes the host
     DRAINED = auto()  # repeatedly, until the last tenants have left

@@ -20,7 +20,7 @@ CANNOT_REBOOT_CONTROLLER = "CannotRebootController"
 DEVICES_HELD = "DevicesHeld"
 DRAIN_FAILED = "DrainFailed"
 FAILED_OUTSIDE_RUN = "FailedOutsideRun"
-GAVE_WAY = "GaveWay"
+DRAIN_ENDED = "GaveWay"
 GPU_IN_USE = "GpuInUse"
 GPU_RESET_FAILED = "GpuResetFailed"
 GPU_STILL_UNHEALTHY = "GpuStillUnhealthy"
@@ -69,7 +69,7 @@ class Remedy(NamedTuple):
 
 
 class Reason(NamedTuple):
-    """A cause and its fix, which has a line for each way on."""
+    """A cause and its fix, which has a line for each alternative."""
 
     cause: str = ""
     fix: str = ""
@@ -116,7 +116,7 @@ class Blocker(NamedTuple):
         return self._replace(outage=sentences(self.outage, outage))
 
     def with_fix(self, other: str | Reason | Blocker) -> Blocker:
-        """Return the blocker with another way on."""
+        """Return the blocker with another fix."""
         if isinstance(other, str):
             return self._replace(fix=join_lines(self.fix, other))
         return self._replace(fix=join_lines(self.fix, other.fix), remedy=_join_remedies([self.remedy, other.remedy]))

@@ -257,7 +257,7 @@ class Facts(NamedTuple):
     node: Node | None = None
     slurm_node: SlurmNode | None = None
     control: Control = Control()
-    drained_nodes: Sequence[str] = ()  # of its whole cluster, outside bcd; only a witness has them
+    drained_nodes: Sequence[str] = ()  # of its whole cluster, outside bcd; only a replica of the pool's notes has them
 
     @property
     def probe_error(self) -> str:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The kinds of turn that a host can get in a run, and how one ends."""
+"""The operations that a run can assign to a host, and how one ends."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .blocker import HOST_DROPPED, Blocker, Effect
 from .results import Result
 
 # Only WORK, which is the playbook's change, reboot or reset, uses the budget. The others finish an earlier run.
-Turn = Literal["work", "verify", "uncordon", "roll back"]
+Operation = Literal["work", "verify", "uncordon", "roll back"]
 WORK: Final = "work"
 VERIFY: Final = "verify"
 UNCORDON: Final = "uncordon"
@@ -22,7 +22,7 @@ ROLL_BACK: Final = "roll back"
 
 
 class Outcome(NamedTuple):
-    """The end of a host's turn. Without a blocker, it has passed."""
+    """The end of a host's maintenance. Without a blocker, it has passed."""
 
     blocker: Blocker | None = None
     is_unavailable: bool = False  # afterwards
@@ -33,7 +33,7 @@ class Outcome(NamedTuple):
     keeps_drain: bool = False  # for its jobs
     next_run: NextRun | None = None
     condition: Result | None = None  # at its return to service, for the probes before later waves
-    proven_pair: str = ""  # the kernel and the driver that its patch has shown to work
+    verified_versions: str = ""  # the kernel and the driver that its patch has shown to work
     # For the summary
     remains: str = ""  # describes how much of the change the host has
     waiting_kernel: str = ""  # after a request without a patch

@@ -187,7 +187,7 @@ class Reset(NamedTuple):
     is_begun: bool = False  # by an earlier run
 
 
-class Leftovers(NamedTuple):
+class UnfinishedWork(NamedTuple):
     """What this run has to do about the runs before it."""
 
     needs_release: bool = False  # it may lift their cordon or drain without a verification
@@ -202,7 +202,7 @@ class Work(NamedTuple):
 
     kinds: WorkKind
     is_due: bool
-    leftovers: Leftovers
+    unfinished_work: UnfinishedWork
     pause: PausePlan
     drain_settings: Sequence[str] = ()  # NAME=VALUE by which a later run continues a kept drain, the decisive one first
     change: Change = Change()

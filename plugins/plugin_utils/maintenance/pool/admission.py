@@ -15,11 +15,11 @@ from itertools import accumulate
 from typing import Literal, NamedTuple
 
 from ..model.blocker import POOL_LEASED, POOL_STOPPED, SOAKING, Blocker, Effect
+from ..model.canary_state import VersionsRequest
 from ..model.names import first_names, pool_label
-from ..model.outcome import WORK, Outcome, Turn
+from ..model.outcome import WORK, Operation, Outcome
 from ..model.schedule import format_moment
-from ..model.trial import PairRequest
-from .canaries import Faults, failed_outside_blocker, failed_pair_blocker
+from .canaries import Faults, failed_outside_blocker, failed_versions_blocker
 from .order import wave_sizes
 from .waves import budget_used_up
 
@@ -50,7 +50,7 @@ class Pool:
     """The progress of a pool in one run. Waiting hosts poll it, so it has no more than plain JSON."""
 
     name: str
-    turns: dict[str, Turn]  # in the order of the plan
+    operations: dict[str, Operation]  # in the order of the plan
     budget: int
     free_budget: int  # the budget less the hosts that the run cannot bring back
     playbook: str = ""  # as the user has typed it
@@ -59,7 +59,7 @@ class Pool:
     unavailable: dict[str, str] = field(default_factory=dict)
     releasable: list[str] = field(default_factory=list)  # drained by an earlier run, before it changed anything
     reserved: list[str] = field(default_factory=list)  # the sick hosts that get the next free places
-    anchors: list[str] = field(default_factory=list)  # the hosts that carry the pool's lease
+    lease_hosts: list[str] = field(default_factory=list)  # the hosts that carry the pool's lease
     earlier: list[str] = field(default_factory=list)  # changed by the interrupted rollout that this run resumes
     control_nodes: list[str] = field(default_factory=list)
     canary_candidates: list[str] = field(default_factory=list)  # the workers of which one precedes those
@@ -74,13 +74,13 @@ class Pool:
     active: list[str] = field(default_factory=list)
     present: list[str] = field(default_factory=list)  # the hosts whose action is running
     ended: dict[str, Ending] = field(default_factory=dict)
-    # Its pairs of a kernel and a driver
-    proven: list[str] = field(default_factory=list)
+    # Its kernel and driver versions
+    verified_versions: list[str] = field(default_factory=list)
     canary_dates: dict[str, float] = field(default_factory=dict)
-    failed_pairs: dict[str, Faults] = field(default_factory=dict)
+    failed_versions: dict[str, Faults] = field(default_factory=dict)
     expected: str = ""  # of a patch that cannot be predicted
-    refused: str = ""  # the failed pair that a host of this run would have got
-    trying: dict[str, list[str]] = field(default_factory=dict)  # by canary: the predicted pair, and the installed one
+    refused: str = ""  # the failed versions that a host of this run would have got
+    trying: dict[str, list[str]] = field(default_factory=dict)  # by canary: the predicted and the installed versions
     failed_outside: list[str] = field(default_factory=list)  # the hosts outside the run with a failed patch
     ignored: list[str] = field(default_factory=list)  # the hosts whose failed work may fail again without a stop
     only_patched: list[str] = field(default_factory=list)  # the hosts that await a patch, and need no recovery
@@ -104,7 +104,7 @@ class Pool:
 
     def passed(self) -> list[str]:
         """Return the hosts that have had their work, and were verified."""
-        return [host for host, ending in self.ended.items() if ending == "passed" and self.turns[host] == WORK]
+        return [host for host, ending in self.ended.items() if ending == "passed" and self.operations[host] == WORK]
 
     def draining(self) -> list[str]:
         """Return the hosts that this run leaves drained for their jobs."""
@@ -113,11 +113,11 @@ class Pool:
     def admit(self, host: str, now: float) -> Admission:
         """Return what a host does next, and count it as active if it may go."""
         self.probing.pop(host, None)
-        uses_budget = self.turns[host] == WORK
+        uses_budget = self.operations[host] == WORK
         if self.is_displaced or (self.has_stopped and uses_budget):
             return Admission("leave", blocker=self.stop_blocker)
-        if uses_budget and self.failed_pairs.get(self.refused) and host in self.only_patched:
-            blocker = failed_pair_blocker(self.refused, self.failed_pairs[self.refused], self.playbook)
+        if uses_budget and self.failed_versions.get(self.refused) and host in self.only_patched:
+            blocker = failed_versions_blocker(self.refused, self.failed_versions[self.refused], self.playbook)
             return Admission("leave", blocker=blocker.with_effect(Effect.SKIP))
         admission = self._admit_to_budget(host, now) if uses_budget else GO
         if admission.verdict == "go":
@@ -139,8 +139,8 @@ class Pool:
 
     def _next_in_line(self) -> str:
         """Return the first host that has yet to begin, or a verification or rollback, whose failure stops the pool."""
-        unfinished = (host for host in self.turns if host not in self.ended)
-        return next((host for host in unfinished if host not in self.active or self.turns[host] != WORK), "")
+        unfinished = (host for host in self.operations if host not in self.ended)
+        return next((host for host in unfinished if host not in self.active or self.operations[host] != WORK), "")
 
     def _lack_of_place(self, host: str) -> Blocker | None:
         """Return why a host may not leave service now. The control nodes also share a budget of one."""
@@ -208,7 +208,7 @@ class Pool:
         return None
 
     def _describe_progress(self, wave: int) -> str:
-        total = list(self.turns.values()).count(WORK)
+        total = list(self.operations.values()).count(WORK)
         if total == 1:
             return ""
         endings = Counter(self.ended.values())
@@ -217,23 +217,23 @@ class Pool:
         of_pool = f" of {pool_label(self.name)}" if self.name else ""
         return f"Wave {wave}{of_pool}: {', '.join(counts)}"
 
-    def admit_to_pair(self, host: str, request: PairRequest) -> Admission:
+    def admit_to_versions(self, host: str, request: VersionsRequest) -> Admission:
         """Return whether an active host may get a kernel and a driver."""
         if self.failed_outside and not request.is_retry:
             return Admission("leave", blocker=failed_outside_blocker(self.failed_outside, self.playbook))
-        pair = request.pair or ("" if request.is_retry else self.expected)
-        if pair == request.running:
+        versions = request.versions or ("" if request.is_retry else self.expected)
+        if versions == request.running:
             return GO
-        faults = self.failed_pairs.get(pair)
+        faults = self.failed_versions.get(versions)
         if faults and not (request.is_retry and host in faults):
-            self.refused = pair
-            return Admission("leave", blocker=failed_pair_blocker(pair, faults, self.playbook))
-        if request.waits and request.pair and pair not in self.proven:
-            return self._admit_as_canary(host, pair)
+            self.refused = versions
+            return Admission("leave", blocker=failed_versions_blocker(versions, faults, self.playbook))
+        if request.waits and request.versions and versions not in self.verified_versions:
+            return self._admit_as_canary(host, versions)
         return GO
 
-    def _admit_as_canary(self, host: str, pair: str) -> Admission:
-        canaries = [name for name, pairs in self.trying.items() if pair in pairs]
+    def _admit_as_canary(self, host: str, versions: str) -> Admission:
+        canaries = [name for name, tried in self.trying.items() if versions in tried]
         if host in canaries:
             return GO
         if self.has_stopped:
@@ -242,16 +242,16 @@ class Pool:
             return Admission("leave", blocker=failed_outside_blocker(self.failed_outside, self.playbook))
         if len(canaries) >= max(self.canary, 1):
             self.trying.pop(host, None)  # or two hosts could wait for each other
-            return Admission("wait", f"Waiting for {canaries[0]}, the canary of {pair}")
-        self.trying.setdefault(host, []).append(pair)
+            return Admission("wait", f"Waiting for {canaries[0]}, the canary of {versions}")
+        self.trying.setdefault(host, []).append(versions)
         return GO
 
-    def _end_trial(self, host: str, outcome: Outcome) -> None:
+    def _record_versions(self, host: str, outcome: Outcome) -> None:
         tried = self.trying.pop(host, [])
-        if outcome.proven_pair and outcome.blocker is None:
-            self.proven = sorted({*self.proven, *tried, outcome.proven_pair})
-            self.failed_pairs.get(outcome.proven_pair, {}).pop(host, None)
-            self.expected = outcome.proven_pair
+        if outcome.verified_versions and outcome.blocker is None:
+            self.verified_versions = sorted({*self.verified_versions, *tried, outcome.verified_versions})
+            self.failed_versions.get(outcome.verified_versions, {}).pop(host, None)
+            self.expected = outcome.verified_versions
 
     def stop(self, host: str, cause: Blocker) -> None:
         """Let no further host begin. The first cause stays."""
@@ -273,7 +273,7 @@ class Pool:
         self.active = [name for name in self.active if name != host]
         self.unprobed += self.probing.pop(host, [])
         self.ended[host] = _ending(outcome)
-        self._end_trial(host, outcome)
+        self._record_versions(host, outcome)
         if outcome.is_unavailable:  # its own line has the reason
             self.unavailable[host] = "unfinished" if outcome.is_partial else "out of service"
         else:
@@ -281,14 +281,14 @@ class Pool:
         if outcome.blocker is None:
             self.changed_at = now
             self.reserved = [name for name in self.reserved if name != host]
-            if outcome.proven_pair:
-                self.canary_dates.setdefault(outcome.proven_pair, now)
+            if outcome.verified_versions:
+                self.canary_dates.setdefault(outcome.verified_versions, now)
         elif outcome.effect is Effect.STOP_POOL and host not in self.ignored:
             self.stop(host, outcome.blocker)
 
     def awaited_elsewhere(self, host: str) -> list[str]:
         """Return the unfinished hosts that this one may be waiting for, and that are not in their action."""
-        order = list(self.turns)
+        order = list(self.operations)
         awaited = {*order[: order.index(host)], *self.active, *self.probing}
         return [name for name in awaited if name not in self.ended and name not in self.present]
 

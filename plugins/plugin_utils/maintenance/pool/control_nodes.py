@@ -16,7 +16,7 @@ from .member import Member
 
 
 def protect_control_nodes(members: list[Member], notes: Mapping[str, Note], playbook: str) -> list[Member]:
-    """Return a pool's hosts, with a blocker for each control node whose peer no turn brings back."""
+    """Return a pool's hosts, with a blocker for each control node whose peer this run does not bring back."""
     members = [member._replace(role=member.role or notes.get(member.host, Note()).role) for member in members]
     peers = [member for member in members if member.is_control]
     # etcd has an odd number of members, so with an even number the missing one may be a host that does not answer.
@@ -27,7 +27,7 @@ def protect_control_nodes(members: list[Member], notes: Mapping[str, Note], play
 
     protected = []
     for member in members:
-        has_work = member.is_control and member.turn == WORK
+        has_work = member.is_control and member.operation == WORK
         blocker = peer_blocker(member, lasting, notes, playbook) if has_work else None
         protected.append(member._replace(blocker=blocker or member.blocker))
     return protected
@@ -50,5 +50,5 @@ def peer_blocker(member: Member, peers: Iterable[Member], notes: Mapping[str, No
         fix = f"If it will stay up during a long repair, run {run} once with -e bcd_{run}_ignore_failed={drained.host}."
     else:
         return None
-    effect = Effect.STOP_POOL if member.has_unproven_work else Effect.SKIP
+    effect = Effect.STOP_POOL if member.has_unverified_work else Effect.SKIP
     return Blocker("ControlNodeUnavailable", effect, f"It is a control node. {cause}", f"Bring it back. {fix}")

@@ -10,8 +10,8 @@ from typing import NamedTuple
 from ....module_utils.system.maintenance.pool_notes import WORKER
 from ..model.blocker import ROLLOUT_FAILED, Blocker, Effect
 from ..model.budget import Limit
-from ..model.outcome import ROLL_BACK, UNCORDON, VERIFY, WORK, Turn
-from ..model.work import Leftovers
+from ..model.outcome import ROLL_BACK, UNCORDON, VERIFY, WORK, Operation
+from ..model.work import UnfinishedWork
 
 
 class Member(NamedTuple):
@@ -27,19 +27,19 @@ class Member(NamedTuple):
     # Its work
     is_due: bool = False
     blocker: Blocker | None = None
-    leftovers: Leftovers = Leftovers()
+    unfinished_work: UnfinishedWork = UnfinishedWork()
     # Its place in the order
-    has_unproven_work: bool = False  # of an earlier run, so no other host must become a second canary
+    has_unverified_work: bool = False  # of an earlier run, so no other host must become a second canary
     awaits_patch_reboot: bool = False  # so it follows a failed canary, which has had that reboot
     has_foreign_drain: bool = False  # it gets no jobs afterwards, so it is no canary
-    is_harmless: bool = False  # its work proves little, so it is a poor canary
+    is_harmless: bool = False  # its work tests little, so it is a poor canary
     goes_last: bool = False  # its update may replace the programs that run the playbook
     is_sick: bool = False  # a GPU needs a reset or a reboot
     has_jobs: bool = False  # its drain may take hours
     last_request: str = ""  # this and the following are set only where drains are kept
     patched_at: int = 0
-    gave_way_at: int = 0
-    gives_way_at: int = 0  # when its kept drain reaches max_drain_days
+    drain_ended_at: int = 0
+    drain_ends_at: int = 0  # when its kept drain reaches max_drain_days
     # Its place in the budget
     unavailable: str = ""  # why it counts now
     has_kept_drain: bool = False  # of any playbook
@@ -58,7 +58,7 @@ class Member(NamedTuple):
 
     @property
     def goes_alone(self) -> bool:
-        """Whether no other host of any pool may be in progress during its turn."""
+        """Whether no other host of any pool may be in progress during its maintenance."""
         return self.is_control or self.goes_last
 
     @property
@@ -68,9 +68,9 @@ class Member(NamedTuple):
         return not self.unavailable or (self.is_control and keeps_foreign_drain)
 
     @property
-    def has_given_way(self) -> bool:
+    def has_ended_drain(self) -> bool:
         """Whether it has ended a drain for other hosts since its last patch, and is still busy."""
-        return self.has_jobs and self.gave_way_at > self.patched_at
+        return self.has_jobs and self.drain_ended_at > self.patched_at
 
     @property
     def effect(self) -> Effect | None:
@@ -79,7 +79,7 @@ class Member(NamedTuple):
     @property
     def has_work(self) -> bool:
         """Whether a run may want to act on the host."""
-        left = self.leftovers
+        left = self.unfinished_work
         return self.is_due or left.needs_release or left.needs_verification or left.needs_rollback
 
     @property
@@ -100,20 +100,20 @@ class Member(NamedTuple):
 
     @property
     def returns_to_service(self) -> bool:
-        """Whether the host gets a turn that can end its outage."""
-        return self.is_target and self.turn is not None and not self.stays_unavailable
+        """Whether the host gets an operation that can end its outage."""
+        return self.is_target and self.operation is not None and not self.stays_unavailable
 
     @property
-    def turn(self) -> Turn | None:
-        """The turn that the host would get in a pool of its own."""
-        if self.leftovers.needs_rollback:
+    def operation(self) -> Operation | None:
+        """The operation that the host would get in a pool of its own."""
+        if self.unfinished_work.needs_rollback:
             return ROLL_BACK
         if self.has_error:
             return None
         if self.is_due and self.blocker is None:
             return WORK
-        if self.leftovers.needs_verification and not self.is_due:
+        if self.unfinished_work.needs_verification and not self.is_due:
             return VERIFY
-        if self.leftovers.needs_release and not self.stays_unavailable:
+        if self.unfinished_work.needs_release and not self.stays_unavailable:
             return UNCORDON
         return None

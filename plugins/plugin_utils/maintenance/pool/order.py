@@ -11,7 +11,7 @@ from itertools import groupby, zip_longest
 from math import inf
 from typing import NamedTuple
 
-from ..model.outcome import WORK, Turn
+from ..model.outcome import WORK, Operation
 from .member import Member
 
 
@@ -20,7 +20,7 @@ class Tier(IntEnum):
 
     WORKER = 0  # also a broken control node, because its peers wait for it
     CONTROL_NODE = 1
-    REQUEUED_WORKER = 2  # it has had a turn since a control node began to wait, which would otherwise never get one
+    REQUEUED_WORKER = 2  # it has been admitted since a control node began to wait, which would otherwise wait for ever
     CONTROLLER = 3
 
 
@@ -53,14 +53,14 @@ def canary_candidates(members: list[Member]) -> list[str]:
     targets = [member for member in members if member.is_target and member.is_probed]
     if not all(member.is_due for member in targets):
         return []
-    return [member.host for member in targets if member.canary and not (member.is_control or member.has_given_way)]
+    return [member.host for member in targets if member.canary and not (member.is_control or member.has_ended_drain)]
 
 
-def order_waves(targets: list[Member], turns: Mapping[str, Turn], sizes: Iterator[int]) -> list[list[str]]:
+def order_waves(targets: list[Member], operations: Mapping[str, Operation], sizes: Iterator[int]) -> list[list[str]]:
     """Return the waves: first the ends of earlier runs, then the hosts with work, by their `Rank`."""
-    due = {member.host: member for member in targets if turns.get(member.host) == WORK}
+    due = {member.host: member for member in targets if operations.get(member.host) == WORK}
     queue = _by_rank(list(due.values()), canary_candidates(targets))
-    waves = [[host for host in turns if host not in due]]
+    waves = [[host for host in operations if host not in due]]
     for _needs_place, hosts in groupby(queue, key=lambda host: due[host].needs_place):
         waves += _chunks(list(hosts), sizes)
     alone = {member.host for member in targets if member.goes_alone}
@@ -82,12 +82,12 @@ def _by_rank(members: list[Member], canaries: list[str]) -> list[str]:
         is_requeued = since[member.host] > control_since and member.host not in canaries
         rank = Rank(
             needs_place=member.needs_place,
-            is_new_work=not (member.unavailable and member.has_unproven_work),
+            is_new_work=not (member.unavailable and member.has_unverified_work),
             awaits_patch_reboot=member.awaits_patch_reboot,
             tier=_tier(member, is_requeued=is_requeued),
             has_foreign_drain=member.has_foreign_drain,
             is_harmless=member.is_harmless,
-            can_wait=not member.is_sick or member.has_given_way,
+            can_wait=not member.is_sick or member.has_ended_drain,
             waiting_since=since[member.host],
             last_request=member.last_request,
             has_jobs=member.has_jobs,
@@ -97,11 +97,11 @@ def _by_rank(members: list[Member], canaries: list[str]) -> list[str]:
 
 
 def _waiting_since(oldest_first: list[Member]) -> dict[str, int]:
-    """Return when each host joined the queue. One that has given way has joined it again."""
+    """Return when each host joined the queue. One that has ended its drain has joined it again."""
     # All hosts with the same last request count as equally old, so that the idle ones among them can go first.
     request_ended = {member.last_request: member.patched_at for member in oldest_first}
     return {
-        member.host: max(request_ended[member.last_request], member.gave_way_at if member.has_jobs else 0)
+        member.host: max(request_ended[member.last_request], member.drain_ended_at if member.has_jobs else 0)
         for member in oldest_first
     }
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The rules that need a whole pool: which unreachable hosts a run may go past, and which long drains give way."""
+"""The rules that need a whole pool: which unreachable hosts a run may go past, and which long drains end."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from ....module_utils.system.maintenance.pool_notes import Note
 from ....module_utils.system.maintenance.state import PATCH, REBOOT, RESET
 from ...sentences import sentences
-from ..model.blocker import GAVE_WAY, Blocker, Effect
+from ..model.blocker import DRAIN_ENDED, Blocker, Effect
 from ..model.outcome import WORK
 from .canaries import advise_override
 from .member import Member
@@ -40,11 +40,11 @@ def judge_unreachable(members: list[Member], notes: Mapping[str, Note], playbook
 
 
 def end_long_drains(members: list[Member], playbook: str, now: float) -> list[Member]:
-    """Let the drains that have reached max_drain_days give way, as far as other hosts wait for them."""
-    ready = [member for member in members if member.is_target and member.turn == WORK]
+    """End the drains that have reached max_drain_days, as far as other hosts wait for them."""
+    ready = [member for member in members if member.is_target and member.operation == WORK]
     draining = [member for member in ready if member.unavailable and member.has_jobs]
-    draining.sort(key=lambda member: member.gives_way_at)
-    stuck = [member.host for member in draining if 0 < member.gives_way_at <= now]
+    draining.sort(key=lambda member: member.drain_ends_at)
+    stuck = [member.host for member in draining if 0 < member.drain_ends_at <= now]
     queued = {member.host for member in ready if not member.unavailable}
     queued |= {member.host for member in members if member.claims_place}
     control_nodes = {member.host for member in members if member.is_control}
@@ -60,5 +60,5 @@ def end_long_drains(members: list[Member], playbook: str, now: float) -> list[Me
     message = (
         f"Its jobs have outlasted bcd_{playbook}_max_drain_days, so it returns to service and other hosts go first."
     )
-    blocker = Blocker(GAVE_WAY, Effect.WAIT, message)
+    blocker = Blocker(DRAIN_ENDED, Effect.WAIT, message)
     return [member._replace(blocker=blocker) if member.host in leaving else member for member in members]

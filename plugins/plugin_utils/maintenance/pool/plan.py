@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 from ....module_utils.system.maintenance.state import PATCH
 from ..model.blocker import Blocker, Effect
-from ..model.outcome import Turn
+from ..model.outcome import Operation
 
 
 @dataclass
@@ -30,11 +30,11 @@ class PoolPlan:
 
 @dataclass
 class Plan:
-    """Which hosts take which turn, and when. Before the planning it is empty."""
+    """Which hosts get which operation, and when. Before the planning it is empty."""
 
     playbook: str = ""
     waves: list[list[str]] = field(default_factory=list)
-    turns: dict[str, Turn] = field(default_factory=dict)
+    operations: dict[str, Operation] = field(default_factory=dict)
     pool_of: dict[str, str] = field(default_factory=dict)  # for each host of the run
     pools: dict[str, PoolPlan] = field(default_factory=dict)
     blockers: dict[str, Blocker] = field(default_factory=dict)  # of the hosts that do not get their work
@@ -44,14 +44,14 @@ class Plan:
     is_patch: bool = False  # the run is of that playbook, and `playbook` is "reboot"
     # For the plays
     files: list[str] = field(default_factory=list)  # the site's task files
-    alone: list[str] = field(default_factory=list)  # no other host is in progress during their turns
+    alone: list[str] = field(default_factory=list)  # no other host is in progress during their maintenance
     is_lockstep: bool = False
     in_play: list[str] = field(default_factory=list)
     lease: dict[str, str] = field(default_factory=dict)  # the options run and holder of _maintenance
 
     @property
     def queue(self) -> list[str]:
-        """The hosts that have a turn, in order."""
+        """The hosts that have an operation, in order."""
         return [host for wave in self.waves for host in wave]
 
     @property

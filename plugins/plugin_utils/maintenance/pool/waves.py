@@ -14,7 +14,7 @@ from ....module_utils.system.maintenance.state import PATCH, REBOOT
 from ..model.blocker import BUDGET_USED_UP, POOL_BLOCKED, Blocker, Effect
 from ..model.budget import allowed_hosts, parse_limit
 from ..model.names import MAX_HOSTS, number_of_hosts, pool_label
-from ..model.outcome import UNCORDON, WORK, Turn
+from ..model.outcome import UNCORDON, WORK, Operation
 from .member import Member
 from .order import canary_candidates, order_waves, wave_sizes
 from .plan import Plan, PoolPlan
@@ -34,7 +34,7 @@ def plan_waves(members: Iterable[Member], playbook: str) -> Plan:
     hosts = list(chain(*pools.values()))
     plan.control_nodes = {member.host: member.role for member in hosts if member.is_control}
     hosts.sort(key=lambda member: member.goes_last)
-    plan.alone = [member.host for member in hosts if member.goes_alone and member.host in plan.turns]
+    plan.alone = [member.host for member in hosts if member.goes_alone and member.host in plan.operations]
     plan.waves = _merge_pools([pool.waves for pool in plan.pools.values()], plan.alone)
     return plan
 
@@ -66,48 +66,48 @@ def _add_pool(plan: Plan, name: str, members: list[Member]) -> None:
     elif len(lasting) >= budget:
         of_pool = budget_used_up(name, lasting, budget, plan.typed_playbook)
 
-    turns = _assign_turns(plan, targets, of_pool, allows_exempt=culprit is None)
+    operations = _assign_operations(plan, targets, of_pool, allows_exempt=culprit is None)
     free_budget = budget - len(lasting)
     if free_budget < 1:  # exempt hosts go one at a time
-        free_budget = 1 if WORK in turns.values() else 0
+        free_budget = 1 if WORK in operations.values() else 0
     canary = _canary_size(targets, len(members))
     plan.pools[name] = PoolPlan(
         size=len(members),
         allowed=budget,
         free_budget=free_budget,
         unavailable={member.host: member.unavailable for member in members if member.unavailable},
-        releasable=[member.host for member in targets if member.leftovers.needs_release],
+        releasable=[member.host for member in targets if member.unfinished_work.needs_release],
         reserved=[member.host for member in members if member.claims_place],
         culprit=culprit.host if culprit else "",
         canary=canary,
         canary_candidates=canary_candidates(targets),
-        waves=order_waves(targets, turns, wave_sizes(canary, free_budget)),
+        waves=order_waves(targets, operations, wave_sizes(canary, free_budget)),
     )
 
 
-def _assign_turns(
+def _assign_operations(
     plan: Plan, targets: list[Member], of_pool: Blocker | None, *, allows_exempt: bool
-) -> dict[str, Turn]:
-    """Add each host's turn and blocker to the plan, and return the turns. `of_pool` keeps hosts from their work."""
-    turns: dict[str, Turn] = {}
+) -> dict[str, Operation]:
+    """Add each host's operation and blocker to the plan, and return the operations. `of_pool` blocks work."""
+    operations: dict[str, Operation] = {}
     for member in targets:
-        turn = member.turn
+        operation = member.operation
         is_exempt = allows_exempt and member.is_exempt_from_budget
-        if of_pool and turn == WORK and not is_exempt:
+        if of_pool and operation == WORK and not is_exempt:
             advice = EMPTY_IT if allows_exempt and member.is_stranded else ""
             plan.blockers[member.host] = of_pool.with_fix(advice)
-            turn = UNCORDON if member.leftovers.needs_release else None
+            operation = UNCORDON if member.unfinished_work.needs_release else None
         elif member.blocker and (member.is_due or member.has_error or member.effect is Effect.ABORT):
             plan.blockers[member.host] = member.blocker
-        if turn:
-            turns[member.host] = turn
+        if operation:
+            operations[member.host] = operation
         plan.pool_of[member.host] = member.pool
-    plan.turns.update(turns)
-    return turns
+    plan.operations.update(operations)
+    return operations
 
 
 def _lasting_outages(members: list[Member]) -> dict[str, str]:
-    """Return the unavailable hosts that no turn brings back, with the reasons."""
+    """Return the unavailable hosts that this run does not bring back, with the reasons."""
     return {it.host: it.unavailable for it in members if it.unavailable and not it.returns_to_service}
 
 

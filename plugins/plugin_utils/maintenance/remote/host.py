@@ -79,13 +79,13 @@ class RemoteHost(Journal):
     # Queries
 
     def probe(self, selection: Result | None = None, *, health: bool = False, diagnoses: bool = False) -> Result:
-        """Probe the host during its turn."""
+        """Probe the host during its maintenance."""
         return self._send_leased("probe", selection=selection, health=health, diagnoses=diagnoses)
 
     def probe_without_lease(
         self, selection: Result | None = None, *, health: bool = False, labels: bool = False
     ) -> Result:
-        """Probe the host outside its turn."""
+        """Probe the host outside its maintenance."""
         return self._send("probe", selection=selection, health=health, diagnoses=True, labels=labels)
 
     def read_applied(self) -> Result:
@@ -195,9 +195,9 @@ class RemoteHost(Journal):
         """Stop the selected clients, also for the next boots."""
         return self._send_leased("pause_clients", selection=selection, playbook=playbook)
 
-    def restore_clients(self, timeouts: Result, *, is_in_turn: bool = True) -> Result:
+    def restore_clients(self, timeouts: Result, *, is_admitted: bool = True) -> Result:
         """Start the paused `clients`, and return them with the proxies that were `reloaded`."""
-        if is_in_turn:
+        if is_admitted:
             return self._send_leased("restore_clients", timeouts=timeouts)
         return self._send("restore_clients", timeouts=timeouts)
 

@@ -14,9 +14,9 @@ from typing import Any, Protocol, TypeVar, cast
 
 from ....module_utils.engine.results import SectionResult
 from ..model.blocker import Blocker, Effect
+from ..model.canary_state import VersionsRequest
 from ..model.json_records import from_json
 from ..model.results import Result
-from ..model.trial import PairRequest
 from .stops import TaskFileDue, stop_if
 
 Value = TypeVar("Value")
@@ -40,7 +40,7 @@ class Link(Protocol):
     def pool_stopped(self) -> str:
         """Return why the pool has stopped, or ""."""
 
-    def request_pair(self, request: PairRequest) -> Blocker | None:
+    def request_versions(self, request: VersionsRequest) -> Blocker | None:
         """Return why the pool refuses the host a kernel and a driver, or None. Raises CanaryDue."""
 
     def remember(self, name: str, value: Any) -> None:
@@ -122,8 +122,8 @@ class Journal:
     def pool_stopped(self) -> str:
         return self._once(self._link.pool_stopped)
 
-    def request_pair(self, request: PairRequest) -> Blocker | None:
-        refusal = self._once(lambda: self._link.request_pair(request))
+    def request_versions(self, request: VersionsRequest) -> Blocker | None:
+        refusal = self._once(lambda: self._link.request_versions(request))
         return from_json(Blocker, refusal) if refusal else None
 
     def remember(self, name: str, value: Any) -> None:

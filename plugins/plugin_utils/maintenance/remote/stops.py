@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 from ...sentences import sentences
 from ..model.blocker import Blocker, Effect, Reason
-from ..model.trial import PairRequest
+from ..model.canary_state import VersionsRequest
 
 
 class Stop(Exception):
@@ -41,7 +41,7 @@ def changing() -> Iterator[None]:
 
 
 class OutsideWindow(Exception):
-    """The window has closed since the preview, and the turn has not touched the host."""
+    """The window has closed since the preview, and the run has not touched the host."""
 
     def __init__(self, blocker: Blocker) -> None:
         super().__init__(blocker.message)
@@ -55,8 +55,8 @@ class Displaced(Exception):
 class CanaryDue(Exception):
     """The host has to wait for another one, and then replay its sequence. `request` is the one to repeat."""
 
-    def __init__(self, request: PairRequest) -> None:
-        super().__init__(request.pair)
+    def __init__(self, request: VersionsRequest) -> None:
+        super().__init__(request.versions)
         self.request = request
 
 

@@ -34,7 +34,7 @@ def preview_change(occupancy: Occupancy, decision: Decision, rollback_note: str,
     section = occupancy.options.section
     work = decision.work
     change = work.change
-    if work.leftovers.needs_rollback:
+    if work.unfinished_work.needs_rollback:
         lines = [(MAY_REBOOT, "for a rollback."), *workload_lines(occupancy, pauses=True, reboots=True)]
     else:
         lines = _change_lines(occupancy, work)

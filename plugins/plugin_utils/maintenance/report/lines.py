@@ -34,7 +34,7 @@ ALL_IS_WELL = (UP_TO_DATE, NOT_DUE)  # how these labels read
 class HostPreview(NamedTuple):
     """What a run says of one host before it begins."""
 
-    lines: Sequence[Line] = ()  # if it gets a turn; those without a text are left out
+    lines: Sequence[Line] = ()  # if it gets an operation; those without a text are left out
     warning: str = ""
     kept: str = ""  # names the units that a rollout leaves on it
     notes: Mapping[str, str] = {}  # for the summary, by label

@@ -55,7 +55,7 @@ from .lines import (
     NOT_PATCHED,
     NOT_READY,
 )
-from .tally import Tally
+from .run_summary import RunSummary
 
 RUN_ORDER = (REBOOT, PATCH, RESET, ROLLOUT, "converge")
 VERBS = {ROLLOUT: "change", PATCH: "patch and reboot", REBOOT: "reboot", RESET: "reset the GPUs of"}
@@ -74,16 +74,16 @@ NAMED_CLIENTS = re.compile(r"\s*\bbcd_[a-z]+_pause_(services|containers)=\S*")
 class NextSteps:
     """The commands after a run that was typed as `argv`. `selects_units` is whether it left some units out."""
 
-    def __init__(self, tally: Tally, argv: Sequence[str], *, selects_units: bool, now: int) -> None:
+    def __init__(self, summary: RunSummary, argv: Sequence[str], *, selects_units: bool, now: int) -> None:
         self.now = now
         self.selects_units = selects_units
-        self.tally = tally
+        self.summary = summary
         self.argv = argv
-        self.playbook = tally.plan.playbook
-        self.typed_playbook = tally.plan.typed_playbook
-        self.own_playbooks = (REBOOT, PATCH) if tally.plan.is_patch else (self.playbook,)  # which its command serves
-        self.targets = tally.plan.pool_of.keys()
-        blockers = tally.skipped | tally.waiting | tally.failed
+        self.playbook = summary.plan.playbook
+        self.typed_playbook = summary.plan.typed_playbook
+        self.own_playbooks = (REBOOT, PATCH) if summary.plan.is_patch else (self.playbook,)  # which its command serves
+        self.targets = summary.plan.pool_of.keys()
+        blockers = summary.skipped | summary.waiting | summary.failed
         # No command from this machine gets past these.
         self.controllers = [
             host for host, it in blockers.items() if it.code == CANNOT_REBOOT_CONTROLLER and not it.remedy.settings
@@ -91,8 +91,8 @@ class NextSteps:
         self.to_reboot = [host for host, blocker in blockers.items() if blocker.code == AWAITS_REBOOT]
         manual = {*self.controllers, *self.to_reboot}
         self.blockers = {host: blocker for host, blocker in blockers.items() if host not in manual}
-        self.next_runs = {host: run for host, run in tally.next_runs.items() if host not in manual}
-        self.awaits_window = any(blocker.code == WINDOW_CLOSED for blocker in tally.waiting.values())
+        self.next_runs = {host: run for host, run in summary.next_runs.items() if host not in manual}
+        self.awaits_window = any(blocker.code == WINDOW_CLOSED for blocker in summary.waiting.values())
         # Settings go into the whole run's command only if they are the remedy of every host.
         remedies = {host: self._settings_of(host) for host in self.targets}
         is_shared = len(set(remedies.values())) == 1
@@ -101,14 +101,14 @@ class NextSteps:
         # The next runs that this run's own command serves
         self.repeats = {host: run for host, run in self.next_runs.items() if self._is_repeat(host, run)}
         self.unfinished = [host for host in self.targets if host in self.blockers or host in self.repeats]
-        self.is_unattended = any(pool.is_unattended for pool in tally.pools.values())
+        self.is_unattended = any(pool.is_unattended for pool in summary.pools.values())
         self.restorable = [
-            host for host, run in tally.next_runs.items() if run.can_roll_back and self.playbook == ROLLOUT
+            host for host, run in summary.next_runs.items() if run.can_roll_back and self.playbook == ROLLOUT
         ]
 
     def lines(self) -> list[str]:
         """Return the commands in the order to run them, and then the alternatives."""
-        is_preview = self.tally.plan.is_dry and bool(self.tally.plan.queue)
+        is_preview = self.summary.plan.is_dry and bool(self.summary.plan.queue)
         steps = [self._begin()] if is_preview else self._continue()
         if self.to_reboot:
             command = repeat_without_dry_run(self.argv, (), "", self._limit(self.to_reboot))
@@ -122,27 +122,27 @@ class NextSteps:
 
     def _work_anyway(self) -> str:
         """Return how to reboot or reset the chosen hosts although none needs it, or ""."""
-        briefing = self.tally.briefing
-        is_chosen = has_limit(self.argv) or briefing.outside or briefing.unnamed
-        if not is_chosen or self.tally.plan.turns or self.is_unattended:
+        plan_summary = self.summary.plan_summary
+        is_chosen = has_limit(self.argv) or plan_summary.outside or plan_summary.unnamed
+        if not is_chosen or self.summary.plan.operations or self.is_unattended:
             return ""
         if self.playbook == RESET:
             command = repeat_command(self.argv, "bcd_reset_gpus=all")
             return f"to reset all GPUs of {first_names(list(self.targets))} anyway, run {command}"
-        hosts = [host for host in self.targets if host not in briefing.local]
+        hosts = [host for host in self.targets if host not in plan_summary.local]
         if self.typed_playbook != REBOOT or not hosts or IF_NEEDED in self.argv:
             return ""
-        verb = VERBS[PATCH if briefing.has_patch else REBOOT]
+        verb = VERBS[PATCH if plan_summary.has_patch else REBOOT]
         return f"to {verb} {first_names(hosts)} anyway, run {self._new_request(hosts)}"
 
     def _finished(self) -> str:
         status = repeat_with_playbook(self.argv, "status")
-        if NOT_DUE in self.tally.notes:
+        if NOT_DUE in self.summary.notes:
             command = repeat_command(self.argv, f"bcd_patch_since={format_moment(self.now)}")
             return f"no further host is due. To install newer updates now, run {command}"
         if self.selects_units:
             return f"nothing is left to do for the units and hosts of this run. To check the other units, run {status}"
-        if self.tally.briefing.outside or self.tally.briefing.unnamed:
+        if self.summary.plan_summary.outside or self.summary.plan_summary.unnamed:
             return f"nothing is left to do on the hosts of this run. To check them, run {status}"
         return f"nothing is left to do. To check the fleet, run {status}"
 
@@ -151,13 +151,13 @@ class NextSteps:
 
     def _is_repeat(self, host: str, run: NextRun) -> bool:
         """Return whether this run's command serves the host. With IF_NEEDED, it would take other hosts too."""
-        if host in self.tally.waiting:
+        if host in self.summary.waiting:
             return True
         if run.needs_repair:
             return False
-        briefing = self.tally.briefing
+        plan_summary = self.summary.plan_summary
         needs_other_patch = host in self.blockers and self.blockers[host].code == OTHER_PATCH
-        if briefing.has_patch and (needs_other_patch or host in briefing.other_drains):
+        if plan_summary.has_patch and (needs_other_patch or host in plan_summary.other_drains):
             return False
         if self.playbook == REBOOT and run.playbook == RESET and self._settings_of(host):
             return True  # the reboot that takes the place of its reset lacks only those
@@ -165,9 +165,9 @@ class NextSteps:
         return is_own and (host in self.targets or RETRY in run.settings)
 
     def _begin(self) -> str:
-        plan = self.tally.plan
-        closed = self.tally.briefing.closed_windows
-        due = {host for host, turn in plan.turns.items() if turn == WORK}
+        plan = self.summary.plan
+        closed = self.summary.plan_summary.closed_windows
+        due = {host for host, operation in plan.operations.items() if operation == WORK}
         in_window = due.difference(closed)
         purpose = f"{VERBS[self.typed_playbook]} {number_of_hosts(len(in_window or due))}" if due else "begin"
         if closed and in_window:
@@ -177,10 +177,10 @@ class NextSteps:
 
     def _begin_now(self) -> list[str]:
         command = self._without_dry_run(f"bcd_{self.typed_playbook}_window={ALWAYS}")
-        return [f"Or, to ignore the window, run {command}"] if self.tally.briefing.closed_windows else []
+        return [f"Or, to ignore the window, run {command}"] if self.summary.plan_summary.closed_windows else []
 
     def _without_dry_run(self, *settings: str) -> str:
-        switch = f"bcd_{self.typed_playbook}_dry_run" if self.tally.briefing.has_dry_run_variable else ""
+        switch = f"bcd_{self.typed_playbook}_dry_run" if self.summary.plan_summary.has_dry_run_variable else ""
         return repeat_without_dry_run(self.argv, self._own([*self.shared, *settings]), switch)
 
     def _continue(self) -> list[str]:
@@ -192,39 +192,39 @@ class NextSteps:
         ]
         if steps:
             return steps
-        if hosts := self._within_reach(self.tally.briefing.left_to_do):
+        if hosts := self._within_reach(self.summary.plan_summary.left_to_do):
             work = "rollout" if self.playbook == ROLLOUT else "request"
             return [f"to finish the {work} on {first_names(hosts)}, run {self._repeat_for(hosts)}"]
-        hosts = self._within_reach(self.tally.briefing.outside)
-        if self.playbook == ROLLOUT and self.tally.changed and hosts:
+        hosts = self._within_reach(self.summary.plan_summary.outside)
+        if self.playbook == ROLLOUT and self.summary.changed and hosts:
             preview = self._repeat_for(hosts, "bcd_rollout_dry_run=true")  # their sections are unknown
             return [f"this run left out {first_names(hosts)}. To see what is left to change there, run {preview}"]
         return []
 
     def _within_reach(self, hosts: Sequence[str]) -> list[str]:
         """Return the hosts that this run's command can take. No limit gets past the `when` of the site's import."""
-        return [host for host in hosts if host not in self.tally.briefing.excluded]
+        return [host for host in hosts if host not in self.summary.plan_summary.excluded]
 
     def _other_needs(self) -> list[str]:
-        tally = self.tally
+        summary = self.summary
         steps = []
-        if due := tally.notes.get(NEEDS_REQUEST, {}).keys() - tally.next_runs.keys():
+        if due := summary.notes.get(NEEDS_REQUEST, {}).keys() - summary.next_runs.keys():
             playbook = REBOOT if self.playbook == RESET else self.typed_playbook
             command = self._command(playbook, [IF_NEEDED], sorted(due))
             steps.append(f"to reboot the hosts that need it, {self._reboot_lead(due)} {command}")
-        if hosts := list(tally.notes.get(NEEDS_SPEC, ())):
+        if hosts := list(summary.notes.get(NEEDS_SPEC, ())):
             steps.append(f"for {first_names(hosts)}, run the rollout with their NodeSpecs.")
-        if hosts := list(tally.notes.get(NOT_READY, ())):
+        if hosts := list(summary.notes.get(NOT_READY, ())):
             command = repeat_command(self.argv, limit=self._limit(hosts))
             steps.append(f"for {first_names(hosts)}, resolve the wait above, then run {command}")
-        if hosts := list(tally.notes.get(LACKS_URGENT, ())):
+        if hosts := list(summary.notes.get(LACKS_URGENT, ())):
             steps.append(f"to have later runs patch {first_names(hosts)}, put that bcd_patch_since into the inventory.")
-        if incomplete := list(tally.notes.get(NOT_FULLY_PATCHED, ())):
+        if incomplete := list(summary.notes.get(NOT_FULLY_PATCHED, ())):
             again = repeat_command(self.argv, limit=self._limit(incomplete))
-            command = again if tally.plan.is_patch else self._new_request(incomplete)
+            command = again if summary.plan.is_patch else self._new_request(incomplete)
             steps.append(f"for {first_names(incomplete)}, apply the fix above, and run {command}")
-        handled = {*incomplete, *self.blockers, *self.controllers, *self.to_reboot, *tally.plan.turns}
-        if hosts := sorted({*tally.notes.get(NOT_PATCHED, ()), *(tally.overdue.keys() - handled)}):
+        handled = {*incomplete, *self.blockers, *self.controllers, *self.to_reboot, *summary.plan.operations}
+        if hosts := sorted({*summary.notes.get(NOT_PATCHED, ()), *(summary.overdue.keys() - handled)}):
             steps.append(f"to patch {first_names(hosts)}, run {self._new_request(hosts)}")
         return steps
 
@@ -235,20 +235,20 @@ class NextSteps:
 
     def _reboot_lead(self, hosts: Collection[str]) -> str:
         """Return the words before a command that reboots on need. On the controller, it can only verify."""
-        local = [host for host in self.tally.briefing.local if host in hosts]
+        local = [host for host in self.summary.plan_summary.local if host in hosts]
         return f"reboot {first_names(local)} yourself, then run" if local else "run"
 
     def _manual_steps(self) -> list[str]:
         """Return the work that no playbook can do from here."""
-        tally = self.tally
+        summary = self.summary
         steps = list(map(self._controller_step, self.controllers))
-        if KERNEL_WAITS in tally.notes:
+        if KERNEL_WAITS in summary.notes:
             steps.append("update the kernels that are kept back, as described above.")
-        if hosts := list(tally.notes.get(BROKEN_BOOT, ())):
+        if hosts := list(summary.notes.get(BROKEN_BOOT, ())):
             steps.append(f"repair the next boot of {first_names(hosts)}, as described above.")
-        if tally.kept_out:
-            steps.append(f"for {first_names(tally.kept_out)}, resolve the cause of the drain or cordon, and lift it.")
-        if any(outcome.not_back for outcome in tally.outcomes.values()):
+        if summary.kept_out:
+            steps.append(f"for {first_names(summary.kept_out)}, resolve the cause of the drain or cordon, and lift it.")
+        if any(outcome.not_back for outcome in summary.outcomes.values()):
             steps.append("start or repair what did not come back, if you need it.")
         return steps
 
@@ -256,7 +256,7 @@ class NextSteps:
         """Return the step for the host that runs Ansible. This run's command may have a local connection."""
         limit = describe_arguments(["--limit", host])
         step = f"for {host}, run the playbook from another machine, over ssh, adding {limit}."
-        if self.tally.briefing.has_patch:
+        if self.summary.plan_summary.has_patch:
             command = shell_command(self.argv, PATCH, "bcd_patch_unattended=false", CARRIED, host)
             return f"{step} Or, in a shell on that host, run {command}"
         return f"{step} Or reboot it yourself." if self.playbook == REBOOT else step
@@ -274,7 +274,7 @@ class NextSteps:
 
     def _settings_to_resume(self, host: str) -> Sequence[str]:
         """Return the settings of the host's unfinished work. A run that has a patch keeps its own."""
-        if host not in self.repeats or self.tally.briefing.has_patch:
+        if host not in self.repeats or self.summary.plan_summary.has_patch:
             return ()
         return self.repeats[host].settings
 
@@ -300,18 +300,18 @@ class NextSteps:
             return self._retry(sorted(culprits))
         if self.remedies.keys() >= {*self.repeats, *filter(self._needs_repeat, self.blockers)}:
             return []
-        if self.tally.waiting.keys() >= {*self.repeats, *self.blockers}:
+        if self.summary.waiting.keys() >= {*self.repeats, *self.blockers}:
             return [f"when {self._awaited_event()}, run {repeat_command(self.argv, limit=self._rest())}"]
         settings = [setting for host in self.repeats for setting in self._settings_to_resume(host)]
         limit = self._limit(self.unfinished) if settings and self.playbook != ROLLOUT else self._rest()
-        if outside := [pool.culprit for pool in self.tally.pools.values() if pool.stop_code == FAILED_OUTSIDE_RUN]:
+        if outside := [pool.culprit for pool in self.summary.pools.values() if pool.stop_code == FAILED_OUTSIDE_RUN]:
             limit = [*(limit or self.targets), *outside]
         return [f"resolve the reasons above, then run {self._repeat_for(limit, *settings)}"]
 
     def _awaited_event(self) -> str:
         if self.awaits_window:
             return "the window is open"
-        codes = {blocker.code for blocker in self.tally.waiting.values()}
+        codes = {blocker.code for blocker in self.summary.waiting.values()}
         return next((event for code, event in EVENTS.items() if code in codes), "the jobs have ended")
 
     def _retry(self, culprits: list[str]) -> list[str]:
@@ -325,7 +325,7 @@ class NextSteps:
 
     def _needs_repeat(self, host: str) -> bool:
         """Return whether the host needs this run again. A sick host's reboot takes the place of a reset or a reboot."""
-        run = self.tally.next_runs.get(host)
+        run = self.summary.next_runs.get(host)
         if run is None or self.playbook == ROLLOUT:
             return True
         return not (IF_NEEDED in run.settings or run.needs_repair)
@@ -342,24 +342,24 @@ class NextSteps:
             lines.append(f"Or, to begin now, run {self._repeat(f'{prefix}window={ALWAYS}')}")
         if restorable := [host for host in self.restorable if host in self.targets]:
             settings = [ROLLBACK_SETTING]
-            if self.tally.briefing.is_retry:  # which would apply the change again
+            if self.summary.plan_summary.is_retry:  # which would apply the change again
                 settings.append("bcd_rollout_retry=false")
             lines.append(f"Or, to restore the failed hosts, run {self._repeat_for(self._limit(restorable), *settings)}")
         return lines
 
     def _overrides(self) -> list[str]:
         """Return the commands that go past the hosts that stop their pools. Later runs need the larger budget too."""
-        plan = self.tally.plan
+        plan = self.summary.plan
         pools = {it.remedy.override: plan.pool_of[host] for host, it in self.blockers.items()}
-        stopping = [host for host, it in self.tally.failed.items() if it.effect is Effect.STOP_POOL]
-        stopped = [host for host, it in self.tally.skipped.items() if it.code in (POOL_STOPPED, POOL_BLOCKED)]
+        stopping = [host for host, it in self.summary.failed.items() if it.effect is Effect.STOP_POOL]
+        stopped = [host for host, it in self.summary.skipped.items() if it.code in (POOL_STOPPED, POOL_BLOCKED)]
         for name in {plan.pool_of[host] for host in stopped}.difference(plan.taken):
             if hosts := [host for host in stopping if plan.pool_of[host] == name]:
                 pools[advise_override(hosts, self.typed_playbook).remedy.override] = name
         lines = []
         for override in sorted(pools.keys() - {""}):
-            pool = self.tally.pools[pools[override]]
-            returning = {*pool.releasable, *pool.draining()}.difference(self.tally.failed)
+            pool = self.summary.pools[pools[override]]
+            returning = {*pool.releasable, *pool.draining()}.difference(self.summary.failed)
             lasting = len(pool.unavailable.keys() - returning)
             lead = "run"
             if lasting >= pool.budget:
@@ -369,10 +369,12 @@ class NextSteps:
         return lines
 
     def _without_culprits(self) -> list[str]:
-        """Return the way past hosts that cannot be repaired soon. A control node stays, because its peers count it."""
-        plan = self.tally.plan
-        pools = {plan.pool_of[host] for host in self.tally.skipped}
-        culprits = {self.tally.culprit_of(pool) for pool in pools if self.tally.pools[pool].stop_code != POOL_LEASED}
+        """Advise how to omit hosts that cannot be repaired soon. A control node stays, because its peers count it."""
+        plan = self.summary.plan
+        pools = {plan.pool_of[host] for host in self.summary.skipped}
+        culprits = {
+            self.summary.culprit_of(pool) for pool in pools if self.summary.pools[pool].stop_code != POOL_LEASED
+        }
         hosts = sorted(culprits - {"", *plan.control_nodes})
         if not hosts:
             return []
@@ -408,7 +410,7 @@ class NextSteps:
 
     def _widened(self, limit: Sequence[str]) -> list[str]:
         """Return the setting for a limit beyond this run's bcd_hosts. A launched job gets it in place of any limit."""
-        if is_launched() or set(limit).isdisjoint(self.tally.briefing.unnamed):
+        if is_launched() or set(limit).isdisjoint(self.summary.plan_summary.unnamed):
             return []
         return [f"bcd_hosts={','.join(limit)}"]
 
@@ -417,7 +419,9 @@ class NextSteps:
         limit = self._limit(hosts)
         if playbook in self.own_playbooks:
             return self._repeat_for(limit, *settings)
-        if self.tally.briefing.outside or self.tally.briefing.unnamed:  # a job's survey or a site's play chose them
+        if (
+            self.summary.plan_summary.outside or self.summary.plan_summary.unnamed
+        ):  # a job's survey or a site's play chose them
             limit = hosts
         argv = self.argv if self.targets >= set(hosts) else _without_names(self.argv)
         carried = CARRIED if playbook in (*ALL, PATCH) else ()

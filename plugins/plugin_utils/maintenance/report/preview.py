@@ -27,7 +27,7 @@ class Preview(NamedTuple):
 
 def preview_run(plan: Plan, hosts: Mapping[str, HostPreview], waits: Mapping[str, Blocker]) -> Preview:
     """Return the preview. `waits` are those that a dry run has ignored."""
-    head = _describe_turns(plan, hosts) + _describe_control_nodes(plan) + _describe_waves(plan)
+    head = _describe_operations(plan, hosts) + _describe_control_nodes(plan) + _describe_waves(plan)
     skipped = plan.blockers_with(Effect.WAIT, Effect.SKIP)
     failed = plan.blockers_with(Effect.FAIL, Effect.STOP_POOL)
     tail = [
@@ -65,7 +65,7 @@ def _describe_idle_run(playbook: str, hosts: Mapping[str, HostPreview]) -> Parag
     return Paragraph(f"No {WORK_NOUNS[playbook]} is needed on {where}.")
 
 
-def _describe_turns(plan: Plan, hosts: Mapping[str, HostPreview]) -> list[Paragraph]:
+def _describe_operations(plan: Plan, hosts: Mapping[str, HostPreview]) -> list[Paragraph]:
     """Group the hosts' lines by label. The long lists of packages come first."""
     groups: dict[str, dict[str, str]] = {PACKAGES: {}}
     for host in plan.queue:
@@ -85,9 +85,9 @@ def _describe_control_nodes(plan: Plan) -> list[Paragraph]:
 
 
 def _describe_waves(plan: Plan) -> list[Paragraph]:
-    """A single host needs no waves, unless they name its turn, such as a rollback."""
+    """A single host needs no waves, unless they name its operation, such as a rollback."""
     is_single = sum(pool.size for pool in plan.pools.values()) == 1
-    if is_single and all(turn == WORK for turn in plan.turns.values()):
+    if is_single and all(operation == WORK for operation in plan.operations.values()):
         return []
     lines = []
     for name, pool in plan.pools.items():
@@ -96,6 +96,6 @@ def _describe_waves(plan: Plan) -> list[Paragraph]:
             budget = f"at most {pool.allowed} unavailable at a time, up to {pool.free_budget} per wave"
             lines.append(f"{pool_label(name)}: {number_of_hosts(pool.size)}{gone}, {budget}")
         for number, wave in enumerate(pool.waves, 1):
-            members = (host if plan.turns[host] == WORK else f"{host} ({plan.turns[host]})" for host in wave)
+            members = (host if plan.operations[host] == WORK else f"{host} ({plan.operations[host]})" for host in wave)
             lines.append(f"  wave {number}: {', '.join(members)}")
     return list(map(Paragraph, lines))

@@ -59,7 +59,7 @@ class Narrator:
 
 
 def describe_outcome(outcome: Outcome) -> str:
-    """Return the last line of a host's turn."""
+    """Return the last line of a host's maintenance."""
     if outcome.blocker is None and outcome.foreign_drain:
         return "Done, and still drained"
     if outcome.blocker is None:

@@ -25,7 +25,7 @@ from ...terminal.layout import format_table
 from ..decide.availability import borrowed_drain
 from ..decide.occupancy import Occupancy
 from ..decide.regressions import subjects_of
-from ..decide.way_back import versions_to_boot
+from ..decide.rollback_advice import versions_to_boot
 from ..decide.work.patch import expected_left_out
 from ..decide.work.reboot import awaited_units, reboot_causes
 from ..model.facts import Facts
@@ -59,7 +59,7 @@ def preview_reboot(occupancy: Occupancy, work: Work) -> HostPreview:
     if work.is_due:
         lines = _reboot_lines(occupancy, work)
     else:
-        lines = [("", _describe_leftovers(facts))]
+        lines = [("", _describe_unfinished_work(facts))]
         if facts.has_unverified_boot:
             lines += workload_lines(occupancy, pauses=reboot.pauses_clients, reboots=False)
     others = set(facts.stored.applied).difference(awaited_units(facts), following_units(facts))
@@ -145,7 +145,7 @@ def describe_ended_workloads(tenants: Iterable[Tenant], options: Options) -> str
     return sentences(f"The reboot ends what still runs then: {describe(workloads)}.", *dict.fromkeys(advice))
 
 
-def _describe_leftovers(facts: Facts) -> str:
+def _describe_unfinished_work(facts: Facts) -> str:
     """Say why the run takes a host that needs no reboot."""
     if subjects := list(facts.boot.rebooted_for) or subjects_of(facts):
         return f"Already rebooted, but not yet verified: {', '.join(subjects)}."

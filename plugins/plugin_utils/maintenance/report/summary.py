@@ -15,41 +15,41 @@ from ..model.outcome import WORK, Outcome
 from ..pool.waves import WORK_NOUNS
 from ..stages.losses import NOT_BACK
 from .lines import ALL_IS_WELL, Paragraph, describe_groups
-from .tally import Tally
+from .run_summary import RunSummary
 
 PAST_TENSE = {"rollout": "changed", "reboot": "rebooted", "reset": "reset"}
 
 
-def summarize(tally: Tally) -> list[Paragraph]:
+def summarize(summary: RunSummary) -> list[Paragraph]:
     """Return the hosts, grouped by how the run has ended for them."""
-    outcomes = tally.outcomes
+    outcomes = summary.outcomes
     reloaded = {host: _name_containers(outcome.reloaded) for host, outcome in outcomes.items() if outcome.reloaded}
     started_over = {host: sentences(", ".join(it.started_over)) for host, it in outcomes.items() if it.started_over}
-    kept_out = dict.fromkeys(tally.kept_out, "Someone else or a health check keeps it out.")
+    kept_out = dict.fromkeys(summary.kept_out, "Someone else or a health check keeps it out.")
     drained = {host: outcome.foreign_drain for host, outcome in outcomes.items() if outcome.foreign_drain}
     paragraphs = [
-        *_describe_changes(tally),
-        *_describe_notes(tally),
+        *_describe_changes(summary),
+        *_describe_notes(summary),
         *describe_groups("Reloaded", reloaded),
         *describe_groups("Started over", started_over),
         *describe_groups(NOT_BACK, {host: outcome.not_back for host, outcome in outcomes.items() if outcome.not_back}),
-        *describe_groups("Failed outside this run", {host: it.text for host, it in tally.failed_outside.items()}),
-        *describe_groups("Failed", _texts(tally, tally.failed)),
-        *describe_groups("Waiting", _texts(tally, tally.waiting)),
-        *describe_groups("Skipped", _texts(tally, tally.skipped)),
+        *describe_groups("Failed outside this run", {host: it.text for host, it in summary.failed_outside.items()}),
+        *describe_groups("Failed", _texts(summary, summary.failed)),
+        *describe_groups("Waiting", _texts(summary, summary.waiting)),
+        *describe_groups("Skipped", _texts(summary, summary.skipped)),
         *describe_groups("Out of service", kept_out),
         *describe_groups("Still drained", drained),
-        *describe_groups("Unfinished", _unfinished(tally)),
-        *describe_groups("Overdue", tally.overdue),
+        *describe_groups("Unfinished", _unfinished(summary)),
+        *describe_groups("Overdue", summary.overdue),
     ]
-    if paragraphs or WORK in tally.plan.turns.values():
+    if paragraphs or WORK in summary.plan.operations.values():
         return paragraphs
-    return [Paragraph(f"No host needs a {WORK_NOUNS[tally.plan.playbook]}.")]
+    return [Paragraph(f"No host needs a {WORK_NOUNS[summary.plan.playbook]}.")]
 
 
-def _describe_notes(tally: Tally) -> Iterator[Paragraph]:
-    for label, texts in tally.notes.items():
-        hidden = tally.failed if label in ALL_IS_WELL else ()
+def _describe_notes(summary: RunSummary) -> Iterator[Paragraph]:
+    for label, texts in summary.notes.items():
+        hidden = summary.failed if label in ALL_IS_WELL else ()
         yield from describe_groups(label, {host: text for host, text in texts.items() if host not in hidden})
 
 
@@ -57,62 +57,64 @@ def _name_containers(names: Sequence[str]) -> str:
     return sentences(", ".join(f"container {name}" for name in names))
 
 
-def _describe_changes(tally: Tally) -> list[Paragraph]:
-    verb = PAST_TENSE[tally.plan.playbook]
-    done = tally.changed if tally.plan.playbook == REBOOT else tally.verified
-    patched = [host for host in done if tally.plan.is_patch and tally.outcomes[host].is_patched]
+def _describe_changes(summary: RunSummary) -> list[Paragraph]:
+    verb = PAST_TENSE[summary.plan.playbook]
+    done = summary.changed if summary.plan.playbook == REBOOT else summary.verified
+    patched = [host for host in done if summary.plan.is_patch and summary.outcomes[host].is_patched]
     groups = {
         "Patched and verified": patched,
         f"{verb.capitalize()} and verified": [host for host in done if host not in patched],
-        "Verified without another reboot": [host for host in tally.verified if host not in done],
-        "Rolled back": tally.rolled_back,
+        "Verified without another reboot": [host for host in summary.verified if host not in done],
+        "Rolled back": summary.rolled_back,
     }
     return [Paragraph(f"{label} ({len(hosts)}): {first_names(hosts)}") for label, hosts in groups.items() if hosts]
 
 
-def _texts(tally: Tally, hosts: Mapping[str, Blocker]) -> dict[str, str]:
-    return {host: _describe(tally, host, blocker) for host, blocker in hosts.items()}
+def _texts(summary: RunSummary, hosts: Mapping[str, Blocker]) -> dict[str, str]:
+    return {host: _describe(summary, host, blocker) for host, blocker in hosts.items()}
 
 
-def _describe(tally: Tally, host: str, blocker: Blocker) -> str:
+def _describe(summary: RunSummary, host: str, blocker: Blocker) -> str:
     """Return a host's blocker, with the state in which the run leaves it."""
-    outcome = tally.outcomes.get(host, Outcome())
-    if culprits := _culprits(tally, host, blocker):  # whose own paragraph has the cause
+    outcome = summary.outcomes.get(host, Outcome())
+    if culprits := _culprits(summary, host, blocker):  # whose own paragraph has the cause
         blocker = Blocker(blocker.code, blocker.effect, f"{first_names(culprits)} stopped the pool.")
     blocker = blocker.with_outage(outcome.remains)
-    if outcome.keeps_drain and tally.pools[tally.plan.pool_of[host]].has_stopped:
+    if outcome.keeps_drain and summary.pools[summary.plan.pool_of[host]].has_stopped:
         blocker = blocker.with_outage("While the pool is stopped, the next run returns it to service.")
     return blocker.text
 
 
-def _culprits(tally: Tally, host: str, blocker: Blocker) -> list[str]:
+def _culprits(summary: RunSummary, host: str, blocker: Blocker) -> list[str]:
     """Return the failed hosts for which this one is left out."""
     culprits = list(blocker.canaries)
     if blocker.code in (POOL_STOPPED, POOL_BLOCKED):
-        culprits = [tally.culprit_of(tally.plan.pool_of[host])]
-    return [other for other in culprits if other != host and (other in tally.failed or other in tally.failed_outside)]
+        culprits = [summary.culprit_of(summary.plan.pool_of[host])]
+    return [
+        other for other in culprits if other != host and (other in summary.failed or other in summary.failed_outside)
+    ]
 
 
-def _unfinished(tally: Tally) -> dict[str, str]:
+def _unfinished(summary: RunSummary) -> dict[str, str]:
     """Return what the hosts need that have neither failed nor been skipped."""
-    named = tally.failed.keys() | tally.left_out.keys()
-    texts = {host: run.reason for host, run in tally.next_runs.items() if run.reason and host not in named}
-    return texts | {host: tally.left_out[host].text for host in tally.partial if host in tally.left_out}
+    named = summary.failed.keys() | summary.left_out.keys()
+    texts = {host: run.reason for host, run in summary.next_runs.items() if run.reason and host not in named}
+    return texts | {host: summary.left_out[host].text for host in summary.partial if host in summary.left_out}
 
 
-def host_errors(tally: Tally, *, is_brief: bool = False) -> dict[str, str]:
+def host_errors(summary: RunSummary, *, is_brief: bool = False) -> dict[str, str]:
     """Return the message of each host that fails the run. A brief one leaves all but the cause to the summary."""
 
     def describe(blocker: Blocker) -> str:
         return blocker.headline if is_brief else blocker.message
 
-    errors = {host: f"{host}: {describe(blocker)}" for host, blocker in tally.failed.items()}
-    if tally.plan.is_dry:
+    errors = {host: f"{host}: {describe(blocker)}" for host, blocker in summary.failed.items()}
+    if summary.plan.is_dry:
         return errors
-    for host, blocker in tally.skipped.items():
-        if why := tally.briefing.fails_if_skipped.get(host):
+    for host, blocker in summary.skipped.items():
+        if why := summary.plan_summary.fails_if_skipped.get(host):
             errors[host] = sentences(f"{host} was skipped: {describe(blocker)}", why)
-    for host, why in tally.overdue.items():
-        wait = describe(tally.left_out[host]) if host in tally.left_out else ""
+    for host, why in summary.overdue.items():
+        wait = describe(summary.left_out[host]) if host in summary.left_out else ""
         errors.setdefault(host, sentences(f"{host} is overdue: {why}", wait))
     return errors

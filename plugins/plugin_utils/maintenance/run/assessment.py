@@ -18,18 +18,18 @@ from ...variables import InvalidVariable
 from ..decide.availability import (
     borrowed_drain,
     control_outage,
-    has_unproven_work,
+    has_unverified_work,
     is_drained_by_others,
     is_stranded,
     read_role,
 )
+from ..decide.canary_state import awaits_patch_reboot, read_canary_state
 from ..decide.decision import Decision, decide
 from ..decide.occupancy import Occupancy
 from ..decide.overdue import read_patch_age
 from ..decide.remedies import next_run_after
+from ..decide.rollback_advice import record_with_exclusion
 from ..decide.situation import Moment
-from ..decide.trial import awaits_patch_reboot, read_trial
-from ..decide.way_back import record_with_exclusion
 from ..decide.work.patch import record_after_reading
 from ..model.blocker import WINDOW_CLOSED, Blocker, Effect
 from ..model.budget import parse_limit
@@ -151,7 +151,7 @@ def _change_entry(host: RemoteHost, identity: Identity, occupancy: Occupancy, de
         layout = options.section.settings.get(MIG_LAYOUT)
         if facts.slurm_node and layout and MIG_LAYOUT in work.change.changing:
             forecast = host.forecast_gres(layout)
-    elif work.leftovers.needs_rollback:
+    elif work.unfinished_work.needs_rollback:
         rollback = _check_rollback(host, facts, work.change, options)
     return _entry(identity, facts, options, decision)._replace(
         preview=preview_change(occupancy, decision, rollback.get("rollback_note", ""), forecast),
@@ -179,14 +179,14 @@ def _entry(identity: Identity, facts: Facts, options: Options, decision: Decisio
         keeps_mark=not options.section.is_given,
         other_run=facts.other_run,
         next_run=first_run or next_run_after(options.playbook, facts),
-        has_other_drain=bool(facts.maintenance.waiting) and not decision.work.leftovers.owns_drain,
+        has_other_drain=bool(facts.maintenance.waiting) and not decision.work.unfinished_work.owns_drain,
         is_idle=is_drained and not member.has_jobs,
         is_local=options.is_local,
         fails_if_skipped=_why_skip_fails(facts, options),
         files=options.task_files,
         request=decision.work.reboot.request,
         finished_requests=facts.stored.patch.requests.finished,
-        trial=read_trial(facts, decision.work),
+        canary_state=read_canary_state(facts, decision.work),
         pool_notes=facts.stored.pool_notes,
         node=(facts.slurm_node or facts.node or SlurmNode()).name,
         is_drained_by_others=is_drained_by_others(facts),
@@ -199,9 +199,9 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
     work = decision.work
     availability = decision.availability
     slurm_node = availability.schedulers.slurm_node or SlurmNode()
-    leftovers = work.leftovers
+    unfinished_work = work.unfinished_work
     if decision.code == WINDOW_CLOSED and availability.state.waiting and options.drain.keep_draining:
-        leftovers = leftovers._replace(needs_release=False)  # it stays drained until the window opens
+        unfinished_work = unfinished_work._replace(needs_release=False)  # it stays drained until the window opens
     has_request = work.reboot.request.is_given
     member = Member(
         *identity,
@@ -210,12 +210,12 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
         is_probed=facts.is_probed,
         is_due=decision.is_due,
         blocker=decision.blocker,
-        leftovers=leftovers,
+        unfinished_work=unfinished_work,
         is_harmless=not work.needs_drain or (has_request and WorkKind.REQUESTED_REBOOT not in work.kinds),
         is_sick=any(finding.verdict in ("reset", "reboot") for finding in facts.nvidia.findings or ()),
         has_jobs=bool(slurm_node.jobs) or (options.drain.cordons and facts.users.has_job_pods),
         goes_last=options.is_local and WorkKind.PATCH in work.kinds and not decision.unavailable,
-        has_unproven_work=has_unproven_work(facts),
+        has_unverified_work=has_unverified_work(facts),
         awaits_patch_reboot=awaits_patch_reboot(facts),
         has_foreign_drain=WorkKind.REBOOT in work.kinds and bool(borrowed_drain(facts, options.drain)),
         unavailable=decision.unavailable,
@@ -231,7 +231,7 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
 
 
 def _with_dates(member: Member, facts: Facts, options: Options) -> Member:
-    """Return the host with the dates by which a pool with kept drains takes turns."""
+    """Return the host with the dates by which a pool with kept drains orders its queue."""
     if options.patch.request or options.cutoff:
         record = facts.stored.patch
         patched_at = max(record.complete_as_of.any_patch, record.last.verified_at) or record.requests.finished_at
@@ -240,8 +240,8 @@ def _with_dates(member: Member, facts: Facts, options: Options) -> Member:
             last_round = str(period_start(options.patch.every or "month", patched_at))
         member = member._replace(last_request=last_round, patched_at=patched_at)
     drain = facts.maintenance.waiting
-    if drain and member.leftovers.needs_release and options.drain.max_drain_days:
-        member = member._replace(gives_way_at=drain.since + options.drain.max_drain_days * DAY)
+    if drain and member.unfinished_work.needs_release and options.drain.max_drain_days:
+        member = member._replace(drain_ends_at=drain.since + options.drain.max_drain_days * DAY)
     return member
 
 

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from ....module_utils.system.maintenance.pool_notes import Note
 from ....module_utils.system.maintenance.state import NextRun
 from ..decide.overdue import PatchAge
-from ..model.trial import Trial
+from ..model.canary_state import CanaryState
 from ..model.work import Request
 from ..pool.member import Member
 from ..report.lines import HostPreview
@@ -70,7 +70,7 @@ class Entry(NamedTuple):
     files: Sequence[str] = ()  # the site's task files
     request: Request = Request()
     finished_requests: Sequence[str] = ()
-    trial: Trial = Trial()
+    canary_state: CanaryState = CanaryState()
     patch_age: PatchAge | None = None
     pool_notes: Mapping[str, Note] = {}  # its copy
     node: str = ""  # its name in its scheduler

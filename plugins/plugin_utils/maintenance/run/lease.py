@@ -28,21 +28,23 @@ def leased_blocker(pool: str, holder: str) -> Blocker:
     return Blocker("PoolLeased", Effect.FAIL, cause, "Run again when it has ended.")
 
 
-def take_lease(ledger: Ledger, host: RemoteHost, anchor: Member) -> bool:
-    """Take a pool's lease if the host is one of its anchors, and return whether that has to be kept."""
-    pool = ledger.pool(anchor.pool)
-    if pool.is_displaced or anchor.host not in pool.anchors:
+def take_lease(ledger: Ledger, host: RemoteHost, lease_host: Member) -> bool:
+    """Take a pool's lease if the host is one of its lease hosts, and return whether that has to be kept."""
+    pool = ledger.pool(lease_host.pool)
+    if pool.is_displaced or lease_host.host not in pool.lease_hosts:
         return False
     result = host.set_lease("hold")
     other = result.get("other_run")
     problem = problem_of(result)
-    with ledger.editing(anchor.pool) as pool:
+    with ledger.editing(lease_host.pool) as pool:
         if other:
-            pool.displace(anchor.host, leased_blocker(pool.name, other["holder"]))
-        elif problem and anchor.host == pool.anchors[-1]:  # the other anchor may be outside the run
-            pool.displace(anchor.host, Blocker("RecordFailed", Effect.FAIL, f"Cannot take the pool's lease: {problem}"))
-        elif problem:  # it keeps a lease in its turn, like any other host
-            pool.anchors.remove(anchor.host)
+            pool.displace(lease_host.host, leased_blocker(pool.name, other["holder"]))
+        elif problem and lease_host.host == pool.lease_hosts[-1]:  # the other lease host may be outside the run
+            pool.displace(
+                lease_host.host, Blocker("RecordFailed", Effect.FAIL, f"Cannot take the pool's lease: {problem}")
+            )
+        elif problem:  # it keeps a lease during its maintenance, like any other host
+            pool.lease_hosts.remove(lease_host.host)
     return not (other or problem)
 
 

@@ -25,7 +25,7 @@ from ..model.outcome import Outcome
 from ..pool.admission import Pool
 from ..pool.member import Member
 from ..pool.plan import Plan
-from ..report.tally import Briefing, Tally, count_outcomes
+from ..report.run_summary import PlanSummary, RunSummary, count_outcomes
 from .entry import Entry, PoolMarks
 from .notes import PoolNotes
 
@@ -80,9 +80,9 @@ class Ledger:
     def entry(self, host: str) -> Entry:
         return from_json(Entry, self.read("entry", host))
 
-    def visited(self, host: str) -> Member:
-        """Return a host as the last visit has found it."""
-        return from_json(Member, self.read("visited", host))
+    def rechecked(self, host: str) -> Member:
+        """Return a host as the last recheck has found it."""
+        return from_json(Member, self.read("rechecked", host))
 
     def marks(self, pool: str) -> PoolMarks:
         return PoolMarks(*self.read("marks", pool))
@@ -104,9 +104,9 @@ class Ledger:
         with self.editing(culprit.pool) as pool:
             pool.stop(culprit.host, cause)
 
-    def tally(self) -> Tally:
+    def summary(self) -> RunSummary:
         """Return how the planned run has ended for each host."""
         plan = self.plan()
         pools = {name: self.pool(name) for name in plan.pools}
         ended = {host: self.outcome(host) for pool in pools.values() for host in pool.ended}
-        return count_outcomes(plan, from_json(Briefing, self.read("briefing")), pools, ended)
+        return count_outcomes(plan, from_json(PlanSummary, self.read("plan_summary")), pools, ended)

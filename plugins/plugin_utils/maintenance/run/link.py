@@ -17,9 +17,9 @@ from ansible.utils.display import Display
 from ...ansible_internals.values import warning_text
 from ...transport.request import Call
 from ..model.blocker import Blocker
+from ..model.canary_state import VersionsRequest
 from ..model.parse_facts import published_facts
 from ..model.results import Result
-from ..model.trial import PairRequest
 from ..remote.stops import CanaryDue
 from ..report.progress import Narrator
 from .keeper import run_process
@@ -105,10 +105,10 @@ class ActionLink:
         """Return why the pool has stopped, or ""."""
         return self._ledger.pool(self._ledger.entry(self._host).member.pool).stop_message
 
-    def request_pair(self, request: PairRequest) -> Blocker | None:
+    def request_versions(self, request: VersionsRequest) -> Blocker | None:
         """Return why the pool refuses the host a kernel and a driver, or None. Raises CanaryDue."""
         with self._ledger.editing(self._ledger.entry(self._host).member.pool) as pool:
-            admission = pool.admit_to_pair(self._host, request)
+            admission = pool.admit_to_versions(self._host, request)
         if admission.verdict == "wait":
             raise CanaryDue(request)
         return admission.blocker

@@ -18,7 +18,7 @@ from ..model.results import Result, problem_of
 from ..model.work import Change
 from ..pool.admission import Pool
 from ..remote.host import RemoteHost
-from ..report.tally import Tally
+from ..report.run_summary import RunSummary
 from ..stages.change import describe_change
 from .entry import Entry, Mark, PoolMarks
 from .ledger import Ledger
@@ -61,7 +61,9 @@ def _lasting_units(change: Change, units: Sequence[str]) -> list[str]:
 
 def _superseded_units(change: Change, record: RolloutRecord) -> list[str]:
     """Return the converged units for which the agent would still apply other settings."""
-    if record.has_partial_disruptive_change or record.phase == phases.ROLLED_BACK:  # only a turn ends those
+    if (
+        record.has_partial_disruptive_change or record.phase == phases.ROLLED_BACK
+    ):  # only its own maintenance ends those
         return []
     reached = [unit for unit in change.units if unit["state"] == "converged" and not (unit["steps"] or unit["removal"])]
     return [unit["unit"] for unit in reached if unit["unit"] in change.plan.get("superseded", ())]
@@ -111,7 +113,7 @@ def mark_host(ledger: Ledger, host: RemoteHost, entry: Entry) -> None:
         if result["rollout"].get("phase", "") != entry.earlier.phase:
             message = "Another run has changed the host since this one probed it. Run again."
             ledger.stop_pool(member, Blocker("PoolLeased", Effect.STOP_POOL, message))
-    elif member.host in ledger.pool(member.pool).turns:
+    elif member.host in ledger.pool(member.pool).operations:
         message = f"Cannot mark the host: {problem_of(result)}"
         ledger.stop_pool(member, Blocker("RecordFailed", Effect.STOP_POOL, message))
 
@@ -126,13 +128,13 @@ def write_mark(ledger: Ledger, host: RemoteHost, entry: Entry) -> Result:
     return host.module("rollout_state", check=False, state="planned", run=ledger.plan().lease["run"], **given)
 
 
-def hosts_to_unmark(ledger: Ledger, tally: Tally) -> list[str]:
+def hosts_to_unmark(ledger: Ledger, summary: RunSummary) -> list[str]:
     """Return the hosts that have a mark although their pool has no failed or unfinished rollout."""
-    plan = tally.plan
+    plan = summary.plan
     hosts = []
-    for name, pool in tally.pools.items():
+    for name, pool in summary.pools.items():
         marks = ledger.marks(name)
-        if plan.is_dry or _is_unfinished(tally, pool, marks):
+        if plan.is_dry or _is_unfinished(summary, pool, marks):
             continue
         passed = set(pool.passed())
         others = [host for host in plan.in_play if plan.pool_of[host] == name and host not in passed]
@@ -140,12 +142,12 @@ def hosts_to_unmark(ledger: Ledger, tally: Tally) -> list[str]:
     return hosts
 
 
-def _is_unfinished(tally: Tally, pool: Pool, marks: PoolMarks) -> bool:
-    has_failure = any(tally.plan.pool_of[host] == pool.name for host in tally.failed)
-    if has_failure or pool.is_displaced or tally.culprit_of(pool.name):
+def _is_unfinished(summary: RunSummary, pool: Pool, marks: PoolMarks) -> bool:
+    has_failure = any(summary.plan.pool_of[host] == pool.name for host in summary.failed)
+    if has_failure or pool.is_displaced or summary.culprit_of(pool.name):
         return True
     begun = set(marks.unfinished).difference(pool.draining())
-    return any(host not in pool.ended or tally.outcomes[host].is_unavailable for host in begun)
+    return any(host not in pool.ended or summary.outcomes[host].is_unavailable for host in begun)
 
 
 def _loses_mark(entry: Entry, pool: Pool, marks: PoolMarks) -> bool:

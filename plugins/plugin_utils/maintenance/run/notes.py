@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A pool's notes during a run, and the choice of its witnesses: the hosts that keep a copy for later runs."""
+"""A pool's notes during a run, and the choice of its replicas: the hosts that keep a copy for later runs."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from ....module_utils.system.maintenance.pool_notes import Note, merge_notes
 from ...roles.maintenance_settings import DrainOptions, PatchOptions, PoolOptions
 from ..model.blocker import (
     BUDGET_USED_UP,
+    DRAIN_ENDED,
     DRAIN_FAILED,
-    GAVE_WAY,
     GPU_IN_USE,
     JOBS_RUNNING,
     PACKAGES_UNAVAILABLE,
@@ -27,51 +27,53 @@ from ..pool.admission import QUEUED
 from ..pool.member import Member
 from .entry import Entry
 
-WITNESSES = 3
-NOT_EMPTIED = (GAVE_WAY, DRAIN_FAILED, GPU_IN_USE)
+REPLICAS = 3
+NOT_EMPTIED = (DRAIN_ENDED, DRAIN_FAILED, GPU_IN_USE)
 
 
 @dataclass
 class PoolNotes:
-    """A pool's notes during one run. Without `witnesses`, they are not saved."""
+    """A pool's notes during one run. Without `replicas`, they are not saved."""
 
     hosts: dict[str, Note] = field(default_factory=dict)
-    witnesses: list[str] = field(default_factory=list)
-    is_saved: bool = True  # every witness has `hosts`
-    failed_witnesses: list[str] = field(default_factory=list)
+    replicas: list[str] = field(default_factory=list)
+    is_saved: bool = True  # every replica has `hosts`
+    failed_replicas: list[str] = field(default_factory=list)
 
     def of(self, host: str) -> Note:
         return self.hosts.get(host, Note())
 
-    def begin_turns(self, hosts: Iterable[str], now: float) -> None:
+    def begin_maintenance(self, hosts: Iterable[str], now: float) -> None:
         """Note that the run may take these hosts down. If it is killed, the next run clears those that answer."""
         for host in hosts:
             self._update(host, now, is_in_maintenance=True)
 
-    def end_turn(self, entry: Entry, outcome: Outcome, blocker: Blocker | None, now: float) -> None:
-        """Note how a turn has ended. `blocker` has kept the host from its work."""
+    def end_maintenance(self, entry: Entry, outcome: Outcome, blocker: Blocker | None, now: float) -> None:
+        """Note how a host's maintenance has ended. `blocker` has kept the host from its work."""
         host = entry.member.host
         has_failed = outcome.has_failed and outcome.is_unavailable
-        is_unproven = entry.member.has_unproven_work and outcome.blocker is not None
-        if outcome.proven_pair or (has_failed and not entry.member.has_unproven_work):  # no override covers new work
+        is_unverified = entry.member.has_unverified_work and outcome.blocker is not None
+        if outcome.verified_versions or (
+            has_failed and not entry.member.has_unverified_work
+        ):  # no override covers new work
             self._update(host, now, is_ignored=False)
-        self._update(host, now, is_in_maintenance=(has_failed or is_unproven) and not self.of(host).is_ignored)
+        self._update(host, now, is_in_maintenance=(has_failed or is_unverified) and not self.of(host).is_ignored)
         if outcome.is_patched and entry.patch_age:
             self._update(host, now, unpatched_since=int(now))
-        if outcome.proven_pair:
-            self._update(host, now, pair=outcome.proven_pair, node=entry.node, is_sick=False)
+        if outcome.verified_versions:
+            self._update(host, now, versions=outcome.verified_versions, node=entry.node, is_sick=False)
         if blocker and blocker.code in NOT_EMPTIED:
-            self._update(host, now, gave_way_at=int(now))
+            self._update(host, now, drain_ended_at=int(now))
 
     def note_wait(self, entry: Entry, code: str, now: float) -> None:
         """Date the wait with which one of the run's hosts ends, whose code is "" if it has none."""
         host = entry.member.host
         note = self.of(host)
-        if code == JOBS_RUNNING and note.idle_since:  # its turn has found a declared job
+        if code == JOBS_RUNNING and note.idle_since:  # its maintenance has found a declared job
             self._update(host, now, idle_since=0)
         if entry.member.is_sick and code in (BUDGET_USED_UP, QUEUED.code):
             self._update(host, now, claimed_at=int(now))
-        is_mirror_untried = code == WINDOW_CLOSED and not entry.trial.predicted
+        is_mirror_untried = code == WINDOW_CLOSED and not entry.canary_state.predicted
         if entry.request.has_patch and not is_mirror_untried:
             self._date(host, "outage_since", now, applies=code == PACKAGES_UNAVAILABLE)
 
@@ -85,7 +87,7 @@ class PoolNotes:
         self._set(host, now, is_in_maintenance=False, is_ignored=True)
 
     def note_sickness(self, host: str, now: float) -> None:
-        """Note that a canary has failed, so that switching it off does not let its pair through."""
+        """Note that a canary has failed, so that switching it off does not let its versions through."""
         self._set(host, now, is_sick=True)
 
     def observe(self, entry: Entry, now: float) -> None:
@@ -94,9 +96,9 @@ class PoolNotes:
         note = self.of(member.host)
         if member.is_probed:
             is_ignored = note.is_ignored and not note.is_in_maintenance  # a killed run may have begun new work
-            is_in_maintenance = member.has_unproven_work and not is_ignored
+            is_in_maintenance = member.has_unverified_work and not is_ignored
             self._set(member.host, now, is_in_maintenance=is_in_maintenance, is_ignored=is_ignored)
-        if member.is_probed and note.pair:
+        if member.is_probed and note.versions:
             self._set(member.host, now, node=entry.node, is_drained=entry.is_drained_by_others)
         if entry.is_in_window or not entry.is_idle:
             self._date(member.host, "idle_since", now, applies=entry.is_idle)
@@ -126,13 +128,13 @@ def read_notes(entries: list[Entry], now: float) -> PoolNotes:
     """Return the notes of a pool. Once it has any, attended runs keep them too."""
     notes = PoolNotes(merge_notes(entry.pool_notes for entry in entries))
     is_limited = not all(entry.member.is_target for entry in entries)
-    patches_rack = is_limited and any(entry.trial.awaits_patch for entry in entries)
+    patches_rack = is_limited and any(entry.canary_state.awaits_patch for entry in entries)
     if not (notes.hosts or patches_rack or any(map(_needs_notes, entries))):
         return notes
-    witnesses = _choose_witnesses(entries, notes.hosts)
-    notes.is_saved = all(entry.pool_notes == notes.hosts for entry in witnesses)
+    replicas = _choose_replicas(entries, notes.hosts)
+    notes.is_saved = all(entry.pool_notes == notes.hosts for entry in replicas)
     if not any(entry.other_run for entry in entries):
-        notes.witnesses = [entry.member.host for entry in witnesses]
+        notes.replicas = [entry.member.host for entry in replicas]
     for entry in entries:
         notes.observe(entry, now)
     notes.note_roles([entry.member for entry in entries], now)
@@ -146,12 +148,12 @@ def _needs_notes(entry: Entry) -> bool:
     return bool(DrainOptions(entry.options).max_drain_days or PatchOptions(entry.options).ignore_failed)
 
 
-def _choose_witnesses(entries: list[Entry], newest: Mapping[str, Note]) -> list[Entry]:
-    """Keep the witnesses that answer. The hash spreads new ones, because hosts with adjacent names fail together."""
+def _choose_replicas(entries: list[Entry], newest: Mapping[str, Note]) -> list[Entry]:
+    """Keep the replicas that answer. The hash spreads new ones, because hosts with adjacent names fail together."""
 
     def drawbacks(entry: Entry) -> tuple[bool, bool, bool, int]:
         member = entry.member
         is_stale = entry.pool_notes != newest
         return is_stale, not member.is_target, bool(member.unavailable), zlib.crc32(member.host.encode())
 
-    return sorted((entry for entry in entries if entry.member.is_probed), key=drawbacks)[:WITNESSES]
+    return sorted((entry for entry in entries if entry.member.is_probed), key=drawbacks)[:REPLICAS]

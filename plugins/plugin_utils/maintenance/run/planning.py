@@ -26,14 +26,14 @@ from ..pool.plan import Plan
 from ..pool.waves import plan_waves
 from ..report.lines import ALL_IS_WELL
 from ..report.preview import Preview, preview_run
-from ..report.tally import Briefing
+from ..report.run_summary import PlanSummary
 from ..variables.task_files import needs_lockstep
 from .entry import Entry, PoolMarks
-from .evidence import Evidence, collect_evidence
 from .lease import leased_blocker
 from .ledger import Ledger
 from .marks import plan_pool_marks
 from .notes import PoolNotes, read_notes
+from .pool_history import PoolHistory, read_pool_history
 
 CLAIM_SECONDS = DAY + 3600  # so that a daily reset renews its claim, and one that is not repeated stalls no patch
 
@@ -54,36 +54,36 @@ class PlannedRun(NamedTuple):
 
     plan: Plan
     preview: Preview
-    briefing: Briefing
+    plan_summary: PlanSummary
     pools: list[Pool]
     marks: dict[str, PoolMarks]
     notes: dict[str, PoolNotes]
-    evidence: dict[str, Evidence]
+    history: dict[str, PoolHistory]
 
     @property
     def hosts_to_prepare(self) -> list[str]:
-        """The anchors and the witnesses of the pools in which the run has work, and the canaries to record."""
+        """The lease hosts and the replicas of the pools in which the run has work, and the canaries to record."""
         if self.plan.is_dry:
             return []
         hosts = []
         for pool in self.pools:
-            if pool.anchors:
-                hosts += [*pool.anchors, *self.notes[pool.name].witnesses]
+            if pool.lease_hosts:
+                hosts += [*pool.lease_hosts, *self.notes[pool.name].replicas]
             if not pool.is_displaced:
-                hosts += self.evidence[pool.name].unsaved
+                hosts += self.history[pool.name].unsaved
         return list(dict.fromkeys(hosts))
 
     def save(self, ledger: Ledger) -> None:
         ledger.write("plan", "", asdict(self.plan))
-        ledger.write("briefing", "", self.briefing)
+        ledger.write("plan_summary", "", self.plan_summary)
         ledger.write("preview", "", self.preview.last)
         for pool in self.pools:
             ledger.write("pool", pool.name, vars(pool))
             ledger.write("marks", pool.name, self.marks[pool.name])
             ledger.write("notes", pool.name, vars(self.notes[pool.name]))
-            evidence = self.evidence[pool.name]
-            for host in evidence.unsaved:
-                ledger.write("fault", host, {"is_ignored": host in evidence.ignored})
+            history = self.history[pool.name]
+            for host in history.unsaved:
+                ledger.write("fault", host, {"is_ignored": host in history.ignored})
 
 
 def plan_run(
@@ -95,32 +95,34 @@ def plan_run(
     for entry in entries:
         by_pool.setdefault(entry.member.pool, []).append(entry)
     notes = {name: read_notes(of_pool, now) for name, of_pool in by_pool.items()}
-    evidence = {name: collect_evidence(playbook, of_pool, notes[name], now) for name, of_pool in by_pool.items()}
+    history = {name: read_pool_history(playbook, of_pool, notes[name], now) for name, of_pool in by_pool.items()}
     members = []
     for name, of_pool in by_pool.items():
-        members += _members(playbook, of_pool, notes[name], evidence[name], now, is_dry=is_dry)
+        members += _members(playbook, of_pool, notes[name], history[name], now, is_dry=is_dry)
 
     plan = plan_waves(members, playbook)
-    _add_hidden_refusals(plan, entries, evidence)
+    _add_hidden_refusals(plan, entries, history)
     plan.is_dry = is_dry
     plan.taken = sorted({entry.member.pool for entry in entries if entry.other_run})
-    plan.files = sorted({file for entry in entries if entry.member.host in plan.turns for file in entry.files})
+    plan.files = sorted({file for entry in entries if entry.member.host in plan.operations for file in entry.files})
     plan.is_lockstep = any(needs_lockstep(Path(file)) for file in plan.files)
 
     marks = {name: PoolMarks() if name in plan.taken else plan_pool_marks(of_pool) for name, of_pool in by_pool.items()}
-    pools = [_new_pool(name, plan, of_pool, notes[name].witnesses, evidence[name]) for name, of_pool in by_pool.items()]
+    pools = [_new_pool(name, plan, of_pool, notes[name].replicas, history[name]) for name, of_pool in by_pool.items()]
     for pool in pools:
-        notes[pool.name].begin_turns(pool.turns, now)
-    briefing = _briefing(plan, entries, scope, _overdue(entries, notes, now))
-    briefing = _with_long_waits(briefing, [it for it in entries if it.member.pool not in plan.taken], notes, now)
-    return PlannedRun(plan, _preview(plan, entries), briefing, pools, marks, notes, evidence)
+        notes[pool.name].begin_maintenance(pool.operations, now)
+    plan_summary = _plan_summary(plan, entries, scope, _overdue(entries, notes, now))
+    plan_summary = _with_long_waits(
+        plan_summary, [it for it in entries if it.member.pool not in plan.taken], notes, now
+    )
+    return PlannedRun(plan, _preview(plan, entries), plan_summary, pools, marks, notes, history)
 
 
-def _add_hidden_refusals(plan: Plan, entries: list[Entry], evidence: Mapping[str, Evidence]) -> None:
+def _add_hidden_refusals(plan: Plan, entries: list[Entry], history: Mapping[str, PoolHistory]) -> None:
     """Fail the hosts that would only be skipped, because their sick canary uses up the budget."""
     for entry in entries:
         blocker = plan.blockers.get(entry.member.host)
-        refusal = evidence[entry.member.pool].expected_refusal(entry)
+        refusal = history[entry.member.pool].expected_refusal(entry)
         if refusal and blocker and blocker.code == BUDGET_USED_UP:
             plan.blockers[entry.member.host] = refusal
 
@@ -134,7 +136,7 @@ def _is_unattended(entries: list[Entry]) -> bool:
 
 
 def _members(
-    playbook: str, entries: list[Entry], notes: PoolNotes, evidence: Evidence, now: float, *, is_dry: bool
+    playbook: str, entries: list[Entry], notes: PoolNotes, history: PoolHistory, now: float, *, is_dry: bool
 ) -> list[Member]:
     """Return a pool's hosts with what no single one knows: another run's lease, the notes, and a dry run."""
     if holder := next((entry.other_run for entry in entries if entry.other_run), ""):
@@ -145,9 +147,9 @@ def _members(
     has_patch = any(entry.request.has_patch for entry in entries)
     members = []
     for entry in entries:
-        member = evidence.applied_to(entry, is_dry=is_dry)
+        member = history.applied_to(entry, is_dry=is_dry)
         if DrainOptions(entry.options).keep_draining:
-            member = member._replace(gave_way_at=notes.of(member.host).gave_way_at)
+            member = member._replace(drain_ended_at=notes.of(member.host).drain_ended_at)
         claimed_at = notes.of(member.host).claimed_at
         if has_patch and claimed_at and member.is_sick and not member.unavailable:
             member = member._replace(claims_place=now < claimed_at + CLAIM_SECONDS)
@@ -174,7 +176,9 @@ def _overdue(entries: list[Entry], notes: Mapping[str, PoolNotes], now: float) -
     return overdue
 
 
-def _with_long_waits(briefing: Briefing, entries: list[Entry], notes: Mapping[str, PoolNotes], now: float) -> Briefing:
+def _with_long_waits(
+    plan_summary: PlanSummary, entries: list[Entry], notes: Mapping[str, PoolNotes], now: float
+) -> PlanSummary:
     idle = []
     outages = []
     for entry in entries:
@@ -183,7 +187,7 @@ def _with_long_waits(briefing: Briefing, entries: list[Entry], notes: Mapping[st
             idle.append(entry.member.host)
         if 0 < note.outage_since <= now - DAY and entry.request.has_patch:
             outages.append(entry.member.host)
-    return briefing._replace(long_idle=idle, long_outages=outages)
+    return plan_summary._replace(long_idle=idle, long_outages=outages)
 
 
 def _preview(plan: Plan, entries: list[Entry]) -> Preview:
@@ -192,20 +196,24 @@ def _preview(plan: Plan, entries: list[Entry]) -> Preview:
     return preview_run(plan, hosts, {member.host: member.blocker for member in waiting if member.blocker})
 
 
-def _briefing(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mapping[str, str]) -> Briefing:
+def _plan_summary(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mapping[str, str]) -> PlanSummary:
     targets = {entry.member.host: entry for entry in entries if entry.member.is_target}
     own = [entry for entry in entries if entry.member.pool not in plan.taken]
     notes: dict[str, dict[str, str]] = {}
     for host, entry in targets.items():
         for label, text in entry.preview.notes.items():
-            fault = f"It {entry.trial.fault}." if entry.trial.fault and label in ALL_IS_WELL else ""
+            fault = f"It {entry.canary_state.fault}." if entry.canary_state.fault and label in ALL_IS_WELL else ""
             notes.setdefault(label, {})[host] = sentences(text, fault)
-    return Briefing(
+    return PlanSummary(
         next_runs={entry.member.host: entry.next_run for entry in own if entry.next_run and _matters(entry, plan)},
         fails_if_skipped={host: entry.fails_if_skipped for host, entry in targets.items()},
         notes=notes,
         overdue=overdue,
-        ways_back={entry.member.host: entry.trial.way_back for entry in entries if entry.trial.way_back},
+        rollback_advice={
+            entry.member.host: entry.canary_state.rollback_advice
+            for entry in entries
+            if entry.canary_state.rollback_advice
+        },
         left_to_do=_left_to_do(plan.playbook, own),
         other_drains=[entry.member.host for entry in own if entry.has_other_drain],
         outside=sorted({entry.member.host for entry in entries}.union(scope.limited).difference(targets)),
@@ -227,7 +235,7 @@ def _matters(entry: Entry, plan: Plan) -> bool:
     """Return whether the host is in the run, stops its pool, or takes the last of its budget."""
     member = entry.member
     uses_last_place = bool(member.unavailable) and not plan.pools[member.pool].free_budget
-    stops_pool = member.stops_pool or (entry.trial.has_failed_patch and _has_failed_canary(plan))
+    stops_pool = member.stops_pool or (entry.canary_state.has_failed_patch and _has_failed_canary(plan))
     return member.is_target or stops_pool or uses_last_place
 
 
@@ -245,15 +253,15 @@ def _left_to_do(playbook: str, entries: list[Entry]) -> list[str]:
     return [entry.member.host for entry in outside if requests.difference(entry.finished_requests)]
 
 
-def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str], evidence: Evidence) -> Pool:
+def _new_pool(name: str, plan: Plan, entries: list[Entry], replicas: list[str], history: PoolHistory) -> Pool:
     planned = plan.pools[name]
-    turns = {host: plan.turns[host] for wave in planned.waves for host in wave}
+    operations = {host: plan.operations[host] for wave in planned.waves for host in wave}
     unfinished_runs = {entry.earlier.planned_by for entry in entries} - {""}
-    trials = {entry.member.host: entry.trial for entry in entries}
-    unproven = {it.member.host for it in entries if it.member.has_unproven_work and plan.playbook == REBOOT}
+    canary_states = {entry.member.host: entry.canary_state for entry in entries}
+    unverified = {it.member.host for it in entries if it.member.has_unverified_work and plan.playbook == REBOOT}
     return Pool(
         name,
-        turns,
+        operations,
         planned.allowed,
         planned.free_budget,
         playbook=plan.typed_playbook,
@@ -262,23 +270,25 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], witnesses: list[str],
         unavailable=dict(planned.unavailable),
         releasable=planned.releasable,
         reserved=planned.reserved,
-        control_nodes=[host for host in trials if host in plan.control_nodes],
+        control_nodes=[host for host in canary_states if host in plan.control_nodes],
         canary_candidates=planned.canary_candidates,
-        anchors=[] if name in plan.taken else _anchors(list(turns), entries, witnesses),
+        lease_hosts=[] if name in plan.taken else _lease_hosts(list(operations), entries, replicas),
         earlier=[entry.member.host for entry in entries if entry.earlier.returned.get("run") in unfinished_runs],
         is_unattended=_is_unattended(entries),
         is_displaced=name in plan.taken,
-        proven=evidence.proven,
-        canary_dates=canary_dates(trials.values(), [entry.request for entry in entries]),
-        failed_pairs=evidence.failed_pairs,
-        expected=evidence.expected,
-        failed_outside=evidence.failed_outside,
-        ignored=[host for host in evidence.ignored if trials[host].has_failed_patch or host in unproven],
-        only_patched=[host for host in turns if trials[host].awaits_patch and not trials[host].needs_recovery],
+        verified_versions=history.verified_versions,
+        canary_dates=canary_dates(canary_states.values(), [entry.request for entry in entries]),
+        failed_versions=history.failed_versions,
+        expected=history.expected,
+        failed_outside=history.failed_outside,
+        ignored=[host for host in history.ignored if canary_states[host].has_failed_patch or host in unverified],
+        only_patched=[
+            host for host in operations if canary_states[host].awaits_patch and not canary_states[host].needs_recovery
+        ],
     )
 
 
-def _anchors(queue: list[str], entries: list[Entry], witnesses: list[str]) -> list[str]:
+def _lease_hosts(queue: list[str], entries: list[Entry], replicas: list[str]) -> list[str]:
     """Return the hosts that carry the pool's lease, or [] if the run writes to none of its hosts."""
     marked = [entry.member.host for entry in entries if entry.mark.units]
     superseded = [entry.member.host for entry in entries if entry.mark.superseded or entry.mark.omitted]
@@ -287,5 +297,5 @@ def _anchors(queue: list[str], entries: list[Entry], witnesses: list[str]) -> li
         return []
     # Every run asks the same host first, so only one wins. The last in the queue stays up for longest.
     first = min(entry.member.host for entry in entries if entry.member.is_probed)
-    # If both are the same, a witness shows another timer the lease while that host reboots.
-    return list(dict.fromkeys((first, touched[-1], *witnesses)))[:2]
+    # If both are the same, a replica shows another timer the lease while that host reboots.
+    return list(dict.fromkeys((first, touched[-1], *replicas)))[:2]

@@ -16,8 +16,8 @@ from ..model.blocker import HOST_DROPPED
 from ..model.outcome import WORK
 from ..pool.plan import Plan
 from ..report.summary import host_errors
+from .host_runner import Progress, read_progress
 from .ledger import Ledger
-from .turn import Progress, read_progress
 
 
 class PlayHosts(NamedTuple):
@@ -77,14 +77,14 @@ def choose_other_hosts(ledger: Ledger, variables: Mapping[str, Any], named: Coll
 
 
 def wave_hosts(ledger: Ledger) -> list[str]:
-    """Return the hosts that have a turn, in order.
+    """Return the hosts that have an operation, in order.
 
-    Ansible ends a playbook when a play loses all its hosts, so one without a turn comes along if there is any.
+    Ansible ends a playbook when a play loses all its hosts, so one without an operation comes along if there is any.
     """
     plan = ledger.plan()
     if plan.is_dry or not plan.queue:
         return []
-    idle = [host for host in (*plan.in_play, *read_play_hosts(ledger).excluded) if host not in plan.turns]
+    idle = [host for host in (*plan.in_play, *read_play_hosts(ledger).excluded) if host not in plan.operations]
     return [*plan.queue, *idle[:1]]
 
 
@@ -101,12 +101,12 @@ def has_work(ledger: Ledger, host: str) -> bool:
     if progress := read_progress(ledger, host):
         return not progress.is_over
     plan = ledger.plan()
-    if host not in plan.turns:
+    if host not in plan.operations:
         return False
     pool = ledger.pool(plan.pool_of[host])
     if pool.is_displaced:
         return False
-    return not pool.has_stopped or host in pool.releasable or pool.turns[host] != WORK
+    return not pool.has_stopped or host in pool.releasable or pool.operations[host] != WORK
 
 
 def is_abandoned(ledger: Ledger) -> bool:
@@ -125,10 +125,10 @@ def last_hosts(ledger: Ledger) -> list[str]:
     """Return the hosts of the last play: those that it fails, and one other."""
     if not ledger.plan().playbook:  # the planning has failed
         return []
-    tally = ledger.tally()
-    errors = host_errors(tally)
-    dropped = [host for host, blocker in tally.failed.items() if blocker.code == HOST_DROPPED]
-    reachable = [host for host in tally.plan.in_play if host not in dropped]
+    summary = ledger.summary()
+    errors = host_errors(summary)
+    dropped = [host for host, blocker in summary.failed.items() if blocker.code == HOST_DROPPED]
+    reachable = [host for host in summary.plan.in_play if host not in dropped]
     failing = [host for host in reachable if host in errors]
     # Without a host that passes, Ansible would skip the later plays of a playbook that imports this one.
     passing = [host for host in reachable if host not in errors]
@@ -137,8 +137,8 @@ def last_hosts(ledger: Ledger) -> list[str]:
 
 
 def left_paused(ledger: Ledger, plan: Plan) -> list[str]:
-    """Return the hosts that an earlier run left paused, and that this run has not taken through a turn."""
+    """Return the hosts that an earlier run left paused, and that this run has not maintained."""
     if plan.is_dry:
         return []
     paused = [host for host in plan.in_play if ledger.read("paused", host) and plan.pool_of[host] not in plan.taken]
-    return [host for host in paused if (read_progress(ledger, host) or Progress()).turn is None]
+    return [host for host in paused if (read_progress(ledger, host) or Progress()).operation is None]

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The frame of every host's turn: probe it, decide, run its playbook's sequence, and end its pause."""
+"""The frame of every host's maintenance: probe it, decide, run its playbook's sequence, and end its pause."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from ..decide.work.reset import find_reset
 from ..model.blocker import Blocker, Effect
 from ..model.facts import Facts
 from ..model.options import Options
-from ..model.outcome import Outcome, Turn
+from ..model.outcome import Operation, Outcome
 from ..model.parse_facts import parse_facts
 from ..model.work import Work
 from ..remote.host import RemoteHost, client_selection
@@ -38,8 +38,8 @@ class Procedure(NamedTuple):
     """All that differs between the playbooks."""
 
     find_work: Callable[[Facts, Options], Work]  # from the probe alone
-    assess: Callable[[RemoteHost, Facts, Options, Turn], Work]
-    run: Callable[[Context, Decision, Turn], Outcome]
+    assess: Callable[[RemoteHost, Facts, Options, Operation], Work]
+    run: Callable[[Context, Decision, Operation], Outcome]
 
 
 PROCEDURES = {
@@ -49,25 +49,25 @@ PROCEDURES = {
 }
 
 
-def maintain_host(host: RemoteHost, options: Options, turn: Turn) -> Outcome:
-    """Take the host through its turn. Raises TaskFileDue and CanaryDue."""
+def maintain_host(host: RemoteHost, options: Options, operation: Operation) -> Outcome:
+    """Maintain the host. Raises TaskFileDue and CanaryDue."""
     try:
-        return _maintain(host, options, turn)
+        return _maintain(host, options, operation)
     except Displaced as displaced:
         return Outcome(Blocker("PoolLeased", Effect.STOP_POOL, str(displaced)), is_unavailable=True)
 
 
-def _maintain(host: RemoteHost, options: Options, turn: Turn) -> Outcome:
+def _maintain(host: RemoteHost, options: Options, operation: Operation) -> Outcome:
     procedure = PROCEDURES[options.playbook]
     facts = parse_facts(host.probe(client_selection(options), health=True))
     if save_fault(host, facts):
         facts = parse_facts(host.probe(client_selection(options), health=True))
-    work = procedure.assess(host, facts, options, turn)
+    work = procedure.assess(host, facts, options, operation)
     decision = decide(facts, options, work, Moment.START, host.clock())
     context = Context(host, options, facts, work, Losses(host, facts))
     take_over_pause(context)
     try:
-        outcome = procedure.run(context, decision, turn)
+        outcome = procedure.run(context, decision, operation)
     except OutsideWindow as closed:
         state = facts.maintenance
         is_out = state.records.is_kept_out or state.records.is_quarantined
@@ -76,7 +76,7 @@ def _maintain(host: RemoteHost, options: Options, turn: Turn) -> Outcome:
 
 
 def _with_aftermath(context: Context, outcome: Outcome) -> Outcome:
-    """Add what the turn has cost the host's users, and the run that the host needs next."""
+    """Add what the maintenance has cost the host's users, and the run that the host needs next."""
     if outcome.blocker or outcome.is_unavailable:
         facts = parse_facts(context.host.probe(diagnoses=True))
         context.losses.drop_survivors(facts)

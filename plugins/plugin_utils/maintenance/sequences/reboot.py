@@ -13,10 +13,10 @@ from ....module_utils.system.maintenance.patch_watch import DAY
 from ....module_utils.system.maintenance.state import PATCH, REBOOT, RESET, Need, NextRun
 from ....module_utils.system.maintenance.updates import missing
 from ..decide.availability import borrowed_drain
+from ..decide.canary_state import has_failed_patch, needs_recovery_reboot
 from ..decide.decision import Decision, decide, unfinished_patch
+from ..decide.rollback_advice import with_rollback_advice
 from ..decide.situation import Moment
-from ..decide.trial import has_failed_patch, needs_recovery_reboot
-from ..decide.way_back import with_way_back
 from ..decide.work.reboot import awaited_units, find_reboot
 from ..model.blocker import (
     CANARY_FAILED,
@@ -30,7 +30,7 @@ from ..model.blocker import (
 )
 from ..model.facts import Facts, Node
 from ..model.options import Options
-from ..model.outcome import UNCORDON, WORK, Outcome, Turn
+from ..model.outcome import UNCORDON, WORK, Operation, Outcome
 from ..model.schedule import ALWAYS
 from ..model.work import WorkKind
 from ..remote.stops import OutsideWindow, Stop
@@ -53,9 +53,9 @@ from ..stages.verify import require_recovery, verify_host
 WITHOUT_PATCH = {"request": "", "patch_tasks": "", "update_system": False, "update_driver": False}
 
 
-def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
-    """Take the host through its turn. If it is unchanged, a timer waits for a package source that is down."""
-    outcome = _take_turn(context, decision, turn)
+def run_reboot(context: Context, decision: Decision, operation: Operation) -> Outcome:
+    """Maintain the host. If it is unchanged, a timer waits for a package source that is down."""
+    outcome = _run_sequence(context, decision, operation)
     blocker = outcome.blocker
     if blocker is None or blocker.code != PACKAGES_UNAVAILABLE:
         return outcome
@@ -64,14 +64,14 @@ def run_reboot(context: Context, decision: Decision, turn: Turn) -> Outcome:
     return outcome._replace(blocker=blocker._replace(code=UPDATE_FAILED))
 
 
-def _take_turn(context: Context, decision: Decision, turn: Turn) -> Outcome:
+def _run_sequence(context: Context, decision: Decision, operation: Operation) -> Outcome:
     if error := context.start.probe_error:
-        effect = Effect.SKIP if turn == WORK else Effect.STOP_POOL
+        effect = Effect.SKIP if operation == WORK else Effect.STOP_POOL
         return Outcome(Blocker(UNREACHABLE, effect, error), is_unavailable=True)
     if recorded := recent_failure(context):
         return _still_unverified(context, recorded)
-    if turn != WORK:
-        return _finish_earlier_run(context, decision, turn)
+    if operation != WORK:
+        return _finish_earlier_run(context, decision, operation)
     try:
         raise_blocker(decision.blocker)
         check_updates(context, is_drained=False)
@@ -131,7 +131,7 @@ def _end_before_drain(context: Context, decision: Decision, blocker: Blocker) ->
 
 
 def _refuse_patch(context: Context, decision: Decision, refusal: Blocker) -> Outcome:
-    """End the turn of a host whose canary has failed. One with a sick GPU still gets its reboot."""
+    """End the maintenance of a host whose canary has failed. One with a sick GPU still gets its reboot."""
     if not needs_recovery_reboot(context.start, context.work):
         return _leave_untouched(context, decision, refusal)
     context.host.say(f"Rebooting for its GPUs, without the patch. {refusal.headline}")
@@ -167,13 +167,13 @@ def _purpose(record: PatchRecord | None, facts: Facts) -> str:
     return record.attempt.request
 
 
-def _finish_earlier_run(context: Context, decision: Decision, turn: Turn) -> Outcome:
+def _finish_earlier_run(context: Context, decision: Decision, operation: Operation) -> Outcome:
     """Verify and return a host that an earlier run has left out of service, without a reboot."""
     start = context.start
-    needs_verification = context.work.leftovers.needs_verification
+    needs_verification = context.work.unfinished_work.needs_verification
     is_blocked = decision.is_due or (decision.stays_unavailable and not needs_verification)
     was_only_drained = not needs_verification and (start.maintenance.waiting or not decision.unavailable)
-    if turn == UNCORDON and (is_blocked or was_only_drained):
+    if operation == UNCORDON and (is_blocked or was_only_drained):
         return _leave_untouched(context, decision, None)
     if is_blocked:
         blocker = Blocker(NEEDS_OTHER_RUN, Effect.SKIP, "The host needs another reboot.", "Run the playbook again.")
@@ -181,7 +181,7 @@ def _finish_earlier_run(context: Context, decision: Decision, turn: Turn) -> Out
             blocker = decision.blocker.with_effect(Effect.SKIP)
         return _leave_untouched(context, decision, blocker)
     try:
-        return _verify_and_return(context, turn, context.work.reboot.open_record, rejected_before=())
+        return _verify_and_return(context, operation, context.work.reboot.open_record, rejected_before=())
     except OutsideWindow as closed:
         if context.options.pool.unattended and has_failed_patch(start) and start.stored.has_failed_test:
             return Outcome(unfinished_patch(closed.blocker), is_unavailable=True)  # a wait would hide the stopped pool
@@ -210,7 +210,7 @@ def _still_unverified(context: Context, blocker: Blocker) -> Outcome:
 
 
 def _verify_and_return(
-    context: Context, turn: Turn, record: PatchRecord | None, rejected_before: Sequence[str]
+    context: Context, operation: Operation, record: PatchRecord | None, rejected_before: Sequence[str]
 ) -> Outcome:
     """Return the outcome of a host that has rebooted. Raises Stop unless it passes its verification."""
     start = context.start
@@ -219,24 +219,24 @@ def _verify_and_return(
         require_recovery(context, "reboot")
     if earlier.has_partial_change:
         return _hand_over_to_rollout(context, record)
-    if turn != WORK and start.has_unverified_boot and context.work.reboot.pauses_clients:
+    if operation != WORK and start.has_unverified_boot and context.work.reboot.pauses_clients:
         context.require(Moment.DISRUPTION)
         pause_clients(context)  # a busy GPU would not be tested
 
-    after = apply_awaited_units(context, may_reboot=turn == WORK)
+    after = apply_awaited_units(context, may_reboot=operation == WORK)
     condition = verify_host(context, units=after.units)
     next_run = run_for_unconverged(context, after.plan)
     finished = None
-    pair = ""
+    versions = ""
     if record:
         require_causes_gone(context, record)
-        finished, pair = finish_request(context, record, condition["known"])
+        finished, versions = finish_request(context, record, condition["known"])
     returned = return_to_service(context, condition, has_verified_reboot=bool(awaited_units(start)))
 
     outcome = _outcome_of_return(context, returned, record, next_run)
     if record and finished and returned.failure is None:
-        outcome = _with_patch_result(context, outcome, record, finished)._replace(proven_pair=pair)
-    has_rebooted = turn == WORK or start.boot.rebooted_for or start.has_unverified_boot
+        outcome = _with_patch_result(context, outcome, record, finished)._replace(verified_versions=versions)
+    has_rebooted = operation == WORK or start.boot.rebooted_for or start.has_unverified_boot
     lost_pods = [pod for pod in returned.rejected_pods if pod not in rejected_before]
     return _with_lost_pods(outcome, lost_pods, context.options) if has_rebooted and lost_pods else outcome
 
@@ -254,7 +254,7 @@ def _outcome_of_return(
         )
     failure = returned.failure.after_run(next_run)
     if record and record.attempt.has_installed:
-        failure = with_way_back(failure, context.probe())
+        failure = with_rollback_advice(failure, context.probe())
     if record or request.is_given:  # an update that breaks the kubelet would break the next host's too
         return Outcome(failure.with_effect(Effect.STOP_POOL), is_unavailable=True)
     return Outcome(failure.with_effect(Effect.FAIL), is_unavailable=True, is_verified=True)
@@ -293,8 +293,8 @@ def _hand_over_to_rollout(context: Context, record: PatchRecord | None) -> Outco
 
 
 def _leave_untouched(context: Context, decision: Decision, blocker: Blocker | None) -> Outcome:
-    """End a turn before its drain. An earlier run's drain ends too, if it may."""
-    may_release = context.work.leftovers.needs_release and not decision.stays_unavailable
+    """End the maintenance before the drain. An earlier run's drain ends too, if it may."""
+    may_release = context.work.unfinished_work.needs_release and not decision.stays_unavailable
     if may_release or Need.PATCH in context.start.maintenance.needs:
         return _end_drain(context, blocker)
     return Outcome(blocker, is_unavailable=bool(decision.unavailable))
@@ -319,7 +319,7 @@ def _failed(context: Context, cause: Blocker, patched: Facts | None, *, is_cordo
     """
     failure = cause.with_effect(Effect.FAIL if cause.code == GPU_STILL_UNHEALTHY else Effect.STOP_POOL)
     if patched:
-        failure = with_way_back(failure, patched)
+        failure = with_rollback_advice(failure, patched)
     failure = postpone_retest(context, failure)
     if is_cordoned and context.start.node and not context.borrows_cordon:
         failure = failure.with_outage("Its Node stays cordoned until a run verifies the host.")

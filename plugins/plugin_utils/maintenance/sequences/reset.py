@@ -11,7 +11,7 @@ from ..decide.situation import Moment
 from ..decide.work.reset import may_reboot_for_reset
 from ..model.blocker import Blocker, Effect, Reason, Remedy
 from ..model.facts import Facts
-from ..model.outcome import UNCORDON, Outcome, Turn
+from ..model.outcome import UNCORDON, Operation, Outcome
 from ..model.results import Result
 from ..model.work import WorkKind
 from ..remote.stops import Stop
@@ -24,9 +24,9 @@ from ..stages.release import hand_over, release_unchanged, return_to_service
 from ..stages.reset import give_up_gpu, is_gpu_failure, reset_and_verify
 
 
-def run_reset(context: Context, decision: Decision, turn: Turn) -> Outcome:
-    """Take the host through its turn."""
-    if turn == UNCORDON and context.work.leftovers.needs_release:
+def run_reset(context: Context, decision: Decision, operation: Operation) -> Outcome:
+    """Maintain the host."""
+    if operation == UNCORDON and context.work.unfinished_work.needs_release:
         return release_unchanged(context, None)
     try:
         raise_blocker(decision.blocker)

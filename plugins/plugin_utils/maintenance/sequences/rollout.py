@@ -9,7 +9,7 @@ from ....module_utils.system.maintenance import rollout_record as phases
 from ..decide.decision import Decision
 from ..decide.situation import Moment
 from ..model.blocker import Blocker, Effect
-from ..model.outcome import ROLL_BACK, UNCORDON, Outcome, Turn
+from ..model.outcome import ROLL_BACK, UNCORDON, Operation, Outcome
 from ..remote.stops import Stop, changing
 from ..stages.baseline import record_start
 from ..stages.change import (
@@ -30,13 +30,13 @@ POSTPONED = "postponed"  # a state of rollout_state that is no phase
 TOO_EARLY = "Edit a node's Gres only when a run asks for it: before that, slurmctld would end its GPU jobs."
 
 
-def run_rollout(context: Context, decision: Decision, turn: Turn) -> Outcome:
-    """Take the host through its turn."""
+def run_rollout(context: Context, decision: Decision, operation: Operation) -> Outcome:
+    """Maintain the host."""
     if not context.start.is_probed:
         return Outcome(decision.blocker, is_unavailable=True)
-    if turn == ROLL_BACK:
+    if operation == ROLL_BACK:
         return roll_back_earlier_failure(context)
-    if turn == UNCORDON:
+    if operation == UNCORDON:
         return _leave_untouched(context, decision, None)
     try:
         raise_blocker(decision.blocker)
@@ -78,7 +78,7 @@ def _begin_late_drain(context: Context) -> None:
 
 
 def _leave_for_edit(context: Context, advice: str) -> Outcome:
-    """End the turn of a changed node that needs another Gres in slurm.conf, which only the site can edit.
+    """End the maintenance of a changed node that needs another Gres in slurm.conf, which only the site can edit.
 
     slurmctld ends the GPU jobs of a node whose Gres loses their type, and drains a node that registers with other GPUs
     than it expects. So the edit must come while the node is drained, and after its change.
@@ -90,15 +90,15 @@ def _leave_for_edit(context: Context, advice: str) -> Outcome:
 
 
 def _leave_untouched(context: Context, decision: Decision, blocker: Blocker | None) -> Outcome:
-    """End a turn before its drain. An earlier run's drain ends too, unless the host has an error."""
+    """End the maintenance before the drain. An earlier run's drain ends too, unless the host has an error."""
     outcome = Outcome(blocker, is_unavailable=bool(decision.unavailable))
-    if context.work.leftovers.needs_release and outcome.effect is not Effect.STOP_POOL:
+    if context.work.unfinished_work.needs_release and outcome.effect is not Effect.STOP_POOL:
         return _postpone(context, blocker)
     return outcome
 
 
 def _end_drain(context: Context, stop: Stop) -> Outcome:
-    """End a turn between its drain and its change."""
+    """End the maintenance between the drain and the change."""
     if context.work.change.may_release:
         return _postpone(context, stop.blocker, stop.jobs)
     keep_out(context)  # someone may have returned it to service

@@ -19,17 +19,17 @@ from ..decide.work.reboot import find_reboot, request_for
 from ..decide.work.reset import find_reset
 from ..model.facts import Facts
 from ..model.options import Options, Section
-from ..model.outcome import ROLL_BACK, WORK, Turn
+from ..model.outcome import ROLL_BACK, WORK, Operation
 from ..model.results import Result, selected_units
 from ..model.work import NO_READING, Change, Packages, Reading, Work
 from ..remote.host import RemoteHost
 from ..remote.stops import Stop
 
 
-def assess_change(host: RemoteHost, facts: Facts, options: Options, turn: Turn) -> Work:
+def assess_change(host: RemoteHost, facts: Facts, options: Options, operation: Operation) -> Work:
     """Plan the host's section, and return the rollout's work."""
     section = options.section
-    if turn == ROLL_BACK or not (facts.is_probed and section.is_given):
+    if operation == ROLL_BACK or not (facts.is_probed and section.is_given):
         return find_change(facts, options)
     plan = host.plan() if section.only is None else host.plan(only=section.only)
     plan = _with_layout_waits(host, plan, section)
@@ -77,7 +77,7 @@ def rollback_check(facts: Facts, change: Change, options: Options) -> dict[str, 
     return {"check_source": is_needed}
 
 
-def assess_reboot(host: RemoteHost, facts: Facts, options: Options, _turn: Turn) -> Work:
+def assess_reboot(host: RemoteHost, facts: Facts, options: Options, _operation: Operation) -> Work:
     """Return the reboot playbook's work. With `again`, a plan shows whether the last reboot was enough."""
     repeats_reboot = False
     if options.boot.again and facts.boot.rebooted_for and not facts.boot.reasons:
@@ -111,13 +111,13 @@ def plan_units(host: RemoteHost, awaited: list[str], *, has_section: bool) -> Re
     return host.plan(known=awaited, units=result["applied"])
 
 
-def assess_reset(_host: RemoteHost, facts: Facts, options: Options, turn: Turn) -> Work:
+def assess_reset(_host: RemoteHost, facts: Facts, options: Options, operation: Operation) -> Work:
     """Return the reset playbook's work."""
-    return find_reset(facts, options, only_finishes=turn != WORK)
+    return find_reset(facts, options, only_finishes=operation != WORK)
 
 
 def has_workloads(host: RemoteHost, facts: Facts, drain: DrainOptions) -> bool:
-    """Return whether a turn could end a workload. A drain only waits for Slurm's jobs, so they do not count."""
+    """Return whether maintenance could end a workload. A drain only waits for Slurm's jobs, so they do not count."""
     workloads = [tenant for tenant in facts.users.tenants if tenant.kind in (*LOCAL_WORK, *GUESTS, Kind.POD)]
     if facts.slurm_node and facts.slurm_node.jobs:
         if not drain.slurm:

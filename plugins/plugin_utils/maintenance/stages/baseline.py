@@ -61,6 +61,6 @@ def record_baseline(context: Context, units: Collection[str]) -> Baseline:
 
 
 def _earlier_record(context: Context) -> Unverified | None:
-    """Return the record of unverified work that this turn continues, if any."""
+    """Return the record of unverified work that this run continues, if any."""
     is_others_drain = context.start.maintenance.phase is Phase.DRAINING and context.needs_of_other_runs
     return None if is_others_drain else context.start.stored.unverified  # such a rollout has left nothing to verify

@@ -6,11 +6,11 @@
 from __future__ import annotations
 
 from ....module_utils.system.maintenance.updates import Versions
-from ..decide.trial import record_with_fault
-from ..decide.way_back import abandoned_kernel, name_pair, refuse_abandoned_kernel, versions_to_boot
+from ..decide.canary_state import record_with_fault
+from ..decide.rollback_advice import abandoned_kernel, describe_versions, refuse_abandoned_kernel, versions_to_boot
 from ..model.blocker import PATCH_UNFINISHED, Blocker, Effect
+from ..model.canary_state import VersionsRequest
 from ..model.facts import Facts
-from ..model.trial import PairRequest
 from ..remote.host import RemoteHost
 from ..remote.stops import Stop, stop_if
 from .context import Context, raise_blocker
@@ -19,20 +19,20 @@ from .context import Context, raise_blocker
 def require_canary(context: Context, versions: Versions | None, *, waits: bool) -> None:
     """Raise Stop if the pool refuses these versions, which are None while the site's tasks have yet to show them.
 
-    With `waits`, a host with unproven versions becomes their canary, or waits for it.
+    With `waits`, a host with unverified versions becomes their canary, or waits for it.
     """
     is_retry = context.work.reboot.open_record is not None
     if versions:
         versions = versions_to_boot(context.start, versions)
         stop_if(refuse_abandoned_kernel(context.start, context.options, versions["kernel"]), "NextBootBroken")
         is_retry |= context.options.boot.again and versions["kernel"] == abandoned_kernel(context.start)
-    request = PairRequest(
-        pair=name_pair(versions) if versions else "",
-        running=name_pair(context.start.running_versions),
+    request = VersionsRequest(
+        versions=describe_versions(versions) if versions else "",
+        running=describe_versions(context.start.running_versions),
         is_retry=is_retry,
         waits=waits,
     )
-    raise_blocker(context.host.request_pair(request))
+    raise_blocker(context.host.request_versions(request))
 
 
 def hold_reboot(context: Context, installed: Versions) -> None:
@@ -41,7 +41,9 @@ def hold_reboot(context: Context, installed: Versions) -> None:
         require_canary(context, installed, waits=True)
     except Stop as stop:
         held = Blocker(
-            PATCH_UNFINISHED, Effect.STOP_POOL, f"It has installed {name_pair(installed)}, and was not rebooted."
+            PATCH_UNFINISHED,
+            Effect.STOP_POOL,
+            f"It has installed {describe_versions(installed)}, and was not rebooted.",
         )
         raise Stop(held.with_second_cause(stop.blocker)) from None
 

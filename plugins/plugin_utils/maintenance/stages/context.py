@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What every stage of one host's turn gets: the host, the options, the work, and a way to ask the rules."""
+"""What every stage of one host's maintenance gets: the host, the options, the work, and a way to ask the rules."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class PauseState:
 
 @dataclass(frozen=True)
 class Context:
-    """One host's turn. `start` is its first probe."""
+    """One host's maintenance. `start` is its first probe."""
 
     host: RemoteHost
     options: Options
@@ -50,7 +50,7 @@ class Context:
     work: Work
     losses: Losses
     pause: PauseState = field(default_factory=PauseState)
-    installed: list[Updates] = field(default_factory=list)  # by this turn
+    installed: list[Updates] = field(default_factory=list)  # by this run
 
     def with_work(self, work: Work) -> Context:
         return replace(self, work=work)
@@ -78,9 +78,9 @@ class Context:
 
     @property
     def needs_of_other_runs(self) -> tuple[Need, ...]:
-        """What the host needs after this turn, before it may return to service."""
+        """What the host needs after this run, before it may return to service."""
         needs = self.start.maintenance.needs_after(self.options.playbook)
-        if self.start.stored.kept_drain and not self.work.leftovers.owns_drain:
+        if self.start.stored.kept_drain and not self.work.unfinished_work.owns_drain:
             return (*needs, Need.DRAIN)
         return needs
 

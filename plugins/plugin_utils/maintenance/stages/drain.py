@@ -38,7 +38,7 @@ def drain_host(context: Context) -> list[str]:
         cordoned = _change_node(context, state="cordoned", **_declarations(context))
         rejected_pods = cordoned.get("rejected_pods") or []
         _empty_node(context, cordoned)
-    if context.work.leftovers.owns_drain:
+    if context.work.unfinished_work.owns_drain:
         context.host.end_kept_drain()
     if tasks := context.options.drain.drain_tasks:
         context.host.run_tasks("drain", tasks)

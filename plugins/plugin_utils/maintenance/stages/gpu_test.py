@@ -14,9 +14,9 @@ from ....module_utils.formats.option_names import rename_options
 from ....module_utils.system.maintenance.abilities import to_abilities
 from ....module_utils.system.maintenance.state import REBOOT
 from ....module_utils.system.maintenance.unverified import Baseline, failed_tests
+from ..decide.canary_state import has_failed_patch
 from ..decide.regressions import baseline_of, known_symptoms, subjects_of
 from ..decide.remedies import advise
-from ..decide.trial import has_failed_patch
 from ..model.blocker import GPU_TEST_FAILED, UNREACHABLE, Reason
 from ..model.facts import Facts
 from ..model.options import VERIFY_VARIABLES, Options

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What a host's turn has cost its users, for the summary."""
+"""What a host's maintenance has cost its users, for the summary."""
 
 from __future__ import annotations
 

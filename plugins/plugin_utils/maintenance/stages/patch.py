@@ -22,6 +22,7 @@ from ....module_utils.system.maintenance.patch_record import (
 from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT, NextRun
 from ....module_utils.system.maintenance.updates import NOT_REQUESTED, LeftOut, Scope, Versions
 from ...sentences import sentences
+from ..decide.canary_state import verified_versions
 from ..decide.patch_result import (
     ONLY_DRIVER,
     finished_record,
@@ -31,9 +32,8 @@ from ..decide.patch_result import (
     without_unused_kernel,
 )
 from ..decide.regressions import symptoms
+from ..decide.rollback_advice import versions_to_boot
 from ..decide.situation import Moment
-from ..decide.trial import proven_pair
-from ..decide.way_back import versions_to_boot
 from ..decide.work.patch import refuse_undeclared_driver
 from ..decide.work.reboot import DRIVER_CAUSE, HEALTH_CAUSE, reboot_causes
 from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect, Reason
@@ -231,16 +231,16 @@ def require_causes_gone(context: Context, record: PatchRecord) -> None:
 def finish_request(context: Context, record: PatchRecord, known: Sequence[str] = ()) -> tuple[PatchRecord, str]:
     """Record that the host has had its request, and still has the `known` symptoms. Raises Stop.
 
-    Return the new record, and the pair that the host proves or "".
+    Return the new record, and the versions that the host has verified, or "".
     """
-    pair = ""
+    versions = ""
     facts = context.start
     if record.attempt.has_installed:
         facts = context.probe()
         stop_if(facts.probe_error, UNREACHABLE)
-        pair = proven_pair(facts, record)
-        canary = record.canary._replace(is_ignored=record.canary.is_ignored and not pair)
+        versions = verified_versions(facts, record)
+        canary = record.canary._replace(is_ignored=record.canary.is_ignored and not versions)
         record = record._replace(last=record.last._replace(known=known), canary=canary)
     finished = finished_record(record, facts, context.work.reboot.request, int(context.host.clock()))
     context.host.save_patch(finished)
-    return finished, pair
+    return finished, versions

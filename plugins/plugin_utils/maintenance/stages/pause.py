@@ -57,7 +57,7 @@ def await_idle(
 
 
 def take_over_pause(context: Context) -> None:
-    """Begin the turn with the clients of its first probe, and with any pause that an earlier run has left."""
+    """Begin with the clients of the host's first probe, and with any pause that an earlier run has left."""
     context.pause.must_restore = bool(context.start.users.paused or context.start.error("paused"))
     note_clients(context, context.start)
 
@@ -133,7 +133,7 @@ def keep_paused(context: Context) -> None:
 
 
 def end_pause(context: Context, outcome: Outcome) -> Outcome:
-    """Give the host its clients back at the end of its turn. One that has failed needs its monitors most."""
+    """Give the host its clients back at the end of its maintenance. One that has failed needs its monitors most."""
     reported = context.pause.failure
     if not context.pause.is_retryable:
         return outcome._replace(is_unavailable=True)

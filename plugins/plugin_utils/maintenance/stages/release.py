@@ -35,7 +35,9 @@ def return_to_service(
     """Undo the drain, unless the host needs another run. Only a verified host has a `condition`."""
     host = context.host
     save_return = partial(
-        host.save_return, has_verified_reboot=has_verified_reboot, ends_kept_drain=context.work.leftovers.owns_drain
+        host.save_return,
+        has_verified_reboot=has_verified_reboot,
+        ends_kept_drain=context.work.unfinished_work.owns_drain,
     )
     returned = Returned(stays_out=True, condition=condition)
     try:

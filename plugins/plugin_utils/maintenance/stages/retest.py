@@ -24,7 +24,7 @@ def recent_failure(context: Context) -> Blocker | None:
         return None
     is_repeat = failure["attempt"] == _attempt(context, context.start.boot.id)
     if is_repeat and context.host.clock() < failure["at"] + DAY:
-        # Its fix has the way back already.
+        # Its fix has the rollback advice already.
         return Blocker(
             failure["code"], Effect.FAIL, failure["message"], failure.get("fix") or "", rules_out_kernel=True
         )

@@ -16,7 +16,7 @@ from ..remote.stops import Stop
 
 
 def update_record(host: RemoteHost, facts: Facts, options: Options, record: PatchRecord) -> Facts:
-    """Save the patch record of a host outside its turn, and return its facts with that record."""
+    """Save the patch record of a host outside its maintenance, and return its facts with that record."""
     if record == facts.stored.patch or facts.other_run or facts.error("patch"):
         return facts
     if not options.is_dry:
@@ -36,7 +36,9 @@ def update_watch(host: RemoteHost, facts: Facts, options: Options, blocker: Bloc
     request = options.patch.request
     if not watch._replace(request=request).is_met(facts.stored.patch):
         is_stopped = watch.code == CANARY_FAILED and watch.request == request and not options.patch.ignore_failed
-        if is_stopped and blocker and blocker.code == WINDOW_CLOSED:  # only a turn can tell whether the stop has ended
+        if (
+            is_stopped and blocker and blocker.code == WINDOW_CLOSED
+        ):  # only its maintenance can tell whether the stop has ended
             return
         watch = watch._replace(request=request, code="", message="")
         if blocker:

@@ -114,10 +114,10 @@ def test_why_a_host_is_not_changed(facts, change, code, reason):
 
 def test_a_half_changed_host_is_never_released_unverified_by_either_playbook():
     probe = probe_result(node=node("us"), rollout=record("applying"), tenants=HOLD, rebooted_for={DRIVER: "x"})
-    assert plan_of(one=(probe, planned(unit()))).turns == {}
+    assert plan_of(one=(probe, planned(unit()))).operations == {}
     assert not decide_change(probe, planned(unit()), options()).work.change.may_release
     chosen = Options("reboot")
-    assert plan_waves([member_of("one", probe, chosen, decide_reboot(probe, chosen))], "reboot").turns == {}
+    assert plan_waves([member_of("one", probe, chosen, decide_reboot(probe, chosen))], "reboot").operations == {}
 
 
 @pytest.mark.parametrize(("remove_units", "only", "kept"), [(False, ["sysctl"], ["cpu"]), (True, None, [])])

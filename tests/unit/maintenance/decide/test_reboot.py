@@ -97,11 +97,11 @@ def test_holds_prevent_a_reboot_unless_overridden() -> None:
 
 def test_bcd_and_foreign_cordons_are_distinguished() -> None:
     ours = one(probe_result(node=node("us")))
-    assert ours.leftovers.needs_release is True
+    assert ours.unfinished_work.needs_release is True
     assert ours.stays_unavailable is False
     assert ours.unavailable
     others = one(probe_result(node=node("others")))
-    assert others.leftovers.needs_release is False
+    assert others.unfinished_work.needs_release is False
     assert others.stays_unavailable is True
     assert "kubectl uncordon n" in message(others, "TakenOutByOthers", Effect.SKIP)
     unready = one(probe_result(node=node(ready=False)))
@@ -113,9 +113,9 @@ def test_bcd_and_foreign_cordons_are_distinguished() -> None:
 
 def test_a_stale_cordon_record_is_cleared_and_uses_no_budget() -> None:
     found = one(probe_result(node={**node(), "remembered": True}))
-    assert found.leftovers.needs_release is True
+    assert found.unfinished_work.needs_release is True
     assert found.unavailable == ""
-    assert one(probe_result(node={**node(), "remembered": False})).leftovers.needs_release is False
+    assert one(probe_result(node={**node(), "remembered": False})).unfinished_work.needs_release is False
 
 
 def test_a_node_that_cannot_be_queried_is_unavailable_unless_cordoning_is_off() -> None:
@@ -172,11 +172,11 @@ def slurm_node(drained_by: str, purposes: tuple[str, ...] = (), **more: Any) -> 
 def test_a_drained_slurm_node_uses_the_budget(slurm: dict[str, Any], unavailable: str, cordoned: bool) -> None:
     found = one(probe_result(slurm_node=slurm))
     assert unavailable in found.unavailable
-    assert found.leftovers.needs_release == cordoned
+    assert found.unfinished_work.needs_release == cordoned
 
 
 def test_a_host_with_an_ineffective_reboot_has_yet_to_be_verified() -> None:
-    assert one(probe_result(ineffective_reboots=["cpu"])).leftovers.needs_verification
+    assert one(probe_result(ineffective_reboots=["cpu"])).unfinished_work.needs_verification
 
 
 def test_only_a_host_that_could_be_rebooted_is_judged_by_its_holds_and_its_next_kernel() -> None:

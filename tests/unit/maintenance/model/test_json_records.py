@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.mode
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.budget import Limit
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.json_records import from_json
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.outcome import Outcome
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.work import Leftovers, Request
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.work import Request, UnfinishedWork
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool.member import Member
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool.waves import plan_waves
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.report.lines import HostPreview
@@ -34,7 +34,7 @@ def assert_round_trip(record, stored):
 
 def test_an_entry():
     entry = Entry(
-        SKIPPED._replace(leftovers=Leftovers(needs_release=True)),
+        SKIPPED._replace(unfinished_work=UnfinishedWork(needs_release=True)),
         options={"soak": 60},
         preview=HostPreview([["Reboot", "for cpu."]], notes={"Reboot needed": "A new kernel."}),
         mark=Mark({"cpu": {"governor": "performance"}}, "cpu", ["a=1"], ["cpu"], [], []),

@@ -13,7 +13,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.blocker import Blocker, Effect
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.budget import Limit
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.outcome import Outcome
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.work import Leftovers
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.work import UnfinishedWork
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool.member import Member
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run.entry import Entry
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run.planning import plan_run
@@ -32,7 +32,7 @@ def pools_of(canary=1, **traits):
 def admitted(pool):
     """Return the hosts that may begin now. The probes that one must make first find nothing."""
     hosts = []
-    for host in pool.turns:
+    for host in pool.operations:
         if host not in pool.ended and host not in pool.active:
             while (admission := pool.admit(host, 0)).verdict == "probe":
                 assert set(admission.hosts) <= set(pool.passed())
@@ -53,7 +53,7 @@ def play(pool, outcome_of, seed=0):
         counts.append(len(pool.active))
         host = chance.choice(pool.active)
         pool.end(host, outcome_of(host), 0)
-    assert pool.ended.keys() == pool.turns.keys()
+    assert pool.ended.keys() == pool.operations.keys()
     return counts
 
 
@@ -87,7 +87,7 @@ def test_hosts_that_stay_out_shrink_the_waves_until_the_budget_is_used_up(seed):
 
 
 def test_no_host_begins_while_a_rollback_or_a_probe_may_still_stop_the_pool():
-    pool = pools_of(2, a07={"leftovers": Leftovers(needs_rollback=True)})[0]
+    pool = pools_of(2, a07={"leftovers": UnfinishedWork(needs_rollback=True)})[0]
     assert admitted(pool) == ["a07"]
     pool = pools_of()[0]
     pool.end(admitted(pool)[0], Outcome(), 0)
@@ -109,7 +109,7 @@ def test_hosts_that_are_already_unavailable_go_no_faster_than_the_budget():
 
 
 def test_a_pool_that_another_run_has_taken_admits_not_even_a_rollback():
-    pool = pools_of(a07={"leftovers": Leftovers(needs_rollback=True)})[0]
+    pool = pools_of(a07={"leftovers": UnfinishedWork(needs_rollback=True)})[0]
     pool.is_displaced = True
     assert pool.admit("a07", 0).verdict == "leave"
 

@@ -12,14 +12,14 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.blocker import Blocker, Effect
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.budget import Limit
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.outcome import UNCORDON, VERIFY, WORK
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.work import Leftovers
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.work import UnfinishedWork
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool.member import Member
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool.outages import end_long_drains
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool.plan import Plan
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.pool.waves import plan_waves
 
-CORDONED = Leftovers(needs_release=True)
-REBOOTED = Leftovers(needs_verification=True)
+CORDONED = UnfinishedWork(needs_release=True)
+REBOOTED = UnfinishedWork(needs_verification=True)
 DAMAGED = Blocker("StateUnreadable", Effect.STOP_POOL, "The record is damaged.")
 
 
@@ -77,19 +77,19 @@ def test_an_error_ends_its_pools_rollout_and_no_others() -> None:
 def test_verification_comes_first_and_unavailable_hosts_reboot_before_available_ones() -> None:
     hosts = [
         due("fresh"),
-        due("closed", leftovers=CORDONED, unavailable="its Node was cordoned by an earlier run"),
-        Member("rebooted", "p", leftovers=REBOOTED),
-        Member("left", "p", leftovers=CORDONED, unavailable="its Node was cordoned by an earlier run"),
+        due("closed", unfinished_work=CORDONED, unavailable="its Node was cordoned by an earlier run"),
+        Member("rebooted", "p", unfinished_work=REBOOTED),
+        Member("left", "p", unfinished_work=CORDONED, unavailable="its Node was cordoned by an earlier run"),
     ]
     plan = planned(hosts, Limit(1))
     assert plan.waves == [["rebooted", "left"], ["closed"], ["fresh"]]
-    assert plan.turns == {"rebooted": VERIFY, "left": UNCORDON, "closed": WORK, "fresh": WORK}
+    assert plan.operations == {"rebooted": VERIFY, "left": UNCORDON, "closed": WORK, "fresh": WORK}
 
 
 def test_a_host_that_bcd_cordoned_is_uncordoned_if_it_may_not_reboot() -> None:
     gone = Member("gone", "p", is_target=False, unavailable="cannot be probed", stays_unavailable=True)
-    plan = planned([due("one", leftovers=CORDONED, unavailable="cordoned"), gone], Limit(1))
-    assert plan.turns == {"one": UNCORDON}
+    plan = planned([due("one", unfinished_work=CORDONED, unavailable="cordoned"), gone], Limit(1))
+    assert plan.operations == {"one": UNCORDON}
     assert list(plan.blockers_with(Effect.SKIP)) == ["one"]
 
 
@@ -97,13 +97,13 @@ def test_verification_does_not_make_a_node_cordoned_by_others_available() -> Non
     proof = Member(
         "one",
         "p",
-        leftovers=REBOOTED,
+        unfinished_work=REBOOTED,
         unavailable="its Node n is cordoned by others",
         blocker=Blocker("TakenOutByOthers", Effect.SKIP, "others"),
         stays_unavailable=True,
     )
     plan = planned([proof, due("two"), due("three")], Limit(1))
-    assert plan.turns == {"one": VERIFY}
+    assert plan.operations == {"one": VERIFY}
     assert list(plan.blockers_with(Effect.SKIP)) == ["two", "three"]
     assert planned([proof, due("two"), due("three")], Limit(2)).waves == [["one"], ["two"], ["three"]]
 
@@ -113,13 +113,13 @@ def test_a_skipped_host_is_not_verified() -> None:
         [
             due(
                 "one",
-                leftovers=REBOOTED,
+                unfinished_work=REBOOTED,
                 blocker=Blocker("SchedulerUnreachable", Effect.SKIP, "whether its Node is cordoned cannot be told"),
             )
         ],
         Limit(1),
     )
-    assert plan.turns == {}
+    assert plan.operations == {}
     assert list(plan.blockers_with(Effect.SKIP)) == ["one"]
 
 
@@ -153,19 +153,19 @@ def test_a_pool_uses_the_lowest_limit_of_its_hosts() -> None:
 def test_a_host_that_is_shutting_down_is_not_uncordoned() -> None:
     going = due(
         "one",
-        leftovers=CORDONED,
+        unfinished_work=CORDONED,
         blocker=Blocker("ShuttingDown", Effect.SKIP, "The host is already shutting down"),
         unavailable="shutting down",
         stays_unavailable=True,
     )
     held = due(
         "two",
-        leftovers=CORDONED,
+        unfinished_work=CORDONED,
         blocker=Blocker("DevicesHeld", Effect.SKIP, "held"),
         unavailable="its Node n was cordoned by an earlier run",
     )
     plan = planned([going, held], Limit(3))
-    assert plan.turns == {"two": UNCORDON}
+    assert plan.operations == {"two": UNCORDON}
     assert list(plan.blockers_with(Effect.SKIP)) == ["one", "two"]
 
 
@@ -178,7 +178,7 @@ def test_a_host_whose_work_proves_little_is_not_the_canary() -> None:
 
 
 def test_a_host_with_an_error_is_not_uncordoned() -> None:
-    assert planned([due("one", blocker=DAMAGED, leftovers=CORDONED)], Limit(1)).turns == {}
+    assert planned([due("one", blocker=DAMAGED, unfinished_work=CORDONED)], Limit(1)).operations == {}
 
 
 def test_an_error_also_stops_the_hosts_that_are_exempt_from_the_budget() -> None:
@@ -192,7 +192,7 @@ def test_exempt_hosts_go_one_at_a_time_once_the_budget_is_used_up() -> None:
 
 
 def test_a_cordoned_host_that_only_another_run_would_return_uses_the_budget() -> None:
-    outside = Member("two", "p", is_target=False, unavailable="cordoned", leftovers=CORDONED)
+    outside = Member("two", "p", is_target=False, unavailable="cordoned", unfinished_work=CORDONED)
     assert planned([due("one"), outside], Limit(1)).queue == []
 
 
@@ -204,8 +204,8 @@ def test_a_host_without_work_can_abort_the_run() -> None:
 @pytest.mark.parametrize(("budget", "giving_way"), [(2, ["older"]), (3, [])])
 def test_long_drains_give_way_only_for_the_places_that_others_need(budget: int, giving_way: list[str]) -> None:
     hosts = [
-        due("newer", unavailable="draining", has_jobs=True, gives_way_at=20),
-        due("older", unavailable="draining", has_jobs=True, gives_way_at=10),
+        due("newer", unavailable="draining", has_jobs=True, drain_ends_at=20),
+        due("older", unavailable="draining", has_jobs=True, drain_ends_at=10),
         due("queued"),
     ]
     judged = end_long_drains([host._replace(max_unavailable=Limit(budget)) for host in hosts], "reboot", now=30)

@@ -101,8 +101,8 @@ def test_a_fault_at_any_operation_costs_no_workload_and_the_next_run_finishes(tm
     scenario = SCENARIOS[name]
     operations = fleet_of(tmp_path, scenario).run(**scenario.given).by_host["a0"]
     assert len(operations) > 10
-    turn = FAULTS.index(fault) + list(SCENARIOS).index(name)
-    for number, operation_name in sample(enumerate(operations), stride, turn):
+    offset = FAULTS.index(fault) + list(SCENARIOS).index(name)
+    for number, operation_name in sample(enumerate(operations), stride, offset):
         is_repeat = fault in (lose_after, kill_after) and operation_name in (
             "probe",
             "plan",

@@ -378,4 +378,4 @@ def test_finishing_the_reset_of_a_host_in_service_uses_the_budget():
     record = {"playbook": "reset", "boot_id": "one", "subjects": [], "known": []}
     probed = probe_result(unverified=record, findings=[], tenants=[])
     member = passive_entry(Identity("a0"), parse_facts(probed), Options(playbook="reset")).member
-    assert plan_waves([member], "reset").turns == {"a0": WORK}
+    assert plan_waves([member], "reset").operations == {"a0": WORK}

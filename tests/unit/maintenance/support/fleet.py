@@ -246,9 +246,9 @@ class Run:
         if self.plan.get("failed"):
             self.error = self.plan["msg"]
             return
-        for host in self.plan["anchors"]:
+        for host in self.plan["lease_hosts"]:
             self._task("lease", host=host)
-        if self.plan["anchors"] and self.playbook == "rollout":
+        if self.plan["lease_hosts"] and self.playbook == "rollout":
             for host in self.hosts:
                 self._task("mark", host)
             for host in self.plan["outside"]:
@@ -288,13 +288,13 @@ class Run:
     def _host_tasks(self, host: str) -> None:
         step, error, calls = {}, {}, count()
         while host in self.in_play and has_work(self.ledger, host):
-            step = self._task("turn", host, step, error=error)
-            for other in step["visits"]:
-                self._task("visit", host, host=other)
+            step = self._task("maintain", host, step, error=error)
+            for other in step["rechecks"]:
+                self._task("recheck", host, host=other)
             if step["file"] and (message := self._task_file(host, Path(step["file"]).name)):
                 error = {"call": step["call"], "message": message}
             self.sleep(0)
-            assert next(calls) < 50, "the turn does not end"
+            assert next(calls) < 50, "the maintenance does not end"
 
     def _task_file(self, host: str, file: str) -> str:
         """Run one of the user's task files, and return its error. Raises Dropped."""

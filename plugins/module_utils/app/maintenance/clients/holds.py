@@ -30,7 +30,7 @@ def find_holds(host: Host) -> list[Client]:
 
 
 def describe_missing(host: Host, entry: Entry, playbook: str) -> str:
-    """Return the way out for a client that did not start because its hold was released, or ""."""
+    """Return the fix for a client that did not start because its hold was released, or ""."""
     devices = missing_devices(host, entry)
     if not devices:
         return ""

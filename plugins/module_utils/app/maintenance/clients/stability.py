@@ -178,7 +178,7 @@ def describe_problem(host: Host, entry: Entry, problem: str) -> str:
 
 
 def advise_on(problems: Mapping[Entry, str], timeouts: ReadinessTimeouts, servers: Collection[Entry]) -> str:
-    """Return the ways past these problems, or "". The `servers` among the workloads are declared."""
+    """Return the fixes for these problems, or "". The `servers` among the workloads are declared."""
     fixes = []
     if UNHEALTHY in problems.values():
         fixes.append(advise_patience(timeouts))

@@ -37,8 +37,8 @@ from .exclusions import (
     warn_of_unmatched,
 )
 from .guards import require_package_manager, require_safe_update
+from .rollback_advice import advise_after_failed_build, kernels_set_aside
 from .source_keys import renewed_keys
-from .way_back import advise_after_failed_build, kernels_set_aside
 
 
 class _Forecast(NamedTuple):

@@ -23,8 +23,8 @@ from ...model.options import Options
 from ...model.work import WorkKind
 from ..regressions import advise_accepting
 from ..remedies import advise_pause
+from ..rollback_advice import refuse_abandoned_kernel, versions_to_boot
 from ..situation import Situation
-from ..way_back import refuse_abandoned_kernel, versions_to_boot
 from ..work.plans import may_repair_boot
 
 OWN_MACHINE = "Ansible cannot reboot its own machine."
@@ -41,7 +41,7 @@ def next_boot_is_broken(situation: Situation) -> Reason | None:
 
 
 def _advise_without_new_kernel(situation: Situation) -> str:
-    """Return the way on for an update whose kernel lacks a module, or ""."""
+    """Return the fix for an update whose kernel lacks a module, or ""."""
     boot = situation.facts.boot
     release = boot.next.release or boot.kernel
     lacks_module = "ModuleMissing" in boot.next.problems or OTHER_MODULE_MISSING in boot.next.problems

@@ -108,7 +108,7 @@ def reset_and_reboot_both_failed(situation: Situation) -> Reason | None:
 
 def unfinished_work_needs_other_run(situation: Situation) -> Reason | None:
     """Only another run can continue the host's unfinished maintenance."""
-    if not situation.work.leftovers.needs_other_run:
+    if not situation.work.unfinished_work.needs_other_run:
         return None
     if error := situation.facts.error("rollout"):
         return Reason(error)

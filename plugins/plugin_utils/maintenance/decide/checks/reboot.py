@@ -74,7 +74,7 @@ def driver_update_would_break_cdi_spec(situation: Situation) -> Reason | None:
 
 
 def update_is_refused(situation: Situation) -> Reason | None:
-    """The host cannot read or install its updates. A kept drain outlasts that, which its turn sees to."""
+    """The host cannot read or install its updates. A kept drain outlasts that, which the sequence sees to."""
     refusal = situation.work.reboot.reading.refusal
     return Reason(refusal.cause, refusal.fix) if refusal and not situation.facts.stored.kept_drain else None
 
@@ -87,7 +87,7 @@ def update_brings_undeclared_driver(situation: Situation) -> Reason | None:
 
 
 def timer_waits_for_mirror(situation: Situation) -> Reason | None:
-    """A package source is down, and a later run follows by itself. After a day, report/tally.py fails the host."""
+    """A package source is down, and a later run follows by itself. After a day, the summary fails the host."""
     refusal = situation.work.reboot.reading.refusal
     is_timer = situation.options.pool.unattended and not situation.options.is_dry
     return update_is_refused(situation) if is_timer and refusal and refusal.code == PACKAGES_UNAVAILABLE else None

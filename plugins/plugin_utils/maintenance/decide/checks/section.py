@@ -73,7 +73,7 @@ def needs_join_or_unselected_units(situation: Situation) -> Reason | None:
 
 def pending_rollback_lacks_spec(situation: Situation) -> Reason | None:
     """The host is to be rolled back now, and the run lacks a signed spec for that."""
-    if not situation.work.leftovers.needs_rollback:
+    if not situation.work.unfinished_work.needs_rollback:
         return None
     driver = situation.facts.stored.rollout.driver if NVIDIA_DRIVER in situation.options.section.units else None
     return _rollback_spec_error(situation.options, driver)

@@ -13,7 +13,7 @@ from ....roles.maintenance_settings import ChangeOptions
 from ...model.facts import Facts, RolloutRecord
 from ...model.options import Options
 from ...model.results import Result, selected_units
-from ...model.work import Change, Leftovers, Work, WorkKind
+from ...model.work import Change, UnfinishedWork, Work, WorkKind
 from ..availability import Availability, is_out_for_a_change, read_availability
 from .pause import plan_pause, with_all_containers
 from .plans import is_disruptive, open_items, read_needs, replaces_driver
@@ -27,7 +27,7 @@ def find_change(
     availability = read_availability(facts, options.drain, WorkKind.CHANGE)
     units = selected_units(plan, options.section.only)
     changes_driver = any(map(replaces_driver, units))
-    leftovers = _leftovers(facts, options.change, availability, changes_driver=changes_driver)
+    unfinished_work = _unfinished_work(facts, options.change, availability, changes_driver=changes_driver)
     change = Change(
         plan,
         units,
@@ -35,15 +35,15 @@ def find_change(
         needs=read_needs(plan, options.section, facts.stored.applied),
         changes_driver=changes_driver,
         takes_gpus=is_disruptive(plan, units),
-        may_release=leftovers.needs_release or _is_untouched(facts, availability),
+        may_release=unfinished_work.needs_release or _is_untouched(facts, availability),
     )
     pause = plan_pause(facts, options)
     if CONTAINER_TOOLKIT in change.needs.waiting and pause.covers_workloads:
         pause = with_all_containers(pause, facts.users)
     has_work = bool(open_items(plan, units))
-    is_unfinished = _is_unfinished(facts.stored.rollout, options.change, availability, leftovers)
+    is_unfinished = _is_unfinished(facts.stored.rollout, options.change, availability, unfinished_work)
     is_due = options.section.is_given and (has_work or is_unfinished)
-    return Work(_kinds(change, availability), is_due, leftovers, pause, change=change)
+    return Work(_kinds(change, availability), is_due, unfinished_work, pause, change=change)
 
 
 def has_uncleared_failure(record: RolloutRecord, change: ChangeOptions) -> bool:
@@ -63,14 +63,16 @@ def _kinds(change: Change, availability: Availability) -> WorkKind:
     return kinds
 
 
-def _leftovers(facts: Facts, change: ChangeOptions, availability: Availability, *, changes_driver: bool) -> Leftovers:
+def _unfinished_work(
+    facts: Facts, change: ChangeOptions, availability: Availability, *, changes_driver: bool
+) -> UnfinishedWork:
     state = availability.state
     phase = facts.stored.rollout.phase
     can_resume = _can_resume(state, changes_driver=changes_driver)
     is_unchanged = phase == phases.DRAINING and state.phase is Phase.DRAINING
     wants_rollback = phase == phases.ROLLING_BACK or (phase == phases.FAILED and change.rollback)
     can_drain = not (availability.schedulers.node_error or availability.schedulers.slurm_error)
-    return Leftovers(
+    return UnfinishedWork(
         needs_release=can_resume and is_unchanged,
         needs_rollback=wants_rollback and can_drain and not change.retry,
         needs_other_run=not can_resume,
@@ -92,12 +94,12 @@ def _can_resume(state: Maintenance, *, changes_driver: bool) -> bool:
 
 
 def _is_unfinished(
-    record: RolloutRecord, change: ChangeOptions, availability: Availability, leftovers: Leftovers
+    record: RolloutRecord, change: ChangeOptions, availability: Availability, unfinished_work: UnfinishedWork
 ) -> bool:
     """Return whether an earlier run has left the host work, even if its plan has no step."""
     if availability.state.waiting:
         return False
-    if availability.has_own_drain and not leftovers.needs_other_run:
+    if availability.has_own_drain and not unfinished_work.needs_other_run:
         return True
     if record.phase == phases.ROLLED_BACK:
         return change.retry

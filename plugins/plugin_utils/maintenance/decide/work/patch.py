@@ -17,7 +17,7 @@ from ...model.facts import Facts
 from ...model.options import Options
 from ...model.work import Reading, Reboot, Request
 from ..patch_result import unbooted_kernel, unused_kernel, without_unused_kernel
-from ..way_back import abandoned_kernel, left_by_way_back
+from ..rollback_advice import abandoned_kernel, left_by_rollback
 
 
 def is_before_cutoff(facts: Facts, request: Request) -> bool:
@@ -34,8 +34,8 @@ def patch_reason(facts: Facts, request: Request, reading: Reading, reboot_causes
     if not is_before_cutoff(facts, request):
         return ""
     updates = reading.updates
-    has_had_its_turn = facts.stored.patch.last.installed_at >= request.cutoff
-    if has_had_its_turn and not (updates and _can_catch_up(facts, request, updates)):
+    has_been_handled = facts.stored.patch.last.installed_at >= request.cutoff
+    if has_been_handled and not (updates and _can_catch_up(facts, request, updates)):
         return ""
     if updates is None:  # the site's tasks install them, or the reading has failed
         return "Its patch is due."
@@ -74,7 +74,7 @@ def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Rea
 
 def expected_left_out(facts: Facts, request: Request, updates: Updates) -> list[LeftOut]:
     """Return the updates that the host would still lack after this patch."""
-    if abandoned := left_by_way_back(facts, updates["versions"]["kernel"], updates["left_out"], request.exclude):
+    if abandoned := left_by_rollback(facts, updates["versions"]["kernel"], updates["left_out"], request.exclude):
         return [*abandoned, *updates["left_out"]]
     if unused := unused_kernel(facts, request.exclude):
         return [*unused, *updates["left_out"]]

@@ -13,10 +13,10 @@ from ....sentences import sentences
 from ...model.facts import Facts
 from ...model.options import Options
 from ...model.schedule import format_moment
-from ...model.work import NO_READING, Leftovers, Reading, Reboot, Request, Work, WorkKind
+from ...model.work import NO_READING, Reading, Reboot, Request, UnfinishedWork, Work, WorkKind
 from ..availability import Availability, read_availability
 from ..occupancy import Occupancy
-from ..way_back import abandoned_kernel
+from ..rollback_advice import abandoned_kernel
 from .patch import patch_reason
 from .pause import plan_pause
 
@@ -35,18 +35,18 @@ def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False,
 
     drain_settings = _drain_settings(request, options)
     if _can_resume(facts, reboot, force=options.boot.again):
-        leftovers = _leftovers(facts, availability, is_due=is_due)
+        unfinished_work = _unfinished_work(facts, availability, is_due=is_due)
     else:
-        leftovers = Leftovers(needs_other_run=True)
-    leftovers = leftovers._replace(owns_drain=_may_end_drain(availability.state, reboot, drain_settings))
+        unfinished_work = UnfinishedWork(needs_other_run=True)
+    unfinished_work = unfinished_work._replace(owns_drain=_may_end_drain(availability.state, reboot, drain_settings))
     if availability.state.waiting:
-        leftovers = leftovers._replace(needs_release=leftovers.owns_drain)
+        unfinished_work = unfinished_work._replace(needs_release=unfinished_work.owns_drain)
 
     takes_needed_reboots = request.if_needed or reading.updates is not None
-    if takes_needed_reboots and not (is_due or leftovers.needs_release or leftovers.needs_verification):
+    if takes_needed_reboots and not (is_due or unfinished_work.needs_release or unfinished_work.needs_verification):
         reboot = reboot._replace(error=facts.error("reboot_causes"))
         is_due = bool(reboot.error)
-    return Work(_kinds(reboot), is_due, leftovers, pause, drain_settings, reboot=reboot)
+    return Work(_kinds(reboot), is_due, unfinished_work, pause, drain_settings, reboot=reboot)
 
 
 def _drain_settings(request: Request, options: Options) -> list[str]:
@@ -208,12 +208,12 @@ def _can_resume(facts: Facts, reboot: Reboot, *, force: bool) -> bool:
     return not state.recovery_action or is_requested or bool(reboot.units)
 
 
-def _leftovers(facts: Facts, availability: Availability, *, is_due: bool) -> Leftovers:
+def _unfinished_work(facts: Facts, availability: Availability, *, is_due: bool) -> UnfinishedWork:
     state = availability.state
     if facts.has_unverified_boot or Need.PATCH in state.needs:  # only a verification may lift its cordon
-        return Leftovers(needs_verification=True, needs_release=availability.has_own_drain and not is_due)
+        return UnfinishedWork(needs_verification=True, needs_release=availability.has_own_drain and not is_due)
     ended_before_reboot = bool(facts.stored.unverified) and state.begun_by == REBOOT
-    return Leftovers(
+    return UnfinishedWork(
         needs_verification=bool(facts.boot.rebooted_for),
         needs_release=availability.has_own_drain or ended_before_reboot,
     )

@@ -17,7 +17,7 @@ from ....sentences import sentences
 from ...model.facts import Facts, Finding, GpuFact, NvidiaFacts
 from ...model.options import Options
 from ...model.pause_plan import PausePlan
-from ...model.work import Leftovers, Reset, Work, WorkKind
+from ...model.work import Reset, UnfinishedWork, Work, WorkKind
 from ..availability import read_availability
 from ..occupancy import Occupancy, is_stopped_by_units, local_jobs
 from .pause import plan_pause, sparing_others
@@ -34,18 +34,20 @@ def find_reset(facts: Facts, options: Options, *, only_finishes: bool = False) -
     drain_settings = [f"bcd_reset_gpus={','.join(gpus)}"] if options.reset.gpus else []
     is_given_up = state.is_given_up and not options.boot.again
     can_resume = not is_given_up and _can_resume(state, reboots=bool(findings_for_reboot(facts, options)))
-    leftovers = _leftovers(state, reset, drain_settings, can_resume=can_resume)
+    unfinished_work = _unfinished_work(state, reset, drain_settings, can_resume=can_resume)
 
     # An unfinished reset is only verified on a host that is still drained. Another needs a place in the budget.
     is_drained = bool(read_availability(facts, options.drain, WorkKind.RESET).unavailable)
-    is_unfinished = is_begun and not (is_drained and leftovers.needs_verification)
+    is_unfinished = is_begun and not (is_drained and unfinished_work.needs_verification)
     is_due = bool(gpus or error or is_unfinished or is_given_up)
 
     occupancy = Occupancy(facts, options, plan_pause(facts, options))
     kinds = WorkKind.RESET
     if _needs_reboot(occupancy, gpus):
         kinds |= WorkKind.RESET_BY_REBOOT
-    return Work(kinds, is_due, leftovers, _narrow_pause(occupancy, [*gpus, *state.gpus]), drain_settings, reset=reset)
+    return Work(
+        kinds, is_due, unfinished_work, _narrow_pause(occupancy, [*gpus, *state.gpus]), drain_settings, reset=reset
+    )
 
 
 def _select_gpus(facts: Facts, options: Options) -> tuple[list[str], str]:
@@ -63,11 +65,13 @@ def _select_gpus(facts: Facts, options: Options) -> tuple[list[str], str]:
     return named, sentences(*(describe_unmatched(options.variable("gpus"), select, gpus) for select in unmatched))
 
 
-def _leftovers(state: Maintenance, reset: Reset, drain_settings: Sequence[str], *, can_resume: bool) -> Leftovers:
+def _unfinished_work(
+    state: Maintenance, reset: Reset, drain_settings: Sequence[str], *, can_resume: bool
+) -> UnfinishedWork:
     owns_drain = state.owns_drain(RESET, drain_settings)
     if not can_resume:
-        return Leftovers(needs_other_run=True, owns_drain=owns_drain)
-    return Leftovers(
+        return UnfinishedWork(needs_other_run=True, owns_drain=owns_drain)
+    return UnfinishedWork(
         needs_release=owns_drain and bool(state.waiting), needs_verification=reset.is_begun, owns_drain=owns_drain
     )
 

@@ -9,12 +9,14 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.way_back import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.rollback_advice import (
     old_kernel_commands,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import patch_record
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.way_back import describe_way_back
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.rollback_advice import (
+    describe_rollback,
+)
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.facts import (
     BootFacts,
     Facts,
@@ -223,7 +225,7 @@ def test_an_rpm_host_gets_its_own_command_and_pattern(tool, old, new, command, p
     patch_record.FILE.save(host, record)
     boot = BootFacts(old_kernel_commands=old_kernel_commands(host))
 
-    message = describe_way_back(Facts(boot=boot, stored=StoredFacts(patch=record)))
+    message = describe_rollback(Facts(boot=boot, stored=StoredFacts(patch=record)))
 
     assert f"`{command.format(old=old, new=new)} && reboot`" in message
     assert exclusion(message) == {"bcd_patch_exclude": [pattern]}

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Probe a changed host before the next wave, because a bad change may show only after a while.
 
-A control node is also probed before the turn of another, even if it is unchanged.
+A control node is also probed before the maintenance of another, even if it is unchanged.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from ....module_utils.system.maintenance.state import ROLLOUT
 from ....module_utils.system.maintenance.unverified import Unverified
 from ...sentences import sentences
 from ..decide.regressions import failed_since
-from ..decide.way_back import with_way_back
+from ..decide.rollback_advice import with_rollback_advice
 from ..model.blocker import FAILED_OUTSIDE_RUN, Blocker, Effect, Reason
 from ..model.options import Options
 from ..model.outcome import Outcome
@@ -35,7 +35,7 @@ from .marks import write_mark
 RECHECK_SECONDS = 10  # for which a changed host must look failed
 
 
-def visit_host(ledger: Ledger, host: RemoteHost, entry: Entry, options: Options) -> None:
+def recheck_host(ledger: Ledger, host: RemoteHost, entry: Entry, options: Options) -> None:
     """Stop the pool if the host has failed since its change, and take it out of service if it is in the run."""
     member = entry.member
     before = entry.earlier.returned
@@ -52,7 +52,7 @@ def visit_host(ledger: Ledger, host: RemoteHost, entry: Entry, options: Options)
     facts = parse_facts(probed)
     failure = failure_in(probed)
     present = passive_entry(Identity(member.host), facts, options).member
-    ledger.write("visited", member.host, present)
+    ledger.write("rechecked", member.host, present)
     if not is_changed:
         return
     cause = f"The host has failed since its change: {failure.cause}"
@@ -62,8 +62,8 @@ def visit_host(ledger: Ledger, host: RemoteHost, entry: Entry, options: Options)
         ledger.stop_pool(member, Blocker(FAILED_OUTSIDE_RUN, Effect.STOP_POOL, cause, "Include it in the run."))
     else:
         blocker = Blocker("FailedSinceChange", Effect.STOP_POOL, cause, failure.fix)
-        if entry.trial.awaits_patch:
-            blocker = with_way_back(blocker, facts)
+        if entry.canary_state.awaits_patch:
+            blocker = with_rollback_advice(blocker, facts)
         remains = "It has the change, and " + ("is kept out of service." if facts.is_probed else "does not answer.")
         next_run = AFTER_FAILURE if options.playbook == ROLLOUT else None
         with ledger.editing(member.pool) as pool:

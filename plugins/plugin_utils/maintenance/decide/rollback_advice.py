@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The way back from a bad patch, and the kernel that a host has abandoned by taking it."""
+"""The advice on rolling a bad patch back, and the kernel that a host has abandoned by following it."""
 
 from __future__ import annotations
 
@@ -34,12 +34,12 @@ SIGNS_OF_BAD_UPDATE = (
 )
 
 
-def name_pair(versions: Versions) -> str:
+def describe_versions(versions: Versions) -> str:
     driver = f" with driver {versions['driver']}" if versions["driver"] else ""
     return f"kernel {versions['kernel']}{driver}"
 
 
-def describe_way_back(facts: Facts) -> str:
+def describe_rollback(facts: Facts) -> str:
     """Say how to return to the kernel and the driver from before the host's last patch, on a line for each."""
     before = facts.stored.patch.last.before
     after = facts.stored.patch.last.after
@@ -59,14 +59,14 @@ def describe_way_back(facts: Facts) -> str:
     return join_lines(*lines)
 
 
-def with_way_back(failure: Blocker, facts: Facts) -> Blocker:
-    """Return the failure of a patched host with the way back, if its new kernel or driver can be the cause."""
+def with_rollback_advice(failure: Blocker, facts: Facts) -> Blocker:
+    """Return the failure of a patched host with the rollback advice, if its new kernel or driver can be the cause."""
     before = facts.stored.patch.last.before
     after = facts.stored.patch.last.after
     if failure.rules_out_kernel or not (before and after):
         return failure
     if failure.code in SIGNS_OF_BAD_UPDATE:
-        return failure.with_fix(describe_way_back(facts))
+        return failure.with_fix(describe_rollback(facts))
     if failure.code == "RebootFailed" and before["kernel"] != after["kernel"]:
         return failure.with_fix(f"If kernel {after['kernel']} hangs, choose {before['kernel']} in the boot menu.")
     return failure
@@ -137,7 +137,7 @@ def _advise_default(facts: Facts, kernel: str) -> str:
     return "It is still the default: change that in the boot loader."
 
 
-def left_by_way_back(facts: Facts, newest: str, left_out: Sequence[LeftOut], exclude: Sequence[str]) -> list[LeftOut]:
+def left_by_rollback(facts: Facts, newest: str, left_out: Sequence[LeftOut], exclude: Sequence[str]) -> list[LeftOut]:
     """Return the abandoned kernel as an omission, unless the `newest` one supersedes it."""
     kernel = abandoned_kernel(facts)
     if not kernel or version_key(newest) > version_key(kernel):

@@ -7,11 +7,11 @@
 ---
 - name: Probe the changed hosts
   bettercompute.bcd._maintenance_step:
-    step: visit
+    step: recheck
     host: "{{ item }}"
   delegate_to: "{{ item }}"
   delegate_facts: true
-  loop: "{{ bcd_step.visits }}"
+  loop: "{{ bcd_step.rechecks }}"
 
 - name: Run your tasks
   block:
@@ -34,4 +34,4 @@
 
 - name: Go on
   ansible.builtin.import_tasks:
-    file: turn.yml
+    file: maintain_host.yml

@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from ..model.blocker import Blocker
+from ..model.canary_state import VersionsRequest
 from ..model.json_records import from_json
 from ..model.options import Options
-from ..model.outcome import DROPPED, UNCORDON, WORK, Outcome, Turn
-from ..model.trial import PairRequest
+from ..model.outcome import DROPPED, UNCORDON, WORK, Operation, Outcome
 from ..pool.admission import GO, Admission
 from ..pool.control_nodes import peer_blocker
 from ..remote.host import RemoteHost
@@ -32,19 +32,19 @@ class Next(NamedTuple):
     """What the playbook does before it calls the action again: run a task file, or the action on other hosts."""
 
     file: str = ""
-    visits: tuple[str, ...] = ()
+    rechecks: tuple[str, ...] = ()
     is_over: bool = False
 
 
 @dataclass
 class Progress:
-    """What a host's turn keeps from one call of the action to the next."""
+    """What a host's maintenance keeps from one call of the action to the next."""
 
-    turn: Turn | None = None  # once it has begun
+    operation: Operation | None = None  # once it has begun
     refusal: Blocker | None = None  # why it is only uncordoned instead of getting its work
     journal: list[Any] = field(default_factory=list)
     awaits_tasks: bool = False
-    has_visited_peers: bool = False  # as a control node that its pool has admitted
+    has_rechecked_peers: bool = False  # as a control node that its pool has admitted
     roll_calls: int = 0
     is_over: bool = False
 
@@ -55,8 +55,8 @@ def read_progress(ledger: Ledger, host: str) -> Progress | None:
     return from_json(Progress, saved) if saved else None
 
 
-class TurnRunner:
-    """Runs a host's turn as far as it gets without the playbook. `keep_lease` keeps the lease until the turn's end."""
+class HostRunner:
+    """Maintains a host as far as it can without the playbook. `keep_lease` keeps the lease until the end."""
 
     def __init__(self, ledger: Ledger, link: Link, host: str, options: Options, keep_lease: Callable[[], None]) -> None:
         self.ledger = ledger
@@ -78,7 +78,7 @@ class TurnRunner:
         if self.progress.awaits_tasks:
             self.progress.journal.append(task_error)
         try:
-            step = self._run(self.progress.turn) if self.progress.turn else self._begin()
+            step = self._run(self.progress.operation) if self.progress.operation else self._begin()
         finally:
             with self.ledger.editing(self.pool) as pool:
                 pool.present.remove(self.host)
@@ -88,52 +88,52 @@ class TurnRunner:
         return step
 
     def _begin(self) -> Next:
-        admission = self._check_peers() if self.progress.has_visited_peers else self._await_admission()
-        if admission.verdict == "go" and not self.progress.has_visited_peers and (peers := self._peers()):
-            self.progress.has_visited_peers = True
-            return Next(visits=peers)
+        admission = self._check_peers() if self.progress.has_rechecked_peers else self._await_admission()
+        if admission.verdict == "go" and not self.progress.has_rechecked_peers and (peers := self._peers()):
+            self.progress.has_rechecked_peers = True
+            return Next(rechecks=peers)
         if admission.verdict in ("wait", "probe"):
-            return Next(visits=admission.hosts)
+            return Next(rechecks=admission.hosts)
         pool = self.ledger.pool(self.pool)
         if self.host in pool.ended:  # it has failed since an earlier run changed it
             return Next(is_over=True)
         if admission.blocker and (pool.is_displaced or admission.keeps_drain or self.host not in pool.releasable):
             return self._end(Outcome(admission.blocker, is_unavailable=self.host in pool.unavailable), prints=False)
         self.progress.refusal = admission.blocker
-        self.progress.turn = UNCORDON if admission.blocker else pool.turns[self.host]
-        if self.host not in pool.anchors:
+        self.progress.operation = UNCORDON if admission.blocker else pool.operations[self.host]
+        if self.host not in pool.lease_hosts:
             self.keep_lease()
-        return self._run(self.progress.turn)
+        return self._run(self.progress.operation)
 
     def _peers(self) -> tuple[str, ...]:
         """Return the other control nodes of the pool if this is one. They may have gone down since the plan."""
-        if self.host not in self.plan.control_nodes or self.plan.turns[self.host] != WORK:
+        if self.host not in self.plan.control_nodes or self.plan.operations[self.host] != WORK:
             return ()
         return tuple(host for host in self.ledger.pool(self.pool).control_nodes if host != self.host)
 
     def _check_peers(self) -> Admission:
-        """Return whether an admitted control node may begin, after the visits to its peers."""
+        """Return whether an admitted control node may begin, after the recheck of its peers."""
         pool = self.ledger.pool(self.pool)
         if pool.has_stopped:
             return Admission("leave", blocker=pool.stop_blocker)
-        peers = [self.ledger.visited(host)._replace(role=self.plan.control_nodes[host]) for host in self._peers()]
+        peers = [self.ledger.rechecked(host)._replace(role=self.plan.control_nodes[host]) for host in self._peers()]
         notes = self.ledger.notes(self.pool).hosts
         blocker = peer_blocker(self.ledger.entry(self.host).member, peers, notes, self.plan.typed_playbook)
         return Admission("leave", blocker=blocker) if blocker else GO
 
-    def _run(self, turn: Turn) -> Next:
+    def _run(self, operation: Operation) -> Next:
         try:
-            outcome = maintain_host(RemoteHost(self.link, self.progress.journal), self.options, turn)
+            outcome = maintain_host(RemoteHost(self.link, self.progress.journal), self.options, operation)
         except TaskFileDue as due:
             return Next(file=due.file)
         except CanaryDue as due:
             admission = self._await_admission(due.request)
-            return Next() if admission.verdict == "wait" else self._run(turn)
+            return Next() if admission.verdict == "wait" else self._run(operation)
         self.progress.journal = []
         return self._end(outcome._replace(blocker=outcome.blocker or self.progress.refusal))
 
-    def _await_admission(self, request: PairRequest | None = None) -> Admission:
-        """Wait for the pool's verdict on the host's turn, or on a request during it.
+    def _await_admission(self, request: VersionsRequest | None = None) -> Admission:
+        """Wait for the pool's verdict on the host's admission, or on a later request.
 
         Ansible tells a task only at its start which hosts it has dropped. So this returns with "wait" for a roll call
         if an awaited host stays away from its action for long.
@@ -145,7 +145,7 @@ class TurnRunner:
         while True:
             with self.ledger.editing(self.pool) as pool:
                 if request:
-                    admission = pool.admit_to_pair(self.host, request)
+                    admission = pool.admit_to_versions(self.host, request)
                 else:
                     admission = pool.admit(self.host, self.link.clock())
                 if admission.line and admission.line != printed:
@@ -153,7 +153,7 @@ class TurnRunner:
                 printed = admission.line
                 if admission.verdict != "wait":
                     return admission
-                waiting = (host for host in pool.turns if host in pool.present and host not in pool.active)
+                waiting = (host for host in pool.operations if host in pool.present and host not in pool.active)
                 calls_roll = is_lockstep or request is not None or next(waiting) == self.host
                 if not (calls_roll and pool.awaited_elsewhere(self.host)):
                     since = self.link.clock()
@@ -167,6 +167,6 @@ class TurnRunner:
             if prints:
                 self.link.say(describe_outcome(outcome))
             self.ledger.end_host(pool, self.host, outcome, self.link.clock())
-            if self.host not in pool.anchors:
+            if self.host not in pool.lease_hosts:
                 self.ledger.write("dismissed", self.host, True)
         return Next(is_over=True)

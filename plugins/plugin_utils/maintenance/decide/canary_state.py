@@ -9,11 +9,11 @@ from ....module_utils.system.maintenance.patch_record import PATCHED, PatchRecor
 from ....module_utils.system.maintenance.state import REBOOT, Need
 from ....module_utils.system.maintenance.updates import KERNEL_NOT_BOOTED, Versions
 from ....module_utils.system.packages.model import version_key
+from ..model.canary_state import CanaryState
 from ..model.facts import Facts
-from ..model.trial import Trial
 from ..model.work import Work, WorkKind
-from .availability import has_unproven_work
-from .way_back import abandoned_kernel, describe_way_back, name_pair, versions_to_boot
+from .availability import has_unverified_work
+from .rollback_advice import abandoned_kernel, describe_rollback, describe_versions, versions_to_boot
 from .work.reboot import HEALTH_CAUSE, reboot_causes
 
 
@@ -43,17 +43,17 @@ def record_with_fault(facts: Facts) -> PatchRecord:
 def _describe_fault(facts: Facts, record: PatchRecord) -> str:
     canary = record.canary
     if _runs_older(facts, canary.failed):
-        return f"went back to {name_pair(facts.running_versions)}"
+        return f"went back to {describe_versions(facts.running_versions)}"
     if canary.sickness and canary.failed == facts.running_versions:
         return f"reported a GPU error after its patch: {canary.sickness}"
     return ""
 
 
-def proven_pair(facts: Facts, record: PatchRecord) -> str:
-    """Return the pair that a host has shown to work by passing the verification of its patch, or ""."""
+def verified_versions(facts: Facts, record: PatchRecord) -> str:
+    """Return the versions with which a host has passed the verification of its patch, or ""."""
     if _runs_older(facts, record.last.after) or _describe_fault(facts, record):
         return ""
-    return name_pair(facts.running_versions)
+    return describe_versions(facts.running_versions)
 
 
 def needs_recovery_reboot(facts: Facts, work: Work) -> bool:
@@ -75,25 +75,25 @@ def has_failed_patch(facts: Facts) -> bool:
     return Need.PATCH in facts.maintenance.needs and not facts.awaits_manual_reboot
 
 
-def read_trial(facts: Facts, work: Work) -> Trial:
-    """Return the trial of a host that was probed with `health`."""
+def read_canary_state(facts: Facts, work: Work) -> CanaryState:
+    """Return the canary state of a host that was probed with `health`."""
     if not facts.is_probed or WorkKind.REBOOT not in work.kinds:
-        return Trial()
+        return CanaryState()
     record = record_with_fault(facts)
     fault = _describe_fault(facts, record)
-    pair = "" if has_unproven_work(facts) else name_pair(facts.running_versions)
+    versions = "" if has_unverified_work(facts) else describe_versions(facts.running_versions)
     updates = work.reboot.reading.updates
-    return Trial(
-        pair=name_pair(record.canary.failed) if record.canary.failed and fault else pair,
+    return CanaryState(
+        versions=describe_versions(record.canary.failed) if record.canary.failed and fault else versions,
         fault=fault,
-        way_back=describe_way_back(facts) if fault else "",
+        rollback_advice=describe_rollback(facts) if fault else "",
         has_failed_patch=has_failed_patch(facts),
         is_ignored=record.canary.is_ignored,
         is_saved=record == facts.stored.patch,
         request=record.attempt.request or record.requests.last,
-        installed=name_pair(record.last.after) if record.last.after else "",
+        installed=describe_versions(record.last.after) if record.last.after else "",
         updated_at=record.last.verified_at,
         awaits_patch=WorkKind.PATCH in work.kinds and Need.PATCH not in facts.maintenance.needs,
-        predicted=name_pair(versions_to_boot(facts, updates["versions"])) if updates else "",
+        predicted=describe_versions(versions_to_boot(facts, updates["versions"])) if updates else "",
         needs_recovery=needs_recovery_reboot(facts, work),
     )

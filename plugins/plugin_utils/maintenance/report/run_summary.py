@@ -23,14 +23,14 @@ LONG_OUTAGE = Blocker(UPDATE_FAILED, Effect.FAIL, "Its package sources have been
 LONG_IDLE = Blocker("DrainedAndIdle", Effect.FAIL, "It has been drained and without a job for a day.")
 
 
-class Briefing(NamedTuple):
+class PlanSummary(NamedTuple):
     """What the summary needs to know from the planning, beside the plan."""
 
     next_runs: dict[str, NextRun]  # what hosts needed before this run
     fails_if_skipped: Mapping[str, str] = {}  # host -> why
     notes: Mapping[str, Mapping[str, str]] = {}  # label -> host -> text
     overdue: Mapping[str, str] = {}  # host -> why, before this run
-    ways_back: Mapping[str, str] = {}  # of the canaries that have failed since their patch
+    rollback_advice: Mapping[str, str] = {}  # of the canaries that have failed since their patch
     long_idle: Sequence[str] = ()  # the hosts that have been drained and without a job for a day
     long_outages: Sequence[str] = ()  # the hosts that have not reached their package sources for a day
     left_to_do: Sequence[str] = ()  # the hosts outside the run that still lack its rollout or its request
@@ -46,11 +46,11 @@ class Briefing(NamedTuple):
 
 
 @dataclass
-class Tally:
+class RunSummary:
     """The end of a run. A skipped host also counts as failed if it could not be uncordoned."""
 
     plan: Plan
-    briefing: Briefing
+    plan_summary: PlanSummary
     pools: Mapping[str, Pool]
     outcomes: dict[str, Outcome]
     changed: list[str] = field(default_factory=list)  # changed, rebooted or reset, and then verified
@@ -99,19 +99,19 @@ class Tally:
     def overdue(self) -> dict[str, str]:
         """The hosts that are still overdue, and why."""
         patched = {host for host, outcome in self.outcomes.items() if outcome.is_patched}
-        return {host: why for host, why in self.briefing.overdue.items() if host not in patched}
+        return {host: why for host, why in self.plan_summary.overdue.items() if host not in patched}
 
     @cached_property
     def next_runs(self) -> dict[str, NextRun]:
         """What each host needs now. One that a dry run would take needs that run."""
-        runs = {host: run for host, run in self.briefing.next_runs.items() if host not in self.plan.turns}
+        runs = {host: run for host, run in self.plan_summary.next_runs.items() if host not in self.plan.operations}
         runs.update((host, outcome.next_run) for host, outcome in self.outcomes.items() if outcome.next_run)
         return runs
 
     @cached_property
     def notes(self) -> dict[str, dict[str, str]]:
         """The texts of the hosts that need another request, or other input, by label."""
-        notes = {label: dict(texts) for label, texts in self.briefing.notes.items()}
+        notes = {label: dict(texts) for label, texts in self.plan_summary.notes.items()}
         for host, outcome in self.outcomes.items():
             own = {
                 "Updated": outcome.updated,
@@ -151,72 +151,76 @@ class Tally:
         }
 
 
-def count_outcomes(plan: Plan, briefing: Briefing, pools: Mapping[str, Pool], ended: Mapping[str, Outcome]) -> Tally:
-    """Return the tally. `ended` has the hosts whose turn has ended, or that have failed since an earlier run."""
+def count_outcomes(
+    plan: Plan, plan_summary: PlanSummary, pools: Mapping[str, Pool], ended: Mapping[str, Outcome]
+) -> RunSummary:
+    """Return the run's summary. `ended` has the hosts that are done, or have failed since an earlier run."""
     queue = [] if plan.is_dry else plan.queue
-    outcomes = {host: ended.get(host) or _without_turn(pools[plan.pool_of[host]], host) for host in queue}
-    tally = Tally(plan, briefing, pools, {**outcomes, **ended})
+    outcomes = {host: ended.get(host) or _without_operation(pools[plan.pool_of[host]], host) for host in queue}
+    summary = RunSummary(plan, plan_summary, pools, {**outcomes, **ended})
     for host, blocker in plan.blockers.items():
-        tally.add_blocker(host, blocker)
-    for host, outcome in tally.outcomes.items():
+        summary.add_blocker(host, blocker)
+    for host, outcome in summary.outcomes.items():
         if outcome.blocker:
-            tally.add_blocker(host, outcome.blocker)
+            summary.add_blocker(host, outcome.blocker)
         if outcome.blocker is None or outcome.is_verified:
-            if plan.turns[host] == WORK:
-                tally.changed.append(host)
-            if plan.turns[host] in (WORK, VERIFY):
-                tally.verified.append(host)
-    _fail_canaries(tally)
+            if plan.operations[host] == WORK:
+                summary.changed.append(host)
+            if plan.operations[host] in (WORK, VERIFY):
+                summary.verified.append(host)
+    _fail_canaries(summary)
     for pool in pools.values():
-        _fail_for_stop(tally, pool)
+        _fail_for_stop(summary, pool)
     if not plan.is_dry:
-        _fail_long_waits(tally)
-    return tally
+        _fail_long_waits(summary)
+    return summary
 
 
-def _fail_canaries(tally: Tally) -> None:
+def _fail_canaries(summary: RunSummary) -> None:
     """Fail each canary in place of the hosts that it keeps from their patch. One outside the run cannot fail it."""
-    refused = {host: blocker for host, blocker in tally.failed.items() if blocker.code == CANARY_FAILED}
+    refused = {host: blocker for host, blocker in summary.failed.items() if blocker.code == CANARY_FAILED}
     causes = {canary: cause for blocker in refused.values() for canary, cause in blocker.canaries.items()}
-    in_run = causes.keys() & tally.plan.in_play
+    in_run = causes.keys() & summary.plan.in_play
     for host, blocker in refused.items():
         if not in_run.isdisjoint(blocker.canaries):
-            del tally.failed[host]
-            tally.left_out[host] = blocker.with_effect(Effect.SKIP)
+            del summary.failed[host]
+            summary.left_out[host] = blocker.with_effect(Effect.SKIP)
     for canary, cause in causes.items():
-        failure = Blocker(CANARY_FAILED, Effect.FAIL, cause, tally.briefing.ways_back.get(canary, WITHOUT_UPDATE))
+        failure = Blocker(
+            CANARY_FAILED, Effect.FAIL, cause, summary.plan_summary.rollback_advice.get(canary, WITHOUT_UPDATE)
+        )
         if canary not in in_run:
-            tally.failed_outside[canary] = failure
-        elif canary not in tally.failed:
-            own = tally.left_out.pop(canary, failure)
-            tally.failed[canary] = failure._replace(code=own.code, remedy=own.remedy)
+            summary.failed_outside[canary] = failure
+        elif canary not in summary.failed:
+            own = summary.left_out.pop(canary, failure)
+            summary.failed[canary] = failure._replace(code=own.code, remedy=own.remedy)
 
 
-def _fail_long_waits(tally: Tally) -> None:
+def _fail_long_waits(summary: RunSummary) -> None:
     """Fail the hosts whose wait has lasted a day, unless this run has ended it."""
-    for host in tally.briefing.long_outages:
-        if tally.waits.get(host) == PACKAGES_UNAVAILABLE:
-            tally.failed[host] = LONG_OUTAGE.with_second_cause(tally.left_out.pop(host))
-    for host in tally.briefing.long_idle:
-        has_returned = host in tally.outcomes and not tally.outcomes[host].is_unavailable
-        if has_returned or host in tally.failed or tally.waits.get(host) == JOBS_RUNNING:
+    for host in summary.plan_summary.long_outages:
+        if summary.waits.get(host) == PACKAGES_UNAVAILABLE:
+            summary.failed[host] = LONG_OUTAGE.with_second_cause(summary.left_out.pop(host))
+    for host in summary.plan_summary.long_idle:
+        has_returned = host in summary.outcomes and not summary.outcomes[host].is_unavailable
+        if has_returned or host in summary.failed or summary.waits.get(host) == JOBS_RUNNING:
             continue
-        need = tally.next_runs[host].reason if host in tally.next_runs.keys() - tally.left_out.keys() else ""
-        tally.failed[host] = LONG_IDLE.with_second_cause(tally.left_out.pop(host, None)).with_outage(need)
+        need = summary.next_runs[host].reason if host in summary.next_runs.keys() - summary.left_out.keys() else ""
+        summary.failed[host] = LONG_IDLE.with_second_cause(summary.left_out.pop(host, None)).with_outage(need)
 
 
-def _without_turn(pool: Pool, host: str) -> Outcome:
-    """Return the outcome of a host whose turn never ended."""
+def _without_operation(pool: Pool, host: str) -> Outcome:
+    """Return the outcome of a host whose maintenance never ended."""
     if pool.has_stopped and host not in pool.active:
         return Outcome(pool.stop_blocker)
     return Outcome(DROPPED, is_unavailable=True)
 
 
-def _fail_for_stop(tally: Tally, pool: Pool) -> None:
+def _fail_for_stop(summary: RunSummary, pool: Pool) -> None:
     """Fail one host of a pool that has stopped although none has failed, as it does for another run's lease."""
-    members = [host for host, name in tally.plan.pool_of.items() if name == pool.name]
-    if not pool.has_stopped or pool.stop_blocker.effect is Effect.WAIT or not tally.failed.keys().isdisjoint(members):
+    members = [host for host, name in summary.plan.pool_of.items() if name == pool.name]
+    if not pool.has_stopped or pool.stop_blocker.effect is Effect.WAIT or not summary.failed.keys().isdisjoint(members):
         return
-    host = pool.culprit if pool.culprit in members else next(iter(pool.turns or members))
-    tally.left_out.pop(host, None)
-    tally.failed[host] = Blocker(pool.stop_code, Effect.STOP_POOL, pool.stop_message, pool.stop_fix)
+    host = pool.culprit if pool.culprit in members else next(iter(pool.operations or members))
+    summary.left_out.pop(host, None)
+    summary.failed[host] = Blocker(pool.stop_code, Effect.STOP_POOL, pool.stop_message, pool.stop_fix)

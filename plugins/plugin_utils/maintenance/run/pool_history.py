@@ -12,18 +12,18 @@ from ....module_utils.system.maintenance.pool_notes import Note
 from ....module_utils.system.maintenance.state import PATCH, REBOOT
 from ...roles.maintenance_settings import PatchOptions, PoolOptions
 from ..model.blocker import Blocker, Effect
-from ..model.trial import Trial
-from ..pool.canaries import Faults, expected_pair, failed_outside_blocker, failed_pair_blocker, judge_pairs
+from ..model.canary_state import CanaryState
+from ..pool.canaries import Faults, expected_versions, failed_outside_blocker, failed_versions_blocker, judge_versions
 from ..pool.member import Member
 from .entry import Entry
 from .notes import PoolNotes
 
 
-class Evidence(NamedTuple):
+class PoolHistory(NamedTuple):
     """A pool before the run. `Pool` explains the fields that it shares."""
 
-    proven: list[str]
-    failed_pairs: dict[str, Faults]
+    verified_versions: list[str]
+    failed_versions: dict[str, Faults]
     expected: str
     failed_outside: list[str]
     ignored: list[str]
@@ -31,12 +31,12 @@ class Evidence(NamedTuple):
     playbook: str
 
     def applied_to(self, entry: Entry, *, is_dry: bool) -> Member:
-        """Return the host with the blocker that is known before its turn, in which it reads its own updates."""
+        """Return the host with the blocker that is known before its maintenance, in which it reads its own updates."""
         member = entry.member
-        trial = entry.trial
+        canary_state = entry.canary_state
         if member.host in self.ignored and member.blocker and member.effect is Effect.STOP_POOL:
             return member._replace(blocker=member.blocker.with_effect(Effect.FAIL))
-        if not trial.awaits_patch or trial.needs_recovery or member.effect not in (None, Effect.WAIT):
+        if not canary_state.awaits_patch or canary_state.needs_recovery or member.effect not in (None, Effect.WAIT):
             return member
         if self.failed_outside:
             return member._replace(blocker=failed_outside_blocker(self.failed_outside, self.playbook))
@@ -46,68 +46,72 @@ class Evidence(NamedTuple):
         return member
 
     def expected_refusal(self, entry: Entry) -> Blocker | None:
-        """Return why a host that gets no turn would be refused its patch, unless newer versions have appeared."""
-        expected = entry.trial.predicted or self.expected
-        if entry.trial.awaits_patch and expected in self.failed_pairs and entry.trial.pair != expected:
-            return failed_pair_blocker(expected, self.failed_pairs[expected], self.playbook)
+        """Return why a host without an operation would be refused its patch, unless newer versions have appeared."""
+        expected = entry.canary_state.predicted or self.expected
+        if (
+            entry.canary_state.awaits_patch
+            and expected in self.failed_versions
+            and entry.canary_state.versions != expected
+        ):
+            return failed_versions_blocker(expected, self.failed_versions[expected], self.playbook)
         return None
 
 
-def collect_evidence(playbook: str, entries: list[Entry], notes: PoolNotes, now: float) -> Evidence:
-    """Return a pool's evidence, after adding the operator's overrides to its notes."""
+def read_pool_history(playbook: str, entries: list[Entry], notes: PoolNotes, now: float) -> PoolHistory:
+    """Return a pool's history, after adding the operator's overrides to its notes."""
     named = _named_hosts(entries)
     drained_nodes = {node for entry in entries for node in entry.drained_nodes}
-    has_waiting_host = any(entry.trial.awaits_patch for entry in entries)
-    trials = {}
+    has_waiting_host = any(entry.canary_state.awaits_patch for entry in entries)
+    canary_states = {}
     failed_outside = []
     ignored = []
     unsaved = []
     for entry in entries:
         host = entry.member.host
-        if host in named or entry.trial.is_ignored:
+        if host in named or entry.canary_state.is_ignored:
             notes.ignore(host, now)
         note = notes.of(host)
-        trial = entry.trial if entry.member.is_probed else _trial_while_down(note, drained_nodes)
-        if trial.is_ignored:
+        canary_state = entry.canary_state if entry.member.is_probed else _canary_state_while_down(note, drained_nodes)
+        if canary_state.is_ignored:
             ignored.append(host)
-        elif entry.member.is_probed and note.is_ignored and trial.has_failed:
+        elif entry.member.is_probed and note.is_ignored and canary_state.has_failed:
             ignored.append(host)
             unsaved.append(host)
         elif playbook in (REBOOT, PATCH) and note.is_ignored and _has_failed_otherwise(entry.member):
             ignored.append(host)
         else:
-            trials[host] = trial
-            if trial.has_failed_patch and not entry.member.is_target:
+            canary_states[host] = canary_state
+            if canary_state.has_failed_patch and not entry.member.is_target:
                 failed_outside.append(host)
-            if has_waiting_host and not trial.is_saved:
+            if has_waiting_host and not canary_state.is_saved:
                 unsaved.append(host)
-            if has_waiting_host and entry.trial.fault:
+            if has_waiting_host and entry.canary_state.fault:
                 notes.note_sickness(host, now)
-    proven, failed_pairs = judge_pairs(trials)
-    expected = expected_pair(trials, {entry.request.name for entry in entries} - {""})
-    return Evidence(proven, failed_pairs, expected, failed_outside, ignored, unsaved, playbook)
+    verified_versions, failed_versions = judge_versions(canary_states)
+    expected = expected_versions(canary_states, {entry.request.name for entry in entries} - {""})
+    return PoolHistory(verified_versions, failed_versions, expected, failed_outside, ignored, unsaved, playbook)
 
 
 def _has_failed_otherwise(member: Member) -> bool:
     """Return whether a host that answers would stop its pool even without a patch, as after a failed reboot."""
-    return member.is_probed and (member.has_unproven_work or member.effect is Effect.STOP_POOL)
+    return member.is_probed and (member.has_unverified_work or member.effect is Effect.STOP_POOL)
 
 
 def _named_hosts(entries: list[Entry]) -> set[str]:
     """Return the hosts of ignore_failed. A wildcard covers no healthy host, which has to remain a canary."""
     patterns = {pattern for entry in entries for pattern in PatchOptions(entry.options).ignore_failed}
-    failed = [entry.member.host for entry in entries if entry.trial.has_failed or not entry.member.is_probed]
+    failed = [entry.member.host for entry in entries if entry.canary_state.has_failed or not entry.member.is_probed]
     failed += [entry.member.host for entry in entries if _has_failed_otherwise(entry.member)]
     return patterns | {host for host in failed for pattern in patterns if fnmatchcase(host, pattern)}
 
 
-def _trial_while_down(note: Note, drained_nodes: set[str]) -> Trial:
-    """Return the trial of a host that does not answer. If it was drained while healthy, it is off on purpose."""
+def _canary_state_while_down(note: Note, drained_nodes: set[str]) -> CanaryState:
+    """Return the canary state of a host that does not answer. If it was drained while healthy, it is off on purpose."""
     is_drained = note.is_drained or note.node in drained_nodes
     is_excused = note.is_ignored or (is_drained and not note.is_sick)
-    return Trial(
-        note.pair,
-        fault="does not answer" if note.pair else "",
+    return CanaryState(
+        note.versions,
+        fault="does not answer" if note.versions else "",
         has_failed_patch=note.is_in_maintenance,
         is_ignored=is_excused and not note.is_in_maintenance,
     )

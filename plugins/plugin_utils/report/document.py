@@ -134,13 +134,13 @@ def fleet_document(
 def _add_pool_notes(hosts: Mapping[str, dict[str, Any]], results: Mapping[str, Any]) -> None:
     """Give each unreachable host the newest note that a host of its pool has on it."""
     unreachable = {name for name, host in hosts.items() if host["state"] == "unreachable"}
-    for witness, result in results.items():
+    for replica, result in results.items():
         patch = _mapping(_mapping(result).get("patch"))
         notes = maybe(patch.get("pool_notes"), POOL_NOTES) or {}
         for name in unreachable.intersection(notes):
             host = hosts[name]
             is_newer = "pool_note" not in host or notes[name]["noted_at"] > host["pool_note"]["noted_at"]
-            if is_newer and host["pool"] == hosts[text(witness)]["pool"]:
+            if is_newer and host["pool"] == hosts[text(replica)]["pool"]:
                 host["pool_note"] = notes[name]
 
 

@@ -49,7 +49,7 @@ def test_the_failure_names_the_new_kernel(server, failure):
     assert f"If kernel {newer} is the cause" in failure.text
 
 
-def test_the_printed_way_back_ends_in_service(server, admin, failure):
+def test_the_printed_rollback_ends_in_service(server, admin, failure):
     [command] = re.findall(r"cause,\s+run\s+`(.+)`", failure.output)
     [pattern] = re.findall(r"'(\S+)' to bcd_patch_exclude", failure.text)
     server.reboot(command=command)

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.matrix
 QUICK = {"bcd_rollout_verify_gpus": False, "bcd_rollout_stable_time": 5}
 
 
-def test_the_way_back_repairs_the_host_and_the_rollout_finishes_the_change():
+def test_the_rollback_repairs_the_host_and_the_rollout_finishes_the_change():
     with converged_host({}) as host:
         login = Login(host)
         new = units(branch="590")

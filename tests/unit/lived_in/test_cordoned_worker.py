@@ -58,7 +58,7 @@ def test_its_job_is_not_ended(host, site):
     assert snapshot(host) == before
 
 
-def test_an_uncordon_during_its_turn_prevents_the_reboot(host, site):
+def test_an_uncordon_during_its_maintenance_prevents_the_reboot(host, site):
     tasks = site.task_file("drain.yml", lambda: host.cluster.admin(f"kubectl uncordon {NAME}"))
 
     run = site.run("patch", skip_drained=False, drain_tasks=tasks)

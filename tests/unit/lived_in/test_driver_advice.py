@@ -79,7 +79,7 @@ def test_the_rollout_finishes_a_half_changed_host_after_its_job(host, admin, sit
         {"branch": "580", "version": "580.105.08"},
     ],
 )
-def test_the_way_back_repairs_the_host_under_its_job(host, admin, training, driver):
+def test_the_rollback_repairs_the_host_under_its_job(host, admin, training, driver):
     advice = printed(admin.converge({"nvidia-driver": driver, **OTHERS}))
     apply(admin, {"nvidia-driver": {**driver, **way_back(advice)}, **OTHERS})
     assert "python3" in host.pids
@@ -87,7 +87,7 @@ def test_the_way_back_repairs_the_host_under_its_job(host, admin, training, driv
 
 
 @on("docker")
-def test_the_way_back_is_open_after_a_rollout_that_came_too_early(host, admin, site, training):
+def test_the_rollback_is_open_after_a_rollout_that_came_too_early(host, admin, site, training):
     section = {**new_driver(host), **OTHERS}
     advice = printed(admin.converge(section))
     assert roll_out_as_advised(site, advice, section).stats["reasons"] == {NAME: "GpuInUse"}

@@ -102,7 +102,7 @@ def pool(monkeypatch, tmp_path):
     return pool
 
 
-def test_a_canary_that_falls_sick_fails_alone_and_has_the_way_back(pool):
+def test_a_canary_that_falls_sick_fails_alone_and_has_the_rollback(pool):
     run = pool.run("patch")
 
     fix = " ".join(map(str.strip, block(run, "Failed (1): a")))

@@ -104,7 +104,7 @@ def test_an_excluded_driver_is_not_blamed_on_its_lock(host, admin, site):
     assert "a unit's lock" not in run.summary
 
 
-def test_a_reboot_that_leaves_a_locked_kernel_names_the_way_on(host, admin, site):
+def test_a_reboot_that_leaves_a_locked_kernel_names_the_fix(host, admin, site):
     use_prebuilt_modules(host)
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
     publish_updates(host)

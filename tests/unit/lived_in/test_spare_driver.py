@@ -69,7 +69,7 @@ def test_no_kind_of_host_is_broken(host, admin, site):
 
 @on("docker")
 @pytest.mark.usefixtures("serving")
-def test_the_default_installs_under_the_loaded_driver_and_the_way_back_stays_open(host, admin):
+def test_the_default_installs_under_the_loaded_driver_and_the_rollback_stays_open(host, admin):
     assert waits(admin.converge(NEW))["nvidia-driver"] == ["RebootRequired"]
     assert host.machine.library.startswith("580.")
 

@@ -86,7 +86,7 @@ def test_an_undeclared_driver_leaves_only_a_dropped_branch_and_keeps_its_gpus(ho
 
 
 @on_both_playbooks
-def test_the_way_on_from_a_kernel_without_a_module(host, admin, site, playbook, given):
+def test_the_fix_from_a_kernel_without_a_module(host, admin, site, playbook, given):
     admin.converge(UNITS)
     publish_updates(host)
     host.kernels.failing_builds.add(NEW_KERNEL)

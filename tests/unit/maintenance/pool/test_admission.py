@@ -87,7 +87,7 @@ def test_hosts_that_stay_out_shrink_the_waves_until_the_budget_is_used_up(seed):
 
 
 def test_no_host_begins_while_a_rollback_or_a_probe_may_still_stop_the_pool():
-    pool = pools_of(2, a07={"leftovers": UnfinishedWork(needs_rollback=True)})[0]
+    pool = pools_of(2, a07={"unfinished_work": UnfinishedWork(needs_rollback=True)})[0]
     assert admitted(pool) == ["a07"]
     pool = pools_of()[0]
     pool.end(admitted(pool)[0], Outcome(), 0)
@@ -109,7 +109,7 @@ def test_hosts_that_are_already_unavailable_go_no_faster_than_the_budget():
 
 
 def test_a_pool_that_another_run_has_taken_admits_not_even_a_rollback():
-    pool = pools_of(a07={"leftovers": UnfinishedWork(needs_rollback=True)})[0]
+    pool = pools_of(a07={"unfinished_work": UnfinishedWork(needs_rollback=True)})[0]
     pool.is_displaced = True
     assert pool.admit("a07", 0).verdict == "leave"
 

@@ -104,7 +104,7 @@ def test_another_sick_host_gets_its_reboot_without_the_patch(tmp_path):
     assert pool.out_of_service == []
 
 
-def test_a_run_without_turns_reports_the_stop(tmp_path):
+def test_a_run_without_operations_reports_the_stop(tmp_path):
     pool = with_sick_canary(tmp_path)
 
     assert pool.patch(check=True).stats["reasons"]["a1"] == "CanaryFailed"

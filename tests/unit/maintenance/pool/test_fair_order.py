@@ -78,7 +78,7 @@ def test_without_a_limit_a_drain_keeps_its_place(tmp_path, given):
     assert pool.patch().stats["reasons"] == {"a0": "JobsRunning", "a1": "Queued"}
 
 
-def test_a_rollouts_drain_gives_way_too(tmp_path):
+def test_a_rollouts_long_drain_ends_too(tmp_path):
     pool = Timer(tmp_path, 2)
     pool.book("a0", "a1")
     pool.run(unattended=True)

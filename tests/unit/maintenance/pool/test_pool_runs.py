@@ -260,7 +260,7 @@ def test_a_run_goes_on_without_the_lease_or_the_mark_of_a_host_that_it_does_not_
     assert fleet.run(hook=hook).stats["changed"] == ["a1"]
 
 
-def test_an_anchor_whose_lease_failed_keeps_one_in_its_turn(tmp_path):
+def test_a_lease_host_whose_lease_failed_keeps_one_in_its_maintenance(tmp_path):
     assert Fleet(tmp_path).run(hook=at("lease", lambda _machine: FAILURE)).stats["changed"] == ["a0", "a1"]
 
 
@@ -288,7 +288,7 @@ def test_a_run_that_loses_the_pool_does_not_return_the_hosts_that_the_other_has_
 @pytest.mark.parametrize(
     ("operation", "fields"), [("check_driver", {"is_down": True}), ("probe", {"cordoned_by": "others"})]
 )
-def test_a_host_that_turns_out_to_be_unavailable_in_its_turn_uses_the_budget(tmp_path, operation, fields):
+def test_a_host_that_turns_out_to_be_unavailable_in_its_maintenance_uses_the_budget(tmp_path, operation, fields):
     run = Fleet(tmp_path).run(hook=at(operation, change(**fields), nth=2))
     assert "is used up by a0" in run.stats["left_out"]["a1"]
 
@@ -325,7 +325,7 @@ def test_each_host_prints_its_end_and_each_wait_prints_one_line(tmp_path):
     assert {line.partition(":")[0] for line in run.said} == {"a0"}  # nothing follows a failure but the summary
 
 
-def test_the_lease_of_a_host_ends_with_its_turn_unless_it_is_an_anchor(tmp_path):
+def test_the_lease_of_a_host_ends_with_its_maintenance_unless_it_is_a_lease_host(tmp_path):
     fleet, leased = Fleet(tmp_path, 3), []
     fleet.boot_seconds = 15
     fleet.run(
@@ -340,7 +340,7 @@ def test_a_failed_reboot_marks_no_host_outside_the_run(tmp_path):
     assert run.by_host["a1"] == ["probe"]
 
 
-def test_a_host_that_ansible_drops_before_its_turn_stops_the_pool(tmp_path):
+def test_a_host_that_ansible_drops_before_its_start_stops_the_pool(tmp_path):
     fleet = Fleet(tmp_path, 3)
     run = Run(fleet, hook=at("rollout_state done", lambda _machine: run.in_play.remove("a1")))
     fleet.run_together(run)

@@ -201,12 +201,12 @@ def test_a_host_without_work_can_abort_the_run() -> None:
     assert planned([host], Limit(1)).blockers_with(Effect.ABORT)["one"].message == DAMAGED.message
 
 
-@pytest.mark.parametrize(("budget", "giving_way"), [(2, ["older"]), (3, [])])
-def test_long_drains_give_way_only_for_the_places_that_others_need(budget: int, giving_way: list[str]) -> None:
+@pytest.mark.parametrize(("budget", "ending"), [(2, ["older"]), (3, [])])
+def test_long_drains_end_only_for_the_places_that_others_need(budget: int, ending: list[str]) -> None:
     hosts = [
         due("newer", unavailable="draining", has_jobs=True, drain_ends_at=20),
         due("older", unavailable="draining", has_jobs=True, drain_ends_at=10),
         due("queued"),
     ]
     judged = end_long_drains([host._replace(max_unavailable=Limit(budget)) for host in hosts], "reboot", now=30)
-    assert [member.host for member in judged if member.blocker] == giving_way
+    assert [member.host for member in judged if member.blocker] == ending

@@ -239,7 +239,7 @@ def test_a_mirror_that_is_down_does_not_end_a_timers_drain(tmp_path):
     assert pool.out_of_service == ["a0"]
 
 
-def test_a_window_that_closes_before_the_turn_does_not_end_a_kept_drain(tmp_path):
+def test_a_window_that_closes_before_its_start_does_not_end_a_kept_drain(tmp_path):
     pool = Timer(tmp_path, 1)
     pool.book("a0")
     pool.patch()

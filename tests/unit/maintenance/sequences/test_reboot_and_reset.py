@@ -110,7 +110,7 @@ def test_a_rebooted_host_that_someone_else_has_cordoned_is_really_verified(tmp_p
     assert fleet["a0"].cordoned_by == "others"
 
 
-def test_a_host_that_needs_another_reboot_by_its_turn_is_not_reported_as_verified(tmp_path):
+def test_a_host_that_needs_another_reboot_by_its_start_is_not_reported_as_verified(tmp_path):
     fleet = Fleet(tmp_path, 1, **DUE)
     fleet.run("reboot", hook=at("restore", kill))
     run = fleet.run("reboot", hook=at("lease", change(**DUE)))
@@ -176,7 +176,7 @@ def test_a_gpu_is_not_reset_if_a_slot_of_another_would_prevent_its_test(tmp_path
 
 
 @pytest.mark.parametrize("fields", [{"findings": []}, {"tenants": [HOLD]}])
-def test_a_reset_is_decided_again_at_the_hosts_turn(tmp_path, fields):
+def test_a_reset_is_decided_again_at_the_hosts_start(tmp_path, fields):
     fleet = Fleet(tmp_path, 1, findings=[XID])
     run = fleet.run("reset", hook=at("lease", change(**fields)))
     assert list(run.stats["left_out"]) == ["a0"]
@@ -218,7 +218,7 @@ def test_a_failed_rollout_is_left_to_the_rollout(tmp_path, playbook):
 
 @pytest.mark.parametrize(("playbook", "traits"), [("reboot", DUE), ("reset", {"findings": [XID]})])
 @pytest.mark.parametrize("operation", ["probe", "lease"])
-def test_a_host_that_is_lost_before_its_turn_uses_the_budget_and_stops_nothing(tmp_path, playbook, traits, operation):
+def test_a_host_that_is_lost_before_its_start_uses_the_budget_and_stops_nothing(tmp_path, playbook, traits, operation):
     fleet = Fleet(tmp_path, **traits)
     stats = fleet.run(playbook, max_unavailable="2", hook=at(operation, change(is_down=True))).stats
     assert {**stats["left_out"], **stats["failed"]} == {"a0": "Cannot probe the host: No route to host."}
@@ -245,7 +245,7 @@ def test_again_does_not_repeat_a_reboot_that_someone_made_during_the_drain(tmp_p
     assert fleet["a0"].boots == 1
 
 
-def test_a_host_that_a_rollout_has_taken_by_its_turn_is_not_returned(tmp_path):
+def test_a_host_that_a_rollout_has_taken_by_its_start_is_not_returned(tmp_path):
     fleet = Fleet(tmp_path, 1, **DUE)
     fleet.run("reboot", hook=at("restore", kill))
     run = fleet.run("reboot", hook=at("lease", lambda it: it.rollout_state(False, state="draining") and None))
@@ -253,7 +253,7 @@ def test_a_host_that_a_rollout_has_taken_by_its_turn_is_not_returned(tmp_path):
     assert not fleet["a0"].takes_work
 
 
-def test_a_host_that_is_shutting_down_by_its_turn_stays_cordoned(tmp_path):
+def test_a_host_that_is_shutting_down_by_its_start_stays_cordoned(tmp_path):
     fleet = Fleet(tmp_path, 1, **DUE)
     fleet.run("reboot", hook=at("kube_node drained", kill))
     fleet.run("reboot", hook=at("lease", change(facts={"going_down": "a reboot is scheduled"})))
@@ -369,7 +369,7 @@ def test_a_host_that_has_only_the_record_of_a_cordon_is_not_verified(tmp_path):
     assert "plan" not in run.by_host["a0"]
 
 
-def test_a_host_that_no_longer_looks_rebooted_by_its_turn_is_verified_all_the_same(tmp_path):
+def test_a_host_that_no_longer_looks_rebooted_by_its_start_is_verified_all_the_same(tmp_path):
     fleet = Fleet(tmp_path, 1, rebooted_for=DUE["reboot_reasons"])
     assert "plan" in fleet.run("reboot", hook=at("lease", change(rebooted_for={}))).by_host["a0"]
 

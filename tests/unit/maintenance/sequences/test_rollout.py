@@ -368,7 +368,7 @@ def test_a_host_without_schedulers_that_cannot_be_probed_after_its_drain_is_not_
         ({"is_down": True}, "failed", "Cannot probe the host: No route to host."),
     ],
 )
-def test_a_change_is_decided_again_at_the_hosts_turn(tmp_path, fields, outcome, reason):
+def test_a_change_is_decided_again_at_the_hosts_start(tmp_path, fields, outcome, reason):
     run = Fleet(tmp_path, 1).run(hook=at("rollout_state planned", change(**fields), after=True))
     assert reason in run.stats[outcome]["a0"]
     assert "rollout_state draining" not in run.by_host["a0"]

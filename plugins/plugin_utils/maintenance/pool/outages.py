@@ -41,12 +41,20 @@ def judge_unreachable(members: list[Member], notes: Mapping[str, Note], playbook
 
 def end_long_drains(members: list[Member], playbook: str, now: float) -> list[Member]:
     """End the drains that have reached max_drain_days, as far as other hosts wait for them."""
+    leaving = _choose_drains_to_end(members, now)
+    message = (
+        f"Its jobs have outlasted bcd_{playbook}_max_drain_days, so it returns to service and other hosts go first."
+    )
+    blocker = Blocker(DRAIN_ENDED, Effect.WAIT, message)
+    return [member._replace(blocker=blocker) if member.host in leaving else member for member in members]
+
+
+def _choose_drains_to_end(members: list[Member], now: float) -> set[str]:
     ready = [member for member in members if member.is_target and member.operation == WORK]
     draining = [member for member in ready if member.unavailable and member.has_jobs]
     draining.sort(key=lambda member: member.drain_ends_at)
     stuck = [member.host for member in draining if 0 < member.drain_ends_at <= now]
-    queued = {member.host for member in ready if not member.unavailable}
-    queued |= {member.host for member in members if member.claims_place}
+    queued = _queued_hosts(members, ready)
     control_nodes = {member.host for member in members if member.is_control}
 
     leaving = set()
@@ -55,10 +63,16 @@ def end_long_drains(members: list[Member], playbook: str, now: float) -> list[Me
         awaited = {member.host for member in draining} & {*control_nodes, *canary_candidates(members)}
         leaving = awaited.intersection(stuck)
         wanted_places += 0 if awaited else 1  # they go one at a time
-    if sum(1 for member in members if member.unavailable) >= pool_budget(members):
+    if _is_budget_used_up(members):
         leaving.update(stuck[:wanted_places])
-    message = (
-        f"Its jobs have outlasted bcd_{playbook}_max_drain_days, so it returns to service and other hosts go first."
-    )
-    blocker = Blocker(DRAIN_ENDED, Effect.WAIT, message)
-    return [member._replace(blocker=blocker) if member.host in leaving else member for member in members]
+    return leaving
+
+
+def _queued_hosts(members: list[Member], ready: list[Member]) -> set[str]:
+    """Return the hosts that wait for a place in the disruption budget."""
+    in_service = {member.host for member in ready if not member.unavailable}
+    return in_service | {member.host for member in members if member.claims_place}
+
+
+def _is_budget_used_up(members: list[Member]) -> bool:
+    return sum(1 for member in members if member.unavailable) >= pool_budget(members)

@@ -199,21 +199,12 @@ def _preview(plan: Plan, entries: list[Entry]) -> Preview:
 def _plan_summary(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mapping[str, str]) -> PlanSummary:
     targets = {entry.member.host: entry for entry in entries if entry.member.is_target}
     own = [entry for entry in entries if entry.member.pool not in plan.taken]
-    notes: dict[str, dict[str, str]] = {}
-    for host, entry in targets.items():
-        for label, text in entry.preview.notes.items():
-            fault = f"It {entry.canary_state.fault}." if entry.canary_state.fault and label in ALL_IS_WELL else ""
-            notes.setdefault(label, {})[host] = sentences(text, fault)
     return PlanSummary(
         next_runs={entry.member.host: entry.next_run for entry in own if entry.next_run and _matters(entry, plan)},
         fails_if_skipped={host: entry.fails_if_skipped for host, entry in targets.items()},
-        notes=notes,
+        notes=_notes_by_label(targets),
         overdue=overdue,
-        rollback_advice={
-            entry.member.host: entry.canary_state.rollback_advice
-            for entry in entries
-            if entry.canary_state.rollback_advice
-        },
+        rollback_advice=_rollback_advice(entries),
         left_to_do=_left_to_do(plan.playbook, own),
         other_drains=[entry.member.host for entry in own if entry.has_other_drain],
         outside=sorted({entry.member.host for entry in entries}.union(scope.limited).difference(targets)),
@@ -225,6 +216,21 @@ def _plan_summary(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mappi
         has_patch=any(entry.request.has_patch for entry in entries),
         has_dry_run_variable=_has_dry_run_variable(entries),
     )
+
+
+def _notes_by_label(targets: Mapping[str, Entry]) -> dict[str, dict[str, str]]:
+    """Return the preview's notes, by label and host. One that says that all is well also names a canary's fault."""
+    notes: dict[str, dict[str, str]] = {}
+    for host, entry in targets.items():
+        for label, text in entry.preview.notes.items():
+            fault = f"It {entry.canary_state.fault}." if entry.canary_state.fault and label in ALL_IS_WELL else ""
+            notes.setdefault(label, {})[host] = sentences(text, fault)
+    return notes
+
+
+def _rollback_advice(entries: list[Entry]) -> dict[str, str]:
+    advice = {entry.member.host: entry.canary_state.rollback_advice for entry in entries}
+    return {host: text for host, text in advice.items() if text}
 
 
 def _awaits_window(member: Member) -> bool:
@@ -256,9 +262,7 @@ def _left_to_do(playbook: str, entries: list[Entry]) -> list[str]:
 def _new_pool(name: str, plan: Plan, entries: list[Entry], replicas: list[str], history: PoolHistory) -> Pool:
     planned = plan.pools[name]
     operations = {host: plan.operations[host] for wave in planned.waves for host in wave}
-    unfinished_runs = {entry.earlier.planned_by for entry in entries} - {""}
     canary_states = {entry.member.host: entry.canary_state for entry in entries}
-    unverified = {it.member.host for it in entries if it.member.has_unverified_work and plan.playbook == REBOOT}
     return Pool(
         name,
         operations,
@@ -273,7 +277,7 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], replicas: list[str], 
         control_nodes=[host for host in canary_states if host in plan.control_nodes],
         canary_candidates=planned.canary_candidates,
         lease_hosts=[] if name in plan.taken else _lease_hosts(list(operations), entries, replicas),
-        earlier=[entry.member.host for entry in entries if entry.earlier.returned.get("run") in unfinished_runs],
+        earlier=_returned_by_unfinished_runs(entries),
         is_unattended=_is_unattended(entries),
         is_displaced=name in plan.taken,
         verified_versions=history.verified_versions,
@@ -281,11 +285,25 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], replicas: list[str], 
         failed_versions=history.failed_versions,
         expected=history.expected,
         failed_outside=history.failed_outside,
-        ignored=[host for host in history.ignored if canary_states[host].has_failed_patch or host in unverified],
+        ignored=_ignored_failures(plan.playbook, entries, history),
         only_patched=[
             host for host in operations if canary_states[host].awaits_patch and not canary_states[host].needs_recovery
         ],
     )
+
+
+def _returned_by_unfinished_runs(entries: list[Entry]) -> list[str]:
+    """Return the hosts that an earlier rollout has returned to service, while it is still planned for others."""
+    unfinished_runs = {entry.earlier.planned_by for entry in entries} - {""}
+    return [entry.member.host for entry in entries if entry.earlier.returned.get("run") in unfinished_runs]
+
+
+def _ignored_failures(playbook: str, entries: list[Entry], history: PoolHistory) -> list[str]:
+    """Return the ignored hosts with a failed patch or, in a reboot, with unverified work."""
+    failed = {entry.member.host for entry in entries if entry.canary_state.has_failed_patch}
+    if playbook == REBOOT:
+        failed |= {entry.member.host for entry in entries if entry.member.has_unverified_work}
+    return [host for host in history.ignored if host in failed]
 
 
 def _lease_hosts(queue: list[str], entries: list[Entry], replicas: list[str]) -> list[str]:

@@ -16,6 +16,7 @@ from ..model.blocker import HOST_DROPPED
 from ..model.outcome import WORK
 from ..pool.plan import Plan
 from ..report.summary import host_errors
+from .entry import Entry
 from .host_runner import Progress, read_progress
 from .ledger import Ledger
 
@@ -53,27 +54,37 @@ def choose_other_hosts(ledger: Ledger, variables: Mapping[str, Any], named: Coll
     assessed = _assessed_hosts(ledger, variables)
     if not assessed:  # Ansible evaluates a loop also for a task that it skips
         return []
-    lost = sorted(set(included_hosts(variables)).difference(variables["ansible_play_hosts"]))
-    inside = {*assessed, *lost}
-    excluded = [host for host in variables["ansible_play_hosts_all"] if host not in inside]
-    ledger.write("hosts", "", PlayHosts(assessed, lost, excluded))
     named = set(named)
-    outside = [host for host in variables["groups"]["all"] if host not in inside]
-    ledger.write("scope", "", {"limited": sorted(named - inside), "unnamed": sorted(set(outside) - named)})
-    entries = [ledger.entry(host) for host in assessed] if outside else []
-    wanted = {entry.member.pool for entry in entries if entry.member.has_work or entry.earlier.is_marked}
-    wanted |= {entry.member.pool for entry in entries if entry.member.is_skipped_unreachable}  # for their notes
-    peers = {entry.member.pool: entry.member.host for entry in reversed(entries)}
+    outside = _record_scope(ledger, variables, assessed, named)
+    peers = _peers_by_pool([ledger.entry(host) for host in assessed]) if outside else {}
     # AWX's templates have no limit, so a job's list of host names stands for one, and leaves the pools whole.
     is_limit = is_launched() and set(str(variables.get("bcd_hosts")).split(",")) == named
     hosts = []
-    for host in outside if wanted else ():
+    for host in outside if peers else ():
         pool = str(variables["hostvars"][host].get("bcd_pool") or "")
-        if pool in wanted and (pool or host in named or is_limit):
+        if pool in peers and (pool or host in named or is_limit):
             ledger.write("peer", host, peers[pool])
             hosts.append(host)
     ledger.write("others", "", hosts)
     return hosts
+
+
+def _record_scope(ledger: Ledger, variables: Mapping[str, Any], assessed: list[str], named: set[str]) -> list[str]:
+    """Record which hosts the run has, and why it lacks the others. Return those others."""
+    lost = sorted(set(included_hosts(variables)).difference(variables["ansible_play_hosts"]))
+    inside = {*assessed, *lost}
+    excluded = [host for host in variables["ansible_play_hosts_all"] if host not in inside]
+    ledger.write("hosts", "", PlayHosts(assessed, lost, excluded))
+    outside = [host for host in variables["groups"]["all"] if host not in inside]
+    ledger.write("scope", "", {"limited": sorted(named - inside), "unnamed": sorted(set(outside) - named)})
+    return outside
+
+
+def _peers_by_pool(entries: list[Entry]) -> dict[str, str]:
+    """Return the run's first host in each pool whose other hosts must be probed too."""
+    wanted = {entry.member.pool for entry in entries if entry.member.has_work or entry.earlier.is_marked}
+    wanted |= {entry.member.pool for entry in entries if entry.member.is_skipped_unreachable}  # for their notes
+    return {entry.member.pool: entry.member.host for entry in reversed(entries) if entry.member.pool in wanted}
 
 
 def wave_hosts(ledger: Ledger) -> list[str]:

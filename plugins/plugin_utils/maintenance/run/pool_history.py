@@ -72,24 +72,33 @@ def read_pool_history(playbook: str, entries: list[Entry], notes: PoolNotes, now
             notes.ignore(host, now)
         note = notes.of(host)
         canary_state = entry.canary_state if entry.member.is_probed else _canary_state_while_down(note, drained_nodes)
-        if canary_state.is_ignored:
+        if canary_state.is_ignored or _is_ignored_by_note(entry, note, playbook):
             ignored.append(host)
-        elif entry.member.is_probed and note.is_ignored and canary_state.has_failed:
-            ignored.append(host)
-            unsaved.append(host)
-        elif playbook in (REBOOT, PATCH) and note.is_ignored and _has_failed_otherwise(entry.member):
-            ignored.append(host)
-        else:
-            canary_states[host] = canary_state
-            if canary_state.has_failed_patch and not entry.member.is_target:
-                failed_outside.append(host)
-            if has_waiting_host and not canary_state.is_saved:
+            if _lacks_saved_override(entry):
                 unsaved.append(host)
-            if has_waiting_host and entry.canary_state.fault:
-                notes.note_sickness(host, now)
+            continue
+        canary_states[host] = canary_state
+        if canary_state.has_failed_patch and not entry.member.is_target:
+            failed_outside.append(host)
+        if has_waiting_host and not canary_state.is_saved:
+            unsaved.append(host)
+        if has_waiting_host and entry.canary_state.fault:
+            notes.note_sickness(host, now)
     verified_versions, failed_versions = judge_versions(canary_states)
     expected = expected_versions(canary_states, {entry.request.name for entry in entries} - {""})
     return PoolHistory(verified_versions, failed_versions, expected, failed_outside, ignored, unsaved, playbook)
+
+
+def _is_ignored_by_note(entry: Entry, note: Note, playbook: str) -> bool:
+    """Return whether a host that answers has a failure which the pool's notes say to ignore."""
+    if not (entry.member.is_probed and note.is_ignored):
+        return False
+    return entry.canary_state.has_failed or (playbook in (REBOOT, PATCH) and _has_failed_otherwise(entry.member))
+
+
+def _lacks_saved_override(entry: Entry) -> bool:
+    """Return whether an ignored host's own record still counts its failure."""
+    return entry.member.is_probed and entry.canary_state.has_failed and not entry.canary_state.is_ignored
 
 
 def _has_failed_otherwise(member: Member) -> bool:

@@ -62,7 +62,7 @@ from ..plugin_utils.maintenance.variables.options import (
     read_reboot_section,
     read_rollout_section,
 )
-from ..plugin_utils.next_command import adapt_texts
+from ..plugin_utils.next_command import complete_job_commands
 from ..plugin_utils.node_spec.source import pin_node_spec
 from ..plugin_utils.roles.failure import wants_brief_failure
 from ..plugin_utils.roles.maintenance_settings import BY_OPTION, ChangeOptions, Playbook, VerificationOptions
@@ -409,7 +409,7 @@ class ActionModule(_section.ActionModule):
         lines = defuse_templates(for_programs(paragraphs))
         unmark = list(dict.fromkeys([*replicas, *marked, *paused]))
         is_closed = not unmark and (not errors or self._task.check_mode)
-        data = {f"bcd_{self.typed_playbook}": defuse_templates(adapt_texts(summary.statistics()))}
+        data = {f"bcd_{self.typed_playbook}": defuse_templates(complete_job_commands(summary.statistics()))}
         return {
             **(self._close(lines) if is_closed else {"msg": lines}),
             "is_closed": is_closed,

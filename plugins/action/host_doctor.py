@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ..module_utils.app.diagnostics.text import format_doctor
-from ..plugin_utils.next_command import adapt_advice, complete_commands
+from ..plugin_utils.next_command import complete_commands
 from ..plugin_utils.templates import as_data
 from ..plugin_utils.transport.module_action import ModuleAction
 
@@ -24,7 +24,7 @@ class ActionModule(ModuleAction):
         host = self._task.delegate_to or task_vars["inventory_hostname"]
 
         def complete(message: str) -> Any:
-            return as_data(adapt_advice(complete_commands(message, host, bool(self._task.become))))
+            return as_data(complete_commands(message, host, bool(self._task.become)))
 
         result["findings"] = [{**finding, "message": complete(finding["message"])} for finding in result["findings"]]
         result["report"] = as_data(format_doctor(result))

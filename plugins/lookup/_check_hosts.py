@@ -62,14 +62,13 @@ from ..plugin_utils.fleet.launch import (
     stale_variables_warning,
     unread_fleet_error,
 )
-from ..plugin_utils.next_command import adapt_advice
 from ..plugin_utils.play_hosts import NO_HOSTS
 from ..plugin_utils.roles.cut_values import describe_cut_values
 from ..plugin_utils.roles.tags import find_ignored_run_tag, find_ignored_skip_tag, is_selected
 from ..plugin_utils.site_playbooks import READ_ONLY, Route, find_routes, shipped_playbook
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 
-NOT_NAMED = f"This playbook needs its hosts named. Add --limit HOST or -e {PATTERN}=PATTERN, which may be all."
+NOT_NAMED = f"This playbook needs its hosts named. Set a limit, or the extra variable {PATTERN}, which may be all."
 PREVIEWS = ("check", "listhosts", "listtags", "listtasks")  # the options with which a run changes nothing
 
 
@@ -152,6 +151,6 @@ def _check_cut_values(playbook: str, variables: Any, *, may_stop: bool) -> None:
 
 def _report(problem: str, *, is_fatal: bool) -> None:
     if problem and is_fatal:
-        raise AnsibleLookupError(adapt_advice(problem))
+        raise AnsibleLookupError(problem)
     if problem:
-        Display().warning(adapt_advice(problem))
+        Display().warning(problem)

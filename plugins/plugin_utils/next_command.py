@@ -38,14 +38,10 @@ LIMIT = ("--limit", "-l")
 CHECK = ("--check", "-C")
 TAGS = ("--tags", "-t")
 BECOME = ("--become", "-b")
-SHOWN_KEYS = ("msg", "warnings", "lines", "errors")
 MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|patch|reboot|reset|maintenance)_(\w+)")
 HOSTS_COMMAND = re.compile(rf"{re.escape(COMMAND)}(\w+)(?: {ONLY_HOST})?((?: -e (?:'[^']*'|[\w@%+=:,./-]*[\w%=]))*)")
 # A launch refuses variables that the survey lacks, and its sync erases those that a host or a group was given in AWX.
 WHERE_TO_SET = "in its survey, or else in its template's Variables for that one job"
-ADVISED_INVENTORY = re.compile(r"\b(?:in|into|out of) (?:the|its own) inventory(?!'s| file)")
-ADVISED_LIMIT = re.compile(r"\b(Add|with) --limit")
-ADVISED_SETTINGS = re.compile(r"(?<!\S)-e '?bcd_\S+(?: -e '?bcd_\S+)*")
 
 
 def repeat_command(argv: Sequence[str], *settings: str, limit: Sequence[str] = ()) -> str:
@@ -110,42 +106,25 @@ def complete_commands(text: str, host: str, becomes: bool) -> str:
     return HOSTS_COMMAND.sub(complete, text)
 
 
+def complete_job_commands(value: Any) -> Any:
+    """In a job, which has no shell, apply `complete_commands` to every text in a JSON value.
+
+    The agent stores whole commands in its waits, and any later result may quote them.
+    """
+    if not is_launched():
+        return value
+    if isinstance(value, dict):
+        return {key: complete_job_commands(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return list(map(complete_job_commands, value))
+    return as_data(complete_commands(value, "HOST", becomes=False)) if isinstance(value, str) else value
+
+
 def describe_arguments(words: Sequence[str]) -> str:
     """Return pairs of -e or --limit and a value as the user has to pass them."""
     if not is_launched():
         return shlex.join(words)
     return " and ".join(f"bcd_hosts={value}" if flag in LIMIT else str(value) for flag, value in _pairs(words))
-
-
-def adapt_advice(text: str) -> str:
-    """Return a message as its reader can follow it: a job of AWX has a template and a project, but no flags."""
-    if not is_launched():
-        return text
-
-    def name_variables(match: re.Match[str]) -> str:
-        settings = match[0].removeprefix("-e ").split(" -e ")
-        noun = "variable" if len(settings) == 1 else "variables"
-        return f"the survey or template {noun} {' and '.join(settings)}"
-
-    text = complete_commands(text, "HOST", False)
-    text = ADVISED_INVENTORY.sub(r"\g<0> files of the project", text)
-    return ADVISED_LIMIT.sub(r"\1 the limit", ADVISED_SETTINGS.sub(name_variables, text))
-
-
-def adapt_result(result: dict[str, Any]) -> dict[str, Any]:
-    """Return a task's result with `adapt_advice` applied to the texts that a job shows."""
-    if not is_launched():
-        return result
-    return {key: adapt_texts(value) if key in SHOWN_KEYS else value for key, value in result.items()}
-
-
-def adapt_texts(value: Any) -> Any:
-    """Apply `adapt_advice` to every text in a JSON value."""
-    if isinstance(value, dict):
-        return {key: adapt_texts(item) for key, item in value.items()}
-    if isinstance(value, list):
-        return list(map(adapt_texts, value))
-    return as_data(adapt_advice(value)) if isinstance(value, str) else value
 
 
 def _arguments_of_run() -> list[Argument]:

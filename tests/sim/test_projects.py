@@ -115,7 +115,7 @@ def test_under_ansible_runner(tmp_path):
     boot = project.host.read(BOOT_ID)
 
     refusal = project.run("ansible-runner run .. -p site.yml", fails=True)
-    assert "add the survey or template variable bcd_ignore_project_vars=true" in refusal
+    assert "add the extra variable bcd_ignore_project_vars=true" in refusal
     Path(re.search(r"group_vars into (\S+),", refusal)[1], "group_vars").symlink_to(project.root / "group_vars")
 
     project.run("ansible-runner run .. -p site.yml")

@@ -35,7 +35,8 @@ NESTED = {"kernel-modules": {"load": ["kvm_intel"], "options": {"kvm_intel": "ne
 TWO_REBOOTS = {**ISOLATED, "iommu": {}}
 POOL_A, POOL_B = {"bcd_pool": "a"}, {"bcd_pool": "b"}
 KEPT = (
-    "Allocations hold the host's devices: alloc_1. Add -e bcd_reboot_keep_holds=true to keep them through the work. "
+    "Allocations hold the host's devices: alloc_1. "
+    "Add the extra variable bcd_reboot_keep_holds=true to keep them through the work. "
     "To release a hold, stop its workload, and apply bcd_devices_assignments or your cdi_holds task without it. "
     "The list [] releases all holds."
 )

@@ -37,3 +37,11 @@ def test_one_module_has_the_placeholders_for_secrets() -> None:
 
 def test_one_factory_opens_the_machine_and_is_called_through_its_module() -> None:
     assert files_with(r"\bHost\(\)|(?<!\.)\bopen_machine\b") == ["module_utils/engine/host.py"]
+
+
+def test_only_a_command_has_flags_because_a_job_of_awx_has_none() -> None:
+    assert files_with(r"\b([Aa]dd|with|or|as) -e |\b(Add|it with) --limit") == []
+
+
+def test_a_setting_goes_into_the_inventory_files_because_a_sync_erases_those_in_awx() -> None:
+    assert files_with(r"bcd_\w+ (in|into) the inventory(?! files)[.,\"]") == []

@@ -179,7 +179,9 @@ def _refuse_lost_setting(variables: Variables, name: str, playbook: str) -> None
 
 def _unknown_setting(name: str, meant: list[str]) -> InvalidVariable:
     guess = f"Did you mean {' or '.join(meant)}? "
-    return InvalidVariable(f"Unknown variable {name}. {guess}If it is your own, rename it, or run with -e {name}=''.")
+    return InvalidVariable(
+        f"Unknown variable {name}. {guess}If it is your own, rename it, or run with the extra variable {name}=''."
+    )
 
 
 def _names_same_setting(name: str, known: str) -> bool:

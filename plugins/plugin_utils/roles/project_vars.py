@@ -85,7 +85,7 @@ class Project:
         )
         other = find_other_inventory(self.folder, self.play.get("ansible_inventory_sources") or ())
         if not other:
-            override = f"To run without these variables, add -e {OVERRIDE}=true."
+            override = f"To run without these variables, add the extra variable {OVERRIDE}=true."
             return Missed(f"{problem} {self._describe_copy(list(missed))} {override}", is_harmful)
         if not (route.folders and is_harmful):
             return Missed()
@@ -93,7 +93,7 @@ class Project:
         # Only a reboot without any window is too harmful to risk.
         return Missed(
             f"{problem} They may be only for the inventory {other}. If this run needs them, set them in its own "
-            f"inventory. Otherwise set {OVERRIDE}: true there.",
+            f"inventory files. Otherwise set {OVERRIDE}: true there.",
             is_harmful=lacks_window,
         )
 

@@ -167,5 +167,5 @@ def _describe_unknown(option: str, tag: str) -> str:
 def _describe_unobeyed(playbook: str, option: str, units: list[str]) -> str:
     problem = f"The {playbook} playbook cannot select units with {option}."
     if playbook == "rollout":
-        return f"{problem} Leave that out, and add -e bcd_converge_only={','.join(units)}."
+        return f"{problem} Leave that out, and add the extra variable bcd_converge_only={','.join(units)}."
     return f"{problem} Leave that out to run it for all units."

@@ -19,7 +19,7 @@ from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.formats.text import join_first
 from ...module_utils.holds.assignment import UNIT as DEVICES
 from ...module_utils.system.maintenance.rollout_status import state_with_rollout
-from ..next_command import adapt_advice
+from ..next_command import complete_job_commands
 from ..report.document import normalize_unit
 from ..report.host_facts import after_release, as_unit, devices_of, is_devices_result, is_events_result, rollout_of
 from ..report.messages import describe_progress, describe_rollout, mask_host_name, name_units, unmask_host_name
@@ -197,7 +197,7 @@ class PassReport:
         header = PLAN_HEADER if self._planned and all(self._planned.values()) else HEADER
         lines = format_table([header, *(self._row(name, header) for name in names)])
         for detail in self.details():
-            lines += wrap(adapt_advice(detail))
+            lines += wrap(complete_job_commands(detail))
         return lines
 
     def details(self) -> list[str]:

@@ -11,7 +11,7 @@ from typing import Any
 
 from ansible import constants
 
-from ..next_command import adapt_advice
+from ..next_command import complete_job_commands
 from .events import display
 from .layout import wrap
 from .text import sanitize
@@ -27,7 +27,7 @@ def is_for_people() -> bool:
 
 def format_lines(lines: Iterable[str]) -> str:
     """Return the lines without control characters, and wrapped between words and commands."""
-    return "\n".join(part for line in lines for part in wrap(sanitize(adapt_advice(line))))
+    return "\n".join(part for line in lines for part in wrap(sanitize(complete_job_commands(line))))
 
 
 def show(task: Any, message: Any, lines: Iterable[str], host: str = "") -> dict[str, Any]:

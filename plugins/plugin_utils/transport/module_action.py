@@ -13,7 +13,7 @@ from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 
 from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC
-from ..next_command import adapt_result, complete_commands
+from ..next_command import complete_commands, complete_job_commands
 from ..roles.cut_values import check_task_values
 from ..roles.names import COLLECTION, check_names
 from ..templates import HAS_TRUST_TAGS, as_data
@@ -26,6 +26,7 @@ from .progress import showing_progress
 from .request import Call
 
 READ_ONLY_MODULES = ("gpu_verify", "host_doctor", "host_gather", "host_info", "host_plan", "host_status")
+SHOWN_KEYS = ("msg", "warnings", "lines", "errors")
 
 
 class ModuleAction(ActionBase):
@@ -46,7 +47,8 @@ class ModuleAction(ActionBase):
         result = super().run(tmp, task_vars)
         self._check_names(task_vars)
         result.update(self._run_task(Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES), task_vars))
-        return adapt_result(self._with_notices(result, task_vars))
+        result = self._with_notices(result, task_vars)
+        return {key: complete_job_commands(value) if key in SHOWN_KEYS else value for key, value in result.items()}
 
     def _complete_commands(self, result: dict[str, Any], host: str) -> None:
         message = complete_commands(result["rollout"]["message"], host, bool(self._task.become))

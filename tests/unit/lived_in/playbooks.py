@@ -77,9 +77,9 @@ class SiteRun(Run):
 
     @property
     def advice(self):
-        """The variables of each `-e` that the run's summary or error names, in order."""
+        """The variables of each `-e` or extra variable that the run's summary or error names, in order."""
         settings = []
-        for quoted in re.findall(r"""-e ('[^']+'|\w+=\S*\w)""", self.summary):
+        for quoted in re.findall(r"""(?:-e|extra variables?|and(?= bcd_)) ('[^']+'|\w+=\S*\w)""", self.summary):
             [word] = shlex.split(quoted)
             if word.startswith("{"):
                 settings.append(json.loads(word))

@@ -35,7 +35,11 @@ def run_as_advised(site, advice, section):
     """Run the first playbook that the text names, with every variable that it names."""
     playbook = re.search(r"bettercompute\.bcd\.(\w+)|(\w+) playbook", advice)
     assert playbook, advice
-    return site.run(playbook[1] or playbook[2], section=section, **dict(re.findall(r"-e (\w+)=(\S*\w)", advice)))
+    return site.run(
+        playbook[1] or playbook[2],
+        section=section,
+        **dict(re.findall(r"(?:-e|variables?|and) (bcd_\w+)=(\S*\w)", advice)),
+    )
 
 
 def fabric_manager_of_another_branch(host, _admin):

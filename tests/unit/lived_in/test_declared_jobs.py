@@ -46,7 +46,7 @@ def test_a_job_without_a_gpu_blocks_a_reboot_until_the_override(host, site, job)
 
     assert snapshot(host) == before
     assert "container export, service backup.service" in reason
-    assert_done(run_job(**dict(re.findall(r"-e (\w+)=(true)", reason))))
+    assert_done(run_job(**dict(re.findall(r"extra variable (\w+)=(true)", reason))))
 
 
 @pytest.mark.slow
@@ -135,7 +135,7 @@ def test_a_rollout_evicts_no_declared_job_until_the_override(host, site, labels,
     add_pod(host, "queue-0", "StatefulSet", "Always", labels=labels)
     run_job = driver_change(site, jobs=jobs, servers="*/*", job_timeout=0)
 
-    assert "-e bcd_rollout_ignore_declared_jobs=true" in line(run_job(), "Skipped")
+    assert "variable bcd_rollout_ignore_declared_jobs=true" in line(run_job(), "Skipped")
     assert ("default", "queue-0") in host.cluster.pods
     assert_done(run_job(ignore_declared_jobs=True))
 

@@ -148,7 +148,7 @@ def test_a_service_and_its_container_share_a_declaration(host, site, name):
 def test_a_label_needs_the_switch(host, site):
     start_on_gpu(host, "main.py", labels={LABEL: "server"}, restart="always")
     job = driver_change(site, pause_containers="notebook,llm-serve-1,transcoder")
-    assert "-e bcd_rollout_restart_workloads=true" in skip_reason(host, job)
+    assert "variable bcd_rollout_restart_workloads=true" in skip_reason(host, job)
     assert_done(job(**SWITCH))
 
 

@@ -79,7 +79,7 @@ def test_a_broken_database_fails_the_host_until_that_is_accepted(host, site, pol
     job = patch(site, **SWITCH)
     failure = line(job(hook=after("reboot", spoil)), "Failed")
     assert failure.count(text) == 1
-    assert "-e bcd_reboot_stable_time=0" in failure
+    assert "variable bcd_reboot_stable_time=0" in failure
     assert_done(job(bcd_reboot_stable_time=0))
 
 

@@ -140,7 +140,7 @@ def test_gres_conf_waits_for_slurmctld(tmp_path):
 @on("docker")
 def test_a_model_server_skips_its_host(site):
     run = site.run("rollout", section=readme_units("595"))
-    assert "-e bcd_rollout_restart_workloads=true" in excerpt(run.last_screen, "^Skipped", "^Next")
+    assert "bcd_rollout_restart_workloads=true" in excerpt(run.last_screen, "^Skipped", "^Next")
 
 
 @on("docker")

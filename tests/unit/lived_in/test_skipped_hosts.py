@@ -77,7 +77,7 @@ def test_a_layout_names_the_service_of_an_unknown_monitor(host, site, changes_dr
     add_agent(host)
     section = {**new_driver(host), **SECOND_GPU} if changes_driver else SECOND_GPU
     rollout = partial(site.run, "rollout", section=section, pause_containers=CONTAINERS)
-    assert "-e bcd_rollout_restart_workloads=true" in skip_reason(rollout())
+    assert "variable bcd_rollout_restart_workloads=true" in skip_reason(rollout())
     assert AGENT in rollout(restart_workloads=True, check=True).printed
     assert rollout(pause_services=AGENT).stats["changed"] == [NAME]
     assert host.faults() == []
@@ -124,7 +124,7 @@ def test_a_driver_that_needs_a_reboot_is_not_installed_through_a_local_connectio
 @on("kubernetes")
 def test_a_reset_under_a_plain_daemonset_reboots_on_request_but_not_under_a_job(host, site):
     reset, boots = partial(site.run, "reset", gpus=["0"]), host.boots
-    assert "-e bcd_reset_allow_reboot=true" in skip_reason(reset())
+    assert "variable bcd_reset_allow_reboot=true" in skip_reason(reset())
     host.machine.occupy(1, host.spawn("simulation"), "simulation")
     run = reset(allow_reboot=True)
     assert "simulation" in run.stats["left_out"][NAME]

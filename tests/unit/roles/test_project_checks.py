@@ -92,7 +92,7 @@ def test_a_lost_variable_stops_the_run(check, tmp_path, files, typed):
     message = raised.value.message
     assert f"{next(iter(files))} (bcd_maintenance_window)" in message
     assert f"into {tmp_path}/inventories" in message
-    assert "-e bcd_ignore_project_vars=true" in message
+    assert "the extra variable bcd_ignore_project_vars=true" in message
     assert "Sat" not in message
     assert "move" not in message.lower()
 
@@ -331,7 +331,7 @@ def test_variables_that_awx_has_synced_raise_no_alarm(check):
 @pytest.mark.parametrize(
     ("playbook", "option", "tag", "error"),
     [
-        ("rollout", "run", "bcd_sysctl", "add -e bcd_converge_only=sysctl"),
+        ("rollout", "run", "bcd_sysctl", "add the extra variable bcd_converge_only=sysctl"),
         ("reboot", "skip", "cpu", "cannot select units with --skip-tags"),
         ("converge", "run", "bcd_driver", "bcd_driver names no unit"),
         ("uninstall", "skip", "bcd_cpu", "cannot select units with --skip-tags"),

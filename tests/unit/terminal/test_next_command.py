@@ -13,8 +13,8 @@ from ansible.cli.playbook import PlaybookCLI
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.command_line import parse_arguments
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.next_command import (
-    adapt_result,
     complete_commands,
+    complete_job_commands,
     playbook_command,
     repeat_command,
 )
@@ -141,26 +141,11 @@ def test_a_sites_playbook_may_have_input_of_its_own(advise, tmp_path, keywords, 
     assert advise("", typed=str(site)) == f"{lead}ansible-playbook bettercompute.bcd.reboot --limit a"
 
 
-@pytest.mark.parametrize(
-    ("message", "shown"),
-    [
-        (
-            "Add -e bcd_a=1 -e bcd_b=2 to pause it.",
-            "Add the survey or template variables bcd_a=1 and bcd_b=2 to pause it.",
-        ),
-        ("Go ahead with -e bcd_a=true.", "Go ahead with the survey or template variable bcd_a=true."),
-        ("Restore it, or exclude it with --limit.", "Restore it, or exclude it with the limit."),
-        (f"{RUN} -e bcd_a=1.", f"Run the rollout playbook, adding bcd_hosts=HOST and bcd_a=1 {WHERE}."),
-        ("Put bcd_a into the inventory.", "Put bcd_a into the inventory files of the project."),
-        ("Take it out of the inventory.", "Take it out of the inventory files of the project."),
-        ("Set bcd_a in the inventory files of the project.", "Set bcd_a in the inventory files of the project."),
-        ("Run nvidia-smi -e 0.", "Run nvidia-smi -e 0."),
-    ],
-)
-def test_a_job_is_advised_no_flag(monkeypatch, message, shown):
-    result = {"msg": message, "errors": {"a": message}}
-    assert adapt_result(result) == result
+def test_a_job_gets_variables_for_a_command_that_the_agent_has_stored(monkeypatch):
+    result = {"errors": {"a": [f"{RUN} -e bcd_a=1.", "Run nvidia-smi -e 0."]}}
+    assert complete_job_commands(result) == result
 
     monkeypatch.setenv("AWX_ISOLATED_DATA_DIR", "/runner/artifacts/17")
 
-    assert adapt_result(result) == {"msg": shown, "errors": {"a": shown}}
+    shown = f"Run the rollout playbook, adding bcd_hosts=HOST and bcd_a=1 {WHERE}."
+    assert complete_job_commands(result) == {"errors": {"a": [shown, "Run nvidia-smi -e 0."]}}

@@ -147,7 +147,7 @@ class Ownership:
         return (
             f"{unit}: The section lacks this unit, but {origin}, and its removal may disturb workloads. "
             f"{self._to_keep()} To remove it, use state: absent in its module, or name it in known "
-            f"(role: -e bcd_converge_known={unit}, command: --only {unit})."
+            f"(role: bcd_converge_known={unit}, command: --only {unit})."
         )
 
     def _to_keep(self) -> str:

@@ -26,7 +26,7 @@ from ..slurm_gres import record as gres_record
 MAX_NAMED = 5
 SICK = (
     f"The health check has taken the host out of service. Run {COMMAND}health, and do what it says. To give up on "
-    "the findings, add -e bcd_health_clear=all."
+    "the findings, add the extra variable bcd_health_clear=all."
 )
 
 

@@ -115,7 +115,7 @@ def advise_exclusion(release: str, *, has_debs: bool, of_all_kernels: bool = Fal
         pattern = _kernel_deb(release).replace(release, "*") if has_debs else "kernel*"
     else:
         pattern = f"{_kernel_deb(release)}*" if has_debs else f"kernel*-{_rpm_version(release)}*"
-    return f"add '{pattern}' to bcd_patch_exclude in the inventory"
+    return f"add '{pattern}' to bcd_patch_exclude in the inventory files"
 
 
 def advise_without_kernel(release: str, commands: Sequence[str], *, has_debs: bool) -> str:

@@ -121,7 +121,9 @@ def _refusal(shortage: Shortage, need: Need) -> DiskFull:
     program = need.manager.removesuffix("5")
     override = f"Only if you know that they fit, stop the host's workloads and install them with {program} yourself."
     if need.largest:
-        override = f"To patch without the largest package, add '{need.largest}' to bcd_patch_exclude in the inventory."
+        override = (
+            f"To patch without the largest package, add '{need.largest}' to bcd_patch_exclude in the inventory files."
+        )
     return DiskFull(f"{cause}.", fix=f"Free at least {needed - free} MiB on {shortage.mount}. {override}")
 
 

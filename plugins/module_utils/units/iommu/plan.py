@@ -20,8 +20,8 @@ X86_PASSTHROUGH = "iommu=pt"
 ARM_PASSTHROUGH = "iommu.passthrough=1"
 PASSTHROUGH = frozenset((X86_PASSTHROUGH, ARM_PASSTHROUGH))
 UNTIL_REBOOT = (  # the unit asks for no reboot while the IOMMU is on
-    "until you reboot. Run the reboot playbook on this host with a new request, such as -e bcd_reboot_request=iommu "
-    "-e bcd_reboot_restart_workloads=true."
+    "until you reboot. Run the reboot playbook on this host with a new request, such as the extra variables "
+    "bcd_reboot_request=iommu and bcd_reboot_restart_workloads=true."
 )
 # The arguments by the CPU's vendor_id. An Arm CPU has no vendor_id, and its SMMU is enabled by default.
 VENDOR_ARGUMENTS = {

@@ -32,8 +32,13 @@ HOW_TO_RELEASE = (
 def advise(options: Options, values: Mapping[str, str], purpose: str) -> Reason:
     """Return the advice to set these options. `purpose` follows "to"."""
     settings = tuple(f"{options.variable(option)}={value}" for option, value in values.items())
-    arguments = " ".join(f"-e {setting}" for setting in settings)
-    return Reason(fix=f"Add {arguments} to {purpose}.", remedy=Remedy(settings))
+    return Reason(fix=f"Add {extra_variables(settings)} to {purpose}.", remedy=Remedy(settings))
+
+
+def extra_variables(settings: Sequence[str]) -> str:
+    """Name each NAME=VALUE in words that are true in a shell and in a job of AWX."""
+    noun = "variable" if len(settings) == 1 else "variables"
+    return f"the extra {noun} {' and '.join(settings)}"
 
 
 def describe_holds(names: list[str]) -> str:
@@ -71,7 +76,7 @@ def describe_users(lead: str, users: Sequence[Tenant], occupancy: Occupancy, ove
         return join_reasons(problem, advice)
     otherwise = "Run again when the others have ended" if advice.fix else "Run again when it is free"
     if override:
-        otherwise += f", or go ahead with -e {occupancy.options.variable(override)}=true"
+        otherwise += f", or go ahead with the extra variable {occupancy.options.variable(override)}=true"
     return join_reasons(problem, advice, Reason(fix=f"{otherwise}."))
 
 
@@ -148,7 +153,7 @@ def _servers_line(names: Sequence[str], options: Options) -> str:
 
 def advise_ending_jobs(options: Options) -> str:
     """Name the override for declared jobs. No printed command includes it."""
-    return f"To end declared jobs instead, add -e {options.variable('ignore_declared_jobs')}=true."
+    return f"To end declared jobs instead, add the extra variable {options.variable('ignore_declared_jobs')}=true."
 
 
 def _advise_waiting(jobs: list[Client], pause: PausePlan, options: Options) -> str:

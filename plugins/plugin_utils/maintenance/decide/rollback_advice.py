@@ -123,7 +123,7 @@ def refuse_abandoned_kernel(facts: Facts, options: Options, kernel: str | None) 
         return None
     fix = join_lines(
         _advise_default(facts, kernel) or f"To patch without it, {_advise_exclusion(facts, kernel)}.",
-        f"To try it again, add -e {options.variable('again')}=true.",
+        f"To try it again, add the extra variable {options.variable('again')}=true.",
     )
     why = "is in bcd_patch_exclude" if _is_excluded(facts, kernel, options.patch.exclude) else "was given up"
     return Reason(f"Kernel {kernel} {why}, and the host is not rebooted into it.", fix)

@@ -72,4 +72,6 @@ def failed_outside_blocker(hosts: list[str], playbook: str) -> Blocker:
 def advise_override(hosts: Collection[str], playbook: str) -> Reason:
     """Return the advice that lets a pool go on past these hosts."""
     override = f"bcd_{playbook}_ignore_failed={','.join(hosts)}"
-    return Reason(fix=f"Add -e {override} if the update is not the cause.", remedy=Remedy(override=override))
+    return Reason(
+        fix=f"Add the extra variable {override} if the update is not the cause.", remedy=Remedy(override=override)
+    )

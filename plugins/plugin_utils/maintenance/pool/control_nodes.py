@@ -47,7 +47,8 @@ def peer_blocker(member: Member, peers: Iterable[Member], notes: Mapping[str, No
             return follows_drain(drained.host)
         cause = f"{drained.host} is another, and is out of service ({drained.unavailable})."
         run = REBOOT if playbook == REBOOT else PATCH
-        fix = f"If it will stay up during a long repair, run {run} once with -e bcd_{run}_ignore_failed={drained.host}."
+        override = f"bcd_{run}_ignore_failed={drained.host}"
+        fix = f"If it will stay up during a long repair, run {run} once with the extra variable {override}."
     else:
         return None
     effect = Effect.STOP_POOL if member.has_unverified_work else Effect.SKIP

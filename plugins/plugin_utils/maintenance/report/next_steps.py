@@ -218,7 +218,8 @@ class NextSteps:
             command = repeat_command(self.argv, limit=self._limit(hosts))
             steps.append(f"for {first_names(hosts)}, resolve the wait above, then run {command}")
         if hosts := list(summary.notes.get(LACKS_URGENT, ())):
-            steps.append(f"to have later runs patch {first_names(hosts)}, put that bcd_patch_since into the inventory.")
+            names = first_names(hosts)
+            steps.append(f"to have later runs patch {names}, put that bcd_patch_since into the inventory files.")
         if incomplete := list(summary.notes.get(NOT_FULLY_PATCHED, ())):
             again = repeat_command(self.argv, limit=self._limit(incomplete))
             command = again if summary.plan.is_patch else self._new_request(incomplete)
@@ -363,7 +364,8 @@ class NextSteps:
             lasting = len(pool.unavailable.keys() - returning)
             lead = "run"
             if lasting >= pool.budget:
-                lead = f"raise bcd_{self.typed_playbook}_max_unavailable to {lasting + 1} in the inventory, and run"
+                budget = f"bcd_{self.typed_playbook}_max_unavailable"
+                lead = f"raise {budget} to {lasting + 1} in the inventory files, and run"
             hosts = override.partition("=")[2].split(",")
             lines.append(f"Or, if the fault is only in {first_names(hosts)}, {lead} {self._repeat(override)}")
         return lines
@@ -379,7 +381,8 @@ class NextSteps:
         if not hosts:
             return []
         them = "it" if len(hosts) == 1 else "them"
-        line = f"Or, if the fault is only in {first_names(hosts)}, take {them} out of the inventory, and run again."
+        fix = f"take {them} out of the inventory files, and run again"
+        line = f"Or, if the fault is only in {first_names(hosts)}, {fix}."
         return [f"{line} Never take out a control node." if plan.control_nodes else line]  # one that is down is unknown
 
     def _repeat(self, *settings: str) -> str:

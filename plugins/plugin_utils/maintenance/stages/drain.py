@@ -176,7 +176,7 @@ def _jobs_remain(context: Context, node: str, jobs: list[str], option: str, time
         return Blocker(JOBS_RUNNING, Effect.SKIP, cause, "Run again when they have ended.", remedy)
     cause = f"{node} still has jobs after {timeout} seconds ({first_names(jobs)})."
     longer = f"{options.variable(option)}={max(2 * timeout, LONG_WAIT_SECONDS)}"
-    fix = f"Run again when they have ended, or wait longer with -e {longer}."
+    fix = f"Run again when they have ended, or wait longer with the extra variable {longer}."
     return Blocker(JOBS_RUNNING, Effect.SKIP, cause, fix, remedy)
 
 

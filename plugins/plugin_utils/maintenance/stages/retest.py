@@ -45,7 +45,10 @@ def postpone_retest(context: Context, cause: Blocker) -> Blocker:
         with suppress(Stop):
             context.host.save_unverified({**facts.stored.unverified, "failure": failure})
     [again] = own_settings(context.options.typed_playbook, [AGAIN])
-    fix = f"Unattended runs test it again after a boot or a day. To reboot and test it at once, add -e {again}."
+    fix = (
+        "Unattended runs test it again after a boot or a day. "
+        f"To reboot and test it at once, add the extra variable {again}."
+    )
     return cause.with_fix(Reason(fix=fix, remedy=Remedy([AGAIN])))
 
 

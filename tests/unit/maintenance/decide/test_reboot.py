@@ -126,7 +126,10 @@ def test_a_node_that_cannot_be_queried_is_unavailable_unless_cordoning_is_off() 
     assert found.stays_unavailable is True
     assert found.unavailable == "its Node cannot be queried"
     assert found.effect is Effect.FAIL
-    assert "https://10.0.0.1:6443 does not answer. Add -e bcd_reboot_cordon=false" in found.blocker.message
+    assert (
+        "https://10.0.0.1:6443 does not answer. Add the extra variables bcd_reboot_cordon=false"
+        in found.blocker.message
+    )
     ignored = one(away, kubernetes="ignore")
     assert ignored.blocker is None
     assert ignored.unavailable == ""

@@ -40,5 +40,5 @@ def test_the_plan_names_a_spec_that_nothing_regenerates(tmp_path, files, units, 
     assert run.stats["changed"] == ([] if dry_run or skips else ["a0"])
     if skips:
         assert not fleet.most_unavailable
-        assert "-e bcd_rollout_ignore_cdi_specs=true" in run.text
+        assert "variable bcd_rollout_ignore_cdi_specs=true" in run.text
         assert fleet.run(ignore_cdi_specs=True).stats["changed"] == ["a0"]

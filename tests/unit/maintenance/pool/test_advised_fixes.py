@@ -103,7 +103,7 @@ class Site(KernelPool):
             self.settings["max_unavailable"] = 2
         if "a0, take it out of the inventory" in advice:
             del self.machines["a0"]
-        self.start(" ".join(re.findall(r"-e \w+_ignore_failed=a0", advice)))
+        self.start(" ".join(f"-e {setting}" for setting in re.findall(r"\w+_ignore_failed=a0", advice)))
 
     def _play(self, operation, perform):
         machine = operation.machine

@@ -172,7 +172,7 @@ def test_a_node_that_is_not_ready_may_still_be_needed_for_the_quorum(tmp_path):
 def test_the_override_lasts_for_a_cordoned_peer_but_only_while_it_is_up(tmp_path):
     fleet = cluster(tmp_path, 3)
     fleet["a0"].cordoned_by = "others"
-    assert "-e bcd_reboot_ignore_failed=a0" in fleet.run("reboot", **PATCH).text
+    assert "variable bcd_reboot_ignore_failed=a0" in fleet.run("reboot", **PATCH).text
     fleet.run("reboot", ignore_failed="a0", limit=["a1"], **PATCH)
 
     fleet["a0"].is_down = True

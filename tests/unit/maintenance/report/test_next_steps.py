@@ -179,7 +179,7 @@ def test_an_override_is_left_to_the_operator(tmp_path):
 
     run = fleet.run("reset")
 
-    assert "-e bcd_reset_ignore_containers=true" in run.stats["left_out"]["a0"]
+    assert "variable bcd_reset_ignore_containers=true" in run.stats["left_out"]["a0"]
     assert run.text.endswith("run the same command again, adding -e bcd_reset_pause_containers=b,c")
     assert "ignore_containers" not in run.text.partition("Next: ")[2]
 

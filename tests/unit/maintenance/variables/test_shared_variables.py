@@ -69,7 +69,7 @@ def run_with(fleet, playbook, **variables):
         ("bcd_maintenance_max_unavailible", 1, "Did you mean bcd_maintenance_max_unavailable?"),
         ("bcd_maintainance_soak", 1, "Did you mean bcd_maintenance_soak?"),
         ("bcd_maintenance_rollback", True, "Did you mean bcd_rollout_rollback?"),
-        ("bcd_maintenance_widnow", "Sat", "run with -e bcd_maintenance_widnow=''"),
+        ("bcd_maintenance_widnow", "Sat", "run with the extra variable bcd_maintenance_widnow=''"),
         ("bcd_maintenance_soak", "long", "Invalid bcd_maintenance_soak"),
         ("bcd_maintenance_slurm", None, "bcd_maintenance_slurm is null"),
     ],

@@ -36,7 +36,8 @@ def describe_missing(host: Host, entry: Entry, playbook: str) -> str:
         return ""
     return (
         f"The {entry.kind} {entry.name} cannot start, because no hold has {', '.join(devices)}. Assign its hold again "
-        f"and run the converge playbook. Then add -e bcd_{playbook}_keep_holds=true to the next {playbook}."
+        f"and run the converge playbook. Then add the extra variable bcd_{playbook}_keep_holds=true "
+        f"to the next {playbook}."
     )
 
 

@@ -183,7 +183,7 @@ def advise_on(problems: Mapping[Entry, str], timeouts: ReadinessTimeouts, server
     if UNHEALTHY in problems.values():
         fixes.append(advise_patience(timeouts))
     if len(servers) < len(problems):
-        fixes.append(f"To skip this check, add -e {variable_name(timeouts.playbook, 'stable_time')}=0.")
+        fixes.append(f"To skip this check, add the extra variable {variable_name(timeouts.playbook, 'stable_time')}=0.")
     elif servers:
         fixes.append(
             f"To go on without it, set {variable_name(timeouts.playbook, 'ignore_lost')}: [servers] for this host."

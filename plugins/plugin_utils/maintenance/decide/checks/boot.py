@@ -72,7 +72,7 @@ def next_boot_is_unreadable(situation: Situation) -> Reason | None:
     error = situation.facts.error("next_kernel")
     if not error or situation.options.boot.without_driver or situation.options.boot.ignore_next_boot:
         return None
-    fix = f"Fix that, or reboot anyway with -e {situation.options.variable('without_driver')}=true."
+    fix = f"Fix that, or reboot anyway with the extra variable {situation.options.variable('without_driver')}=true."
     return Reason(f"Cannot check the next kernel: {error}", fix)
 
 
@@ -97,7 +97,7 @@ def describe_boot(summary: str, problems: Mapping[str, str], options: Options) -
         return None
     override = options.variable("without_driver" if comes_up else "ignore_next_boot")
     cause = join_lines(f"{summary}, so the host is not rebooted.", *map(sentences, problems.values()))
-    return Reason(cause, f"To reboot anyway, add -e {override}=true.")
+    return Reason(cause, f"To reboot anyway, add the extra variable {override}=true.")
 
 
 def mig_would_not_return(situation: Situation) -> Reason | None:
@@ -170,6 +170,6 @@ def describe_mismatch(facts: Facts) -> Reason | None:
         return None
     return Reason(
         f"GPU programs fail, because driver {driver.loaded} is loaded and {driver.library} is installed.",
-        f"Run the reboot playbook on this host with -e {IF_NEEDED} first.",
+        f"Run the reboot playbook on this host with the extra variable {IF_NEEDED} first.",
         Remedy(first_run=NextRun(REBOOT, [IF_NEEDED])),
     )

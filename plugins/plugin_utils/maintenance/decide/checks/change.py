@@ -175,7 +175,8 @@ def gpu_processes_cannot_be_listed(situation: Situation) -> Reason | None:
     if not unlisted or is_expected or situation.options.workloads.ignore_processes:
         return None
     return Reason(
-        f"The host may be in use: {describe(unlisted)}.", "Go ahead with -e bcd_rollout_ignore_processes=true."
+        f"The host may be in use: {describe(unlisted)}.",
+        "Go ahead with the extra variable bcd_rollout_ignore_processes=true.",
     )
 
 

@@ -12,12 +12,16 @@ from .....module_utils.system.maintenance.state import GIVEN_UP, PATCH, REBOOT
 from ....sentences import join_lines, sentences
 from ...model.blocker import Reason, reason_if
 from ...model.work import WorkKind
+from ..remedies import extra_variables
 from ..situation import Moment, Situation
 from ..work.change import has_uncleared_failure
 
 REBOOT_FACTS = ("reboot_required", "reboot_reasons", "rebooted_for")  # from one state file
 PATCH_FAILED = "The host's patch failed or was interrupted."
-GIVE_UP = "To give it up, run reboot on it with no request and an empty file: -e bcd_reboot_patch_tasks=empty.yml."
+GIVE_UP = (
+    "To give it up, run reboot on it with no request, and with an empty file in the extra variable "
+    "bcd_reboot_patch_tasks=empty.yml."
+)
 
 
 def host_is_unreachable(situation: Situation) -> Reason | None:
@@ -58,7 +62,9 @@ def earlier_rollout_failed(situation: Situation) -> Reason | None:
     summary = "An earlier rollout failed"
     if record.phase == phases.ROLLED_BACK:
         summary += " and was rolled back"
-    return Reason(f"{summary}: {record.reason}", f"To clear the failure and try again, run with -e {RETRY}.")
+    return Reason(
+        f"{summary}: {record.reason}", f"To clear the failure and try again, run with the extra variable {RETRY}."
+    )
 
 
 def run_differs_from_unfinished_patch(situation: Situation) -> Reason | None:
@@ -84,8 +90,9 @@ def run_omits_unfinished_patch(situation: Situation) -> Reason | None:
 
 def _advise_finishing(attempt: Attempt) -> str:
     playbook = PATCH if attempt.is_of_patch_playbook else REBOOT
-    arguments = "".join(f" -e {setting}" for setting in own_settings(playbook, attempt.settings_to_repeat()))
-    return join_lines(f"First repeat its own run on this host: {playbook}{arguments}.", GIVE_UP)
+    settings = own_settings(playbook, attempt.settings_to_repeat())
+    run = f"{playbook} with {extra_variables(settings)}" if settings else playbook
+    return join_lines(f"First repeat its own run on this host: {run}.", GIVE_UP)
 
 
 def last_reboot_had_no_effect(situation: Situation) -> Reason | None:
@@ -97,7 +104,7 @@ def last_reboot_had_no_effect(situation: Situation) -> Reason | None:
     again = situation.options.variable("again")
     return Reason(
         sentences(*boot.reasons.values(), "The last reboot had no effect, so the host is not rebooted again."),
-        f"Check which boot loader and entry it uses, or force a reboot with -e {again}=true.",
+        f"Check which boot loader and entry it uses, or force a reboot with the extra variable {again}=true.",
     )
 
 

@@ -26,8 +26,12 @@ def host_has_hold_or_vm(situation: Situation) -> Reason | None:
     servers = {guest.pid for guest in situation.guests(servers=True)}
     found = blockers([it for it in situation.remaining if it.pid not in servers], Action.REBOOT, waivers=waiver)
     if situation.facts.node and not pods_will_leave and not blockers(found, Action.REBOOT, waivers=Waivers.CORDON):
-        return describe_owners(found, f"evict their pods with -e {situation.options.variable('drain')}=true")
-    return describe_owners(found, f"reboot anyway with -e {situation.options.variable('with_holds')}=true")
+        return describe_owners(
+            found, f"evict their pods with the extra variable {situation.options.variable('drain')}=true"
+        )
+    return describe_owners(
+        found, f"reboot anyway with the extra variable {situation.options.variable('with_holds')}=true"
+    )
 
 
 def workload_would_survive_drain(situation: Situation) -> Reason | None:
@@ -69,7 +73,7 @@ def driver_update_would_break_cdi_spec(situation: Situation) -> Reason | None:
     return Reason(
         f"If the patch updates the driver, containers get no GPU from {', '.join(nvidia.fragile_cdi_specs)}.",
         "Converge container-toolkit with cdi: true and cdiOnly: false first.\n"
-        f"If the driver stays, or your own service regenerates the spec, add -e {override}=true.",
+        f"If the driver stays, or your own service regenerates the spec, add the extra variable {override}=true.",
     )
 
 

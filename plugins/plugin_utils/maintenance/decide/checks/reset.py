@@ -42,7 +42,7 @@ def gpu_in_use_after_drain(situation: Situation) -> Reason | None:
 def max_disruption_forbids_reset(situation: Situation) -> Reason | None:
     """The site allows no disruption of GPUs."""
     if situation.work.reset.gpus and situation.options.max_disruption != "gpu":
-        return Reason("max_disruption holds the reset back.", "Add -e bcd_converge_max_disruption=gpu.")
+        return Reason("max_disruption holds the reset back.", "Add the extra variable bcd_converge_max_disruption=gpu.")
     return None
 
 
@@ -69,5 +69,5 @@ def _describe(lead: str, users: list[Tenant], situation: Situation) -> Reason | 
     can_pause = all(client and not client.obstacle for client in map(situation.pause.client_of, idle_clients(users)))
     if reason is None or can_pause or situation.options.is_local or situation.options.reset.allow_reboot:
         return reason
-    advice = "To reboot the host instead, add -e bcd_reset_allow_reboot=true."
+    advice = "To reboot the host instead, add the extra variable bcd_reset_allow_reboot=true."
     return join_reasons(reason, Reason(fix=advice, remedy=Remedy(alternatives=["allow_reboot"])))

@@ -150,7 +150,8 @@ def new_driver_would_break_cdi_spec(situation: Situation) -> Reason | None:
     return Reason(
         f"The rollout does not regenerate {paths} for the new driver, so containers would get no GPU.",
         "Add container-toolkit to the host's units, with cdi: true and cdiOnly: false.\n"
-        "If the spec is unused, or your own service regenerates it, add -e bcd_rollout_ignore_cdi_specs=true.",
+        "If the spec is unused, or your own service regenerates it, "
+        "add the extra variable bcd_rollout_ignore_cdi_specs=true.",
     )
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY, own_settings
 from ....module_utils.formats.playbook_commands import ROLL_BACK as ROLLBACK_SETTING
@@ -36,6 +36,7 @@ from ..model.blocker import (
     POOL_STOPPED,
     SOAKING,
     WINDOW_CLOSED,
+    Blocker,
     Effect,
 )
 from ..model.names import first_names, number_of_hosts
@@ -84,27 +85,18 @@ class NextSteps:
         self.own_playbooks = (REBOOT, PATCH) if summary.plan.is_patch else (self.playbook,)  # which its command serves
         self.targets = summary.plan.pool_of.keys()
         blockers = summary.skipped | summary.waiting | summary.failed
-        # No command from this machine gets past these.
-        self.controllers = [
-            host for host, it in blockers.items() if it.code == CANNOT_REBOOT_CONTROLLER and not it.remedy.settings
-        ]
+        self.controllers = _blocked_controllers(blockers)
         self.to_reboot = [host for host, blocker in blockers.items() if blocker.code == AWAITS_REBOOT]
         manual = {*self.controllers, *self.to_reboot}
         self.blockers = {host: blocker for host, blocker in blockers.items() if host not in manual}
         self.next_runs = {host: run for host, run in summary.next_runs.items() if host not in manual}
         self.awaits_window = any(blocker.code == WINDOW_CLOSED for blocker in summary.waiting.values())
-        # Settings go into the whole run's command only if they are the remedy of every host.
-        remedies = {host: self._settings_of(host) for host in self.targets}
-        is_shared = len(set(remedies.values())) == 1
-        self.shared = next(iter(remedies.values())) if is_shared else ()
-        self.remedies = {host: settings for host, settings in remedies.items() if settings and not is_shared}
+        self.shared, self.remedies = _split_remedies({host: self._settings_of(host) for host in self.targets})
         # The next runs that this run's own command serves
         self.repeats = {host: run for host, run in self.next_runs.items() if self._is_repeat(host, run)}
         self.unfinished = [host for host in self.targets if host in self.blockers or host in self.repeats]
         self.is_unattended = any(pool.is_unattended for pool in summary.pools.values())
-        self.restorable = [
-            host for host, run in summary.next_runs.items() if run.can_roll_back and self.playbook == ROLLOUT
-        ]
+        self.restorable = _restorable_hosts(summary)
 
     def lines(self) -> list[str]:
         """Return the commands in the order to run them, and then the alternatives."""
@@ -430,6 +422,25 @@ class NextSteps:
         carried = CARRIED if playbook in (*ALL, PATCH) else ()
         more = [*own_settings(playbook, settings), *self._widened(limit)]
         return repeat_with_playbook(argv, playbook, more, carried, limit)
+
+
+def _blocked_controllers(blockers: Mapping[str, Blocker]) -> list[str]:
+    """Return the hosts that run Ansible, and that no command from this machine can reboot."""
+    return [host for host, it in blockers.items() if it.code == CANNOT_REBOOT_CONTROLLER and not it.remedy.settings]
+
+
+def _split_remedies(remedies: Mapping[str, tuple[str, ...]]) -> tuple[tuple[str, ...], dict[str, tuple[str, ...]]]:
+    """Return the settings for the whole run's command if every host has the same remedy, or else those of each host."""
+    distinct = set(remedies.values())
+    if len(distinct) == 1:
+        return distinct.pop(), {}
+    return (), {host: settings for host, settings in remedies.items() if settings}
+
+
+def _restorable_hosts(summary: RunSummary) -> list[str]:
+    if summary.plan.playbook != ROLLOUT:
+        return []
+    return [host for host, run in summary.next_runs.items() if run.can_roll_back]
 
 
 def _without_names(argv: Sequence[str]) -> list[str]:

@@ -119,7 +119,7 @@ check: $(VENV)/.quick  ## Run the checks that take seconds: ruff, yamllint, the 
 	@$(RUN) pytest -q tests/source
 
 .PHONY: test
-test: timed-check  ## Run check, mypy, a sample of the unit tests and a playbook test, without root
+test: timed-check  ## Run check, mypy, the quick unit tests and a playbook test, without root
 	@$(MAKE) --no-print-directory --jobs $(JOBS) $(call timed,quick types)
 
 .PHONY: test-package
@@ -154,7 +154,7 @@ timed-%:
 	@trap 'echo "make $* took $$SECONDS s"' EXIT; $(MAKE) --no-print-directory $*
 
 .PHONY: quick
-quick: $(VENV)/.quick  ## Part of test: the unit tests, with fewer cases and generated examples, and a playbook test
+quick: $(VENV)/.quick  ## Part of test: the quick unit tests, with fewer generated examples, and a playbook test
 	@$(RUN) $(COMPILE_SIMULATOR)
 	@$(RUN) $(PYTEST) --hypothesis-profile quick -m quick $(QUICK_PLAYBOOK_TESTS) tests/unit
 

@@ -9,21 +9,6 @@ import math
 from collections import defaultdict
 
 TESTS_OF_STAND_INS = ("tests/unit/cluster/", "tests/unit/gpu/", "tests/unit/kubelet/", "tests/unit/sim/")
-# `make test` runs these tables whole, because each case is another attack, secret or reason to leave a host alone.
-WHOLE_TABLES = (
-    "tests/unit/app/capture/",
-    "tests/unit/app/helper/",
-    "tests/unit/app/run/test_guard.py",
-    "tests/unit/app/run/test_secrets.py",
-    "tests/unit/app/signed/",
-    "tests/unit/app/test_foreign_secrets.py",
-    "tests/unit/formats/test_redaction.py",
-    "tests/unit/maintenance/decide/",
-    "tests/unit/maintenance/pool/",
-    "tests/unit/maintenance/sequences/",
-    "tests/unit/tenants/",
-    "tests/unit/trust/",
-)
 
 
 def assign_suites(items):
@@ -44,8 +29,9 @@ def assign_suites(items):
 def _quick_cases(function, cases):
     if not function.startswith("tests/unit/") or function.startswith(TESTS_OF_STAND_INS):
         return []
-    fast = [case for case in cases if not case.get_closest_marker("slow")]
-    return fast if function.startswith(WHOLE_TABLES) else spread_sample(fast)
+    if cases[0].get_closest_marker("safeguard"):
+        return cases[:1]
+    return [case for case in cases if not case.get_closest_marker("slow")]
 
 
 def spread_sample(cases):

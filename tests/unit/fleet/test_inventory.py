@@ -263,6 +263,7 @@ def test_a_file_name_alone_does_not_make_a_fleet(given: Any, is_ours: bool) -> N
     assert is_fleet(given) is is_ours
 
 
+@pytest.mark.slow
 def test_thousands_of_hosts_are_handled() -> None:
     pools = [pool(f"p{number}", select=f"rack == 'r{number}'") for number in range(40)]
     hosts = {f"h{number}": earlier(None, {"rack": f"r{number % 40}"}) for number in range(4000)}

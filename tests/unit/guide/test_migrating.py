@@ -25,6 +25,7 @@ def converge(admin, units):
     assert result["section"]["state"] == "CONVERGED", pass_report(result)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("packages", [RoleHost.CANONICAL, RoleHost.CUDA_REPOSITORY], ids=["canonical", "cuda"])
 def test_the_driver_stays_and_can_be_changed_later(monkeypatch, packages):
     host = RoleHost(packages)

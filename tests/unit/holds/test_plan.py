@@ -117,7 +117,6 @@ UNREADABLE = Held("old", error="Cannot read its state file.")
 BY_MIG_UUID = (Device("MIG-0f1b7064-c96d-5f72-b79f-b5d83f478054"),)
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     ("old", "assignments"),
     [

@@ -152,6 +152,7 @@ def test_mig_instances_and_slots_are_bound() -> None:
     assert [device["name"] for device in spec(host, "a3")["devices"]] == [f"{second}_s0", f"{second}_s1"]
 
 
+@pytest.mark.slow
 def test_a_kill_loses_nothing() -> None:
     def machine() -> GpuHost:
         host = hold_host()

@@ -273,7 +273,6 @@ def test_a_rollout_waits_for_a_container_whose_request_the_move_to_vfio_would_br
     assert host.faults() == []
 
 
-@pytest.mark.quick
 def test_a_container_that_takes_all_gpus_does_not_keep_one_from_vfio(passthrough):
     run = passthrough.run("rollout", section=SECOND_TO_VFIO, restart_workloads=True)
 
@@ -281,7 +280,6 @@ def test_a_container_that_takes_all_gpus_does_not_keep_one_from_vfio(passthrough
     assert "vfio-pci" in passthrough.host.bound.values()
 
 
-@pytest.mark.quick
 def test_a_stopped_container_that_requests_the_gpu_for_vfio_gets_a_warning(passthrough):
     host = passthrough.host
     remove_container(host, "notebook")

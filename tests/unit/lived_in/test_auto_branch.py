@@ -32,6 +32,7 @@ def test_neither_converge_nor_the_agent_nor_a_rollout_moves_the_host(host, admin
     assert snapshot(host) == before
 
 
+@pytest.mark.slow
 @on("slurm")
 @pytest.mark.parametrize("is_bad", [False, True])
 def test_a_named_branch_is_rolled_out_and_a_rollback_returns_to_auto(host, admin, site, is_bad):

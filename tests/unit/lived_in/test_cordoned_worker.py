@@ -11,7 +11,7 @@ from tests.unit.lived_in.kube_worker import NAME, TRAINING
 from tests.unit.lived_in.maintenance import assert_done, driver_change, snapshot
 from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates
 
-pytestmark = [pytest.mark.quick, pytest.mark.parametrize("host", ["kubernetes"], indirect=True)]
+pytestmark = [pytest.mark.parametrize("host", ["kubernetes"], indirect=True)]
 
 
 @pytest.fixture(autouse=True)
@@ -20,6 +20,7 @@ def cordoned(host):
     host.cluster.admin(f"kubectl cordon {NAME}")
 
 
+@pytest.mark.slow
 def test_the_advice_patches_it_and_the_cordon_stays_theirs(host, site):
     assert "bcd_patch_skip_drained=false" in site.run("patch").summary
 
@@ -33,6 +34,7 @@ def test_the_advice_patches_it_and_the_cordon_stays_theirs(host, site):
     assert host.is_cordoned
 
 
+@pytest.mark.slow
 def test_a_rollout_takes_it_too(host, site):
     assert "bcd_rollout_include_drained=true" in driver_change(site)().summary
 

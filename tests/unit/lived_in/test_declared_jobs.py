@@ -34,6 +34,7 @@ def reset_by_reboot(site):
     return partial(site.run, "reset", gpus=["0"], allow_reboot=True)
 
 
+@pytest.mark.safeguard
 @on("docker")
 @pytest.mark.parametrize("job", [patch, kernel_change, reset_by_reboot])
 def test_a_job_without_a_gpu_blocks_a_reboot_until_the_override(host, site, job):
@@ -129,6 +130,7 @@ def test_the_printed_line_lets_endless_pods_leave(host, site, keeps_drain):
     assert_done(run_job(**variables))
 
 
+@pytest.mark.safeguard
 @on("kubernetes")
 @pytest.mark.parametrize(("labels", "jobs"), [(JOB_LABEL, ""), ({}, "default/queue-*")])
 def test_a_rollout_evicts_no_declared_job_until_the_override(host, site, labels, jobs):

@@ -72,7 +72,7 @@ def fill_during_the_wait(monkeypatch, disk):
         monkeypatch.setattr(module, "await_idle", await_idle)
 
 
-@pytest.mark.quick
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("playbook", "given"),
     [("patch", {}), ("reboot", {"request": "now", "update_system": True, "restart_workloads": True})],
@@ -91,6 +91,7 @@ def test_an_update_of_the_same_size_is_refused_until_it_has_the_advised_room(hos
     assert host.apt.versions()["editor"] == "2"
 
 
+@pytest.mark.slow
 def test_the_advised_exclusion_lets_the_rest_in(host, site):
     Disk(host, free=100)
     failure = site.run("patch").stats["failed"][NAME]
@@ -112,7 +113,6 @@ def test_a_disk_that_fills_during_the_wait_stops_no_server(host, site, monkeypat
     assert host.faults() == []
 
 
-@pytest.mark.quick
 def test_a_rollout_is_refused_until_the_driver_has_the_advised_room(host, site):
     disk = Disk(host, free=2)
     before = snapshot(host)
@@ -132,6 +132,7 @@ def test_a_disk_that_fills_during_a_rollouts_wait_stops_no_server(host, site, mo
     assert host.faults() == []
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("check", [False, True])
 def test_converge_installs_no_driver_that_does_not_fit(host, admin, check):
     Disk(host, free=2)
@@ -143,6 +144,7 @@ def test_converge_installs_no_driver_that_does_not_fit(host, admin, check):
     assert host.apt.versions() == before
 
 
+@pytest.mark.slow
 def test_a_rollout_checks_again_before_its_download(host, site):
     disk = Disk(host, free=600)
     checks = []
@@ -159,6 +161,7 @@ def test_a_rollout_checks_again_before_its_download(host, site):
     assert not [call for call in host.calls if "--download-only" in call]
 
 
+@pytest.mark.slow
 def test_a_driver_that_does_not_fit_is_refused_and_not_left_out(host, admin, site):
     admin.converge(UNITS)
     publish_updates(host)

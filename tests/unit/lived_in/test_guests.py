@@ -43,7 +43,7 @@ def patch(host, site):
     return partial(site.run, "patch")
 
 
-@pytest.mark.quick
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     "guest", [{}, {"name": "Windows 11 (old)"}, {"cgroup": "/system.slice/incus.service"}], ids=str
 )

@@ -25,6 +25,7 @@ def follow(host, text):
     assert host.play(tuple(command.split())).rc == 0
 
 
+@pytest.mark.slow
 @on("workstation")
 def test_beside_dkms_it_warns_until_the_site_locks_the_kernel(host, admin, site):
     assert WARNING in printed(admin.converge(FROZEN, check=True))

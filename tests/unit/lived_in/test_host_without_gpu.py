@@ -31,6 +31,7 @@ def host():
     return WebServer()
 
 
+@pytest.mark.slow
 def test_every_playbook_is_content(host, admin, site):
     units = readme(admin)
     pids = dict(host.pids)

@@ -56,6 +56,7 @@ def test_a_run_after_a_long_installer_finishes_the_job(host, admin, installers):
     assert admin.converge(held_driver(host))["section"]["state"] == "CONVERGED"
 
 
+@pytest.mark.slow
 def test_one_command_lifts_a_sites_hold_on_every_name_of_the_driver(host, admin):
     host.apt.held.update(name for name in host.apt.index if re.match(r"(lib)?nvidia-[^:]*$", name))
     units = {"nvidia-driver": {"branch": host.next_branch}}

@@ -28,6 +28,7 @@ def assert_done(host, units):
             assert set(host.machine.instances(index)) == {units["mig-layout"]["layout"].removeprefix("all-")}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("job", [readme, mig, toolkit, adopt, driver])
 def test_the_job_gets_done_and_the_host_still_works(host, admin, job):
     units = job(admin)

@@ -136,6 +136,7 @@ def test_the_index_is_queried_once_after_each_refresh(host, admin):
     assert "index cannot be read" in printed(converge(admin, hold=True))
 
 
+@pytest.mark.slow
 def test_patch_day_names_the_waiting_kernel_and_its_advice_updates_both(host, admin, site):
     converge(admin, hold=True)
     tasks = site.task_file("patch.yml", partial(system_update, host))
@@ -150,6 +151,7 @@ def test_patch_day_names_the_waiting_kernel_and_its_advice_updates_both(host, ad
     assert_updated(host, admin)
 
 
+@pytest.mark.slow
 def test_the_update_repairs_a_host_whose_next_kernel_has_no_module(host, admin, site):
     converge(admin, hold=True, holdKernel=False)  # the locks of release 1.2.0
     system_update(host)
@@ -159,6 +161,7 @@ def test_the_update_repairs_a_host_whose_next_kernel_has_no_module(host, admin, 
     assert_updated(host, admin)
 
 
+@pytest.mark.slow
 def test_patch_finishes_the_drivers_killed_transaction(host, admin, site):
     converge(admin, hold=True)
     publish_updates(host)
@@ -169,6 +172,7 @@ def test_patch_finishes_the_drivers_killed_transaction(host, admin, site):
     assert_updated(host, admin)
 
 
+@pytest.mark.slow
 def test_a_failed_update_restores_the_locks_and_can_be_repeated(host, admin, site):
     converge(admin, hold=True)
     publish_updates(host)
@@ -292,6 +296,7 @@ def test_the_lock_follows_a_rollout(host, admin, site, branch):
     assert host.faults() == []
 
 
+@pytest.mark.slow
 def test_a_converge_between_an_update_and_its_boot_keeps_the_prebuilt_modules(host, admin):
     converge(admin)
     system_update(host)
@@ -318,7 +323,6 @@ def test_a_rollout_takes_the_waiting_kernel_along_when_asked(host, admin, site):
     assert kernel_locks(host) == {name.replace("580", "595") for name in KERNEL_LOCKS}
 
 
-@pytest.mark.quick
 def test_a_working_driver_is_spared_a_change_that_needs_a_newer_kernel(host, admin):
     publish_updates(host)
     module, _dropped_metapackage = prebuilt_packages(RELEASE, "595", host.next_version)
@@ -374,6 +378,7 @@ def test_an_update_that_leaves_the_next_kernel_without_a_module_fails_its_check(
         update_driver(host, only_checks=True)
 
 
+@pytest.mark.slow
 def test_a_kernel_that_waits_for_the_driver_names_the_playbooks_own_variable(host, admin, site):
     converge(admin, hold=True)
     publish_updates(host)
@@ -387,6 +392,7 @@ def test_a_kernel_that_waits_for_the_driver_names_the_playbooks_own_variable(hos
     assert host.kernels.running == NEW_KERNEL
 
 
+@pytest.mark.slow
 def test_an_update_of_only_the_driver_is_no_complete_patch(host, admin, site):
     converge(admin, hold=True)
     host.apt.offer([Deb("openssl", "1")])

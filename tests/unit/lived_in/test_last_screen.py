@@ -45,6 +45,7 @@ def inventory_line(text):
     return yaml.safe_load(re.search(r"[Ss]et (bcd_\w+: (\[.*?\]|\w+))", text)[1])
 
 
+@pytest.mark.slow
 def test_a_lost_mount_does_not_offer_the_old_kernel(host, site):
     host.connect()
     host.add_model_server()
@@ -59,6 +60,7 @@ def test_a_lost_mount_does_not_offer_the_old_kernel(host, site):
     assert_done(site.run("patch", **inventory_line(fix)))
 
 
+@pytest.mark.slow
 def test_a_timeout_names_its_variable_with_a_longer_time(site):
     run = timer(site)
 
@@ -70,6 +72,7 @@ def test_a_timeout_names_its_variable_with_a_longer_time(site):
     assert "after its reboot" in timer(site, again=True, **inventory_line(fix)).summary.partition(" 3600 seconds ")[2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way_on", ["shut down", "override"])
 def test_an_idle_notebook_kernel_is_not_awaited(host, site, way_on):
     kernel = "python3 -m ipykernel_launcher -f kernel.json"
@@ -102,6 +105,7 @@ def pool(monkeypatch, tmp_path):
     return pool
 
 
+@pytest.mark.slow
 def test_a_canary_that_falls_sick_fails_alone_and_has_the_rollback(pool):
     run = pool.run("patch")
 
@@ -117,6 +121,7 @@ def test_a_canary_that_falls_sick_fails_alone_and_has_the_rollback(pool):
     assert [host.kernels.running for host in pool.hosts.values()] == [RELEASE, RELEASE]
 
 
+@pytest.mark.slow
 def test_an_ignored_canary_is_not_merely_up_to_date(pool):
     run = pool.run("patch", ignore_failed="a", max_unavailable=2)
 
@@ -132,6 +137,7 @@ def test_a_preview_comes_last(site):
     assert "wave" not in run.last_screen
 
 
+@pytest.mark.slow
 def test_a_preview_outside_the_window_says_so_and_its_command_begins_at_once(site):
     given = {"bcd_patch_window": "Mon 00:00-00:01 UTC"}
     site.clock.now = site.host.unix
@@ -143,6 +149,7 @@ def test_a_preview_outside_the_window_says_so_and_its_command_begins_at_once(sit
     assert_done(site.run("patch", **{**given, name: value}))
 
 
+@pytest.mark.slow
 def test_a_host_that_only_reboots_reports_no_update(host, site):
     system_update(host, driver=False)
 
@@ -153,6 +160,7 @@ def test_a_host_that_only_reboots_reports_no_update(host, site):
     assert "0 other" not in run.last_screen
 
 
+@pytest.mark.slow
 def test_a_patch_that_would_install_nothing_finishes_with_the_advised_option(site):
     run = site.run("patch", bcd_patch_update_system=False)
 

@@ -297,7 +297,6 @@ def test_a_host_on_a_local_connection_is_not_patched(host, site, local_connectio
 
 
 @on("docker")
-@pytest.mark.quick
 @pytest.mark.parametrize("is_verified_by_timer", [False, True])
 def test_a_server_patches_itself_around_a_reboot_by_hand(host, site, local_connection, is_verified_by_timer):
     publish_updates(host)

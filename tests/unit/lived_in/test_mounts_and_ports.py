@@ -69,6 +69,7 @@ def bind(host, path):
     return server
 
 
+@pytest.mark.slow
 @on("docker")
 @pytest.mark.parametrize("path", ["/data/llm", pytest.param("/models", marks=pytest.mark.slow)])
 def test_only_the_containers_that_bind_a_lost_mount_stay_stopped(host, site, path):
@@ -86,6 +87,7 @@ def test_only_the_containers_that_bind_a_lost_mount_stay_stopped(host, site, pat
     assert host.faults() == []
 
 
+@pytest.mark.slow
 @on("docker")
 @pytest.mark.parametrize("end", ["lost", *(pytest.param(it, marks=pytest.mark.slow) for it in ("crash", "mounted"))])
 def test_a_mount_by_hand_is_named(host, site, end):
@@ -133,6 +135,7 @@ def test_other_maintenance_needs_the_mounts_too(host, site, work):
     assert not run.stats.get("rolled_back")
 
 
+@pytest.mark.slow
 @on("slurm")
 @pytest.mark.parametrize("ports", ["1", pytest.param("8", marks=pytest.mark.slow)], ids=["met", "unmet"])
 def test_a_rate_that_was_met_must_be_met_again(host, site, ports):
@@ -166,6 +169,7 @@ def test_a_baseline_of_release_1_4_is_verified(host, site):
     assert_done(reboot(site, remove_new_fields, bcd_verify_expected_rdma_ports=8))
 
 
+@pytest.mark.slow
 @on("docker")
 def test_the_timer_takes_the_advised_override_at_once(host, site):
     timer = partial(reboot, site, partial(host.unmount, "/data"), restart_workloads=True, unattended=True)

@@ -95,6 +95,7 @@ def test_nor_does_a_removal_or_a_pending_follow_up(host, admin, is_removal):
     assert host.kernels.default == RELEASE
 
 
+@pytest.mark.slow
 @on("slurm")
 def test_every_output_reports_it_until_the_advice_is_followed(host, admin, site):
     admin.converge(ARGUMENT)
@@ -170,6 +171,7 @@ def test_a_patch_that_breaks_the_boot_stops_and_one_that_repairs_it_runs(host, s
     assert host.faults() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", [lose_initramfs, lambda host: before_the_menu(host, lose_initramfs)])
 @on("slurm")
 def test_a_failed_patch_says_how_to_repair_its_kernel(host, site, damage):
@@ -246,6 +248,7 @@ def install_zfs(host, release):
     host.put(f"/lib/modules/{release}/extra/zfs.ko", "")
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("way", ["patch", "override"])
 @on("slurm")
 def test_a_kernel_without_zfs_is_not_booted(host, site, way):

@@ -47,6 +47,7 @@ def test_a_version_stays_although_no_run_has_applied_it(host, admin, site):
     assert host.machine.loaded == "580.105.08"
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("pattern", ["openssl", "open*"])
 def test_an_excluded_package_stays_while_the_rest_is_updated(host, site, pattern):
     publish_updates(host, driver=False)
@@ -57,6 +58,7 @@ def test_an_excluded_package_stays_while_the_rest_is_updated(host, site, pattern
     assert host.kernels.running == NEW_KERNEL
 
 
+@pytest.mark.slow
 def test_an_excluded_kernel_stays_back_whole(host, site):
     publish_updates(host, driver=False)
     before = host.apt.versions()
@@ -67,6 +69,7 @@ def test_an_excluded_kernel_stays_back_whole(host, site):
     assert host.kernels.running == RELEASE
 
 
+@pytest.mark.slow
 def test_the_update_of_reboot_obeys_the_exclusion_too(host, site):
     publish_updates(host, driver=False)
     exclusion = {"bcd_patch_exclude": [f"linux-image-{NEW_KERNEL}*"]}
@@ -79,7 +82,7 @@ def test_the_update_of_reboot_obeys_the_exclusion_too(host, site):
     assert host.apt.versions()["openssl"] == "2"
 
 
-@pytest.mark.quick
+@pytest.mark.slow
 @pytest.mark.parametrize("also", ["patch_tasks", "update_system", "if_needed"])
 def test_an_excluded_kernel_is_not_blamed_on_its_prebuilt_module(host, admin, site, also):
     use_prebuilt_modules(host)
@@ -94,6 +97,7 @@ def test_an_excluded_kernel_is_not_blamed_on_its_prebuilt_module(host, admin, si
     assert host.kernels.running == RELEASE
 
 
+@pytest.mark.slow
 def test_an_excluded_driver_is_not_blamed_on_its_lock(host, admin, site):
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
     publish_updates(host)
@@ -104,6 +108,7 @@ def test_an_excluded_driver_is_not_blamed_on_its_lock(host, admin, site):
     assert "a unit's lock" not in run.summary
 
 
+@pytest.mark.slow
 def test_a_reboot_that_leaves_a_locked_kernel_names_the_fix(host, admin, site):
     use_prebuilt_modules(host)
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
@@ -114,6 +119,7 @@ def test_a_reboot_that_leaves_a_locked_kernel_names_the_fix(host, admin, site):
     assert "bettercompute.bcd.patch" in message
 
 
+@pytest.mark.slow
 def test_a_kernel_that_is_locked_with_the_driver_follows_with_the_advised_option(host, admin, site):
     use_prebuilt_modules(host)
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
@@ -126,6 +132,7 @@ def test_a_kernel_that_is_locked_with_the_driver_follows_with_the_advised_option
     assert host.kernels.running == NEW_KERNEL
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pattern", [f"linux-image-{NEW_KERNEL}*", "^invalid.*$"])
 def test_a_reboot_without_an_update_ignores_the_exclusion(host, site, pattern):
     system_update(host, driver=False)
@@ -133,6 +140,7 @@ def test_a_reboot_without_an_update_ignores_the_exclusion(host, site, pattern):
     assert host.kernels.running == NEW_KERNEL
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("playbook", "given"), [("patch", {}), ("reboot", {"request": "2027-01", "update_driver": True})]
 )
@@ -167,6 +175,7 @@ def test_an_excluded_kernel_does_not_boot_although_it_is_installed(host, site):
     assert host.apt.versions()["openssl"] == "3"
 
 
+@pytest.mark.slow
 def test_a_late_verification_does_not_count_for_an_urgent_fix(host, site):
     site.clock.now = host.unix
     site.epoch = 0

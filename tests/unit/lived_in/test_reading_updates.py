@@ -46,6 +46,7 @@ def fetches(host):
     return made
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("given", [{}, TIMER])
 def test_a_host_that_does_not_wait_reads_once(host, site, fetches, given):
     assert_done(site.run("patch", **given))
@@ -54,6 +55,7 @@ def test_a_host_that_does_not_wait_reads_once(host, site, fetches, given):
     assert host.apt.versions()["openssl"] == "2"
 
 
+@pytest.mark.slow
 def test_a_host_reads_again_after_a_wait(site, fetches):
     def wait():
         site.clock.now += 3600
@@ -63,6 +65,7 @@ def test_a_host_reads_again_after_a_wait(site, fetches):
     assert fetches == ["update", "--download-only"] * 2
 
 
+@pytest.mark.slow
 def test_a_host_reads_again_after_the_sites_drain_tasks(site, fetches):
     drain_tasks = site.task_file("drain.yml", lambda: fetches.append("tasks"))
 

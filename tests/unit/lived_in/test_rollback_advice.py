@@ -99,6 +99,7 @@ def publish_openssl(site):
     site.host.apt.offer([Deb("openssl", "2")])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host", ["dkms", "prebuilt"], indirect=True)
 def test_it_ends_in_service_and_lasts_until_the_next_kernel(host, admin, site):
     host.machine.cards[0].cuda = f"46@{NEW_DRIVER}"
@@ -124,7 +125,7 @@ def test_it_ends_in_service_and_lasts_until_the_next_kernel(host, admin, site):
     assert host.faults() == []
 
 
-@pytest.mark.quick
+@pytest.mark.slow
 @pytest.mark.parametrize("timer", [{}, TIMER], ids=["attended", "timer"])
 @pytest.mark.parametrize(("playbook", "given"), [("patch", {}), ("reboot", PATCH_DAY)])
 def test_on_the_old_kernel_it_returns_unpatched_without_a_reboot(host, admin, site, playbook, given, timer):
@@ -139,7 +140,7 @@ def test_on_the_old_kernel_it_returns_unpatched_without_a_reboot(host, admin, si
     assert admin.module("host_status")["patch"]["patched_at"] is None
 
 
-@pytest.mark.quick
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("playbook", "given"), [("patch", {}), ("reboot", PATCH_DAY), ("reboot", {"request": "now"})])
 def test_no_later_run_boots_the_bad_kernel(host, site, playbook, given):
     fail_patch(site)
@@ -157,6 +158,7 @@ def test_no_later_run_boots_the_bad_kernel(host, site, playbook, given):
     assert NAME in site.run("patch").stats["not_patched"]
 
 
+@pytest.mark.slow
 def test_a_kernel_that_hangs_is_given_up_with_the_advice_of_two_runs(host, site):
     assert f"choose {RELEASE} in the boot menu" in fail_patch(site)
     choose_old_kernel_at_console(host)
@@ -169,6 +171,7 @@ def test_a_kernel_that_hangs_is_given_up_with_the_advice_of_two_runs(host, site)
     assert host.kernels.running == RELEASE
 
 
+@pytest.mark.slow
 def test_the_override_tries_the_kernel_again(host, site):
     fail_patch(site)
     choose_old_kernel_at_console(host)
@@ -181,6 +184,7 @@ def test_the_override_tries_the_kernel_again(host, site):
     assert host.kernels.running == NEW_KERNEL
 
 
+@pytest.mark.slow
 def test_a_bad_kernel_that_stays_in_the_menu_blocks_no_other_update(host, site):
     fail_patch(site)
     host.put(MENU, f'set default="1"\n{host.text(MENU)}')  # as after grubby --set-default
@@ -231,6 +235,7 @@ def test_an_rpm_host_gets_its_own_command_and_pattern(tool, old, new, command, p
     assert exclusion(message) == {"bcd_patch_exclude": [pattern]}
 
 
+@pytest.mark.slow
 def test_a_bad_driver_goes_back_with_a_rollout(host, site):
     host.machine.cards[0].cuda = f"46@{NEW_DRIVER}"
     for _run in ("patches", "only verifies"):

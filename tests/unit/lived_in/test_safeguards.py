@@ -60,6 +60,7 @@ def test_a_restore_stays_within_max_disruption(host, site, admin):
     assert "max_disruption" in run.stats["failed"][NAME]
 
 
+@pytest.mark.slow
 @on("kubernetes")
 def test_a_cured_host_loses_its_health_cordon(host, site):
     sick_host.configure(host, "[health]\ncordon = true\n")

@@ -49,6 +49,7 @@ def _installations(host):
     return [call for call in host.calls if "--download-only" not in call]
 
 
+@pytest.mark.slow
 def test_the_driver_comes_first_and_the_sites_tasks_last(host, admin, site):
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
     host.calls.clear()
@@ -98,6 +99,7 @@ def test_a_failed_download_leaves_the_host_untouched(host, site):
     assert snapshot(host) == before
 
 
+@pytest.mark.slow
 def test_patch_previews_installs_and_then_has_nothing_to_do(host, site):
     before = snapshot(host)
     assert not site.run("patch", dry_run=True).has_failed
@@ -110,6 +112,7 @@ def test_patch_previews_installs_and_then_has_nothing_to_do(host, site):
     assert site.run("patch").stats["rebooted"] == []
 
 
+@pytest.mark.slow
 def test_a_mismatch_does_not_wait_for_the_mirror_nor_finish_the_request(host, site):
     host.apt.upgrade()
     run = run_with_failing(site, "update")
@@ -118,6 +121,7 @@ def test_a_mismatch_does_not_wait_for_the_mirror_nor_finish_the_request(host, si
     assert "Updating the system" in site.run("reboot", **PATCH_DAY).printed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("other", [{}, {"request": "2026-12", "update_driver": True}], ids=str)
 def test_only_the_printed_command_finishes_a_failed_update(host, site, other):
     assert "Failed to fetch" in run_with_failing(site, "dist-upgrade").summary
@@ -129,6 +133,7 @@ def test_only_the_printed_command_finishes_a_failed_update(host, site, other):
     assert "Already finished" in site.run("reboot", **PATCH_DAY).printed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_in_inventory", [True, False])
 def test_an_empty_task_file_gives_a_failed_update_up(host, site, is_in_inventory):
     before = host.apt.versions()

@@ -43,6 +43,7 @@ def test_containers_start_after_a_boot_and_after_the_units_removal(host, admin, 
     assert_boots_without_drift(host, admin, {})
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("path", [YAML, RUN])
 @pytest.mark.parametrize(
     "change", [{"nvidia-driver": {"branch": "580"}}, {"mig-layout": {"layout": "all-1g.10gb"}}], ids=["driver", "mig"]
@@ -57,6 +58,7 @@ def test_the_sites_spec_does_not_outlive_a_change_of_the_gpus(host, admin, path,
     assert_boots_without_drift(host, admin, units)
 
 
+@pytest.mark.slow
 def test_the_doctor_finds_two_specs_and_its_advice_lasts(host, admin):
     admin.converge(UNITS)
     toolkit.add_spec_writer(host)

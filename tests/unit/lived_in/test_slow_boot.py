@@ -42,6 +42,7 @@ def timer(site, *, is_slow=True, **given):
     return site.run("patch", unattended=True, hook=hook, **given)
 
 
+@pytest.mark.slow
 def test_a_host_that_has_come_up_late_is_not_rebooted_again(host, site):
     assert "set bcd_patch_reboot_timeout: 3600" in timer(site).summary
     boots = host.boots
@@ -52,6 +53,7 @@ def test_a_host_that_has_come_up_late_is_not_rebooted_again(host, site):
     assert not host.node["drain"]
 
 
+@pytest.mark.slow
 def test_a_downgrade_at_the_console_does_not_count_as_a_patch(host, site):
     timer(site)
     host.apt.set_up([["openssl=1"]])
@@ -61,6 +63,7 @@ def test_a_downgrade_at_the_console_does_not_count_as_a_patch(host, site):
     assert host.apt.versions()["openssl"] == "2"
 
 
+@pytest.mark.slow
 def test_the_sites_tasks_are_repeated_only_once(site):
     calls = []
     tasks = site.task_file("patch.yml", lambda: calls.append("firmware"))

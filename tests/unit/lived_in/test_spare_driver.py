@@ -67,6 +67,7 @@ def test_no_kind_of_host_is_broken(host, admin, site):
     assert_done(roll_out_as_advised(site, advice, new_driver(host)))
 
 
+@pytest.mark.slow
 @on("docker")
 @pytest.mark.usefixtures("serving")
 def test_the_default_installs_under_the_loaded_driver_and_the_rollback_stays_open(host, admin):
@@ -87,6 +88,7 @@ def test_a_patch_and_a_reboot_do_not_slip_the_change_in(host, admin, site):
     assert host.faults() == []
 
 
+@pytest.mark.slow
 @on("workstation")
 def test_a_rollback_that_needs_a_reboot_is_not_spared(host, admin, site):
     earlier = host.machine.loaded
@@ -97,6 +99,7 @@ def test_a_rollback_that_needs_a_reboot_is_not_spared(host, admin, site):
     assert host.machine.loaded == earlier
 
 
+@pytest.mark.slow
 def test_a_bare_host_gets_its_first_driver_and_an_idle_one_another(monkeypatch):
     host = NewServer()
     admin = Administrator(host, monkeypatch)

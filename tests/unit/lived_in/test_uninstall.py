@@ -162,6 +162,7 @@ def test_fabric_manager_is_not_left_to_drift_from_the_driver(host, admin, comman
     assert host.cuda_devices()
 
 
+@pytest.mark.slow
 @on("slurm")
 def test_fabric_manager_first_follows_an_updated_driver(host, admin, site):
     converge(admin, FABRIC)
@@ -223,6 +224,7 @@ def test_a_drain_has_to_end(host, site, module, options):
     assert_lasts(host)
 
 
+@pytest.mark.slow
 @on("kubernetes")
 def test_maintenance_has_to_end(host, admin, site):
     messages = []
@@ -239,6 +241,7 @@ def test_maintenance_has_to_end(host, admin, site):
     assert_lasts(host)
 
 
+@pytest.mark.slow
 @on("slurm")
 def test_a_kill_at_any_step_leaves_a_host_that_works_and_a_second_run_finishes(host, admin):
     host.play(("apt-mark", "hold", "libnvidia-nscq"))

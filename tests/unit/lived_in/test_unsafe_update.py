@@ -69,6 +69,7 @@ def test_an_update_that_removes_slurmd_is_refused(host, site):
     assert "would remove slurmd" in site.run("reboot", **PATCH_DAY).summary
 
 
+@pytest.mark.slow
 def test_the_advice_for_an_unmanaged_driver_lets_it_be_updated(host, admin, site):
     request = {"request": "2026-12", "update_driver": True}
     assert 'converge nvidia-driver with branch: "580"' in site.run("reboot", **request).summary

@@ -65,7 +65,6 @@ def publish_openssl(site, version):
     site.host.apt.offer([Deb("openssl", version)])
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     ("gpu", "is_offered", "branch"),
     [(V100, True, "580"), (H100, True, "580"), (V100, False, "580"), (H100, False, "610")],
@@ -85,6 +84,7 @@ def test_an_undeclared_driver_leaves_only_a_dropped_branch_and_keeps_its_gpus(ho
     assert host.apt.versions()["openssl"] == "2"
 
 
+@pytest.mark.slow
 @on_both_playbooks
 def test_the_fix_from_a_kernel_without_a_module(host, admin, site, playbook, given):
     admin.converge(UNITS)
@@ -102,6 +102,7 @@ def test_the_fix_from_a_kernel_without_a_module(host, admin, site, playbook, giv
     assert admin.converge(UNITS)["section"]["state"] == "CONVERGED"
 
 
+@pytest.mark.slow
 @on_both_playbooks
 def test_an_older_default_kernel_is_on_purpose_if_kernels_are_excluded(host, admin, site, playbook, given):
     admin.converge(UNITS)
@@ -119,6 +120,7 @@ def test_an_older_default_kernel_is_on_purpose_if_kernels_are_excluded(host, adm
     assert admin.converge(UNITS)["section"]["state"] == "CONVERGED"
 
 
+@pytest.mark.slow
 def test_the_advice_to_stay_on_an_older_kernel_works_and_condemns_none(host, admin, site):
     system_update(host, driver=False)
     choose_old_kernel(host)
@@ -136,7 +138,7 @@ def test_the_advice_to_stay_on_an_older_kernel_works_and_condemns_none(host, adm
     assert host.kernels.running == NEW_KERNEL
 
 
-@pytest.mark.quick
+@pytest.mark.safeguard
 @on_both_playbooks
 def test_a_kernel_that_does_not_fit_is_refused_before_the_drain(host, admin, site, playbook, given):
     admin.converge(UNITS)
@@ -151,6 +153,7 @@ def test_a_kernel_that_does_not_fit_is_refused_before_the_drain(host, admin, sit
     assert_done(site.run(playbook, **given, **exclusion(failure)))
 
 
+@pytest.mark.slow
 def test_the_room_that_it_advises_lets_the_kernel_in(host, site):
     publish_updates(host)
     limit_boot(host, free_mib=2)
@@ -162,6 +165,7 @@ def test_the_room_that_it_advises_lets_the_kernel_in(host, site):
     assert host.kernels.running == NEW_KERNEL
 
 
+@pytest.mark.slow
 def test_a_full_boot_with_a_spare_kernel_advises_only_its_removal(host, site):
     spare = "6.8.0-50-generic"
     files = [f"/boot/vmlinuz-{spare}", f"/lib/modules/{spare}/modules.order"]
@@ -181,6 +185,7 @@ def test_a_full_boot_with_a_spare_kernel_advises_only_its_removal(host, site):
     assert_done(site.run("reboot", **request))
 
 
+@pytest.mark.slow
 def test_a_kernel_may_use_the_blocks_that_are_reserved_for_root(host, site):
     publish_updates(host)
     limit_boot(host, free_mib=50, reserved_mib=25)

@@ -147,8 +147,8 @@ def test_docker_is_not_restarted_under_a_users_work(host, site):
     assert_done(job(bcd_maintenance_pause_containers=["bench"]))
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("jobs", "finishes"), [(1, True), (99, False)])
-@pytest.mark.quick
 def test_the_driver_never_changes_under_a_container_that_the_pause_has_spared(host, site, monkeypatch, jobs, finishes):
     notebook, run_module, left = host.containers[0], site.run_module, iter(range(jobs, -1, -1))
 

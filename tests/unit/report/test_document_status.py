@@ -273,6 +273,7 @@ def test_a_malformed_status_still_makes_a_document(result: Any) -> None:
     whole(report.fleet_document({"a": result}, source="status"))
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(60))  # each holds a whole document to the schema
 @given(bent("plan"), ANYTHING)
 def test_a_malformed_plan_still_makes_a_document(result: Any, more: Any) -> None:

@@ -45,7 +45,6 @@ def start(tmp_path, monkeypatch):
     return run_lookup
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     ("playbook", "typed", "meant"),
     [

@@ -144,7 +144,6 @@ def test_a_section_has_the_state_of_a_module_also_from_an_older_helper(host, uni
 @pytest.mark.parametrize(
     ("had_section", "units", "stays"), [(False, {}, True), (True, SYSCTL, True), (True, {}, False)]
 )
-@pytest.mark.quick
 def test_a_unit_of_an_earlier_release_may_be_a_tasks(host, had_section, units, stays):
     if had_section:
         role(SYSCTL)
@@ -252,7 +251,6 @@ def test_consent_for_another_unit_does_not_count(host, consent):
     assert is_passed_through(host)
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     "prediction",
     [

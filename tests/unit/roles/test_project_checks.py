@@ -74,7 +74,6 @@ def verdict(check):
     return judge
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     "files",
     [
@@ -186,7 +185,6 @@ def test_an_import_without_any_window_stops_beside_another_inventory(check, verd
     assert verdict({"inventories/group_vars/all.yml": own}) == then
 
 
-@pytest.mark.quick
 def test_a_projects_ordinary_files_are_no_inventory(verdict, tmp_path):
     files = {
         "group_vars/all.yml": WINDOW,
@@ -215,7 +213,6 @@ def test_a_projects_ordinary_files_are_no_inventory(verdict, tmp_path):
 SPECS = {"bcd_node_spec_dir": "specs"}
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     ("playbook", "variable", "play", "expected"),
     [
@@ -277,7 +274,6 @@ def test_each_playbook_and_each_variable_is_accounted_for():
     assert unread == {"bcd_hosts", "bcd_node_specs_base64", "bcd_ignore_project_vars"}  # options of the launch
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     ("keywords", "run", "skip", "expected"),
     [
@@ -311,6 +307,7 @@ def test_only_a_selected_import_stops_the_run(verdict, imported, keywords, run, 
     assert verdict(files, ansible_run_tags=[run], ansible_skip_tags=skip.split()) == expected
 
 
+@pytest.mark.slow
 def test_variables_that_awx_has_synced_raise_no_alarm(check):
     synced = {
         "all": {"vars": {"bcd_pool": "a"}},

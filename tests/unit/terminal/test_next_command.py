@@ -95,7 +95,6 @@ def test_every_option_of_a_run_is_known(parser):
             assert [argument.words() for argument in parse_arguments(["ansible-playbook", *words])] == [words]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     "arguments",
     [

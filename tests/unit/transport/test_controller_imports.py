@@ -29,14 +29,17 @@ def imported_by(action, **environment):
     return {name.removeprefix(PLUGINS) for name in names}
 
 
+@pytest.mark.slow
 def test_a_plain_run_imports_neither_a_fleets_code_nor_the_probes():
     assert imported_by("_converge") & {*FLEET, "module_utils.engine.host", "module_utils.engine.step"} == set()
 
 
+@pytest.mark.slow
 def test_an_awx_job_imports_a_fleets_code_before_it_forks():
     assert imported_by("_converge", AWX_PRIVATE_DATA_DIR="/runner") >= FLEET
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", ["save_report", "host_status"])
 def test_a_report_imports_no_probes(action):
     assert "module_utils.engine.host" not in imported_by(action)

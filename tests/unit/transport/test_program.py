@@ -59,6 +59,7 @@ def sources_of(zipped: zipfile.ZipFile) -> dict[str, str]:
     return {name: zipped.read(name).decode() for name in zipped.namelist()}
 
 
+@pytest.mark.slow
 def test_file_order_and_umask_do_not_change_the_bytes(made: Program, sources: Path, tmp_path: Path) -> None:
     names = sorted(str(path.relative_to(sources)) for path in sources.rglob("*.py"))
     before = os.umask(0o077)

@@ -13,8 +13,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Re
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import merge_units, normalize_units
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.policy import policy_units, profile_units
 
-pytestmark = pytest.mark.quick
-
 SWITCHES = ("iommu", "fabric-manager", "container-toolkit")
 OTHERS = [unit for unit in ORDER if unit not in SWITCHES]
 

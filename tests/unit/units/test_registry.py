@@ -14,8 +14,6 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from tests.tools.paths import TOP
 
-pytestmark = pytest.mark.quick
-
 PLUGINS = "ansible_collections.bettercompute.bcd.plugins"
 UNITS = TOP / "plugins" / "module_utils" / "units"
 FOLDERS = {unit.replace("-", "_") for unit in ORDER}
@@ -47,6 +45,7 @@ def test_running_one_unit_does_not_import_the_registry():
     assert {name for name in imported if name.endswith(".unit")} == {"cpu.unit"}
 
 
+@pytest.mark.slow
 @pytest.mark.needs_ansible
 def test_the_controller_loads_no_unit_state_for_a_converge():
     assert {name for name in imported_unit_files("action._converge") if name.endswith((".state", ".probe"))} == set()

@@ -189,6 +189,7 @@ def test_facts_of_the_local_machine_are_read(account: str) -> None:
     assert {key for key, value in seen.items() if value is None} == named - of_parts
 
 
+@pytest.mark.slow
 @pytest.mark.needs_ansible
 def test_the_module_accepts_action_group_options_and_changes_nothing() -> None:
     options = {"signed_spec": {"body": ""}, "max_disruption": "none", "_ansible_check_mode": True}

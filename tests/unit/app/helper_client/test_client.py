@@ -289,6 +289,7 @@ def test_root_does_not_use_the_helper(helper: Server, monkeypatch: pytest.Monkey
     assert helper.asked == []
 
 
+@pytest.mark.slow
 def test_a_response_may_be_long_and_slow(helper: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(transport, "CONNECT_TIMEOUT", 0.2)
     helper.late = 1.0

@@ -138,6 +138,7 @@ def test_connect_waits_while_the_backlog_is_full(place: Path) -> None:
         assert told == [b"answered"]
 
 
+@pytest.mark.slow
 def test_connect_times_out(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(transport, "CONNECT_TIMEOUT", 1.0)
     with crowded(place / "s"), pytest.raises(StepFailed, match="was busy for 1 seconds") as told:

@@ -19,7 +19,6 @@ from tests.cluster.control_plane import Cluster
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.lived_in.kube_worker import KubeWorker
 
-pytestmark = pytest.mark.quick
 HOST_NETWORK, POD_NETWORK = "net:[4026531840]", "net:[4026532999]"
 SERVICE, POD = "/system.slice/some.service", "/kubepods.slice/cri-containerd-1.scope"
 

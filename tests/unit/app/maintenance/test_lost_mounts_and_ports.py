@@ -85,7 +85,6 @@ def test_a_mount_point_may_lie_behind_a_link():
     assert read_boot_mounts(host) == {"/scratch/x": True}
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     ("bound", "mounts", "fstab", "points"),
     [

@@ -19,7 +19,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.
 )
 from tests.unit.fakes.fake_host import FakeHost
 
-pytestmark = pytest.mark.quick
 OLDEST, OLD, NEWEST = 11, 12, 13
 each_need = pytest.mark.parametrize(("running", "default"), [(OLDEST, NEWEST), (NEWEST, OLDEST)])
 

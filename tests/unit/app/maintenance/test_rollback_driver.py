@@ -26,6 +26,7 @@ def offer(host, *packages):
     host.apt.offer(packages)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("archive", [(R580_UPDATE, R595), (R580_UPDATE,)], ids=["ubuntus 595", "nvidias 595"])
 def test_a_rollback_keeps_the_packager(host, monkeypatch, archive):
     offer(host, *ubuntu_archive(archive), *nvidia_repository())

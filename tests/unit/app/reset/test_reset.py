@@ -155,6 +155,7 @@ def test_a_gpu_that_cannot_report_gets_the_applied_settings(host):
     assert shown(host)[0][0] == (["2g.20gb"], 350, "DEFAULT"), result
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "resume",
     [lambda _host: reset(), lambda _host: reset("0", "1"), lambda host: reapply(host, StateFiles(host), print)],

@@ -115,7 +115,6 @@ def test_a_driver_change_needs_a_drained_node_and_a_reboot(host, monkeypatch, is
         ("mig-layout", {"layout": "3g.40gb"}, "migManager"),
     ],
 )
-@pytest.mark.quick
 def test_a_unit_that_would_undo_the_operators_work_is_refused(name, settings, key):
     host = WholeHost(fresh=True)
     run_pass(host, {"nvidia-driver": UNITS["nvidia-driver"]})

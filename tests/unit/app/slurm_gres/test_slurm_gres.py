@@ -94,6 +94,7 @@ def test_check_mode_predicts_the_steps(new_node, configured):
     promises.check_is_truthful(UNIT, lambda: new_node(gres=configured).host, DEFAULTS)
 
 
+@pytest.mark.slow
 def test_a_kill_loses_nothing(new_node):
     nodes = {}
 

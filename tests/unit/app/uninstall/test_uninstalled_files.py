@@ -56,6 +56,7 @@ def test_the_tests_below_cover_every_unit():
     assert {*UNITS, *ARGUMENTS, *VFIO, "k8s-join"} == set(ORDER)
 
 
+@pytest.mark.slow
 def test_the_files_of_a_worker(monkeypatch, cluster):
     host = WholeWorker(cluster)
     host.swap_on()

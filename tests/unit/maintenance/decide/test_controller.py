@@ -24,6 +24,7 @@ def fleet(tmp_path, monkeypatch):
     return fleet
 
 
+@pytest.mark.slow
 def test_patch_takes_it_after_the_hosts_of_all_pools(fleet):
     batches = []
 
@@ -35,6 +36,7 @@ def test_patch_takes_it_after_the_hosts_of_all_pools(fleet):
     assert "reboot" not in run.by_host["a0"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("given", [{}, {"limit": ["a1"]}, {"bcd_maintenance_unattended": True}], ids=str)
 def test_its_wait_for_the_reboot_stops_no_pool(fleet, given):
     assert fleet.run("patch", **PATCH, limit=["a0"]).stats["reasons"] == {"a0": "AwaitsReboot"}
@@ -90,6 +92,7 @@ def test_a_container_on_it_is_another_host(fleet):
     assert "a0" in fleet.run("patch", **PATCH).stats["rebooted"]
 
 
+@pytest.mark.slow
 def test_a_machine_with_another_boot_id_is_another_host(fleet, tmp_path, monkeypatch):
     run_ansible_in("another", MACHINE_PIDS, tmp_path / "laptop", monkeypatch)
 

@@ -14,6 +14,7 @@ from tests.unit.maintenance.support.timer import Timer
 OBSTACLES = [("is_down", True, False), ("drained_by", "others", None), ("tenants", [HOLD], [])]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("field", "blocked", "free"), OBSTACLES)
 @pytest.mark.parametrize("has_date", [True, False])
 def test_a_host_fails_the_run_from_its_45th_day_until_it_is_patched(tmp_path, field, blocked, free, has_date):
@@ -78,6 +79,7 @@ def test_the_timer_clears_a_request_that_was_given_up(tmp_path):
     assert patch_watch.FILE.read(pool["a0"].disk).request == ""
 
 
+@pytest.mark.slow
 def test_a_preview_and_a_run_with_nothing_due_only_probe(tmp_path):
     pool = Timer(tmp_path, 5)
     preview = pool.patch(check=True)

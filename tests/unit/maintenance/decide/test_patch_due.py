@@ -88,6 +88,7 @@ def test_a_preview_records_nothing(pool, dry):
     assert [machine.state() for machine in pool.machines.values()] == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("every", "last_day", "next_day", "overdue_days"),
     [
@@ -118,6 +119,7 @@ def test_a_host_without_updates_is_never_overdue(pool):
     assert run.stats["overdue"] == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("since", ["2027-01-20", "2027-01-20 08:00", "2027-01-19T08:00Z"])
 def test_an_urgent_date_patches_each_host_once_more(pool, since):
     pool.patched(**TIMER)
@@ -127,6 +129,7 @@ def test_an_urgent_date_patches_each_host_once_more(pool, since):
         assert pool.patched(**TIMER, bcd_patch_since=since) == expected
 
 
+@pytest.mark.slow
 def test_a_host_with_a_conflict_is_drained_again_only_when_that_helps(pool):
     pool.left_out = [CONFLICT]
     assert pool.patched(**TIMER) == ["a0", "a1"]
@@ -158,6 +161,7 @@ def test_the_old_timers_hosts_are_not_patched_twice(pool):
     assert pool.patched(**TIMER) == ["a1"]
 
 
+@pytest.mark.slow
 def test_a_request_with_other_tasks_does_not_replace_the_months_patch(pool):
     pool.patched(**TIMER)
     pool.go_to("2027-02-01")
@@ -179,7 +183,6 @@ def test_the_window_of_reboot_binds_it(pool, name):
     assert pool.run("patch", **{name: "Sat 02:00-04:00 UTC"}).stats["reasons"]["a0"] == "WindowClosed"
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     ("name", "value", "problem"),
     [

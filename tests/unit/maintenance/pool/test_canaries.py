@@ -113,6 +113,7 @@ def test_a_run_without_operations_reports_the_stop(tmp_path):
     assert pool.patch().end["errors"].keys() == {"a0"}
 
 
+@pytest.mark.slow
 def test_the_override_lasts_even_if_its_run_patches_no_host(tmp_path):
     pool = with_sick_canary(tmp_path)
 
@@ -121,6 +122,7 @@ def test_the_override_lasts_even_if_its_run_patches_no_host(tmp_path):
     assert pool.patch().stats["rebooted"] == ["a1", "a2", "a3"]
 
 
+@pytest.mark.slow
 def test_a_newer_kernel_gets_a_new_canary(tmp_path):
     pool = with_sick_canary(tmp_path)
     pool.offered = NEWER
@@ -128,6 +130,7 @@ def test_a_newer_kernel_gets_a_new_canary(tmp_path):
     assert pool.patch().stats["rebooted"] == ["a1", "a2", "a3"]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("patched", "stops"), [(2, True), (3, False)])
 def test_sickness_counts_from_half_of_the_hosts(tmp_path, patched, stops):
     pool = KernelPool(tmp_path)
@@ -152,6 +155,7 @@ def test_a_finished_round_only_probes_its_sick_hosts(tmp_path):
     assert run.by_host["a0"] == ["probe"]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("settings", "affected"), [({}, ["a1"]), (OWN_TASKS, ["a1", "a2"])], ids=str)
 def test_a_bad_kernel_that_appears_during_a_run_boots_on_one_host(tmp_path, settings, affected):
     pool = KernelPool(tmp_path, max_unavailable=3, forks=4, **settings)
@@ -177,6 +181,7 @@ def test_a_good_kernel_that_appears_during_a_run_follows_its_canary(tmp_path, se
     assert pool.out_of_service == []
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("settings", [{}, OWN_TASKS], ids=str)
 @pytest.mark.parametrize("retry", [{}, ATTENDED], ids=str)
 def test_a_canary_on_its_old_kernel_proves_nothing(tmp_path, settings, retry):
@@ -193,6 +198,7 @@ def test_a_canary_on_its_old_kernel_proves_nothing(tmp_path, settings, retry):
     assert pool.out_of_service == []
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("is_down", [False, True])
 def test_a_failed_patch_stops_the_next_rack_until_the_override(tmp_path, is_down):
     pool = KernelPool(tmp_path, max_unavailable=2, **OWN_TASKS, **ATTENDED)
@@ -217,6 +223,7 @@ def test_a_canary_that_goes_down_stops_the_pool_until_the_override(tmp_path):
     assert pool.patch().stats["rebooted"] == ["a1", "a2", "a3"]
 
 
+@pytest.mark.slow
 def test_a_driver_that_was_given_up_stops_no_later_month(tmp_path):
     pool = KernelPool(tmp_path, **OWN_TASKS)
     canary = pool["a0"]

@@ -10,7 +10,6 @@ import pytest
 from tests.unit.maintenance.pool.test_canaries import ATTENDED, CLOSED, NEW, NEWER, KernelPool, with_sick_canary
 from tests.unit.maintenance.support.machine import XID
 
-pytestmark = pytest.mark.quick
 BUDGET = {"max_unavailable": 2}
 
 
@@ -20,6 +19,7 @@ def with_canary(folder):
     return pool
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [{}, ATTENDED], ids=["timer", "attended"])
 @pytest.mark.parametrize("is_given_before", [True, False])
 def test_one_override_lasts_through_the_repair(tmp_path, settings, is_given_before):
@@ -34,6 +34,7 @@ def test_one_override_lasts_through_the_repair(tmp_path, settings, is_given_befo
     assert pool.running(NEW) == list(pool.machines)
 
 
+@pytest.mark.slow
 def test_the_override_of_a_failed_patch_lasts_while_the_host_is_off(tmp_path):
     pool = KernelPool(tmp_path, **BUDGET)
     pool.broken = NEW
@@ -46,6 +47,7 @@ def test_the_override_of_a_failed_patch_lasts_while_the_host_is_off(tmp_path):
     assert pool.patch().stats["reasons"] == {"a0": "Unreachable"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("pattern", "patched"), [("a0", 4), ("*", 1)])
 def test_only_its_name_covers_a_canary_that_is_still_healthy(tmp_path, pattern, patched):
     pool = with_canary(tmp_path)
@@ -57,6 +59,7 @@ def test_only_its_name_covers_a_canary_that_is_still_healthy(tmp_path, pattern, 
     assert len(pool.running(NEW)) == patched
 
 
+@pytest.mark.slow
 def test_the_override_ends_with_the_next_patch(tmp_path):
     pool = with_canary(tmp_path)
     pool.patch(window=CLOSED, ignore_failed="a0")
@@ -68,6 +71,7 @@ def test_the_override_ends_with_the_next_patch(tmp_path):
     assert pool.running(NEWER) == ["a0"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_seen", [True, False], ids=["a run sees the drain", "only Slurm knows"])
 def test_a_drained_canary_may_be_switched_off(tmp_path, is_seen):
     pool = with_canary(tmp_path)

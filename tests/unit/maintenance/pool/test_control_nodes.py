@@ -13,7 +13,6 @@ from tests.unit.maintenance.support.fleet import SYSCTL, Fleet, at, change, kill
 from tests.unit.maintenance.support.machine import POD, XID
 from tests.unit.maintenance.support.timer import Timer
 
-pytestmark = pytest.mark.quick
 PATCH = {"request": "2027-01", "patch_tasks": "patch.yml", "max_unavailable": 3, "forks": 6}
 SKIPPED = "ControlNodeUnavailable"
 
@@ -36,6 +35,7 @@ def watch(fleet, moments):
     return hook
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("playbook", "given", "traits"),
     [("reboot", PATCH, {}), ("rollout", {}, {}), ("reset", {}, {"findings": [XID]})],
@@ -60,6 +60,7 @@ def test_the_preview_names_the_control_nodes(tmp_path):
     assert any(line.startswith("Control node (3): a0, a1, a2: It goes while no other host") for line in lines)
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     "fault",
     [
@@ -84,6 +85,7 @@ def test_an_unavailable_peer_keeps_only_the_control_nodes_back(tmp_path, fault, 
     assert not run.end["errors"]
 
 
+@pytest.mark.slow
 def test_a_peer_in_another_pool_does_not_count(tmp_path):
     fleet = cluster(tmp_path)
     change(cordoned_by="others", pool="retired")(fleet["a0"])
@@ -91,6 +93,7 @@ def test_a_peer_in_another_pool_does_not_count(tmp_path):
     assert fleet.run("reboot", **PATCH).stats["reasons"] == {"a0": "TakenOutByOthers"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("control", [["a0"], ["a0", "a1", "a2"]])
 def test_a_dead_worker_keeps_no_control_node_back(tmp_path, control):
     fleet = cluster(tmp_path, control=control)
@@ -99,6 +102,7 @@ def test_a_dead_worker_keeps_no_control_node_back(tmp_path, control):
     assert fleet.run("reboot", unattended=True, **PATCH).stats["reasons"] == {"a5": "Unreachable"}
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("scheduler", "dead", "skipped"), [("Slurm", "a0", {"a1": SKIPPED}), ("Kubernetes", "a5", {})])
 def test_a_timer_remembers_the_role_of_a_dead_host(tmp_path, scheduler, dead, skipped):
     fleet = cluster(tmp_path, control=["a0", "a1"], scheduler=scheduler)
@@ -127,6 +131,7 @@ def test_a_change_without_a_drain_ignores_the_peers(tmp_path):
     assert run.stats["reasons"] == {"a0": "TakenOutByOthers"}
 
 
+@pytest.mark.slow
 def test_two_cordoned_control_nodes_do_not_wait_for_each_other(tmp_path):
     fleet = cluster(tmp_path)
     fleet["a1"].cordoned_by = fleet["a2"].cordoned_by = "us"
@@ -137,6 +142,7 @@ def test_two_cordoned_control_nodes_do_not_wait_for_each_other(tmp_path):
     assert run.stats["waves"][:2] == [["a1"], ["a2"]]
 
 
+@pytest.mark.slow
 def test_a_killed_run_finishes_its_control_node_first(tmp_path):
     fleet = cluster(tmp_path)
     fleet.run("reboot", hook=at("reboot", kill, host="a1", after=True), **PATCH)
@@ -169,6 +175,7 @@ def test_a_node_that_is_not_ready_may_still_be_needed_for_the_quorum(tmp_path):
     assert fleet.having(boots=1) == []
 
 
+@pytest.mark.slow
 def test_the_override_lasts_for_a_cordoned_peer_but_only_while_it_is_up(tmp_path):
     fleet = cluster(tmp_path, 3)
     fleet["a0"].cordoned_by = "others"
@@ -226,6 +233,7 @@ def test_a_sick_gpu_does_not_make_it_the_canary(tmp_path):
     assert pool.patch(check=True).stats["waves"] == [["a1"], ["a0"]]
 
 
+@pytest.mark.slow
 def test_after_a_missed_round_it_follows_only_the_canary(tmp_path):
     pool = timer(tmp_path, 3, ["a0"])
     pool.patch(limit=["a1", "a2"])
@@ -249,6 +257,7 @@ def test_it_waits_for_a_canary_that_is_draining(tmp_path):
     assert pool.patch().stats["rebooted"] == ["a1", "a0"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("budget", [1, 3])
 def test_workers_that_never_empty_do_not_keep_it_unpatched(tmp_path, budget):
     pool = timer(tmp_path, 3, ["a0"], max_unavailable=budget)
@@ -272,6 +281,7 @@ def test_a_run_by_hand_takes_it_after_a_worker_that_once_ended_its_drain(tmp_pat
     assert pool.patch("2027-02", bcd_maintenance_unattended=False, check=True).stats["waves"] == [["a1"], ["a0"]]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("budget", [2, 1])
 @pytest.mark.parametrize("scheduler", ["kubernetes", "slurm"])
 def test_its_long_drain_ends_for_its_peers(tmp_path, scheduler, budget):
@@ -290,6 +300,7 @@ def test_its_long_drain_ends_for_its_peers(tmp_path, scheduler, budget):
     assert pool.out_of_service == []
 
 
+@pytest.mark.slow
 def test_a_worker_keeps_its_long_drain_if_the_waiting_host_could_not_use_its_place(tmp_path):
     pool = timer(tmp_path, 4, ["a0", "a1"], max_unavailable=2)
     pool.book("a0", "a1", "a2")
@@ -301,6 +312,7 @@ def test_a_worker_keeps_its_long_drain_if_the_waiting_host_could_not_use_its_pla
     assert pool.patch().stats["reasons"] == {"a0": "JobsRunning", "a1": "Queued", "a2": "JobsRunning"}
 
 
+@pytest.mark.slow
 def test_a_sick_one_is_reset_before_the_next_peer_is_drained(tmp_path):
     pool = timer(tmp_path, 3, ["a0", "a1", "a2"], max_unavailable=3)
     pool.book("a1", "a2")

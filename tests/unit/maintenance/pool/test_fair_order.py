@@ -14,6 +14,7 @@ from tests.unit.maintenance.support.timer import Timer
 SCHEDULERS = pytest.mark.parametrize("scheduler", ["slurm", "kubernetes"])
 
 
+@pytest.mark.slow
 def test_a_new_month_begins_with_the_hosts_that_the_last_one_missed(tmp_path):
     pool = Timer(tmp_path, bcd_maintenance_unattended=False, keep_draining=True)
     pool.patch(limit=["a1"])
@@ -43,6 +44,7 @@ def test_idle_hosts_go_first_but_not_twice(tmp_path, scheduler):
     assert run.stats["reasons"] == {"a1": "JobsRunning", "a2": "Queued"}
 
 
+@pytest.mark.slow
 @SCHEDULERS
 def test_a_host_that_does_not_empty_gives_its_place_away_after_a_week(tmp_path, scheduler):
     pool = Timer(tmp_path, 3, scheduler)

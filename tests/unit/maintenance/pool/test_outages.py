@@ -40,6 +40,7 @@ def die_with_the_controller(machine):
     kill(machine)
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("event", [change(is_down=True), die_with_the_controller])
 @pytest.mark.parametrize("is_unattended", [True, False])
 def test_a_host_that_did_not_boot_stops_later_runs_until_it_is_back(tmp_path, event, is_unattended):
@@ -71,6 +72,7 @@ def test_a_failed_host_that_is_switched_off_stops_its_pool_until_it_is_ignored(t
     assert not pool.patch().stats["failed"]
 
 
+@pytest.mark.slow
 def test_a_bad_update_that_was_undone_goes_to_the_same_host_again(tmp_path):
     pool = Timer(tmp_path, 2, max_unavailable=2)
     bad_update = partial(at, "patch.yml", change(bad_driver=OLD))

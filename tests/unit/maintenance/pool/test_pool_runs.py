@@ -160,6 +160,7 @@ def test_a_broken_host_uses_up_only_its_own_pools_budget(tmp_path):
     assert "is used up by b0 (it is broken)" in run.stats["left_out"]["b1"]
 
 
+@pytest.mark.slow
 def test_while_one_host_drains_the_others_finish_and_fill_the_free_place_at_once(tmp_path):
     fleet = Fleet(tmp_path, 5)
     run = fleet.run(**WIDE, hook=at("slurm_node drained", change(tenants=[JOB], jobs_end_at=35), "a1"))
@@ -316,6 +317,7 @@ def test_a_warning_of_the_verification_is_printed_and_fails_nothing(tmp_path):
     assert {"a0: Warning from the check acs: ACS redirects.", "a0: Back in service"} <= set(run.said)
 
 
+@pytest.mark.slow
 def test_each_host_prints_its_end_and_each_wait_prints_one_line(tmp_path):
     run = Fleet(tmp_path, 3).run(**WIDE, soak=5, hook=at("gpu_verify", lambda _machine: FAILURE, "a1"))
     assert len(run.said) == len(set(run.said))

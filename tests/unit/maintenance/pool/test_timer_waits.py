@@ -48,6 +48,7 @@ def pool(request, tmp_path):
     return Pool(tmp_path, request.param)
 
 
+@pytest.mark.slow
 def test_the_timer_finishes_the_hosts_that_an_urgent_run_has_drained(pool):
     pool.book(*pool.machines)
     pool.urgent()
@@ -57,6 +58,7 @@ def test_the_timer_finishes_the_hosts_that_an_urgent_run_has_drained(pool):
     assert pool.out_of_service == []
 
 
+@pytest.mark.slow
 def test_a_forgotten_urgent_run_fails_the_timer_with_its_command(pool):
     pool.tick()
     pool.book("a0")
@@ -75,6 +77,7 @@ def test_a_forgotten_urgent_run_fails_the_timer_with_its_command(pool):
     assert not pool.tick().end["errors"]
 
 
+@pytest.mark.slow
 def test_the_timer_names_a_host_that_an_urgent_run_has_not_reached(tmp_path):
     pool = Pool(tmp_path, "patch")
     pool.book("a1", "a2")
@@ -91,6 +94,7 @@ def test_the_timer_names_a_host_that_an_urgent_run_has_not_reached(tmp_path):
     assert "no further host is due" in pool.tick().text
 
 
+@pytest.mark.slow
 def test_a_forgotten_rollout_fails_the_timer_only_in_its_own_window(pool):
     pool.book(*pool.machines)
     pool.run(unattended=True, window="Mon 09:00-11:00 UTC")
@@ -104,6 +108,7 @@ def test_a_forgotten_rollout_fails_the_timer_only_in_its_own_window(pool):
     assert "bettercompute.bcd.rollout" in run.text
 
 
+@pytest.mark.slow
 def test_a_long_soak_counts_from_the_canarys_date_and_no_run_sleeps(pool):
     pool.settings["soak"] = "48h"
     assert pool.tick().stats["rebooted"] == ["a0"]
@@ -116,6 +121,7 @@ def test_a_long_soak_counts_from_the_canarys_date_and_no_run_sleeps(pool):
     assert pool.tick(2).stats["rebooted"] == ["a1", "a2"]
 
 
+@pytest.mark.slow
 def test_a_short_soak_is_slept_once(pool):
     run = pool.tick(soak=600)
 
@@ -152,6 +158,7 @@ def with_free_place(pool):
     assert pool.tick().stats["rebooted"] == ["a1"]
 
 
+@pytest.mark.slow
 def test_a_sick_host_gets_the_next_free_place(pool):
     with_free_place(pool)
 
@@ -160,6 +167,7 @@ def test_a_sick_host_gets_the_next_free_place(pool):
     assert pool.out_of_service == ["a2"]
 
 
+@pytest.mark.slow
 def test_a_reset_that_is_not_repeated_loses_its_place(pool):
     with_free_place(pool)
     pool.tick(25)
@@ -167,6 +175,7 @@ def test_a_reset_that_is_not_repeated_loses_its_place(pool):
     assert pool.out_of_service == ["a2"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("occasion", ["command", "boot", "day"])
 def test_a_failed_host_is_not_tested_every_hour(pool, occasion):
     first = pool.tick(hook=at("patch.yml", change(bad_driver=OLD)))

@@ -13,7 +13,6 @@ from tests.unit.maintenance.support.controller import MACHINE_PIDS, run_ansible_
 from tests.unit.maintenance.support.fleet import Fleet
 from tests.unit.maintenance.support.machine import HOLD, NEW, XID
 
-pytestmark = pytest.mark.quick
 PREFIX = "ansible-playbook -i fleet.yml bettercompute.bcd."
 PATCH = {"update_system": False, "patch_tasks": "patch.yml"}  # by hand, it takes every host at every run
 
@@ -90,6 +89,7 @@ def test_a_repeated_run_spares_the_hosts_that_it_has_finished(fleet, command, in
     assert disturbed(enter(fleet, printed(first), **inventory)) == ["a1"]
 
 
+@pytest.mark.slow
 def test_a_new_request_is_only_for_the_hosts_that_lack_their_patch(fleet):
     enter(fleet, f"{PREFIX}reboot -e bcd_reboot_request=may --limit a1")
     first = enter(fleet, f"{PREFIX}reboot -e bcd_reboot_request=may", patch_tasks="patch.yml")

@@ -36,6 +36,7 @@ def test_hosts_outside_the_limit_are_marked_for_as_long_as_the_canary_is_unfinis
     assert fleet.having(is_marked=True) == ["a0", "a1"]
 
 
+@pytest.mark.slow
 def test_a_run_that_was_killed_after_its_canary_soaks_when_it_is_resumed(tmp_path):
     fleet = Fleet(tmp_path, 2)
     fleet.run(hook=kill_when(lambda: fleet["a0"].phase == "done"))
@@ -45,6 +46,7 @@ def test_a_run_that_was_killed_after_its_canary_soaks_when_it_is_resumed(tmp_pat
     assert fleet.clock.now - started >= 300
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("fields", [{"findings": [XID]}, {"is_ready": False}, {"facts": {"gpus": []}}])
 @pytest.mark.parametrize("kills", [1, 2])
 def test_a_canary_that_has_failed_since_a_killed_run_stops_the_resumed_one(tmp_path, fields, kills):

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.unit.maintenance.support.fleet import Fleet, at
 from tests.unit.maintenance.support.machine import JOB, NEW
 
@@ -12,6 +14,7 @@ BUSY = {"tenants": [JOB], "jobs_end_at": 10**9, "has_node": False}
 KEEP = {"keep_draining": True, "max_unavailable": 2, "forks": 4}
 
 
+@pytest.mark.slow
 def test_scheduled_runs_work_through_the_pool_within_its_budget(tmp_path):
     fleet = Fleet(tmp_path, 4, **BUSY)
     assert not fleet.run(**KEEP, fail_on_skipped=True).end["errors"]
@@ -23,6 +26,7 @@ def test_scheduled_runs_work_through_the_pool_within_its_budget(tmp_path):
     assert fleet.having(is_marked=True) == []
 
 
+@pytest.mark.slow
 def test_only_one_emptied_host_is_the_canary_and_its_failure_returns_the_other(tmp_path):
     fleet = Fleet(tmp_path, 3, **BUSY, bad_driver=NEW)
     fleet.run(**KEEP)

@@ -58,6 +58,7 @@ def test_a_cause_that_outlasts_the_reboot_fails_the_host_without_a_second_reboot
         assert not fleet["a0"].takes_work
 
 
+@pytest.mark.slow
 def test_each_name_patches_each_host_once(tmp_path):
     fleet = Fleet(tmp_path)
     assert "Not patched (2)" in fleet.run("reboot", patch_tasks="patch.yml").text
@@ -104,6 +105,7 @@ def test_a_request_waits_for_jobs_and_evicts_other_pods_by_default(tmp_path):
     assert fleet.run("reboot", request="x1", drain="").stats["rebooted"] == ["a0"]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("damage", "text", "reboots"),
     [
@@ -164,6 +166,7 @@ def test_the_status_shows_a_patch_until_it_is_verified(tmp_path):
     assert read_rollout(fleet["a0"].disk) is None
 
 
+@pytest.mark.slow
 def test_giving_a_patch_up_takes_only_its_host_and_does_not_finish_the_request(tmp_path):
     fleet = failed_patch(tmp_path)
     assert fleet.run("reboot", patch_tasks="empty.yml").stats["rebooted"] == ["a0"]
@@ -188,6 +191,7 @@ def test_another_requests_tasks_do_not_finish_a_failed_patch(tmp_path, other):
     assert not fleet["a0"].takes_work
 
 
+@pytest.mark.slow
 def test_a_failed_attempt_to_give_a_patch_up_keeps_its_request(tmp_path):
     fleet = failed_patch(tmp_path)
     assert fleet.run("reboot", patch_tasks="empty.yml", hook=at("empty.yml", change(facts=NO_MODULE))).stats["failed"]
@@ -226,6 +230,7 @@ def test_the_same_request_or_the_same_tasks_finish_a_failed_patch(tmp_path, give
     assert fleet.run("reboot", **PATCH | given).stats["rebooted"] == ["a0", "a1"]
 
 
+@pytest.mark.slow
 def test_a_request_that_changes_during_the_run_keeps_its_first_name(tmp_path):
     """As a template of the date does at a month's end."""
     fleet = Fleet(tmp_path, 2)

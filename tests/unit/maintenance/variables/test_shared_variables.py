@@ -117,7 +117,6 @@ def test_patch_reads_its_own_name_and_then_those_of_reboot(option, names):
     assert read_patch().variable(option) == names[-1]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("own", ["", None, {"changed": False}])
 def test_an_empty_name_of_patch_or_a_result_stays_the_sites_own(own):
     """Release 1.5.0 ignored both, and advised -e bcd_patch_window='' for a variable of the site's."""
@@ -125,13 +124,11 @@ def test_an_empty_name_of_patch_or_a_result_stays_the_sites_own(own):
     assert [window.text for window in options.pool.window] == ["Sat 02:00-04:00 UTC"]
 
 
-@pytest.mark.quick
 def test_a_name_of_patch_in_the_template_of_reboots_stays_the_sites_own():
     options = read_patch(bcd_patch_request="12", bcd_reboot_request=as_template("2026-{{ bcd_patch_request }}"))
     assert options.patch.request == "2026-12"
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     ("option", "value", "user"),
     [("window", "2026-12", "bcd_reboot_request"), ("canary", "gpu-01", "bcd_hosts"), ("servers", "gpus", "bcd_hosts")],
@@ -143,7 +140,6 @@ def test_a_name_of_patch_that_feeds_another_input_stays_the_sites_own(option, va
     assert feeding.given == read_patch(**{user: value}).given
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize("user", ["bcd_reset_max_unavailable", "bcd_patch_canary"])
 def test_a_name_of_patch_applies_although_a_new_name_or_another_playbook_copies_it(user):
     options = read_patch(bcd_patch_max_unavailable=3, **{user: as_template("{{ bcd_patch_max_unavailable }}")})

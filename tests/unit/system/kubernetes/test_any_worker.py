@@ -75,6 +75,7 @@ def doctor(host, name):
     return [result.level for result in HOST_CHECKS[name](snapshot)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["token", "exec token", "exec certificate"])
 def test_a_worker_without_a_certificate_file_is_drained(cluster, kind):
     pair = cluster.issue(NODE)

@@ -53,6 +53,7 @@ def edit(host, old, new):
     host.put(KUBELET_CONF, host.text(KUBELET_CONF).replace(old, new))
 
 
+@pytest.mark.slow
 def test_pages_shrink_until_they_fit(host, monkeypatch):
     monkeypatch.setattr(https, "LIMIT", 20_000)
     assert listed(host) == NAMES

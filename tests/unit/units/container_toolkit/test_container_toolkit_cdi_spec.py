@@ -104,6 +104,7 @@ def test_check_mode_predicts_the_steps_and_shows_the_specification() -> None:
     assert any(NAMES[0] in str(part["after"]) for part in planned.diff)
 
 
+@pytest.mark.slow
 def test_a_kill_anywhere_loses_nothing() -> None:
     def machine() -> ContainerHost:
         host = two_gpus()
@@ -314,7 +315,6 @@ FAILURES = {
 
 
 @pytest.mark.parametrize("name", sorted(FAILURES))
-@pytest.mark.quick
 def test_each_recorded_failure_has_a_message(name: str) -> None:
     host = converged_host()
     before = host.text(SPEC)

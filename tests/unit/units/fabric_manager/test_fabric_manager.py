@@ -500,6 +500,7 @@ def test_before_hopper_only_the_service_counts() -> None:
     assert down(outcome) is False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", ["[Unknown Error], [Unknown Error]", "[GPU is lost], [GPU is lost]", "[N/A], Success"])
 def test_a_gpu_with_a_fabric_error_has_not_joined(text: str) -> None:
     outcome = converge_fabric_manager(nvswitch(board=Board(text)))
@@ -508,6 +509,7 @@ def test_a_gpu_with_a_fabric_error_has_not_joined(text: str) -> None:
     assert text.partition(",")[0].strip("[]") in outcome.pending[0].message.replace("None", "N/A")
 
 
+@pytest.mark.slow
 def test_a_gpu_in_mig_mode_has_no_links_and_is_not_waited_for() -> None:
     board = Board("Not Started, [N/A]")
     board.mig = set(GPUS)

@@ -840,6 +840,7 @@ def test_a_refusal_of_another_unit_does_not_block() -> None:
     assert host.restarts == restarts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["restart containerd", "remove /etc/containerd", f"write {BEFORE}"])
 def test_a_removed_unit_finishes_its_pending_change(change: str) -> None:
     before = etc(broken("dies"))

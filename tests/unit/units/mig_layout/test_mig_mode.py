@@ -370,7 +370,6 @@ def test_nothing_is_stopped_for_a_reset_that_is_held_back() -> None:
     assert host.machine.drm is True
 
 
-@pytest.mark.quick
 def test_nothing_is_stopped_for_a_reset_that_waits_for_a_stopped_container() -> None:
     host = host_of(A100, clients=["nvidia-persistenced"])
     host.machine.cards[0].mig_pending = True

@@ -197,6 +197,7 @@ def test_libraries_that_a_program_has_brought_are_no_driver():
     assert host.running == f"{NEW} open"
 
 
+@pytest.mark.slow
 def test_an_interrupted_first_run_continues_with_its_branch():
     whole = DriverMachine("debian", nvidia_debian(NEW))
     converge_driver(whole, AUTO)

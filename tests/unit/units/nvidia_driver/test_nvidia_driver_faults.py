@@ -56,7 +56,6 @@ def test_with_nouveau_bound_the_driver_is_installed_and_a_reboot_is_required() -
     assert host.running == f"{NEWER} open"
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     ("other_image", "is_rebuilt"),
     [
@@ -534,6 +533,7 @@ def test_removal_keeps_the_driver_and_reports_it() -> None:
     assert any(BLACKLIST in note for note in done.notes)
 
 
+@pytest.mark.slow
 def test_removal_finishes_a_killed_pass() -> None:
     total = 0
     for at in range(1, 99):
@@ -594,6 +594,7 @@ def commands(name: str) -> list[str]:
     return [call for call in host.calls[before:] if not call.startswith(("write ", "remove ", "set "))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["bare", "swap", "streams", "suse"])
 @pytest.mark.parametrize("answer", [Answer(1, "", "E: broken\n"), Answer(0, "")], ids=["fails", "lies"])
 def test_a_failed_or_ineffective_step_never_counts_as_done(name: str, answer: Answer) -> None:

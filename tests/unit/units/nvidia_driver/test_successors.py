@@ -205,6 +205,7 @@ def test_future_kernels_do_not_lose_their_signed_module(site):
     assert "linux-modules-nvidia-580-open-generic. Update the kernel" in refusal(host, {"branch": "595"})
 
 
+@pytest.mark.slow
 def test_the_pin_stays_while_the_driver_cannot_change(site):
     host = site(DGX_OS_7)
     assert reasons(converge_driver(host, {"branch": "595"}, max_disruption="service")) == ["HeldBack"]
@@ -302,6 +303,7 @@ def test_a_failed_download_leaves_the_pin(site):
     assert "Unable to fetch" in refusal(host, {"branch": "595"})
 
 
+@pytest.mark.slow
 def test_an_abandoned_change_takes_its_pin_back(site):
     host = site(DGX_OS_7)
     before, apt_get = dict(host.packages), host.programs["apt-get"]

@@ -61,7 +61,6 @@ def test_a_parameter_of_a_late_module_is_a_warning_until_the_module_loads_at_boo
     assert converge(Goal(UNIT, CONNTRACK), seen, StateFiles(seen)).notes == ()
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     ("files", "is_lost"),
     [

@@ -101,6 +101,7 @@ def test_a_uuid_waits_for_the_driver():
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("machine", "settings"), [(VfioHost, ONE), (taken, None), (taken, selecting(index=1))])
 def test_check_mode_and_kills(machine, settings):
     planned = converge_unit(UNIT, machine(), settings, check=True)
@@ -165,6 +166,7 @@ def test_a_gpu_that_is_held_after_a_killed_pass_stays_at_boot(after):
     assert (FIRST in (host.text(SCRIPT) or "")) != is_held
 
 
+@pytest.mark.slow
 def test_the_boot_script_never_has_a_gpu_that_the_state_file_lacks():
     for after in range(1, 30):
         host = taken()

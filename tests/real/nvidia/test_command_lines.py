@@ -59,9 +59,7 @@ def required_words(source):
         if options and options not in FOREIGN:
             yield options
     for node in ast.walk(tree):
-        if isinstance(node, ast.Tuple) and re.search(
-            r"^\((\*\S*(NAMES|TOGETHER)|'index'|'gpu_uuid'),", ast.unparse(node)
-        ):
+        if isinstance(node, ast.Tuple) and re.search(r"^\((\*\S*_FIELDS|'index'|'gpu_uuid'),", ast.unparse(node)):
             yield {part.value for part in node.elts if isinstance(part, ast.Constant)}
 
 
@@ -139,6 +137,6 @@ def test_every_command_line_in_the_source_has_run(branch, monkeypatch):
         ('run((SMI, "-i", gpu.selector, "-lgc", "1"))', {"-i", "-lgc"}),
         ('ask(host, "mig", "-lgi", "-ci", "0")', {"-lgi", "-ci"}),
         ('f"ExecStart={smi} -lgc {clock}"', {"-lgc"}),
-        ('FIELDS = (*NAMES, "clocks.sm")', {"clocks.sm"}),
+        ('FIELDS = (*IDENTITY_FIELDS, "clocks.sm")', {"clocks.sm"}),
     ]:
         assert uncovered(new_code, command_lines) == [words]

@@ -41,7 +41,7 @@ ALL_SUBJECTS := unit sim compat oldest-core oldest-python portable sanity galaxy
 SUBJECTS ?= $(ALL_SUBJECTS)
 # The tests that CI repeats on the oldest versions. `make test-matrix` runs the others too.
 OLDEST_CORE_TESTS := oldest_core
-OLDEST_PYTHON_TESTS := quick and first_case and not hypothesis
+OLDEST_PYTHON_TESTS := first_case and not hypothesis
 OLDEST_PYTHON_PATHS := $(addprefix tests/unit/,formats engine trust health hosts app/cli app/helper app/run)
 # The tests of `make test-latest-core`: Ansible's private interfaces, and the playbooks that depend on them most.
 LATEST_CORE_TESTS := $(patsubst %,tests/sim/test_%.py,ansible_internals fleet_units output rollout secrets)
@@ -267,7 +267,7 @@ matrix-oldest-core:
 	@$(MAKE) --no-print-directory oldest-core OLDEST_CORE_TESTS="not newest_core"
 
 matrix-oldest-python:
-	@$(MAKE) --no-print-directory oldest-python OLDEST_PYTHON_TESTS="(quick or not slow)" OLDEST_PYTHON_PATHS="$(HOST_TESTS)"
+	@$(MAKE) --no-print-directory oldest-python OLDEST_PYTHON_TESTS="(first_case or not slow)" OLDEST_PYTHON_PATHS="$(HOST_TESTS)"
 
 matrix-portable: demo venv
 	@$(RUN) tests.tools.portable demo test

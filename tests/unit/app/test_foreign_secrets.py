@@ -126,6 +126,7 @@ def test_the_runtimes_files(monkeypatch, containerd):
     assert SECRET in host.text("/etc/docker/daemon.json")
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("loader", ["grub", "suse", "grubby", "systemd-boot", "uki", "ostree"])
 def test_the_kernels_command_line(monkeypatch, loader):
     host = boot_host(monkeypatch, loader)

@@ -94,6 +94,7 @@ def test_an_invalid_response_fails(server: Server, faults: Faults, said: str) ->
     assert said in refusal(server, b"large")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [Faults(hang=True), Faults(hang_after=5), Faults(hang_after=100_000)])
 def test_a_hanging_server_times_out(server: Server, faults: Faults) -> None:
     server.faults = faults

@@ -133,6 +133,7 @@ def test_a_missing_program_returns_127() -> None:
     assert Host().ask(("no-such-program-of-ours",)).rc == 127
 
 
+@pytest.mark.slow
 def test_a_hanging_program_is_killed_with_its_children() -> None:
     with pytest.raises(StepFailed) as raised:
         Host().ask(("sh", "-c", "sleep 61.5 & wait"), timeout=0.3)

@@ -193,6 +193,7 @@ def test_the_next_address_is_tried_after_a_refused_connection(site: Site, monkey
     assert https.get(site.url, 10, site.ca).rc == 200
 
 
+@pytest.mark.slow
 def test_the_deadline_bounds_the_handshake(site: Site) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(StepFailed, match="timed out"):
         https.get(f"https://127.0.0.1:{silent.getsockname()[1]}/", 0.2, site.ca)
@@ -349,6 +350,7 @@ def test_a_path_cannot_inject_into_the_request(site: Site, path: str) -> None:
         https.get(f"{site.url}/{path}", 5, site.ca)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("head", "waits"),
     [
@@ -401,6 +403,7 @@ def test_a_proxy_gets_its_login(site, scheme):
             https.get(site.url, 10, site.ca, proxy=f"{scheme}://user:wrong@{proxy.address}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["http", "socks5"])
 def test_the_deadline_bounds_a_silent_proxy(site, scheme):
     with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(StepFailed, match="timed out"):

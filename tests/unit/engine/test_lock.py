@@ -36,6 +36,7 @@ def first_then_second() -> str:
         return Path("/var/lib/bcd-hostconfig/lock").read_text()
 
 
+@pytest.mark.slow
 def test_the_second_pass_waits_and_then_names_the_first(tree: Path) -> None:
     with pytest.raises(StepFailed) as busy:
         in_jail(tree, second_while_first_holds)

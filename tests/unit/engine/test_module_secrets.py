@@ -51,6 +51,7 @@ def run(module: str, options: dict[str, Any]) -> tuple[dict[str, Any], str]:
     return result, json.dumps(result) + ran.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("api_server", ["https://127.0.0.1:6443", f"https://{TOKEN}", "no address"])
 def test_a_token_is_in_no_result_and_no_log(api_server: str) -> None:
     options = {"api_server": api_server, "ca_cert_sha256": PIN, "token": TOKEN, "join_token_ref": "vault:gpu-pool"}
@@ -63,6 +64,7 @@ def test_a_token_is_in_no_result_and_no_log(api_server: str) -> None:
     assert result["invocation"]["module_args"]["join_token_ref"] == "vault:gpu-pool"
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("module", ["host_section", "host_plan"])
 @pytest.mark.parametrize("secret", [TOKEN, {"data": {"token": TOKEN}}, [TOKEN]])
 def test_secrets_are_in_no_result_and_no_log(module: str, secret: Any) -> None:
@@ -76,6 +78,7 @@ def test_secrets_are_in_no_result_and_no_log(module: str, secret: Any) -> None:
         assert "vault:gpu-pool" in result["section"]["message"]
 
 
+@pytest.mark.slow
 def test_a_token_given_as_its_reference_is_in_no_result_and_no_log():
     _result, shown = run(
         "k8s_join", {"api_server": "https://192.0.2.1", "ca_cert_sha256": PIN, "join_token_ref": TOKEN}

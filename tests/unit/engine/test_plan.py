@@ -15,6 +15,7 @@ VERBS = ("hold", "load", "load again", "restart", "start")
 NAMES = st.text("abcdefghijklmnopqrstuvwxyz0123456789_.-@+:", min_size=1)
 
 
+@pytest.mark.slow
 @given(st.sets(st.tuples(st.sampled_from(VERBS), NAMES)))
 def test_every_name_is_found_under_its_own_verb(given: set[tuple[str, str]]) -> None:
     pending = frozenset(follow_up(verb, name) for verb, name in given)

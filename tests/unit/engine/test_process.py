@@ -122,6 +122,7 @@ def test_a_file_that_cannot_be_executed_raises(tmp_path: Path) -> None:
     assert Host().ask((str(tmp_path / "none"),)).rc == Host().ask(("program-of-nobody",)).rc == 127
 
 
+@pytest.mark.slow
 def test_a_program_that_closes_its_output_is_waited_for() -> None:
     start = time.monotonic()
     assert sh("exec >&- 2>&-; sleep 0.3; exit 5").rc == 5
@@ -131,6 +132,7 @@ def test_a_program_that_closes_its_output_is_waited_for() -> None:
     assert _ends("61.75")
 
 
+@pytest.mark.slow
 def test_a_program_that_ignores_sigterm_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(process, "GRACE", 0.2)
     with pytest.raises(Hung, match=r"sh -c .* did not end within 0.2 seconds. Check why it hangs."):
@@ -138,6 +140,7 @@ def test_a_program_that_ignores_sigterm_is_killed(monkeypatch: pytest.MonkeyPatc
     assert _ends("62.5")
 
 
+@pytest.mark.slow
 def test_a_package_manager_gets_only_sigterm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(process, "GRACE", 0.2)
     program, asked, done = tmp_path / "dpkg", tmp_path / "asked", tmp_path / "done"

@@ -34,6 +34,7 @@ SECTIONS = some(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(150), deadline=None)
 @given(st.dictionaries(st.sampled_from(["a", "b", "10", "no", "../c", "fe80::1"]), SECTIONS, min_size=1))
 def test_the_file_loads_back_to_each_hosts_section(answers: dict[str, Any]) -> None:

@@ -224,6 +224,7 @@ def test_no_document_crashes_validation(document: Any) -> None:
     assert all(line.startswith("INVALID_INPUT: $") and line.isprintable() for line in lines)
 
 
+@pytest.mark.slow
 @given(DOCUMENTS)
 def test_no_misplaced_value_crashes_validation(part: Any) -> None:
     for place in (
@@ -298,5 +299,6 @@ def test_excessive_alias_expansion_is_refused(shape: str) -> None:
     assert [error.path for error in text_errors(laughs(4, shape))] == ["$.a0.x"]
 
 
+@pytest.mark.slow
 def test_a_long_plain_document_is_accepted() -> None:
     assert text_errors("pools:\n" + "- [a, b, c]\n" * 5000) == []

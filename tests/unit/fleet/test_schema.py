@@ -30,6 +30,7 @@ VALIDATOR = Draft202012Validator(SCHEMA)
 DEFS = SCHEMA["$defs"]
 
 
+@pytest.mark.slow
 def test_the_schema_is_valid() -> None:
     Draft202012Validator.check_schema(SCHEMA)
 

@@ -100,6 +100,7 @@ UNITS = st.dictionaries(
 )
 
 
+@pytest.mark.slow
 @given(UNITS)
 def test_a_section_survives_a_round_trip(units: dict[str, Any]) -> None:
     section = to_section(units)

@@ -67,6 +67,7 @@ def test_nesting_is_limited() -> None:
                 canonical(json.loads(deeper))
 
 
+@pytest.mark.slow
 @given(VALUES)
 def test_the_text_round_trips_and_ignores_key_order(value: Any) -> None:
     text = canonical(value)

@@ -22,6 +22,7 @@ MORE_PRODUCTS = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("product", "switches"),
     [("RTX-4090", None), ("RTX-5090", None), ("L4", None), ("H100-80GB", "pci"), ("B200-180GB", "infiniband")],
@@ -45,6 +46,7 @@ def test_one_run_lets_a_container_use_the_gpu(monkeypatch, product, switches):
     assert toolkit.by_variable(host, "all") == host.machine.cards
 
 
+@pytest.mark.slow
 def test_a_host_with_nouveau_needs_a_reboot_and_a_second_run(monkeypatch):
     host, units = NewServer(), units_of("gpus.yml")
     admin = Administrator(host, monkeypatch)

@@ -301,6 +301,7 @@ def shown(edits: dict[str, Any]) -> tuple[list[Any], list[Any]]:
     return nodes, mounts
 
 
+@pytest.mark.slow
 @given(hold=holds(), vendors=files(), ceiling=CEILINGS, mps=st.booleans())
 def test_every_result_is_valid_complete_and_of_the_lowest_version(
     hold: Held, vendors: list[Vendor], ceiling: str | None, mps: bool
@@ -339,6 +340,7 @@ def test_every_result_is_valid_complete_and_of_the_lowest_version(
         assert set(spec["containerEdits"].get("additionalGids", ())) == gids
 
 
+@pytest.mark.slow
 @given(hold=holds(), vendors=files(), ceiling=st.sampled_from([None, "0.5.0", "0.6.0"]))
 def test_a_written_spec_describes_its_hold(hold: Held, vendors: list[Vendor], ceiling: str | None) -> None:
     text = render(hold, resolved(hold), vendors, mps=False, wsl=False, ceiling=ceiling)

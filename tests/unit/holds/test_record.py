@@ -63,6 +63,7 @@ HELDS = st.tuples(
 ).map(lambda fields: Held(*fields))
 
 
+@pytest.mark.slow
 @given(HELDS)
 def test_a_written_record_parses_back(held: Held) -> None:
     text = HOLD_FILES.render(held)

@@ -797,6 +797,7 @@ def test_unreadable_releases_claim_every_gpu_and_are_kept() -> None:
     assert done.conditions == ()
 
 
+@pytest.mark.slow
 def test_kubernetes_releases_survive_a_kill() -> None:
     def machine() -> GpuHost:
         host = hold_host()

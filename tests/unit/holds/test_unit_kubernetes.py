@@ -453,6 +453,7 @@ def test_a_kill_never_loses_the_claim_and_the_next_pass_recovers(kubelet: Kubele
         assert not converge_holds(host, generation=2).changed
 
 
+@pytest.mark.slow
 def test_a_release_is_reported_once_despite_a_kill(kubelet: Kubelet) -> None:
     def machine() -> GpuHost:
         host = hold_host()

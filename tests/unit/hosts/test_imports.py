@@ -9,6 +9,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 TOP = Path(__file__).resolve().parents[3]
 ROOM = "ansible_collections.bettercompute.bcd.plugins.module_utils"
 # Ansible is there only inside a module's run: of what imports it, and what stands on that.
@@ -59,6 +61,7 @@ for name in in_app:
 """
 
 
+@pytest.mark.slow
 def test_each_file_imports_with_the_standard_library_alone() -> None:
     done = python(IMPORT_EACH, " ".join(module_names()))
     assert done.returncode == 0, done.stderr
@@ -71,6 +74,7 @@ def test_a_failed_import_is_reported() -> None:
     assert failed == [f"{ROOM}.engine.missing", "pytest", f"{ROOM}.app.missing"]
 
 
+@pytest.mark.slow
 def test_a_pass_starts_without_the_libraries_that_few_passes_need() -> None:
     done = python(f"import {ROOM}.app.program.request, {ROOM}.app.passes.section; print(*sys.modules)")
     assert done.returncode == 0, done.stderr

@@ -16,6 +16,7 @@ from tests.unit.lived_in.test_waiting_changes import run_agent
 AUTO = {"nvidia-driver": {"branch": "auto", "hold": True}}
 
 
+@pytest.mark.safeguard
 @on("docker", "kubernetes", "slurm", "workstation")
 def test_neither_converge_nor_the_agent_nor_a_rollout_moves_the_host(host, admin, site):
     driver = host.machine.loaded

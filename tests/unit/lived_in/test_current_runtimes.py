@@ -23,6 +23,7 @@ DEPLOY = "nvidia.com/gpu.deploy."
 SNAP_TOOLKIT = "snap.docker.nvidia-container-toolkit.service"
 
 
+@pytest.mark.slow
 @on("docker")
 @pytest.mark.parametrize(
     ("version", "device", "closes"), [("29.2.0", "0", True), ("29.1.5", "0", False), ("29.2.0", "GPU-00000000", False)]

@@ -29,6 +29,7 @@ def reports(admin):
     return status, str(doctor_result()), str(boot)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("later", [UNITS, {**UNITS, "nvidia-driver": {"branch": "580"}}, {}])
 def test_fabric_manager_follows_the_driver(host, admin, later):
     assert SERVICE in str(admin.converge(UNITS, check=True))
@@ -58,6 +59,7 @@ def test_a_package_that_the_site_unlocked_is_left_alone(host, admin):
     assert host.version_of("nvidia-fabricmanager") != DRIVER_UPDATES[580]
 
 
+@pytest.mark.slow
 def test_a_host_without_the_service_is_reported_and_the_advice_works(host, admin):
     admin.converge(UNITS)
     host.play(("systemctl", "disable", SERVICE))
@@ -70,6 +72,7 @@ def test_a_host_without_the_service_is_reported_and_the_advice_works(host, admin
     assert host.faults() == []
 
 
+@pytest.mark.slow
 def test_a_failed_repair_is_reported_until_a_pass_completes_it(host, admin, monkeypatch):
     admin.converge(UNITS)
     system_update(host)

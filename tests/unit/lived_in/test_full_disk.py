@@ -113,6 +113,7 @@ def test_a_disk_that_fills_during_the_wait_stops_no_server(host, site, monkeypat
     assert host.faults() == []
 
 
+@pytest.mark.slow
 def test_a_rollout_is_refused_until_the_driver_has_the_advised_room(host, site):
     disk = Disk(host, free=2)
     before = snapshot(host)
@@ -124,6 +125,7 @@ def test_a_rollout_is_refused_until_the_driver_has_the_advised_room(host, site):
     assert_done(site.run("rollout", section=NEW_DRIVER, restart_workloads=True))
 
 
+@pytest.mark.slow
 def test_a_disk_that_fills_during_a_rollouts_wait_stops_no_server(host, site, monkeypatch):
     fill_during_the_wait(monkeypatch, Disk(host, free=600))
 

@@ -25,6 +25,7 @@ def held_driver(host):
     return {"nvidia-driver": {"branch": str(host.machine.branch), "hold": True}}
 
 
+@pytest.mark.slow
 def test_a_model_server_outlasts_a_driver_change_under_needrestart(host, admin):
     host.add_model_server()
     pid = host.pids["ollama"]

@@ -106,6 +106,7 @@ def test_an_offline_host_converges_with_a_warning_and_is_tried_once(host, admin)
     assert admin.module("host_status")["state"] == "converged"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [{"hold": True}, {"version": "580.105.08"}])
 def test_a_locked_prebuilt_driver_keeps_the_kernel_back_and_says_so(host, admin, settings):
     assert WAITS not in printed(converge(admin, **settings))
@@ -118,6 +119,7 @@ def test_a_locked_prebuilt_driver_keeps_the_kernel_back_and_says_so(host, admin,
     admin.inspect()
 
 
+@pytest.mark.slow
 def test_the_index_is_queried_once_after_each_refresh(host, admin):
     def refresh():
         host.put("/var/lib/apt/lists/lock", "")
@@ -337,6 +339,7 @@ def test_a_working_driver_is_spared_a_change_that_needs_a_newer_kernel(host, adm
     assert "stays, because a change would break it until a reboot" in printed(result)
 
 
+@pytest.mark.slow
 def test_a_change_from_prebuilt_modules_to_dkms_is_announced(host, admin):
     assert "so DKMS builds it" in printed(admin.converge({"nvidia-driver": {"branch": "595"}}))
 

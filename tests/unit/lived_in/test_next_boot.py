@@ -131,6 +131,7 @@ def test_every_output_reports_it_until_the_advice_is_followed(host, admin, site)
     assert "bcd_next_boot_broken 0" in exposition(History(), host)
 
 
+@pytest.mark.slow
 @on("slurm")
 def test_the_report_has_a_host_without_a_section(host, admin):
     lose_initramfs(host)

@@ -32,6 +32,7 @@ def host():
     return host
 
 
+@pytest.mark.slow
 def test_a_version_stays_although_no_run_has_applied_it(host, admin, site):
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
     publish_updates(host)

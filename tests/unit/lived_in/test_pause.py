@@ -114,6 +114,7 @@ def test_a_label_that_the_site_sets_during_the_pause_stays(host):
     assert host.labels[PLUGIN_LABEL] == "false"
 
 
+@pytest.mark.slow
 @on("kubernetes")
 def test_a_plain_daemon_set_is_restarted_only_for_new_devices(host, admin):
     host.mig_strategy = "mixed"
@@ -130,6 +131,7 @@ def test_a_plain_daemon_set_is_restarted_only_for_new_devices(host, admin):
     assert len(host.offered_devices) == 4
 
 
+@pytest.mark.slow
 @on("docker")
 def test_a_client_that_does_not_start_stays_recorded_and_is_shown(host, admin):
     pause_clients(host, NAMED, "reset")
@@ -148,6 +150,7 @@ def test_a_client_that_does_not_start_stays_recorded_and_is_shown(host, admin):
     assert not host.exists(PATH)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("playbook", ["rollout", "reboot", "reset"])
 @on("docker")
 def test_a_run_with_nothing_else_to_do_ends_an_earlier_pause(host, site, playbook):

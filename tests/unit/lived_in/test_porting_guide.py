@@ -23,6 +23,7 @@ def driver(host, **settings):
     return {"nvidia-driver": {"branch": str(host.machine.branch), **settings}}
 
 
+@pytest.mark.slow
 def test_a_held_prebuilt_driver_with_a_free_kernel(host, admin):
     use_prebuilt_modules(host)
     admin.converge(driver(host, hold=True))

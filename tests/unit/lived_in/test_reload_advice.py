@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
 from tests.unit.lived_in.sections import on
 
@@ -13,6 +15,7 @@ def advice():
     return " ".join(it["message"] for it in doctor_result()["findings"] if it["check"] == "daemon-reload")
 
 
+@pytest.mark.slow
 @on("docker")
 def test_the_containers_from_the_hook_are_named_until_they_use_cdi(host, admin):
     text = advice()

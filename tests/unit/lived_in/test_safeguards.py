@@ -106,6 +106,7 @@ def test_a_training_run_inside_an_application_server_is_not_restarted(host, site
     assert "pause_containers=" not in run.summary
 
 
+@pytest.mark.slow
 @on("docker")
 def test_an_unhealthy_server_fails_its_host_until_it_recovers(host, site):
     server = host.containers[1]
@@ -127,6 +128,7 @@ def test_an_unhealthy_server_fails_its_host_until_it_recovers(host, site):
     assert_done(patch_day())
 
 
+@pytest.mark.slow
 @on("kubernetes")
 def test_a_stranded_host_with_workloads_needs_a_place_in_the_budget(host, monkeypatch, tmp_path):
     pool = Pool("gpus", {"sick": host, "down": DockerServer()}, monkeypatch, tmp_path)

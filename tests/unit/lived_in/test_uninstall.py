@@ -75,6 +75,7 @@ def assert_lasts(host):
     return result
 
 
+@pytest.mark.slow
 def test_each_host_lasts_and_can_be_converged_again(host, admin, request):
     units = {**SETTINGS, **FABRIC, **locked_driver(host)}
     if "operator" not in request.node.name:
@@ -102,6 +103,7 @@ def test_shared_gpus_last(host, admin, more):
     assert gpus(host) == before
 
 
+@pytest.mark.slow
 @on("slurm")
 def test_slurm_keeps_its_gpus(host, admin):
     converge(admin, FABRIC)
@@ -124,6 +126,7 @@ def test_a_prebuilt_module_moves_with_its_kernel(host, admin):
     assert not host.apt.held
 
 
+@pytest.mark.slow
 @on("docker")
 def test_a_lock_of_the_site_stays(host, admin):
     host.play(("apt-mark", "hold", "linux-generic", "nvidia-container-toolkit"))
@@ -147,6 +150,7 @@ def test_locks_stay_with_one_of_the_site_that_they_are_tied_to(host, admin, pack
     assert set(host.apt.held) == {package}
 
 
+@pytest.mark.safeguard
 @on("slurm")
 @pytest.mark.parametrize(
     "command", ["apt-mark hold nvidia-driver-580-open", "apt-get -y purge nvidia-driver-pinning-580"]
@@ -212,6 +216,7 @@ def test_a_sick_host_is_not_left_out_of_service(host, admin):
     assert_lasts(host)
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("host", "module", "options"),
     [("kubernetes", "kube_node", {"state": "cordoned"}), ("slurm", "slurm_node", {"state": "draining"})],

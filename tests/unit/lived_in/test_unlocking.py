@@ -48,6 +48,7 @@ def steps(result):
     return [step["action"] for unit in result["units"] for step in unit["steps"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("earlier", "has_record"), [({"hold": True}, True), ({}, True), ({}, False)], ids=["held", "not held", "no record"]
 )
@@ -68,6 +69,7 @@ def test_hold_false_lets_an_update_move_the_driver_with_fabric_manager(host, adm
     assert host.faults() == []
 
 
+@pytest.mark.slow
 def test_a_lock_that_the_site_sets_afterwards_stays(host, admin):
     apply(admin, with_fabric())
     admin.converge(driver(hold=False))
@@ -77,6 +79,7 @@ def test_a_lock_that_the_site_sets_afterwards_stays(host, admin):
     assert host.apt.held == {FABRIC}
 
 
+@pytest.mark.slow
 def test_a_sites_lock_on_fabric_manager_keeps_the_driver_until_the_printed_command(host, admin):
     host.play(("apt-mark", "hold", FABRIC))
     apply(admin, with_fabric(hold=True))

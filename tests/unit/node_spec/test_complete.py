@@ -133,6 +133,7 @@ def test_a_mistyped_switch_is_refused(node):
 # Generations
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("is_signed", [False, True])
 @pytest.mark.parametrize("check", [False, True])
 def test_an_older_generation_changes_nothing(node, request, is_signed, check):
@@ -171,6 +172,7 @@ def test_the_advised_variables_start_the_generations_over(node):
     assert node.send({"generation": 2})["state"] == "CONVERGED"
 
 
+@pytest.mark.slow
 def test_without_the_switch_an_older_spec_applies_with_a_warning(node):
     old = {"generation": 10, "host": wire(sysctl="x"), "devices": [node.hold("a0")]}
     assert node.send(old, complete=False)["warnings"] == []
@@ -206,6 +208,7 @@ def test_the_helper_decides_too_and_an_older_one_gets_no_new_field(node):
 STATES = st.tuples(st.sampled_from(["", "x", "y"]), st.lists(st.booleans(), min_size=2, max_size=2))
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(25), deadline=None)
 @given(st.lists(STATES, min_size=2, max_size=5), st.data())
 def test_the_host_ends_at_the_newest_spec_that_arrived(states, data):
@@ -250,6 +253,7 @@ INVALID = [
 ]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("fault", INVALID)
 @pytest.mark.parametrize("is_bound", [False, True])
 @pytest.mark.parametrize("is_signed", [False, True])
@@ -360,6 +364,7 @@ def test_a_locked_host_still_reports_its_holds_and_events(node, monkeypatch):
     assert list(held(status)) == ["a0"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("section", ["host", "devices"])
 def test_a_signed_spec_with_one_section_leaves_the_agent_repairing_the_other(node, sign, section):
     both = {"host": wire(sysctl="x"), "devices": [node.hold("a0")]}

@@ -113,6 +113,7 @@ def test_a_malformed_spec_runs_neither_section(node, tmp_path, spec, reason):
     assert "5ecret" not in status["message"]
 
 
+@pytest.mark.slow
 def test_a_file_that_is_oversized_or_missing_fails_its_host(node, tmp_path):
     with pytest.raises(source.InvalidSpec, match="16 MiB"):
         task(node(b'{"host": []}' + b" " * 2**24), "host")

@@ -212,6 +212,7 @@ def test_a_control_plane_on_protobuf_empties_a_node(fresh, program, style):
     assert plane.stored == ["AllocationBound", "AllocationReleased"]
 
 
+@pytest.mark.slow
 def test_an_acknowledgement_does_not_call_an_unfinished_removal_converged(node):
     unfinished = node.send(protojson(generation=42), bcd_converge_only=["sysctl"])
     events = [event["id"] for event in unfinished["events"]]

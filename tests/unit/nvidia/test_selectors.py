@@ -258,6 +258,7 @@ def test_vfio_takes_no_other_gpu_after_one_was_lost(index):
     assert converge(VFIO, host, {"gpus": [SECOND]}).state == "converged"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("excluded", [[1], [0, 2]])
 def test_slurm_gets_no_excluded_gpu_after_one_was_lost(tmp_path, excluded):
     host, exclude = VfioHost(4), [{"index": index} for index in excluded]

@@ -121,6 +121,7 @@ def test_the_examples_for_equal_and_mixed_gpus_run(monkeypatch, unit):
     assert play(others) == {}
 
 
+@pytest.mark.slow
 def test_the_examples_of_k8s_join_allow_their_cluster(monkeypatch):
     tasks = examples("k8s_join")
     join = tasks[1][f"{PREFIX}k8s_join"]

@@ -296,6 +296,7 @@ def test_a_huge_number_is_dropped(number: int, kept: int | None) -> None:
     assert [node["memory"] for node in told["numa"]] == ([] if kept is None else [kept])
 
 
+@pytest.mark.slow
 def test_removals_and_releases_are_in_the_document_and_on_the_page():
     leaving = plan("PROGRESSING", unit("mig-layout", removal="planned"), {**stuck("cpu", "no"), "removal": "failed"})
     never_there = plan("CONVERGED", unit("cpu", absent=True, removal=None))

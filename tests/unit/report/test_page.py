@@ -102,6 +102,7 @@ def test_no_text_becomes_a_tag() -> None:
     assert page.text.count(HOSTILE) >= 15
 
 
+@pytest.mark.slow
 @given(st.text(max_size=40).filter(lambda text: text not in (*ORDER, "devices")))  # a unit's name adds a style rule
 def test_arbitrary_text_does_not_break_the_page(text: str) -> None:
     page = Page(report_page.render_page(report.fleet_document({text: everything(text)})))
@@ -310,6 +311,7 @@ def test_a_long_text_is_shortened() -> None:
     assert printed(whole + "y", "{{ value | whole }}").endswith("xy")  # as for an SVG path
 
 
+@pytest.mark.slow
 def test_only_the_start_of_a_long_file_is_compared() -> None:
     before = "".join(f"{number}\n" for number in range(30_000))
     after = "".join(f"{number}\n" for number in reversed(range(20_000)))

@@ -191,6 +191,7 @@ def test_a_section_that_names_a_kept_unit_warns_and_does_not_take_it_over(host):
     assert "cpu" in StateFiles(host).accepted_units()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("advice", ["exclusive", "keep_units"])
 def test_the_printed_advice_makes_a_mixed_role_idempotent(host, advice):
     def runs(exclusive, keep_units):

@@ -177,6 +177,7 @@ def test_a_folder_beside_another_inventory_is_that_inventorys(check, name, text)
     assert check({"inventories/group_vars/all.yml": "bcd_ignore_project_vars: true"}) == []
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("own", "then"), [(ALWAYS, "warns"), ("bcd_ignore_project_vars: true", "silent")])
 def test_an_import_without_any_window_stops_beside_another_inventory(check, verdict, own, then):
     with pytest.raises(AnsibleLookupError, match=r"only for the inventory dev\.ini"):

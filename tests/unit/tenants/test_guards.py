@@ -59,6 +59,7 @@ def set_rollout(host, state, **more):
     set_state(params, host, StateFiles(host))
 
 
+@pytest.mark.slow
 def test_a_converged_pass_reads_no_tenants(monkeypatch):
     host = whole_host.WholeHost()
     for name, settings in whole_host.UNITS.items():
@@ -207,6 +208,7 @@ def test_nvidias_plugin_may_have_any_gpu_while_the_kubelet_lists_none(tenants):
     assert socket in hold_host.converge_holds(tenants.host, hold_host.assign("a", tenants.gpu)).pending[0].message
 
 
+@pytest.mark.slow
 def test_a_plugin_does_not_keep_slurm_from_the_new_mig_devices_of_its_own_gpu(tenants):
     node = Node(host := tenants.host, tenants.folder)
     unit_pass(host, "mig-layout", {"layout": "3g.40gb:2"})
@@ -264,6 +266,7 @@ def test_a_leftover_kubelet_directory_blocks_nothing(tenants):
     assert account.read_tenants(tenants.host) == ()
 
 
+@pytest.mark.slow
 def test_the_kubelet_is_restarted_once_the_pod_has_gone(request):
     host = actions.worker(request)
     Tenants(host, host.machine.cards[0], None).init_pod()
@@ -275,6 +278,7 @@ def test_the_kubelet_is_restarted_once_the_pod_has_gone(request):
     assert actions.attempt(host, "k8s-join", settings, "restart kubelet")[0]
 
 
+@pytest.mark.slow
 def test_a_worker_without_gpus_leaves_although_its_checkpoint_is_damaged(cluster):
     host = KubeHost(cluster)
     assert kube_passes.passed(host).state == "converged"
@@ -282,6 +286,7 @@ def test_a_worker_without_gpus_leaves_although_its_checkpoint_is_damaged(cluster
     assert actions.attempt(host, "k8s-join", None, "kubeadm reset")[0]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("hides_processes", [False, True])
 def test_a_gpu_worker_is_reset_again_for_a_pod_that_survived_unless_its_processes_are_hidden(request, hides_processes):
     host = actions.worker(request)
@@ -383,6 +388,7 @@ def test_a_pod_closes_the_mig_gate(tenants):
 # -- the driver
 
 
+@pytest.mark.slow
 def test_a_postponed_driver_change_leaves_the_package_locks(request):
     steps = actions.stop_fabric_manager(request)
     tenants = next(steps)

@@ -161,6 +161,7 @@ def test_hostile_names_neither_control_the_terminal_nor_displace_others() -> Non
     assert display_width(line) <= 120
 
 
+@pytest.mark.slow
 @given(
     some.lists(some.tuples(some.text(max_size=40), some.floats(0, 1e6), some.booleans()), max_size=12),
     some.text(max_size=80),

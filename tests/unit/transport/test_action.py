@@ -148,6 +148,7 @@ def test_the_program_runs_where_a_command_takes_input(task):
     assert Section(**task).play() == ["kept"]
 
 
+@pytest.mark.slow
 def test_the_program_is_sent_even_if_the_controller_cannot_write(monkeypatch):
     monkeypatch.setattr(constants, "DEFAULT_LOCAL_TMP", "/dev/null/x")
     assert Section(answers=[MISSING, ANSWERED]).play() == ["kept", "sent"]

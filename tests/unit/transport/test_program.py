@@ -77,6 +77,7 @@ def test_file_order_and_umask_do_not_change_the_bytes(made: Program, sources: Pa
     assert program(str(tmp_path)).data == made.data
 
 
+@pytest.mark.slow
 def test_changed_sources_make_other_bytes(made: Program, sources: Path, tmp_path: Path) -> None:
     shutil.copytree(sources, tmp_path / "sources")
     with (tmp_path / "sources" / "errors.py").open("a") as out:
@@ -84,6 +85,7 @@ def test_changed_sources_make_other_bytes(made: Program, sources: Path, tmp_path
     assert program(str(tmp_path / "sources")).sha256 != made.sha256
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("python", [sys.executable, *([OLDEST] if OLDEST else [])])
 def test_every_python_and_locale_makes_the_same_bytes(made: Program, sources: Path, python: str) -> None:
     odd = {"LC_ALL": "tr_TR.ISO-8859-9", "TZ": "Asia/Tokyo", "PYTHONHASHSEED": "7", "PATH": os.environ["PATH"]}
@@ -132,6 +134,7 @@ def test_python_runs_the_zip_without_other_files(made: Program, tmp_path: Path) 
     assert "'fly'" in wrong.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("python", [sys.executable, *([OLDEST] if OLDEST else [])])
 def test_a_sent_program_compiles_a_module_once(made, python, tmp_path):
     receive = RECEIVE.replace(f'"{TEMPORARY_FOLDER}"', repr(str(tmp_path)))

@@ -141,6 +141,7 @@ def test_pins_that_others_could_have_written_are_refused(seen: File) -> None:
         read_pins(host)
 
 
+@pytest.mark.slow
 @given(st.text(st.sampled_from("abkru =\"'[]#\\\n.0123456789-_\t\u2028\udc80é") | st.characters(), max_size=200))
 def test_any_text_is_parsed_or_refused(text: str) -> None:
     try:

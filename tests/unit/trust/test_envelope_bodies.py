@@ -213,6 +213,7 @@ def test_a_join_response_contains_a_bundle(inside: Any) -> None:
     assert message.startswith("Invalid join record: trust_bundle must be a mapping of version and command_roots. ")
 
 
+@pytest.mark.slow
 def test_invalid_values_are_truncated_in_messages() -> None:
     long = "x" * 100_000
     entries = [{"unit": long, "settings": "{}"}, {"unit": "cpu", "settings": '{"a":1.' + "0" * 100_000 + "}"}]

@@ -67,6 +67,7 @@ def take(spec: Any, record: Any = RECORD, memory: AcceptedState = AcceptedState(
 # No input causes a crash
 
 
+@pytest.mark.slow
 @given(FORMED)
 def test_an_arbitrary_envelope_is_parsed_or_refused(value: Any) -> None:
     try:
@@ -107,6 +108,7 @@ def test_nearly_canonical_json_has_one_accepted_form(text: str) -> None:
     assert json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False) == text
 
 
+@pytest.mark.slow
 @given(st.text(max_size=200) | FORMED.map(lambda value: json.dumps(value, default=str, skipkeys=True)))
 def test_arbitrary_text_in_the_state_file_or_join_record_is_refused(text: str) -> None:
     with pytest.raises((Refused, StepFailed)):
@@ -127,6 +129,7 @@ def test_arbitrary_fields_in_the_state_file_are_handled(fields: dict[str, Any]) 
     assert isinstance(memory.signed, bool)
 
 
+@pytest.mark.slow
 @given(st.binary(max_size=60), st.integers(0, 400), st.integers(0, 40))
 @settings(max_examples=examples(300))
 def test_arbitrary_certificate_bytes_are_parsed_or_refused(data: bytes, at: int, cut: int) -> None:

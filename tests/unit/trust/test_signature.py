@@ -56,6 +56,7 @@ def test_an_ecdsa_p256_sha256_signature_verifies() -> None:
     key.public_key().verify(made, SIGNED, ec.ECDSA(hashes.SHA256()))
 
 
+@pytest.mark.slow
 def test_an_rsa_pss_sha256_signature_verifies_with_a_digest_length_salt() -> None:
     key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
     pss = padding.PSS(padding.MGF1(hashes.SHA256()), 32)

@@ -32,12 +32,14 @@ def test_every_unit_folder_is_ordered_and_shipped():
     assert set(re.findall(r"from \.(\w+) import unit\b", (UNITS / "registry.py").read_text("utf-8"))) == FOLDERS
 
 
+@pytest.mark.slow
 def test_the_options_of_the_unit_modules_need_no_probe_or_plan():
     imported = imported_unit_files(*(f"modules.{folder}" for folder in FOLDERS))
     assert {f"{folder}.settings" for folder in FOLDERS} <= imported
     assert not [name for name in imported if name.endswith((".unit", ".probe", ".plan"))]
 
 
+@pytest.mark.slow
 @pytest.mark.needs_ansible
 def test_running_one_unit_does_not_import_the_registry():
     imported = imported_unit_files("module_utils.app.ansible_module", "module_utils.units.cpu.unit")

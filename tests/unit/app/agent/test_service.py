@@ -421,6 +421,7 @@ def test_a_terminal_error_fails_the_agent(shelf: Shelf) -> None:
 # -- holds
 
 
+@pytest.mark.slow
 def test_holds_are_maintained_and_their_events_wait_for_the_next_run() -> None:
     host = hold_host()
     first, second = uuids(host)

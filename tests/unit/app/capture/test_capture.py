@@ -85,6 +85,7 @@ def test_every_query_of_a_host_is_taped():
     assert methods - changes - untaped <= set(vars(TapeHost))
 
 
+@pytest.mark.slow
 def test_a_bare_host_replays_to_the_plan_of_every_unit():
     host = WholeHost()
     text, warnings = capture(host, {"host": UNITS})
@@ -133,6 +134,7 @@ def test_a_workers_capture_has_no_token_password_or_key():
     assert replay(text).results["host"]["section"]["state"] == "CONVERGED"
 
 
+@pytest.mark.slow
 def test_the_plan_of_a_join_replays():
     with Cluster() as cluster:
         host = KubeHost(cluster)
@@ -185,6 +187,7 @@ def test_the_command_replays_a_capture_or_says_what_is_wrong_with_it(tmp_path, c
     assert message in "".join(capsys.readouterr())
 
 
+@pytest.mark.slow
 def test_a_query_that_an_older_capture_lacks_is_no_failure_of_the_host():
     fields = json.loads(capture(host_with(containerd="1.7.24"), {"host": {"container-toolkit": {}}})[0])
     fields["answers"] = {query: answer for query, answer in fields["answers"].items() if '"dump"' not in query}

@@ -573,6 +573,7 @@ sys.exit(status)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("subcommand", ["agent", "request"])
 def test_an_unattended_subcommand_does_not_import_the_others(tmp_path: Path, subcommand: str) -> None:
     (tmp_path / "bcd").symlink_to(Path(cli.__file__).parents[2])

@@ -485,6 +485,7 @@ READ = (
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(60), deadline=None)
 @given(st.dictionaries(st.sampled_from(READ), GARBLED, min_size=1, max_size=6))
 def test_a_garbled_file_does_not_hide_other_findings(garbled: dict[str, str]) -> None:

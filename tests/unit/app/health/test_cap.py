@@ -71,6 +71,7 @@ def metric(host):
     return family[2][0][1]
 
 
+@pytest.mark.slow
 def test_a_capped_host_says_so_and_takes_the_next_free_place(worker, cluster):
     peer(cluster, "a", cordoned=True)
     result = check()
@@ -96,12 +97,14 @@ def test_a_capped_host_says_so_and_takes_the_next_free_place(worker, cluster):
     assert has_marks(worker) is False
 
 
+@pytest.mark.slow
 def test_other_cordons_do_not_keep_the_only_sick_host_in_service(worker, cluster):
     for name in ("a", "z"):
         peer(cluster, name, cordoned=True, labelled=False)
     assert check()["cordon_state"] == "cordoned"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cap", "state"), [("2", "capped"), ("3", "cordoned"), ('"99%"', "capped"), ('"100%"', "cordoned")]
 )
@@ -118,6 +121,7 @@ def test_an_invalid_cap_is_refused(worker, cap):
     assert "max_cordons must be" in check()["msg"]
 
 
+@pytest.mark.slow
 def test_a_kubelet_that_cannot_list_nodes_cordons_without_a_cap(worker, cluster):
     cluster.faults.lists_nodes = False
     peer(cluster, "a", cordoned=True)
@@ -128,6 +132,7 @@ def test_a_kubelet_that_cannot_list_nodes_cordons_without_a_cap(worker, cluster)
     assert marks(cluster) == (True, True)
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("rival", "withdraws", "state"), [("a", True, "capped"), ("z", True, "cordoned"), ("z", False, "capped")]
 )
@@ -145,6 +150,7 @@ def test_of_two_hosts_that_cordon_at_once_one_withdraws(worker, cluster, monkeyp
     assert marks(cluster) == (state == "cordoned",) * 2
 
 
+@pytest.mark.slow
 def test_the_agent_keeps_the_controllers_decision_until_the_next_one(worker, cluster):
     assert checks.health_result(False, may_cordon=False)["cordon_state"] == "capped"
     reapply(worker, StateFiles(worker), lambda _line: None)
@@ -154,6 +160,7 @@ def test_the_agent_keeps_the_controllers_decision_until_the_next_one(worker, clu
     assert checks.health_result(False, may_cordon=False)["cordon_state"] == "cordoned"
 
 
+@pytest.mark.slow
 def test_the_controllers_decision_ends_with_the_fault(worker, cluster):
     checks.health_result(False, may_cordon=False)
     assert check("all")["cordon_state"] == "none"

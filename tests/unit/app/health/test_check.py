@@ -217,6 +217,7 @@ def test_a_host_that_never_used_health_is_not_checked(host):
     assert [argv for argv in host.asked if "-x" in argv or "_TRANSPORT=kernel" in argv] == []
 
 
+@pytest.mark.slow
 @pytest.mark.needs_ansible
 def test_a_finding_appears_everywhere_before_any_check_has_saved_it(host):
     from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document

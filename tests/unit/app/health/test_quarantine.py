@@ -55,6 +55,7 @@ def test_it_is_off_by_default(host, cluster):
     assert has_marks(host) is False
 
 
+@pytest.mark.slow
 def test_the_agent_cordons_and_uncordons_without_a_controller(host, cluster):
     assert check(check_mode=True)["changed"] is True
     assert is_cordoned(cluster) is False
@@ -69,6 +70,7 @@ def test_the_agent_cordons_and_uncordons_without_a_controller(host, cluster):
     assert has_marks(host) is False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("config", ["", "[health]\nmonitor = false"])
 def test_turning_it_off_lifts_the_cordon(host, cluster, config):
     check()
@@ -86,6 +88,7 @@ def test_an_administrators_cordon_stays(host, cluster):
     assert has_marks(host) is False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first_to_cordon", ["health", "reboot"])
 @pytest.mark.parametrize("first_to_lift", ["health", "reboot"])
 def test_a_cordon_shared_with_a_reboot_stays_until_both_lift_it(host, cluster, first_to_cordon, first_to_lift):
@@ -101,12 +104,14 @@ def test_a_cordon_shared_with_a_reboot_stays_until_both_lift_it(host, cluster, f
         assert states == expected
 
 
+@pytest.mark.slow
 def test_a_reboot_does_not_lift_a_cordon_that_it_never_shared(host, cluster):
     check()
     assert kube_node("schedulable")["cordoned_by"] == "health"
     assert is_cordoned(cluster) is True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", range(1, 5))
 def test_a_killed_check_leaves_no_cordon_behind(host, cluster, change):
     host.kill_at = len(host.calls) + change
@@ -117,6 +122,7 @@ def test_a_killed_check_leaves_no_cordon_behind(host, cluster, change):
     assert has_marks(host) is False
 
 
+@pytest.mark.slow
 def test_an_unreachable_cluster_fails_the_task_and_keeps_the_findings(host, cluster):
     cluster.stop()
     result = check()
@@ -125,6 +131,7 @@ def test_an_unreachable_cluster_fails_the_task_and_keeps_the_findings(host, clus
     assert result["msg"]
 
 
+@pytest.mark.slow
 def test_the_cordon_stays_while_the_health_is_unknown(host, cluster):
     check()
     host.reboot()
@@ -134,6 +141,7 @@ def test_the_cordon_stays_while_the_health_is_unknown(host, cluster):
     assert is_cordoned(cluster) is True
 
 
+@pytest.mark.slow
 def test_stopped_services_call_for_a_cordon(monkeypatch):
     host = WholeHost(fresh=True)
     run_pass(host, UNITS)

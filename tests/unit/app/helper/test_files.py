@@ -224,6 +224,7 @@ def test_an_invalid_env_file_is_refused_without_its_values(host: GpuHost, lines:
     assert untouched(host)
 
 
+@pytest.mark.slow
 def test_pathological_content_is_handled_quickly(host: GpuHost) -> None:
     """Each of these has as many elements as go into a request, no two alike."""
     spec = json.loads(of_ours(host, uuids(host)[0])[0])

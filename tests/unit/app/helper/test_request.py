@@ -218,6 +218,7 @@ def test_a_request_must_be_an_object(text: bytes, kind: str) -> None:
     assert refused(text) == f"The request must be a JSON object, not {kind}. {BOTH}"
 
 
+@pytest.mark.slow
 def test_echoed_values_are_short_and_printable() -> None:
     for sent in (
         {**UNIT, "unit": "x" * 1_000_000},
@@ -357,6 +358,7 @@ def test_arbitrary_bytes_are_refused(data: bytes) -> None:
     assert fault.value.message.isprintable()
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(300), deadline=None)
 @given(st.sampled_from(EACH), st.dictionaries(st.sampled_from(FIELDS) | st.text(max_size=8), JSON, max_size=3))
 def test_a_parsed_request_holds_exactly_the_sent_values(sent: dict[str, Any], more: dict[str, Any]) -> None:

@@ -90,6 +90,7 @@ def test_a_request_of_the_maximum_size_is_accepted() -> None:
         assert len(found.ask(b"x" * 10_000)["data"]) == 10_000
 
 
+@pytest.mark.slow
 def test_a_trickling_client_does_not_extend_the_deadline() -> None:
     with server() as found, found.connect() as client:
         begun = time.monotonic()
@@ -106,6 +107,7 @@ def test_a_trickling_client_does_not_extend_the_deadline() -> None:
         assert 0.9 < time.monotonic() - begun < 8
 
 
+@pytest.mark.slow
 def test_slow_clients_do_not_block_others() -> None:
     with server(QUICK._replace(read_timeout=20.0)) as found:
         slow = [found.connect() for _client in range(20)]
@@ -128,6 +130,7 @@ def test_a_hundred_clients_get_an_answer_each() -> None:
     assert [found["data"] for found in answers] == [str(number) for number in range(100)]
 
 
+@pytest.mark.slow
 def test_concurrent_processes_are_limited() -> None:
     with server(QUICK._replace(max_processes=2)) as found, ThreadPoolExecutor(4) as many:
         begun = time.monotonic()
@@ -153,6 +156,7 @@ def test_an_incomplete_request_changes_nothing() -> None:
         assert found.ask(b"next")["data"] == "next"
 
 
+@pytest.mark.slow
 def test_a_complete_request_runs_after_the_client_disconnects(tmp_path: Path) -> None:
     done = tmp_path / "done"
     with server() as found:
@@ -163,6 +167,7 @@ def test_a_complete_request_runs_after_the_client_disconnects(tmp_path: Path) ->
     assert done.exists()
 
 
+@pytest.mark.slow
 def test_a_client_that_never_reads_is_disconnected() -> None:
     with server(QUICK._replace(max_processes=1)) as found, found.connect() as client:
         client.sendall(b"much")
@@ -172,23 +177,27 @@ def test_a_client_that_never_reads_is_disconnected() -> None:
         assert time.monotonic() - begun < 15
 
 
+@pytest.mark.slow
 def test_a_long_response_is_sent_completely() -> None:
     with server(QUICK._replace(write_timeout=30.0)) as found:
         assert found.ask(b"much") == "x" * 5_000_000
 
 
+@pytest.mark.slow
 def test_the_server_exits_when_idle() -> None:
     with server(QUICK._replace(idle=0.5)) as found:
         assert found.ask(b"one")["data"] == "one"
         assert found.ended() == 0
 
 
+@pytest.mark.slow
 def test_the_server_does_not_exit_while_a_request_runs() -> None:
     with server(QUICK._replace(idle=0.2)) as found:
         assert found.ask(b"sleep 1")["data"] == "sleep 1"
         assert found.ended() == 0
 
 
+@pytest.mark.slow
 def test_sigterm_finishes_running_requests_and_accepts_no_more() -> None:
     with server(QUICK._replace(read_timeout=20.0)) as found, found.connect() as runs, found.connect() as half:
         runs.sendall(b"sleep 1")
@@ -205,6 +214,7 @@ def test_sigterm_finishes_running_requests_and_accepts_no_more() -> None:
         assert found.ended() == 0
 
 
+@pytest.mark.slow
 def test_a_signal_that_does_not_interrupt_the_wait_still_stops_the_server() -> None:
     """As one that comes an instant before the wait begins: here another thread takes it."""
 
@@ -219,6 +229,7 @@ def test_a_signal_that_does_not_interrupt_the_wait_still_stops_the_server() -> N
     assert found.status == 0
 
 
+@pytest.mark.slow
 def test_a_stopping_server_does_not_busy_wait() -> None:
     with server() as found, found.connect() as runs:
         runs.sendall(b"sleep 2")
@@ -238,6 +249,7 @@ def seconds_used(process: int) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+@pytest.mark.slow
 def test_a_signal_to_the_whole_group_ends_no_request() -> None:
     """Where a service is stopped by its control group, or at a terminal."""
     with server() as found, found.connect() as runs:
@@ -255,6 +267,7 @@ def children(process: int) -> list[int]:
     return [int(number) for number in found]
 
 
+@pytest.mark.slow
 def test_a_child_inherits_no_descriptor_of_another_request() -> None:
     def sockets(data: bytes, _peer: Peer) -> bytes:
         if data == b"wait":

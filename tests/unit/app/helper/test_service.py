@@ -452,6 +452,7 @@ def test_the_helper_accepts_its_socket_only_from_systemd(
     )
 
 
+@pytest.mark.slow
 def test_every_op_gets_a_response_on_any_host(host: FakeHost) -> None:
     """Arbitrary settings on a host where every query fails get a response, never an internal error."""
     kinds: tuple[Any, ...] = ({}, None, {"a": None}, {"load": [[]]}, {"layout": {"x": {"y": []}}}, {"": ""})

@@ -112,6 +112,7 @@ def shown(folder: Path) -> dict[str, str]:
 # -- a host
 
 
+@pytest.mark.slow
 def test_a_unit_is_applied_and_removed_over_a_real_socket(service: Served, tree: Path, log: Path) -> None:
     result = service.ask({**UNIT, "settings": {"vm.swappiness": 10}})
     assert result["state"] == "converged", result
@@ -174,6 +175,7 @@ def test_slow_clients_do_not_block_a_hundred_others(service: Served, tree: Path)
         client.close()
 
 
+@pytest.mark.slow
 def test_concurrent_passes_are_serialized(service: Served, tree: Path) -> None:
     told: list[Any] = []
     threads = [
@@ -247,6 +249,7 @@ def test_root_does_not_write_into_a_directory_of_another_account(
         assert folder.is_symlink()
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("written", ROOT_DIRECTORIES)
 def test_a_link_in_place_of_any_parent_directory_is_refused(tree: Path, written: str) -> None:
     """Return the directories that root writes under and their parents, as the doctor checks them."""

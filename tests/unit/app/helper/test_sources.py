@@ -45,6 +45,7 @@ def test_neither_the_helper_nor_the_agent_adds_a_refused_source(host, name):
     assert ("GET", MIRROR["key"]) not in host.asked
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["unit", "section"])
 def test_an_allowed_source_is_added_and_the_agent_restores_it(host, name):
     allow(host, f"{URL}/#{FINGERPRINT.lower()}")

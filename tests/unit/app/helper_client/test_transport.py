@@ -121,6 +121,7 @@ def crowded(path: Path) -> Iterator[tuple[socket.socket, ExitStack]]:
         yield listener, waiting
 
 
+@pytest.mark.slow
 def test_connect_waits_while_the_backlog_is_full(place: Path) -> None:
     with crowded(place / "s") as (listener, others):
         told: list[bytes] = []

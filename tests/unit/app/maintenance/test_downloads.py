@@ -90,6 +90,7 @@ def test_the_run_does_not_refresh_the_index_after_the_drain(drained):
     assert STAMP not in drained.files
 
 
+@pytest.mark.slow
 def test_a_converge_after_a_killed_run_refreshes_the_index(drained):
     drained.unix += lease.SECONDS
     assert converge_driver(drained, TARGET).state == "converged"
@@ -106,6 +107,7 @@ def test_only_a_run_that_resumes_the_same_change_keeps_the_index(drained, phase,
     assert (STAMP in drained.files) is refreshes
 
 
+@pytest.mark.slow
 def test_a_later_run_rolls_back_from_the_downloads_even_after_a_failed_retry(drained):
     converge_driver(drained, TARGET)
     set_phase(drained, "failed")
@@ -131,6 +133,7 @@ def test_the_end_of_a_rollout_deletes_the_downloads(host, state):
     assert any(call.endswith(" clean") for call in host.calls)
 
 
+@pytest.mark.slow
 def test_a_damaged_record_only_costs_a_download(drained):
     drained.put(PATH, "{")
     assert converge_driver(drained, TARGET).state == "converged"

@@ -35,6 +35,7 @@ def target(host, settings, check=False):
         assert [opened.file(path) for path in (SOURCE, STAMP)] == [host.file(path) for path in (SOURCE, STAMP)]
 
 
+@pytest.mark.slow
 @both_modes
 @pytest.mark.parametrize(("settings", "version"), [(TO_580, NEWER), ({"version": NEW}, NEW), ({"branch": "550"}, OLD)])
 def test_a_busy_host_names_the_version_that_the_unit_then_installs(settings, version, check):

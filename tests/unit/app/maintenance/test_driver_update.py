@@ -40,6 +40,7 @@ def test_a_precompiled_kmod_is_not_replaced():
     assert_update_is_refused(host, "no precompiled kmod")
 
 
+@pytest.mark.slow
 def test_an_update_does_not_make_a_waiting_change_of_branch():
     host = running(OLD)
     assert converge_driver(host, {"branch": "580", "hold": True}, max_disruption="none").pending

@@ -197,6 +197,7 @@ def node(host, tmp_path):
     return node
 
 
+@pytest.mark.slow
 def test_slurm_keeps_its_devices_through_a_reload_and_a_reset(host, node):
     before = host.text(CONF)
     reload(host)
@@ -225,6 +226,7 @@ def test_devices_that_no_job_could_use(host, node, damage, words):
     assert [words in problem for problem in unusable(host).values()] == [True] * 4
 
 
+@pytest.mark.slow
 def test_slurm_follows_a_boot_that_renumbers_the_gpus(host, node):
     host.play(("systemctl", "stop", SLURMD))  # its start check refuses
     host.machine.cards[0].minor, host.machine.cards[1].minor = 1, 0

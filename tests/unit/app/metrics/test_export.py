@@ -76,6 +76,7 @@ def test_nothing_is_written_in_check_mode_or_without_the_setting(host, tmp_path)
     assert host.text(RECORD) is None
 
 
+@pytest.mark.slow
 def test_a_whole_host_with_a_hold(host, series):
     result = converge({**UNITS, "cpu": {"isolate": "1"}})
     now = series()

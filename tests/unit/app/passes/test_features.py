@@ -9,6 +9,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program import request
 from tests.unit.app.run.guarded import UNITS, GuardedHost
 
@@ -22,6 +24,7 @@ print(*sys.modules)
 """
 
 
+@pytest.mark.slow
 def test_the_handlers_of_a_pass_import_no_feature_and_no_unit(tmp_path):
     (tmp_path / "bcd").symlink_to(Path(request.__file__).parents[2])
     loaded = subprocess.check_output([sys.executable, "-ISB", "-c", IMPORTS, str(tmp_path)], text=True).split()

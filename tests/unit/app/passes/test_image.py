@@ -113,6 +113,7 @@ def test_a_chroot_gets_arguments_that_do_not_depend_on_the_builder(converge, loa
     assert host.boot_id() not in baked
 
 
+@pytest.mark.slow
 def test_a_missing_menu_and_a_unified_image_are_not_generated(converge):
     grub = boot_machines.machine("grub")
     del grub.files["/boot/grub/grub.cfg"]
@@ -141,6 +142,7 @@ def test_two_units_share_one_rebuild_of_the_initramfs(converge):
     assert "blacklist nouveau" in image
 
 
+@pytest.mark.slow
 def test_the_first_run_after_the_boot_finishes_a_virtual_machines_image(converge):
     host = WholeHost()
     for release in (boot_machines.FIRST, boot_machines.SECOND):  # the driver's stand-in builds only for a third kernel

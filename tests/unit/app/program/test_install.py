@@ -111,6 +111,7 @@ def test_check_mode_predicts_the_changes_and_writes_nothing(tree: Path) -> None:
     assert installed(tree, check=True)["changed"] is False
 
 
+@pytest.mark.slow
 def test_a_new_version_gets_its_own_folder_and_the_previous_one_stays(
     tree: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -127,6 +128,7 @@ def test_a_new_version_gets_its_own_folder_and_the_previous_one_stays(
         assert names(tree) == left
 
 
+@pytest.mark.slow
 def test_different_code_of_the_same_version_leaves_the_running_code_alone(tree: Path) -> None:
     installed(tree)
     result = installed(tree, NEW)
@@ -167,6 +169,7 @@ def test_unrelated_folders_stay(tree: Path, monkeypatch: pytest.MonkeyPatch) -> 
     assert names(tree) == ["1.1.0", "1.2.0", "bcd.pyz", "theirs"]
 
 
+@pytest.mark.slow
 def test_no_code_is_removed_while_a_pass_runs(tree: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     import fcntl
 

@@ -175,6 +175,7 @@ def test_a_partial_pass_reports_only_the_units_that_it_reconciled(host):
     assert delivered() == [REBOOT]
 
 
+@pytest.mark.slow
 def test_the_agent_journals_what_happens_between_two_runs(host):
     converge(FABRIC)
     assert delivered() == []
@@ -190,6 +191,7 @@ def test_the_agent_journals_what_happens_between_two_runs(host):
     assert delivered() == [DOWN, UP]
 
 
+@pytest.mark.slow
 def test_a_health_check_that_may_cordon_reports_the_services(host):
     converge(FABRIC)
     host.put(CONFIG, f"{ON}[health]\ncordon = true\n")

@@ -111,10 +111,12 @@ def test_a_stock_host_has_nothing_to_adopt() -> None:
     assert adopt(WholeHost()) == ({}, "")
 
 
+@pytest.mark.slow
 def test_a_host_that_bcd_configured_returns_its_section() -> None:
     assert adopt(gpu_host()) == (UNITS, "")
 
 
+@pytest.mark.slow
 def test_a_gpu_host_that_was_configured_by_hand() -> None:
     host = gpu_host(**{"gpu-sharing": None})
     forget_bcd(host)
@@ -140,6 +142,7 @@ def test_a_gpu_host_that_was_configured_by_hand() -> None:
     assert units["container-toolkit"]["runtimes"] == ["containerd"]
 
 
+@pytest.mark.slow
 def test_adoption_leaves_the_administrators_files_unchanged() -> None:
     host = gpu_host()
     forget_bcd(host)
@@ -149,6 +152,7 @@ def test_adoption_leaves_the_administrators_files_unchanged() -> None:
     assert {path: host.files.get(path) for path in own} == own
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_held", [True, False])
 def test_a_driver_is_held_only_if_its_packages_are(is_held: bool) -> None:
     host = gpu_host(**{"nvidia-driver": {"branch": "550", "hold": True}, "gpu-sharing": None})
@@ -160,6 +164,7 @@ def test_a_driver_is_held_only_if_its_packages_are(is_held: bool) -> None:
     assert "Left out hold" not in notes
 
 
+@pytest.mark.slow
 def test_drift_on_a_managed_host_is_adopted_or_left_out() -> None:
     host = gpu_host()
     host.put("/proc/sys/vm/swappiness", "33\n")
@@ -173,6 +178,7 @@ def test_drift_on_a_managed_host_is_adopted_or_left_out() -> None:
     assert "cpu: Left out governor. The CPUs have different ones: performance, powersave." in notes
 
 
+@pytest.mark.slow
 def test_a_restart_that_only_a_later_round_plans_is_left_out() -> None:
     host = gpu_host(**{"gpu-sharing": None, "container-toolkit": {"cdi": False, "runtimes": []}})
     forget_bcd(host)
@@ -181,6 +187,7 @@ def test_a_restart_that_only_a_later_round_plans_is_left_out() -> None:
     assert "container-toolkit: Left out containerd. Converging would" in notes
 
 
+@pytest.mark.slow
 def test_a_compute_mode_that_was_set_by_hand_gets_a_note() -> None:
     host = gpu_host(**{"gpu-sharing": None})
     host.programs["nvidia-smi"](host, ("nvidia-smi", "-i", "1", "-c", "3"))
@@ -195,6 +202,7 @@ def test_a_key_on_the_kernel_command_line_is_left_out(name: str) -> None:
     assert notes == [f"kernel-arguments: Left out {name}. It may be a secret."]
 
 
+@pytest.mark.slow
 def test_pending_gpu_modes_are_left_out() -> None:
     host = gpu_host(**{"gpu-sharing": None, "container-toolkit": None})
     forget_bcd(host)
@@ -276,6 +284,7 @@ def test_isolation_that_would_need_a_reboot_is_left_out() -> None:
     assert "cpu: Left out isolate. Converging would wait" in notes
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(40), deadline=None)
 @given(
     small=st.lists(st.sampled_from([0, 8, 9]), min_size=2, max_size=2),
@@ -317,6 +326,7 @@ def test_the_page_sizes_of_a_64k_kernel() -> None:
     assert notes == "hugepages: Left out pages2m. The kernel booted with hugepages=0:3,1:3, but has 0 pages."
 
 
+@pytest.mark.slow
 def test_a_worker_that_bcd_joined_keeps_its_settings(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     kube_passes.passed(host)
@@ -346,6 +356,7 @@ def test_a_worker_that_someone_else_joined_is_never_reset(cluster: Cluster, is_p
     assert not [call for call in host.calls if "kubeadm reset" in call]
 
 
+@pytest.mark.slow
 @pytest.mark.needs_ansible
 def test_each_modules_result_can_be_passed_back(monkeypatch: pytest.MonkeyPatch) -> None:
     from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
@@ -383,6 +394,7 @@ def test_a_host_whose_managed_units_are_unknown_is_not_gathered(monkeypatch: pyt
     assert "become: true" in gathered_section_result()["msg"]
 
 
+@pytest.mark.slow
 def test_a_pass_imports_no_gathering_code() -> None:
     code = (
         f"import sys; from {PLUGINS}.module_utils.app.program import request; "

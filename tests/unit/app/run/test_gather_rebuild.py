@@ -136,6 +136,7 @@ def test_every_setting_is_covered() -> None:
     assert settings == {*CASES, *NO_TRACE, *ELSEWHERE}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("setting", CASES)
 def test_a_rebuilt_host_gets_the_setting_or_a_note_names_it(setting: str) -> None:
     unit = setting.partition(" ")[0]
@@ -147,6 +148,7 @@ def test_a_rebuilt_host_gets_the_setting_or_a_note_names_it(setting: str) -> Non
         assert what_it_has(built(units)) == what_it_has(host), notes
 
 
+@pytest.mark.slow
 def test_a_host_with_nvidias_sources_gets_them_again() -> None:
     host = configured_by_hand({**DRIVER, "container-toolkit": {}})
     assert "container-toolkit repository" in named(gather_section(host)[1])
@@ -156,6 +158,7 @@ def test_a_host_with_nvidias_sources_gets_them_again() -> None:
     assert "repository" not in notes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_alike", [True, False])
 def test_dockers_default_runtime_is_written_unless_containerd_has_another(is_alike: bool) -> None:
     host = DockerServer()
@@ -208,6 +211,7 @@ def test_a_driver_that_is_not_loaded_is_named() -> None:
     )
 
 
+@pytest.mark.slow
 def test_an_applied_auto_becomes_the_hosts_branch() -> None:
     host = built(DRIVER)
     assert converge(host, {"nvidia-driver": {"branch": "auto", "hold": True}})["section"]["state"] == "CONVERGED"
@@ -228,6 +232,7 @@ def test_what_the_site_added_to_a_managed_unit_is_written_or_named() -> None:
     assert "mig-layout layout" in named(notes)
 
 
+@pytest.mark.slow
 def test_each_setting_of_a_worker_is_written_or_named(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     host.programs["ip"] = lambda _host, _argv: Answer(0, "3: eth1    inet 10.0.0.5/24 scope global eth1\n")

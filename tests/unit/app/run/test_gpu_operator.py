@@ -136,6 +136,7 @@ def test_the_toolkit_leaves_containerd_to_the_operator(host):
     assert "toolkit.enabled=false" in message
 
 
+@pytest.mark.slow
 def test_an_earlier_drop_in_stops_hiding_the_operators_runtime(host):
     for path, text in sites.SITES["operator"].items():
         host.put(path, text)

@@ -109,6 +109,7 @@ def test_a_failure_at_boot_is_reported_and_a_damaged_program_is_replaced(host):
     assert not run(host, HOLD)["changed"]
 
 
+@pytest.mark.slow
 def test_the_program_has_every_module_that_it_imports(host):
     run(host, HOLD)
     loader, call, _end = host.text(PROGRAM).rpartition("sys.exit(main())")

@@ -35,6 +35,7 @@ def hang(host, program):
     return calls
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", ["nvidia-smi", "systemctl"])
 def test_an_agent_pass_waits_for_a_hung_program_once(program, monkeypatch):
     host = stand_in(monkeypatch, WholeHost())

@@ -46,6 +46,7 @@ def host() -> WholeHost:
     return made
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("check", [False, True])
 def test_the_check_runs_no_extra_command(host: WholeHost, check: bool) -> None:
     without, asked = run_cached_pass(host, DIVIDED, check), of_gpus(host)
@@ -54,6 +55,7 @@ def test_the_check_runs_no_extra_command(host: WholeHost, check: bool) -> None:
     assert 0 < len(asked) <= 4
 
 
+@pytest.mark.slow
 def test_other_units_are_converged(host: WholeHost) -> None:
     result = run_cached_pass(host, MORE, **PREMISE)
     assert "declined" not in result

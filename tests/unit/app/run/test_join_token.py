@@ -60,6 +60,7 @@ def state(result: dict[str, Any]) -> str:
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["unit", "section", "wire"])
 def test_a_join_uses_and_deletes_the_staged_token(host: KubeHost, form: str, capfd: pytest.CaptureFixture[str]) -> None:
     lay(host)
@@ -88,6 +89,7 @@ def test_check_mode_keeps_the_token(host: KubeHost) -> None:
     assert host.calls == calls
 
 
+@pytest.mark.slow
 def test_check_mode_keeps_the_token_on_a_joined_node(host: KubeHost) -> None:
     lay(host)
     ask(forms(host)["unit"])
@@ -129,6 +131,7 @@ def test_a_wrong_token_is_masked(host: KubeHost) -> None:
         assert "fedcba9876543210" not in json.dumps(result)
 
 
+@pytest.mark.slow
 def test_the_pass_after_a_killed_one_deletes_the_token(host: KubeHost) -> None:
     lay(host)
     sent = forms(host)["unit"]
@@ -146,6 +149,7 @@ def test_the_pass_after_a_killed_one_deletes_the_token(host: KubeHost) -> None:
     assert host.holds(SECRET) == []
 
 
+@pytest.mark.slow
 def test_any_pass_on_a_joined_node_deletes_the_token(host: KubeHost) -> None:
     lay(host)
     ask(forms(host)["unit"])
@@ -160,6 +164,7 @@ def test_leaving_the_cluster_deletes_the_token(host: KubeHost) -> None:
     assert host.text(FILE) is None
 
 
+@pytest.mark.slow
 def test_a_signed_spec_provides_the_token_reference(host: KubeHost) -> None:
     plane = ControlPlane()
     host.put(CONFIG, plane.config() + (host.text(CONFIG) or ""))
@@ -187,6 +192,7 @@ def test_a_malformed_section_has_no_join() -> None:
     assert join_token.join_settings(SectionOptions()) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["unit", "section", "wire"])
 def test_a_token_that_the_cluster_rejects_can_be_replaced(host: KubeHost, form: str) -> None:
     """A killed run may leave such a token, and it would keep the next run from supplying a new one."""

@@ -184,6 +184,7 @@ def through(host, monkeypatch):
     return lambda **options: through_helper.holds_result_by_helper(HoldsOptions(**options), False)
 
 
+@pytest.mark.slow
 def test_more_acknowledgements_than_fit_in_a_request_do_not_block_a_release(host, through):
     old = fill(host, 2)
     accepted = [old[0], *(f"bound-{n:0110}" for n in range(20_000)), old[1]]

@@ -125,6 +125,7 @@ def test_input_from_an_earlier_release_is_bound_from_the_first_pass_on(host):
     assert REVOKED in json.dumps(run_agent(host))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_helper", [True, False])
 def test_a_source_that_left_the_list_before_the_upgrade_needs_root_if_the_helper_may_have_named_it(host, has_helper):
     path = "/var/lib/bcd-hostconfig/asked.json"
@@ -142,6 +143,7 @@ def test_a_source_that_left_the_list_before_the_upgrade_needs_root_if_the_helper
     assert host.exists(SOURCE)
 
 
+@pytest.mark.slow
 def test_the_toolkit_keeps_its_cdi_spec_current_without_its_source(monkeypatch):
     host = stand_in(monkeypatch, WholeHost(fresh=True, switched=False))
     host.put(KMSG, "")

@@ -182,6 +182,7 @@ def test_a_message_of_1024_bytes_is_kept_whole() -> None:
     assert join_reboot_reasons([text]) != text
 
 
+@pytest.mark.slow
 @given(st.lists(st.text(st.characters(exclude_categories=["Cs"]), max_size=1500), min_size=1, max_size=12))
 def test_the_condition_message_is_bounded_in_bytes_and_each_part_keeps_its_fix(texts: list[str]) -> None:
     messages = [f"{text}: reboot the node" for text in texts]

@@ -285,6 +285,7 @@ def test_an_encrypted_key_is_refused_without_a_prompt() -> None:
     assert "private_key is not an unencrypted PEM private key" in refusal(private_key=locked.decode())
 
 
+@pytest.mark.slow
 @pytest.mark.needs_ansible
 @pytest.mark.parametrize("form", ["{}", "Bag Attributes\n{}", "x{}", "\ufeff{}", "bare"])
 def test_the_key_never_appears_in_the_invocation(form: str) -> None:

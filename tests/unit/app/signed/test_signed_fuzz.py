@@ -41,6 +41,7 @@ UNITS = st.dictionaries(
 assert issubclass(PredictedHost, Host)  # made from the class of the real one, before its name is another's
 
 
+@pytest.mark.slow
 @given(UNITS, st.lists(ASSIGNMENTS, max_size=2), st.booleans())
 @settings(max_examples=examples(100))
 def test_any_signed_content_ends_with_a_result(units: Any, devices: Any, check: bool) -> None:

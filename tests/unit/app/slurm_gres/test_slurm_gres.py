@@ -77,6 +77,7 @@ def test_the_node_stays_drained_until_slurmctld_has_the_same_gpus(node):
     promises.second_pass_is_quiet(UNIT, node.host, DEFAULTS)
 
 
+@pytest.mark.slow
 def test_a_restarted_slurmctld_counts_although_it_shows_its_saved_gpus(node):
     node.give()
     assert waits(gres(node.host, **NOT_FIRST)) == ["NotReady"]
@@ -345,6 +346,7 @@ def test_nothing_changes_under_a_job(node, starts_meanwhile):
     assert node["drain"] is False
 
 
+@pytest.mark.slow
 def test_a_layout_change_drains_the_node_and_updates_the_file(node):
     host = node.host
     del host.files[VENDOR]  # the layout would wait for a new CDI spec
@@ -396,6 +398,7 @@ def test_an_abandoned_layout_change_ends_its_drain(node):
     assert node["drain"] is False
 
 
+@pytest.mark.slow
 def test_a_pass_gives_slurm_nothing_that_a_hold_has_released(node):
     held, _free = part(node.host, 1, "3g.40gb", "3g.40gb")
     converge_holds(node.host, assign("a", uuids(node.host)[0]), assign("b", held))
@@ -429,6 +432,7 @@ def test_mps_and_slurm_exclude_each_other(node):
     assert gres(node.host).extra_results["gres"] == ""
 
 
+@pytest.mark.slow
 def test_other_lines_are_kept_and_other_gpu_lines_need_take_over(node):
     host = node.host
     kept, theirs = "# Name=gpu\nAutoDetect=off\nName=gpufs Count=4G", "NodeName=a \\\n name=GPU File=/dev/nvidia0\n"

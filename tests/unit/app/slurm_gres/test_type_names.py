@@ -106,6 +106,7 @@ def test_a_name_does_not_spread_to_other_hardware(tmp_path, configured, second, 
     assert gres(site(tmp_path, configured, second=second).host).extra_results["gres"] == wanted
 
 
+@pytest.mark.slow
 def test_names_survive_exclusions_layouts_and_a_replaced_gpu(tmp_path):
     node = site(tmp_path, "gpu:hopper:2")
     host = node.host
@@ -144,6 +145,7 @@ def test_ambiguous_names_are_refused_until_the_option_assigns_them(tmp_path):
     assert done.pending == ()
 
 
+@pytest.mark.slow
 def test_the_option_renames_only_an_idle_node_and_lasts(tmp_path):
     node = site(tmp_path, "", second="3g.40gb")
     node.give()

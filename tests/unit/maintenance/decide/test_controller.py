@@ -47,6 +47,7 @@ def test_its_wait_for_the_reboot_stops_no_pool(fleet, given):
     assert not run.end["errors"]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("playbook", "given"), [("patch", PATCH), ("reboot", {"request": "now"})])
 def test_a_timer_skips_it(fleet, playbook, given):
     run = fleet.run(playbook, **given, bcd_maintenance_unattended=True)
@@ -56,12 +57,14 @@ def test_a_timer_skips_it(fleet, playbook, given):
     assert not fleet["a0"].is_unavailable
 
 
+@pytest.mark.slow
 def test_while_it_is_drained_it_counts_against_the_budget(fleet):
     fleet.run("patch", **PATCH, limit=["a0"])
 
     assert fleet.run("patch", **PATCH).stats["reasons"] == {"a0": "AwaitsReboot", "a1": "BudgetUsedUp"}
 
 
+@pytest.mark.slow
 def test_without_a_scheduler_or_paused_workloads_it_uses_no_budget(fleet):
     fleet.run("patch", **PATCH, limit=["a0"])
     fleet["a0"].facts.update(node=None, slurm_node=None)

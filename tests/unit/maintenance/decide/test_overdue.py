@@ -47,6 +47,7 @@ def test_a_timer_whose_request_never_changes_fails(tmp_path):
     assert "Next: to patch a0, run the same command again, adding -e bcd_reboot_request=once-1970-02" in run.text
 
 
+@pytest.mark.slow
 def test_a_reboot_alone_counts_only_where_the_runs_have_no_patch(tmp_path):
     pool = Timer(tmp_path, 1)
     pool.patch()

@@ -65,6 +65,7 @@ def pool(tmp_path, monkeypatch):
     return pool
 
 
+@pytest.mark.slow
 def test_by_hand_it_takes_the_hosts_that_have_something_to_install(pool):
     del pool.pending["a1"]
     assert pool.patched() == ["a0"]
@@ -111,6 +112,7 @@ def test_a_timer_patches_once_in_each_period(pool, every, last_day, next_day, ov
     assert pool.patched(**timer) == ["a0", "a1"]
 
 
+@pytest.mark.slow
 def test_a_host_without_updates_is_never_overdue(pool):
     pool.patched(**TIMER)
     pool.go_to("2027-06-01")
@@ -156,6 +158,7 @@ def test_a_host_that_cannot_read_its_updates_fails_in_service(pool):
     assert pool.most_unavailable == 0
 
 
+@pytest.mark.slow
 def test_the_old_timers_hosts_are_not_patched_twice(pool):
     pool.run("reboot", **TIMER, request="2027-01", patch_tasks="patch.yml", limit=["a0"])
     assert pool.patched(**TIMER) == ["a1"]
@@ -170,6 +173,7 @@ def test_a_request_with_other_tasks_does_not_replace_the_months_patch(pool):
     assert pool.patched(**TIMER) == ["a0", "a1"]
 
 
+@pytest.mark.slow
 def test_a_failed_patch_is_finished_by_the_same_command(pool):
     run = pool.run("patch", argv=COMMAND, hook=at("install_updates", lambda _machine: FAILURE))
     assert "then run ansible-playbook bettercompute.bcd.patch" in run.text
@@ -216,6 +220,7 @@ def test_a_month_begins_at_the_controllers_midnight():
     assert start == datetime.fromisoformat("2027-03-01T00:00+01:00").timestamp()
 
 
+@pytest.mark.slow
 def test_the_preview_the_summary_and_the_record_name_the_same_changes(pool):
     for changes in pool.pending.values():
         changes.append({"name": "libold", "old": "3", "new": ""})
@@ -234,6 +239,7 @@ def test_the_preview_the_summary_and_the_record_name_the_same_changes(pool):
     assert read_patch_status(pool["a0"].disk)["last_update"]["packages"] == ["curl 1 to 2", "libold 3 to (removed)"]
 
 
+@pytest.mark.slow
 def test_the_status_names_a_wait_until_the_host_is_patched(pool):
     pool.run("patch", **TIMER, window="Sat 02:00-04:00 UTC")
     assert read_patch_status(pool["a0"].disk)["wait"]["code"] == "WindowClosed"

@@ -36,6 +36,7 @@ def openssl(cause):
     return {"cause": cause, "packages": ["openssl"], "message": "The reason."}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("facts", [LOCKED_KERNEL, OLD_KERNEL_BOOTS], ids=["locked", "not booted"])
 def test_a_host_without_its_new_kernel_serves_and_becomes_overdue_until_the_fix(tmp_path, facts):
     timer = Timer(tmp_path, 1)
@@ -68,6 +69,7 @@ def test_an_intended_omission_is_named_and_the_patch_counts(tmp_path, left_out, 
     assert read_patch_status(timer["a0"].disk)["patched_at"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", ["Conflict", "KernelLock", "OldRelease"])
 def test_any_other_omission_outlasts_a_plain_reboot(tmp_path, left_out, cause):
     timer = Timer(tmp_path, 1, update_system=True)
@@ -87,6 +89,7 @@ def test_the_sites_tasks_may_install_what_the_update_left_out(tmp_path, left_out
     assert run.stats["not_patched"] == {}
 
 
+@pytest.mark.slow
 def test_a_request_that_only_rebooted_is_no_finished_patch(tmp_path):
     fleet = Fleet(tmp_path, 1)
     fleet.run("reboot", request="2027-01")

@@ -55,6 +55,7 @@ def test_an_invalid_window_stops_the_run(tmp_path, value):
     assert run.log == []
 
 
+@pytest.mark.slow
 def test_a_host_that_has_begun_finishes_and_the_next_waits(tmp_path):
     fleet = Fleet(tmp_path)
     fleet.clock.now = 595
@@ -90,6 +91,7 @@ def test_the_preview_shows_the_waves_of_the_next_window(tmp_path):
     assert f"Not now (2): a0, a1: Its window is closed: {LATER}." in run.plan["lines"]
 
 
+@pytest.mark.slow
 def test_the_preview_counts_the_hosts_that_its_command_takes_at_once(tmp_path):
     fleet = Fleet(tmp_path, 3)
     preview = Run(fleet, check=True)

@@ -174,6 +174,7 @@ def test_the_override_does_not_cover_a_new_failure_after_the_repair(tmp_path):
         assert site.start().stats["reasons"]["a1"] == "PoolStopped"
 
 
+@pytest.mark.slow
 def test_the_override_does_not_cover_a_failed_rollout(tmp_path):
     site = Site(tmp_path, "rollout", "reboot", BAD_GPU, is_timer=False)
     site.settings["max_unavailable"] = 2
@@ -183,6 +184,7 @@ def test_the_override_does_not_cover_a_failed_rollout(tmp_path):
     assert site.start().stats["reasons"]["a1"] == "PoolBlocked"
 
 
+@pytest.mark.slow
 def test_a_control_node_is_never_to_leave_the_inventory(tmp_path):
     site = Site(tmp_path, "rollout", "reboot", BAD_GPU, is_timer=False)
     for machine in site.machines.values():

@@ -62,6 +62,7 @@ def with_sick_canary(folder, finding=XID, **settings):
     return pool
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("settings", [{}, OWN_TASKS], ids=str)
 def test_a_sick_canary_stops_the_next_rack_before_any_drain(tmp_path, settings):
     pool = with_sick_canary(tmp_path, **settings)
@@ -75,6 +76,7 @@ def test_a_sick_canary_stops_the_next_rack_before_any_drain(tmp_path, settings):
     assert run.text.endswith("-e bcd_reboot_ignore_failed=a0")
 
 
+@pytest.mark.slow
 def test_a_sick_canary_names_the_versions_to_go_back_to(tmp_path):
     run = with_sick_canary(tmp_path).patch(limit=["a1"])
 
@@ -85,6 +87,7 @@ def test_a_sick_canary_names_the_versions_to_go_back_to(tmp_path):
     assert "xid-119" in run.end["errors"]["a1"]
 
 
+@pytest.mark.slow
 def test_a_recovery_reboot_does_not_end_the_stop(tmp_path):
     pool = with_sick_canary(tmp_path, XID_79)
 
@@ -94,6 +97,7 @@ def test_a_recovery_reboot_does_not_end_the_stop(tmp_path):
     assert pool.running(NEW) == ["a0"]
 
 
+@pytest.mark.slow
 def test_another_sick_host_gets_its_reboot_without_the_patch(tmp_path):
     pool = with_sick_canary(tmp_path)
     pool["a3"].findings = [XID_79]
@@ -104,6 +108,7 @@ def test_another_sick_host_gets_its_reboot_without_the_patch(tmp_path):
     assert pool.out_of_service == []
 
 
+@pytest.mark.slow
 def test_a_run_without_operations_reports_the_stop(tmp_path):
     pool = with_sick_canary(tmp_path)
 
@@ -140,6 +145,7 @@ def test_sickness_counts_from_half_of_the_hosts(tmp_path, patched, stops):
     assert bool(pool.patch().end["errors"]) == stops
 
 
+@pytest.mark.slow
 def test_a_sickness_from_before_the_update_does_not_count(tmp_path):
     pool = KernelPool(tmp_path, 2)
     change(findings=[XID], stays_sick=True)(pool["a0"])
@@ -169,6 +175,7 @@ def test_a_bad_kernel_that_appears_during_a_run_boots_on_one_host(tmp_path, sett
         assert pool.out_of_service == affected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [{}, OWN_TASKS], ids=str)
 def test_a_good_kernel_that_appears_during_a_run_follows_its_canary(tmp_path, settings):
     pool = KernelPool(tmp_path, 3, max_unavailable=2, forks=2, verify_tasks="verify.yml", **settings)
@@ -237,6 +244,7 @@ def test_a_driver_that_was_given_up_stops_no_later_month(tmp_path):
     assert pool.patch("2027-02").stats["rebooted"] == ["a1", "a2", "a3"]
 
 
+@pytest.mark.slow
 def test_a_kept_drain_outlasts_a_failure_of_the_second_reading(tmp_path):
     pool = KernelPool(tmp_path, 1)
     facts = pool["a0"].facts

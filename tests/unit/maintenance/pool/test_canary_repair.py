@@ -86,6 +86,7 @@ def test_a_drained_canary_may_be_switched_off(tmp_path, is_seen):
     assert pool.running(NEW) == list(pool.machines)
 
 
+@pytest.mark.slow
 def test_a_drain_does_not_hide_a_sick_canary(tmp_path):
     pool = with_canary(tmp_path)
     pool["a0"].findings = [XID]

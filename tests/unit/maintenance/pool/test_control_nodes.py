@@ -54,6 +54,7 @@ def test_a_control_node_is_alone_whatever_the_pools_and_budgets(tmp_path, playbo
     assert run.stats["waves"][-4:] == [["c0"], ["a0"], ["a1"], ["a2"]]
 
 
+@pytest.mark.slow
 def test_the_preview_names_the_control_nodes(tmp_path):
     lines = cluster(tmp_path).run("reboot", check=True, **PATCH).plan["lines"]
 
@@ -122,6 +123,7 @@ def test_a_run_by_hand_remembers_it_too_so_that_no_override_reboots_the_last_con
     assert run.stats["reasons"]["a1"] == SKIPPED
 
 
+@pytest.mark.slow
 def test_a_change_without_a_drain_ignores_the_peers(tmp_path):
     fleet = cluster(tmp_path)
     fleet["a0"].cordoned_by = "others"
@@ -190,6 +192,7 @@ def test_the_override_lasts_for_a_cordoned_peer_but_only_while_it_is_up(tmp_path
     assert fleet.having(boots=1) == ["a1", "a2"]
 
 
+@pytest.mark.slow
 def test_busy_control_nodes_only_wait_for_each_other(tmp_path):
     fleet = cluster(tmp_path, 3, tenants=[POD], jobs_end_at=inf)
 
@@ -211,6 +214,7 @@ def timer(folder, size, control, scheduler="slurm", **settings):
     return pool
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_unattended", [False, True])
 def test_it_goes_last_in_a_downtime(tmp_path, is_unattended):
     pool = timer(tmp_path, 3, ["a0"], bcd_maintenance_unattended=is_unattended)
@@ -246,6 +250,7 @@ def test_after_a_missed_round_it_follows_only_the_canary(tmp_path):
     assert pool.patch("2027-02").stats["rebooted"] == ["a0"]
 
 
+@pytest.mark.slow
 def test_it_waits_for_a_canary_that_is_draining(tmp_path):
     pool = timer(tmp_path, 3, ["a0"], max_unavailable=3)
     pool.book("a1", "a2")
@@ -271,6 +276,7 @@ def test_workers_that_never_empty_do_not_keep_it_unpatched(tmp_path, budget):
     assert pool.having(boots=1) == ["a0"]
 
 
+@pytest.mark.slow
 def test_a_run_by_hand_takes_it_after_a_worker_that_once_ended_its_drain(tmp_path):
     pool = timer(tmp_path, 2, ["a0"])
     pool.book("a1")

@@ -23,6 +23,7 @@ def test_a_new_month_begins_with_the_hosts_that_the_last_one_missed(tmp_path):
     assert pool.patch("2027-02").stats["rebooted"] == ["a2", "a3", "a1", "a0"]
 
 
+@pytest.mark.slow
 def test_records_without_a_date_are_ordered_by_their_request(tmp_path):
     pool = Timer(tmp_path, 3)
     for host, month in {"a0": "2026-12", "a1": "2026-10"}.items():
@@ -31,6 +32,7 @@ def test_records_without_a_date_are_ordered_by_their_request(tmp_path):
     assert pool.patch().stats["rebooted"] == ["a2", "a1", "a0"]
 
 
+@pytest.mark.slow
 @SCHEDULERS
 def test_idle_hosts_go_first_but_not_twice(tmp_path, scheduler):
     pool = Timer(tmp_path, 3, scheduler)
@@ -80,6 +82,7 @@ def test_without_a_limit_a_drain_keeps_its_place(tmp_path, given):
     assert pool.patch().stats["reasons"] == {"a0": "JobsRunning", "a1": "Queued"}
 
 
+@pytest.mark.slow
 def test_a_rollouts_long_drain_ends_too(tmp_path):
     pool = Timer(tmp_path, 2)
     pool.book("a0", "a1")
@@ -92,6 +95,7 @@ def test_a_rollouts_long_drain_ends_too(tmp_path):
     assert pool["a0"].is_marked
 
 
+@pytest.mark.slow
 def test_an_emptied_host_does_not_overtake_a_failed_patch(tmp_path):
     pool = Timer(tmp_path, 2, max_unavailable=2)
     pool.book("a0", "a1")
@@ -105,6 +109,7 @@ def test_an_emptied_host_does_not_overtake_a_failed_patch(tmp_path):
     assert "patch.yml" not in run.by_host["a0"]
 
 
+@pytest.mark.slow
 def test_the_monthly_timer_leaves_another_requests_drain_until_it_finishes_the_host(tmp_path):
     pool = Timer(tmp_path, 1)
     pool.patch()
@@ -119,6 +124,7 @@ def test_the_monthly_timer_leaves_another_requests_drain_until_it_finishes_the_h
     assert pool.out_of_service == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("first", "second"), [("2026-12", "2027-01"), ("urgent", "2027-01")])
 def test_a_new_month_takes_over_the_last_months_drain(tmp_path, first, second):
     pool = Timer(tmp_path, 1)

@@ -14,6 +14,7 @@ from tests.unit.maintenance.support.machine import OLD
 from tests.unit.maintenance.support.timer import Timer
 
 
+@pytest.mark.slow
 def test_a_host_that_was_down_only_uses_budget(tmp_path):
     pool = Timer(tmp_path, 3)
     pool["a0"].is_down = True
@@ -90,6 +91,7 @@ def test_a_bad_update_that_was_undone_goes_to_the_same_host_again(tmp_path):
     assert pool.patch().stats["rebooted"] == ["a0", "a1"]
 
 
+@pytest.mark.slow
 def test_a_host_that_dies_while_it_waits_for_its_jobs_was_not_changed(tmp_path):
     pool = Timer(tmp_path, 2, max_unavailable=2)
     pool.book("a0", "a1")
@@ -126,6 +128,7 @@ def test_an_administrators_drain_is_left_alone_until_the_printed_override(tmp_pa
     assert pool.patch(skip_drained=False).stats["rebooted"] == ["a0"]
 
 
+@pytest.mark.slow
 def test_an_attended_run_takes_it_last_and_says_that_it_is_still_drained(tmp_path):
     pool = Timer(tmp_path, 2, max_unavailable=2, bcd_maintenance_unattended=False)
     pool["a0"].drained_by = "others"
@@ -141,6 +144,7 @@ def attended_patch(pool, **given):
     return pool.run("patch", patch_tasks="patch.yml", update_system=False, **given)
 
 
+@pytest.mark.slow
 def test_patch_spares_an_administrators_drain_and_counts_it_against_the_budget(tmp_path):
     pool = Timer(tmp_path, 3)
     pool["a0"].drained_by = "others"
@@ -154,6 +158,7 @@ def test_patch_spares_an_administrators_drain_and_counts_it_against_the_budget(t
     assert pool["a0"].boots == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", [["a1"], ["a0", "a1", "a2"]], ids=",".join)
 def test_patch_takes_a_pool_that_was_drained_for_it_with_the_printed_override(tmp_path, limit):
     pool = Timer(tmp_path, 3)
@@ -174,6 +179,7 @@ def test_a_stopped_patch_is_not_called_a_rollout(tmp_path):
     assert run.stats["left_out"]["a1"].startswith("a0 stopped the pool: ")
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("delay", [0, 30])
 def test_a_second_timer_waits_for_the_first(tmp_path, delay):
     def slowly(_operation, perform):

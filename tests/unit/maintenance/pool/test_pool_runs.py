@@ -34,6 +34,7 @@ def test_a_failure_marks_and_blocks_the_hosts_outside_the_run(tmp_path):
     assert "a0 stopped the pool" in fleet.run(limit=["a1"], **WIDE).stats["left_out"]["a1"]
 
 
+@pytest.mark.slow
 def test_a_skipped_canary_is_replaced_by_one_host_and_not_by_a_wave(tmp_path):
     fleet = Fleet(tmp_path, 4, bad_driver=NEW)
     vars(fleet["a0"]).update(tenants=[POD], has_disruption_budget=True)
@@ -41,6 +42,7 @@ def test_a_skipped_canary_is_replaced_by_one_host_and_not_by_a_wave(tmp_path):
     assert fleet.having(loaded=NEW) == ["a1"]
 
 
+@pytest.mark.slow
 def test_a_run_without_a_failure_leaves_no_lease_and_marks_only_the_skipped_host(tmp_path):
     fleet = Fleet(tmp_path, 3)
     fleet["a1"].tenants = [HOLD]
@@ -72,6 +74,7 @@ def test_no_host_is_changed_without_the_lease(tmp_path):
     assert fleet.having(is_changed=False, is_marked=False) == ["a0", "a1"]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("playbook", ["rollout", "reboot"])
 @pytest.mark.parametrize("delay", [0, 30, 170])
 def test_a_second_run_leaves_the_pool_of_a_live_run_alone(tmp_path, playbook, delay):
@@ -102,6 +105,7 @@ def test_a_plan_that_another_run_has_outdated_is_not_carried_out(tmp_path):
     assert fleet["a1"].loaded == OLD
 
 
+@pytest.mark.slow
 def test_a_dead_run_is_resumed_once_its_lease_has_expired(tmp_path):
     fleet = Fleet(tmp_path)
     fleet.run(hook=at("pass", kill))
@@ -133,6 +137,7 @@ def test_a_changed_host_that_someone_has_cordoned_since_uses_the_budget(tmp_path
     assert "is used up by a0" in run.stats["left_out"]["a1"]
 
 
+@pytest.mark.slow
 def test_each_wave_soaks_and_is_probed_afterwards(tmp_path):
     run = Fleet(tmp_path, 4).run(
         **WIDE, soak=5, hook=at("slurm_node drained", change(tenants=[JOB], jobs_end_at=25), "a2")
@@ -201,6 +206,7 @@ def test_the_pool_stops_before_a_rollback_begins(tmp_path):
     assert fleet["a1"].is_changed is False
 
 
+@pytest.mark.slow
 def test_a_stopped_pool_returns_the_hosts_that_a_killed_run_had_only_drained(tmp_path):
     fleet = Fleet(tmp_path, tenants=[JOB], jobs_end_at=15, bad_driver=NEW)
     fleet.run(**WIDE, canary=2, hook=at("kube_node cordoned", kill))
@@ -265,12 +271,14 @@ def test_a_lease_host_whose_lease_failed_keeps_one_in_its_maintenance(tmp_path):
     assert Fleet(tmp_path).run(hook=at("lease", lambda _machine: FAILURE)).stats["changed"] == ["a0", "a1"]
 
 
+@pytest.mark.slow
 def test_every_failed_host_is_rolled_back_although_the_first_stops_the_pool(tmp_path):
     fleet = Fleet(tmp_path, bad_driver=NEW)
     fleet.run(**WIDE, canary=2, hook=lambda it, perform: fleet.clock.sleep(1) or perform())
     assert fleet.run(max_unavailable="2", rollback=True).stats["rolled_back"] == ["a0", "a1"]
 
 
+@pytest.mark.slow
 def test_a_host_of_a_stopped_pool_that_cannot_be_returned_fails(tmp_path):
     fleet = Fleet(tmp_path, tenants=[JOB], jobs_end_at=15, bad_driver=NEW)
     fleet.run(**WIDE, canary=2, hook=at("kube_node cordoned", kill))
@@ -327,6 +335,7 @@ def test_each_host_prints_its_end_and_each_wait_prints_one_line(tmp_path):
     assert {line.partition(":")[0] for line in run.said} == {"a0"}  # nothing follows a failure but the summary
 
 
+@pytest.mark.slow
 def test_the_lease_of_a_host_ends_with_its_maintenance_unless_it_is_a_lease_host(tmp_path):
     fleet, leased = Fleet(tmp_path, 3), []
     fleet.boot_seconds = 15
@@ -350,6 +359,7 @@ def test_a_host_that_ansible_drops_before_its_start_stops_the_pool(tmp_path):
     assert fleet.having(is_changed=True) == ["a0"]
 
 
+@pytest.mark.slow
 def test_a_host_that_waits_for_a_running_one_stays_in_its_task(tmp_path):
     fleet = Fleet(tmp_path, tenants=[JOB], jobs_end_at=35)
     calls = []
@@ -361,6 +371,7 @@ def test_a_host_that_waits_for_a_running_one_stays_in_its_task(tmp_path):
     assert calls == [None]  # each return to the playbook costs tasks and lines of output
 
 
+@pytest.mark.slow
 def test_a_dropped_host_fails_even_if_another_has_stopped_the_pool(tmp_path):
     fleet = Fleet(tmp_path, 3)
     hook = both(at("verify.yml", lambda _machine: UNREACHABLE, "a1"), at("verify.yml", lambda _machine: FAILURE))
@@ -369,6 +380,7 @@ def test_a_dropped_host_fails_even_if_another_has_stopped_the_pool(tmp_path):
     assert list(run.stats["left_out"]) == ["a2"]
 
 
+@pytest.mark.slow
 def test_a_host_that_is_dropped_in_its_rollback_does_not_keep_the_others_from_theirs(tmp_path):
     fleet = Fleet(tmp_path, bad_driver=NEW)
     fleet.run(**WIDE, canary=2, hook=lambda it, perform: fleet.clock.sleep(1) or perform())
@@ -377,6 +389,7 @@ def test_a_host_that_is_dropped_in_its_rollback_does_not_keep_the_others_from_th
     assert run.stats["rolled_back"] == ["a1"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rollback", [False, True])
 def test_a_retry_with_the_earlier_section_gives_a_failed_rollout_up(tmp_path, rollback):
     fleet = Fleet(tmp_path, 3, bad_driver=NEW)
@@ -388,6 +401,7 @@ def test_a_retry_with_the_earlier_section_gives_a_failed_rollout_up(tmp_path, ro
     assert fleet.run(section=SYSCTL).stats["changed"] == ["a0", "a1", "a2"]
 
 
+@pytest.mark.slow
 def test_a_rollback_leaves_the_hosts_that_passed_on_the_new_driver(tmp_path):
     fleet = Fleet(tmp_path, 3)
     fleet["a1"].bad_driver = NEW
@@ -395,6 +409,7 @@ def test_a_rollback_leaves_the_hosts_that_passed_on_the_new_driver(tmp_path):
     assert fleet.having(loaded=NEW) == ["a0"]
 
 
+@pytest.mark.slow
 def test_a_finding_that_outlasts_the_rollback_fails_it_until_it_is_cleared(tmp_path):
     fleet = Fleet(tmp_path)
     fleet.run(hook=at("reboot", change(findings=[XID])))

@@ -129,6 +129,7 @@ def test_a_short_soak_is_slept_once(pool):
     assert run.time_of("a2", "reboot") - run.time_of("a1", "reboot") < 600
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("soak", "drained"), [("4h", ["a1"]), ("48h", [])])
 def test_only_a_long_soak_ends_a_kept_drain(pool, soak, drained):
     pool.settings.update(soak=soak, max_unavailable=2)

@@ -53,6 +53,7 @@ def run_ansible_on_a0(fleet, monkeypatch):
     run_ansible_in("boot-0", MACHINE_PIDS, fleet.folder, monkeypatch)
 
 
+@pytest.mark.slow
 def test_the_controllers_patch_spares_the_hosts_that_the_timer_has_patched(fleet, monkeypatch):
     run_ansible_on_a0(fleet, monkeypatch)
     timer = enter(fleet, f"{PREFIX}patch", **PATCH, bcd_maintenance_unattended=True)
@@ -65,11 +66,13 @@ def test_the_controllers_patch_spares_the_hosts_that_the_timer_has_patched(fleet
     assert printed(by_hand).endswith("--limit a0")
 
 
+@pytest.mark.slow
 def test_the_run_after_the_controllers_reboot_takes_no_other_host(fleet, monkeypatch):
     run_ansible_on_a0(fleet, monkeypatch)
     assert f"reboot a0 yourself, then run {PREFIX}patch --limit a0\n" in enter(fleet, f"{PREFIX}patch", **PATCH).text
 
 
+@pytest.mark.slow
 def test_a_job_prints_the_controllers_command_for_a_shell(fleet, monkeypatch, launched):
     run_ansible_on_a0(fleet, monkeypatch)
     run = fleet.run("patch", **PATCH, bcd_maintenance_unattended=True)
@@ -78,6 +81,7 @@ def test_a_job_prints_the_controllers_command_for_a_shell(fleet, monkeypatch, la
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("command", "inventory"), [("patch", PATCH), ("reset -e bcd_reset_gpus=all", {})])
 def test_a_repeated_run_spares_the_hosts_that_it_has_finished(fleet, command, inventory):
     fleet["a1"].is_down = True

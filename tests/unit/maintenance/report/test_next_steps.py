@@ -27,6 +27,7 @@ def next_lines(folder, more="", traits=(), **given):
     return [line for line in run.end["lines"] if line.startswith(("Next: ", "Or, "))]
 
 
+@pytest.mark.slow
 def test_a_failure_offers_a_retry_and_until_it_is_rolled_back_a_rollback(tmp_path):
     retry = f"Next: fix the host or its settings, then run {COMMAND} -e bcd_rollout_retry=true"
     back = f"Or, to restore the failed hosts, run {COMMAND} -e bcd_rollout_rollback=true"
@@ -34,6 +35,7 @@ def test_a_failure_offers_a_retry_and_until_it_is_rolled_back_a_rollback(tmp_pat
     assert next_lines(tmp_path, traits={"bad_driver": NEW}, rollback=True) == [retry]
 
 
+@pytest.mark.slow
 def test_the_rollback_after_a_failed_retry_does_not_retry_and_the_next_retry_does(tmp_path):
     fleet = Fleet(tmp_path, 1, bad_driver=NEW)
 
@@ -63,6 +65,7 @@ def test_no_retry_is_offered_that_would_leave_the_failed_host_out(tmp_path):
     assert fleet.run(limit=["a1"]).end["lines"][-3].startswith("Next: run the rollout on a0 too.")
 
 
+@pytest.mark.slow
 def test_a_failure_outside_the_run_does_not_hide_the_rollback_of_one_inside(tmp_path):
     fleet = Fleet(tmp_path, {"a": 2, "b": 1}, bad_driver=NEW)
     fleet.run(limit=["a0"])
@@ -88,6 +91,7 @@ def test_a_dry_run_is_followed_by_the_real_one(tmp_path, more, given, command):
     assert next_lines(tmp_path, more, **given) == [f"Next: this was a dry run. To change 1 host, run {command}"]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     "more",
     [
@@ -115,6 +119,7 @@ def test_a_dry_run_with_nothing_to_do_does_not_offer_to_begin(tmp_path):
     assert "nothing is left to do" in next_lines(tmp_path, section={}, dry_run=True)[0]
 
 
+@pytest.mark.slow
 def test_a_run_on_one_rack_does_not_call_the_fleet_finished(tmp_path):
     fleet = Fleet(tmp_path, 2)
     fleet.run(limit=["a0"])
@@ -135,6 +140,7 @@ def run_command(fleet, command):
     return run.end["lines"][-1].rpartition(" run ")[2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("pools", "more"), [(2, "-l a0"), (2, "-e bcd_hosts=a0"), ({"a": 1, "b": 1}, "-l a0")])
 def test_the_commands_after_a_limited_rollout_preview_and_change_the_other_hosts(tmp_path, pools, more):
     fleet = Fleet(tmp_path, pools)
@@ -163,6 +169,7 @@ def test_the_status_command_has_none_of_the_playbooks_settings(tmp_path):
     assert line.endswith("run ansible-playbook -i fleet.yml bettercompute.bcd.status -e @vars.yml -e bcd_hosts=a")
 
 
+@pytest.mark.slow
 def test_the_command_of_another_playbook_takes_only_the_sick_host_and_pauses_the_same_clients(tmp_path):
     argv = shlex.split(f"{COMMAND} -l a -e bcd_rollout_pause_services=vllm -e bcd_rollout_canary=1")
     run = Fleet(tmp_path).run(argv=argv, hook=at("gpu_verify", change(findings=[XID])))
@@ -246,6 +253,7 @@ def test_a_spec_that_only_acknowledges_is_not_called_rolled_out(tmp_path):
     assert "nothing is left to do" not in run.text
 
 
+@pytest.mark.slow
 def test_a_rollout_of_some_units_does_not_call_the_others_finished(tmp_path):
     run = Fleet(tmp_path, 1).run(bcd_converge_only=["nvidia-driver"])
     assert "nothing is left to do for the units and hosts of this run" in run.text

@@ -55,6 +55,7 @@ def test_the_reboot_gets_its_timeout(tmp_path):
     assert [it.options["reboot_timeout"] for it in run.log if it.name == "reboot"] == [900]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host", ["a0", "a1"], ids=["anchor", "other host"])
 def test_a_lease_outlasts_a_long_task_file(tmp_path, host):
     leases = []

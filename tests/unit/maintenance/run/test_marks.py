@@ -65,6 +65,7 @@ def test_a_canary_that_has_failed_since_a_killed_run_stops_the_resumed_one(tmp_p
     assert fleet["a0"].loaded == OLD
 
 
+@pytest.mark.slow
 def test_a_resumed_run_accepts_a_symptom_from_before_the_rollout(tmp_path):
     fleet = Fleet(tmp_path, findings=[XID])
     fleet.run(hook=kill_when(lambda: fleet["a0"].phase == "done"), section=SYSCTL)
@@ -73,6 +74,7 @@ def test_a_resumed_run_accepts_a_symptom_from_before_the_rollout(tmp_path):
     assert run.by_host["a0"][-1] == "probe"
 
 
+@pytest.mark.slow
 def test_a_resumed_run_does_not_judge_the_hosts_of_a_finished_rollout(tmp_path):
     fleet = Fleet(tmp_path)
     fleet.run(section=SYSCTL, limit=["a0"])
@@ -91,6 +93,7 @@ def test_a_failed_canary_outside_the_limit_stops_the_resumed_run_and_is_left_alo
     assert fleet.having(phase="done", takes_work=True) == ["a0"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("forks", [1, 3])
 @pytest.mark.parametrize("findings", [[], [XID]])
 def test_a_canary_with_drift_is_probed_before_the_resumed_run_changes_any_host(tmp_path, forks, findings):

@@ -19,6 +19,7 @@ UNKNOWN_KERNEL = {"unreadable": ["next_kernel: Cannot read grub.cfg."]}
 TEN_MINUTES = "00:00-00:10 UTC"
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("tenant", [PROCESS, GUEST], ids=["process", "guest"])
 def test_a_workload_that_starts_during_the_patch_prevents_the_reboot(tmp_path, tenant):
     fleet = Fleet(tmp_path, 1)
@@ -133,6 +134,7 @@ def test_the_rollback_of_a_change_in_service_evicts_nothing_outside_the_window(t
     assert "window is closed" in run.stats["failed"]["a0"]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("operation", ["gpu_reset", "restore"])
 def test_a_host_stays_out_if_a_step_of_its_reset_fails(tmp_path, operation):
     fleet = Fleet(tmp_path, 1, **DUE)

@@ -110,6 +110,7 @@ def test_a_rebooted_host_that_someone_else_has_cordoned_is_really_verified(tmp_p
     assert fleet["a0"].cordoned_by == "others"
 
 
+@pytest.mark.slow
 def test_a_host_that_needs_another_reboot_by_its_start_is_not_reported_as_verified(tmp_path):
     fleet = Fleet(tmp_path, 1, **DUE)
     fleet.run("reboot", hook=at("restore", kill))
@@ -253,6 +254,7 @@ def test_a_host_that_a_rollout_has_taken_by_its_start_is_not_returned(tmp_path):
     assert not fleet["a0"].takes_work
 
 
+@pytest.mark.slow
 def test_a_host_that_is_shutting_down_by_its_start_stays_cordoned(tmp_path):
     fleet = Fleet(tmp_path, 1, **DUE)
     fleet.run("reboot", hook=at("kube_node drained", kill))
@@ -311,6 +313,7 @@ def test_again_keeps_a_newer_reason_to_reboot(tmp_path):
     assert REBOOT_REASON in fleet.run("reboot", again=True, dry_run=True).plan["lines"][0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("without", ["has_node", "has_slurm"])
 def test_a_reset_finishes_a_sick_host_that_a_reboot_left_unverified(tmp_path, without):
     fleet = Fleet(tmp_path, 1, **{without: False}, **DUE)

@@ -214,6 +214,7 @@ def test_the_resume_tasks_run_after_a_failed_drain_task(tmp_path):
     assert is_untouched(fleet["a0"]) is True
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("operation", "event", "reason"),
     [
@@ -242,6 +243,7 @@ def test_a_failed_pass_in_service_fails_the_host(tmp_path):
     assert "did not converge" in run.stats["failed"]["a0"]
 
 
+@pytest.mark.slow
 def test_a_finding_from_before_the_change_is_not_its_failure_but_one_from_before_a_kill_is(tmp_path):
     assert Fleet(tmp_path, 1, findings=[XID]).run(hook=at("gpu_verify", change(unchecked=set()))).stats["changed"]
     fleet = Fleet(tmp_path, 1)
@@ -320,6 +322,7 @@ def test_a_failed_driver_is_not_replaced_under_an_idle_container(tmp_path, cure)
     assert fleet["a0"].installed == NEW
 
 
+@pytest.mark.slow
 def test_a_later_run_can_roll_back_and_only_a_retry_clears_the_failure(tmp_path):
     fleet = Fleet(tmp_path, bad_driver=NEW)
     fleet.run()

@@ -30,6 +30,7 @@ def clients_during(operation, running):
     return at(operation, lambda machine: running.extend(machine.find_clients()))
 
 
+@pytest.mark.slow
 def test_a_failure_stops_the_pool_before_its_rollback_has_ended(tmp_path):
     fleet = Fleet(tmp_path, bad_driver=NEW)
     slow_drain = at("kube_node drained", lambda machine: machine.run.sleep(100), host="a1")
@@ -80,6 +81,7 @@ def test_a_patch_that_only_a_rollout_can_verify_reaches_no_second_host(tmp_path)
     assert fleet["a1"].boots == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unattended", [False, True])
 def test_a_later_verification_pauses_the_clients_for_the_gpu_test(tmp_path, unattended):
     fleet = Fleet(tmp_path, 1, has_clients=True)

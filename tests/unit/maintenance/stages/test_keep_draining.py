@@ -37,6 +37,7 @@ def test_only_one_emptied_host_is_the_canary_and_its_failure_returns_the_other(t
     assert fleet.having(drained_by="us") == ["a0"]
 
 
+@pytest.mark.slow
 def test_a_host_that_waited_before_the_canary_failed_is_named_and_then_returned(tmp_path):
     fleet = Fleet(tmp_path, 2, **BUSY, bad_driver=NEW)
     fleet["a1"].jobs_end_at = 0

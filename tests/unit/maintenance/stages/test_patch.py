@@ -49,6 +49,7 @@ def test_a_host_is_named_and_the_printed_command_reboots_it_once(tmp_path, cause
     assert boots(fleet) == [1, 0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cause", "expected"), [({"facts": NEW_KERNEL}, [1, 0]), ({"findings": [XID_79]}, [1, 1])])
 def test_a_cause_that_outlasts_the_reboot_fails_the_host_without_a_second_reboot(tmp_path, cause, expected):
     fleet = Fleet(tmp_path, **cause)
@@ -128,6 +129,7 @@ def test_a_bad_patch_takes_only_the_canary_however_often_it_runs(tmp_path, damag
     assert fleet.run("reboot", **PATCH, again=True, hook=repair).stats["rebooted"] == ["a0", "a1", "a2"]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("damage", [{"findings": [XID]}, {"is_down": True}])
 def test_a_canary_that_fails_after_its_return_stops_this_run_and_the_next(tmp_path, damage):
     fleet = Fleet(tmp_path)
@@ -143,6 +145,7 @@ def test_a_canary_that_fails_after_its_return_stops_this_run_and_the_next(tmp_pa
     assert fleet["a0"].phase == ""
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("playbook", ["reboot", "rollout", "reset"])
 def test_no_run_without_the_tasks_returns_a_half_patched_host(tmp_path, playbook):
     fleet = failed_patch(tmp_path)
@@ -159,6 +162,7 @@ def test_a_half_patched_host_that_is_busy_stops_its_pool(tmp_path, tenant):
     assert boots(fleet) == [0, 0]
 
 
+@pytest.mark.slow
 def test_the_status_shows_a_patch_until_it_is_verified(tmp_path):
     fleet = failed_patch(tmp_path)
     assert read_rollout(fleet["a0"].disk)["state"] == "failed"
@@ -173,6 +177,7 @@ def test_giving_a_patch_up_takes_only_its_host_and_does_not_finish_the_request(t
     assert fleet.run("reboot", **PATCH).stats["rebooted"] == ["a0", "a1"]
 
 
+@pytest.mark.slow
 def test_a_reboot_by_hand_does_not_finish_a_failed_patch(tmp_path):
     fleet = failed_patch(tmp_path)
     fleet["a0"].boots = 1
@@ -198,6 +203,7 @@ def test_a_failed_attempt_to_give_a_patch_up_keeps_its_request(tmp_path):
     assert fleet.run("reboot", **PATCH, hook=at("patch.yml", change(facts={}))).stats["rebooted"] == ["a0", "a1"]
 
 
+@pytest.mark.slow
 def test_the_advice_for_an_unnamed_patch_does_not_finish_the_months_request(tmp_path):
     fleet = Fleet(tmp_path, 1)
     record = patch_record.PatchRecord(patch_record.Attempt(patch_record.PATCHING, tasks=f"{tmp_path}/fix.yml"))
@@ -224,6 +230,7 @@ def test_an_update_of_the_driver_does_not_stand_in_for_failed_tasks(tmp_path):
     assert "would not finish" in fleet.run("reboot", request="2026-12", update_driver=True).stats["failed"]["a0"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("given", [{"request": "2027-01"}, {"patch_tasks": "fixed.yml"}], ids=str)
 def test_the_same_request_or_the_same_tasks_finish_a_failed_patch(tmp_path, given):
     fleet = failed_patch(tmp_path)

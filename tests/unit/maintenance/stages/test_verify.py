@@ -14,6 +14,7 @@ from tests.unit.maintenance.support.machine import NEW, REBOOT_REASON, XID
 LOSE_PLUGIN, LOST = change(abilities=Abilities()), "0 of its 1 nvidia.com/gpu"
 
 
+@pytest.mark.slow
 def test_a_loss_in_the_soak_stops_the_pool_until_it_is_repaired(tmp_path):
     fleet = Fleet(tmp_path)
     assert LOST in fleet.run(soak=5, hook=at("rollout_state done", LOSE_PLUGIN)).stats["failed"]["a0"]
@@ -28,6 +29,7 @@ def test_the_soak_accepts_what_the_operator_does(tmp_path):
     assert run.stats["changed"] == ["a0", "a1"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("playbook", "traits"),
     [("rollout", {}), ("reboot", {"reboot_reasons": {"cpu": REBOOT_REASON}}), ("reset", {"findings": [XID]})],

@@ -80,6 +80,7 @@ def test_a_wrong_variable_stops_the_run_before_any_operation(tmp_path, playbook,
     assert run.log == []
 
 
+@pytest.mark.slow
 def test_a_sites_own_variable_passes_once_it_is_empty(tmp_path):
     assert run_with(Fleet(tmp_path), "rollout", bcd_maintenance_responsible_team="").stats["changed"] == ["a0", "a1"]
 

@@ -103,6 +103,7 @@ def test_a_worker_without_a_certificate_file_is_drained(cluster, kind):
     assert "s3cret" not in repr((done, facts, cordon.probe(host, None)))
 
 
+@pytest.mark.slow
 def test_the_plugin_gets_its_variables_and_the_request(cluster):
     host = worker(cluster)
     assert promises.converge_unit(health_cordon.UNIT, host, {"sick": True}).changed

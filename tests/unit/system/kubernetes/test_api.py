@@ -62,6 +62,7 @@ def test_pages_shrink_until_they_fit(host, monkeypatch):
         listed(host)
 
 
+@pytest.mark.slow
 def test_an_expired_continue_token_restarts_the_list(host, cluster):
     get = host.get
 
@@ -77,11 +78,13 @@ def test_an_expired_continue_token_restarts_the_list(host, cluster):
     assert [pod["metadata"]["name"] for pod in pods] == NAMES[1:]
 
 
+@pytest.mark.slow
 def test_a_throttled_request_is_repeated(host, cluster):
     cluster.faults.throttled, cluster.faults.retry_after = 3, 0
     assert listed(host) == NAMES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("page", "message"),
     [({"items": [], "metadata": {"continue": "x"}}, "did not end"), ({}, "no list"), ({"items": 1}, "no list")],
@@ -92,6 +95,7 @@ def test_a_partial_list_is_an_error(host, page, message):
         listed(host)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("inline", [False, True])
 def test_a_separate_key_is_used(host, inline):
     certificate, end, key = host.read(CURRENT).partition("-----END CERTIFICATE-----\n")
@@ -102,6 +106,7 @@ def test_a_separate_key_is_used(host, inline):
     assert kube_join.query_node(host, kube_join.read_joined(host)).name == "gpu-01"
 
 
+@pytest.mark.slow
 def test_the_proxy_and_the_server_name_are_used(host, cluster):
     with Proxy() as proxy:
         server = f"api.invalid:{cluster.port}"
@@ -114,6 +119,7 @@ def test_the_proxy_and_the_server_name_are_used(host, cluster):
     assert proxy.targets == [server]
 
 
+@pytest.mark.slow
 def test_a_missing_ca_file_does_not_mean_the_trust_store(host):
     edit(host, "certificate-authority-data: ", "certificate-authority: gone.crt # ")
     with pytest.raises(StepFailed, match=r"/etc/kubernetes/gone\.crt .* is missing"):

@@ -350,6 +350,7 @@ def test_a_drain_finishes_under_a_budget_that_allows_one_pod_at_a_time(host, clu
     assert not cluster.pods
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("budget")
 def test_the_printed_override_evicts_the_other_pods(task, cluster):
     assert "evict_at_once" in task("drained")["pending"][0]["message"]

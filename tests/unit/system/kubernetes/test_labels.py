@@ -210,6 +210,7 @@ def test_text_is_converted_to_a_label_value(text: str, value: str) -> None:
     assert to_label_value(text) == value
 
 
+@pytest.mark.slow
 @given(st.text(max_size=200), st.text(max_size=80), st.lists(st.text(max_size=80), max_size=3), st.text(max_size=30))
 def test_managed_labels_are_always_valid(node_id: str, site: str, products: list[str], driver: str) -> None:
     gpus = Gpus(len(products), tuple(products), driver)

@@ -62,6 +62,7 @@ def test_membership_is_read_from_files(cluster: Cluster, member: KubeHost) -> No
     assert found.expires > member.time()
 
 
+@pytest.mark.slow
 def test_a_bundle_has_the_pins_of_all_its_certificates(cluster: Cluster) -> None:
     with Cluster() as other:
         cluster.nodes.clear()

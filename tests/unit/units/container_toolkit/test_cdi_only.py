@@ -195,6 +195,7 @@ def test_the_doctor_finds_each_harm_and_its_advice_works():
     assert findings() == []
 
 
+@pytest.mark.slow
 def test_cdi_false_names_the_way_back():
     host = harmed_host()
     assert "cdiOnly: false" in converge_unit(UNIT, host, {"cdi": False}).warnings[0]

@@ -80,6 +80,7 @@ def test_a_bare_host_gets_everything_in_one_pass() -> None:
     assert sorted(host.restarts) == ["containerd", "crio", "docker"]
 
 
+@pytest.mark.slow
 def test_check_mode_predicts_the_steps() -> None:
     check_is_truthful(UNIT, lambda: everything(toolkit=True), {})
     check_is_truthful(UNIT, everything, {})
@@ -105,6 +106,7 @@ def test_a_kill_anywhere_loses_nothing() -> None:
     assert a_kill_loses_nothing(UNIT, everything, {}, shown) >= 12
 
 
+@pytest.mark.slow
 def test_a_held_back_restart_stays_pending() -> None:
     host = everything(toolkit=True)
     held = converge_unit(UNIT, host, {}, max_disruption="none")
@@ -580,6 +582,7 @@ def test_the_next_pass_continues_after_a_hung_program(program: str) -> None:
     assert sorted(set(host.restarts)) == ["containerd", "crio", "docker"]
 
 
+@pytest.mark.slow
 def test_a_failed_restart_is_reported_and_repeated_by_the_next_pass() -> None:
     host = everything(toolkit=True)
     good = host.programs["systemctl"]

@@ -341,6 +341,7 @@ TABLES = st.fixed_dictionaries(
 FILES = st.dictionaries(st.sampled_from(["10-a", "90-k8s", "99-nvidia", "zz"]), TABLES, max_size=3)
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(60), deadline=None)
 @given(st.sampled_from(VERSIONS), TABLES, FILES, st.booleans())
 def test_any_set_of_files_is_preserved_or_left_unwritten(

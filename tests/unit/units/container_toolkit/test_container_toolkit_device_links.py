@@ -71,6 +71,7 @@ def test_check_mode_predicts_the_steps() -> None:
     assert LINK in lines(check_is_truthful(UNIT, fresh, {}))
 
 
+@pytest.mark.slow
 def test_a_kill_anywhere_loses_nothing() -> None:
     def shown(host: FakeHost) -> object:
         assert isinstance(host, ContainerHost)

@@ -51,6 +51,7 @@ def defaults(host):
     return [host.loaded, host.cri()["containerd"]["default_runtime_name"], crio.get("default_runtime")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", [OFF, OPEN, None], ids=["false", "omitted", "removed"])
 @pytest.mark.parametrize(("docker", "containerd"), [("20.10.24", "1.6.20"), ("26.1.5", "1.7.24"), ("28.5.2", "2.1.4")])
 def test_the_default_is_replaced_and_restored(docker, containerd, ending):
@@ -75,6 +76,7 @@ def test_check_mode_and_kills(before, after):
     a_kill_loses_nothing(UNIT, lambda: site(applied=before), after, defaults)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", [OFF, None])
 def test_a_default_of_the_site_stays(ending):
     host = site("nvidia", applied=ON)
@@ -93,6 +95,7 @@ def test_docker_does_not_wait_for_its_containers():
     assert host.loaded == "nvidia"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("before", "after"), [(OPEN, ON), (ON, None)])
 def test_restarts_obey_max_disruption(before, after):
     host = site(applied=before)
@@ -119,6 +122,7 @@ def test_crio_gets_no_default_that_cannot_start_a_pod():
     assert host.text(CRIO) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("systemd", [True, False])
 def test_pods_keep_their_cgroup_driver(systemd):
     host = site()

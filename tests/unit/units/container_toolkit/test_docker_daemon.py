@@ -81,6 +81,7 @@ def test_a_file_that_nvidia_ctk_wrote_is_loaded_under_running_containers():
     assert host.verbs == ["reload"]
 
 
+@pytest.mark.slow
 def test_a_reload_without_effect_is_followed_by_a_restart():
     host = running_docker("28.5.2", loads_on=["restart"])
     assert converge_unit(UNIT, host, OPEN).state == "progressing"

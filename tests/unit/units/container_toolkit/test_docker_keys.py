@@ -65,6 +65,7 @@ def test_the_printed_keys_end_the_loop(version):
     assert second_pass_is_quiet(UNIT, host, OPEN).warnings == ()
 
 
+@pytest.mark.slow
 def test_new_settings_are_no_removal():
     host = docker_host()
     host.put(DAEMON, "{}")

@@ -77,6 +77,7 @@ def test_a_redundant_drop_in_is_removed_without_a_restart():
     assert host.restarts == []
 
 
+@pytest.mark.slow
 def test_a_new_password_that_the_drop_in_hides_is_named_but_not_shown():
     host = host_with(sites.SITES["kubespray"], containerd="1.7.24")
     converge_unit(UNIT, host, {})

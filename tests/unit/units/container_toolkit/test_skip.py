@@ -99,6 +99,7 @@ def test_a_docker_that_an_earlier_pass_left_down_is_started(host, admin):
     assert "docker" in host.running
 
 
+@pytest.mark.slow
 def test_an_earlier_drop_in_that_hides_the_sites_edit_is_reported(host, admin):
     admin.converge(TOOLKIT)
     apply(admin, GROUP)
@@ -109,6 +110,7 @@ def test_an_earlier_drop_in_that_hides_the_sites_edit_is_reported(host, admin):
     assert f"move its {OLD} tables" in str(admin.converge(GROUP)["warnings"])
 
 
+@pytest.mark.slow
 def test_the_toolkit_follows_the_gpus_to_guests_and_back(monkeypatch):
     host = VfioHost(gpus=1)
     admin = Administrator(host, monkeypatch)

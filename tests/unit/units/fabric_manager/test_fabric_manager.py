@@ -194,6 +194,7 @@ def test_check_mode_knows_the_fabric_only_after_the_start() -> None:
 ASKED = ("is-active", "is-enabled")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["ubuntu", "rocky9", "leap"])
 def test_a_kill_loses_nothing(kind: str) -> None:
     def shown(host: FakeHost) -> object:
@@ -401,6 +402,7 @@ def test_a_change_is_held_back_if_gpu_disruption_is_not_allowed() -> None:
     assert "nvidia-fabricmanager-580" in host.shelf.held or converge_fabric_manager(host).state == "converged"
 
 
+@pytest.mark.slow
 def test_a_pending_restart_waits_for_new_users() -> None:
     board = Board()
     host = mismatched(board)
@@ -439,6 +441,7 @@ def test_a_stopped_service_is_started_even_if_gpus_are_held() -> None:
     assert [line.disruption for line in outcome.steps] == ["none"]
 
 
+@pytest.mark.slow
 def test_a_service_that_exits_is_down_whatever_systemctl_returns() -> None:
     board = Board()
     board.starts = False
@@ -471,6 +474,7 @@ def test_gpus_are_waited_for_until_they_have_joined() -> None:
     assert host.now > 0
 
 
+@pytest.mark.slow
 def test_a_fabric_that_is_not_up_is_a_condition_although_the_service_runs() -> None:
     board = Board("In Progress, [N/A]")
     host = nvswitch(board=board)
@@ -488,6 +492,7 @@ def test_a_fabric_that_is_not_up_is_a_condition_although_the_service_runs() -> N
     assert later.changed is False
 
 
+@pytest.mark.slow
 def test_a_failed_fabric_is_reported_with_its_status() -> None:
     outcome = converge_fabric_manager(nvswitch(board=Board("Completed, Insufficient Resources")))
     assert down(outcome)

@@ -540,6 +540,7 @@ def test_a_slow_daemon_is_waited_for() -> None:
     assert 0 < host.now <= 30
 
 
+@pytest.mark.slow
 def test_an_unresponsive_daemon_is_down_even_if_its_service_runs() -> None:
     host = two()
     host.machine.faults.append(copy.copy(NO_DAEMON))
@@ -869,6 +870,7 @@ def test_check_mode_predicts_the_steps(machine: Any, settings: dict[str, Any] | 
     assert not [line for line in converge_unit(UNIT, machine(), settings, check=True).steps if line.later]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("machine", "settings"), CHANGES)
 def test_a_pass_killed_anywhere_is_finished_by_the_next(machine: Any, settings: dict[str, Any] | None) -> None:
     def shown(host: Any) -> object:

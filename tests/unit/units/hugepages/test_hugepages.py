@@ -607,6 +607,7 @@ def test_check_mode_reports_the_fallback_for_missing_1_gib_pages() -> None:
     assert "any shortfall is reserved at boot" in checked.steps[0].action
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("runtime", "before", "settings"),
     [

@@ -77,6 +77,7 @@ def test_a_shortfall_is_reserved_at_boot_and_each_size_is_released_by_itself():
     assert [path for path in host.files if "hugepages" in path and path.startswith(("/etc", STATE))] == []
 
 
+@pytest.mark.slow
 def test_an_interrupted_reservation_is_resumed():
     a_kill_loses_nothing(UNIT, lambda: arm(at_runtime=0), {"pages512m": 2, "pages16g": 1}, boot_files)
 

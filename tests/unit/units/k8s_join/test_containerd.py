@@ -638,6 +638,7 @@ def test_a_runtime_with_a_lost_import_is_restored_and_reported(version: str) -> 
 # -- a daemon that runs, and answers
 
 
+@pytest.mark.slow
 def test_a_stopped_containerd_is_started_and_enabled() -> None:
     def stopped() -> ContainerHost:
         host = host_with("1.7.24", {CONFIG: DEBIAN})
@@ -724,6 +725,7 @@ def broken(how: str, layout: str = "foreign", version: str = "1.7.24") -> Contai
     return host
 
 
+@pytest.mark.slow
 @UNITS
 @HOW
 @pytest.mark.parametrize("layout", ["none", "debian", "foreign"])
@@ -824,6 +826,7 @@ def test_one_unit_finishes_the_killed_change_of_the_other(name: str) -> None:
         assert host.text(BEFORE) is None
 
 
+@pytest.mark.slow
 def test_a_refusal_of_another_unit_does_not_block() -> None:
     host = host_with("1.7.24", {CONFIG: FOREIGN})
     host.breaks = lambda machine: "mute" if "container-toolkit" in (machine.text(DROP_IN) or "") else ""
@@ -851,6 +854,7 @@ def test_a_removed_unit_finishes_its_pending_change(change: str) -> None:
     assert host.silent == ""
 
 
+@pytest.mark.slow
 def test_a_containerd_stopped_meanwhile_does_not_cause_a_rollback() -> None:
     host = killed_before(f"remove {BEFORE}", TOOLKIT, lambda: host_with("1.7.24", {CONFIG: DEBIAN}), ONLY)
     host.services.stop("containerd.service")

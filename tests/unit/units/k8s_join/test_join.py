@@ -166,6 +166,7 @@ def test_a_signal_to_the_process_group_leaves_no_file(tmp_path: Path, sign: sign
     assert not machine.bootstrap.exists()
 
 
+@pytest.mark.slow
 def test_the_script_outlives_a_killed_pass_and_removes_the_file(tmp_path: Path) -> None:
     machine = Machine(tmp_path, out="This node has joined the cluster\n" * 5000)  # more than a pipe takes
     (tmp_path / "wait").touch()

@@ -71,6 +71,7 @@ def test_taints_have_a_key_an_effect_and_an_optional_value(minor: int) -> None:
 
 
 # No such value gets past the checks of the settings; were it to, it would still be a value.
+@pytest.mark.slow
 @given(value=some.text(some.characters(codec="ascii")), minor=some.sampled_from([30, 31]))
 def test_values_are_quoted(value: str, minor: int) -> None:
     want = WANT._replace(taints=(Taint(value or "x", value, "NoSchedule"),))

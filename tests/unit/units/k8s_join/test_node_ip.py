@@ -53,6 +53,7 @@ def test_invalid_addresses_are_refused(text):
         UNIT.check({**CLUSTER, "nodeIp": text})
 
 
+@pytest.mark.slow
 def test_a_join_waits_for_the_address(host):
     [wait] = join_with_address(host, "192.0.2.1").pending
     assert wait.message.endswith("192.0.2.10, 10.0.0.5, fd00::5.")
@@ -62,6 +63,7 @@ def test_a_join_waits_for_the_address(host):
     assert "systemctl restart kubelet.service" not in host.calls
 
 
+@pytest.mark.slow
 def test_a_member_gets_a_new_address_with_one_restart(host):
     join_with_address(host, "10.0.0.5")
     before = host.text(FLAGS)
@@ -79,6 +81,7 @@ def test_a_member_gets_a_new_address_with_one_restart(host):
     assert promises.converge_unit(UNIT, host, host.settings()).changed is False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("path", "text"),
     [
@@ -108,6 +111,7 @@ def run_kubelet(host, *addresses):
     host.put("/proc/77/cmdline", f"/usr/bin/kubelet\0--kubeconfig=/etc/kubernetes/kubelet.conf\0{flags}")
 
 
+@pytest.mark.slow
 def test_a_kubelet_that_runs_with_another_address_is_restarted_once(host):
     join_with_address(host, "10.0.0.5")
     run_kubelet(host, "10.0.0.5", "192.0.2.10")
@@ -122,6 +126,7 @@ def test_a_kubelet_that_runs_with_another_address_is_restarted_once(host):
     assert join_with_address(host, "10.0.0.5").state == "converged"
 
 
+@pytest.mark.slow
 def test_the_flags_file_keeps_its_mode(host):
     join_with_address(host, "10.0.0.5")
     host.files[FLAGS] = host.files[FLAGS]._replace(mode=0o600)

@@ -238,6 +238,7 @@ CONNTRACK = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("distribution", HOSTS)
 @pytest.mark.parametrize("fresh", [True, False])
 def test_a_kill_loses_nothing(distribution: str, fresh: bool) -> None:
@@ -412,6 +413,7 @@ def test_rpm_forgets_the_key_so_that_dnf_fetches_it_again(distribution: str) -> 
     assert not [argv for argv in host.asked if "gpg-pubkey" in argv]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("distribution", ["rocky9", "fedora"])
 def test_the_rpm_key_removal_is_predicted_and_survives_a_kill(distribution: str) -> None:
     promises.check_is_truthful(unit(), lambda: with_old_key(distribution), ASKED)

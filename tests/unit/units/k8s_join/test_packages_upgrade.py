@@ -87,6 +87,7 @@ def test_the_source_follows_an_upgrade_and_the_packages_stay(distribution, asked
     assert [warning in text for text in again.warnings] == [True]
 
 
+@pytest.mark.slow
 @DISTRIBUTIONS
 def test_moving_the_source_is_predicted_and_survives_a_kill(distribution):
     promises.check_is_truthful(MEMBER, lambda: worker(distribution), NEXT)

@@ -62,6 +62,7 @@ def recorded(host: KubeHost) -> list[str]:
 # -- the join
 
 
+@pytest.mark.slow
 def test_a_bare_machine_becomes_a_worker(cluster: Cluster) -> None:
     host = bare(cluster)
     done = passed(host, **ALL)
@@ -91,6 +92,7 @@ def test_check_mode_plans_the_join_of_a_bare_machine_without_a_token(cluster: Cl
     assert host.calls == []
 
 
+@pytest.mark.slow
 def test_check_mode_predicts_the_steps(cluster: Cluster) -> None:
     def ready() -> KubeHost:
         cluster.nodes.clear()
@@ -136,6 +138,7 @@ def test_each_kubeadm_version_gets_its_configuration_format(version: str) -> Non
     assert validated is (minor >= 28)
 
 
+@pytest.mark.slow
 def test_without_a_token_the_prerequisites_are_still_applied(cluster: Cluster) -> None:
     host = bare(cluster)
     done = passed(host, "", **ALL)
@@ -185,6 +188,7 @@ def test_a_failed_prerequisite_blocks_the_join(cluster: Cluster) -> None:
 # -- what the Node shows
 
 
+@pytest.mark.slow
 def test_an_existing_node_keeps_its_labels_and_taints_and_this_is_reported(cluster: Cluster) -> None:
     cluster.node(NODE, {"old": "label"}, ready=False)
     host = KubeHost(cluster)
@@ -204,6 +208,7 @@ def test_an_existing_node_keeps_its_labels_and_taints_and_this_is_reported(clust
     assert recorded(host) == [TAINT]
 
 
+@pytest.mark.slow
 def test_a_late_registration_is_awaited_without_rejoining(cluster: Cluster) -> None:
     cluster.faults.no_registration = True
     host = Hurried(cluster)
@@ -229,6 +234,7 @@ def test_a_late_registration_is_awaited_without_rejoining(cluster: Cluster) -> N
     assert follow_ups(host) == frozenset()
 
 
+@pytest.mark.slow
 def test_an_api_server_lost_after_the_join_is_awaited(cluster: Cluster) -> None:
     host = Hurried(cluster)
     host.worker.stage = lambda name: cluster.stop() if name == "done" else None  # type: ignore[method-assign]
@@ -301,6 +307,7 @@ def test_a_power_loss_during_a_join_leaves_no_token(cluster: Cluster) -> None:
     assert [path for path in (*LEFTOVERS, KUBELET_CONF) if path in host.files] == []
 
 
+@pytest.mark.slow
 def test_check_mode_lists_the_cleanup_after_a_reboot_during_a_join(cluster: Cluster) -> None:
     def machine() -> KubeHost:
         cluster.nodes.clear()
@@ -350,6 +357,7 @@ def test_a_kubelet_that_becomes_a_member_after_a_reboot_is_only_recorded(cluster
     assert host.holds(SECRET) == []
 
 
+@pytest.mark.slow
 def test_a_kubeadm_that_outlived_its_pass_is_waited_for(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     host.dies_at = "discovery"
@@ -384,6 +392,7 @@ def test_a_member_joined_by_hand_is_maintained_but_never_reset(cluster: Cluster)
     assert ("kubeadm", "reset") not in {argv[:2] for argv in host.typed}
 
 
+@pytest.mark.slow
 def test_a_member_that_was_reset_by_hand_joins_again(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     assert passed(host).state == "converged"
@@ -396,6 +405,7 @@ def test_a_member_that_was_reset_by_hand_joins_again(cluster: Cluster) -> None:
     assert cluster.labels(NODE) == OURS
 
 
+@pytest.mark.slow
 def test_labels_of_a_reregistered_node_stay_managed(cluster: Cluster) -> None:
     """Its kubelet has the labels and taints of the join for good, whatever has left the settings since."""
     host = KubeHost(cluster)
@@ -426,6 +436,7 @@ def test_labels_of_a_reregistered_node_stay_managed(cluster: Cluster) -> None:
     assert cluster.taints(NODE) == [new]
 
 
+@pytest.mark.slow
 def test_the_server_in_kubelet_conf_may_differ_from_the_joined_one(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     address = cluster.url.replace("127.0.0.1", "localhost")
@@ -440,6 +451,7 @@ def test_the_server_in_kubelet_conf_may_differ_from_the_joined_one(cluster: Clus
     assert again.changed is False
 
 
+@pytest.mark.slow
 def test_an_unreadable_containerd_does_not_block_the_removal(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     host.swap_on()

@@ -61,6 +61,7 @@ def test_cgroupfs_is_reported_right_after_a_join(older: Cluster) -> None:
     assert "The kubelet uses the cgroupfs driver" in message(passed(KubeHost(older)))
 
 
+@pytest.mark.slow
 def test_a_containerd_that_reports_its_driver_to_the_kubelet_is_configured(older: Cluster) -> None:
     host = KubeHost(older, containerd="2.1.9")
     assert passed(host).state == "converged"

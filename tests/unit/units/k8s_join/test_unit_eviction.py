@@ -117,6 +117,7 @@ def test_running_pods_block_the_reset_of_a_worker_that_lost_its_kubeconfig(host)
     assert host.runs_pods() is False
 
 
+@pytest.mark.slow
 def test_a_dead_kubelet_cannot_confirm_an_accepted_eviction(host):
     terminate_slowly(host)
     host.stop_kubelet()
@@ -124,6 +125,7 @@ def test_a_dead_kubelet_cannot_confirm_an_accepted_eviction(host):
     assert host.runs_pods() is False
 
 
+@pytest.mark.slow
 def test_the_worker_leaves_once_the_eviction_is_allowed(host):
     refuse_eviction(host)
     assert leave(host).state == "progressing"
@@ -134,6 +136,7 @@ def test_the_worker_leaves_once_the_eviction_is_allowed(host):
     assert not host.exists(KUBELET_CONF)
 
 
+@pytest.mark.slow
 def test_later_drains_are_shorter_than_the_wait_for_the_lock_and_change_nothing(host):
     refuse_eviction(host)
     for is_changed, seconds in ((True, 300), (False, 60), (False, 60)):
@@ -142,6 +145,7 @@ def test_later_drains_are_shorter_than_the_wait_for_the_lock_and_change_nothing(
         assert host.clock() - before == seconds
 
 
+@pytest.mark.slow
 def test_a_blocked_worker_that_is_wanted_again_is_uncordoned(host):
     refuse_eviction(host)
     leave(host)
@@ -179,6 +183,7 @@ def by_command(force):
     cli.main(["converge", "--spec", "/spec.json", *["--force-leave"] * force])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("through", ["root", "helper"])
 @pytest.mark.parametrize("route", [by_module, by_section, by_command])
 def test_every_route_waits_and_can_force(host, route, through, monkeypatch):
@@ -203,6 +208,7 @@ def test_every_route_waits_and_can_force(host, route, through, monkeypatch):
     assert ["force_leave" in request for request in requests] == ([False, True] if through == "helper" else [])
 
 
+@pytest.mark.slow
 def test_the_agent_does_not_inherit_force(host, monkeypatch):
     helped.stand_in(monkeypatch, host)
     refuse_eviction(host)

@@ -249,6 +249,7 @@ def test_an_expired_token_fails_after_half_a_minute(version: str) -> None:
         assert 25 <= host.clock() - begin <= 45
 
 
+@pytest.mark.slow
 def test_a_wrong_secret_is_not_tried_again_before_it_changes(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     first = passed(host, WRONG)
@@ -288,6 +289,7 @@ def test_an_unpinned_ca_is_reported_with_both_pins(cluster: Cluster) -> None:
     assert host.text(RECORD) is not None
 
 
+@pytest.mark.slow
 def test_an_unreachable_advertised_address_is_reported(cluster: Cluster) -> None:
     host = Hurried(cluster)
     by, cluster.host = cluster.url, "127.0.0.9"  # where nobody listens
@@ -305,6 +307,7 @@ def test_an_unreachable_advertised_address_is_reported(cluster: Cluster) -> None
     assert passed(host, apiServer=by).state == "converged"
 
 
+@pytest.mark.slow
 def test_one_pin_of_a_bundle_is_enough(cluster: Cluster) -> None:
     with Cluster() as other:
         cluster.bundle = other.ca + cluster.ca  # a rotation
@@ -313,6 +316,7 @@ def test_one_pin_of_a_bundle_is_enough(cluster: Cluster) -> None:
         assert passed(host, "").changed is False
 
 
+@pytest.mark.slow
 def test_while_the_packages_wait_for_their_repository_nothing_is_joined(cluster: Cluster) -> None:
     host = KubeHost(cluster, installed=False)
     net = host.shelf.net
@@ -366,6 +370,7 @@ def test_an_invalid_configuration_is_refused_before_the_join(cluster: Cluster) -
     assert "unknown field" in message(done)
 
 
+@pytest.mark.slow
 def test_a_failed_cleanup_is_retried_and_leaves_no_token(cluster: Cluster) -> None:
     cluster.node(NODE)
     host = KubeHost(cluster, version="1.36.2")
@@ -384,6 +389,7 @@ def test_a_failed_cleanup_is_retried_and_leaves_no_token(cluster: Cluster) -> No
     assert host.holds(SECRET) == []
 
 
+@pytest.mark.slow
 def test_an_old_membership_record_does_not_hide_a_failed_join(cluster: Cluster) -> None:
     host = Hurried(cluster)
     assert passed(host).state == "converged"

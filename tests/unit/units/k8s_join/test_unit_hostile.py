@@ -125,6 +125,7 @@ def test_a_malformed_node_response_is_waited_out(cluster: Cluster, text: str) ->
     assert OWN_FAULT not in repr(converge_unit(UNIT, host, None))
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     "answer",
     [
@@ -199,6 +200,7 @@ def test_a_manual_membership_is_not_mistaken_for_a_killed_join(cluster: Cluster)
         assert not other.nodes[NODE].get("spec", {}).get("unschedulable")
 
 
+@pytest.mark.slow
 def test_the_remaining_node_is_named_as_it_joined(cluster: Cluster) -> None:
     host = KubeHost(cluster, name="GPU_01")
     assert passed(host).state == "converged"
@@ -233,6 +235,7 @@ def test_check_mode_predicts_the_steps_after_a_killed_join(
     assert check_is_truthful(UNIT, machine, settings, given()).state == "converged"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("waits", [False, True])
 def test_registered_labels_stay_managed_if_the_settings_change_first(cluster: Cluster, waits: bool) -> None:
     host = Forgetful(cluster)
@@ -258,6 +261,7 @@ def test_registered_labels_stay_managed_if_the_settings_change_first(cluster: Cl
 # -- what keeps a kubelet from starting
 
 
+@pytest.mark.slow
 def test_a_masked_kubelet_is_reported_before_the_join(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     host.links["/etc/systemd/system/kubelet.service"] = "/dev/null"
@@ -278,6 +282,7 @@ def test_an_expired_certificate_message_mentions_the_clock(cluster: Cluster) -> 
 # -- the real door
 
 
+@pytest.mark.slow
 def test_truncated_output_starts_with_a_whole_word() -> None:
     """The word that is cut could be a token, and half a token is not masked."""
     for blanks in range(570, 600):

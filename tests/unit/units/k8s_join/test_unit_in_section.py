@@ -8,6 +8,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import pytest
+
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
@@ -33,6 +35,7 @@ def left(result: dict[str, Any]) -> list[str]:
     return [step["action"] for unit in result["units"] for step in unit["steps"] if not step["done"]]
 
 
+@pytest.mark.slow
 def test_the_token_is_needed_only_for_the_join_itself() -> None:
     with Cluster() as cluster:
         cluster.token()

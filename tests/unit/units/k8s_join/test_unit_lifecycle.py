@@ -51,6 +51,7 @@ def shown(host: FakeHost) -> tuple[object, ...]:
     return files, host.kubelet, host.worker.is_enabled()
 
 
+@pytest.mark.slow
 def test_check_mode_predicts_upkeep_and_removal(cluster: Cluster) -> None:
     kept = promises.second_pass_is_quiet(UNIT, (host := worker(cluster)), host.settings(labels={"pool": "a"}))
     assert kept.state == "converged"
@@ -75,6 +76,7 @@ def test_the_next_pass_finishes_a_killed_removal(cluster: Cluster, stride: int) 
     assert "gpu-01" in cluster.nodes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("gone", [(), (KUBELET_CONF,), (KUBELET_CONF, "/var/lib/kubelet/config.yaml")])
 def test_an_interrupted_reset_does_not_block_a_new_join(cluster: Cluster, gone: tuple[str, ...]) -> None:
     host = worker(cluster)

@@ -193,6 +193,7 @@ def test_a_kubelet_that_was_stopped_or_disabled_runs_again_and_at_boot(cluster: 
     quiet(host)
 
 
+@pytest.mark.slow
 def test_check_mode_predicts_kubelet_changes(cluster: Cluster) -> None:
     def stopped() -> KubeHost:
         host = member(cluster)
@@ -204,6 +205,7 @@ def test_check_mode_predicts_kubelet_changes(cluster: Cluster) -> None:
     promises.a_kill_loses_nothing(MEMBER, stopped, settings, lambda _host: cluster.labels("gpu-01"))
 
 
+@pytest.mark.slow
 def test_a_crashing_kubelet_is_reported_with_its_last_error(cluster: Cluster) -> None:
     host = member(cluster)
     flags = host.text(FLAGS) or ""

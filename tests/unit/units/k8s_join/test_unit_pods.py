@@ -67,6 +67,7 @@ def test_a_pod_in_a_terminal_phase_holds_no_device(host, cluster, is_listed, pha
     assert pod_users(host, (GPU,))[GPU], "a phase that is not known is not terminal"
 
 
+@pytest.mark.slow
 def test_leaving_starts_containerd_to_stop_the_pods(host):
     host.run_pod("agent", owner="DaemonSet")
     host.services.stop("containerd.service")
@@ -77,6 +78,7 @@ def test_leaving_starts_containerd_to_stop_the_pods(host):
     assert actions(planned)[:6] == actions(outcome)[:6]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_pods", [True, False])
 def test_a_containerd_that_does_not_start_blocks_leaving_only_with_pods(host, has_pods):
     if has_pods:
@@ -98,6 +100,7 @@ def test_pods_that_survive_the_reset_fail_the_pass_until_a_reset_stops_them(host
     assert not host.exists(RECORD)
 
 
+@pytest.mark.slow
 def test_pods_started_after_a_manual_reset_are_left_alone(host):
     host.programs["kubeadm"](host, ("kubeadm", "reset", "--force"))
     host.run_pod("of-another-distribution")
@@ -105,6 +108,7 @@ def test_pods_started_after_a_manual_reset_are_left_alone(host):
     assert host.runs_pods() is True
 
 
+@pytest.mark.slow
 def test_a_pass_that_drained_and_was_then_refused_has_changed_something(host):
     host.run_pod("db")
     host.mount("/var/lib/kubelet/pods/1f/volumes/kubernetes.io~nfs/data", stuck=True)
@@ -114,6 +118,7 @@ def test_a_pass_that_drained_and_was_then_refused_has_changed_something(host):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cordoned_by", "stays"), [("leaving", False), ("kube_node", False), ("admin", True)])
 def test_joining_again_lifts_only_the_cordon_by_bcd(host, cluster, cordoned_by, stays):
     if cordoned_by == "kube_node":
@@ -128,6 +133,7 @@ def test_joining_again_lifts_only_the_cordon_by_bcd(host, cluster, cordoned_by, 
     assert not host.exists(FORMER_NODE_RECORD)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cordoned_by", ["leaving", "kube_node"])
 def test_an_administrators_cordon_in_the_place_of_ours_outlasts_joining_again(host, cluster, cordoned_by):
     if cordoned_by == "kube_node":
@@ -140,6 +146,7 @@ def test_an_administrators_cordon_in_the_place_of_ours_outlasts_joining_again(ho
     assert is_cordoned(cluster) is True
 
 
+@pytest.mark.slow
 def test_a_sick_node_stays_cordoned_after_joining_again_until_it_is_healthy(host, cluster):
     promises.converge_unit(cordon.UNIT, host, {"state": "cordoned", "timeout": 30})
     promises.converge_unit(health_cordon.UNIT, host, {"sick": True})
@@ -151,6 +158,7 @@ def test_a_sick_node_stays_cordoned_after_joining_again_until_it_is_healthy(host
     assert not is_cordoned(cluster)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_pod", [False, True])
 def test_a_refused_cordon_does_not_claim_a_later_one(host, cluster, has_pod):
     if has_pod:
@@ -166,6 +174,7 @@ def test_a_refused_cordon_does_not_claim_a_later_one(host, cluster, has_pod):
     assert is_cordoned(cluster) is True
 
 
+@pytest.mark.slow
 def test_a_new_node_of_the_same_name_keeps_its_cordon(host, cluster):
     leave(host)
     cluster.delete_node(NODE)
@@ -175,6 +184,7 @@ def test_a_new_node_of_the_same_name_keeps_its_cordon(host, cluster):
     assert is_cordoned(cluster) is True
 
 
+@pytest.mark.slow
 def test_joining_after_a_reset_by_hand_can_be_retried(host):
     host.programs["kubeadm"](host, ("kubeadm", "reset", "--force"))
     assert [passed(host).failure.retryable for _unused in range(2)] == [True, True]
@@ -213,6 +223,7 @@ def test_a_missing_address_and_a_missing_resolver_file_are_noted(cluster):
     assert passed(host).notes == ()
 
 
+@pytest.mark.slow
 def test_an_earlier_drain_does_not_exempt_later_pods_from_eviction(host, cluster):
     host.run_pod("db")
     host.mount("/var/lib/kubelet/pods/1f/volumes/kubernetes.io~nfs/data", stuck=True)

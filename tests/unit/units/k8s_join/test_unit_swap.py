@@ -38,6 +38,7 @@ def state(host: KubeHost) -> tuple[bool, bool, bool]:
     return SWAP in (host.text("/proc/swaps") or ""), f"{SWAP} none swap sw 0 0" in fstab, host.text(RECORD) is not None
 
 
+@pytest.mark.slow
 def test_swap_is_off_for_a_strict_cluster_and_restored_on_removal(cluster: Cluster) -> None:
     host = swapping(cluster)
     done = passed(host)
@@ -49,6 +50,7 @@ def test_swap_is_off_for_a_strict_cluster_and_restored_on_removal(cluster: Clust
     assert state(host) == (True, True, False)
 
 
+@pytest.mark.slow
 def test_the_joining_pass_restores_swap_if_the_cluster_allows_it(lenient: Cluster) -> None:
     host = swapping(lenient)
     done = passed(host)
@@ -71,6 +73,7 @@ def test_a_member_of_a_cluster_that_allows_it_is_left_alone(lenient: Cluster) ->
     assert [line for line in actions(done) if "swap" in line] == []
 
 
+@pytest.mark.slow
 def test_leftovers_of_a_join_do_not_decide_about_swap(lenient: Cluster) -> None:
     """A kubelet's configuration of a join that lost power goes with it, and swap stays off until there is a member."""
     host = swapping(lenient)

@@ -55,6 +55,7 @@ def test_the_argument_follows_the_images_value(ours, site):
     assert boot_files(host) == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("arguments", [["mitigations=auto,nosmt"], None])
 def test_a_repeated_argument_is_changed_and_removed(arguments):
     def applied():

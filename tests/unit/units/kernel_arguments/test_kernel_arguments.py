@@ -81,6 +81,7 @@ def test_arguments_wait_for_a_reboot_and_so_does_their_removal(loader):
     assert last.changed is False
 
 
+@pytest.mark.slow
 @every_loader
 @pytest.mark.parametrize("arguments", [[SERIAL, TTY, "tsc=reliable"], None], ids=["reorder", "remove"])
 def test_check_mode_is_truthful_and_a_kill_loses_nothing(loader, arguments):

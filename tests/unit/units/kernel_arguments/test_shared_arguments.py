@@ -23,6 +23,7 @@ def add(line, **options):
     return task("kernel_arguments", arguments=line, **options)
 
 
+@pytest.mark.slow
 def test_two_tasks_and_the_section_keep_their_arguments(host):
     lines = ("pci=realloc=off console=tty5 a=1", "pci=noaer console=ttyS5 b", "rd.lvm.lv=vg/a")
     assert_quiet(host, lambda: add(lines[0]), lambda: add(lines[1]), lambda: role({NAME: {"arguments": lines[2]}}))

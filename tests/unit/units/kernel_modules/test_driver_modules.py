@@ -108,6 +108,7 @@ def test_the_profiling_option_is_read_under_the_name_that_the_driver_reports(rep
     second_pass_is_quiet(UNIT, host, settings)
 
 
+@pytest.mark.slow
 def test_before_linux_6_1_a_module_to_load_does_not_hide_the_plan_of_the_driver():
     def planned_steps(host):
         units = {"kernel-modules": {"load": ["br_netfilter"]}, "nvidia-driver": {"branch": "570"}}

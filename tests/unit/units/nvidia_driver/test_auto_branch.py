@@ -91,6 +91,7 @@ def test_the_choice_follows_the_refresh():
     assert "may change" not in notes(outcome)
 
 
+@pytest.mark.slow
 def test_check_mode_says_that_it_cannot_know_before_the_source_is_added():
     host = StockHost()
     planned = converge_driver(host, {**AUTO, "repository": MIRROR}, check=True)

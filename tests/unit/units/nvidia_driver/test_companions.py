@@ -49,6 +49,7 @@ def companions(host):
     return {name: version.removesuffix(BUILD) for name, version in host.packages.items() if name.startswith(COMPANIONS)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("service", COMPANIONS)
 def test_a_companion_follows_an_idle_driver_there_and_back(service):
     host = site(service)
@@ -73,6 +74,7 @@ def test_nothing_changes_under_a_job(service):
     assert shown(host) == before
 
 
+@pytest.mark.slow
 def test_under_a_job_fabric_manager_is_left_to_its_unit_and_the_reboot():
     host = site(FABRIC)
     StateFiles(host).apply("fabric-manager", {})
@@ -142,6 +144,7 @@ def test_a_companion_that_was_left_behind_catches_up_once_the_job_ends():
     assert host.enablement(IMEX) == "enabled"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("held", "expected"), [(set(), "2025.10.12-1"), ({"nvlsm"}, "2025.03.1-1")])
 def test_nvlsm_is_upgraded_with_fabric_manager_and_never_goes_back(held, expected):
     host = site(FABRIC).install("nvlsm=2025.03.1-1")
@@ -153,6 +156,7 @@ def test_nvlsm_is_upgraded_with_fabric_manager_and_never_goes_back(held, expecte
         assert host.packages["nvlsm"] == expected
 
 
+@pytest.mark.slow
 def test_companions_cost_a_converged_pass_no_program():
     counts = []
     for host in (site(), site(*COMPANIONS)):

@@ -34,6 +34,7 @@ def add_desktop(host, monitor="connected", console="", target="graphical", manag
     return host
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("desktop", [{}, {"monitor": ""}, {"console": "0x8086"}], ids=["kms", "no kms", "hybrid"])
 def test_a_desktop_gets_the_x_driver(site, desktop):
     host = add_desktop(site(()), **desktop)
@@ -42,6 +43,7 @@ def test_a_desktop_gets_the_x_driver(site, desktop):
     assert {X_DRIVER, "libnvidia-gl-580-server"} <= host.packages.keys()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("components", [[], ["video"]])
 def test_components_overrides_the_default(site, components):
     host = add_desktop(site(()))
@@ -71,6 +73,7 @@ def test_a_converged_server_stays_as_it_is(site, server):
     assert not converge(add_desktop(host, **server), EXAMPLE).changed
 
 
+@pytest.mark.slow
 def test_a_superseded_x_driver_is_a_warning_whose_advice_works(site):
     host = site((), f"xorg.*={R580}")
     converge(host, {"version": R580})

@@ -238,6 +238,7 @@ def test_a_leftover_pin_is_purged_before_the_driver_is_installed(machine: Any) -
     promises.second_pass_is_quiet(driver("590"), host, {})
 
 
+@pytest.mark.slow
 def test_a_kill_between_the_pins_loses_nothing() -> None:
     def shown(host: Any) -> object:
         return dict(host.shelf.installed), dict(host.shelf.left), host.names(PREFERENCES)
@@ -274,6 +275,7 @@ def test_apt_is_simulated_with_the_pin_that_is_to_come() -> None:
     assert promises.check_is_truthful(driver("580"), machine, {}).state == "converged"
 
 
+@pytest.mark.slow
 def test_a_kill_between_pin_stream_and_packages_loses_nothing() -> None:
     def shown(host: Any) -> object:
         return dict(host.shelf.installed), dict(host.shelf.streams)

@@ -30,6 +30,7 @@ def versions(host: DriverMachine) -> set[str]:
     return {version.partition("-")[0] for version in host.packages.values()}
 
 
+@pytest.mark.slow
 def test_packages_of_mixed_versions_are_upgraded_to_the_newest() -> None:
     """An interrupted upgrade leaves mixed versions, and the newest was its target."""
     done = promises.check_is_truthful(UNIT, host_with_mixed_packages, {"branch": "580"})

@@ -241,6 +241,7 @@ def test_a_lost_gpu_does_not_fail_the_driver():
     assert modes(host) == [False, True]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unit", [UBUNTU, None], ids=["ubuntu", "none"])
 def test_kills_and_removal(unit):
     def converged():

@@ -27,6 +27,7 @@ def unloaded(done: Any) -> list[str]:
     return [line.rpartition(" ")[2] for line in lines(done) if line.startswith("Unload ")]
 
 
+@pytest.mark.slow
 def test_a_free_driver_is_swapped_in_one_pass() -> None:
     done = promises.check_is_truthful(UNIT, running, TO_580)
     assert done.state == "converged"
@@ -194,6 +195,7 @@ def test_the_flavour_changes_on_request_or_on_an_idle_host():
     assert idle.running == f"{NEW} open"
 
 
+@pytest.mark.slow
 def test_where_a_process_uses_the_driver_the_packages_are_installed_and_a_reboot_is_due() -> None:
     done = promises.check_is_truthful(UNIT, with_client, TO_580)
     assert done.state == "progressing"
@@ -239,6 +241,7 @@ def test_check_mode_predicts_the_reboot() -> None:
     assert not [line for line in lines(planned) if line.startswith(("Unload", "Load", "Reload", "Stop"))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("check", [True, False])
 def test_no_reboot_is_requested_if_nothing_was_installed(check: bool) -> None:
     host = with_client()
@@ -342,6 +345,7 @@ def test_an_external_upgrade_within_the_branch_is_a_mismatch() -> None:
     assert host.running == f"{NEWER} open"
 
 
+@pytest.mark.slow
 def test_missing_files_are_installed_beside_the_loaded_driver() -> None:
     def machine() -> DriverMachine:
         host = running(NEW, "-open")
@@ -424,6 +428,7 @@ def test_a_pass_killed_anywhere_is_finished_after_a_reboot() -> None:
     assert promises.a_kill_loses_nothing(UNIT, machine, TO_580, end, boot) > 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1, 2, 3])
 @pytest.mark.parametrize("machine", [bare, running, with_client], ids=["bare", "swap", "in use"])
 def test_a_pass_killed_inside_the_package_manager_is_finished_by_the_next(machine: Any, count: int) -> None:

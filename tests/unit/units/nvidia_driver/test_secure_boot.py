@@ -192,6 +192,7 @@ def test_a_capture_replays_the_problem_without_other_keys():
     assert "alice" not in str(reduced)
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("case", ["pending", "configured", "replaced", "private key removed"])
 def test_a_working_driver_stays_while_dkms_has_no_trusted_key(case):
     host = secure(running())

@@ -143,6 +143,7 @@ def test_a_source_that_cannot_be_read_installs_nothing_and_is_tried_again(error,
     assert promises.converge_unit(UNIT, host, SETTINGS).state == "converged"
 
 
+@pytest.mark.slow
 def test_a_key_server_that_is_down_stops_only_a_first_installation():
     host = StockHost()
     host.sites.clear()

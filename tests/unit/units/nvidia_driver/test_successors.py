@@ -80,6 +80,7 @@ def pins(host):
     return [name for name in host.packages if "pinning" in name]
 
 
+@pytest.mark.slow
 def test_ubuntus_full_driver_moves_whole_and_back(site):
     host = site(UBUNTU_FULL, NVIDIAS)
     before = host.driver_packages()
@@ -113,6 +114,7 @@ def test_dgx_os_keeps_nvidias_packages_and_moves_its_pin(site):
     assert host.packages == site(((f"nvidia-driver-pinning-{R580}",), DGX_OS_7[1])).packages
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "commands",
     [
@@ -128,6 +130,7 @@ def test_the_series_and_kind_of_module_stay(site, commands):
     assert host.driver_packages() == site(at_branch(commands, "595")).driver_packages()
 
 
+@pytest.mark.slow
 def test_nvidias_builds_of_the_same_names_do_not_replace_ubuntus(site):
     host = site(at_branch(UBUNTU_FULL, "595"))
     converge(host, {"branch": "580"})
@@ -159,6 +162,7 @@ def test_packages_that_nvidia_split_or_merged_are_no_loss(site):
     assert host.packages == before
 
 
+@pytest.mark.slow
 def test_the_default_flavour_is_announced_and_open_keeps_the_installed_one(site):
     host = site((("nvidia-driver-580",),), NVIDIAS)
     assert "set open: false" in converge_driver(host, {"branch": "580"}, check=True).warnings[0]
@@ -168,6 +172,7 @@ def test_the_default_flavour_is_announced_and_open_keeps_the_installed_one(site)
     assert host.driver_packages() == site((("nvidia-driver-595-open",),)).driver_packages()
 
 
+@pytest.mark.slow
 def test_the_wait_for_a_reboot_says_that_new_programs_fail(site):
     host = site(HEADLESS)
     host.open_nodes(4242, "python3", "/dev/nvidia0")
@@ -176,12 +181,14 @@ def test_the_wait_for_a_reboot_says_that_new_programs_fail(site):
         assert wait.message.endswith("Until the reboot, nvidia-smi and new GPU programs fail.")
 
 
+@pytest.mark.slow
 def test_a_flavour_change_takes_the_other_metapackage(site):
     host = site((("nvidia-open",),))
     converge(host, {"branch": "595", "open": False})
     assert host.packages == site((("nvidia-driver-pinning-595",), ("cuda-drivers",))).packages
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("commands", "missing", "lost"),
     [
@@ -200,6 +207,7 @@ def test_a_component_without_a_successor_is_refused_and_the_advice_works(site, c
     converge(host, {"branch": "595"})
 
 
+@pytest.mark.slow
 def test_future_kernels_do_not_lose_their_signed_module(site):
     host = site(SIGNED, f"{NVIDIAS}|595-open-generic")
     assert "linux-modules-nvidia-580-open-generic. Update the kernel" in refusal(host, {"branch": "595"})
@@ -218,6 +226,7 @@ def test_the_pin_stays_while_the_driver_cannot_change(site):
     assert pins(host) == ["nvidia-driver-pinning-580"]
 
 
+@pytest.mark.slow
 def test_leaving_nvidias_packages_needs_a_version(site):
     host = site((DGX_OS_7[0], ("nvidia-open-580",)), "1ubuntu1$|pinning-595")
     assert f"set version to {R595}" in refusal(host, {"branch": "595"})
@@ -226,6 +235,7 @@ def test_leaving_nvidias_packages_needs_a_version(site):
     assert pins(host) == []
 
 
+@pytest.mark.slow
 def test_a_server_that_changes_to_nvidias_packages_stays_headless(site):
     host = site(HEADLESS, f"={R580}.*24.04")
     converge(host, {"version": R580})
@@ -233,12 +243,14 @@ def test_a_server_that_changes_to_nvidias_packages_stays_headless(site):
     assert [name for name in host.packages if "firmware" in name] == ["nvidia-firmware-580"]
 
 
+@pytest.mark.slow
 def test_a_driver_that_only_nvidia_has_keeps_the_components(site):
     host = site(UBUNTU_FULL, "-0ubuntu1$|=595.*24.04")
     assert "It changes to NVIDIA's packages" in converge(host, {"branch": "595"}).warnings[0]
     assert {"nvidia-driver-open", "libnvidia-gl:i386"} <= host.packages.keys()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("without", ["24.04", "24.04|pinning"], ids=["pinned", "mirror-without-pins"])
 def test_an_exact_version_from_nvidia_includes_its_tools(site, without):
     host = site((), without)
@@ -247,6 +259,7 @@ def test_an_exact_version_from_nvidia_includes_its_tools(site, without):
     assert {"nvidia-modprobe", "nvidia-persistenced"} <= host.packages.keys()
 
 
+@pytest.mark.slow
 def test_components_come_with_a_new_driver_and_are_added_under_a_job(site):
     host = site(())
     converge(host, {"version": R580, "components": ["video"]})
@@ -262,6 +275,7 @@ def test_components_come_with_a_new_driver_and_are_added_under_a_job(site):
     assert "libnvidia-gl-580-server" in host.locked()
 
 
+@pytest.mark.slow
 def test_a_component_that_the_archive_has_dropped_comes_with_the_next_version(site):
     host = site((), f"code.*={R580}")
     converge(host, {"version": R580})
@@ -278,6 +292,7 @@ def test_a_rollback_is_promised_only_if_the_components_are_still_offered(site):
         require_source(driver, host, StateFiles(host))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("branch", ["595", "580"], ids=["resumed", "abandoned"])
 @pytest.mark.parametrize("commands", [UBUNTU_FULL, SIGNED], ids=["full", "signed"])
 def test_packages_that_a_killed_transaction_removed_come_back(site, commands, branch):
@@ -290,6 +305,7 @@ def test_packages_that_a_killed_transaction_removed_come_back(site, commands, br
     assert host.driver_packages() == site(at_branch(commands, branch), NVIDIAS).driver_packages()
 
 
+@pytest.mark.slow
 def test_a_failed_download_leaves_the_pin(site):
     host = site(DGX_OS_7)
     apt_get = host.programs["apt-get"]

@@ -52,7 +52,7 @@ def commands(output):
         return [_repeated(output)]
     if reboots := [command for command in alternatives(output) if command.endswith("allow_reboot=true")]:
         return reboots
-    overrides = [command for command in alternatives(output) if "bcd_patch_ignore_failed=" in command]
+    overrides = [command for command in alternatives(output) if "_ignore_failed=" in command]
     if overrides and "CanaryFailed" in output.reasons.values():  # no walk's update is the cause of a GPU's error
         return overrides
     text = "\n".join(re.findall(r"(?m)^(?:Next|Then): .*", output.summary)) or output.summary

@@ -143,6 +143,11 @@ WALKS = {
     "a tenant leaves with its hold while a reset is unfinished": (
         "docker restarts: hold; converge; xid 95; reset kill@12; release; converge; set 350w; rollout"
     ),
+    "a canary's Xid stops a request of reboot": (
+        "slurm pair signed unmonitored restarts keeps-draining updates-driver: set swap-1; converge crash@1; drain 2; "
+        "agent; resume; agent; remove sysctl; rollout retry; patch kill@20; set 300w; converge cut@15; set no-ecc; "
+        "converge only-settings; load idle; drain 2; agent; resume; agent; xid 79; agent"
+    ),
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

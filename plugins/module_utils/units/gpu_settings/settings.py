@@ -57,7 +57,7 @@ class Settings(NamedTuple):
     @property
     def is_empty(self) -> bool:
         """Whether the settings manage nothing, so that no GPU needs to be probed."""
-        return self.watts is None and self.ecc is None and not self.gpus
+        return self == Settings()
 
     def of(self, gpu: Gpu) -> Wanted:
         """Return the GPU's settings: the first matching override, merged over the host-wide values."""

@@ -36,7 +36,7 @@ def on(name, task):
     return {**task, "when": f"inventory_hostname == '{name}-01'"}
 
 
-def leftovers(hosts, seconds=2):
+def remaining_files(hosts, seconds=2):
     """Return the processes and the leases of the fleet's runs that are still there after so long."""
     deadline = time.monotonic() + seconds
     while True:
@@ -116,7 +116,7 @@ class TestTaskFiles:
 
     @pytest.mark.usefixtures("played")
     def test_only_the_lease_of_the_unreachable_host_outlives_the_run(self, hosts):
-        assert leftovers(hosts, 0) == [hosts.host("lost").tree + LEASE]
+        assert remaining_files(hosts, 0) == [hosts.host("lost").tree + LEASE]
 
 
 def test_a_misspelt_module_in_a_task_file_is_found_before_any_change(tmp_path):
@@ -148,7 +148,7 @@ def test_a_second_run_leaves_the_pool_of_the_first_alone_and_changes_another(tmp
     after = state_of(hosts.host("second"))
     del after["/var/lib/bcd-hostconfig/lock"]  # the first run marked and unmarked the host
     assert after == before
-    assert leftovers(hosts) == []
+    assert remaining_files(hosts) == []
 
 
 @pytest.mark.matrix
@@ -160,7 +160,7 @@ def test_a_killed_run_changes_nothing_more_and_a_site_playbook_resumes_it_and_re
     only = ("-e", "bcd_hosts=killed")
     played = hosts.play("rollout", *only, as_json=True, variables=interrupt.kill_at("Applying the change"))
     assert played.rc == -signal.SIGKILL
-    assert leftovers(hosts, 30) == []
+    assert remaining_files(hosts, 30) == []
     assert slurm.node(host.tree)["drain"] is True
     assert waiting(host) == {}
     assert host.read(BOOTS) == "1"
@@ -177,7 +177,7 @@ def test_a_killed_run_changes_nothing_more_and_a_site_playbook_resumes_it_and_re
     assert slurm.node(host.tree)["drain"] is False
     assert host.read(BOOTS) == "2"
     assert hosts.host("due").read(BOOTS) == "2"
-    assert leftovers(hosts) == []
+    assert remaining_files(hosts) == []
 
 
 @pytest.mark.matrix

@@ -20,7 +20,7 @@ MONTH = re.compile(r"[0-9]{4}-(?:0[1-9]|1[0-2])")
 UNREACHABLE = "Unreachable"
 UNKNOWN = "Unknown"
 POOL_STOPPED = "PoolStopped"
-TURN = "Turn"
+QUEUED = "Turn"
 EARLIER_CUTOFF = "EarlierCutoff"
 LOST = "LostInMaintenance"
 # Causes come before their effects. A host's own blocker has rank 0.
@@ -32,7 +32,7 @@ RANKS = {
     IN_PROGRESS: 2,
     UNKNOWN: 3,
     POOL_STOPPED: 4,
-    TURN: 5,
+    QUEUED: 5,
     EARLIER_CUTOFF: 6,
 }
 
@@ -69,7 +69,7 @@ def _summarize(hosts: Hosts) -> dict[str, Any]:
 
 
 def _group_waits(hosts: Hosts, finished: set[str], request: str | None, cutoff: int) -> list[dict[str, Any]]:
-    """Return the hosts that still wait for their turn, by reason."""
+    """Return the hosts that still wait, by reason."""
     has_live_run = any(host["patch"] and host["patch"]["leased"] for host in hosts.values())
     own_waits = {name: _own_wait(host, request, has_live_run=has_live_run) for name, host in hosts.items()}
     pool_wait = _pool_wait({name: wait[0] for name, wait in own_waits.items() if wait})
@@ -79,10 +79,10 @@ def _group_waits(hosts: Hosts, finished: set[str], request: str | None, cutoff: 
         if name in finished or (lacks_updates and not own_waits[name]):
             continue
         code, message = own_waits[name] or pool_wait
-        if code == TURN and _has_met_own_cutoff(host["patch"]):
+        if code == QUEUED and _has_met_own_cutoff(host["patch"]):
             code = EARLIER_CUTOFF
             message = "Either the runs since that date have missed it, or its own settings do not make it due."
-        if request or cutoff or code != TURN:
+        if request or cutoff or code != QUEUED:
             waits.setdefault(code, {})[name] = message
     codes = sorted(waits, key=lambda code: (RANKS.get(code, 0), code))
     return [{"code": code, "hosts": waits[code]} for code in codes]
@@ -93,7 +93,7 @@ def _has_met_own_cutoff(patch: Mapping[str, Any]) -> bool:
 
 
 def _has_finished(patch: Mapping[str, Any], request: str | None, cutoff: int) -> bool:
-    """Return whether a host has had its turn for the request, or else since the cutoff."""
+    """Return whether a host has finished the request, or else was patched since the cutoff."""
     if request:
         return request in patch["finished"]
     wait = patch["wait"]
@@ -151,5 +151,5 @@ def _pool_wait(codes: Mapping[str, str]) -> tuple[str, str]:
     if refused := [name for name, code in codes.items() if code == CANARY_FAILED]:
         return POOL_STOPPED, f"The same failed canary as for {abbreviate(refused)}."
     if out := [name for name, code in codes.items() if code in (UNREACHABLE, TAKEN_OUT, KEPT_DRAIN)]:
-        return TURN, f"It may have to wait for these hosts to return to service: {abbreviate(out)}."
-    return TURN, ""
+        return QUEUED, f"It may have to wait for these hosts to return to service: {abbreviate(out)}."
+    return QUEUED, ""

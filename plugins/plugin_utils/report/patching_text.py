@@ -19,7 +19,7 @@ from ...module_utils.app.diagnostics.text import (
 )
 from ...module_utils.system.maintenance.patch_waits import CANARY_FAILED, IN_PROGRESS, KEPT_DRAIN, UNFINISHED
 from .messages import mask_host_name, unmask_host_name
-from .patching import EARLIER_CUTOFF, LOST, POOL_STOPPED, TURN, UNKNOWN, UNREACHABLE
+from .patching import EARLIER_CUTOFF, LOST, POOL_STOPPED, QUEUED, UNKNOWN, UNREACHABLE
 
 HOST_COLUMNS = ("host", "last patch", "last request", "kernel", "driver", "next patch")
 NEWER_UPDATES = "To see newer updates, run the patch playbook with --check."
@@ -33,7 +33,7 @@ TITLES = {
     IN_PROGRESS: "in progress",
     UNKNOWN: "unknown",
     POOL_STOPPED: "pool stopped",
-    TURN: "waiting for a turn",
+    QUEUED: "queued",
     EARLIER_CUTOFF: "outside this round",
 }
 

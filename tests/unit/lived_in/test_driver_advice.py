@@ -27,7 +27,7 @@ def roll_out_as_advised(site, advice, section):
     return site.run("rollout", section=section, **dict(re.findall(r"-e (\w+)=(\w+)", advice)))
 
 
-def way_back(advice):
+def rollback_settings(advice):
     settings = re.search(r"go back to the loaded driver, set (.*?) and run again", advice)[1]
     return yaml.safe_load(f"{{{settings}}}")
 
@@ -81,7 +81,7 @@ def test_the_rollout_finishes_a_half_changed_host_after_its_job(host, admin, sit
 )
 def test_the_rollback_repairs_the_host_under_its_job(host, admin, training, driver):
     advice = printed(admin.converge({"nvidia-driver": driver, **OTHERS}))
-    apply(admin, {"nvidia-driver": {**driver, **way_back(advice)}, **OTHERS})
+    apply(admin, {"nvidia-driver": {**driver, **rollback_settings(advice)}, **OTHERS})
     assert "python3" in host.pids
     assert host.faults() == []
 
@@ -91,7 +91,7 @@ def test_the_rollback_is_open_after_a_rollout_that_came_too_early(host, admin, s
     section = {**new_driver(host), **OTHERS}
     advice = printed(admin.converge(section))
     assert roll_out_as_advised(site, advice, section).stats["reasons"] == {NAME: "GpuInUse"}
-    earlier = {"nvidia-driver": way_back(advice), **OTHERS}
+    earlier = {"nvidia-driver": rollback_settings(advice), **OTHERS}
     held_back = printed(admin.converge(earlier))
     assert "bettercompute.bcd.reboot" not in held_back
     assert "bcd_converge_ignore_rollout=true" in held_back

@@ -73,8 +73,8 @@ def test_a_timeout_names_its_variable_with_a_longer_time(site):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("way_on", ["shut down", "override"])
-def test_an_idle_notebook_kernel_is_not_awaited(host, site, way_on):
+@pytest.mark.parametrize("fix", ["shut down", "override"])
+def test_an_idle_notebook_kernel_is_not_awaited(host, site, fix):
     kernel = "python3 -m ipykernel_launcher -f kernel.json"
     pid = bench(host, "python3 /bin/jupyter-lab", kernel)
     host.links[f"/proc/{pid}/fd/9"] = "/dev/nvidia1"
@@ -84,7 +84,7 @@ def test_an_idle_notebook_kernel_is_not_awaited(host, site, way_on):
 
     assert "shut the kernel down" in " ".join(block(run, f"Skipped (1): {NAME}"))
     assert run.advice == [{"bcd_patch_pause_containers": "bench"}]
-    if way_on == "shut down":
+    if fix == "shut down":
         host.finish(kernel)
         assert_done(site.run("patch"))
     else:

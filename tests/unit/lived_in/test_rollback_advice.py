@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A patch brings a bad kernel or driver to the README's host, and its administrator follows the printed way back."""
+"""A patch brings a bad kernel or driver to the README's host, and its administrator follows the printed rollback."""
 
 from __future__ import annotations
 

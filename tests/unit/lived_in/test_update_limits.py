@@ -49,7 +49,7 @@ def limit_boot(host, free_mib, reserved_mib=0):
     host.programs["df"] = lambda _host, _argv: Answer(0, output)
 
 
-def way_on(message):
+def advised_commands(message):
     [line] = re.findall(r"To go on without kernel \S+ run `(.*?)`", message)
     return line.split(" && ")
 
@@ -92,7 +92,7 @@ def test_the_fix_from_a_kernel_without_a_module(host, admin, site, playbook, giv
     host.kernels.failing_builds.add(NEW_KERNEL)
     failure = site.run(playbook, **given).stats["failed"][NAME]
 
-    follow(host, f"`{' && '.join(way_on(failure))}`")
+    follow(host, f"`{' && '.join(advised_commands(failure))}`")
     run = site.run(playbook, **given, **exclusion(failure))
 
     assert_done(run)

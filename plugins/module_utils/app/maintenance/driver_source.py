@@ -49,7 +49,7 @@ from ...units.nvidia_driver.successors import not_offered_again, versions_before
 from ...units.nvidia_driver.target import branch_of
 from ...units.nvidia_driver.unit import UNIT as DRIVER
 from .downloads import discard_unless_mid_change, download, downloading_run, resume_downloads
-from .source_trial import raise_failure, source_on_trial
+from .temporary_source import raise_failure, temporary_source
 
 
 class Rollback(NamedTuple):
@@ -194,14 +194,14 @@ def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles)
     index. A real run refreshes the index, and has the settings' repository in place only while it checks.
     It raises DiskFull if the driver does not fit.
     """
-    trial = PredictedHost(host) if host.predicted else host
+    target_host = PredictedHost(host) if host.predicted else host
     owner = downloading_run(host)
     unit = DRIVER._replace(plan=_plan_target, guard=None, recorded=False)
     if owner:
         resume_downloads(host, owner, settings)
         unit = unit._replace(probe=_probe_for_downloads, plan=partial(_plan_target, downloads=True))
-    with source_on_trial(host, records, SOURCE, archive_pin.PATH):
-        outcome = converge(Goal(unit, settings), trial, records.in_memory())
+    with temporary_source(host, records, SOURCE, archive_pin.PATH):
+        outcome = converge(Goal(unit, settings), target_host, records.in_memory())
         raise_failure(outcome)
         if outcome.pending:  # the repository cannot be read
             raise StepFailed(outcome.pending[0].message)

@@ -28,13 +28,13 @@ from ..run.options import Origin
 from ..run.order import EMPTY_CONTEXT, reconcile_unit
 from ..run.root_lists import RefuseRevoked
 from ..run.summary import UnitRequest
-from .source_trial import raise_failure, source_on_trial
+from .temporary_source import raise_failure, temporary_source
 
 
 def require_toolkit(settings: Mapping[str, Any], host: Host, records: StateFiles) -> None:
     """Raise StepFailed unless the sources of these wire settings let the host install the toolkit's version."""
     unit = registry.unit(UNIT)._replace(plan=_plan_check, guard=None, recorded=False)
-    with source_on_trial(host, records, SOURCE):
+    with temporary_source(host, records, SOURCE):
         outcome = converge(Goal(unit, settings), host, records.in_memory())
     raise_failure(outcome)
     if outcome.pending:  # the repository cannot be read

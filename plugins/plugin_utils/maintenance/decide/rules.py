@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The one table of what keeps a host from its work. The first rule that applies gives the host its blocker.
 
-A check returns the cause if the rule applies, or a `Reason` if there is a fix too. Otherwise it returns "".
+A check returns a `Reason` if its rule applies, and otherwise None.
 
 The preview applies each effect as it stands. Later, the host's sequence has the last word: any blocker fails a
 host that is already changed, a reset stops no pool, and a reboot only skips a host that it cannot reach.

@@ -120,8 +120,8 @@ def test_a_stale_cordon_record_is_cleared_and_uses_no_budget() -> None:
 
 def test_a_node_that_cannot_be_queried_is_unavailable_unless_cordoning_is_off() -> None:
     away = probe_result(node=None, unreadable=["node: https://10.0.0.1:6443 does not answer"])
-    proof = probe_result(node=None, unreadable=["node: no answer"], rebooted_for={"cpu": WAITS})
-    assert one(proof).is_due  # left out, and named
+    unverified = probe_result(node=None, unreadable=["node: no answer"], rebooted_for={"cpu": WAITS})
+    assert one(unverified).is_due  # left out, and named
     found = one(away)
     assert found.stays_unavailable is True
     assert found.unavailable == "its Node cannot be queried"

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A canary proves a kernel and a driver, across runs and racks."""
+"""A canary verifies a kernel and a driver, across runs and racks."""
 
 from __future__ import annotations
 
@@ -191,7 +191,7 @@ def test_a_good_kernel_that_appears_during_a_run_follows_its_canary(tmp_path, se
 @pytest.mark.safeguard
 @pytest.mark.parametrize("settings", [{}, OWN_TASKS], ids=str)
 @pytest.mark.parametrize("retry", [{}, ATTENDED], ids=str)
-def test_a_canary_on_its_old_kernel_proves_nothing(tmp_path, settings, retry):
+def test_a_canary_on_its_old_kernel_verifies_nothing(tmp_path, settings, retry):
     pool = KernelPool(tmp_path, max_unavailable=3, forks=4, **settings)
     pool.broken = NEW
     pool.patch()

@@ -94,7 +94,7 @@ def test_a_host_that_bcd_cordoned_is_uncordoned_if_it_may_not_reboot() -> None:
 
 
 def test_verification_does_not_make_a_node_cordoned_by_others_available() -> None:
-    proof = Member(
+    unverified = Member(
         "one",
         "p",
         unfinished_work=REBOOTED,
@@ -102,10 +102,10 @@ def test_verification_does_not_make_a_node_cordoned_by_others_available() -> Non
         blocker=Blocker("TakenOutByOthers", Effect.SKIP, "others"),
         stays_unavailable=True,
     )
-    plan = planned([proof, due("two"), due("three")], Limit(1))
+    plan = planned([unverified, due("two"), due("three")], Limit(1))
     assert plan.operations == {"one": VERIFY}
     assert list(plan.blockers_with(Effect.SKIP)) == ["two", "three"]
-    assert planned([proof, due("two"), due("three")], Limit(2)).waves == [["one"], ["two"], ["three"]]
+    assert planned([unverified, due("two"), due("three")], Limit(2)).waves == [["one"], ["two"], ["three"]]
 
 
 def test_a_skipped_host_is_not_verified() -> None:

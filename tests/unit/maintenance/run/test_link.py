@@ -56,7 +56,7 @@ def test_the_reboot_gets_its_timeout(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("host", ["a0", "a1"], ids=["anchor", "other host"])
+@pytest.mark.parametrize("host", ["a0", "a1"], ids=["lease host", "other host"])
 def test_a_lease_outlasts_a_long_task_file(tmp_path, host):
     leases = []
 

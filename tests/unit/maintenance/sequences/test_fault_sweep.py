@@ -67,7 +67,7 @@ def finish(fleet, name):
     state = (name, *(machine.state() for machine in fleet.machines.values()))
     if state in FINISHED:
         return
-    if fleet.having(is_paused=True, phase="failed"):  # even a run that gives the host no turn ends its pause
+    if fleet.having(is_paused=True, phase="failed"):  # even a run that does not admit the host ends its pause
         fleet.run(**scenario.given)
         assert not fleet.having(is_paused=True)
     if name == "rollback":

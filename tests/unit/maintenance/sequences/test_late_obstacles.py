@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""An obstacle that appears after a host's turn has begun still keeps it from the next harmful step."""
+"""An obstacle that appears after a host's maintenance has begun still keeps it from the next harmful step."""
 
 from __future__ import annotations
 

@@ -55,7 +55,7 @@ class _Watch:
         self.age = 0.0
         self.longest_run = 0.0  # that has ended, and which the next one has to outlast
 
-    def look(self, host: Host) -> None:
+    def probe(self, host: Host) -> None:
         now = host.clock()
         before = self.status
         try:
@@ -115,7 +115,7 @@ def await_stable(
     entries: Sequence[Entry],
     timeouts: ReadinessTimeouts,
     startable: Collection[Entry] = (),
-    after_look: Callable[[], None] = lambda: None,
+    after_probe: Callable[[], None] = lambda: None,
     essential: Collection[Entry] = (),
 ) -> dict[Entry, str]:
     """Return the problem of each workload that has one. The `startable` containers are started after a crash.
@@ -131,11 +131,11 @@ def await_stable(
         moment = CachedHost(host)
         has_failure = bool(find_failed(moment, essential))
         for watch in watches:
-            watch.look(moment)
+            watch.probe(moment)
             is_recent = watch.started_at < began + GRACE_SECONDS + timeouts.ready_timeout
             if watch.is_loading and is_recent and not has_failure:
                 grace_end = host.clock() + GRACE_SECONDS
-        after_look()
+        after_probe()
         waiting = _worth_waiting_for(host, watches, grace_end, has_failure)
         if not waiting:
             return _collect_problems(watches, has_failure)

@@ -38,7 +38,7 @@ from ...run.order import EMPTY_CONTEXT, reconcile_unit
 from ...run.ownership import KEPT, TASK, read_owners, save_owners
 from ...run.result import render_unit
 from ...run.summary import UnitRequest
-from ..source_trial import raise_failure
+from ..temporary_source import raise_failure
 from .pinning import restore_pinning
 
 SELECTING = ("branch", "version", "open", "hold")  # the settings that say which driver, and keep it

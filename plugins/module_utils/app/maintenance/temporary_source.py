@@ -28,7 +28,7 @@ Observed = tuple[Packages, dict[str, File]]
 
 
 @contextmanager
-def source_on_trial(host: Host, records: StateFiles, source: ManagedSource, *pins: str) -> Iterator[None]:
+def temporary_source(host: Host, records: StateFiles, source: ManagedSource, *pins: str) -> Iterator[None]:
     """Put the files of the source and its pins back when the block ends. Raises StepFailed."""
     # In the order in which they are added. Each manager's key and source file may share a path with another's.
     paths = tuple(dict.fromkeys((*pins, *map(source.key_path, MANAGERS), *map(source.path, MANAGERS))))

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 name: _run
-short_description: Read the progress of a rollout, reboot or reset (private)
+short_description: Read the progress of a maintenance playbook (private)
 version_added: 1.1.0
 description:
   - Only the collection's own playbooks may use this lookup. It can change in any release.

@@ -6,7 +6,7 @@
 DOCUMENTATION = r"""
 ---
 module: _maintenance
-short_description: Lease and probe a host for a rollout, reboot or reset (private)
+short_description: Lease and probe a host for a maintenance playbook (private)
 version_added: 1.1.0
 description:
   - Only the collection's own playbooks may use this module. It can change in any release.

@@ -8,7 +8,7 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 ---
 module: _maintenance_step
-short_description: Run one step of a rollout, reboot or reset (private)
+short_description: Run one step of a maintenance playbook (private)
 version_added: 1.1.0
 description:
   - Only the collection's own playbooks may use this action. It can change in any release.

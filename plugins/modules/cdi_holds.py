@@ -162,8 +162,8 @@ options:
     type: int
   ignore_rollout:
     description:
-      - Whether to bind a new plain hold during an unfinished rollout, reboot or reset, which may then skip or fail the
-        host. By default the hold waits as V(Busy). A host that a failed rollout took out of service still refuses it.
+      - Whether to bind a new plain hold during unfinished maintenance, which may then skip or fail the host. By
+        default the hold waits as V(Busy). A host that a failed rollout took out of service still refuses it.
     type: bool
     default: false
     version_added: 1.3.0

@@ -25,8 +25,9 @@ options:
     description:
       - The power limit of every GPU, in watts. If omitted, the limit is not managed.
       - If the value is outside the range of any affected GPU, the task is refused before anything changes.
-      - The limit is set if it differs by at least one watt, and then verified. After a driver reload, the next
-        run sets it again.
+      - The limit is set if it differs by at least one watt, and then verified.
+      - A driver reload, a move to vfio-pci and some MIG changes reset the limit, and the next run sets it again. In
+        your own tasks, call this module after those.
     type: int
     aliases: [powerLimitWatts]
   ecc:

@@ -36,6 +36,12 @@ EXAMPLES = r"""
     units: "{{ bcd_converge_units }}"
   check_mode: true
   diff: true
+
+- name: Fail if a unit would be removed
+  bettercompute.bcd.host_plan:
+    units: "{{ bcd_converge_units }}"
+  register: plan
+  failed_when: plan is failed or plan.removed + plan.removing != []
 """
 
 RETURN = r"""

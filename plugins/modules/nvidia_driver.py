@@ -107,6 +107,7 @@ options:
       - Parts of the driver to install in addition to CUDA and the tools. V(video) is NVENC and NVDEC. V(graphics) is
         OpenGL, EGL and Vulkan. V(display) is V(graphics) and the X driver, which brings an X server.
       - They are added to an installed driver at its version, without a reload. Taking one off the list removes nothing.
+      - If C(doctor) reports a component as removed, reinstall its 32-bit libraries yourself.
       - If this is omitted, a desktop gets V(display). That is a host that boots into a display manager, has its monitor
         on an NVIDIA GPU, and has no console on a BMC. An empty list turns that off.
     type: list

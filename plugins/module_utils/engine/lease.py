@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The lease of a running rollout, reboot or reset on this host.
+"""The lease of a running maintenance playbook on this host.
 
 The run renews it for as long as it lives. It is kept in /run, so a lease never outlasts a boot.
 """

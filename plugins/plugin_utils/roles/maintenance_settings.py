@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The one declaration of the options of rollout, reboot and reset, from which all their variables follow.
+"""The one declaration of the maintenance playbooks' options, from which all their variables follow.
 
 An option of several playbooks is bcd_maintenance_<option>, which bcd_<playbook>_<option> overrides. patch has every
 option of reboot, and bcd_patch_<option> overrides both. The declaration is here because every role checks the names.

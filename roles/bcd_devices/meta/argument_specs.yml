@@ -155,7 +155,7 @@ argument_specs:
         type: int
       bcd_devices_ignore_rollout:
         description:
-          - Whether to bind a new plain hold during an unfinished rollout, reboot or reset. Defaults to V(false).
+          - Whether to bind a new plain hold during unfinished maintenance. Defaults to V(false).
         type: bool
         version_added: 1.3.0
       bcd_devices_signing_key:

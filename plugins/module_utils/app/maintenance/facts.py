@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The facts by which a rollout, reboot or reset judges a host."""
+"""The facts by which a maintenance playbook judges a host."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Answer the requests of a rollout, reboot or reset. Each is a function of the same name as `RemoteHost`'s method.
+"""Answer the requests of a maintenance playbook. Each is a function of the same name as `RemoteHost`'s method.
 
 A host's maintenance takes a dozen requests, and most of them need little code. So each imports its code late.
 """

@@ -70,7 +70,7 @@ class Ownership:
             self._before = {}
             self._listed = set()
         self._unlisted = [unit for unit in ORDER if unit in self._before and unit not in listed]
-        is_emptied = not listed and "host" in records.accepted_input()  # which has always meant every unit
+        is_emptied = not listed and "host" in records.accepted_input()  # an empty section removes every unit
         self._owners = {**dict.fromkeys(self._unlisted, SECTION if is_emptied else UNKNOWN), **self._owners}
         self.kept = [unit for unit in self._unlisted if self._is_kept(unit)]
 

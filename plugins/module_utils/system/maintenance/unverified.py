@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The state file of a host that a rollout, reboot or reset has begun to change, and not yet returned to service."""
+"""The state file of a host that a maintenance playbook has begun to change, and not yet returned to service."""
 
 from __future__ import annotations
 

@@ -59,7 +59,7 @@ def wait_for_busy_gpus(
 
 
 def _summarize(waiting: Mapping[Gpu, BusyGpu]) -> str:
-    """Name each GPU once. The specification quotes the sentence on the held ones."""
+    """Name each GPU once: the held ones by UUID, and then the others by index."""
     held = [gpu.uuid for gpu, busy in waiting.items() if any(user.kind in HOLDS for user in busy.users)]
     used = [f"GPU {gpu.index}" for gpu in waiting if gpu.uuid not in held]
     clauses = []

@@ -142,7 +142,7 @@ def reboot(snapshot: Snapshot) -> Iterator[CheckResult]:
 
 
 def rollout(snapshot: Snapshot) -> Iterator[CheckResult]:
-    """Check that no rollout, reboot or reset is unfinished or has failed."""
+    """Check that no maintenance is unfinished or has failed."""
     if snapshot.rollout:
         yield CheckResult(FAILURE if snapshot.rollout["state"] == "failed" else WARNING, snapshot.rollout["message"])
 

@@ -1468,8 +1468,8 @@ releases:
     changes:
       breaking_changes:
         - '**If 1.4.0 has patched your hosts**, some may lack updates although ``status``
-          shows them as patched. Follow "Find hosts that 1.4.0 wrongly counted as
-          patched" in ``docs/upgrading.md``. A host now becomes overdue if a conflict,
+          shows them as patched. Follow "Check the patch dates"
+          in ``docs/upgrading.md``. A host now becomes overdue if a conflict,
           bcd''s lock on the kernel, a boot into an old kernel or an update of only
           the driver leaves it without updates.'
         - '**If a timer or an AWX schedule patches with** ``reboot``, it keeps working.

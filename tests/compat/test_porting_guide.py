@@ -63,7 +63,7 @@ def test_wrongly_counted_hosts_are_found_and_only_the_chosen_one_reboots_again(r
     save(tmp_path, {"group_vars/all.yml": RECIPE, "host_vars/omitted-01.yml": only_tasks, "tasks.yml": "- ping:\n"})
     release.play("reboot", hosts.inventory, "-e", time.strftime("bcd_reboot_request=%Y-%m"))
 
-    [command] = texts("upgrading: Find hosts that 1.4.0 wrongly counted as patched", "sh")
+    [command] = texts("upgrading: Check the patch dates", "sh")
     _option, _inventory, playbook, *options = arguments_of(command)
     preview = text_of(hosts.play(playbook.removeprefix("bettercompute.bcd."), *options))
 

@@ -28,7 +28,7 @@ from tests.sim.tree import PROFILES, machine
 pytestmark = pytest.mark.newest_core  # other tests run the same playbooks on the oldest release
 # The sandbox of fleets.md: two nodes with 64 CPUs each, and memory for their pages when it has just booted.
 LARGE = machine("debian", cpus=128, nodes=2, memory_mb=262144, runtime_1g=40, boot_1g=80)
-FIRST_HOST = "getting-started: Configure a host from the inventory"
+FIRST_HOST = "configuration: Configure a host from the inventory"
 CONTAINER = "workloads: Give a GPU to a container"
 SIMULATED = {
     "inventory.yml": "sim-sandbox/inventory.yml",
@@ -43,7 +43,7 @@ class Reader:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        [(_export, setting)] = [words for words in commands("getting-started", "export") if "CALLBACKS" in words[1]]
+        [(_export, setting)] = [words for words in commands(FIRST_HOST, "export") if "CALLBACKS" in words[1]]
         self.variables = dict([setting.split("=")])
 
     def save(self, *names: str) -> None:
@@ -183,8 +183,8 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     _plan, converge = commands("gpus: Change the MIG layout", "ansible-playbook")
     changed = reader.play(converge)
     assert "Busy: mig-layout" in row(changed, "gpu-01")
-    without_driver = re.sub(r"gpu-01: note: nvidia-driver: .*\n", "", pass_report(changed))
-    assert_shown("mig-busy", excerpt(without_driver, "^gpu-01: "))
+    assert "Blocked by: allocation job_42 holds GPU-00000000" in pass_report(changed)
+    assert "will no longer exist: nvidia.com/gpu=1." in " ".join(pass_report(changed).split())
     assert json.loads(host.read("/etc/cdi/bcd-job_42.json")) == spec  # this run defined no assignments
     _before, held_gpu, free_gpu = host.run("nvidia-smi", "-L").stdout.split("GPU ")
     assert re.findall(r"MIG (\S+)", held_gpu) == []

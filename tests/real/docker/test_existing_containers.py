@@ -53,9 +53,7 @@ def test_every_container_restarts_with_its_gpu_after_the_readmes_example(host):
     del units["nvidia-driver"]  # this host's driver comes from no package
     daemon = unit_property(host, "docker", "InvocationID")
     assert Login(host).converge(units).state == "CONVERGED"
-    [(_docker, _run, *options, _image, _program, _list)] = manual.commands(
-        "gpus: Install or change the driver", "docker"
-    )
+    [(_docker, _run, *options, _image, _program, _list)] = manual.commands("getting-started: Converge", "docker")
     host.docker_run("readme", *options)
     assert host.docker_exec("readme", "ls /dev | grep 'nvidia[0-9]'").split() == GPUS["gpus"]
     host.run("docker rm --force readme")

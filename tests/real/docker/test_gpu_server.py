@@ -208,7 +208,7 @@ def start_training(host, *options):
 def assert_serves(host, driver):
     assert_installed(host, driver)
     assert host.run("nvidia-smi --query-gpu=driver_version").stdout.strip() == driver.version
-    [command] = commands("gpus: Install or change the driver", "docker")
+    [command] = commands("getting-started: Converge", "docker")
     assert host.run(*(IMAGE if word == "ubuntu" else word for word in command)).stdout == "/dev/nvidia0\n"
     assert unit_property(host, "nvidia-dcgm", "ActiveState") == "active"
     assert "install ok installed" in host.run("dpkg --status cuda-toolkit-13-2").stdout

@@ -25,7 +25,7 @@ connection_plugins = {COLLECTION}/tests/sim/connection_plugins
 [connection]
 pipelining = true
 """
-ENABLE = commands("patching: Patch every month", "systemctl")[0]
+ENABLE = commands("getting-started: Patch the server", "systemctl")[0]
 
 
 @pytest.fixture(scope="module")

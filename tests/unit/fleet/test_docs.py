@@ -14,7 +14,6 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_units
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.label_expression import matches, parse
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.labels import labels_of
 from tests.manual import BLOCKS
-from tests.shown_output import assert_shown
 from tests.tools.paths import TOP
 from tests.unit.fleet.fleets import changed, check_fleet
 
@@ -32,10 +31,11 @@ def test_the_example_applies_a_unit_only_to_matching_hosts() -> None:
     assert units("node-2") == {"iommu": {}}
 
 
-def test_the_example_errors_are_those_shown() -> None:
+def test_every_error_is_listed_with_its_path() -> None:
     policy = {"cpu": {"isolate": "0-3"}, "sharing": {"mode": "mps", "replicas": 49}}
-    errors = check_fleet(changed(FLEET, "pools.0.policy", policy))
-    assert_shown("fleet-errors", "\n".join(errors))
+    isolate, replicas = check_fleet(changed(FLEET, "pools.0.policy", policy))
+    assert "$.pools[0].policy.cpu.isolate: isolate must not include CPU 0" in isolate
+    assert "$.pools[0].policy.sharing.replicas: Invalid replicas 49." in replicas
 
 
 def test_the_example_expressions_match_as_documented() -> None:

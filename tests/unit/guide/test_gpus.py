@@ -5,16 +5,16 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.gpu.products import Product, products
 from tests.manual import units_of
-from tests.shown_output import assert_shown, excerpt
 from tests.unit.guide.hosts import NewServer, pass_report
 from tests.unit.lived_in import toolkit
 from tests.unit.lived_in.administrator import Administrator
 from tests.unit.lived_in.docker_server import DockerServer
-from tests.unit.lived_in.host import NAME
 
 MORE_PRODUCTS = (
     Product("L4", "NVIDIA L4", "Ada", "0x27b8", 23034, (40, 72), True),
@@ -73,9 +73,11 @@ def test_a_docker_host_keeps_its_containers(monkeypatch):
 
     result = admin.converge(units)
     assert result["section"]["state"] == "CONVERGED"
-    assert_shown("docker-converge", excerpt(pass_report(result), "^host", ": note: "))
+    assert re.search(r"converged +nvidia-driver, container-toolkit +- +-", pass_report(result))
 
     del units["container-toolkit"]["cdiOnly"]
-    assert_shown("docker-cdi-only", excerpt(pass_report(admin.converge(units)), f"^{NAME}: ", ": note: "))
+    report = " ".join(pass_report(admin.converge(units)).split())
+    assert "no GPU at their next start: Docker container notebook, Docker container llm-serve-1." in report
+    assert "Set cdiOnly: false to keep them working." in report
     assert host.pids == processes
     assert host.faults() == []

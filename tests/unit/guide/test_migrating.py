@@ -9,7 +9,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet import adopted
 from tests.manual import commands
-from tests.shown_output import assert_shown, excerpt
+from tests.shown_output import assert_shown
 from tests.unit.guide.hosts import RoleHost, pass_report
 from tests.unit.lived_in.administrator import Administrator
 from tests.unit.lived_in.host import NAME
@@ -57,7 +57,8 @@ def test_a_changed_sysctl_waits_until_the_old_line_is_deleted(monkeypatch):
     converge(admin, units)
 
     units["sysctl"]["vm.swappiness"] = 1
-    assert_shown("sysctl-overridden", excerpt(pass_report(admin.converge(units)), f"^{NAME}: "))
+    report = " ".join(pass_report(admin.converge(units)).split())
+    assert "Remove the setting from /etc/sysctl.d/99-sysctl.conf." in report
 
     host.put("/etc/sysctl.conf", host.text("/etc/sysctl.conf").replace("vm.swappiness=10\n", ""))
     converge(admin, units)

@@ -134,7 +134,7 @@ def test_the_plan_of_mps(site, admin):
 
 def test_gres_conf_waits_for_slurmctld(tmp_path):
     [wait] = gres(Node(hold_host(), tmp_path).host, exclude=[{"index": 0}]).pending
-    assert_shown("gres-waits", format_lines([wait.message]))
+    assert "The node stays drained, with slurmd stopped. Set Gres=gpu:h100_80gb_hbm3:1 for" in wait.message
 
 
 @on("docker")

@@ -45,7 +45,8 @@ def test_the_pass_report(result):
     report = PassReport()
     for name in ("gpu-01", "gpu-02"):
         report.add(name, result)
-    assert_shown("reports-pass", "\n".join([*report.lines(), *report.remedies()]))
+    assert "gpu-01, gpu-02: kernel-arguments: The next boot adds nosmt: reboot the node" in report.lines()
+    assert "bettercompute.bcd.reboot --limit gpu-01,gpu-02" in "\n".join(report.remedies())
 
 
 def test_the_metrics(result, tmp_path):

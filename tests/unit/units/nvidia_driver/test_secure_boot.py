@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import datetime
-import textwrap
 
 import pytest
 from cryptography import x509
@@ -21,7 +20,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.signed_modules import signature_problem
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
-from tests.shown_output import assert_shown
 from tests.unit.fakes import promises
 from tests.unit.fakes.driver_hosts import NEWER, OLD, bare, converge_driver, reasons, running
 
@@ -93,7 +91,8 @@ def test_a_first_install_prints_each_remaining_step(has_nouveau):
     first = converge_driver(host, settings)
     assert first.pending[0].by_site
     assert reasons(first) == ["NotReady"]
-    assert_shown("secure-boot", textwrap.fill(first.pending[0].message, 120, break_on_hyphens=False))
+    assert "`apt-get install mokutil`, then `mokutil --import /var/lib/dkms/mok.pub`" in first.pending[0].message
+    assert "choose Enroll MOK, Continue and Yes" in first.pending[0].message
     assert "blacklist nouveau" in host.text("/initramfs")
     assert probe_gpus(host).signature_warning == problem(host)
 

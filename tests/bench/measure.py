@@ -124,17 +124,17 @@ def run_playbook(scratch, arguments, settings, may_change=False, prefix=()):
     return seconds
 
 
-def medians(subject, cases, rounds, run):
+def medians(subject, cases, rounds, run, warms_up=True):
     """Return {case: {measure: median}}. `run(case, is_warm_up)` returns the measures of one run.
 
-    The first round is not counted. Each round runs every case, so that a change in the machine's speed affects all.
+    A round to warm up is not counted. Each round runs every case, so that a change in the machine's speed affects all.
     """
     runs = {case: [] for case in cases}
-    for number in range(rounds + 1):
+    for number in range(0 if warms_up else 1, rounds + 1):
         progress(f"{subject}: round {number} of {rounds}" if number else f"{subject}: warming up")
         for case in cases:
             runs[case].append(run(case, number == 0))
     return {
-        case: {measure: statistics.median(each[measure] for each in results[1:]) for measure in results[0]}
+        case: {measure: statistics.median(each[measure] for each in results[-rounds:]) for measure in results[0]}
         for case, results in runs.items()
     }

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import re
 import tempfile
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -27,13 +28,20 @@ COUNTED = {
 }
 
 
-def measure(rounds):
-    """Yield the figures. Every run gets a new server."""
-    progress("Setting up a Debian server and its updates")
+@contextmanager
+def scratch_with_key():
+    """Yield a temporary folder that has an ssh key, as `key` and `key.pub`."""
     install.system_packages("openssh-client")
     with tempfile.TemporaryDirectory(prefix="bcd-bench-") as folder:
         scratch = Path(folder)
         install.run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", scratch / "key")
+        yield scratch
+
+
+def measure(rounds):
+    """Yield the figures. Every run gets a new server."""
+    progress("Setting up a Debian server and its updates")
+    with scratch_with_key() as scratch:
         cases = {
             "bcd": (PATCH, TOP / ".build"),
             "release": (PATCH, install_release(scratch / "release")),
@@ -41,11 +49,11 @@ def measure(rounds):
         }
         cost = medians("Patches", cases, rounds, lambda case, _is_warm_up: preview_and_patch(scratch, *cases[case]))
     bcd, release, plain = cost.values()
-    for run, name in (("patch", "patch without its reboot"), ("check", "patch --check")):
-        yield Figure(f"{name}, × the plain playbook", bcd[run] / plain[run], at_most=1.1)
-        yield Figure(f"{name}, seconds", bcd[run])
-        yield Figure("the plain playbook, seconds", plain[run])
-        yield Figure(name, bcd[run] / release[run], of_release=True)
+    for mode, name in (("patch", "patch without its reboot"), ("check", "patch --check")):
+        yield Figure(f"{name}, × the plain playbook", bcd[mode] / plain[mode], at_most=1.1)
+        yield Figure(f"{name}, seconds", bcd[mode])
+        yield Figure("the plain playbook, seconds", plain[mode])
+        yield Figure(name, bcd[mode] / release[mode], of_release=True)
     for name in COUNTED:
         yield Figure(f"{name} in a patch (the release has {release[name]:g})", bcd[name])
 
@@ -53,18 +61,19 @@ def measure(rounds):
 def preview_and_patch(scratch, playbook, collections):
     """Run a playbook on a new server, first in check mode. Check the results, and return the times and the counts."""
     with outdated_server((scratch / "key.pub").read_text()) as server:
-        _write_inventory(scratch, server)
-        check = _run(scratch, collections, playbook, "--check")
+        write_inventory(scratch, server)
+        check = run(scratch, collections, playbook, "--check")
         assert len(pending_updates(server)) >= UPDATES
         server.write(CALLS, "")
-        wall = run_with_reboots(partial(_run, scratch, collections, playbook), server)
+        wall = run_with_reboots(partial(run, scratch, collections, playbook), server)
         assert pending_updates(server) == []
         calls = server.read(CALLS)
     counts = {name: len(re.findall(rf"(?m)^\S+ {pattern}", calls)) for name, pattern in COUNTED.items()}
-    return {"check": check, "patch": wall - _seconds_in_reboot(calls), **counts}
+    shutdown, reconnected = reboot_times(calls)
+    return {"check": check, "patch": wall - (reconnected - shutdown), **counts}
 
 
-def _write_inventory(scratch, server):
+def write_inventory(scratch, server):
     """Each boot has a new network namespace, so ssh reaches the server's port through a relay."""
     relay = f"{server.enter} root busybox nc 127.0.0.1 22"
     host = {
@@ -77,7 +86,7 @@ def _write_inventory(scratch, server):
     (scratch / "inventory.json").write_text(json.dumps({"all": {"hosts": {"host": host}}}))
 
 
-def _run(scratch, collections, *arguments):
+def run(scratch, collections, *arguments):
     settings = {
         "ANSIBLE_COLLECTIONS_PATH": str(collections),
         "ANSIBLE_PIPELINING": "true",
@@ -87,7 +96,7 @@ def _run(scratch, collections, *arguments):
     return run_playbook(scratch, [*arguments, "--inventory", "inventory.json"], settings, may_change=True)
 
 
-def _seconds_in_reboot(calls):
-    """Both playbooks use ansible.builtin.reboot, which runs shutdown, and ends as soon as whoami works."""
+def reboot_times(calls):
+    """Return when ansible.builtin.reboot ran shutdown, and when it ended because whoami worked."""
     [start, end] = re.findall(r"(?m)^(\S+) (?:shutdown|whoami) ", calls)
-    return float(end) - float(start)
+    return float(start), float(end)

@@ -12,7 +12,7 @@ import argparse
 import os
 import sys
 
-from tests.bench import first_converge, fleet, over_ssh, patch
+from tests.bench import first_converge, fleet, outage, over_ssh, patch
 from tests.bench.measure import report
 
 
@@ -30,11 +30,12 @@ def main():
         return report(fleet.measure_scale())
     if options.first:
         return report(first_converge.measure(options.rounds))
-    if options.patch:
-        return report(patch.measure(options.rounds))
+    of_patch = [patch.measure, outage.measure]
     parts = [fleet.measure_against_release]
-    if not options.release:
-        parts = [first_converge.measure, patch.measure, over_ssh.measure, fleet.measure, *parts]
+    if options.patch:
+        parts = of_patch
+    elif not options.release:
+        parts = [first_converge.measure, *of_patch, over_ssh.measure, fleet.measure, *parts]
     return report(figure for measure in parts for figure in measure(options.rounds))
 
 

@@ -89,11 +89,7 @@ def _drain_and_reboot(context: Context) -> Outcome:
         check_updates(context, is_drained=True)  # hours may have passed
         record_start(context, context.work.reboot.units)
         record_baseline(context, context.start.stored.applied)
-        if context.work.reboot.pauses_clients:
-            _await_go_ahead(context)
-            pause_clients(context)
-        record = record_request(context)
-        facts = _await_go_ahead(context)
+        record, facts = _pause_and_record(context)
     except Stop as stop:
         if stop.blocker.code in (UPDATE_FAILED, PACKAGES_UNAVAILABLE) and _continues_timers_drain(context):
             outcome = _end_drain(context, stop.blocker, "its updates")
@@ -114,6 +110,19 @@ def _drain_and_reboot(context: Context) -> Outcome:
     except Stop as stop:
         keep_out(context)  # someone may have returned it to service meanwhile
         return _failed(context, stop.blocker, patched, is_cordoned=context.cordons, is_drained=context.drains_slurm)
+
+
+def _pause_and_record(context: Context) -> tuple[PatchRecord | None, Facts]:
+    """Pause the clients and record a requested reboot. Return that record, and facts by which the work may begin."""
+    facts = None
+    if context.work.reboot.pauses_clients:
+        facts = _await_go_ahead(context)
+        pause_clients(context)
+    record = record_request(context)
+    has_changed = context.pause.must_restore or record != context.work.reboot.open_record
+    if facts is None or has_changed:
+        facts = _await_go_ahead(context)
+    return record, facts
 
 
 def _leave_reboot_to_operator(context: Context, record: PatchRecord) -> Outcome:

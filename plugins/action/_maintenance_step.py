@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The private action behind the playbooks rollout, reboot and reset. Each task names one of its steps."""
+"""The private action behind the maintenance playbooks. Each task names one of its steps."""
 
 from __future__ import annotations
 
@@ -102,6 +102,7 @@ class ActionModule(_section.ActionModule):
         self.variables = Variables(task_vars, self._templar)
         self.link = ActionLink(self, self.ledger, self.host, task_vars)
         self.remote = RemoteHost(self.link)
+        self.is_in_real_run = False  # the assessment has found neither check mode nor a dry run
         try:
             return {"changed": False, **getattr(self, f"_step_{self.args['step']}")()}
         finally:
@@ -110,6 +111,11 @@ class ActionModule(_section.ActionModule):
 
     def _check_names(self, task_vars: Mapping[str, Any]) -> None:
         """Leave the names of variables to the assessment, so that one host's mistake stops the whole run."""
+
+    def _may_cache(self, call: Call) -> bool:
+        """A query leaves nothing on a host outside the run, or in a dry run."""
+        is_query = call.module == "_maintenance" and call.args.get("lease", "read") == "read"
+        return super()._may_cache(call) and (self.is_in_real_run or not is_query)
 
     # For the link
 
@@ -209,11 +215,12 @@ class ActionModule(_section.ActionModule):
             for warning in check_names(self.variables, self._task.check_mode, self.typed_playbook):
                 Display().warning(warning)
             options = self._read_settings()
+            self.is_in_real_run = not self._is_dry(options)
             labels = "bcd_pool" in host_vars and needs_discovery(self.variables)
             probed = first_probe(
                 self.remote,
                 client_selection(options),
-                waits=not self._is_dry(options),
+                waits=self.is_in_real_run,
                 health=self.playbook != ROLLOUT,
                 labels=labels,
             )

@@ -67,6 +67,35 @@ def test_only_a_run_that_may_change_the_host_caches_the_program(site):
     assert entry.stat().st_mode & 0o777 == 0o600
 
 
+def test_maintenance_sends_the_program_once_and_leaves_it_only_on_the_hosts_of_a_real_run(tmp_path):
+    inventory = fleet.make(str(tmp_path / "sim"), [fleet.Hosts("host", PROFILES["debian"], 2)])
+
+    def reboot(*arguments):
+        arguments = ("-ebcd_reboot_request=first", "--limit=host-01", "-vvv", *arguments)
+        played = controller.playbook(str(tmp_path), inventory, "bettercompute.bcd.reboot", *arguments)
+        assert played.rc == 0, played.out
+        return played.out
+
+    def hosts_with_cache():
+        return [tree.name for tree in (tmp_path / "sim/trees").iterdir() if Path(f"{tree}{CACHE}").exists()]
+
+    reboot("--check")
+    assert hosts_with_cache() == []
+    output = reboot()
+    assert "Rebooted and verified (1): host-01" in output
+    assert hosts_with_cache() == ["host-01"]
+    sent = [line for line in output.splitlines() if "> EXEC " in line and "run_and_store" in line]
+    assert len([line for line in sent if "host-01" in line.partition(" EXEC ")[0]]) == 1
+
+
+@pytest.mark.matrix
+def test_a_dry_rollout_caches_nothing(site):
+    section = '{"bcd_converge_units": {"sysctl": {"vm.swappiness": 10}}, "bcd_rollout_dry_run": true}'
+    played = controller.playbook(str(site.scratch), site.inventory, "bettercompute.bcd.rollout", f"-e{section}")
+    assert played.rc == 0, played.out
+    assert not site.cache.exists()
+
+
 @pytest.mark.newest_core
 def test_an_entry_that_is_writable_by_others_or_damaged_is_not_run(site):
     site.play(SECTION)

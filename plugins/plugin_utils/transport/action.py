@@ -82,8 +82,7 @@ class ProgramAction(ModuleAction):
         if self.batch and (answer := self.batch.take_answer(request)):
             output: Mapping[str, Any] | None = {"rc": 0, "stdout": answer, "stderr": ""}
         else:
-            only_reads = self._only_reads(call) or request.params.get("lease") == "read"
-            output = self._run_program(encode_request(request, DIGEST, then), only_reads, task_vars)
+            output = self._run_program(encode_request(request, DIGEST, then), self._may_cache(call), task_vars)
         if output is None:
             return None
         if self.batch:
@@ -95,7 +94,11 @@ class ProgramAction(ModuleAction):
             result["ansible_parsed"] = "module_stdout" not in result
         return result
 
-    def _run_program(self, data: bytes, only_reads: bool, task_vars: dict[str, Any]) -> Mapping[str, Any] | None:
+    def _may_cache(self, call: Call) -> bool:
+        """Return whether the host may keep a program that is sent with this call."""
+        return not self._only_reads(call)
+
+    def _run_program(self, data: bytes, may_cache: bool, task_vars: dict[str, Any]) -> Mapping[str, Any] | None:
         """Return the output of the kept program or else of the sent one, or None if neither has started."""
         setting = self._interpreter_setting(task_vars)
         name = cache_name(DIGEST, setting)
@@ -104,7 +107,7 @@ class ProgramAction(ModuleAction):
             python = self._discover_python(task_vars) if setting.startswith(AUTO) else setting
             if not python:
                 return None
-            command = run_sent_program(python, "" if only_reads else name)
+            command = run_sent_program(python, name if may_cache else "")
             output = self._low_level_execute_command(command, in_data=_program_input() + data)
         return output if may_have_started(output) else None
 

@@ -136,8 +136,10 @@ def test_python_runs_the_zip_without_other_files(made: Program, tmp_path: Path) 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("python", [sys.executable, *([OLDEST] if OLDEST else [])])
-def test_a_sent_program_compiles_a_module_once(made, python, tmp_path):
+def test_a_sent_program_compiles_a_module_once_for_its_request_and_its_cache(made, python, tmp_path):
     receive = RECEIVE.replace(f'"{TEMPORARY_FOLDER}"', repr(str(tmp_path)))
+    compile_entry = "from bcd.app.program.cache import _compile; _compile(archive)"  # which it would store as root
+    receive = receive.replace("sys.exit(run_and_store", f"{compile_entry}; sys.exit(run_and_store")
     compressed = zlib.compress(made.data, 1)
     without_request = b"%d\n" % len(compressed) + compressed
 

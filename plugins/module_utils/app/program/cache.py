@@ -30,6 +30,7 @@ from ...engine import rootfs
 from ...errors import BcdError
 from ...trust.config import require_managed_host
 from . import request, tree
+from .importer import compile_module
 from .protocol import CACHE, TEMPORARY_FOLDER, TEMPORARY_PREFIX
 
 MAX_ENTRIES = 3
@@ -153,7 +154,7 @@ def _compile(archive: bytes) -> bytes:
     with zipfile.ZipFile(io.BytesIO(archive)) as sources:
         for path in sources.namelist():
             if path != "__main__.py":
-                code = compile(sources.read(path), f"{CACHE}/{path}", "exec", dont_inherit=True)
+                code = compile_module(path, sources.read(path))
                 name = path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
                 modules[name] = (path.endswith("/__init__.py"), len(bytecode))
                 bytecode += marshal.dumps(code)

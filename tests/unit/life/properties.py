@@ -52,7 +52,8 @@ def works(change):
     before, after, output = change.before, change.after, change.output
     if change.name in output.passed:
         yield from sorted(after.faults)
-        if output.playbook in ("converge", "rollout") and "--tags" not in output.command:
+        selects_units = "--tags" in output.command or "bcd_converge_only" in output.variables
+        if output.playbook in ("converge", "rollout") and not selects_units:
             yield from (f"{unit} differs" for unit in change.wanted if unit not in after.met(change.wanted))
     elif not after.is_out:
         yield from sorted(after.faults if before.is_out else after.faults - before.faults)

@@ -148,6 +148,9 @@ WALKS = {
         "agent; resume; agent; remove sysctl; rollout retry; patch kill@20; set 300w; converge cut@15; set no-ecc; "
         "converge only-settings; load idle; drain 2; agent; resume; agent; xid 79; agent"
     ),
+    "a retry of some units leaves the driver": (
+        "operator unmonitored: bad-driver; set 595; rollout; set 580-locked; converge only-settings"
+    ),
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

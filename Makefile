@@ -139,6 +139,11 @@ test-real: venv $(OLDEST)  ## As root: test with real Docker, Kubernetes, system
 test-matrix: venv  ## As root: run every version, distribution and variant, or only those of SUBJECTS="docker slurm"
 	@$(MAKE) --no-print-directory --keep-going $(call timed,$(addprefix matrix-,$(SUBJECTS)))
 
+# The scenario reads its variables from the environment, where make also puts those of its command line.
+.PHONY: test-hardware
+test-hardware: venv  ## Change and reboot a spare GPU host: BCD_HARDWARE_HOST=NAME BCD_HARDWARE_CONFIRM=NAME
+	@PATH="$(CURDIR)/$(VENV)/bin:$$PATH" molecule test --scenario-name hardware --destroy never
+
 # If the newest release needs a newer Python, the run must fail. By default, pip would take an older release.
 .PHONY: upgrade-latest-core
 upgrade-latest-core: $(LATEST_CORE)/.ready

@@ -2,8 +2,8 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# Configuration shared by the scenarios, one per role. tests/real/systemd/test_molecule.py runs them: it starts a
-# container with real systemd and passes its inventory in BCD_MOLECULE_INVENTORY.
+# Configuration shared by the scenarios. Each role has one, which tests/real/systemd/test_molecule.py runs: it starts a
+# container with real systemd and passes its inventory in BCD_MOLECULE_INVENTORY. `hardware` makes its own inventory.
 ---
 prerun: false
 shared_state: false

@@ -13,6 +13,8 @@ import pytest
 from testinfra.backend.base import BaseBackend
 from testinfra.host import Host
 
+pytest.register_assert_rewrite("extensions.molecule.hold_checks")
+
 
 class ContainerBackend(BaseBackend):
     """Runs commands through the container's `enter` script. The Ansible backend would start Ansible for each one."""

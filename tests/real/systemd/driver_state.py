@@ -12,7 +12,11 @@ from tests.real.systemd.nvidia_packages import KERNEL_PACKAGES, LIBRARIES, OPEN,
 
 
 def loaded_driver(host):
-    line = host.read("/proc/driver/nvidia/version").splitlines()[0]
+    return parse_driver(host.read("/proc/driver/nvidia/version"))
+
+
+def parse_driver(text):
+    line = text.splitlines()[0]
     return Driver(re.search(r"  ([\d.]+)  ", line)[1], OPEN if "Open Kernel Module" in line else PROPRIETARY)
 
 

@@ -5,19 +5,14 @@
 
 from __future__ import annotations
 
-import json
+from extensions.molecule.hold_checks import assert_cdi_spec_names_gpu, assert_service_gets_environment
 
 GPU = "GPU-5f1c2a90-0000-4000-8000-000000000001"
 
 
 def test_a_service_starts_with_the_environment_file(host):
-    shown = host.check_output(
-        "systemd-run --wait --pipe --quiet --property=EnvironmentFile=/run/bcd/allocations/trainer.env "
-        "printenv BCD_ALLOCATION_ID NVIDIA_VISIBLE_DEVICES JOB"
-    )
-    assert shown.splitlines() == ["trainer", GPU, "train"]
+    assert_service_gets_environment(host, "trainer", GPU)
 
 
 def test_the_cdi_spec_names_the_gpu(host):
-    spec = json.loads(host.file("/etc/cdi/bcd-trainer.json").content_string)
-    assert GPU in [device["name"] for device in spec["devices"]]
+    assert_cdi_spec_names_gpu(host, "trainer", GPU)

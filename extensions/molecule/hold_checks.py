@@ -11,11 +11,14 @@ from testinfra.host import Host
 
 
 def assert_service_gets_environment(host: Host, allocation: str, gpu: str) -> None:
-    shown = host.check_output(
-        f"systemd-run --wait --pipe --quiet --property=EnvironmentFile=/run/bcd/allocations/{allocation}.env "
-        "printenv BCD_ALLOCATION_ID NVIDIA_VISIBLE_DEVICES JOB"
+    """The service compares the values itself, because SELinux may keep systemd from writing to a pipe of ssh."""
+    host.run_expect(
+        [0],
+        "systemd-run --wait --collect --property=EnvironmentFile=%s test %s = %s",
+        f"/run/bcd/allocations/{allocation}.env",
+        "${BCD_ALLOCATION_ID} ${NVIDIA_VISIBLE_DEVICES} ${JOB}",
+        f"{allocation} {gpu} train",
     )
-    assert shown.splitlines() == [allocation, gpu, "train"]
 
 
 def assert_cdi_spec_names_gpu(host: Host, allocation: str, gpu: str) -> None:

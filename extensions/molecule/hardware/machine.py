@@ -14,7 +14,7 @@ BOOT_ID = "/proc/sys/kernel/random/boot_id"
 VERSION_COMMANDS = {
     "OS": '. /etc/os-release; echo "$PRETTY_NAME"',
     "Kernel": "uname -rm",
-    "Driver": "head -n 1 /proc/driver/nvidia/version | grep -oE 'NVIDIA .*  [0-9]+[.][0-9.]+'",
+    "Driver": "head -n 1 /proc/driver/nvidia/version | grep -oE 'NVIDIA [^.]*[.][0-9.]+'",
     "GPUs": 'names=$(nvidia-smi --query-gpu=name --format=csv,noheader) && echo "$names" | sort | uniq -c',
     "Toolkit": "nvidia-ctk --version | head -n 1",
     "Docker": "docker version --format '{{.Server.Version}}'",

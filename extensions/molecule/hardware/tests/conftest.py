@@ -27,8 +27,9 @@ def path_setting(name: str) -> Path | None:
     return TOP / Path(value).expanduser() if value else None
 
 
-def title(test: pytest.Function) -> str:
-    return test.function.__doc__.partition("\n")[0].removesuffix(".")
+def title(test: pytest.Item) -> str:
+    assert isinstance(test, pytest.Function)
+    return str(test.function.__doc__).removesuffix(".")
 
 
 @pytest.fixture(scope="session")
@@ -68,18 +69,20 @@ def results(request: pytest.FixtureRequest, project: Project, host: Host) -> Ite
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport(item: pytest.Function) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
     results = item.config.stash.get(RESULTS, None)
     if results is None:
         return report
     if report.failed and report.when == "teardown":
-        results.record("Clean up", "failed")
+        results.record(title(item), "failed, and may have left its hold or layout")
     elif report.failed:
         results.record(title(item), "failed")
         results.capture("failure")  # before the cleanup changes the host
+    elif report.when == "setup":
+        results.record(title(item), "not finished")
     elif report.when == "call":
-        results.record(title(item), dict(report.user_properties).get("result", "passed"))
+        results.record(title(item), str(dict(report.user_properties).get("result", "passed")))
     return report
 
 

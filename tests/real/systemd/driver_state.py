@@ -17,7 +17,7 @@ def loaded_driver(host):
 
 def parse_driver(text):
     line = text.splitlines()[0]
-    return Driver(re.search(r" (\d+\.[\d.]+) ", line)[1], OPEN if "Open Kernel Module" in line else PROPRIETARY)
+    return Driver(re.search(r"  ([\d.]+)  ", line)[1], OPEN if "Open Kernel Module" in line else PROPRIETARY)
 
 
 def installed_packages(host):

@@ -66,7 +66,7 @@ def test_mig(project, host, request, record_property):
 
     request.addfinalizer(remove)
     if not machine.smallest_mig_profile(host, uuid):  # drivers before 550 list profiles only in MIG mode
-        project.set_mig_layout(uuid, "empty")
+        project.set_mig_layout(uuid, "empty", bcd_converge_fail_on="failed")  # the toolkit may wait for a device
     profile = machine.smallest_mig_profile(host, uuid)
     assert profile, "nvidia-smi mig -lgip lists no profiles."
     name, count = profile

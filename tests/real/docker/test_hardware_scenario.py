@@ -194,6 +194,7 @@ def test_it_passes_on_a_bare_host_with_nouveau_and_mig(owner):
     assert leftovers(host) == []
 
 
+@pytest.mark.matrix
 def test_a_failed_step_leaves_its_row_and_a_capture_but_no_hold(owner):
     status, _output = owner.run(MOLECULE, BCD_HARDWARE_IMAGE="localhost/Invalid", PYTEST_ADDOPTS="-k 'hold or patch'")
     assert status != 0

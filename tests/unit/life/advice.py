@@ -48,6 +48,8 @@ class Command(str):  # noqa: SLOT000 - a str cannot have slots
 
 def commands(output):
     """Return the printed commands in their order, or the offer of a reboot. A killed run is to be repeated."""
+    if "and unset bcd_converge_only" in output.summary:
+        return [Command(re.sub(r" -e bcd_converge_only=\S+", "", output.command))]
     if output.is_killed or "Fix that, and run again" in output.summary:
         return [_repeated(output)]
     if reboots := [command for command in alternatives(output) if command.endswith("allow_reboot=true")]:

@@ -149,7 +149,7 @@ def _plan_site(builder: PlanBuilder, settings: Settings, observed: State, result
 
 def absent(_observed: State, _history: History) -> Plan:
     """Undo nothing."""
-    remains = "MIG layouts stay in place, and bcd-mig.service recreates them at each boot unless you disable it."
+    remains = "Any MIG layout stays in place, and bcd-mig.service recreates it at each boot unless you disable it."
     return Plan(notes=(Advice(remains),))
 
 

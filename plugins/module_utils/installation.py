@@ -31,5 +31,5 @@ AGENT_SERVICE = "bcd-agent.service"
 FABRIC_REPAIR_SERVICE = "bcd-fabric-manager.service"
 HOLDS_SERVICE = "bcd-holds.service"
 
-VERSION = "1.6.0"  # as in galaxy.yml
+VERSION = "1.7.0"  # as in galaxy.yml
 VERSION_MISMATCH_FIX = "install the collection's version of the helper with the bcd_helper role"

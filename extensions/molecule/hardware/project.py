@@ -35,9 +35,14 @@ class Project:
         host_vars.mkdir(parents=True)
         if variables:
             (host_vars / "1-owner.yml").symlink_to(variables)
-        # The later file wins, so the owner's variables cannot lead to a host that was not confirmed.
+        # The later file wins, so an address among the owner's variables does not replace the confirmed one.
         user, _, address = ssh_name.rpartition("@")
-        connection = {"ansible_connection": "ssh", "ansible_host": address, "ansible_ssh_extra_args": SSH_OPTIONS}
+        connection = {
+            "ansible_connection": "ssh",
+            "ansible_host": address,
+            "ansible_ssh_host": address,  # which outranks ansible_host
+            "ansible_ssh_extra_args": SSH_OPTIONS,
+        }
         if user:
             connection["ansible_user"] = user
         (host_vars / "2-connection.json").write_text(json.dumps(connection))

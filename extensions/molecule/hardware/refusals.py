@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Mapping
 from pathlib import Path
@@ -12,9 +13,13 @@ from pathlib import Path
 from testinfra.host import Host
 
 from extensions.molecule.hardware.machine import BOOT_ID, count_pci_gpus
+from tests.manual import units_of
 
 ALLOCATION = "hardware_test"
 FIRST_DOCKER_WITH_CDI = 25
+APPLIED = "/var/lib/bcd-hostconfig/applied.json"
+# The process names of schedulers, virtual machines and Podman's containers.
+WORKLOAD_PROGRAMS = re.compile(r"(?m)^(?:kubelet|kubelite|k3s.*|slurmd|qemu-system.*|qemu-kvm|kvm|conmon)$")
 
 
 class Refused(Exception):
@@ -44,6 +49,8 @@ def check_host(host: Host) -> None:
     if not count_pci_gpus(host):
         raise Refused("The host has no NVIDIA GPU on its PCI bus. Name a host that has one.")
     _check_docker(host)
+    _check_units(host)
+    _check_containers(host)
     _check_idle(host)
 
 
@@ -66,11 +73,33 @@ def _check_docker(host: Host) -> None:
             f"The test needs Docker {FIRST_DOCKER_WITH_CDI} or newer, and the host runs {version or 'none'}. "
             "Install it, and run systemctl enable --now docker."
         )
+    if host.check_output("docker info --format '{{.DockerRootDir}}'").startswith("/var/snap/"):
+        raise Refused("Docker is a snap, whose toolkit bcd does not manage. Install Docker from a package instead.")
+
+
+def _check_units(host: Host) -> None:
+    """Removing k8s-join, for one, would take the host out of its cluster."""
+    applied = json.loads(host.run("cat %s", APPLIED).stdout or "{}").get("units", {})
+    if others := sorted(applied.keys() - {*units_of("gpus.yml"), "mig-layout"}):
+        raise Refused(
+            f"bcd manages {', '.join(others)} on the host, which the README's inventory would remove. Remove those "
+            "units, or run the uninstall playbook, which leaves their settings in place."
+        )
+
+
+def _check_containers(host: Host) -> None:
+    if containers := host.check_output("docker ps --format '{{.Names}}'").split():
+        raise Refused(f"The host runs containers: {', '.join(containers)}. Stop them, because the test reboots it.")
+    query = "docker ps -aq | xargs -r docker inspect --format '{{.Name}} {{.HostConfig.RestartPolicy.Name}}'"
+    if names := re.findall(r"(?m)^/(\S+) always$", host.check_output(query)):
+        raise Refused(f"The reboot would start {', '.join(names)}. Run docker update --restart=no {' '.join(names)}.")
 
 
 def _check_idle(host: Host) -> None:
-    if containers := host.check_output("docker ps --format '{{.Names}}'").split():
-        raise Refused(f"The host runs containers: {', '.join(containers)}. Stop them, because the test reboots it.")
+    if programs := set(WORKLOAD_PROGRAMS.findall(host.run("cat /proc/[0-9]*/comm").stdout)):
+        raise Refused(f"The host runs {', '.join(sorted(programs))}, so it may get or have workloads. Disable those.")
+    if host.run("grep -l 0x10de /sys/bus/pci/drivers/vfio-pci/*/vendor").stdout:
+        raise Refused("A GPU is bound to vfio-pci, and the test needs all GPUs on the host. Unbind it.")
     holds = host.run("ls /etc/cdi/bcd-*.json").stdout.split()
     if others := [path for path in holds if path != f"/etc/cdi/bcd-{ALLOCATION}.json"]:
         raise Refused(f"The host has holds, which the test would release: {', '.join(others)}. Release them first.")

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from extensions.molecule.hardware.project import Project
-from extensions.molecule.hardware.refusals import Refused, check_host, confirmed_host
+from extensions.molecule.hardware.refusals import APPLIED, Refused, check_host, confirmed_host
 from tests.real import install
 from tests.real.busybox import archive
 from tests.real.container import CHECKOUT, ansible_environment, base_root, root_with, run_with_reboots
@@ -31,6 +31,9 @@ CONFIRMED = {"BCD_HARDWARE_HOST": NAME, "BCD_HARDWARE_CONFIRM": NAME}
 MAKE = ("make", "--assume-old=venv", "test-hardware")
 MOLECULE = ("molecule", "test", "--scenario-name", "hardware")
 SECRET = "hunter2-of-the-owner"
+ADD_UNIT = f"""sed -i 's/"units": {{/&"k8s-join": {{}},/' {APPLIED}"""
+RUN_SLURMD = "cp /usr/bin/sleep /opt/slurmd; systemd-run --unit=spare-job --service-type=exec /opt/slurmd 1d"
+VFIO = "/sys/bus/pci/drivers/vfio-pci"
 ACCOUNTS = """
 getent passwd sshd || useradd --system sshd
 useradd --create-home --password '*' admin
@@ -184,7 +187,7 @@ def test_it_passes_on_a_bare_host_with_nouveau_and_mig(owner):
 
     folder, rows = owner.results()
     assert f"This table and the captures are in {folder}" in output
-    assert list(rows.values()).count("passed") == 9
+    assert list(rows.values()).count("passed") == 10
     assert rows["GPUs"] == "2 NVIDIA H100 80GB HBM3"
     assert rows["Driver"].endswith("595.58.03")
     assert sorted(path.name for path in folder.iterdir()) == ["after.capture.json", "before.capture.json", "results.md"]
@@ -211,10 +214,14 @@ def test_a_failed_step_leaves_its_row_and_a_capture_but_no_hold(owner):
         ("mv /etc/key.pub /etc/away", "mv /etc/away /etc/key.pub", "Cannot log in with ssh.*Permission denied"),
         ("mv /etc/sudoers.d/admin /etc/away", "mv /etc/away /etc/sudoers.d/admin", "Allow sudo without a password"),
         (f"docker run -d --name=shop --network=none {IMAGE} sh -c 'sleep 1d'", "docker rm -f shop", "containers: shop"),
+        (f"docker create --name=shop --restart=always {IMAGE} sh", "docker rm shop", "--restart=no shop"),
+        (f"cp {APPLIED} /etc/away; {ADD_UNIT}", f"mv /etc/away {APPLIED}", "bcd manages k8s-join on the host"),
+        (RUN_SLURMD, "systemctl stop spare-job", "The host runs slurmd"),
+        (f"mkdir -p {VFIO}; ln -s {CARD} {VFIO}/", f"rm -r {VFIO}", "bound to vfio-pci"),
         ("touch /etc/cdi/bcd-job.json", "rm /etc/cdi/bcd-job.json", "has holds.*bcd-job.json"),
         ("nvidia-smi -i 1 -mig 1", "nvidia-smi -i 1 -mig 0", "A GPU is in MIG mode"),
     ],
-    ids=["ssh", "sudo", "container", "hold", "mig"],
+    ids=["ssh", "sudo", "container", "restart policy", "unit", "slurm", "vfio", "hold", "mig"],
 )
 def test_it_refuses_a_host_that_is_closed_or_in_use(owner, tmp_path, monkeypatch, change, undo, message):
     monkeypatch.setenv("PATH", ansible_environment()["PATH"])

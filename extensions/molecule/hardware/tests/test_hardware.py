@@ -20,6 +20,11 @@ def assert_gpus_work(host, image):
     assert sorted(machine.list_container_gpus(host, image, "--gpus=all")) == sorted(gpu.uuid for gpu in gpus)
 
 
+def test_image(host, image):
+    """Pull the image."""
+    host.check_output("docker image inspect %s || docker pull %s", image, image)
+
+
 def test_converge(project):
     """Converge the README's inventory."""
     project.play("site.yml")

@@ -19,7 +19,7 @@ from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.playbooks import Site
 from tests.unit.lived_in.test_rollback_advice import exclusion
-from tests.unit.lived_in.test_update_limits import limit_boot, way_on
+from tests.unit.lived_in.test_update_limits import advised_commands, limit_boot
 
 
 class ChoosingHost(AgeingHost):
@@ -106,7 +106,7 @@ def test_the_way_on_from_a_kernel_for_which_the_driver_does_not_build(site, name
     host.break_builds(kernel_of(name, 12))
     failure = patch_in(site, 12).stats["failed"][NAME]
     assert ("dpkg" in failure.partition("To go on")[0]) == (name == "ubuntu")
-    for command in way_on(failure):
+    for command in advised_commands(failure):
         host.follow(command)
     usable = kernel_of(name, 11 if name == "rocky" else 0)  # Rocky still offers the kernels in between
 
@@ -124,10 +124,10 @@ def test_the_kernel_after_an_unbuildable_one_boots(site, name):
     host.break_builds(kernel_of(name, 1))
     failure = patch_in(site, 1).stats["failed"][NAME]
     if name == "ubuntu":  # only the image is set aside, so dpkg still fails
-        host.follow(way_on(failure)[0])
+        host.follow(advised_commands(failure)[0])
         host.follow("update-grub")
         failure = site.run("patch", **exclusion(failure)).stats["failed"][NAME]
-    for command in way_on(failure):
+    for command in advised_commands(failure):
         host.follow(command)
     assert_patched(site.run("patch", **exclusion(failure)))
 

@@ -302,7 +302,7 @@ bench-first: $(VENV)/.develop $(PEERS)/.ready  ## As root: only the first part o
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --first --rounds $(BENCH_ROUNDS)
 
 .PHONY: bench-patch
-bench-patch: $(VENV)/.develop  ## As root: only the second part of bench: a patch beside a plain playbook
+bench-patch: $(VENV)/.develop  ## As root: only the second part of bench: a patch and its outage beside a plain playbook
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --patch --rounds $(BENCH_ROUNDS)
 
 .PHONY: bench-release

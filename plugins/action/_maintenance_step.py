@@ -113,7 +113,7 @@ class ActionModule(_section.ActionModule):
         """Leave the names of variables to the assessment, so that one host's mistake stops the whole run."""
 
     def _may_cache(self, call: Call) -> bool:
-        """A query leaves nothing on a host outside the run, or in a dry run."""
+        """Return whether the host may keep the program. A query leaves none outside the run, or in a dry run."""
         is_query = call.module == "_maintenance" and call.args.get("lease", "read") == "read"
         return super()._may_cache(call) and (self.is_in_real_run or not is_query)
 

@@ -15,6 +15,7 @@ from ....module_utils.system.maintenance.updates import missing
 from ..decide.availability import borrowed_drain
 from ..decide.canary_state import has_failed_patch, needs_recovery_reboot
 from ..decide.decision import Decision, decide, unfinished_patch
+from ..decide.regressions import read_condition
 from ..decide.rollback_advice import with_rollback_advice
 from ..decide.situation import Moment
 from ..decide.work.reboot import awaited_units, find_reboot
@@ -233,14 +234,14 @@ def _verify_and_return(
         pause_clients(context)  # a busy GPU would not be tested
 
     after = apply_awaited_units(context, may_reboot=operation == WORK)
-    condition = verify_host(context, units=after.units)
+    verified = verify_host(context, units=after.units)
     next_run = run_for_unconverged(context, after.plan)
     finished = None
     versions = ""
     if record:
         require_causes_gone(context, record)
-        finished, versions = finish_request(context, record, condition["known"])
-    returned = return_to_service(context, condition, has_verified_reboot=bool(awaited_units(start)))
+        finished, versions = finish_request(context, record, verified)
+    returned = return_to_service(context, read_condition(verified), has_verified_reboot=bool(awaited_units(start)))
 
     outcome = _outcome_of_return(context, returned, record, next_run)
     if record and finished and returned.failure is None:
@@ -297,7 +298,7 @@ def _hand_over_to_rollout(context: Context, record: PatchRecord | None) -> Outco
     if record and record.attempt.phase == PATCHED:  # unverified, so the next host must not become a second canary
         return hand_over(context, "It was rebooted.", Effect.STOP_POOL)
     if record:
-        finish_request(context, record)
+        finish_request(context, record, context.start)
     return hand_over(context, "It was rebooted.")
 
 

@@ -12,6 +12,7 @@ from ....module_utils.formats.text import join_first
 from ....module_utils.system.maintenance import rollout_record as phases
 from ...roles.maintenance_settings import VerificationOptions
 from ...sentences import sentences
+from ..decide.regressions import read_condition
 from ..decide.situation import Moment
 from ..decide.work.plans import PassVerdict, judge_pass, open_items
 from ..model.blocker import Blocker, Effect
@@ -141,7 +142,7 @@ def change_drained_host(context: Context) -> Applied:
 def finish_change(context: Context, phase: str) -> Outcome:
     """Verify the changed host, return it to service, and record its last phase. Raises Stop."""
     with changing():
-        returned = return_to_service(context, verify_host(context))
+        returned = return_to_service(context, read_condition(verify_host(context)))
         raise_blocker(returned.failure)
         # Last, so that a killed run's successor repeats the return.
         record_phase(context, phase, condition=returned.condition)

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from contextlib import suppress
 
 from ....module_utils.engine.unit_names import NVIDIA_DRIVER
@@ -228,19 +227,16 @@ def require_causes_gone(context: Context, record: PatchRecord) -> None:
     stop_if(Reason(sentences(*left.values()), fix), "RebootIneffective", prefix=STILL_DUE)
 
 
-def finish_request(context: Context, record: PatchRecord, known: Sequence[str] = ()) -> tuple[PatchRecord, str]:
-    """Record that the host has had its request, and still has the `known` symptoms. Raises Stop.
+def finish_request(context: Context, record: PatchRecord, facts: Facts) -> tuple[PatchRecord, str]:
+    """Record that the host has had its request. After a patch, `facts` are those of its verification. Raises Stop.
 
     Return the new record, and the versions that the host has verified, or "".
     """
     versions = ""
-    facts = context.start
     if record.attempt.has_installed:
-        facts = context.probe()
-        stop_if(facts.probe_error, UNREACHABLE)
         versions = verified_versions(facts, record)
         canary = record.canary._replace(is_ignored=record.canary.is_ignored and not versions)
-        record = record._replace(last=record.last._replace(known=known), canary=canary)
+        record = record._replace(last=record.last._replace(known=list(symptoms(facts))), canary=canary)
     finished = finished_record(record, facts, context.work.reboot.request, int(context.host.clock()))
     context.host.save_patch(finished)
     return finished, versions

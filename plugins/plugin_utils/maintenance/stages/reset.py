@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 from ....module_utils.system.maintenance.state import GIVEN_UP, REBOOT
 from ....module_utils.system.slurm.model import GRES
+from ..decide.regressions import read_condition
 from ..decide.situation import Moment
 from ..model.blocker import GPU_RESET_FAILED, GPU_TEST_FAILED, Blocker, Effect
 from ..model.facts import Facts
@@ -39,7 +40,7 @@ def reset_and_verify(context: Context, facts: Facts) -> Result | None:
             require_recovery(context, "reset")
             return None
         _restore(context, context.start.stored.applied, _with_earlier_reboot(context.start, rebooted_for))
-        return verify_host(context, recovered_gpus=[*context.work.reset.gpus, *state.gpus])
+        return read_condition(verify_host(context, recovered_gpus=[*context.work.reset.gpus, *state.gpus]))
 
 
 def _reset_gpus(context: Context) -> None:

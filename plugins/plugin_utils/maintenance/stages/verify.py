@@ -28,7 +28,6 @@ from ..decide.regressions import (
     describe_regressions,
     find_regressions,
     known_symptoms,
-    read_condition,
     subjects_of,
     symptoms,
 )
@@ -36,15 +35,14 @@ from ..decide.work.reset import gpu_ids, pci_address
 from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect
 from ..model.facts import Facts
 from ..model.options import Options
-from ..model.results import Result
 from ..remote.stops import Stop, stop_if
 from .context import Context
 from .gpu_test import AS_BEFORE, run_gpu_test
 from .pause import restore_clients
 
 
-def verify_host(context: Context, *, units: Collection[str] = (), recovered_gpus: Sequence[str] = ()) -> Result:
-    """Test the host and restore its clients. Return its condition, or raise Stop.
+def verify_host(context: Context, *, units: Collection[str] = (), recovered_gpus: Sequence[str] = ()) -> Facts:
+    """Test the host and restore its clients. Return the facts with which it has passed, or raise Stop.
 
     `units` have changed beside those in the host's record. The `recovered_gpus` must have lost their old symptoms too.
     """
@@ -66,7 +64,7 @@ def verify_host(context: Context, *, units: Collection[str] = (), recovered_gpus
     has_paused_workloads = has_paused and context.work.pause.has_workloads
     lost = context.losses.count(facts, context.options, has_paused_workloads=has_paused_workloads)
     _require_no_loss(context, lost, facts)
-    return read_condition(facts)
+    return facts
 
 
 def _require_no_loss(context: Context, losses: list[Loss], facts: Facts, prefix: str = "") -> None:

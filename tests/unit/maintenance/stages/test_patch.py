@@ -292,3 +292,8 @@ def test_only_a_pause_calls_for_a_second_probe_before_the_patch(tmp_path, paused
     operations = fleet.run("reboot", **PATCH, restart_workloads=True, pause_services=paused).by_host["a0"]
     before_patch = operations[operations.index("save_baseline") : operations.index("patch.yml")]
     assert before_patch.count("probe") == probes
+
+
+def test_a_patch_is_recorded_with_the_facts_of_its_verification(tmp_path):
+    operations = Fleet(tmp_path, 1, **NO_SCHEDULER).run("reboot", **PATCH).by_host["a0"]
+    assert operations[operations.index("gpu_verify") :].count("probe") == 1

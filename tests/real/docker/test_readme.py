@@ -147,6 +147,13 @@ def test_a_second_run_changes_nothing(group):
     assert [snapshot(host) for host in group.hosts] == before
 
 
+def test_a_job_that_fails_leaves_no_hold(group):
+    (group.folder / "failing.yml").write_text(FILES["job.yml"].replace("nvidia-smi -L", "no-such-program"))
+    output = group.run([*README[0][:-2], "failing.yml"], rc=2)
+    assert "no-such-program" in output
+    assert changes(output) == {"gpu-01": 2}  # the hold and its release
+
+
 @pytest.mark.matrix
 def test_the_plays_pass_in_check_mode(group):
     assert changes(group.run([*README[0], "--check"])) == dict.fromkeys(GPUS, 0)

@@ -188,7 +188,7 @@ bugfixes:
     undefined variable, and ``plan`` and ``status`` wrote no report.
   - >-
     README - ``job.yml`` kept its hold, so ``rollout`` and ``patch`` skipped the host, and it skipped its job if the
-    hold waited. It now releases the hold, and fails in that case.
+    hold waited. It now fails in that case, and always releases the hold.
   - >-
     README - its play rebooted a host in every run if a reboot could not help, as with the IOMMU off in the firmware. It
     now fails there. Replace your copy with the play in the README of the role ``bcd_converge``.

@@ -56,7 +56,7 @@ def test_the_example_upgrades_and_reboots_a_host_and_its_cdi_spec_follows(tmp_pa
 @pytest.mark.matrix
 def test_a_failed_upgrade_stops_the_pool_and_the_same_command_finishes_once(tmp_path):
     hosts = outdated_fleet(tmp_path, "a", "b")
-    installation = {"program": "apt-get", "arguments": "--force-confold dist-upgrade"}
+    installation = {"program": "apt-get", "arguments": "APT::Solver=internal dist-upgrade"}
     hosts.host("a").fault({**installation, "do": "fail", "rc": 100, "err": "E: Failed to fetch"})
     assert "Cannot install the updates: " in patch(hosts, rc=2)
     assert [reboots(hosts.host(name)) for name in "ab"] == [0, 0]

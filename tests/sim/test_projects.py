@@ -99,8 +99,9 @@ def test_a_rollout_of_one_unit_follows_the_refusal_of_its_tag(tmp_path):
     rollout = "ansible-playbook -i production.yml bettercompute.bcd.rollout"
     boot = project.host.read(BOOT_ID)
 
-    advice = re.search(r"add\s+(-e\s+\S+)\.", project.run(f"{rollout} --tags bcd_sysctl", fails=True))[1]
-    project.run(f"{rollout} {advice}")
+    refusal = project.run(f"{rollout} --tags bcd_sysctl", fails=True)
+    variable = re.search(r"extra\s+variable\s+(\S+)\.", refusal)[1]
+    project.run(f"{rollout} -e {variable}")
     project.run(f"{rollout} --skip-tags bcd_cpu -e '{{bcd_hosts: [node-01]}}'")
 
     assert project.host.read("/proc/sys/vm/swappiness").strip() == "10"

@@ -104,7 +104,8 @@ def test_the_stand_ins_print_what_the_real_programs_do(host, distribution):
     real = host.answer(tool.preview_query(tool.install((Wanted("tool", old),), ())))
     made = Answer(*stand_in(dict(host.real.installed()), dict.fromkeys(("below", "helper", "tool"), old), ()))
     assert made.rc == real.rc
-    assert tool.parse_preview(made) == tool.parse_preview(real)
+    without_sizes = tool.parse_preview(real)._replace(download_size=0, growth=None)  # a simulated package has none
+    assert tool.parse_preview(made) == without_sizes
 
 
 @on(matrix=["el10", "sles"])

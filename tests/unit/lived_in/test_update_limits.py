@@ -41,12 +41,17 @@ def fit_gpus(host, device):
 
 
 def limit_boot(host, free_mib, reserved_mib=0):
-    """Each initramfs takes 70 MiB."""
+    """Make /boot a file system of its own, on which each initramfs takes 70 MiB."""
     size = host.size
     host.size = lambda path: 70 * 2**20 if path.startswith("/boot/initrd") and size(path) else size(path)
-    row = f"/dev/sda2 {300000 + (free_mib + reserved_mib) * 1024} 300000 {free_mib * 1024} 99% /boot"
-    output = f"Filesystem 1024-blocks Used Available Capacity Mounted on\n{row}\n"
-    host.programs["df"] = lambda _host, _argv: Answer(0, output)
+    boot = f"/dev/sda2 {300000 + (free_mib + reserved_mib) * 1024} 300000 {free_mib * 1024} 99% /boot"
+    root = "/dev/sda3 100000000 10000000 85000000 11% /"
+
+    def df(_host, argv):
+        row = boot if argv[-1] == "/boot" else root
+        return Answer(0, f"Filesystem 1024-blocks Used Available Capacity Mounted on\n{row}\n")
+
+    host.programs["df"] = df
 
 
 def advised_commands(message):

@@ -51,7 +51,8 @@ HOST_TESTS := $(addprefix tests/unit/,formats engine system nvidia tenants trust
 # These also drive the controller's code, which imports Ansible.
 CONTROLLER_TESTS := $(addprefix tests/unit/,tenants/test_guards.py tenants/test_table.py units/test_null_settings.py \
   tenants/test_device_rules.py tenants/test_gpu_containers.py app/passes/test_rollout_views.py \
-  app/uninstall/test_uninstalled_files.py app/maintenance/test_rollback_driver.py)
+  app/uninstall/test_uninstalled_files.py app/maintenance/test_rollback_driver.py \
+  units/container_toolkit/test_skip.py)
 # A simulated host cannot write bytecode next to the simulator's code, so it would recompile that code on every call.
 COMPILE_SIMULATOR := compileall -q -x /test_ tests/sim tests/gpu tests/cluster
 

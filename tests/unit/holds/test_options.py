@@ -7,12 +7,10 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.action import cdi_holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.options import normalize_options
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
 from tests.unit.app.helper import helped
 from tests.unit.fakes.hold_host import assign, hold_host, part, uuids
 from tests.unit.fakes.params import HOLDS_OPTIONS
@@ -171,7 +169,11 @@ def test_fail_on_decides_whether_an_absent_gpu_or_a_wait_fails_the_task(host, fa
 
 
 @pytest.mark.parametrize("env", [{"RANK": 0}, [{"RANK": 0}], ["A=1", 0]])
+@pytest.mark.needs_ansible
 def test_an_env_that_ansible_would_mask_everywhere_is_refused_on_the_controller(env):
+    from ansible_collections.bettercompute.bcd.plugins.action import cdi_holds
+    from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
+
     call = Call("cdi_holds", {"assignments": [job("0", env=env)]}, cdi_holds.OPTIONS, cdi_holds.RULES)
     with pytest.raises(Refused, match="The env of job must be a list of KEY=VALUE strings"):
         cdi_holds.normalized(call)

@@ -23,4 +23,7 @@ def managed_lines(host, path):
 
 def file_listing(host, *folders):
     """Return a line for every path below the folders. Any write changes its line."""
-    return set(host.run("find", *folders, "-printf", "%p %y %m %U %G %s %C@ %l\n").stdout.splitlines())
+    without_containerd = ("-path", "/var/lib/containerd", "-prune", "-o")  # which writes its database at any time
+    return set(
+        host.run("find", *folders, *without_containerd, "-printf", "%p %y %m %U %G %s %C@ %l\n").stdout.splitlines()
+    )

@@ -47,7 +47,7 @@ from typing import Any
 
 from ansible import context
 from ansible.errors import AnsibleLookupError
-from ansible.plugins.loader import lookup_loader
+from ansible.plugins.loader import filter_loader, lookup_loader
 from ansible.plugins.lookup import LookupBase
 from ansible.utils.display import Display
 from ansible.utils.vars import load_extra_vars
@@ -78,6 +78,7 @@ class LookupModule(LookupBase):
     def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[Any]:
         """Return the play's hosts, or raise."""
         playbook = terms[0]
+        filter_loader.get("default")  # loads Ansible's filters before it forks, and not in each worker
         try:
             pattern = Variables(variables, self._templar).get(PATTERN)
         except InvalidVariable as error:

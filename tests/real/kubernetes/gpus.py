@@ -30,6 +30,14 @@ with open("/opt/gpus.json") as state:
 sys.stdout.write(output)
 sys.exit(status)
 """
+ALLOCATABLE = """\
+import json, sys
+sys.path.insert(0, "/usr/lib/bcd/bcd.pyz")
+from bcd.engine.grpc import unary
+from bcd.nvidia import pod_resources
+answer = unary("/var/lib/kubelet/pod-resources/kubelet.sock", pod_resources.ALLOCATABLE_METHOD, b"", 60)
+print(json.dumps(pod_resources.parse_allocatable_response(answer)))
+"""
 VENDOR_SPEC = {
     "cdiVersion": "0.5.0",
     "kind": "nvidia.com/gpu",
@@ -51,6 +59,20 @@ def plug_in(worker, machine=MACHINE, vendor_spec=None):
 
 def start_device_plugin(worker, **variables):
     run_playbook([PLUGIN_PLAY], worker, variables=variables)
+
+
+def healthy_devices(worker):
+    """Return the ids of the kubelet's healthy devices by resource, or None while it does not answer.
+
+    Its checkpoint file can be stale: it is not written when a plugin stops, and an older write may finish last.
+    """
+    answer = worker.run("python3", "-c", ALLOCATABLE, check=False)
+    if answer.returncode != 0:
+        return None
+    healthy = {}
+    for resource, atom in sorted(json.loads(answer.stdout)):
+        healthy.setdefault(resource, []).append(atom)
+    return healthy
 
 
 def assert_only_traces_remain(folder, uid):

@@ -41,13 +41,6 @@ rival.start()
 unary(protocol.KUBELET_SOCKET, protocol.REGISTER, protocol.register_request(sys.argv[1], sys.argv[2]), 60)
 time.sleep(3600)
 """
-ALLOCATABLE = """\
-import sys
-sys.path.insert(0, "/usr/lib/bcd/bcd.pyz")
-from bcd.engine.grpc import unary
-from bcd.nvidia import pod_resources
-print(unary("/var/lib/kubelet/pod-resources/kubelet.sock", pod_resources.ALLOCATABLE_METHOD, b"", 60).hex())
-"""
 
 
 def assignment(name, device_class, ids, binding="BINDING_KUBERNETES"):
@@ -91,11 +84,8 @@ def wait_for_offer(worker, counts):
     """Wait until the kubelet has this many healthy devices. The Node shows them only seconds later."""
 
     def matches():
-        answer = worker.run("python3", "-c", ALLOCATABLE, check=False)
-        listed = bytes.fromhex(answer.stdout)
-        # The kubelet lists each device apart, with its resource name after the name's length.
-        found = {kind: listed.count(bytes([len(name)]) + name.encode()) for kind, name in RESOURCES.items()}
-        return answer.returncode == 0 and found == counts
+        healthy = gpus.healthy_devices(worker)
+        return healthy is not None and {kind: len(healthy.get(name, ())) for kind, name in RESOURCES.items()} == counts
 
     wait_until(matches, f"the kubelet to have {counts}")
 
@@ -167,11 +157,9 @@ def test_exactly_the_kubernetes_holds_are_allocatable(worker):
     assert hold(worker, *HOLDS)["bound"] == sorted(HOLDS)
     expected = {RESOURCES[kind]: str(count) for kind, count in ALL.items()}
     wait_until(lambda: worker.node()["status"]["allocatable"].items() >= expected.items(), "the Node's resources")
-    checkpoint = json.loads(worker.read("/var/lib/kubelet/device-plugins/kubelet_internal_checkpoint"))
-    registered = {name: sorted(ids) for name, ids in checkpoint["Data"]["RegisteredDevices"].items()}
-    assert registered == dict(zip(RESOURCES.values(), ([WHOLE.uuid], [MIG], SLOTS)))
-    for kind in RESOURCES:
+    for kind in RESOURCES:  # first, or a failure below would make each later test wait for these pods
         start_pod(worker, kind)
+    assert gpus.healthy_devices(worker) == dict(zip(RESOURCES.values(), ([WHOLE.uuid], [MIG], SLOTS)))
 
 
 @pytest.mark.parametrize(

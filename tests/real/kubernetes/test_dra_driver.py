@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import json
-import re
 
 import pytest
 
@@ -14,7 +13,6 @@ from tests.gpu.model import Machine
 from tests.real.container import CHECKOUT, run_playbook, wait_until
 from tests.real.kubernetes import gpus
 from tests.real.kubernetes.test_device_plugin import (
-    ALLOCATABLE,
     UNIT,
     assignment,
     container,
@@ -115,12 +113,8 @@ def switch(worker, api):
 
 
 def registered(worker):
-    """Return the healthy devices that the kubelet has from device plugins.
-
-    Its checkpoint file can be stale: it is not written when a plugin stops, and an older write may finish last.
-    """
-    listed = bytes.fromhex(worker.run("python3", "-c", ALLOCATABLE).stdout)
-    return set(re.findall(r"GPU-[\w/-]+", listed.decode("ascii", "replace")))
+    """Return the healthy devices that the kubelet has from device plugins."""
+    return {atom for atoms in gpus.healthy_devices(worker).values() for atom in atoms}
 
 
 @pytest.fixture

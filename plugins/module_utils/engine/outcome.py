@@ -44,11 +44,17 @@ class Pending(NamedTuple):
     containers: tuple[str, ...] = ()  # running ones that would get no GPU after the change, so a pause does not help
     blocked: bool = False  # a reboot that must not happen yet, because the next boot is broken
     by_slurm_conf: bool = False  # only another Gres in slurm.conf ends the wait
+    by_release: bool = False  # only Kubernetes releases in progress are in the way, and those end by themselves
     by_hold: bool = False  # a hold is among the tenants in the way
     drainable: bool = False  # a rollout can drain or pause all of those tenants
     in_use: bool = False  # a reboot for a driver whose workloads the site leaves to maintenance
     way_back: str = ""  # the settings of the driver that stays loaded, in place of the requested one
     details: tuple[str, ...] = ()  # the parts of `message` after its cause, which a person gets on lines of their own
+
+    @property
+    def reboot_can_help(self) -> bool:
+        """Whether this is a wait that the next reboot may end."""
+        return self.reason == "RebootRequired" and not (self.blocked or self.ineffective or self.survived_reboot)
 
     def in_parts(self) -> Pending:
         """Return the wait with each further line of its message as a detail. A tool's indented lines stay in theirs."""
@@ -127,8 +133,7 @@ class Outcome(NamedTuple):
         """Whether a reboot is safe, and may end one of the waits."""
         if any(wait.reason == "HeldBack" for wait in self.pending):  # the next boot would lack those steps
             return False
-        waits = [wait for wait in self.pending if wait.reason == "RebootRequired"]
-        return any(not (wait.blocked or wait.in_use or wait.ineffective or wait.survived_reboot) for wait in waits)
+        return any(wait.reboot_can_help and not wait.in_use for wait in self.pending)
 
     def superseded(self) -> Outcome:
         """Return only the work of this attempt, for merging with a later one that decides how the unit stands."""

@@ -96,6 +96,11 @@ options:
     type: str
     choices: [given, expected, overrides]
     version_added: 1.4.0
+  writer:
+    description: The roles set this option. Do not set it in your own tasks.
+    type: str
+    choices: [fleet, inventory]
+    version_added: 2.0.0
   take_over:
     description:
       - Whether input without a spec replaces the units that complete specs have brought, and removes those that it
@@ -139,7 +144,6 @@ options:
         section's units. A unit that O(only) itself names is still removed.
       - The result omits the kept units, except with O(signed_spec), whose removals the agent still carries out.
     type: bool
-    default: false
     version_added: 1.1.0
   spare_driver:
     description:
@@ -148,7 +152,6 @@ options:
         and new GPU programs fail until the reboot.
       - A host still gets its first driver, and idle GPUs a new one.
     type: bool
-    default: false
     version_added: 1.6.0
   target:
     description:
@@ -209,7 +212,6 @@ options:
       - V(never) does not fail on the outcome of any unit. Check RV(section.state) instead.
     type: str
     choices: [terminal, failed, progressing, never]
-    default: failed
   fail_on_secrets:
     description:
       - Whether M(bettercompute.bcd.host_section) also fails when a unit is waiting for a secret, regardless of

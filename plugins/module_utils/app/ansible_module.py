@@ -13,7 +13,7 @@ from ansible.module_utils.basic import AnsibleModule
 from ..engine.plan import Unit
 from ..formats.redaction import redact
 from ..installation import TASK_HOST, TASK_IS_ASYNC
-from .passes.single_unit import module_result
+from .passes.unit_module import module_result
 from .run.notices import describe_result
 from .run.result import as_valid_utf8
 

@@ -29,7 +29,7 @@ TEXT = (str, None)
 NUMBER = (int, None)
 
 
-def _declare(name: str, shape: Fields, if_lost: str) -> StateFile[Fields]:
+def _declare(name: str, shape: Fields, if_lost: str, version: int = VERSION) -> StateFile[Fields]:
     """Declare a file in which a mapping at the top may be missing, but not null."""
     empty: Fields = {key: {} for key, inner in shape.items() if isinstance(inner, dict)}
     return StateFile(
@@ -38,6 +38,7 @@ def _declare(name: str, shape: Fields, if_lost: str) -> StateFile[Fields]:
         decode=dict,
         encode=dict,
         if_lost=if_lost,
+        version=version,
     )
 
 
@@ -72,7 +73,8 @@ ACCEPTED_INPUT = _declare(
     {
         "units": {str: dict},
         "limits": {str: str},
-        "owners": {str: str},
+        "writers": {"units": ({str: {str: [str]}}, None), "holds": ({str: str}, None)},
+        "owners": {str: str},  # version 1
         "newest": {str: NUMBER},
         "newest_units": TEXT,
         "from_spec": {str: {"generation": NUMBER, "listed": [str], "owned": [str]}},
@@ -93,6 +95,7 @@ ACCEPTED_INPUT = _declare(
     },
     "the agent's disruption limit and the latest generation will be lost: converge with the latest input "
     "immediately afterwards",
+    version=2,  # a program that reads only version 1 would apply other defaults, and undo a run
 )
 PASS_FILES = (APPLIED, FOLLOW_UPS, TRIES, REBOOTS, ACCEPTED_INPUT)
 
@@ -358,7 +361,7 @@ class StateFiles:
         return StepFailed(" ".join(errors), retryable=False)
 
     def _save(self, file: StateFile[Fields], record: Fields) -> None:
-        record = {**record, "version": VERSION}
+        record = {**record, "version": file.version}
         if record == self._load(file):
             return
         if not (self._host.predicted or file in self._ignored):  # a damaged file is never overwritten

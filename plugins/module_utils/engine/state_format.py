@@ -46,6 +46,7 @@ class StateFile(Generic[T]):
     * A `disposable` file reads as missing if it is damaged or from a newer release.
       List any other in `Unit.state_files` or in app/diagnostics/doctor/state_files.py, for the doctor.
     * With `names`, a regular expression, `path` is a directory of such files, and `at` selects one.
+    * `version` is the format that is written. `decode` also gets the earlier ones, which must fit the same shape.
     """
 
     def __init__(
@@ -60,6 +61,7 @@ class StateFile(Generic[T]):
         if_lost: str = "",
         disposable: bool = False,
         names: str = "",
+        version: int = VERSION,
     ) -> None:
         self.path = path
         self.shape = shape
@@ -70,6 +72,7 @@ class StateFile(Generic[T]):
         self.if_lost = if_lost
         self.disposable = disposable
         self.names = names
+        self.version = version
 
     def at(self, path: str) -> StateFile[T]:
         """Return the file of this kind at another path."""
@@ -107,23 +110,23 @@ class StateFile(Generic[T]):
     def _checked_fields(self, text: str) -> Fields:
         fields = _load(text)
         version = fields["version"] if has_shape(fields.get("version"), int) else 0
-        if version == VERSION and has_shape(fields, self.shape) and self.is_valid(fields):
+        if VERSION <= version <= self.version and has_shape(fields, self.shape) and self.is_valid(fields):
             return fields
         cost = f" ({self.if_lost})" if self.if_lost else ""
-        if version > VERSION:
+        if version > self.version:
             raise NewerState(
                 f"{self.path} was written by a newer release: it has format version {version}, and this release reads "
-                f"version {VERSION}. Upgrade the collection and the bcd program, or move the file away{cost}.",
+                f"version {self.version}. Upgrade the collection and the bcd program, or move the file away{cost}.",
                 retryable=False,
             )
         raise StepFailed(
-            f"{self.path} is not a valid state file of version {VERSION}. Inspect it, then move it away{cost}.",
+            f"{self.path} is not a valid state file of version {self.version}. Inspect it, then move it away{cost}.",
             retryable=False,
         )
 
     def render(self, content: T) -> str:
         """Return the text of the file."""
-        return render(self.encode(content))
+        return render({"version": self.version, **self.encode(content)})
 
     def write_step(self, content: T, action: str = "", schedules: tuple[str, ...] = ()) -> Step:
         """Return the step that writes the file, for a plan or for `Host.apply`."""

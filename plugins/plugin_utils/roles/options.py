@@ -21,7 +21,7 @@ PREFIX = "bcd_converge_"
 KNOWN = "bcd_converge_known"
 ONLY = "bcd_converge_only"
 SECTION = ("units", "wire_units", "signed_spec")
-MODULE_ONLY = ("fail_on_secrets", "if_converged", "complete", "node_spec")
+MODULE_ONLY = ("fail_on_secrets", "if_converged", "complete", "node_spec", "writer")
 # A helper refuses a name in `only` that it does not know. Every release knows these.
 FIRST_UNITS = """kernel-modules sysctl hugepages cpu iommu nvidia-driver fabric-manager gpu-settings mig-layout
     gpu-sharing container-toolkit k8s-join"""
@@ -38,7 +38,7 @@ def read_section_options(variables: Variables, names: Collection[str], tags: Sel
         "label": lambda: _read_label(variables),
         "only": lambda: _apply_tags(_read_only(variables), tags, section),
     }
-    options = {"fail_on": "failed", "label": variables.values["inventory_hostname"]}  # the role's defaults
+    options = {"label": variables.values["inventory_hostname"]}  # the role's default
     for name in sorted(set(names) - {*SECTION, *MODULE_ONLY}):
         value = readers[name]() if name in readers else variables.get(PREFIX + name)
         if value is not UNSET and value is not None:

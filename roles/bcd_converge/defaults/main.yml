@@ -4,5 +4,4 @@
 ---
 # The other variables have no default here, so the modules' defaults apply (see meta/argument_specs.yml).
 bcd_converge_mode: single
-bcd_converge_fail_on: failed
 bcd_converge_label: "{{ inventory_hostname }}"

@@ -53,7 +53,7 @@ def run_holds(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     if "holds" in result:
         result["holds"] = [{**held, "cdi_devices": list(map(cdi_name, held["devices"]))} for held in result["holds"]]
         result["cdi_devices"] = [name for held in result["holds"] for name in held["cdi_devices"]]
-    if "section" in result and _fails_task(result, options.fail_on):
+    if "section" in result and _fails_task(result, options.fail_on or "never"):
         result.setdefault("msg", result["section"]["message"])
     return result
 

@@ -28,7 +28,8 @@ from ...tenants.qemu import running_domains
 from ..run.options import SectionOptions, SingleUnitRequest
 from ..run.order import Catalog
 from ..run.result import failed_unit, render_unit, with_warnings
-from ..run.section import finish, normalized, reconcile_section, report
+from ..run.section import finish, normalized, reconcile_section
+from ..run.section_report import report
 from ..run.session import open_host
 from ..run.single_unit import reconcile_single_unit
 

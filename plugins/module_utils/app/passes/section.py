@@ -25,7 +25,8 @@ from ..run.option_records import from_params
 from ..run.options import SectionOptions
 from ..run.order import Catalog
 from ..run.result import with_warnings
-from ..run.section import SectionRun, finish, normalized, reconcile_section, report, with_repairs
+from ..run.section import finish, normalized, reconcile_section, with_repairs
+from ..run.section_report import SectionRun, report
 from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from .features import export_if_configured, may_use, obeying_rollout, refresh_holds, with_slurm
 from .intended import record_new_devices

@@ -10,11 +10,7 @@ from typing import Any, cast
 
 from ...engine.results import ConditionEntry
 from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
-from ...engine.settings import wire_settings
-from ...errors import BcdError, Refused
-from ...limits import check_limits
-from ...units.normalize import normalize_settings
-from ...units.settings import fields_of
+from ...errors import BcdError
 from ..run.finished import UNIT, Pass
 from ..run.options import SingleUnitRequest
 from ..run.order import Catalog
@@ -26,61 +22,6 @@ from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
 from .undone import undone_warnings
 
-GATHERS = "{unit}: state: gathered only reads, and ignores {options}. To apply settings, use state: present."
-REMOVES_ALL = (
-    "{unit}: state: absent removes the whole unit, and ignores {options}. To keep a part, use state: present with "
-    "the settings that stay."
-)
-
-
-def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
-    """Return the result of a unit's module for its validated options. Never raises BcdError."""
-    if params["state"] == "gathered":
-        from ..run.gather import gathered_result
-
-        return _warn_of_settings(gathered_result(catalog(unit)), unit, params, GATHERS)
-
-    exclusive = params.get("exclusive") is not False
-    absent = params["state"] == "absent"
-    if absent and catalog(unit).sharing is None:  # it has no parts to remove
-        exclusive = True
-    given = wire_settings(fields_of(unit), params)
-    settings = None
-    if not (absent and exclusive):
-        try:
-            check_limits(unit, given)
-        except Refused as error:
-            return _failure(unit, error, absent, check_mode)
-        # For a removal only the names count, and normalisation would drop one whose value is null.
-        settings = normalize_settings(unit, _blank_nulls(given) if absent else given)
-    request = SingleUnitRequest(
-        settings,
-        params["signed_spec"],
-        params["max_disruption"],
-        unit_context(params),
-        exclusive,
-        absent and not exclusive,
-    )
-    if params.get("target") == "image":
-        from .image import image_unit_result
-
-        result = image_unit_result(unit, catalog, request, check_mode)
-    else:
-        result = unit_result(unit, catalog, request, check_mode)
-    # Only while there is something to remove: a task whose state is a variable keeps its settings.
-    if absent and exclusive and result.get("removal") in ("done", "planned", "waiting"):
-        return _warn_of_settings(result, unit, params, REMOVES_ALL)
-    return result
-
-
-def _warn_of_settings(result: dict[str, Any], unit: str, params: Mapping[str, Any], message: str) -> dict[str, Any]:
-    """Add a warning if the task has settings. `repository` does not count, because module_defaults often has it."""
-    options = [field.option for field in fields_of(unit) if field.option != "repository"]
-    given = [option for option in options if params.get(option) not in (None, [], {})]
-    if not given:
-        return result
-    return with_warnings(result, [*result.get("warnings", ()), message.format(unit=unit, options=", ".join(given))])
-
 
 def unit_context(params: Mapping[str, Any]) -> RunContext:
     """Return the context of one unit's module, whose `token` is the secret that `join_token_ref` names."""
@@ -88,12 +29,6 @@ def unit_context(params: Mapping[str, Any]) -> RunContext:
     secrets = {params.get("join_token_ref") or DEFAULT_SECRET_REFERENCE: Secret(token.strip())} if token else {}
     force_leave = bool(params.get("force_leave"))
     return RunContext(secrets, params.get("node_id") or "", params.get("site") or "", "token", force_leave)
-
-
-def _blank_nulls(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: _blank_nulls(item) for key, item in value.items()}
-    return "" if value is None else value
 
 
 def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_mode: bool) -> dict[str, Any]:
@@ -117,7 +52,7 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
             if journal := condition_journal(host, records):
                 warnings += journal.observe_units([outcome], is_whole=False, boot=boot)
     except BcdError as error:
-        return _failure(unit, error, request.settings is None, check_mode)
+        return failure_result(unit, error, request.settings is None, check_mode)
     result = render_unit(outcome)
     if outcome.failure:
         from ...system.builder import with_image_hint
@@ -131,7 +66,8 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
     return with_warnings(result, warnings)
 
 
-def _failure(unit: str, error: BcdError, absent: bool, check_mode: bool) -> dict[str, Any]:
+def failure_result(unit: str, error: BcdError, absent: bool, check_mode: bool) -> dict[str, Any]:
+    """Return the result for an error that comes before the unit."""
     return with_warnings(
         failed_unit(unit, error, absent), [] if check_mode else export_if_configured(Pass(UNIT, error=error))
     )

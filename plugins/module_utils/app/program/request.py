@@ -53,7 +53,7 @@ HANDLERS: dict[str, tuple[str, Callable[..., dict[str, Any]]]] = {
     "_maintenance": ("maintenance.request", lambda file, params, check: file.maintenance_result(params, check)),
     **{
         name.replace("-", "_"): (
-            "passes.single_unit",
+            "passes.unit_module",
             lambda file, params, check, name=name: file.module_result(name, registry.unit, params, check),
         )
         for name in ORDER

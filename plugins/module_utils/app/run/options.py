@@ -17,6 +17,7 @@ from .option_records import Option
 
 Limit = Literal["none", "service", "gpu"]
 FailOn = Literal["terminal", "failed", "progressing", "never"]
+Writer = Literal["spec", "fleet", "inventory", "task"]  # see writers.py
 Entries = Optional[Sequence[Mapping[str, Any]]]
 
 ANY_DISRUPTION: Limit = "gpu"
@@ -83,21 +84,32 @@ class SectionOptions(NamedTuple):
     signed_spec: Optional[Mapping[str, Any]] = None
     force_leave: bool = False
     ignore_rollout: bool = False
-    keep_units: bool = False
-    spare_driver: Annotated[bool, Option(kept=True, sparse=True)] = False
+    keep_units: Optional[bool] = None
+    spare_driver: Annotated[Optional[bool], Option(kept=True, sparse=True)] = None
     target: Annotated[Literal["host", "image"], Option(local=True)] = "host"
     secrets: Annotated[Optional[Mapping[str, Any]], Option(local=True, spec={"no_log": True})] = None
     node_id: Annotated[Optional[str], KEPT] = None
     site: Annotated[Optional[str], KEPT] = None
     only: Optional[Sequence[str]] = None
     if_converged: Optional[Literal["mig-layout"]] = None
-    fail_on: FailOn = "failed"
+    fail_on: Optional[FailOn] = None
     fail_on_secrets: Annotated[bool, Option(spec={"no_log": False})] = False
     label: Optional[str] = None
     complete: bool = False
     node_spec: Optional[Literal["given", "expected", "overrides"]] = None
     take_over: bool = False
+    writer: Optional[Literal["fleet", "inventory"]] = None
     origin: Origin = Origin.OPERATOR
+
+    @property
+    def is_spec(self) -> bool:
+        """Whether the units come from a NodeSpec, signed or not."""
+        return self.complete or self.signed_spec is not None or self.node_spec == "given"
+
+    @property
+    def spares_driver(self) -> bool:
+        """Whether a driver that is in use stays. The specification has a NodeSpec install the packages regardless."""
+        return not self.is_spec if self.spare_driver is None else self.spare_driver
 
     @property
     def has_section(self) -> bool:
@@ -126,7 +138,7 @@ class HoldsOptions(NamedTuple):
     max_disruption: Limit = ANY_DISRUPTION
     signed_spec: Optional[Mapping[str, Any]] = None
     ignore_rollout: bool = False
-    fail_on: Annotated[FailOn, Option(local=True)] = "never"
+    fail_on: Annotated[Optional[FailOn], Option(local=True)] = None
     complete: Annotated[bool, Option(kept=True, sparse=True)] = False
     rejected: Annotated[Entries, Option(kept=True, sparse=True, spec={"options": REJECTED})] = None
     node_spec: Optional[Literal["given", "expected", "acknowledgement"]] = None
@@ -134,7 +146,15 @@ class HoldsOptions(NamedTuple):
     planned_changes: Annotated[Entries, Option(spec={"options": PLANNED_CHANGE})] = None
     describe_node: Annotated[bool, Option(local=True)] = False
     describe_units: Annotated[bool, Option(local=True)] = True
+    state: Literal["present", "absent"] = "present"
+    exclusive: bool = False
+    writer: Optional[Literal["inventory"]] = None
     origin: Origin = Origin.OPERATOR
+
+    @property
+    def is_spec(self) -> bool:
+        """Whether the assignments come from a NodeSpec, signed or not."""
+        return self.complete or self.signed_spec is not None or self.node_spec in ("given", "acknowledgement")
 
 
 class SingleUnitRequest(NamedTuple):
@@ -150,3 +170,4 @@ class SingleUnitRequest(NamedTuple):
     given: RunContext = RunContext()
     exclusive: bool = True
     remove: bool = False
+    spare_driver: bool | None = None

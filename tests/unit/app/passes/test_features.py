@@ -19,7 +19,7 @@ CORE = {"exit_status", "passes", "program", "run"}
 IMPORTS = """
 import sys
 sys.path.insert(0, sys.argv[1])
-import bcd.app.program.request, bcd.app.passes.section, bcd.app.passes.holds, bcd.app.passes.single_unit
+import bcd.app.program.request, bcd.app.passes.section, bcd.app.passes.holds, bcd.app.passes.unit_module
 print(*sys.modules)
 """
 

@@ -12,7 +12,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client.fields import request_options
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import module_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.unit_module import module_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.desired import accepted_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions

@@ -16,7 +16,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import module_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.unit_module import module_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather_section import (
     gather_section,
     gathered_section_result,

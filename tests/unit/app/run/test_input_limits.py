@@ -13,7 +13,7 @@ from functools import reduce
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, single_unit
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, unit_module
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable
@@ -68,7 +68,7 @@ def test_section_limits_are_enforced(host, unit, key, build, limit):
 @EXCESSIVE
 def test_unit_module_limits_are_enforced(host, build, limit):
     params = {"state": "present", "values": {"vm.swappiness": build()}, "signed_spec": None, "max_disruption": "gpu"}
-    result = single_unit.module_result("sysctl", registry.unit, params, check_mode=False)
+    result = unit_module.module_result("sysctl", registry.unit, params, check_mode=False)
     assert result["reason"] == "Refused"
     assert limit in result["msg"]
     assert host.calls == []

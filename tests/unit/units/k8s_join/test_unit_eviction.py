@@ -14,7 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import c
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import module_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.unit_module import module_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.model import KUBELET_CONF

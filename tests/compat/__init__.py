@@ -1,10 +1,11 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The two promises made to users of every release in `versions.RELEASES`.
+"""The two promises of docs/upgrading.md, for the releases in `versions.RELEASES`.
 
-1. Programs written against a release keep working (test_interface.py, test_layouts.py, test_old_helper.py).
-2. What a release wrote on a host stays readable, and an upgrade changes nothing there (test_upgrade.py).
+1. A program that follows the newest release's manual runs, unchanged or after the porting guide's step
+   (test_programs.py, test_interface.py, test_layouts.py).
+2. What any release wrote on a host or in a report opens, and an upgrade changes no host (test_upgrade.py and the rest).
 
 Each release comes from the git history and runs with its own simulator. Ansible is real; the hosts are simulated.
 """

@@ -30,10 +30,3 @@ def release(request, tmp_path_factory):
 @pytest.fixture(scope="session")
 def current(tmp_path_factory):
     return Version(CHECKOUT, tmp_path_factory.mktemp("current"), CHECKOUT / "ansible.cfg")
-
-
-@pytest.fixture
-def version(request, current, tmp_path):
-    if request.param is None:
-        return current
-    return Version(extract_release(request.param, tmp_path / "source"), tmp_path, CHECKOUT / "tests/compat/release.cfg")

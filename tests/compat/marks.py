@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.compat.versions import RELEASES
+
 
 def newest_in_ci(releases):
     """Return a parameter for each release. CI runs the newest, and `make test-matrix` the others too."""
@@ -14,7 +16,5 @@ def newest_in_ci(releases):
     return [*(pytest.param(commit, marks=pytest.mark.matrix) for commit in older), newest]
 
 
-def written_for(commit):
-    """Run a test with the fixture `version` as the working tree, and in the matrix as that release."""
-    versions = [pytest.param(None, id="current"), pytest.param(commit, marks=pytest.mark.matrix)]
-    return pytest.mark.parametrize("version", versions, indirect=True)
+# Tests of the first promise take the fixture `release` only as the newest one.
+newest_release = pytest.mark.parametrize("release", RELEASES[-1:], indirect=True)

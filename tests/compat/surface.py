@@ -19,6 +19,7 @@ from tests.compat.versions import controller
 COLLECTION = "bettercompute.bcd"
 PLUGIN_TYPES = ("module", "filter", "lookup", "inventory", "callback")
 ANY = "any value"  # the choices of an option that has no list of choices
+PROPERTIES = {"type", "types", "elements", "required", "default", "choices", "takes_value", "*"}  # of a named thing
 
 
 def read_surface(version):
@@ -57,6 +58,17 @@ def find_breaks(old, new, path=()):
         yield from (f"{where}: {member} removed" for member in sorted(old - new))
     elif old != new and (key, new) not in (("required", False), ("choices", ANY)):
         yield f"{where}: changed from {old} to {new}"
+
+
+def subject_of(line):
+    """Return the name of the plugin, option, key or value that a line of `find_breaks` is about."""
+    where, _, change = line.partition(": ")
+    parts = where.split("/")
+    if change.endswith(" removed") and parts[-1] != "types":
+        return change.removesuffix(" removed").strip('"')
+    while parts[-1] in PROPERTIES:
+        parts.pop()
+    return parts[-1].lstrip(".")
 
 
 def _own(entries):

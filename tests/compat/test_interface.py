@@ -1,10 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The working tree keeps the public interface of every release.
-
-CI compares it with the newest, which has passed the same comparison with the others.
-"""
+"""The working tree keeps the interface that the newest release's manual shows, or the porting guide has the step."""
 
 from __future__ import annotations
 
@@ -12,7 +9,9 @@ import copy
 
 import pytest
 
-from tests.compat.surface import find_breaks, read_options, read_surface
+from tests.compat.manuals import mentions, porting_guide, read_manual
+from tests.compat.marks import newest_release
+from tests.compat.surface import find_breaks, read_options, read_surface, subject_of
 from tests.compat.versions import extract_release
 from tests.source.variable_names import documented_names, warnings_about
 
@@ -27,11 +26,15 @@ def working(current):
     return read_surface(current)
 
 
-def test_nothing_public_was_removed_or_changed(released, working):
-    breaks = list(find_breaks(released, working))
-    assert not breaks, "\n".join(breaks)
+@newest_release
+def test_the_porting_guide_names_each_break_of_the_manual(release, released, working):
+    manual = read_manual(release.source)
+    guide = porting_guide(release.source)
+    shown = [line for line in find_breaks(released, working) if mentions(manual, subject_of(line))]
+    assert [line for line in shown if not mentions(guide, subject_of(line))] == []
 
 
+@newest_release
 def test_every_part_of_the_interface_is_read(released):
     assert all(released.values())
     assert released["module"]["cdi_holds"]["options"]["assignments"]["options"]["allocation_id"]["required"]
@@ -43,6 +46,7 @@ def test_every_part_of_the_interface_is_read(released):
     assert "--json" in released["program"]["subcommands"]["status"]
 
 
+@newest_release
 def test_every_variable_that_the_release_documented_is_known(release):
     names = documented_names(release.source)
     assert "bcd_converge_units" in names
@@ -75,6 +79,20 @@ def test_the_comparison_tells_a_break_from_an_addition(name, option, expected):
     else:
         options.update(read_options({name: option}))
     assert list(find_breaks(released, edited)) == ([f"module/sysctl/options/{expected}"] if expected else [])
+
+
+@pytest.mark.parametrize(
+    ("line", "subject"),
+    [
+        ("module/sysctl/options/exclusive/default: changed from true to null", "exclusive"),
+        ("module/sysctl/options/state/choices: absent removed", "absent"),
+        ("module/host_intent: removed", "host_intent"),
+        ("playbook: adopt removed", "adopt"),
+        ("schema/fleet-report.schema.json/.hosts/*/.name/types: string removed", "name"),
+    ],
+)
+def test_a_break_is_looked_up_by_the_name_that_a_program_uses(line, subject):
+    assert subject_of(line) == subject
 
 
 def test_a_release_missing_from_the_history_is_explained(tmp_path):

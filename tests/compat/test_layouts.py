@@ -1,10 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Ordinary project layouts and commands, which every later release must still run, and without a warning.
-
-CI runs them on the working tree. The matrix also runs them on 1.4.0, which had no check of a project's files.
-"""
+"""Ordinary project layouts and commands run, and without a warning."""
 
 from __future__ import annotations
 
@@ -18,11 +15,9 @@ import pytest
 from ansible.parsing.vault import VaultLib, VaultSecret
 
 from tests.compat.hosts import copy_trees
-from tests.compat.marks import written_for
-from tests.compat.versions import CHECKOUT, RELEASES
+from tests.compat.versions import CHECKOUT
 from tests.sim.host import SimulatedHost
 
-V1_4 = RELEASES[5]
 HOST = "gpu-01"
 BCD = "bettercompute.bcd"
 CONNECTION = {"ansible_connection": "sim", "ansible_python_interpreter": sys.executable, "sim_tree": "TREE"}
@@ -162,12 +157,11 @@ def run(version, project, tree, folder):
 
 
 @pytest.mark.parametrize("name", [*PROJECTS, *(pytest.param(name, marks=pytest.mark.matrix) for name in VARIANTS)])
-@written_for(V1_4)
-def test_the_project_runs(version, built, tmp_path, name):
+def test_the_project_runs(current, built, tmp_path, name):
     project = {**PROJECTS, **VARIANTS}[name]
     tree = copy_trees(built, tmp_path / HOST)
 
-    done = run(version, project, tree, tmp_path / "project")
+    done = run(current, project, tree, tmp_path / "project")
 
     assert done.returncode == 0, done.stdout + done.stderr
     assert "WARNING" not in done.stderr

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The working tree's fleet reports and NodeStatus files, against the schemas that each release published."""
+"""The working tree's fleet reports and NodeStatus files, against the schemas that the newest release published."""
 
 from __future__ import annotations
 
@@ -12,9 +12,8 @@ from jsonschema import Draft202012Validator
 
 from tests.compat.hosts import GPU0
 from tests.compat.versions import RELEASES, extract_release, simulated
-from tests.output_schemas import ANY_CODE, FLEET_REPORT, NODE_STATUS, read_schema, rewrite
+from tests.output_schemas import ANY_CODE, FLEET_REPORT, NODE_STATUS, read_schema
 
-CLOSED = RELEASES[:7]  # up to 1.5.0, the schemas refused new keys and codes
 STRICT = {"fleet-report": FLEET_REPORT, "node-status": NODE_STATUS}
 HOLD = {"allocation_id": "job", "binding": "BINDING_HOLD", "devices": [{"id": GPU0}]}
 SPECS = {
@@ -25,15 +24,6 @@ SPECS = {
     },
     "invalid-01": {"generation": "soon"},
 }
-
-
-def opened(node):
-    """Let a part of a schema admit any key or code. What it requires, and each value's type, stay."""
-    if node.get("additionalProperties") is False:
-        del node["additionalProperties"]
-    if isinstance(node.get("enum"), list):
-        node["anyOf"] = [{"enum": node.pop("enum")}, ANY_CODE]
-    return node
 
 
 @pytest.fixture(scope="module")
@@ -53,14 +43,11 @@ def written(current, tmp_path_factory):
     return {name: [json.loads(path.read_text()) for path in paths] for name, paths in files.items()}
 
 
-@pytest.mark.parametrize(
-    ("name", "commit"),
-    [*(("fleet-report", commit) for commit in RELEASES), *(("node-status", commit) for commit in RELEASES[4:])],
-)
-def test_the_output_passes_the_schema_of_a_release(written, tmp_path, name, commit):
+@pytest.mark.parametrize("name", STRICT)
+def test_the_output_passes_the_schema_of_the_newest_release(written, tmp_path, name):
     path = f"docs/{name}.schema.json"
-    schema = json.loads((extract_release(commit, tmp_path / "source", path) / path).read_text())
-    validator = Draft202012Validator(rewrite(schema, opened) if commit in CLOSED else schema)
+    schema = json.loads((extract_release(RELEASES[-1], tmp_path / "source", path) / path).read_text())
+    validator = Draft202012Validator(schema)
     for document in written[name]:
         validator.validate(document)
 

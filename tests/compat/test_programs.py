@@ -1,174 +1,170 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Programs that were written for 1.2.0 or later, on the real ansible-runner.
-
-Each test runs on the working tree. The matrix also runs it on the release from which its expected values come.
-"""
+"""The programs in the manual of release 1.7.0 run on the working tree: unchanged, or after the porting guide's step."""
 
 from __future__ import annotations
 
 import json
 import os
+import re
+import shlex
+import subprocess
 import sys
-import tempfile
-from functools import cache
 from pathlib import Path
 
-import ansible_runner
 import pytest
 
-from tests.compat.control_planes import WrittenFor13, WrittenFor14, assert_fills_and_empties, through_files
+from tests import pki
 from tests.compat.hosts import GPU0
-from tests.compat.marks import written_for
-from tests.compat.versions import RELEASES, TIMEOUT, controller, simulated
+from tests.compat.manuals import manual_files, porting_guide
+from tests.compat.marks import newest_release
+from tests.compat.versions import TIMEOUT
+from tests.sim import fleet
 from tests.sim.host import SimulatedHost
+from tests.sim.tree import PROFILES, machine
 
-V1_2, V1_3, V1_4 = RELEASES[3:6]
-UNITS = {"sysctl": {"vm.swappiness": 10}}
-HOLD = {"allocation_id": "job", "binding": "BINDING_HOLD", "devices": [{"id": GPU0}]}
+pytestmark = newest_release
+
+# The manual's sandbox has 128 CPUs, and memory for its huge pages when it has just booted.
+MACHINES = {
+    "sandbox": machine("debian", cpus=128, memory_mb=262144, runtime_1g=40, boot_1g=80),
+    "gpu": PROFILES["h100"],
+}
+# Saves the spec of the hold whose device it is given, and so fails unless that hold is bound.
+DOCKER = '#!/bin/sh\necho "$@" > /var/tmp/docker-arguments\ncp /etc/cdi/bcd-job_42.json /var/tmp/held.json\n'
 
 
-def launch(version, inventory, *plays):
-    """Run the plays, and return the finished runner."""
-    environment = {**version.environment, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+class Project:
+    """A folder with the manual's files, beside simulated hosts that have the manual's names."""
+
+    def __init__(self, release, current, folder):
+        self.release, self.current, self.folder = release, current, folder
+        self.files = manual_files(release.source)
+        self.inventory = None
+
+    def simulate(self, *kinds):
+        self.inventory = fleet.make(str(self.folder / "sim"), [fleet.Hosts(kind, MACHINES[kind]) for kind in kinds])
+        return [SimulatedHost(str(self.folder / f"sim/trees/{kind}-01")) for kind in kinds]
+
+    def save(self, *names):
+        """Save files of the manual. The hosts' own sources have every package, so NVIDIA's are left out."""
+        for name in names:
+            (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.folder / name).write_text(re.sub(r"(?m)^ *repository: vendor.*\n", "", self.files[name]))
+
+    def port(self, name, old, new, step):
+        """Edit a file as the porting guide says. `step` is the text by which the guide names the edit."""
+        assert step in porting_guide(self.release.source)
+        text = (self.folder / name).read_text()
+        assert old in text
+        (self.folder / name).write_text(text.replace(old, new))
+
+    def run(self, arguments, rc=0):
+        """Run ansible-playbook, and return its output."""
+        done = self.current.run_in_project(self.folder, *shlex.split(arguments), "-i", self.inventory)
+        assert done.returncode == rc, done.stdout[-4000:] + done.stderr
+        return done.stdout
+
+
+@pytest.fixture
+def project(release, current, tmp_path):
+    return Project(release, current, tmp_path)
+
+
+def test_the_readmes_role_runs_unchanged_and_its_job_after_one_step(project):
+    [host] = project.simulate("gpu")
+    host.write("/usr/local/bin/docker", DOCKER, 0o755)
+    project.save("gpus.yml", "site.yml", "job.yml")
+
+    refused = project.run("-i gpus.yml site.yml job.yml", rc=2)  # only its last task, `assignments: []`
+
+    assert "exclusive" in refused
+    assert "all" in {device["name"] for device in json.loads(host.read("/etc/cdi/nvidia.json"))["devices"]}
+    assert host.read("/proc/sys/vm/max_map_count") == "1048576\n"
+    assert GPU0 in host.read("/var/tmp/docker-arguments") + host.read("/var/tmp/held.json")
+
+    project.port("job.yml", "{assignments: []}", "{assignments: [], exclusive: true}", step="exclusive: true")
+    project.run("-i gpus.yml job.yml")
+
+    assert not Path(host.tree, "etc/cdi/bcd-job_42.json").exists()
+
+
+def test_a_hold_in_the_inventory_is_bound_and_released(project):
+    [host] = project.simulate("gpu")
+    project.save("gpus.yml", "holds.yml")
+    spec = Path(host.tree, "etc/cdi/bcd-job_42.json")
+
+    project.run("-i gpus.yml -i holds.yml bettercompute.bcd.converge")
+    assert spec.exists()
+
+    project.run("-i gpus.yml bettercompute.bcd.converge -e '{\"bcd_devices_assignments\": []}'")
+    assert not spec.exists()
+
+
+def test_an_inventory_with_an_override_and_a_module_run_unchanged(project):
+    [host] = project.simulate("sandbox")
+    project.save("inventory.yml", "host_vars/sandbox-01.yml", "modules.yml")
+
+    project.run("-i inventory.yml bettercompute.bcd.converge")
+    assert host.read("/proc/sys/vm/swappiness") == "1\n"
+    assert "isolcpus" in host.read("/boot/grub/grub.cfg")
+
+    (project.folder / "host_vars/sandbox-01.yml").unlink()
+    project.run("-i inventory.yml bettercompute.bcd.converge modules.yml")
+    assert host.read("/proc/sys/vm/swappiness") == "10\n"
+    assert "bridge-nf-call-iptables" in host.read("/etc/sysctl.d/90-bcd.conf")
+
+
+@pytest.mark.matrix
+def test_the_fleet_config_runs_unchanged(project):
+    sandbox, gpu = project.simulate("sandbox", "gpu")
+    project.save("fleet.yml")
+
+    project.run("-i fleet.yml bettercompute.bcd.converge")
+
+    sandbox.reboot()
+    assert sandbox.read("/sys/devices/system/cpu/isolated") == "4-63,68-127\n"
+    assert re.findall(r"MIG (\S+)", gpu.run("nvidia-smi", "-L").stdout) == ["1g.10gb"] * 14
+
+
+@pytest.mark.matrix
+def test_the_training_host_runs_unchanged(project):
+    [host] = project.simulate("gpu")
+    host.write("/etc/security/limits.d/README", "")  # the directory comes with PAM
+    project.save("gpus.yml", "group_vars/all/training.yml", "training-host.yml")
+
+    project.run("-i gpus.yml training-host.yml")
+
+    host.reboot()
+    assert "numa_balancing=disable" in host.read("/proc/cmdline")
+
+
+@pytest.mark.matrix
+def test_the_play_that_signs_runs_unchanged(project):
+    [host] = project.simulate("sandbox")
+    project.save("inventory.yml", "signed.yml")
+    plane = pki.ControlPlane()
+    host.write("/etc/bcd/config.toml", plane.config(), 0o640)
+    *chain, root = plane.worker.chain
+    for name, text in {"worker.key": plane.worker.private_pem, "worker.pem": "".join(chain), "root.pem": root}.items():
+        (project.folder / name).write_text(text)
+        (project.folder / name).chmod(0o600)
+
+    project.run("-i inventory.yml signed.yml -e spec_generation=1")
+
+    assert host.read("/proc/sys/vm/swappiness") == "10\n"
+
+
+@pytest.mark.matrix
+def test_the_control_plane_runs_unchanged(release, current, project):
+    _sandbox, gpu = project.simulate("sandbox", "gpu")
+    environment = {**current.environment, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
     del environment["ANSIBLE_STDOUT_CALLBACK"]
-    return ansible_runner.run(
-        private_data_dir=tempfile.mkdtemp(dir=version.scratch),
-        playbook=list(plays),
-        inventory=inventory,
-        envvars=environment,
-        timeout=TIMEOUT,
-        quiet=True,
-    )
+    command = [sys.executable, release.source / "docs/examples/control_plane.py", project.inventory]
 
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False, timeout=TIMEOUT)
 
-def shipped(playbook):
-    return {"import_playbook": f"bettercompute.bcd.{playbook}"}
-
-
-def play(task, hosts="all"):
-    return {"hosts": hosts, "gather_facts": False, "tasks": [task]}
-
-
-def results(job, host, outcome, key):
-    """Return the host's results that have this key, from the events of one outcome."""
-    events = [event["event_data"] for event in job.host_events(host) if event["event"] == f"runner_on_{outcome}"]
-    return [event["res"] for event in events if key in event["res"]]
-
-
-@cache
-def plan(version):
-    trees = version.build_fleet(version.scratch / "planned", gpu="h100", invalid="debian", gone="debian")
-    (trees / "gone-01/var/lib/sim/down").write_text("inf")
-    hosts = {
-        "gpu-01": {"bcd_converge_units": UNITS, "bcd_devices_assignments": [HOLD]},
-        "invalid-01": {"bcd_converge_units": 5, "bcd_devices_assignments": [HOLD] * 2},
-        "gone-01": {"bcd_converge_units": UNITS, "bcd_devices_assignments": [HOLD]},
-    }
-    return launch(version, simulated(trees, hosts), shipped("plan"))
-
-
-@written_for(V1_2)
-def test_each_part_of_a_plan_is_the_result_of_an_event(version):
-    job = plan(version)
-
-    [units] = results(job, "gpu-01", "ok", "todo")
-    assert units["todo"] == ["sysctl"]
-    [holds] = results(job, "gpu-01", "ok", "bound")
-    assert holds["bound"] == ["job"]
-    assert holds["changed"]
-    assert len(results(job, "gpu-01", "ok", "ansible_facts")[0]["ansible_facts"]["bcd"]["gpus"]) == 2
-    assert [result["reason"] for result in results(job, "invalid-01", "failed", "reason")] == ["Refused"]
-    assert len(results(job, "invalid-01", "failed", "msg")) == 3  # the units, the holds and the verdict
-    assert len(results(job, "gone-01", "unreachable", "msg")) == 1
-    assert job.stats["ignored"] == {"gone-01": 1, "invalid-01": 2}
-    assert_verdicts(job)
-
-
-@written_for(V1_3)
-def test_one_event_has_the_whole_plan(version):
-    job = plan(version)
-
-    [planned], [invalid], [gone] = (results(job, f"{it}-01", "ok", "registered") for it in ("gpu", "invalid", "gone"))
-    assert planned["todo"] == planned["registered"]["bcd_plan"]["todo"] == ["sysctl"]
-    assert planned["registered"]["bcd_devices_plan"]["bound"] == ["job"]
-    assert invalid["registered"]["bcd_plan"]["failed"]
-    assert invalid["registered"]["bcd_devices_plan"]["failed"]
-    assert gone["registered"]["bcd_discovery"]["unreachable"]
-    assert_verdicts(job)
-
-
-def assert_verdicts(job):
-    assert job.rc == 2
-    assert job.stats["failures"] == {"gone-01": 1, "invalid-01": 1}
-    assert job.stats["dark"] == {}
-    assert list(job.stats["changed"]) == ["gpu-01"]
-
-
-@written_for(V1_2)
-def test_a_site_has_its_own_variable_bcd_node_spec(version, tmp_path):
-    trees = version.build_fleet(tmp_path / "fleet", one="debian")
-    inventory = simulated(trees, {"one-01": {"bcd_node_spec": {"host": UNITS}}})
-
-    job = launch(
-        version, inventory, play({"set_fact": {"bcd_converge_units": "{{ bcd_node_spec.host }}"}}), shipped("converge")
-    )
-
-    assert job.rc == 0
-    assert SimulatedHost(str(trees / "one-01")).read("/proc/sys/vm/swappiness").strip() == "10"
-
-
-@pytest.mark.matrix
-@written_for(V1_2)
-def test_a_site_has_its_own_variables_about_maintenance(version, tmp_path):
-    trees = version.build_fleet(tmp_path / "fleet", one="debian")
-    own = {"bcd_maintenance_contact": "ops", "bcd_maintenance_slack": "#gpus", "bcd_node_spec": {"host": UNITS}}
-    assert launch(version, simulated(trees, {"one-01": own}), shipped("reboot")).rc == 0
-
-
-@cache
-def verify(version):
-    trees = version.build_fleet(version.scratch / "verified", good="h100", bad="h100")
-    inventory = simulated(trees, {"good-01": {}, "bad-01": {"bcd_verify_expected_gpus": 8}})
-    later = play({"debug": {"msg": "{{ hostvars['bad-01'].bcd_verify is failed }}"}}, "good-01")
-    return launch(version, inventory, shipped("verify"), later)
-
-
-@pytest.mark.matrix
-@written_for(V1_2)
-def test_a_failed_verification_is_a_failed_result(version):
-    job = verify(version)
-    assert len(results(job, "bad-01", "failed", "summary")) == 1
-    assert results(job, "good-01", "ok", "msg")[-1]["msg"] is True
-    assert job.stats["failures"] == {"bad-01": 1}
-
-
-@pytest.mark.matrix
-@written_for(V1_3)
-def test_a_failed_verification_also_has_an_event_that_is_ok(version):
-    assert len(results(verify(version), "bad-01", "ok", "summary")) == 1
-
-
-@written_for(V1_2)
-def test_no_plugin_announces_its_removal(version):
-    task = {"debug": {"msg": "{{ lookup('bettercompute.bcd.rollout_options') }}"}, "vars": {"bcd_converge_units": {}}}
-    job = launch(version, controller(), play(task))
-    assert job.rc == 0
-    assert "DEPRECATION" not in json.dumps(list(job.events))
-    assert "removal_" not in (version.source / "meta/runtime.yml").read_text()
-
-
-@pytest.mark.matrix
-@pytest.mark.parametrize(
-    ("version", "program"),
-    [(None, WrittenFor13), (None, WrittenFor14), (V1_3, WrittenFor13), (V1_4, WrittenFor14)],
-    indirect=["version"],
-)
-def test_a_control_plane_on_protobuf_empties_a_node(version, program, tmp_path):
-    trees = version.build_fleet(tmp_path / "fleet", gpu="h100")
-
-    def converge(**variables):
-        assert launch(version, simulated(trees, {"gpu-01": variables}), shipped("converge")).rc == 0
-
-    assert_fills_and_empties(program(through_files(converge, tmp_path)), trees / "gpu-01")
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert re.findall(r"event (\w+): alloc_1", done.stdout) == ["AllocationBound", "AllocationReleased"]
+    assert not Path(gpu.tree, "etc/cdi/bcd-alloc_1.json").exists()

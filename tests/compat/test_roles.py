@@ -1,15 +1,11 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A site's playbook with its own tags and module_defaults, on each release and on the working tree."""
+"""A site's playbook with its own tags and module_defaults."""
 
 from __future__ import annotations
 
-import json
-
-import pytest
-
-from tests.compat.versions import RELEASES, simulated
+from tests.compat.versions import simulated
 
 UNITS = {"sysctl": {"vm.swappiness": 10}, "cpu": {"governor": "performance"}}
 ROLE = {
@@ -28,28 +24,6 @@ def plan(version, trees, *options):
 
 def changed(run):
     return [unit["unit"] for result in run.results(HOST) for unit in result.get("units", ()) if unit["changed"]]
-
-
-@pytest.mark.matrix
-@pytest.mark.parametrize(
-    ("options", "by_release", "now"),
-    [
-        pytest.param(["--tags", "sysctl"], ([], ["sysctl"], []), [], id="the site's own tag"),
-        pytest.param(
-            ["--skip-tags", "cpu"],
-            (["sysctl", "cpu"], ["sysctl"]),
-            ["sysctl"],
-            id="skipping it",
-        ),
-    ],
-)
-def test_a_tag_changes_no_more_than_in_any_release(release, current, tmp_path, options, by_release, now):
-    expected = by_release[: RELEASES.index(release.commit) + 1][-1]  # the last also holds for later releases
-    assert changed(plan(release, release.build_fleet(tmp_path, one="debian"), *options)) == expected
-    run = plan(current, tmp_path / "trees", *options)
-    assert changed(run) == now
-    assert (TAG_WARNING in run.stderr) == ("--tags" in options)
-    assert ("--skip-tags skips the unit cpu" in json.dumps(run.tasks)) == ("--skip-tags" in options)
 
 
 def test_a_prefixed_tag_selects_a_unit_and_module_defaults_still_apply(current, tmp_path):

@@ -19,7 +19,7 @@ import pytest
 
 from tests.sim.interrupt import kill_at
 
-# The commit of every release that the working tree must stay compatible with.
+# The commit of every release. The working tree must read what each has stored, and run the newest one's manual.
 RELEASES = [
     "d78b719",  # 0.1.0
     "9e28f783",  # 1.0.0
@@ -29,6 +29,7 @@ RELEASES = [
     "2eac9325",  # 1.4.0
     "a961f051",  # 1.5.0
     "2835fbbe",  # 1.6.0
+    "e1e82765",  # 1.7.0
 ]
 
 CHECKOUT = Path(__file__).resolve().parents[2]

@@ -47,7 +47,8 @@ class Pending(NamedTuple):
     by_release: bool = False  # only Kubernetes releases in progress are in the way, and those end by themselves
     by_hold: bool = False  # a hold is among the tenants in the way
     drainable: bool = False  # a rollout can drain or pause all of those tenants
-    in_use: bool = False  # a reboot for a driver whose workloads the site leaves to maintenance
+    in_use: bool = False  # a reboot without a drain would end workloads
+    running_work: tuple[str, ...] = ()  # the names of those that are jobs, guests or the workloads of holds
     way_back: str = ""  # the settings of the driver that stays loaded, in place of the requested one
     details: tuple[str, ...] = ()  # the parts of `message` after its cause, which a person gets on lines of their own
 

@@ -29,10 +29,12 @@ class _OptionalWaitKeys(TypedDict, total=False):
     by_rollout: bool
     blocked: bool
     by_slurm_conf: bool
+    by_release: bool
     by_site: bool
     by_hold: bool
     drainable: bool
     in_use: bool
+    running_work: list[str]
     way_back: str
     details: list[str]
     gpus: list[str]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.stability import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.stability import (
     ReadinessTimeouts,
 )
 

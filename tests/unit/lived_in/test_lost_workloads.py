@@ -11,8 +11,8 @@ from math import inf
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.model import Selection
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.pause import find_clients
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.model import Selection
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.pause import find_clients
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.tenants import end_process, start_guest

@@ -10,8 +10,8 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.model import Selection
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.pause import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.model import Selection
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.pause import (
     find_clients,
     pause_clients,
     restore_clients,

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.model import Selection
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.pause import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.model import Selection
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.pause import (
     find_clients,
     pause_clients,
     restore_clients,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.service_status import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.service_status import (
     having_crashed,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer

@@ -36,7 +36,7 @@ from ...system.mounts import read_boot_mounts
 from ...system.slurm.probe import find_clients, read_node
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...tenants.pods import OWN_PLUGIN
-from .clients.failures import find_failed
+from ..clients.failures import find_failed
 from .control_node import working_programs
 from .usable import read_healthy_devices
 

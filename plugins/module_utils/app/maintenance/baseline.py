@@ -20,9 +20,9 @@ from ..diagnostics.verify.checks import count_gpus, read_bus
 from ..diagnostics.verify.run import Options, verify
 from ..diagnostics.verify.training import Expected, fails
 from .abilities import read_abilities
-from .clients.declarations import Declarations
-from .clients.servers import find_servers
-from .clients.storage import find_manual_mounts
+from ..clients.declarations import Declarations
+from ..clients.servers import find_servers
+from ..clients.storage import find_manual_mounts
 from .losses import read_workloads
 from .restore import read_unit_baselines
 

@@ -38,12 +38,12 @@ from ..run import reset_record
 from ..run.desired import accepted_config, unit_names
 from .abilities import read_abilities
 from .cdi_specs import fragile_cdi_specs
-from .clients.addresses import find_proxies
-from .clients.bystanders import find_running
-from .clients.declarations import Declarations
-from .clients.model import Selection
-from .clients.pause import find_clients
-from .clients.work import find_guests, find_work
+from ..clients.addresses import find_proxies
+from ..clients.bystanders import find_running
+from ..clients.declarations import Declarations
+from ..clients.model import Selection
+from ..clients.pause import find_clients
+from ..clients.work import find_guests, find_work
 from .control_node import control_facts
 from .other_nodes import drained_by_others
 from .update.rollback_advice import old_kernel_commands

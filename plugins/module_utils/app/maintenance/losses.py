@@ -14,15 +14,15 @@ from ...system.maintenance import unverified
 from ...system.maintenance.abilities import Loss
 from ...system.maintenance.paused import CONTAINER, SERVICE, Entry
 from ...system.maintenance.unverified import Workloads
-from .clients import servers
-from .clients.bystanders import find_running
-from .clients.declarations import Declarations
-from .clients.failures import find_failed
-from .clients.model import read_processes
-from .clients.readiness import read_status
-from .clients.service_status import find_stable, having_crashed
-from .clients.stability import POLL_SECONDS, ReadinessTimeouts, await_stable
-from .clients.work import find_guests
+from ..clients import servers
+from ..clients.bystanders import find_running
+from ..clients.declarations import Declarations
+from ..clients.failures import find_failed
+from ..clients.model import read_processes
+from ..clients.readiness import read_status
+from ..clients.service_status import find_stable, having_crashed
+from ..clients.stability import POLL_SECONDS, ReadinessTimeouts, await_stable
+from ..clients.work import find_guests
 
 
 def read_workloads(host: Host) -> Workloads:

@@ -81,7 +81,7 @@ def _by_name(*functions: Callable[..., Fields | None]) -> dict[str, Callable[...
 
 
 def probe(host: Host, selection: Fields | None = None, **extras: bool) -> Fields:
-    from .clients.model import selection_of
+    from ..clients.model import selection_of
     from .facts import probe_host
 
     return probe_host(CachedHost(host), selection_of(**selection or {}), **extras)
@@ -105,7 +105,7 @@ def forecast_gres(host: Host, layout: dict[str, Any]) -> Fields:
 
 def find_losses(host: Host, timeouts: Fields) -> Fields:
     from . import losses
-    from .clients.stability import ReadinessTimeouts
+    from ..clients.stability import ReadinessTimeouts
 
     return losses.find_losses(host, ReadinessTimeouts(**timeouts))._asdict()
 
@@ -221,7 +221,7 @@ def save_baseline(
     host: Host, *, tests_gpus: bool, spared: list[str], units: list[str], gpu_test: Fields, declarations: Fields
 ) -> Fields:
     from .baseline import add_baseline
-    from .clients.declarations import Declarations
+    from ..clients.declarations import Declarations
 
     return add_baseline(
         host,
@@ -251,17 +251,17 @@ def change_cordoned_node(_host: Host, options: Fields) -> Fields:
 
 
 def pause_clients(host: Host, selection: Fields, playbook: str) -> Fields:
-    from .clients import pause
-    from .clients.model import selection_of
+    from ..clients import pause
+    from ..clients.model import selection_of
 
     paused = pause.pause_clients(host, selection_of(**selection), playbook)
     return {"changed": bool(paused.entries), "clients": paused.names()}
 
 
 def restore_clients(host: Host, timeouts: Fields) -> Fields:
-    from .clients import pause
-    from .clients.holds import HoldMissing
-    from .clients.stability import ReadinessTimeouts
+    from ..clients import pause
+    from ..clients.holds import HoldMissing
+    from ..clients.stability import ReadinessTimeouts
 
     try:
         restored, reloaded = pause.restore_clients(host, ReadinessTimeouts(**timeouts))

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients import commands
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients import commands
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import json
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.abilities import read_abilities
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients.storage import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.storage import (
     find_manual_mounts,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.abilities import find_losses

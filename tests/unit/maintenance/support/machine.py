@@ -26,7 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance 
     restore,
     rollout_state,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients import pause
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients import pause
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollback import section as rollback
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session, summary
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease, state_format

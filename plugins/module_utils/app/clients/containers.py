@@ -12,16 +12,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from ....engine.host import Host
-from ....engine.step import run
-from ....errors import BcdError, StepFailed
-from ....holds.maintenance import unheld_devices
-from ....nvidia.smi.client import listed_gpus
-from ....system import podman
-from ....system.docker import SNAP, Container, is_healthy, read_containers
-from ....system.maintenance.paused import CONTAINER, JOB, Client, Entry, advise_drain
-from ....system.systemd.probe import is_enabled
-from ....system.systemd.steps import control
+from ...engine.host import Host
+from ...engine.step import run
+from ...errors import BcdError, StepFailed
+from ...holds.maintenance import unheld_devices
+from ...nvidia.smi.client import listed_gpus
+from ...system import podman
+from ...system.docker import SNAP, Container, is_healthy, read_containers
+from ...system.maintenance.paused import CONTAINER, JOB, Client, Entry, advise_drain
+from ...system.systemd.probe import is_enabled
+from ...system.systemd.steps import control
 from .declarations import Declarations
 from .jobs import find_job, may_be_server
 from .model import (

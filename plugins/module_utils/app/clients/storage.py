@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 
-from ....engine.host import Host
-from ....errors import BcdError
-from ....system.docker import PACKAGE, Container, read_bound_paths, read_data_root
-from ....system.maintenance.abilities import lost_mounts, to_abilities
-from ....system.maintenance.paused import MOUNT, SERVICE, Entry, Work
-from ....system.maintenance.unverified import saved_baseline
-from ....system.mounts import is_mounted, is_within, read_boot_mounts, read_manual_mounts, resolve_links
+from ...engine.host import Host
+from ...errors import BcdError
+from ...system.docker import PACKAGE, Container, read_bound_paths, read_data_root
+from ...system.maintenance.abilities import lost_mounts, to_abilities
+from ...system.maintenance.paused import MOUNT, SERVICE, Entry, Work
+from ...system.maintenance.unverified import saved_baseline
+from ...system.mounts import is_mounted, is_within, read_boot_mounts, read_manual_mounts, resolve_links
 from . import containers
 
 

@@ -10,17 +10,17 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from ....engine.host import Host
-from ....errors import BcdError
-from ....nvidia.clients import Role, is_among, is_service_program, programs_of
-from ....nvidia.containers import find_containers
-from ....nvidia.gpu_users import program_name
-from ....nvidia.smi.client import compute_apps
-from ....system.maintenance.paused import Client
-from ....tenants.container_names import CONTAINER_ID
-from ....tenants.gpu_containers import INITS
-from ....tenants.origins import SERVICE as SERVICE_CGROUP
-from ....tenants.survey import Survey
+from ...engine.host import Host
+from ...errors import BcdError
+from ...nvidia.clients import Role, is_among, is_service_program, programs_of
+from ...nvidia.containers import find_containers
+from ...nvidia.gpu_users import program_name
+from ...nvidia.smi.client import compute_apps
+from ...system.maintenance.paused import Client
+from ...tenants.container_names import CONTAINER_ID
+from ...tenants.gpu_containers import INITS
+from ...tenants.origins import SERVICE as SERVICE_CGROUP
+from ...tenants.survey import Survey
 from .declarations import Declarations
 
 MONITORS = programs_of(Role.MONITOR, Role.AGENT)

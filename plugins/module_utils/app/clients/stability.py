@@ -12,11 +12,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from ....engine.cached_host import CachedHost
-from ....engine.host import Host
-from ....errors import BcdError
-from ....formats.playbook_commands import variable_name
-from ....system.maintenance.paused import SERVICE, Entry
+from ...engine.cached_host import CachedHost
+from ...engine.host import Host
+from ...errors import BcdError
+from ...formats.playbook_commands import variable_name
+from ...system.maintenance.paused import SERVICE, Entry
 from . import containers
 from .failures import find_failed
 from .model import LOOP_SECONDS, WorkloadStatus

@@ -14,18 +14,18 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ....engine.host import Host
-from ....engine.step import run
-from ....errors import StepFailed
-from ....nvidia.clients import DRA_LABEL, PAUSE_LABELS, SITE_LABEL, Role, is_among, programs_of
-from ....system.kubernetes import api
-from ....system.kubernetes.changes import eviction_step, label_step
-from ....system.kubernetes.kubelet import find_kubelet
-from ....system.kubernetes.model import Joined
-from ....system.kubernetes.node import Pod, objects_in, parse_pods, pods_url
-from ....system.kubernetes.probe import own_node, read_cluster
-from ....system.maintenance.paused import POD, Client
-from ....units.mig_layout.site import PLUGIN, outdated_plugins
+from ...engine.host import Host
+from ...engine.step import run
+from ...errors import StepFailed
+from ...nvidia.clients import DRA_LABEL, PAUSE_LABELS, SITE_LABEL, Role, is_among, programs_of
+from ...system.kubernetes import api
+from ...system.kubernetes.changes import eviction_step, label_step
+from ...system.kubernetes.kubelet import find_kubelet
+from ...system.kubernetes.model import Joined
+from ...system.kubernetes.node import Pod, objects_in, parse_pods, pods_url
+from ...system.kubernetes.probe import own_node, read_cluster
+from ...system.maintenance.paused import POD, Client
+from ...units.mig_layout.site import PLUGIN, outdated_plugins
 from .model import Process, client_of, has_gpu, read_processes
 
 DEPLOYED = "true"

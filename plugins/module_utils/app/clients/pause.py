@@ -10,15 +10,15 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from ....engine.cached_host import CachedHost
-from ....engine.host import Host
-from ....errors import BcdError, Refused, StepFailed
-from ....nvidia import pci
-from ....nvidia.clients import DEPLOY
-from ....nvidia.driver import DRIVER, has_mismatch
-from ....nvidia.gpu_operator import TOOLKIT
-from ....nvidia.smi.client import listed_gpus
-from ....system.maintenance.paused import (
+from ...engine.cached_host import CachedHost
+from ...engine.host import Host
+from ...errors import BcdError, Refused, StepFailed
+from ...nvidia import pci
+from ...nvidia.clients import DEPLOY
+from ...nvidia.driver import DRIVER, has_mismatch
+from ...nvidia.gpu_operator import TOOLKIT
+from ...nvidia.smi.client import listed_gpus
+from ...system.maintenance.paused import (
     BYSTANDER,
     CONTAINER,
     HOLD,
@@ -32,9 +32,9 @@ from ....system.maintenance.paused import (
     read_pause,
     save_pause,
 )
-from ....system.maintenance.state import ROLLOUT
-from ....system.maintenance.unverified import read_unverified, saved_baseline
-from ....units.mig_layout.site import outdated_plugins
+from ...system.maintenance.state import ROLLOUT
+from ...system.maintenance.unverified import read_unverified, saved_baseline
+from ...units.mig_layout.site import outdated_plugins
 from . import bystanders, compose, containers, holds, pods, servers, services, storage
 from .addresses import Proxies, in_address_order, read_addresses
 from .failures import find_failed

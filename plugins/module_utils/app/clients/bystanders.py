@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ....engine.host import Host
-from ....holds.maintenance import unheld_devices
-from ....system import podman
-from ....system.docker import PACKAGE, SNAP, Container
-from ....system.maintenance.paused import BYSTANDER, CONTAINER, SERVER, Entry, Pause, Running
-from ....system.systemd.probe import is_enabled
+from ...engine.host import Host
+from ...holds.maintenance import unheld_devices
+from ...system import podman
+from ...system.docker import PACKAGE, SNAP, Container
+from ...system.maintenance.paused import BYSTANDER, CONTAINER, SERVER, Entry, Pause, Running
+from ...system.systemd.probe import is_enabled
 from . import containers
 from .declarations import Declarations, has_invalid_label
 from .jobs import ENDLESS, find_command_job, find_job, find_unknown_program

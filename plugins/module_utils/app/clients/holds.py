@@ -7,16 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ....engine.cached_host import CachedHost
-from ....engine.host import Host
-from ....engine.lock import host_lock
-from ....engine.state_files import StateFiles
-from ....errors import BcdError, StepFailed
-from ....holds.maintenance import missing_devices
-from ....holds.restore import restore_holds
-from ....nvidia.claims import read_holds
-from ....system.maintenance.paused import HOLD, Client, Entry
-from ....system.maintenance.rollout_record import FAILED, read_record
+from ...engine.cached_host import CachedHost
+from ...engine.host import Host
+from ...engine.lock import host_lock
+from ...engine.state_files import StateFiles
+from ...errors import BcdError, StepFailed
+from ...holds.maintenance import missing_devices
+from ...holds.restore import restore_holds
+from ...nvidia.claims import read_holds
+from ...system.maintenance.paused import HOLD, Client, Entry
+from ...system.maintenance.rollout_record import FAILED, read_record
 
 
 class HoldMissing(StepFailed):

@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 
-from ....tenants.gpu_containers import INITS
+from ...tenants.gpu_containers import INITS
 
 SHELLS = "sh|ash|bash|dash|zsh|fish"
 DIRECTORY = r"([^\0]*/)?"

@@ -8,10 +8,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from ....engine.host import Host
-from ....errors import StepFailed
-from ....system.maintenance.paused import Entry
-from ....system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, show_query
+from ...engine.host import Host
+from ...errors import StepFailed
+from ...system.maintenance.paused import Entry
+from ...system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, show_query
 from .model import Process, WorkloadStatus
 from .services import RUNNING_STATES
 

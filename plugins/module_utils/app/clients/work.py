@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Sequence
 
-from ....engine.host import Host
-from ....system.maintenance.paused import (
+from ...engine.host import Host
+from ...system.maintenance.paused import (
     BY_HAND,
     INTERRUPTED,
     JOB,
@@ -20,10 +20,10 @@ from ....system.maintenance.paused import (
     Guest,
     Work,
 )
-from ....tenants.container_names import ContainerNames
-from ....tenants.libvirt import DOMAINS
-from ....tenants.origins import LAUNCHERS
-from ....tenants.qemu import running_domains
+from ...tenants.container_names import ContainerNames
+from ...tenants.libvirt import DOMAINS
+from ...tenants.origins import LAUNCHERS
+from ...tenants.qemu import running_domains
 from .containers import declared_containers, members_of, running_containers
 from .declarations import Declarations
 from .jobs import started_by_hand, training_runs

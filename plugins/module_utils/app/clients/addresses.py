@@ -9,12 +9,12 @@ import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
-from ....engine.cached_host import CachedHost
-from ....engine.host import Host
-from ....engine.step import run
-from ....errors import BcdError
-from ....system.docker import Container
-from ....system.maintenance.paused import CONTAINER, Address, Client, Entry, Proxy, read_pause
+from ...engine.cached_host import CachedHost
+from ...engine.host import Host
+from ...engine.step import run
+from ...errors import BcdError
+from ...system.docker import Container
+from ...system.maintenance.paused import CONTAINER, Address, Client, Entry, Proxy, read_pause
 from .containers import members_of, running_containers
 from .model import Process, read_processes, read_status
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from ....engine.host import Host
-from ....system.docker import is_healthy
-from ....system.maintenance.paused import SERVER, SERVICE, Client, Entry
+from ...engine.host import Host
+from ...system.docker import is_healthy
+from ...system.maintenance.paused import SERVER, SERVICE, Client, Entry
 from . import containers, service_status, services
 from .jobs import training_runs
 from .model import Selection, WorkloadStatus, read_processes

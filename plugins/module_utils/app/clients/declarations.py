@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
-from ....system.docker import Container
-from ....system.maintenance.paused import JOB, SERVER
+from ...system.docker import Container
+from ...system.maintenance.paused import JOB, SERVER
 
 
 class Declarations(NamedTuple):

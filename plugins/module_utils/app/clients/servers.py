@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from ....engine.cached_host import CachedHost
-from ....engine.host import Host
-from ....system.maintenance.abilities import SERVERS, Loss
-from ....system.maintenance.paused import CONTAINER, JOB, SERVER, SERVICE, Entry
-from ....system.maintenance.unverified import Server, Workloads, saved_baseline
-from ....system.systemd.model import property_query
-from ....system.systemd.probe import is_enabled_by_link
+from ...engine.cached_host import CachedHost
+from ...engine.host import Host
+from ...system.maintenance.abilities import SERVERS, Loss
+from ...system.maintenance.paused import CONTAINER, JOB, SERVER, SERVICE, Entry
+from ...system.maintenance.unverified import Server, Workloads, saved_baseline
+from ...system.systemd.model import property_query
+from ...system.systemd.probe import is_enabled_by_link
 from .bystanders import find_running
 from .declarations import Declarations
 from .failures import find_failed, starts_on_demand

@@ -12,13 +12,13 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from ....engine.host import Host
-from ....engine.step import remove, write
-from ....errors import StepFailed
-from ....nvidia.clients import Role, services_of
-from ....system.kubernetes.layouts import LAYOUTS
-from ....system.maintenance.paused import JOB, SERVER, SERVICE, Client, Entry
-from ....system.systemd.model import (
+from ...engine.host import Host
+from ...engine.step import remove, write
+from ...errors import StepFailed
+from ...nvidia.clients import Role, services_of
+from ...system.kubernetes.layouts import LAYOUTS
+from ...system.maintenance.paused import JOB, SERVER, SERVICE, Client, Entry
+from ...system.systemd.model import (
     ACTIVE_STATES,
     ADMIN_UNIT_DIR,
     SYSTEMD_RUN_DIR,
@@ -26,9 +26,9 @@ from ....system.systemd.model import (
     dependents_query,
     property_query,
 )
-from ....system.systemd.probe import TRANSIENT_DIR, is_active, is_enabled, is_enabled_by_link, unit_state
-from ....system.systemd.steps import control
-from ....tenants.origins import LAUNCHERS
+from ...system.systemd.probe import TRANSIENT_DIR, is_active, is_enabled, is_enabled_by_link, unit_state
+from ...system.systemd.steps import control
+from ...tenants.origins import LAUNCHERS
 from . import compose
 from .declarations import Declarations
 from .jobs import describe_main, find_service_job, may_be_server

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import cached_property
 
-from ....engine.host import Host
-from ....system.docker import Container
+from ...engine.host import Host
+from ...system.docker import Container
 from .commands import PASSIVE, describe, is_health_check, is_session
 from .model import Process
 

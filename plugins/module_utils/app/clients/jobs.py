@@ -12,11 +12,11 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from ....engine.host import Host
-from ....errors import Unreadable
-from ....system.docker import Container
-from ....system.maintenance.paused import JOB, NOTEBOOK_KERNEL, SERVER
-from ....tenants.gpu_containers import INITS
+from ...engine.host import Host
+from ...errors import Unreadable
+from ...system.docker import Container
+from ...system.maintenance.paused import JOB, NOTEBOOK_KERNEL, SERVER
+from ...tenants.gpu_containers import INITS
 from .commands import (
     APPLICATION_SERVER,
     HELPER,

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
-from ....engine.cached_host import CachedHost
-from ....engine.host import Host
-from ....errors import BcdError
-from ....system.maintenance.paused import SERVICE, Entry
-from ....system.systemd.model import SYSTEM_STATE_QUERY, property_query
-from ....system.systemd.probe import is_active
+from ...engine.cached_host import CachedHost
+from ...engine.host import Host
+from ...errors import BcdError
+from ...system.maintenance.paused import SERVICE, Entry
+from ...system.systemd.model import SYSTEM_STATE_QUERY, property_query
+from ...system.systemd.probe import is_active
 from . import compose, containers, service_status
 
 

@@ -9,11 +9,11 @@ import posixpath
 import re
 import time
 
-from ....engine.host import Host
-from ....system import podman
-from ....system.docker import Container, read_containers
-from ....system.maintenance.paused import CONTAINER, Pause
-from ....system.maintenance.unverified import read_unverified
+from ...engine.host import Host
+from ...system import podman
+from ...system.docker import Container, read_containers
+from ...system.maintenance.paused import CONTAINER, Pause
+from ...system.maintenance.unverified import read_unverified
 
 UP = re.compile(r"(^|/)docker[-\0]compose\0(.*\0)?up\0")
 DETACHED = re.compile(r"\0(-d|--detach|--wait)\0")

@@ -60,10 +60,10 @@ class ConditionEntry(TypedDict):
 class _OptionalUnitKeys(TypedDict, total=False):
     advice: list[str]
     planned_gpus: list[str]  # of mig-layout in check mode
+    msg: str  # after a failure, and for a wait that fails the unit's own task
     # After a failure
     reason: FailureReason
     retryable: bool
-    msg: str
     refused_by_config: bool
     # For a section's units, unless an older helper answered
     absent: bool

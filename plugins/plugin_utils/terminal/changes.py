@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...module_utils.app.run.notices import units_of
+from ...module_utils.app.run.summary import with_removal
+from ...module_utils.engine.codes import REMOVED
 from ...module_utils.formats.text import join_first
 
 MAX_HOLDS = 10
@@ -16,7 +18,8 @@ MAX_HOLDS = 10
 
 def describe_changes(result: Mapping[str, Any], host: str, planned: bool) -> list[str]:
     """Return one line, or none if nothing has changed. An acknowledgement of events has no section, and no line."""
-    names = [_name(unit) for unit in units_of(result) if unit["changed"]] if "section" in result else []
+    units = units_of(result) if "section" in result else []
+    names = [_name(unit) for unit in units if unit["changed"] or unit.get("removal") in REMOVED]
     if not names:
         return []
     verb = "would change" if planned else "changed"
@@ -24,7 +27,8 @@ def describe_changes(result: Mapping[str, Any], host: str, planned: bool) -> lis
 
 
 def _name(unit: Mapping[str, Any]) -> str:
-    """Removals and releases have a warning of their own."""
-    if unit.get("bound"):
-        return f"{unit['unit']} (new holds: {join_first(unit['bound'], MAX_HOLDS)})"
-    return str(unit["unit"])
+    holds = {"new holds": unit.get("bound"), "released": unit.get("released")}
+    parts = [f"{label}: {join_first(names, MAX_HOLDS)}" for label, names in holds.items() if names]
+    if parts:
+        return f"{unit['unit']} ({'; '.join(parts)})"
+    return with_removal(unit["unit"], unit)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
 
 from ...module_utils.app.run import summary
-from ...module_utils.app.run.notices import parts_of
+from ...module_utils.app.run.notices import describe_running_work, parts_of
 from ...module_utils.app.run.summary import describe_agent_action, describe_releases, describe_removals, with_removal
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import NEXT_BOOT_BROKEN, Removal
@@ -43,7 +43,7 @@ NOT_RETRYABLE = "Fix this before retrying."
 IGNORED = "The play ignored or rescued this error."
 
 GPU_UUID = re.compile(r"\b(GPU|MIG)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-WAIT_HINTS = ("blocked", "by_hold", "by_site", "details", "drainable", "way_back")
+WAIT_HINTS = ("blocked", "by_hold", "by_site", "details", "drainable", "running_work", "way_back")
 MAX_NOTE_LENGTH = 300  # characters; the result has the full note
 MAX_CELL_WIDTH = 120  # columns of a cell of the table
 MAX_LINE_WIDTH = 4000  # columns of a message below the table
@@ -374,11 +374,12 @@ class PassReport:
             if unit["predicted"] and not unit["pending"]:
                 return []
             texts = {wait["message"]: "\n".join(parts_of(wait)) for wait in unit["pending"] if in_parts}
-            return [
+            reasons = [
                 texts.get(message, message)
                 for message in summary.unconverged_reasons(unit)
                 if "reason" not in unit or message != unit["msg"]
             ]
+            return [*reasons, *describe_running_work(unit)]
 
         return self._merged(host, waits)
 

@@ -118,7 +118,7 @@ def describe_for_task(
         if layout := result.get("ansible_facts", {}).get(WAITS):
             units.append({"unit": MIG_LAYOUT, "steps": [], "pending": [{"reason": "NotReady", "message": layout}]})
         result = {**result, "units": [unit for unit in units if not _is_left_out(unit, only)]}
-    warnings = describe_result(result, host, planned, describe_remedy, caller.is_role)
+    warnings = describe_result(result, host, planned, describe_remedy)
     return ["\n".join(map(sanitize, warning.splitlines())) for warning in warnings]
 
 
@@ -136,6 +136,8 @@ def _reboot_remedy(unit: UnitResult, caller: Caller) -> Remedy | None:
         return Remedy("Do not reboot yet. Once the next boot is repaired, run again with")
     if not (unit.get("reboot_now", True) or any(wait.get("in_use") for wait in unit["pending"])):
         return Remedy("Once the cause is fixed, reboot the host yourself, then run again with")
+    if any(wait.get("running_work") for wait in unit["pending"]) and not (caller.way_back and caller.is_role):
+        return Remedy("Once that work has ended, run again with")
     if caller.is_local:
         return Remedy("Ansible cannot reboot its own machine. Reboot it yourself, then run again with")
     if caller.way_back and caller.is_role:

@@ -106,7 +106,7 @@ def test_a_broken_next_boot_forbids_it(server, owner):
 def test_the_answer_of_an_older_helper_gets_the_key(server, owner, is_broken):
     if is_broken:
         lose_initramfs(server)
-    result = owner.converge(ARGUMENT)
+    result = owner.converge(ARGUMENT, fail_on="failed")
     older = copy.deepcopy(result)
     for part in (older, older["ansible_facts"]["bcd_converge_status"], *older["units"]):
         del part["reboot_now"]

@@ -14,7 +14,7 @@ from ...formats.command_output import on_one_line
 from ...formats.text import group_similar, join_first, printable_text, without_cpu_numbers
 from ...system.maintenance.rollout_status import rollout_label, state_with_rollout
 from ..run import summary
-from ..run.notices import describe_conditions, describe_failures, needs_attention, units_of
+from ..run.notices import describe_conditions, describe_failures, describe_running_work, needs_attention, units_of
 from ..run.summary import describe_agent_action, describe_removals, with_removal
 
 Result = Mapping[str, Any]
@@ -127,6 +127,7 @@ def _unit_lines(unit: Result, result: Result, plans: bool) -> list[str]:
     lines += [
         f"waiting ({wait['reason']}): {unit_names.unnamed(name, wait['message'])}" for wait in unit.get("pending", [])
     ]
+    lines += describe_running_work(unit)
     lines += describe_conditions(unit)
     for note in unit.get("notes", []):
         label = "warning" if needs_attention(note, unit, result) else "note"

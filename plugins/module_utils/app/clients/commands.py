@@ -38,6 +38,7 @@ HELPER = re.compile(
 VIEWER = _program(
     r"top|htop|btop|watch|less|man|tail|journalctl|nvidia-smi|(docker|podman)([-\0]compose)?\0(exec|attach|logs|stats)"
 )
+EDITOR = _program(r"[gn]?vim?(\.\w+)?|view|nano|pico|emacs[-\w]*|micro|hx|joe|mcedit|gedit|kate|code|sudoedit|git")
 PLACEHOLDER = _program(r"sleep\0(inf(inity)?|\d{5,}|\d+d)|tail(\0[^\0]+)*\0-[fF]")  # an entrypoint's last line
 PASSIVE = _program("|".join((SHELLS, "sleep", "tail", *INITS)))  # as a container's command, they only keep it running
 
@@ -64,6 +65,11 @@ def is_server(command: str) -> bool:
     """Return whether the command serves a model, an application or notebooks."""
     serves = MODEL_SERVER.match(command) or APPLICATION_SERVER.match(command) or NOTEBOOK.match(command)
     return bool(serves) and not NOTEBOOK_PART.match(command)
+
+
+def is_training(command: str) -> bool:
+    """Return whether the command looks like a training run, and does not merely have its script open."""
+    return bool(TRAINING.search(command)) and not EDITOR.match(command)
 
 
 def is_session(command: str) -> bool:

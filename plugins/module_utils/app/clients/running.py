@@ -21,7 +21,7 @@ from ...tenants.model import HOLDS, Kind, Tenant
 from ...tenants.qemu import running_domains
 from ...tenants.waivers import Waivers
 from . import containers, services
-from .commands import KERNEL, TRAINING
+from .commands import KERNEL, is_training
 from .declarations import Declarations
 from .jobs import ENDLESS
 from .model import Selection, read_processes
@@ -113,7 +113,7 @@ class _Search:
         if work.why != BY_HAND or work.outlasts_pause:
             return False
         commands = (self.host.read(f"/proc/{pid}/cmdline") or "" for pid in work.pids)
-        return any(TRAINING.search(command) or KERNEL.match(command) for command in commands)
+        return any(is_training(command) or KERNEL.match(command) for command in commands)
 
     @cached_property
     def _clients(self) -> list[Client]:

@@ -16,13 +16,13 @@ from ...formats.pci_address import normalize_pci_address
 from ...nvidia.driver import library_version, loaded_driver
 from ...system.maintenance import unverified
 from ...system.maintenance.unverified import Baseline, failed_tests
+from ..clients.declarations import Declarations
+from ..clients.servers import find_servers
+from ..clients.storage import find_manual_mounts
 from ..diagnostics.verify.checks import count_gpus, read_bus
 from ..diagnostics.verify.run import Options, verify
 from ..diagnostics.verify.training import Expected, fails
 from .abilities import read_abilities
-from ..clients.declarations import Declarations
-from ..clients.servers import find_servers
-from ..clients.storage import find_manual_mounts
 from .losses import read_workloads
 from .restore import read_unit_baselines
 

@@ -33,17 +33,17 @@ from ...system.systemd.probe import is_enabled_by_link
 from ...tenants.device_rules import describe_cut_off
 from ...units.mig_layout.boot_service import SERVICE as MIG_SERVICE
 from ...units.mig_layout.site import read_boot_conflicts
-from ..diagnostics.info import FactContext, FactReader, info_result, inventory
-from ..run import reset_record
-from ..run.desired import accepted_config, unit_names
-from .abilities import read_abilities
-from .cdi_specs import fragile_cdi_specs
 from ..clients.addresses import find_proxies
 from ..clients.bystanders import find_running
 from ..clients.declarations import Declarations
 from ..clients.model import Selection
 from ..clients.pause import find_clients
 from ..clients.work import find_guests, find_work
+from ..diagnostics.info import FactContext, FactReader, info_result, inventory
+from ..run import reset_record
+from ..run.desired import accepted_config, unit_names
+from .abilities import read_abilities
+from .cdi_specs import fragile_cdi_specs
 from .control_node import control_facts
 from .other_nodes import drained_by_others
 from .update.rollback_advice import old_kernel_commands

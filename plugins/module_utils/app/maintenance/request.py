@@ -104,8 +104,8 @@ def forecast_gres(host: Host, layout: dict[str, Any]) -> Fields:
 
 
 def find_losses(host: Host, timeouts: Fields) -> Fields:
-    from . import losses
     from ..clients.stability import ReadinessTimeouts
+    from . import losses
 
     return losses.find_losses(host, ReadinessTimeouts(**timeouts))._asdict()
 
@@ -220,8 +220,8 @@ RECORDS = _by_name(
 def save_baseline(
     host: Host, *, tests_gpus: bool, spared: list[str], units: list[str], gpu_test: Fields, declarations: Fields
 ) -> Fields:
-    from .baseline import add_baseline
     from ..clients.declarations import Declarations
+    from .baseline import add_baseline
 
     return add_baseline(
         host,

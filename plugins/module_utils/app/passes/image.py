@@ -32,6 +32,7 @@ from ..run.section import finish, normalized, reconcile_section
 from ..run.section_report import report
 from ..run.session import open_host
 from ..run.single_unit import reconcile_single_unit
+from ..run.success import describe_unmet, judges_waits
 
 
 def image_section_result(options: SectionOptions, catalog: Catalog, check_mode: bool, plans: bool) -> dict[str, Any]:
@@ -44,7 +45,9 @@ def image_section_result(options: SectionOptions, catalog: Catalog, check_mode: 
     except BcdError as error:
         host = PredictedHost(machine.open_machine())
         finished = finish((), error, options, host, StateFiles(host))
-    result = report(finished, options.fail_on, finished.only, may_change=check_mode or not plans)
+    is_judged = judges_waits(options) and not (check_mode or plans)
+    unmet = describe_unmet(finished.outcomes, only=finished.only) if is_judged else ""
+    result = report(finished, options.fail_on, finished.only, may_change=check_mode or not plans, unmet=unmet)
     result["deferred"] = [named(unit["unit"], line) for unit in result["units"] for line in unit.get("deferred", ())]
     if "ansible_facts" in result:
         result["ansible_facts"]["bcd_converge_status"]["deferred"] = result["deferred"]
@@ -60,7 +63,10 @@ def image_unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, c
             )
     except BcdError as error:
         return failed_unit(unit, error, request.settings is None)
-    return with_warnings(render_unit(outcome), warnings)
+    result = render_unit(outcome)
+    if not check_mode and (unmet := describe_unmet([outcome])):
+        result.setdefault("msg", unmet)
+    return with_warnings(result, warnings)
 
 
 def image_kernel(host: machine.Host) -> str:

@@ -28,7 +28,9 @@ from ..run.result import with_warnings
 from ..run.section import finish, normalized, reconcile_section, with_repairs
 from ..run.section_report import SectionRun, report
 from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
+from ..run.success import describe_unmet, judges_waits
 from .features import export_if_configured, may_use, obeying_rollout, refresh_holds, with_slurm
+from .in_the_way import with_work_in_the_way
 from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
 from .undone import undone_warnings
@@ -53,6 +55,7 @@ def run_section(
 
         return image_section_result(options, catalog or registry.unit, check_mode, plans)
     predicted = plans or check_mode
+    unmet = ""
     try:
         options = normalized(options)
         if needs_helper():
@@ -61,6 +64,9 @@ def run_section(
             return section_by_helper(options, check_mode, plans)
         with open_host(predicted, "host_plan" if plans else "host_section") as (host, records):
             finished = with_repairs(converge_section(options, host, records, catalog), options, host)
+            finished = finished._replace(outcomes=with_work_in_the_way(finished.outcomes, host))
+            if judges_waits(options) and not predicted:
+                unmet = describe_unmet(finished.outcomes, records, finished.only)
             if not (finished.error or options.origin.is_replay):  # the agent and `status` run their own check
                 finished = _with_health(finished, host, records)
             finished = _with_maintenance(finished, options, host, predicted, plans)
@@ -68,11 +74,11 @@ def run_section(
         host = PredictedHost(machine.open_machine())
         finished = finish((), error, options, host, StateFiles(host))
         finished = finished._replace(declined=isinstance(error, Refused) and options.needs_control_plane)
-    return _publish(finished, options, host, check_mode, plans)
+    return _publish(finished, options, host, check_mode, plans, unmet)
 
 
 def _publish(
-    finished: SectionRun, options: SectionOptions, host: Host, check_mode: bool, plans: bool
+    finished: SectionRun, options: SectionOptions, host: Host, check_mode: bool, plans: bool, unmet: str
 ) -> dict[str, Any]:
     """Return the result of a finished pass, and export the metrics of a real one."""
     predicted = plans or check_mode
@@ -82,6 +88,7 @@ def _publish(
         finished.only,
         may_change=check_mode or not plans,
         for_secrets=options.fail_on_secrets and not predicted,
+        unmet=unmet,
     )
     if "msg" in result and not finished.error:
         from ...system.builder import with_image_hint

@@ -17,7 +17,9 @@ from ..run.order import Catalog
 from ..run.result import failed_unit, render_unit, with_warnings
 from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from ..run.single_unit import reconcile_single_unit
+from ..run.success import describe_unmet
 from .features import export_if_configured, obeying_rollout, refresh_holds, with_slurm
+from .in_the_way import with_work_in_the_way
 from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
 from .undone import undone_warnings
@@ -51,13 +53,15 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
                 warnings.append(boot[0].message)
             if journal := condition_journal(host, records):
                 warnings += journal.observe_units([outcome], is_whole=False, boot=boot)
+            [outcome] = with_work_in_the_way([outcome], host)
+            unmet = "" if check_mode or request.signed_spec is not None else describe_unmet([outcome], records)
     except BcdError as error:
         return failure_result(unit, error, request.settings is None, check_mode)
     result = render_unit(outcome)
-    if outcome.failure:
+    if outcome.failure or unmet:
         from ...system.builder import with_image_hint
 
-        result["msg"] = with_image_hint(result["msg"], host)
+        result["msg"] = with_image_hint(result.get("msg", unmet), host)
     if not check_mode:
         warnings += export_if_configured(Pass(UNIT, [result]), host)
     for condition in boot or ():  # after the export, which would keep it as this unit's

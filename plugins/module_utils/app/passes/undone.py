@@ -89,7 +89,6 @@ def _site_spec_warnings(host: Host, awaits_reboot: bool) -> list[str]:
         event = "reboot"
     return [
         f"Containers cannot start from the CDI spec {path} with another driver or MIG layout. After the {event}, run "
-        f"nvidia-ctk cdi generate --output={path}, or let {CONTAINER_TOOLKIT} keep the spec current with cdi: true and "
-        "cdiOnly: false."
+        f"nvidia-ctk cdi generate --output={path}, or let {CONTAINER_TOOLKIT} keep the spec current."
         for path in paths
     ]

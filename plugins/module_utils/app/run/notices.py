@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Decide what a user must be told of a result: waits, removals, tolerated failures, conditions and advice.
+"""Decide what a user must be told of a result: waits, tolerated failures, conditions and advice.
 
 This is pure. The actions call it on the controller, and an asynchronous module and `bcd` on the host.
 """
@@ -15,19 +15,17 @@ from ...engine.unit_names import named, unnamed
 from ...errors import join_texts, sentence
 from ...formats.command_output import INDENT
 from ...formats.text import merge_gpu_messages, printable_line
-from .summary import describe_agent_action, group_by_text
+from .summary import group_by_text
 
 Result = Mapping[str, Any]
 DescribeRemedy = Callable[[Any, Any], str]  # (a wait's reason, its unit's result) -> how to end the wait, or ""
 SHORT = 110  # characters of a warning that stays on one line
 
 
-def describe_result(
-    result: Result, host: str, planned: bool, remedy: DescribeRemedy | None = None, is_role: bool = False
-) -> list[str]:
+def describe_result(result: Result, host: str, planned: bool, remedy: DescribeRemedy | None = None) -> list[str]:
     """Return the warnings on a result. Each names the host, because Ansible prints equal warnings only once."""
     units = units_of(result)
-    messages = list(_removals(result, planned, is_role))
+    messages = []
     for unit in units:
         if not result.get("msg"):  # otherwise the task fails with them
             messages += [f"{unit['unit']} failed: {text}" for text in describe_failures(unit)]
@@ -84,42 +82,18 @@ def needs_attention(note: str, unit: Result, result: Result) -> bool:
     return note in unit.get("advice", ()) or note in warnings or named(unit.get("unit", ""), note) in warnings
 
 
-def _removals(result: Result, planned: bool, is_role: bool) -> Iterator[str]:
-    why = ""
-    if "units" in result:
-        keep_option = "bcd_converge_keep_units" if is_role else "keep_units"
-        why = f", which the section does not list. If several sections share the host, set {keep_option}: true for each"
-    for removal, verb in (("done", "Removed"), ("planned", "Would remove")):
-        if names := [unit["unit"] for unit in units_of(result) if unit.get("removal") == removal]:
-            yield f"{verb} {', '.join(names)}{why}."
-    if "pending" in result and result.get("released"):
-        verb = "Would release" if planned else "Released"
-        yield "\n".join([f"{verb} the holds of {', '.join(result['released'])}.", *_one_task(result, is_role)])
-    if "report" not in result:
-        for entry in (result.get("agent") or {}).get("repairs", ()):
-            if entry.get("kind") in ("removed", "released"):
-                yield f"bcd agent {describe_agent_action(entry)}"
-
-
-def _one_task(result: Result, is_role: bool) -> list[str]:
-    """Return the advice for a task whose new holds replace all others, as each item of a loop does."""
-    if result.get("kept") or not result.get("bound"):
-        return []
-    if is_role:
-        return ["To keep them, list all holds of the host in one bcd_devices_assignments, without a loop."]
-    entries = ", ".join(f"{{allocation_id: {name}, ...}}" for name in (*result["released"], *result["bound"]))
-    return [
-        "A task releases every hold that it does not list. To keep them all, use one task without a loop:",
-        f"bettercompute.bcd.cdi_holds: {{assignments: [{entries}]}}",
-    ]
-
-
 def describe_conditions(unit: Result) -> list[str]:
     """Return a unit's conditions, unless a wait, a failure, a planned step or a warning covers them."""
     if unit.get("pending") or "reason" in unit or any(not step["done"] for step in unit.get("steps", ())):
         return []
     conditions = [entry for entry in unit.get("conditions", ()) if entry["message"] not in unit["notes"]]
     return [f"{entry['type']}: {entry['message']}" for entry in conditions]
+
+
+def describe_running_work(unit: Result) -> list[str]:
+    """Return a line with the work that keeps `reboot_now` false, if there is any."""
+    work = next((wait["running_work"] for wait in unit.get("pending", ()) if "running_work" in wait), None)
+    return [f"A reboot now would end {'; '.join(work)}."] if work else []
 
 
 def parts_of(wait: Result) -> list[str]:
@@ -135,6 +109,8 @@ def _waits(unit: Result, remedy: DescribeRemedy | None) -> Iterator[str]:
         parts = [part for wait in unit["pending"] if wait["reason"] == reason for part in parts_of(wait)]
         distinct = reversed(dict.fromkeys(unnamed(unit["unit"], part) for part in reversed(parts)))
         lines = [part if "\n" in part else sentence(part) for part in merge_gpu_messages(distinct)]
+        if reason == "RebootRequired":
+            lines += describe_running_work(unit)
         if remedy:
             lines.append(remedy(reason, unit))
         yield "\n".join(lines).rstrip()

@@ -51,8 +51,9 @@ def report(
     only: Sequence[str] | None = None,
     may_change: bool = True,
     for_secrets: bool = False,
+    unmet: str = "",
 ) -> dict[str, Any]:
-    """Return the result keys. `msg` is set, and fails the task, as `fail_on` says.
+    """Return the result keys. `msg` is set, and fails the task, as `fail_on` says, or with `unmet` (see success.py).
 
     With `for_secrets`, a unit that waits for a secret fails the task too. A failing result has no `ansible_facts`,
     because Ansible would drop them and print them.
@@ -97,6 +98,8 @@ def report(
         status["msg"] = (
             f"This task stopped so that the next one can supply {', '.join(needed)} and continue. {failure_message}"
         )
+    elif unmet:
+        status["msg"] = unmet
     return _with_ansible_keys(status, finished.label, reasons)
 
 

@@ -47,8 +47,7 @@ WAITING_BEHIND = {
 
 def judges_waits(options: SectionOptions) -> bool:
     """Return whether `describe_unmet` decides for a real pass with these options."""
-    is_spec = options.signed_spec is not None or options.complete or options.node_spec == "given"
-    return options.fail_on is None and not (is_spec or options.needs_control_plane or options.origin.is_replay)
+    return options.fail_on is None and not (options.is_spec or options.needs_control_plane or options.origin.is_replay)
 
 
 def describe_unmet(

@@ -9,10 +9,10 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.abilities import read_abilities
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.storage import (
     find_manual_mounts,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.abilities import read_abilities
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.abilities import find_losses
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.mounts import read_boot_mounts
 from tests.unit.fakes.fake_host import FakeHost

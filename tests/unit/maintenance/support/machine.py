@@ -18,6 +18,7 @@ from typing import Any
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients import pause
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import (
     baseline,
     driver_source,
@@ -26,7 +27,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance 
     restore,
     rollout_state,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients import pause
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollback import section as rollback
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session, summary
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease, state_format

@@ -311,7 +311,7 @@ bcd_awx_levels:
       survey: ["{{ bcd_awx_question_node_specs }}"]
 
   # The workflow nodes and the schedule. A host that fails to converge does not block the others' reboots;
-  # converge-again reports its failure again.
+  # converge-again reports its failure again. Nor does a host that the reboot skips keep the others from finishing.
   - - id: node:converge
       kind: workflow_job_template_nodes
       find:
@@ -345,7 +345,7 @@ bcd_awx_levels:
         workflow_job_template: "@workflow"
       fields: "{{ bcd_awx_no_prompts | combine({'unified_job_template': '@template:reboot'}) }}"
       edges:
-        success_nodes: ["@node:converge-again"]
+        always_nodes: ["@node:converge-again"]
 
     - id: node:converge-again
       kind: workflow_job_template_nodes

@@ -193,7 +193,7 @@ def test_the_workflow_reboots_only_after_an_approval(declared: Awx) -> None:
         ("converge", "always_nodes"),
         ("status", "always_nodes"),
         ("approve", "success_nodes"),
-        ("reboot", "success_nodes"),
+        ("reboot", "always_nodes"),
         ("converge-again", ""),
     ]
     approval = declared.one("workflow_approval_templates")

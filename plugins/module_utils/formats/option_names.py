@@ -15,7 +15,7 @@ VERBATIM_KEYS = ("invocation", "diff")
 # or any name in "Invalid name" and in Ansible's "argument 'name'".
 NAME = re.compile(
     r"(?<![\w'\"/.=-])(?<!\] )(?<!the )[a-z]+(?:_[a-z0-9]+)+(?![\w'\"/=-])"
-    r"|(?<=Invalid )\w+(?= ['\"\d-]|:|\[)|(?<=argument ')\w+(?=')|(?<=unit in )only"
+    r"|(?<=Invalid )\w+(?= ['\"\d-]|:|\[)|(?<=argument ')\w+(?=')"
 )
 QUOTED = re.compile(r"(?<!argument )'(\w+)'")  # the user's own text
 

@@ -34,6 +34,8 @@ def test_anything_else_is_refused_by_name(given):
         ("Run again with max_disruption: gpu.", "Run again with bcd_x_max_disruption: gpu."),
         ("Set force_leave.", "Set bcd_x_force_leave."),
         ("Invalid proxy: only the proxy's URL.", "Invalid bcd_x_proxy: only the proxy's URL."),
+        ("Invalid only: unknown unit 'sysctll'.", "Invalid bcd_x_only: unknown unit 'sysctll'."),
+        ("Set the unit in only one of them.", None),
         ("force_leave: Unknown unit 'force_leave'.", None),
         ("Add it to [kubernetes] allowed_clusters.", None),
         ("Unknown key 'force_leave' in /etc/force_leave.", None),

@@ -33,7 +33,8 @@ from .options import SectionOptions
 from .result import render_unit
 from .summary import message_of, needs_consent
 
-NEED_DRIVER = (KERNEL_MODULES, VFIO, *GPU_UNITS)
+SLURM_GRES = "slurm-gres"
+NEED_DRIVER = (KERNEL_MODULES, VFIO, *GPU_UNITS, SLURM_GRES)
 # The other units that may not be ready until each unit has finished.
 WAITING_BEHIND = {
     KERNEL_MODULES: (SYSCTL, NVIDIA_DRIVER, *NEED_DRIVER),
@@ -41,7 +42,7 @@ WAITING_BEHIND = {
     KERNEL_ARGUMENTS: (HUGEPAGES, IOMMU, NVIDIA_DRIVER, *NEED_DRIVER, K8S_JOIN),
     VFIO: (NVIDIA_DRIVER, *NEED_DRIVER),
     NVIDIA_DRIVER: NEED_DRIVER,
-    MIG_LAYOUT: (GPU_SHARING, CONTAINER_TOOLKIT),
+    MIG_LAYOUT: (GPU_SHARING, CONTAINER_TOOLKIT, SLURM_GRES),
 }
 
 

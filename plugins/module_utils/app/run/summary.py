@@ -56,7 +56,7 @@ def check_only(only: Collection[str], units: Collection[str]) -> None:
     """Refuse an unknown unit name. A known unit that the section does not have is fine."""
     wrong = sorted(set(only) - set(units) - set(ORDER))
     if wrong:
-        raise Refused(f"Unknown unit in only: {', '.join(map(repr, wrong))}. Valid units: {', '.join(ORDER)}.")
+        raise Refused(f"Invalid only: unknown unit {', '.join(map(repr, wrong))}. Valid units: {', '.join(ORDER)}.")
 
 
 def state_of(results: Iterable[UnitResult]) -> SectionState:

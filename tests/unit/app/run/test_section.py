@@ -275,7 +275,7 @@ def test_only_decides_what_is_applied_and_what_fails_the_task() -> None:
 def test_an_unknown_unit_in_only_fails_the_whole_section() -> None:
     host = FakeHost()
     result = converge(host, units={"sysctl": X}, only=["sysctll"])
-    assert result["msg"].startswith("Unknown unit in only: 'sysctll'. Valid units:")
+    assert result["msg"].startswith("Invalid only: unknown unit 'sysctll'. Valid units:")
     assert result["section"]["state"] == "FAILED"
     assert host.text("/etc/sysctl") is None
 

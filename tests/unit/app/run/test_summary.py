@@ -75,7 +75,7 @@ def test_only_accepts_units_that_the_host_does_not_have() -> None:
     summary.check_only(["sysctl", "k8s-join"], ["sysctl"])
     summary.check_only(["acme"], ["acme"])
     summary.check_only([], [])
-    with pytest.raises(Refused, match=r"^Unknown unit in only: 'kernel_modules', 'sysctll'\. Valid units: "):
+    with pytest.raises(Refused, match=r"^Invalid only: unknown unit 'kernel_modules', 'sysctll'\. Valid units: "):
         summary.check_only(["sysctll", "kernel_modules"], ["sysctl"])
 
 

@@ -160,14 +160,14 @@ class HoldsOptions(NamedTuple):
 class SingleUnitRequest(NamedTuple):
     """A request for one unit. `settings` is None to remove it, and may be {} beside a signed spec.
 
-    Unless `exclusive`, the settings are added to those that are managed already, or with `remove` removed from them.
-    If the unit cannot merge settings, they replace the earlier ones, and sections leave the unit alone.
+    The settings are added to those that are managed already, or with `remove` removed from them. If `exclusive` is
+    true they replace those, and if it is false, sections that replace the units' settings spare them.
     """
 
-    settings: Mapping[str, Any] | None
-    signed_spec: Mapping[str, Any] | None = None
+    settings: Optional[Mapping[str, Any]] = None
+    signed_spec: Optional[Mapping[str, Any]] = None
     max_disruption: Limit = ANY_DISRUPTION
-    given: RunContext = RunContext()
-    exclusive: bool = True
+    given: Annotated[RunContext, Option(local=True)] = RunContext()
+    exclusive: Optional[bool] = None
     remove: bool = False
-    spare_driver: bool | None = None
+    spare_driver: Optional[bool] = None

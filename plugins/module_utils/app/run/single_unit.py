@@ -66,7 +66,7 @@ def reconcile_single_unit(
 
 def _unmerged_warnings(unit: str, request: SingleUnitRequest, catalog: Catalog, records: StateFiles) -> list[str]:
     """Warn if a task with `exclusive: false` drops settings, because its unit cannot merge them."""
-    if request.exclusive or request.signed_spec is not None or catalog(unit).sharing:
+    if request.exclusive is not False or request.signed_spec is not None or catalog(unit).sharing:
         return []
     dropped = [path.strip() for path in dropped_settings(records.accepted_units().get(unit), request.settings, "")]
     if not dropped:
@@ -79,7 +79,7 @@ def _unmerged_warnings(unit: str, request: SingleUnitRequest, catalog: Catalog, 
 
 
 def _sharing_mode(request: SingleUnitRequest) -> str:
-    if request.exclusive:
+    if request.exclusive is not False:
         return "replace"
     if request.remove:
         return "remove"
@@ -90,7 +90,7 @@ def _new_owners(unit: str, request: SingleUnitRequest, catalog: Catalog) -> dict
     """Return the unit with its owner, unless the task only contributes to it."""
     if request.signed_spec is not None:  # the task applies a part of the signed section
         return {unit: SECTION}
-    if request.exclusive:
+    if request.exclusive is not False:
         return {unit: TASK}
     if catalog(unit).sharing:
         return {}

@@ -15,7 +15,6 @@
     architecture: "{{ ansible_facts.architecture | replace('aarch64', 'sbsa') }}"
     cuda_repository: "{{ cuda_repositories }}/{{ ubuntu if is_ubuntu else debian }}/{{ architecture }}"
     had_driver: "{{ before.ansible_facts.bcd.driver.loaded is not none }}"
-    bcd_converge_spare_driver: true
   tasks:
     - name: Require the units
       when: "'nvidia-driver' not in bcd_converge_units | default({}, true)"
@@ -112,7 +111,7 @@
         key: first_driver
       changed_when: false
 
-    - name: Fail a host whose first driver no reboot would load
+    - name: Fail a host whose first driver needs a reboot that would end running work
       when:
         - not (had_driver or ansible_check_mode or 'first_driver' in group_names)
         - "'nvidia-driver' in bcd_converge_status.unconverged"

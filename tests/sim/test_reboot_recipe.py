@@ -65,7 +65,7 @@ def test_every_page_has_the_same_recipe():
     assert play["roles"] == readme["roles"]
     assert play["tasks"] == readme["tasks"]
     [port] = yaml.safe_load(FILES["port.yml"])
-    assert port["tasks"][:2] == readme["tasks"]
+    assert port["tasks"][: len(readme["tasks"])] == readme["tasks"]
 
 
 @in_namespace
@@ -126,3 +126,42 @@ def test_a_host_that_no_reboot_helps_fails_and_is_not_rebooted_again(tmp_path):
     assert again.rc == 2
     assert "disabled in the firmware" in " ".join(again.out.split())
     assert boot_id(firmware) == second_boot
+
+
+def play_readme(tmp_path, hosts, *options):
+    (tmp_path / "site.yml").write_text(FILES["site.yml"], encoding="utf-8")
+    return controller.playbook(str(tmp_path), hosts.inventory, "site.yml", *options)
+
+
+@in_namespace
+def test_a_host_that_needs_two_reboots_is_finished(tmp_path):
+    hosts = build(tmp_path, {"gpu": {**AUTO, "gpu-settings": {"ecc": False}}}, {"gpu": PROFILES["h100-bare"]})
+    gpu = hosts.host("gpu")
+    assert gpu.run("modprobe", "nouveau").returncode == 0
+    gpu.hold_module("nouveau", 1)
+
+    played = play_readme(tmp_path, hosts)
+    assert played.rc == 0, played.out + played.err
+    assert len(re.findall(r"TASK \[ansible.builtin.reboot\].*\nchanged", played.out)) == 2, played.out
+    modes = gpu.run("nvidia-smi", "--query-gpu=ecc.mode.current", "--format=csv,noheader").stdout
+    assert modes.split() == ["Disabled", "Disabled"]
+
+
+@in_namespace
+def test_a_host_with_a_job_stays_up_and_fails_until_the_job_has_ended(tmp_path):
+    hosts = build(tmp_path, {"gpu": {"kernel-arguments": {"arguments": ["nosmt"]}}}, {"gpu": PROFILES["h100"]})
+    gpu = hosts.host("gpu")
+    with gpu.gpus() as gpus:
+        gpus.occupy(0, 4242, "python3")
+    first_boot = boot_id(gpu)
+
+    played = play_readme(tmp_path, hosts)
+    assert played.rc == 2, played.out
+    assert "A reboot now would end process 4242" in " ".join(played.err.split())
+    assert boot_id(gpu) == first_boot
+
+    with gpu.gpus() as gpus:
+        gpus.cards[0].processes.clear()
+    played = play_readme(tmp_path, hosts)
+    assert played.rc == 0, played.out
+    assert "nosmt" in gpu.read("/proc/cmdline").split()

@@ -11,7 +11,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli.output i
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import run_holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import Caller, describe_for_task
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.changes import describe_changes
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
 from tests.unit.fakes.hold_host import assign, hold_host, uuids
 from tests.unit.fakes.whole_host import UNITS, WholeHost
 from tests.unit.lived_in.administrator import Administrator, connect
@@ -46,11 +47,11 @@ def test_a_skipped_driver_is_a_warning_until_its_settings_are_applied(bare):
     assert said(bare.converge(units)) == []
 
 
-def test_a_removal_says_what_remains(bare):
+def test_a_removal_is_a_change_that_says_what_remains(bare):
     bare.converge({"hugepages": {"pages2m": 16}})
-    lines = said(bare.converge({}))
-    assert lines[0].startswith("a: Removed hugepages, which the section does not list.")
-    assert "pools are unchanged" in lines[1]
+    result = bare.converge({}, keep_units=False)
+    assert describe_changes(result, "a", planned=False) == ["a changed: hugepages (removed)"]
+    assert "pools are unchanged" in said(result)[0]
     assert said(bare.converge({})) == []
 
 
@@ -75,14 +76,15 @@ def test_holds_report_a_release_and_why_a_step_failed(monkeypatch):
     wanted = HoldsOptions(assignments=[assign("job", uuids(host)[0])])
     run_holds(wanted, False)
     assert said(run_holds(wanted, False)) == []
-    assert said(run_holds(HoldsOptions(assignments=[]), True), planned=True) == ["a: Would release the holds of job."]
-    assert said(run_holds(HoldsOptions(assignments=[]), False)) == ["a: Released the holds of job."]
+    released = run_holds(HoldsOptions(assignments=[], exclusive=True), False)
+    assert describe_changes(released, "a", planned=False) == ["a changed: devices (released: job)"]
+    assert said(released) == []
 
     def fail(_step):
         raise StepFailed("The disk is full.")
 
     monkeypatch.setattr(host, "apply", fail)
-    result = run_holds(wanted, False)
+    result = run_holds(wanted._replace(fail_on="never"), False)
     assert format_report(None, result, False, False).count("The disk is full.") == 1
     assert "a: devices failed: StepFailed: The disk is full." in said(result)
 
@@ -104,23 +106,6 @@ def test_a_warning_of_a_unit_is_also_its_advice_and_is_printed_once(bare):
     [advice] = result["units"][0]["advice"]
     assert "defaultRuntime has no effect" in advice
     assert said(result) == [advice]
-
-
-def test_a_loop_over_holds_is_shown_one_task_for_all(monkeypatch):
-    host = hold_host()
-    connect(monkeypatch, host)
-    first = assign("job_a", uuids(host)[0])
-    second = assign("job_b", uuids(host)[1])
-    run_holds(HoldsOptions(assignments=[first]), False)
-    [warning] = said(run_holds(HoldsOptions(assignments=[second]), False), caller=Caller(is_role=False))
-    assert "{assignments: [{allocation_id: job_a, ...}, {allocation_id: job_b, ...}]}" in warning
-
-    [warning] = said(run_holds(HoldsOptions(assignments=[first]), False))
-    assert "in one bcd_devices_assignments, without a loop" in warning
-
-    assert said(run_holds(HoldsOptions(assignments=[first, second]), False)) == []
-    replaced = run_holds(HoldsOptions(assignments=[first, assign("job_c", uuids(host)[1])]), False)
-    assert said(replaced, caller=Caller(is_role=False)) == ["a: Released the holds of job_b."]
 
 
 @pytest.mark.slow

@@ -1,23 +1,19 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-# `exclusive: false` keeps the modules, parameters and arguments that other roles have set.
 ---
 - name: Load the kernel modules for containers
   bettercompute.bcd.kernel_modules:
     load: [overlay, br_netfilter]
-    exclusive: false
 
 - name: Set kernel parameters
   bettercompute.bcd.sysctl:
     values:
       vm.swappiness: "{{ gpu_node_swappiness }}"
-    exclusive: false
 
 - name: Set boot arguments
   bettercompute.bcd.kernel_arguments:
     arguments: [numa_balancing=disable]
-    exclusive: false
 
 - name: Set up the GPUs
   ansible.builtin.include_tasks: gpus.yml

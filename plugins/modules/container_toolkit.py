@@ -25,13 +25,14 @@ options:
   cdi:
     description:
       - Whether containers get GPUs through CDI. Defaults to V(true).
-      - If V(true), CDI becomes the only way to get a GPU, unless O(cdi_only=false).
       - If V(false), the module only adds the C(nvidia) runtime, and neither creates nor removes a CDI spec.
     type: bool
   cdi_only:
     description:
       - Whether CDI is the only way for an unprivileged container to get a GPU, so that it cannot take another
-        tenant's. Defaults to V(true) with O(cdi=true). With O(cdi=false), omitting it changes nothing.
+        tenant's. If it is omitted, the toolkit's policy stays as it is, and a new toolkit allows C(docker run --gpus).
+      - With O(cdi=true), it defaults to V(true) in a NodeSpec or FleetConfig, on a host with bcd's device plugin, and
+        through the helper unless root has set O(bettercompute.bcd.host_config#module:allow_non_cdi).
       - If V(true), NVIDIA's device plugin gives no GPU, nor does C(docker run --gpus) before Docker 29.2. The step
         has the disruption V(service), and comes last. It waits until the running runtimes have CDI, and while a
         container, pod, service or device plugin requests GPUs in another way. Stopped Docker containers count.
@@ -44,7 +45,8 @@ options:
     version_added: 1.2.0
   force_cdi_only:
     description:
-      - If V(true), O(cdi_only) does not wait. Containers that do not use CDI get no GPU at their next start.
+      - If V(true), implies O(cdi_only=true), and does not wait. Containers that do not use CDI get no GPU at their next
+        start.
     type: bool
     aliases: [forceCdiOnly]
     version_added: 1.2.0
@@ -61,7 +63,7 @@ options:
         are created afterwards. Docker is reloaded for that, and the others are restarted.
       - It does not reach Podman, or the containerd of k3s, RKE2, k0s or MicroK8s. For those four, a warning names their
         own setting until you have made it.
-      - With O(cdi_only=false), any image that sets C(NVIDIA_VISIBLE_DEVICES=all) then gets every GPU, even a held one.
+      - Unless only CDI is allowed, any image that sets C(NVIDIA_VISIBLE_DEVICES=all) then gets every GPU, even a held one.
       - If it is V(false) or omitted, the site's own default applies, even if that is C(nvidia). A default that bcd has
         replaced is restored.
     type: bool
@@ -123,15 +125,14 @@ EXAMPLES = r"""
 - name: Configure all installed runtimes for CDI
   bettercompute.bcd.container_toolkit:
 
-- name: Add CDI, and keep docker run --gpus working
+- name: Let unprivileged containers request GPUs only through CDI
   bettercompute.bcd.container_toolkit:
-    cdi_only: false
+    cdi_only: true
 
 - name: Change to one version, and make nvidia the default runtime
   bettercompute.bcd.container_toolkit:
     version: 1.18.1
     default_runtime: true
-    cdi_only: false
 
 - name: Install the toolkit from a mirror
   bettercompute.bcd.container_toolkit:

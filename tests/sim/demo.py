@@ -42,7 +42,7 @@ UNITS = """\
 bcd_converge_units:
   nvidia-driver: {branch: "%s", open: true}
   gpu-settings: {powerLimitWatts: 300}
-  container-toolkit: {cdiOnly: false}
+  container-toolkit: {}
 """
 HOLDS = """\
 bcd_devices_assignments:

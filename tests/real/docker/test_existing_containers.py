@@ -33,8 +33,12 @@ def site(host):
     host.write("/etc/docker/daemon.json", json.dumps(config))
     host.run("mkdir -p /etc/cdi; nvidia-ctk cdi generate --format=json --output=/etc/cdi/nvidia.yaml")
     host.run("systemctl restart docker")
-    host.docker_run("gpus", "--gpus=all")
     host.docker_run("index", "--device=nvidia.com/gpu=0")
+    start_non_cdi_containers(host)
+
+
+def start_non_cdi_containers(host):
+    host.docker_run("gpus", "--gpus=all")
     request = {"driver": "nvidia", "count": 1, "capabilities": ["gpu"]}
     host.compose_up("compose", deploy={"resources": {"reservations": {"devices": [request]}}})
 
@@ -46,6 +50,13 @@ def gpus_after_restart(host, names=tuple(GPUS)):
 
 def converge(host, **settings):
     return Login(host).converge({TOOLKIT: settings})
+
+
+def test_without_a_setting_a_later_container_gets_its_gpus(host):
+    host.run("docker rm --force gpus compose")  # nothing on the host shows that anyone uses --gpus
+    assert converge(host).state == "CONVERGED"
+    start_non_cdi_containers(host)
+    assert gpus_after_restart(host, ("gpus", "compose")) == {"gpus": GPUS["gpus"], "compose": GPUS["compose"]}
 
 
 def test_every_container_restarts_with_its_gpu_after_the_readmes_example(host):
@@ -71,9 +82,9 @@ def test_every_container_restarts_with_its_gpu_after_the_readmes_example(host):
 
 
 @pytest.mark.matrix
-def test_the_default_waits_and_names_the_running_and_the_stopped_container(host):
+def test_cdi_only_waits_and_names_the_running_and_the_stopped_container(host):
     host.run("docker stop compose")
-    run = converge(host)
+    run = converge(host, cdiOnly=True)
     [unit] = (unit for unit in run.result["units"] if unit["unit"] == TOOLKIT)
     assert sorted(unit["non_cdi_users"]) == ["Docker container compose", "Docker container gpus"]
     assert "Docker container compose" in run.pending[TOOLKIT]["Busy"]
@@ -83,6 +94,7 @@ def test_the_default_waits_and_names_the_running_and_the_stopped_container(host)
 @pytest.mark.matrix
 def test_an_unused_host_is_closed_and_cdi_still_works(host):
     host.run("docker rm --force gpus compose")
+    assert converge(host, cdiOnly=True).state == "CONVERGED"
     assert converge(host).state == "CONVERGED"
     host.docker_run("gpus", "--gpus=all")
     assert gpus_after_restart(host, ("gpus", "index", "held")) == {

@@ -75,7 +75,7 @@ def test_a_docker_host_keeps_its_containers(monkeypatch):
     assert result["section"]["state"] == "CONVERGED"
     assert re.search(r"converged +nvidia-driver, container-toolkit +- +-", pass_report(result))
 
-    del units["container-toolkit"]["cdiOnly"]
+    units["container-toolkit"]["cdiOnly"] = True
     report = " ".join(pass_report(admin.converge(units)).split())
     assert "no GPU at their next start: Docker container notebook, Docker container llm-serve-1." in report
     assert "Set cdiOnly: false to keep them working." in report

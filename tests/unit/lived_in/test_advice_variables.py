@@ -90,7 +90,7 @@ def test_the_role_variable_that_the_helper_names_lifts_its_refusal(host, admin, 
     host.put(helped.CONFIG, "")
     host.containers.clear()
     host.boot()
-    admin.converge({"container-toolkit": {}})
+    admin.converge({"container-toolkit": {"cdiOnly": True}})
     advice = helped.ask(helped.SECTION, units=section)["msg"]
     option, value = re.search(r"bcd_config_(\w+)", advice)[1], re.search(pattern, advice)[1]
 

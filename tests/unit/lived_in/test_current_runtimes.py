@@ -35,7 +35,7 @@ def test_gpus_requests_that_docker_serves_by_cdi_do_not_keep_the_variable(host, 
     host.containers[0].device = device
     host.boot()
     before = host.faults()
-    admin.converge({"container-toolkit": {}})
+    admin.converge({"container-toolkit": {"cdiOnly": True}})
     admin.inspect()
     assert toolkit.accepts_variable(host) != closes
     assert host.faults() == before

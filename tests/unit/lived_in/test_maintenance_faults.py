@@ -384,10 +384,10 @@ def test_a_patch_does_not_outdate_a_static_cdi_spec(host, site, admin):
     host.play(("nvidia-ctk", "cdi", "generate", "--output=/etc/cdi/nvidia.yaml"))
     host.boot()
     job, untouched = patch(site, pause_containers=["notebook", "llm-serve-1", "transcoder"]), snapshot(host)
-    assert "cdi: true and cdiOnly: false" in job().stats["left_out"][NAME]
+    assert "with cdi: true first" in job().stats["left_out"][NAME]
     assert job(check=True, ignore_cdi_specs=True).stats["waves"]
     assert snapshot(host) == untouched
-    admin.converge({"container-toolkit": {"cdi": True, "cdiOnly": False}})
+    admin.converge({"container-toolkit": {"cdi": True}})
     assert_done(job())
     assert host.faults() == []
 

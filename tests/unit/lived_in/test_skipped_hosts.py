@@ -93,8 +93,8 @@ def test_a_static_cdi_spec_needs_the_toolkit_with_cdi(host, site, change):
     section = new_driver(host) if change == "driver" else SECOND_GPU
     rollout = partial(site.run, "rollout", pause_containers=CONTAINERS)
     run = rollout(section={**section, "container-toolkit": {"cdi": False}})
-    assert "cdi: true and cdiOnly: false" in skip_reason(run)
-    assert rollout(section={**section, "container-toolkit": {"cdiOnly": False}}).stats["changed"] == [NAME]
+    assert "with cdi: true." in skip_reason(run)
+    assert rollout(section={**section, "container-toolkit": {}}).stats["changed"] == [NAME]
     assert host.faults() == []
 
 

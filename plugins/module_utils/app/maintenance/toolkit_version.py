@@ -76,7 +76,7 @@ def restore_toolkit(record: Record, host: Host, records: StateFiles) -> list[str
         return []
 
     unit = registry.unit(UNIT)
-    settings = unit.check(applied)._replace(version=earlier["version"], hold=earlier["is_locked"], cdi_only=None)
+    settings = unit.check(applied).keeping_policy()._replace(version=earlier["version"], hold=earlier["is_locked"])
     unit = unit._replace(check=lambda _given: settings, recorded=False)
     unit = unit.with_hook(RefuseRevoked(unit, host, records, Origin.ROLLOUT, fails=False))
     request = UnitRequest(UNIT, applied, leaves=False)

@@ -53,7 +53,7 @@ def _plan(unit: str, spec: SiteSpec | None, history: History) -> Plan:
             "NotReady",
             f"{unit}: The CDI spec {spec.path} is outdated, so containers get no GPU from it.\n"
             f"Run nvidia-ctk cdi generate --output={spec.path}, or remove the file if it is unused.\n"
-            f"To keep it current from now on, set cdi: true and cdiOnly: false in {CONTAINER_TOOLKIT}.",
+            f"To keep it current from now on, set cdi: true in {CONTAINER_TOOLKIT}.",
         )
     return builder.plan()
 

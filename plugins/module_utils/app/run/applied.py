@@ -89,4 +89,4 @@ def _check_toolkit(given: dict[str, Any]) -> Any:
     that the site's tasks have replaced, would keep the CDI spec from following the driver.
     """
     settings = {name: value for name, value in given.items() if name != "version"}
-    return registry.unit(CONTAINER_TOOLKIT).check(settings)._replace(cdi_only=None)
+    return registry.unit(CONTAINER_TOOLKIT).check(settings).keeping_policy()

@@ -8,12 +8,14 @@ unit's `root_list` that config.toml allowed while it was in use. Once root takes
 run that needs no entry names it.
 Release 1.0.0 did not record who named a source. On a host with a helper, the agent therefore uses a source without an
 entry only if it is in `own`: a run that needs no entry has named it since.
+`from_helper` has the units whose last input came through the helper unsigned, so that a replay has the same defaults.
 The units check allowed_clusters and allowed_keys themselves, in every pass.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 from operator import not_
 from typing import Any
@@ -41,6 +43,8 @@ def with_allowed_sources(
 
     def load(name: str) -> Unit:
         unit = catalog(name)
+        if name == CONTAINER_TOOLKIT:
+            unit = unit.with_hook(_HelperDefaults(unit, host, records, origin))
         if unit.root_list is not None and name in inherited:
             unit = unit.with_hook(_RefuseRevokedInherited(unit, inherited[name], host, records))
             if inherited[name].is_accepted:  # `Sharing` has put the run's own settings through the helper's check
@@ -48,6 +52,36 @@ def with_allowed_sources(
         return unit.with_hook(RefuseRevoked(unit, host, records, origin))
 
     return load
+
+
+class _HelperDefaults(Hook):
+    """Gives the toolkit the helper's default for cdiOnly, in an unsigned request and in its replays."""
+
+    def __init__(self, unit: Unit, host: Host, records: StateFiles, origin: Origin) -> None:
+        self._name = unit.name
+        self._is_request = unit.plain_check is not None
+        self._host = host
+        self._records = records
+        self._origin = origin
+
+    def before_probe(self, settings: Any) -> Any:
+        from ...units.container_toolkit.cdi_only import for_helper  # only a run with this unit loads it
+
+        with suppress(NotKnownYet):  # check mode without root
+            is_from_helper = self._is_recorded() if self._origin.is_replay else self._is_request
+            if settings is not None and is_from_helper:
+                return for_helper(settings, read_host_config(self._host))
+        return settings
+
+    def after_plan(self, settings: Any, observed: Any, plan: Plan) -> None:
+        if self._origin.is_replay or self._host.predicted:
+            return
+        is_from_helper = self._is_request and settings is not None
+        if is_from_helper != self._is_recorded():
+            self._records.save_accepted_input(from_helper=[self._name] if is_from_helper else [])
+
+    def _is_recorded(self) -> bool:
+        return self._name in (self._records.accepted_input().get("from_helper") or ())
 
 
 class _RefuseRevokedInherited(Hook):

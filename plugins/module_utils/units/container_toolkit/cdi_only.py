@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Step, write
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
@@ -22,16 +23,23 @@ from ...installation import CONFIG as ROOT_CONFIG
 from ...nvidia.cdi.spec import supports_cdi_version
 from ...system import docker
 from ...system.container_runtime import PROGRAMS, RUNTIMES, refuse_link
-from ...system.systemd.model import active_query
+from ...system.systemd.model import ADMIN_UNIT_DIR, active_query
 from .config import ACCEPT_MOUNTS, ACCEPT_VARIABLE, CDI_ONLY, CONFIG, ENVIRONMENT, OUTPUT, ConfigFile, is_cdi_only
 from .settings import Settings
 
+DEVICE_PLUGIN = f"{ADMIN_UNIT_DIR}/bcd-device-plugin.service"
 CONSENT_TABLE = "containers"
 CONSENT_KEY = "allow_non_cdi"
 MAX_NAMED = 10
 AFFECTED = "NVIDIA's device plugin and, before Docker 29.2, docker run --gpus and Compose's driver: nvidia"
 USE_CDI = (
     "docker run --device nvidia.com/gpu=all, driver: cdi in Compose, or deviceListStrategy: cdi-cri for the plugin"
+)
+
+FOR_DEVICE_PLUGIN = "bcd's device plugin offers no device until only CDI is allowed."
+FOR_HELPER = (
+    f"The helper allows only CDI, unless root sets [{CONSENT_TABLE}] {CONSENT_KEY} = true in {ROOT_CONFIG} "
+    "(role variable bcd_config_allow_non_cdi: true)."
 )
 
 
@@ -47,13 +55,32 @@ def root_list(settings: Settings, tables: Tables) -> dict[str, str]:
     """Return `cdiOnly: false` with its refusal, unless root has consented: it lets tenants take each other's GPUs."""
     if settings.cdi_only is not False:
         return {}
-    if tables.get(CONSENT_TABLE, {}).get(CONSENT_KEY) is True:
+    if _has_consent(tables):
         return {"cdiOnly": ""}
     refusal = (
         f"{UNIT}: cdiOnly: false needs a run as root, a signed spec, or [{CONSENT_TABLE}] {CONSENT_KEY} = true in "
         f"{ROOT_CONFIG}. Set it there as root (role variable bcd_config_allow_non_cdi: true)."
     )
     return {"cdiOnly": refusal}
+
+
+def for_helper(settings: Settings, tables: Tables) -> Settings:
+    """Return the settings of an unsigned request to the helper, in which cdiOnly is true unless root has consented."""
+    return settings if _has_consent(tables) else settings.requiring_cdi(FOR_HELPER)
+
+
+def for_host(settings: Settings, host: Host) -> Settings:
+    """Return the settings on a host, where cdiOnly is true for bcd's device plugin."""
+    return settings.requiring_cdi(FOR_DEVICE_PLUGIN) if host.exists(DEVICE_PLUGIN) else settings
+
+
+def ends_cdi_only(settings: Settings, config_text: str) -> bool:
+    """Return whether only CDI is allowed once the unit has converged."""
+    return is_cdi_only(config_text) if settings.cdi_only is None else settings.cdi_only
+
+
+def _has_consent(tables: Tables) -> bool:
+    return tables.get(CONSENT_TABLE, {}).get(CONSENT_KEY) is True
 
 
 def plan_reopening(builder: PlanBuilder, settings: Settings, config: ConfigFile) -> None:
@@ -87,20 +114,21 @@ def plan_closing(builder: PlanBuilder, settings: Settings, observed: Requests, v
         return
     if not settings.force_cdi_only:
         if observed.users:
-            _wait_for_users(builder, observed.users)
+            _wait_for_users(builder, observed.users, settings.cdi_only_cause)
             return
         if _is_cdi_unfinished(builder):
             builder.advise(f"{AFFECTED} stop giving GPUs once CDI is ready. To keep them, set cdiOnly: false.")
             return
         if problem := _daemon_problem(version, observed.daemons, history):
             builder.wait_for_site(
-                f"{UNIT}: CDI cannot be the only way to request a GPU yet.\n{problem}, or set cdiOnly: false.",
+                f"{UNIT}: CDI cannot be the only way to request a GPU yet.\n{problem}, or set cdiOnly: false.\n"
+                f"{settings.cdi_only_cause}".rstrip(),
             )
             return
     warning = f"{UNIT}: With only CDI allowed, {AFFECTED} give no GPU. Use {USE_CDI}. To keep them, set cdiOnly: false."
     if current.get(ACCEPT_MOUNTS) is True:
         warning += f" That does not set {ACCEPT_MOUNTS} back to true."
-    builder.add(step._replace(disruption="service", warning=warning))
+    builder.add(step._replace(disruption="service", warning=f"{warning} {settings.cdi_only_cause}".rstrip()))
 
 
 def describe_users(users: tuple[str, ...]) -> str:
@@ -108,11 +136,11 @@ def describe_users(users: tuple[str, ...]) -> str:
     return join_first(users, MAX_NAMED)
 
 
-def _wait_for_users(builder: PlanBuilder, users: tuple[str, ...]) -> None:
+def _wait_for_users(builder: PlanBuilder, users: tuple[str, ...], cause: str) -> None:
     builder.add_result("non_cdi_users", list(users))
     builder.wait_for_site(
         f"{UNIT}: If only CDI were allowed, these would get no GPU at their next start: {describe_users(users)}.\n"
-        f"Set cdiOnly: false to keep them working.\nOr remove them and use {USE_CDI}.",
+        f"Set cdiOnly: false to keep them working.\nOr remove them and use {USE_CDI}.\n{cause}".rstrip(),
         "Busy",
     )
 

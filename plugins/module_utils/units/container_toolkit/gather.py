@@ -37,11 +37,12 @@ def gather(host: Host, applied: Applied) -> Findings:
     findings = Findings(harmless=(UDEV_RULE, DEV_CHAR, VENDOR_SERVICE, WATCH))
     if not host.exists(PROGRAM) and host.which("nvidia-ctk") is None:
         return findings
-    if applied is not None and applied.get("cdi") is not False:  # these are already bcd's to keep up to date
+    has_cdi = applied is not None and applied.get("cdi") is not False
+    if has_cdi:  # these are already bcd's to keep up to date
         findings = findings._replace(harmless=(*findings.harmless, ENVIRONMENT, OUTPUT))
     cdi = Part("cdi", {"cdi": True, "cdiOnly": False})
     if is_cdi_only(host.read(CONFIG) or ""):
-        cdi = Part("cdi and cdiOnly", {"cdi": True})
+        cdi = Part("cdi and cdiOnly", {"cdi": True, "cdiOnly": True}, adds_to_applied=has_cdi)
     runtimes = (Part(name, {"runtimes": [name]}) for name in installed(host))
     proposed = ("hold", "version", "cdiOnly", "forceCdiOnly", "defaultRuntime")
     kept = {name: value for name, value in (applied or {}).items() if name not in proposed}

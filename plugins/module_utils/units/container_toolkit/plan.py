@@ -28,7 +28,7 @@ from ...system.packages.source_files import ManagedSource
 from ...system.packages.sources import SourceState, plan_source
 from . import locks
 from .boot_service import plan_boot_service
-from .cdi_only import Requests, plan_closing, plan_reopening
+from .cdi_only import Requests, ends_cdi_only, plan_closing, plan_reopening
 from .cdi_spec import plan_spec
 from .cdi_version import describe_outdated
 from .config import (
@@ -103,6 +103,7 @@ class State(NamedTuple):
     embedded: EmbeddedContainerd | None = None  # read only for defaultRuntime, or if there is no other runtime
     warnings: tuple[str, ...] = ()  # of files and services that are the site's
     is_skipped: bool = False  # see skip.py
+    cdi_only_cause: str = ""  # set if the device plugin or the helper needs a cdiOnly that the input omits
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -113,6 +114,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     """
     if observed.is_skipped:
         return _plan_skip(observed, history)
+    if observed.cdi_only_cause:
+        settings = settings.requiring_cdi(observed.cdi_only_cause)
     builder = PlanBuilder()
     builder.warn(*observed.warnings)
     if settings.default_runtime and observed.embedded and not observed.embedded.has_nvidia_default:
@@ -174,7 +177,8 @@ def _plan_skip(observed: State, history: History) -> Plan:
 
 def _advise(builder: PlanBuilder, settings: Settings, observed: State) -> None:
     """Report the settings that do less on this host than their names suggest."""
-    if settings.default_runtime and settings.cdi_only:
+    config_text = observed.requests.config.text if is_known(observed.requests) else ""
+    if settings.default_runtime and settings.cdi and ends_cdi_only(settings, config_text):
         builder.advise(
             "With only CDI allowed, the default runtime gives GPUs by NVIDIA_VISIBLE_DEVICES only to privileged "
             "containers. To allow that for all, set cdiOnly: false."

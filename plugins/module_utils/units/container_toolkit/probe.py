@@ -40,7 +40,7 @@ from ...system.packages.model import Packages
 from ...system.packages.probe import probe_packages
 from ...system.packages.sources import Request, indexed_offers, probe_source
 from . import crio, docker
-from .cdi_only import Requests
+from .cdi_only import Requests, ends_cdi_only, for_host
 from .cdi_spec import STAMP, SpecFile, SpecState
 from .config import (
     CONFIG,
@@ -72,11 +72,14 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         return _probe_skipped(host, settings, history)
     if settings and set(settings.runtimes or ()) & set(gpu_operator.TOOLKIT_RUNTIMES):
         gpu_operator.refuse_beside(host, gpu_operator.TOOLKIT, CONTAINER_TOOLKIT)
+    if settings:
+        settings = for_host(settings, host)
     observed = _probe_toolkit(host, settings, history)
     if settings and (settings.default_runtime or not observed.runtimes):
         observed = observed._replace(embedded=probe_embedded(host))
     if settings:
-        observed = observed._replace(warnings=tuple(_find_warnings(host, settings, observed)))
+        warnings = tuple(_find_warnings(host, settings, observed))
+        observed = observed._replace(warnings=warnings, cdi_only_cause=settings.cdi_only_cause)
     request = None
     if settings and settings.repository is not None:
         installs = observed.packages is not None
@@ -91,8 +94,8 @@ def _find_warnings(host: Host, settings: Settings, observed: State) -> Iterator[
     """Yield what keeps containers from their GPUs, and only the site may change. A failed query warns of nothing."""
     if host.is_image:
         return
-    if not settings.cdi_only and "docker" in observed.runtimes:
-        with suppress(StepFailed, NotKnownYet):
+    with suppress(StepFailed, NotKnownYet):
+        if "docker" in observed.runtimes and not ends_cdi_only(settings, host.read(CONFIG) or ""):
             yield from hook_failures(host)
     if not settings.default_runtime:  # whose advice has the same restart
         with suppress(StepFailed, NotKnownYet):

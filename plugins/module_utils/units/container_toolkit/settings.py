@@ -38,17 +38,30 @@ VERSION = r"[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.+~]+)?"  # NVIDIA's guide writes 
 class Settings(NamedTuple):
     """Whether to expose GPUs through CDI, and which runtimes to configure. None means all installed runtimes.
 
-    If `hold` is None, existing package locks stay as they are. If `cdi_only` is None, so does the toolkit's policy.
+    If `hold` is None, existing package locks stay as they are. If `cdi_only` is None, so does the toolkit's policy,
+    unless `may_require_cdi` lets the device plugin or the helper decide.
     """
 
     cdi: bool = True
     runtimes: tuple[str, ...] | None = None
     repository: Repository | None = None
     hold: bool | None = None
-    cdi_only: bool | None = True
+    cdi_only: bool | None = None
     force_cdi_only: bool = False
     default_runtime: bool = False  # nvidia takes the place of the site's default
     version: str = ""  # of all packages; if it is empty, any stays
+    may_require_cdi: bool = False  # the input has CDI, and omits cdiOnly
+    cdi_only_cause: str = ""  # what has made cdi_only true for such an input, and how to prevent that
+
+    def requiring_cdi(self, cause: str) -> Settings:
+        """Return the settings with `cdi_only` true, if the input has left it open."""
+        return (
+            self._replace(cdi_only=True, may_require_cdi=False, cdi_only_cause=cause) if self.may_require_cdi else self
+        )
+
+    def keeping_policy(self) -> Settings:
+        """Return the settings with which the toolkit's policy stays as it is on any host."""
+        return self._replace(cdi_only=None, may_require_cdi=False)
 
 
 def check(given: dict[str, Any]) -> Settings:
@@ -64,8 +77,8 @@ def check(given: dict[str, Any]) -> Settings:
         )
     named = None if runtimes is None else tuple(dict.fromkeys(runtimes))
     cdi = wire.get("cdi", True)
-    cdi_only = wire.get("cdiOnly", True if cdi else None)
     force = wire.get("forceCdiOnly", False)
+    cdi_only = wire.get("cdiOnly", True if force and cdi else None)
     if cdi_only and not cdi:
         raise Refused(f"{UNIT}: cdiOnly: true needs cdi: true, or no container would get a GPU.")
     if force and not cdi_only:
@@ -80,6 +93,7 @@ def check(given: dict[str, Any]) -> Settings:
         cdi_only=cdi_only,
         force_cdi_only=force,
         default_runtime=wire.get("defaultRuntime", False),
+        may_require_cdi=cdi and cdi_only is None,
     )
 
 

@@ -16,6 +16,7 @@ CONFIGURED = '{"runtimes": {"nvidia": {"args": [], "path": "nvidia-container-run
 GPUS_ALL = {"DeviceRequests": [{"Driver": "", "Count": -1, "Capabilities": [["gpu"]]}]}
 ALL, VOID = "NVIDIA_VISIBLE_DEVICES=all", "NVIDIA_VISIBLE_DEVICES=void"
 OPEN = {"cdiOnly": False}
+CLOSED = {"cdiOnly": True}
 
 
 def docker_host(version="28.5.2", **others):

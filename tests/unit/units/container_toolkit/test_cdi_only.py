@@ -20,6 +20,7 @@ from tests.unit.fakes.promises import check_is_truthful, converge_unit, second_p
 from tests.unit.fakes.tenants import POD_CGROUP, UID, start_container, start_process
 from tests.unit.units.container_toolkit.docker_hosts import (
     ALL,
+    CLOSED,
     CONFIGURED,
     GPUS_ALL,
     OPEN,
@@ -39,7 +40,7 @@ def is_open(host):
 
 
 def waits_for(host):
-    users = converge_unit(UNIT, host, {}).extra_results.get("non_cdi_users", [])
+    users = converge_unit(UNIT, host, CLOSED).extra_results.get("non_cdi_users", [])
     assert is_open(host) == bool(users)
     return users
 
@@ -48,7 +49,7 @@ def waits_for(host):
 @pytest.mark.parametrize("check", [True, False])
 def test_an_unused_host_is_closed_last_and_with_a_warning(version, check):
     host = docker_host(version)
-    done = converge_unit(UNIT, host, {}, check=check)
+    done = converge_unit(UNIT, host, CLOSED, check=check)
     assert done.pending == ()
     assert done.steps[-1][:2] == (f"Allow GPU requests only through CDI in {RUNTIME}", "service")
     assert all(words in done.warnings[0] for words in ("--gpus", "--device nvidia.com/gpu=all", "cdiOnly: false"))
@@ -57,7 +58,7 @@ def test_an_unused_host_is_closed_last_and_with_a_warning(version, check):
 
 def test_a_run_without_disruption_closes_nothing():
     host = docker_host()
-    assert [wait.reason for wait in converge_unit(UNIT, host, {}, max_disruption="none").pending] == ["HeldBack"]
+    assert [wait.reason for wait in converge_unit(UNIT, host, CLOSED, max_disruption="none").pending] == ["HeldBack"]
     assert is_open(host)
 
 
@@ -120,7 +121,7 @@ def test_nvidias_plugin_counts_until_it_uses_cdi(strategy, depends):
 @pytest.mark.parametrize(("settings", "stays_open"), [(OPEN, True), ({"forceCdiOnly": True}, False)])
 def test_each_setting_ends_the_wait(settings, stays_open):
     create_container(host := docker_host())
-    [wait] = converge_unit(UNIT, host, {}).pending
+    [wait] = converge_unit(UNIT, host, CLOSED).pending
     assert "Set cdiOnly: false" in wait.message
     assert converge_unit(UNIT, host, settings).state == "converged"
     assert is_open(host) == stays_open
@@ -129,10 +130,10 @@ def test_each_setting_ends_the_wait(settings, stays_open):
 
 def test_nothing_is_closed_until_docker_has_restarted_by_any_hand():
     tenants_of(host := docker_host("26.1.5")).container()
-    assert [wait.reason for wait in converge_unit(UNIT, host, {}).pending] == ["Busy"]
+    assert [wait.reason for wait in converge_unit(UNIT, host, CLOSED).pending] == ["Busy"]
     assert is_open(host)
     host.ask(("systemctl", "restart", "docker"))
-    assert converge_unit(UNIT, host, {}).state == "converged"
+    assert converge_unit(UNIT, host, CLOSED).state == "converged"
     assert host.restarts == ["docker"]
     assert not is_open(host)
 
@@ -141,7 +142,7 @@ def test_nothing_is_closed_until_docker_has_restarted_by_any_hand():
 def test_a_configured_docker_without_cdi_keeps_its_gpus(version, advice):
     host = docker_host(version)
     host.put(DAEMON, json.dumps({**json.loads(CONFIGURED), "features": {"cdi": True}}))
-    assert advice in converge_unit(UNIT, host, {}).pending[0].message
+    assert advice in converge_unit(UNIT, host, CLOSED).pending[0].message
     assert is_open(host)
 
 
@@ -150,7 +151,7 @@ def test_an_old_containerd_matters_only_under_a_kubelet(has_kubelet):
     host = docker_host(containerd="1.6.33")
     if has_kubelet:
         hold_host.add_kubelet(host)
-    converge_unit(UNIT, host, {})
+    converge_unit(UNIT, host, CLOSED)
     assert is_open(host) == has_kubelet
 
 
@@ -219,7 +220,7 @@ def test_contradicting_settings_are_refused(settings):
 
 def test_the_helper_and_the_agent_reopen_only_while_root_consents(monkeypatch):
     host = helped.stand_in(monkeypatch, docker_host())
-    converge_unit(UNIT, host, {})
+    converge_unit(UNIT, host, CLOSED)
     closed = host.text(RUNTIME)
     assert "[containers] allow_non_cdi = true" in helped.ask(helped.UNIT, unit=UNIT.name, settings=OPEN)["msg"]
     assert not is_open(host)

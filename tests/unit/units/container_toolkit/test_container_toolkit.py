@@ -92,7 +92,6 @@ def test_check_mode_on_a_bare_host_reports_unknown_values() -> None:
     assert [step.action for step in planned.steps if step.later] == [
         f"{REFRESH_ENV}: {after}",
         f"{SPEC}: {after}",
-        f"{RUNTIME}: {after}",
     ]
     assert planned.failure is None
 
@@ -132,7 +131,7 @@ def test_a_stopped_runtime_is_not_started() -> None:
 def test_a_host_without_a_runtime_gets_a_note() -> None:
     done = converge_unit(UNIT, host_with(), {})
     assert done.state == "converged"
-    assert done.notes[1:] == ("No container runtime is installed. If you install one, the next pass configures it.",)
+    assert done.notes == ("No container runtime is installed. If you install one, the next pass configures it.",)
 
 
 @pytest.mark.parametrize("runtimes", [{}, {"containerd": "1.7.24"}], ids=["alone", "beside another containerd"])
@@ -470,7 +469,7 @@ def test_toml_that_cannot_be_read_is_refused_by_file_and_line() -> None:
 
 def test_only_the_cdi_only_keys_are_changed() -> None:
     host = host_with()
-    converge_unit(UNIT, host, {})
+    converge_unit(UNIT, host, {"cdiOnly": True})
     after = host.text(RUNTIME) or ""
     assert after.splitlines()[:4] == [
         f"#{MOUNTS} = false",
@@ -485,7 +484,7 @@ def test_keys_that_expose_gpus_are_disabled() -> None:
     text = f"{ENVVAR} = true # as it was\n{MOUNTS} = false\n\n[x]\n{ENVVAR} = true\n"
     host = host_with()
     host.files[RUNTIME] = File(text, 0o640)
-    converge_unit(UNIT, host, {})
+    converge_unit(UNIT, host, {"cdiOnly": True})
     assert host.text(RUNTIME) == text.replace("true # as it was", "false # as it was")
     assert host.files[RUNTIME].mode == 0o640
 
@@ -493,7 +492,7 @@ def test_keys_that_expose_gpus_are_disabled() -> None:
 def test_a_missing_toolkit_configuration_is_created() -> None:
     host = host_with()
     del host.files[RUNTIME]
-    converge_unit(UNIT, host, {})
+    converge_unit(UNIT, host, {"cdiOnly": True})
     assert host.text(RUNTIME) == f"{ENVVAR} = false\n{MOUNTS} = false\n"
 
 

@@ -447,7 +447,7 @@ def test_a_drop_in_may_turn_the_cri_plugin_off_too() -> None:
 def test_an_old_containerd_has_no_cdi() -> None:
     host = host_with("1.6.20", LAYOUTS["debian"])
     assert "does not support CDI, which needs 1.7" in refusal(converge_unit(UNIT, host, ONLY))
-    assert converge_unit(UNIT, host, {}).notes[1:] == (
+    assert converge_unit(UNIT, host, {}).notes == (
         "The installed containerd does not support CDI, which needs 1.7 or later. Its configuration is left unchanged.",
     )
     assert host.text(DROP_IN) is None

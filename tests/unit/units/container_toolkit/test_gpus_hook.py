@@ -77,4 +77,4 @@ def test_a_hook_that_ignores_the_mode_is_not_warned():
 
 
 def test_a_site_that_allows_only_cdi_is_not_warned():
-    assert warnings(site(CDI_MODE, LXC), {}) == ()
+    assert warnings(site(CDI_MODE, LXC), {"cdiOnly": True}) == ()

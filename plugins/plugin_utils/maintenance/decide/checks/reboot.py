@@ -72,7 +72,7 @@ def driver_update_would_break_cdi_spec(situation: Situation) -> Reason | None:
     override = situation.options.variable("ignore_cdi_specs")
     return Reason(
         f"If the patch updates the driver, containers get no GPU from {', '.join(nvidia.fragile_cdi_specs)}.",
-        "Converge container-toolkit with cdi: true and cdiOnly: false first.\n"
+        "Converge container-toolkit with cdi: true first.\n"
         f"If the driver stays, or your own service regenerates the spec, add the extra variable {override}=true.",
     )
 

@@ -149,7 +149,7 @@ def new_driver_would_break_cdi_spec(situation: Situation) -> Reason | None:
     paths = ", ".join(packages.static_cdi_specs)
     return Reason(
         f"The rollout does not regenerate {paths} for the new driver, so containers would get no GPU.",
-        "Add container-toolkit to the host's units, with cdi: true and cdiOnly: false.\n"
+        "Add container-toolkit to the host's units, with cdi: true.\n"
         "If the spec is unused, or your own service regenerates it, "
         "add the extra variable bcd_rollout_ignore_cdi_specs=true.",
     )

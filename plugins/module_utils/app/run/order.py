@@ -20,6 +20,7 @@ from ...errors import BcdError, Refused, StepFailed
 from .accepted_input import remembering_unit
 from .result import failed_outcome
 from .summary import UnitRequest
+from .without_gpu import fit_to_host
 
 Catalog = Callable[[str], Unit]  # by wire name; raises Refused
 
@@ -139,6 +140,8 @@ def reconcile_unit(
         return failed_outcome(request.unit, error)
 
     settings = None if request.leaves else request.settings
+    if settings is not None:
+        unit = fit_to_host(unit, settings, host, records, context)
     if not host.predicted:
         unit = remembering_unit(unit, settings, records)
     loop: Callable[..., Outcome] = unit.converge or converge

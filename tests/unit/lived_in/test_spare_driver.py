@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""With spare_driver, converge leaves a driver that is in use to a rollout."""
+"""converge and the module leave a driver that is in use to a rollout."""
 
 from __future__ import annotations
 
@@ -9,6 +9,10 @@ import re
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.limits import limited_units
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import converge_section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.desired import accepted_config
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.manual import units_of
 from tests.unit.guide.hosts import NewServer
 from tests.unit.lived_in.administrator import Administrator, printed
@@ -39,30 +43,32 @@ def waits(result):
 def roll_out_as_advised(site, advice, section):
     assert "bettercompute.bcd.rollout" in advice
     settings = dict(re.findall(r"-e (\w+)=(\w+)", advice))
-    return site.run("rollout", section=section, bcd_converge_spare_driver=True, **settings)
+    return site.run("rollout", section=section, **settings)
 
 
 @on("docker")
 @pytest.mark.usefixtures("serving")
 def test_the_driver_keeps_working_until_the_printed_rollout_changes_it(host, admin, site):
-    assert waits(admin.converge(NEW, check=True, spare_driver=True)) == {"nvidia-driver": ["Busy"]}
-    result = admin.converge(NEW, spare_driver=True)
+    assert waits(admin.converge(NEW, check=True)) == {"nvidia-driver": ["Busy"]}
+    result = admin.converge(NEW)
     assert waits(result) == {"nvidia-driver": ["Busy"]}
     assert not result["changed"]
     assert not result["reboot_required"]
-    assert "containers notebook" in printed(result)
+    assert "containers notebook" in result["msg"]
+    assert "bettercompute.bcd.rollout" in result["msg"]
     assert waits(admin.module("host_status")) == {"nvidia-driver": ["Busy"]}
     assert host.faults() == []
 
     assert_done(roll_out_as_advised(site, printed(result), NEW))
     assert host.machine.loaded.startswith("580.")
     assert host.faults() == []
-    assert admin.converge(NEW, spare_driver=True)["state"] == "converged"
+    assert admin.converge(NEW)["state"] == "converged"
 
 
 @pytest.mark.slow
+@on("docker", "kubernetes", "operator", "slurm")
 def test_no_kind_of_host_is_broken(host, admin, site):
-    advice = printed(admin.converge(new_driver(host), spare_driver=True))
+    advice = printed(admin.converge(new_driver(host)))
     assert host.faults() == []
     assert_done(roll_out_as_advised(site, advice, new_driver(host)))
 
@@ -70,18 +76,63 @@ def test_no_kind_of_host_is_broken(host, admin, site):
 @pytest.mark.slow
 @on("docker")
 @pytest.mark.usefixtures("serving")
-def test_the_default_installs_under_the_loaded_driver_and_the_rollback_stays_open(host, admin):
-    assert waits(admin.converge(NEW))["nvidia-driver"] == ["RebootRequired"]
+def test_the_option_installs_under_the_loaded_driver_and_the_rollback_stays_open(host, admin):
+    assert waits(admin.converge(NEW, spare_driver=False))["nvidia-driver"] == ["RebootRequired"]
     assert host.machine.library.startswith("580.")
 
-    assert admin.converge(OLD, spare_driver=True)["state"] == "converged"
+    assert admin.converge(OLD)["state"] == "converged"
+    assert host.faults() == []
+
+
+@on("docker")
+@pytest.mark.usefixtures("serving")
+def test_a_node_spec_installs_under_the_workloads_as_specified(host, admin):
+    assert waits(admin.converge(NEW, node_spec="given"))["nvidia-driver"] == ["RebootRequired"]
+    assert host.machine.library.startswith("580.")
+
+
+@on("docker")
+@pytest.mark.usefixtures("serving")
+def test_the_module_spares_the_driver_unless_told_otherwise(host, site):
+    assert "spare_driver: false" in site.run_module("nvidia_driver", False, {"branch": "580"})["msg"]
+    assert host.faults() == []
+
+    assert site.run_module("nvidia_driver", False, {"branch": "580", "spare_driver": False})["reboot_required"]
+    assert host.machine.library.startswith("580.")
+
+
+@on("docker")
+@pytest.mark.usefixtures("serving")
+def test_the_agent_does_not_make_the_spared_change(host, admin):
+    admin.converge(NEW)
+    converge_section(accepted_config(host).host, host, StateFiles(host), limited_units(host, ""))
+    assert host.machine.library.startswith("570.")
+    assert host.faults() == []
+
+
+@pytest.mark.parametrize("monitor", ["nvidia-smi", "nvtop", "netdata"])
+@on("workstation")
+def test_a_display_and_a_monitor_do_not_count(host, admin, monitor):
+    host.open_gpus(monitor)
+    result = admin.converge(new_driver(host))
+    assert waits(result) == {"nvidia-driver": ["RebootRequired"]}
+    assert result["reboot_now"]
+    assert "msg" not in result
+
+
+@on("workstation")
+def test_a_render_job_beside_the_display_counts(host, admin):
+    host.render("blender")
+    message = admin.converge(new_driver(host))["msg"]
+    assert "blender" in message
+    assert "Xorg" not in message
     assert host.faults() == []
 
 
 @on("docker")
 @pytest.mark.usefixtures("serving")
 def test_a_patch_and_a_reboot_do_not_slip_the_change_in(host, admin, site):
-    admin.converge(NEW, spare_driver=True)
+    admin.converge(NEW)
     assert "Roll it out first" in site.run("patch", restart_workloads=True).summary
     assert "Rebooted and verified" in site.run("reboot", restart_workloads=True, request="2027-01").summary
     assert host.machine.loaded.startswith("570.")
@@ -92,7 +143,7 @@ def test_a_patch_and_a_reboot_do_not_slip_the_change_in(host, admin, site):
 @on("workstation")
 def test_a_rollback_that_needs_a_reboot_is_not_spared(host, admin, site):
     earlier = host.machine.loaded
-    admin.converge({"nvidia-driver": {"branch": earlier.partition(".")[0]}}, spare_driver=True)
+    admin.converge({"nvidia-driver": {"branch": earlier.partition(".")[0]}})
     host.machine.cards[0].cuda = f"46@{host.next_version}"
     run = attempt(host, driver_change(site, rollback=True), *settings_for(host))
     assert run.stats["rolled_back"] == [NAME], run.summary
@@ -104,9 +155,9 @@ def test_a_bare_host_gets_its_first_driver_and_an_idle_one_another(monkeypatch):
     host = NewServer()
     admin = Administrator(host, monkeypatch)
     units = units_of("gpus.yml")
-    assert admin.converge(units, spare_driver=True)["state"] == "converged"
+    assert admin.converge(units)["state"] == "converged"
     assert host.machine.loaded.startswith("595.")
 
     units["nvidia-driver"]["branch"] = "580"
-    assert admin.converge(units, spare_driver=True)["state"] == "converged"
+    assert admin.converge(units)["state"] == "converged"
     assert host.machine.loaded.startswith("580.")

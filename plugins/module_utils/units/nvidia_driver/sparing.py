@@ -10,11 +10,19 @@ from ...engine.outcome import Pending
 from ...engine.plan import Hook, Plan
 from ...engine.step import Step
 from ...engine.unit_names import NVIDIA_DRIVER
-from ...tenants.table import is_drainable
-from .reload import blocking_tenants, blocking_users
+from ...nvidia.clients import Role, is_among, programs_of
+from ...tenants.model import Kind, Tenant, describe, is_desktop
+from ...tenants.table import CLIENTS, is_drainable
+from .reload import DriverUsage, blocking_tenants, blocking_users
 from .settings import Settings
 from .state import State
 from .switch import NEW_KERNEL, REBOOTED
+
+MONITORS = programs_of(*Role) | {"nvtop", "nvitop", "gpustat", "btop"}
+WAYS_ON = (
+    "Run again once that work has ended, or change the driver with the playbook bettercompute.bcd.rollout. With "
+    "spare_driver: false, it is installed at once, and new GPU programs fail until the reboot."
+)
 
 
 class SpareDriver(Hook):
@@ -31,23 +39,36 @@ class SpareDriver(Hook):
 
     def revise_plan(self, plan: Plan) -> Plan:
         observed = self._observed
-        if observed is None:
+        if observed is None or not _driver_works(observed) or not any(map(_needs_reboot, plan.steps)):
             return plan
-        if not _driver_works(observed) or not any(map(_needs_reboot, plan.steps)):
-            return _with_workloads(plan, observed)
-        message = f"{NVIDIA_DRIVER}: Driver {observed.library} stays, because a change would break it until a reboot."
-        if observed.usage and (users := blocking_users(observed.usage)):
-            message += f"\nBlocked by: {'; '.join(users)}."
-        tenants = observed.usage.tenants if observed.usage else ()
-        wait = Pending(self._reason, f"{message}\n{self._advice}", drainable=is_drainable((), tenants))
+        return self._spare(plan, observed.library, observed.usage or DriverUsage())
+
+    def _spare(self, plan: Plan, version: str | None, usage: DriverUsage) -> Plan:
+        return self._wait(plan, version, usage, "; ".join(blocking_users(usage)))
+
+    def _wait(self, plan: Plan, version: str | None, usage: DriverUsage, users: str) -> Plan:
+        message = f"{NVIDIA_DRIVER}: Driver {version} stays, because a change would break it until a reboot."
+        if users:
+            message += f"\nBlocked by: {users}."
+        wait = Pending(self._reason, f"{message}\n{self._advice}", drainable=is_drainable((), usage.tenants))
         return plan._replace(steps=(), pending=(*plan.pending, wait.in_parts()))
 
 
-def _with_workloads(plan: Plan, observed: State) -> Plan:
-    """Mark a wait for a reboot that would end workloads. They outlast an update that breaks the driver."""
-    if not (observed.usage and blocking_tenants(observed.usage)):
-        return plan
-    return plan._replace(pending=tuple(wait._replace(in_use=wait.reason == "RebootRequired") for wait in plan.pending))
+class SpareWorkloads(SpareDriver):
+    """Waits only while a job, server, container or pod uses the driver. A display or a monitor would never end."""
+
+    def __init__(self) -> None:
+        super().__init__("Busy", WAYS_ON)
+
+    def _spare(self, plan: Plan, version: str | None, usage: DriverUsage) -> Plan:
+        workloads = [tenant for tenant in blocking_tenants(usage) if _is_workload(tenant)]
+        return self._wait(plan, version, usage, describe(workloads)) if workloads else plan
+
+
+def _is_workload(tenant: Tenant) -> bool:
+    if tenant.kind is Kind.SERVICE or is_among(tenant.program, MONITORS):
+        return False
+    return not (tenant.kind in CLIENTS and is_desktop(tenant.program))
 
 
 def _driver_works(observed: State) -> bool:

@@ -26,11 +26,11 @@ from .keeper import run_process
 from .ledger import Ledger
 from .machines import check_answer
 
-# A rollout never forces a worker out of its cluster, and makes the change that spare_driver leaves to it.
+# A rollout never forces a worker out of its cluster.
 # The plan after a reboot applies nothing, so it has no generation.
 WITHOUT = {
-    "rollout": ["force_leave", "only", "spare_driver"],
-    "reboot": ["force_leave", "only", "spare_driver", "generation", "allow_older_generation"],
+    "rollout": ["force_leave", "only"],
+    "reboot": ["force_leave", "only", "generation", "allow_older_generation"],
 }
 
 
@@ -66,6 +66,7 @@ class ActionLink:
         """Converge or plan the section in the host's variables."""
         without = WITHOUT[self._action.playbook]
         given = {**options, "plan": plan, "without": without, "fail_on": "never", "ignore_rollout": True}
+        given["spare_driver"] = False  # maintenance makes the change that other runs leave to it
         if "known" in given:
             given["known"] = [*self.known, *given["known"]]
         result = self._guarded(lambda: self._action.run_section(given, self.variables))

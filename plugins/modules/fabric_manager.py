@@ -28,8 +28,10 @@ options:
     description:
       - The lock on Ubuntu's Fabric Manager also keeps its driver. If the driver's module is prebuilt, bcd therefore
         locks the kernel too, and warns whenever a kernel waits.
-      - V(false) lifts that lock. A system update can then install a kernel that has no driver.
-      - Where M(bettercompute.bcd.nvidia_driver) is applied, its option of the same name decides instead.
+      - V(true) also locks the kernel beside any other driver, as from DKMS. If omitted, that kernel is not locked.
+      - V(false) lifts the lock. A system update can then install a kernel that has no driver.
+      - Where M(bettercompute.bcd.nvidia_driver) is applied, its option of the same name decides. If the two
+        conflict, this module waits.
     type: bool
     aliases: [holdKernel]
     version_added: 1.3.0

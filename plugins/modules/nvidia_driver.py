@@ -13,7 +13,7 @@ description:
     driver is converged when the loaded module, the module file for the running kernel, the library and the packages all
     have the same full version.
   - Does nothing if the PCI bus has no NVIDIA GPU, or if all GPUs are bound to C(vfio-pci), so it is safe to use on a
-    mixed pool.
+    mixed pool. The other GPU modules then skip that host too.
   - Replaces a loaded driver if nothing uses it. The services of C(nvidia-persistenced), Fabric Manager, IMEX, DCGM, its
     exporter and C(bcd-mps) are stopped and restarted for this, and dependent kernel modules are reloaded. A masked
     service is not started.
@@ -22,9 +22,10 @@ description:
   - Keeps an installed Fabric Manager and IMEX at the driver's version, and upgrades C(nvlsm) with Fabric Manager. If
     the host needs one of them and no repository has it at that version, the driver is not changed.
   - C(nvlsm) is not downgraded, because NVIDIA sets only a minimum version for each driver.
-  - If processes or other kernel modules use the driver, installs the packages, names the users and reports that a
-    reboot is required. Until then C(nvidia-smi) and new GPU programs fail. Set O(max_disruption=service) to postpone
-    the change.
+  - Leaves a working driver alone while a job, server, container or pod uses it. See O(spare_driver).
+  - If only a display, a monitor or another kernel module keeps the driver loaded, installs the packages and reports
+    that a reboot is required. Until then C(nvidia-smi) and new GPU programs fail. Set O(max_disruption=service) to
+    postpone the change.
   - Installs nothing while a hold, a pod or a Slurm job has a GPU, or while running work needs the Fabric Manager or
     IMEX that would be replaced.
   - Blacklists nouveau in C(/etc/modprobe.d/bcd-nouveau.conf), and rebuilds the initramfs if that may contain nouveau.
@@ -39,16 +40,15 @@ options:
       - With V(auto), a host that has a driver keeps its branch and, unless O(open) is given, its flavor. Any other gets
         the newest branch that its package sources offer, that drives all its GPUs, and that is not retired. An image
         without a driver is refused. V(auto) cannot be combined with O(version).
-      - Required unless O(version) or O(signed_spec) is given, or O(state=absent).
+      - A host needs this option or O(version), from this task or an earlier one.
     type: str
   open:
     description:
       - Whether to install the open kernel modules (V(true)) or the proprietary ones (V(false)).
-      - The default depends on the GPUs. Blackwell and later, and Grace Hopper, need the open modules. GPUs before
-        Turing need the proprietary ones. All others get the open modules from branch 560 on.
+      - If omitted, a host keeps its flavor, also in a change of branch, unless the branch or a GPU needs the other.
+      - A first driver gets the flavor that the GPUs need. Blackwell and later, and Grace Hopper, need the open modules.
+        GPUs before Turing need the proprietary ones. All others get the open modules from branch 560 on.
       - Branches after 610 have no proprietary modules, so V(false) is refused there.
-      - The default also replaces an installed driver of the other flavor, with a warning. It does not with
-        O(branch=auto), or if the driver is not from known packages.
     type: bool
   version:
     description:
@@ -72,9 +72,12 @@ options:
     version_added: 1.0.0
   hold_kernel:
     description:
-      - A new kernel's prebuilt module may need a newer driver. So while bcd locks such a driver or its Fabric Manager,
-        it also locks the kernel, and warns whenever a kernel waits. This does not apply to DKMS or to SUSE.
-      - V(false) lifts that lock. A system update can then install a kernel that has no driver.
+      - V(true) locks the kernel once the driver is installed, and warns whenever a newer one waits. With a prebuilt
+        module, it needs O(hold) or O(version), and the playbook C(patch) updates the kernel with the driver. With any
+        other, as from DKMS, the kernel stays until you remove the option.
+      - If omitted, the kernel is locked only while bcd locks a driver with a prebuilt module, or its Fabric Manager,
+        because a new kernel's module may need a newer driver.
+      - V(false) lifts the lock. With a prebuilt module, a system update can then install a kernel that has no driver.
     type: bool
     aliases: [holdKernel]
     version_added: 1.3.0
@@ -114,6 +117,15 @@ options:
     elements: str
     choices: [video, graphics, display]
     version_added: 1.2.0
+  spare_driver:
+    description:
+      - Whether a working driver stays while a job, server, container or pod uses it. The task then fails, and names
+        them. A display or a monitor does not count.
+      - If omitted, it is V(true), except with O(signed_spec).
+      - V(false) installs the packages under them, and reports that a reboot is required. Until then C(nvidia-smi) and
+        new GPU programs fail.
+    type: bool
+    version_added: 2.0.0
 extends_documentation_fragment:
   - bettercompute.bcd.unit
   - bettercompute.bcd.repository
@@ -133,8 +145,9 @@ notes:
     reported and not loaded. On Ubuntu, the metapackage for future kernels is also installed if the kernel's own
     metapackage is installed, current and not held.
   - A driver from a C(.run) file, from NVIDIA vGPU software, from RPM Fusion or of unknown origin is accepted if it
-    matches the settings. Otherwise the task is refused, and no package is installed over it. Each setting that has no
-    effect on such a driver, such as O(hold), gets a warning.
+    matches the settings. Otherwise the task is refused, and no package is installed over it. A setting that such a
+    driver does not need, such as O(components), gets a warning. bcd cannot lock another packager's rpms, so with them
+    O(hold) and O(hold_kernel) wait.
   - If there is no module for the running kernel, the kernel headers are installed, including for flavors such as
     C(+64k), and DKMS builds it. On rpm systems that kernel's modules packages come too. Headers are never locked.
   - With DKMS, newer kernels get their headers and the module too. With apt, a metapackage such as
@@ -300,7 +313,7 @@ require_supported_python()
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import unit_options
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.settings import FIELDS
 
-OPTIONS = unit_options(FIELDS)
+OPTIONS = {**unit_options(FIELDS), "spare_driver": {"type": "bool"}}
 
 
 def main() -> None:

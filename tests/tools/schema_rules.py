@@ -109,14 +109,13 @@ SETTINGS: dict[str, dict[str, Schema]] = {
         },
         "version": matching(r"^[1-9][0-9]{0,3}(\.[0-9]+){1,3}$"),
         "holdKernel": {
-            "description": "Whether a locked driver with a prebuilt module also locks the kernel. On by default.",
+            "description": "Whether to lock the kernel. By default, only a locked driver with a prebuilt module does.",
         },
         "repository": ref("repository"),
     },
     "fabric-manager": {
         "holdKernel": {
-            "description": "Without nvidia-driver: whether the kernel of Ubuntu's prebuilt module is locked too. On by "
-            "default.",
+            "description": "Whether to lock the kernel. By default, only with Ubuntu's prebuilt module.",
         },
     },
     "gpu-settings": {

@@ -184,9 +184,17 @@ def is_unmatched(select: Select, selects: Sequence[Select], gpus: Collection[Gpu
 
 
 def report_unused_entries(
-    builder: PlanBuilder, unit: str, selects: tuple[Select, ...], gpus: Sequence[Gpu], taken: Sequence[Gpu]
+    builder: PlanBuilder,
+    unit: str,
+    selects: tuple[Select, ...],
+    gpus: Sequence[Gpu],
+    taken: Sequence[Gpu],
+    values: Sequence[object] = (),
 ) -> None:
-    """Report the entries of `gpus` that no GPU uses. Each must match one of these GPUs, or one that vfio has taken."""
+    """Report the entries of `gpus` that no GPU uses. Each must match one of these GPUs, or one that vfio has taken.
+
+    `values` has what each entry asks for. With them, the unit waits for an entry that another value hides.
+    """
     if not gpus:
         builder.warn(describe_all_taken(unit))
         return
@@ -203,10 +211,14 @@ def report_unused_entries(
         earlier = selects[used[0]]
         is_for_other_hosts = select.kind in ("model", BY_PCI_ID) and earlier not in (select, EVERY_GPU)
         if number not in used and not is_for_other_hosts:
-            builder.warn(
+            message = (
                 f"{unit}: Ignored gpus[{number}] ({select}), because a GPU uses only the first entry that matches it, "
                 f"gpus[{used[0]}] ({earlier}). Put the narrower entry first, or merge the two."
             )
+            if values and any(values[other] != values[number] for other in used):
+                builder.wait_for_site(message)
+            else:
+                builder.warn(message)
 
 
 def describe_all_taken(unit: str) -> str:

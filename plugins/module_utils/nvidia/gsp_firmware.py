@@ -41,6 +41,17 @@ def describe_ignored_option(host: Host, options: Iterable[tuple[str, str]], hist
     return f"{OPTION}={value} {problem}. {_remedy(gpus, loaded)}"
 
 
+def keeps_open_modules(host: Host, history: History) -> bool:
+    """Return whether the driver certainly has the open modules, also after this run and the next boot."""
+    requested = history.given.open_driver
+    if requested is None:
+        requested = history.applied.get(NVIDIA_DRIVER, {}).get("open")
+    if requested is not None:
+        return bool(requested)
+    loaded = deferred(loaded_driver, host)
+    return is_known(loaded) and loaded is not None and loaded.flavour == OPEN
+
+
 def _needing(flavour: str, gpus: Iterable[PciGpu]) -> list[PciGpu]:
     return [gpu for gpu in gpus if generation(gpu.device).flavours == (flavour,)]
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Lock the kernel for as long as bcd locks a driver whose module is prebuilt.
+"""Lock the kernel for as long as bcd locks a driver whose module is prebuilt, or `holdKernel` is true.
 
 A new kernel's module is built only for the newest driver. A system update would keep that module back, and still make
 the kernel the default. SUSE needs no lock, because its modules fit every later kernel of a service pack.
@@ -32,8 +32,9 @@ PREBUILT = re.compile(rf"{SIGNED_MODULES}\d.*|kmod-nvidia-open|{PRECOMPILED.patt
 SELECTORS = re.compile(
     r"linux-(image|modules)(?!.*-\d+\.\d+\.\d+)-.+|kernel(-64k|-rt)?(-core|-modules.*|-devel-matched|-uki-.+)?"
     r"|kmod-nvidia-open|nvidia-open-kmod"
+    r"|proxmox-(default-kernel|kernel-\d+\.\d+)|kernel-(default|azure|64kb)(-base|-extra)?"
 )
-IMAGES = ("linux-image-", "kernel")  # how those of the kernel itself begin
+IMAGES = ("linux-image-", "kernel", "proxmox-")  # how those of the kernel itself begin
 
 
 def uses_dkms(installed: Iterable[str]) -> bool:
@@ -59,6 +60,8 @@ def read_packages(host: Host) -> Packages:
 
 def selects_kernel(name: str, packages: Packages) -> bool:
     """Return whether a package is locked with the kernel. apt would remove linux-generic to update its headers."""
+    if not packages.distribution.is_ubuntu:  # Debian's headers depend on their kernel, so they bring one too
+        name = name.replace("linux-headers-", "linux-image-")
     image = name.replace("linux-", "linux-image-", 1)
     return bool(SELECTORS.fullmatch(image if image in packages.installed else name))
 
@@ -79,22 +82,38 @@ def kernel_locks(packages: Packages, history: History) -> tuple[Lock, ...]:
     return tuple(lock for lock in managed_locks(packages, history) if selects_kernel(lock.name, packages))
 
 
+def kernel_setting(driver: bool | None, fabric: bool | None) -> bool | None:
+    """Return the `holdKernel` that counts on a host with both units. Fabric Manager's can only ask for a lock."""
+    if driver is None and fabric:
+        return True
+    return driver
+
+
+def unlocked_selectors(packages: Packages) -> list[str]:
+    """Return the unlocked packages whose update brings another kernel. A host that boots an image has none."""
+    if packages.distribution.image:
+        return []
+    return [name for name, package in packages.installed.items() if not package.held and selects_kernel(name, packages)]
+
+
 def settle_kernel_lock(
     builder: PlanBuilder,
     packages: Packages,
     history: History,
     *,
-    hold_kernel: bool,
+    hold_kernel: bool | None,
     locks_driver: bool = False,
     frees_driver: bool = False,
     may_unlock: bool = True,
 ) -> bool:
     """Set or lift the kernel's locks, and return whether that is planned.
 
-    `locks_driver` counts a lock yet to come. `frees_driver` means that the driver has `hold: false`.
+    `hold_kernel` is the setting. `locks_driver` counts a lock yet to come. `frees_driver` means that the driver has
+    `hold: false`.
     """
     wanted = []
-    if hold_kernel and _needs_lock(packages, history, locks_driver, frees_driver):
+    is_needed = hold_kernel is not False and _needs_lock(packages, history, locks_driver, frees_driver)
+    if is_needed or (hold_kernel and _can_lock_alone(packages)):
         wanted = [package for package in packages.installed.values() if selects_kernel(package.name, packages)]
     lifted = follow_ups(history.follow_ups, "hold")  # the driver's transaction sets these again
     if due := tuple(package.name for package in wanted if not (package.held or package.name in lifted)):
@@ -120,6 +139,11 @@ def lacks_kernel_lock(packages: Packages, history: History) -> bool:
 def is_hold_off(history: History) -> bool:
     """Return whether nvidia-driver is applied with `hold: false`."""
     return history.applied.get(UNIT, {}).get("hold") is False
+
+
+def _can_lock_alone(packages: Packages) -> bool:
+    """A prebuilt module is locked with its kernel, and an update would then split a driver that has no lock."""
+    return not (packages.distribution.image or is_prebuilt(packages.installed))
 
 
 def _needs_lock(packages: Packages, history: History, locks_driver: bool, frees_driver: bool) -> bool:

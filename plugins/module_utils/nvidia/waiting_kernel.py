@@ -34,6 +34,7 @@ from .package_lineage import SIGNED_MODULES
 CHECKED = "/run/bcd-kernel-checked"  # spares later passes the query, which can take seconds
 INDEX_FOLDERS = {"apt": "/var/lib/apt/lists", "dnf": "/var/cache/dnf"}  # a refresh renames its files into them
 UPDATE_BOTH = "run the playbook bettercompute.bcd.patch"
+UPDATE_ALONE = "To update it, remove holdKernel, converge, and update the system."
 UPDATE_PRECOMPILED = "converge with hold: false, patch the host, and converge with hold: true again"
 
 
@@ -75,7 +76,7 @@ def report_kernel_lock(builder: PlanBuilder, packages: Packages, last: LastCheck
             builder.add(record(CHECKED, last.stamp + waiting))
     if waiting:
         builder.warn(waiting)
-    else:
+    elif is_prebuilt(packages.installed):
         opt_out = f"To manage the kernel yourself, set holdKernel: false on {unit}."
         builder.advise(f"The kernel is locked with the driver, whose module is prebuilt. {advice} {opt_out}")
 
@@ -108,13 +109,16 @@ def _describe_waiting(packages: Packages, answer: Answer, advice: str) -> str:
     newer = [version for name, version in offered if version_key(version) > version_key(packages.version(name))]
     if not newer:
         return ""
-    return f"Kernel {max(newer, key=version_key)} and its security fixes are kept back by the driver's lock. {advice}"
+    cause = "the driver's lock" if is_prebuilt(packages.installed) else "holdKernel"
+    return f"Kernel {max(newer, key=version_key)} and its security fixes are kept back by {cause}. {advice}"
 
 
 def _way_out(packages: Packages, units: Collection[str]) -> str:
     """Return how to get the next kernel on a host with these units."""
     update = UPDATE_PRECOMPILED if any(map(PRECOMPILED.fullmatch, packages.installed)) else UPDATE_BOTH
     names = tuple(lock.name for lock in managed_locks(packages, History()))
+    if not is_prebuilt(packages.installed) and (NVIDIA_DRIVER in units or FABRIC_MANAGER in units):
+        return UPDATE_ALONE
     if NVIDIA_DRIVER in units:
         return f"To update both, {update}."
     if FABRIC_MANAGER in units:

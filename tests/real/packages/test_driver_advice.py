@@ -74,7 +74,7 @@ def test_ubuntus_signed_module_replaces_a_rejected_one(stock, installed_from, ho
 
 @matrix
 @pytest.mark.parametrize("name", ["debian", "proxmox", "rocky", "suse"])
-def test_the_advised_lock_keeps_the_kernel(stock, name):
+def test_hold_kernel_keeps_the_kernel_beside_any_module(stock, name):
     host = stock(name, without=("main",) if name == "debian" else ())
     if name == "debian":
         host.real.enable("earlier")
@@ -84,10 +84,13 @@ def test_the_advised_lock_keeps_the_kernel(stock, name):
         promises.converge_unit(DRIVER, host, settings)
         host.boot()
     converge(host, settings)
-    [warning] = converge(host, settings).warnings
     kernels = host.kernels()
-    administer(host, warning.partition("keep the kernel with: ")[2])
     host.real.enable("main")
     host.update_system()
     assert host.kernels() == kernels
-    assert converge(host, settings).warnings == ()
+    assert not converge(host, settings).changed
+
+    del settings["holdKernel"]
+    converge(host, settings)
+    host.update_system()
+    assert host.kernels() != kernels

@@ -86,7 +86,8 @@ def test_the_drivers_setting_decides_from_the_first_pass(host, admin, driver, ow
         units["nvidia-driver"] = {"branch": "580", "holdKernel": driver}
     assert ("Lock linux-" in str(admin.converge(units, check=True))) == is_locked
     assert host.apt.held == set()
-    settle(admin, units)
+    conflicts = "holdKernel has no effect" in admin.converge(units).get("msg", "")
+    assert conflicts == (driver is not None)
     assert kernel_locks(host) == (KERNEL_LOCKS if is_locked else set())
 
 

@@ -1,11 +1,9 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""An explicit `holdKernel: true` that locks nothing gets a warning, whose advice keeps the kernel."""
+"""An explicit `holdKernel: true` locks the kernel, whatever builds the module."""
 
 from __future__ import annotations
-
-import re
 
 import pytest
 
@@ -17,30 +15,36 @@ from tests.unit.lived_in.steering import kernel_locks
 from tests.unit.lived_in.system_update import DRIVER_UPDATES, publish_updates, system_update, use_prebuilt_modules
 
 FROZEN = {"nvidia-driver": {"branch": "580", "hold": True, "holdKernel": True}}
-WARNING = "holdKernel: true does not lock the kernel"
+UNSET = {"nvidia-driver": {"branch": "580", "hold": True}}
 
 
-def follow(host, text):
-    [command] = set(re.findall("apt-mark hold .*", text))
-    assert host.play(tuple(command.split())).rc == 0
+@pytest.mark.parametrize("hold", [{"hold": True}, {}, {"hold": False}], ids=str)
+@on("workstation")
+def test_beside_dkms_the_kernel_stays_until_the_setting_goes(host, admin, hold):
+    units = {"nvidia-driver": {"branch": "580", "holdKernel": True, **hold}}
+    assert "Lock linux-" in str(admin.converge(units, check=True))
+    assert admin.converge(units)["section"]["state"] == "CONVERGED"
+    assert not admin.converge(units)["changed"]
+
+    publish_updates(host)
+    assert "kept back by holdKernel" in printed(admin.converge(units))
+    system_update(host)
+    assert host.kernels.installed == [RELEASE]
+
+    admin.converge({"nvidia-driver": {"branch": "580", **hold}})
+    assert kernel_locks(host) == set()
 
 
 @pytest.mark.slow
 @on("workstation")
-def test_beside_dkms_it_warns_until_the_site_locks_the_kernel(host, admin, site):
-    assert WARNING in printed(admin.converge(FROZEN, check=True))
+def test_beside_dkms_a_patch_updates_the_driver_and_keeps_the_kernel(host, admin, site):
     admin.converge(FROZEN)
-    result = admin.converge(FROZEN)
-    assert result["section"]["state"] == "CONVERGED"
-    assert f"{WARNING}, because DKMS" in printed(result)
-    assert kernel_locks(host) == set()
+    publish_updates(host)
 
-    follow(host, printed(result))
-    assert printed(admin.converge(FROZEN)) == ""
-    system_update(host)
-    assert host.kernels.installed == [RELEASE]
+    patch = site.run("patch")
 
-    assert_done(site.run("patch"))
+    assert_done(patch)
+    assert "kept back by holdKernel" in patch.printed
     assert host.kernels.installed == [RELEASE]
     assert host.machine.loaded == DRIVER_UPDATES[580]
     assert "linux-generic" in host.apt.installed
@@ -49,25 +53,28 @@ def test_beside_dkms_it_warns_until_the_site_locks_the_kernel(host, admin, site)
 
 
 @on("workstation")
-def test_the_default_gets_no_warning(host, admin):
+def test_the_default_leaves_a_dkms_kernel_unlocked(host, admin):
     publish_updates(host)
-    assert "holdKernel" not in printed(admin.converge({"nvidia-driver": {"branch": "580", "hold": True}}))
+    assert "holdKernel" not in printed(admin.converge(UNSET))
+    assert kernel_locks(host) == set()
 
 
 @on("workstation")
 def test_a_prebuilt_driver_needs_hold_too(host, admin):
     use_prebuilt_modules(host)
-    assert "Set hold: true" in printed(admin.converge({"nvidia-driver": {"branch": "580", "holdKernel": True}}))
-    for check in (True, False):
-        assert WARNING not in printed(admin.converge(FROZEN, check))
+    result = admin.converge({"nvidia-driver": {"branch": "580", "holdKernel": True}})
+    assert "Set hold: true" in result["msg"]
+    assert admin.converge(FROZEN)["section"]["state"] == "CONVERGED"
     assert "linux-image-generic" in kernel_locks(host)
 
 
 @pytest.mark.parametrize("driver", [{}, {"nvidia-driver": {"branch": "580"}}], ids=["alone", "beside the driver"])
-@on("slurm")
-def test_fabric_managers_setting_warns_too(host, admin, driver):
+@on("slurm", "workstation")
+def test_fabric_managers_setting_locks_it_too(host, admin, driver):
     units = {**driver, "fabric-manager": {"holdKernel": True}}
-    text = printed(admin.converge(units))
-    assert f"fabric-manager: {WARNING}" in text
-    follow(host, text)
-    assert "holdKernel" not in printed(admin.converge(units))
+    assert admin.converge(units)["section"]["state"] == "CONVERGED"
+    assert "linux-image-generic" in kernel_locks(host)
+    assert not admin.converge(units)["changed"]
+
+    admin.converge({**driver, "fabric-manager": {}})
+    assert kernel_locks(host) == set()

@@ -23,18 +23,28 @@ VALUES = {
 }
 
 
+def converge(unit, selects, values):
+    entries = [{"select": select, **value} for select, value in zip(selects, values)]
+    return converge_unit(registry.unit(unit), host_of(H100, H100), {"gpus": entries})
+
+
 def warnings(unit, *selects):
-    entries = [{"select": select, **values} for select, values in zip(selects, VALUES[unit])]
-    outcome = converge_unit(registry.unit(unit), host_of(H100, H100), {"gpus": entries})
+    outcome = converge(unit, selects, VALUES[unit])
     assert outcome.state == "converged"
     return outcome.warnings
 
 
-@pytest.mark.parametrize("unit", VALUES)
 @pytest.mark.parametrize("selects", [(MODEL, FIRST), (ALL, MODEL), (FIRST, FIRST), (MODEL, MODEL)])
-def test_an_entry_behind_a_wider_one_is_a_warning(unit, selects):
-    (warning,) = warnings(unit, *selects)
-    assert warning.startswith(f"{unit}: Ignored gpus[1]")
+def test_an_entry_behind_a_wider_one_with_another_value_waits(selects):
+    (wait,) = converge("gpu-settings", selects, VALUES["gpu-settings"]).pending
+    assert wait.message.startswith("gpu-settings: Ignored gpus[1]")
+
+
+@pytest.mark.parametrize("unit", VALUES)
+def test_an_entry_behind_a_wider_one_with_the_same_value_is_a_warning(unit):
+    outcome = converge(unit, (MODEL, FIRST), [VALUES[unit][0]] * 2)
+    assert outcome.state == "converged"
+    assert outcome.warnings[0].startswith(f"{unit}: Ignored gpus[1]")
 
 
 @pytest.mark.parametrize("unit", VALUES)

@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterable, Mapping
+from fnmatch import fnmatchcase
 
 from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder, follow_ups
@@ -61,13 +62,21 @@ def record_locks(builder: PlanBuilder, state: Packages, history: History, new: t
     """Record the unit's existing locks and the `new` ones that it is about to set."""
     if state.lock_record is None:
         return
-    locks = (*locks_of(state.unit, state, history), *new)
+    locks = (*locks_of(state.unit, state, history), *_unqueried_locks(state), *new)
     locked = {*dict(locks), *follow_ups(history.follow_ups, "hold")}
     notes = (Lock(name, INSTALLED) for name in locked if is_installed_by_bcd(name, state, history))
     locks = tuple(sorted({*locks, *notes}))
     if new or locks != state.lock_record.get(state.unit):  # an earlier step of the plan may have dropped `new`
         units = {**state.lock_record, state.unit: locks}
         builder.add(record(LOCK_RECORD, FILE.render(units)))
+
+
+def _unqueried_locks(state: Packages) -> list[Lock]:
+    """Return the unit's recorded locks that the query cannot show, such as the kernel's beside the driver's."""
+    if backend_for(state.manager).lock_file or not state.names:
+        return []
+    recorded = (state.lock_record or {}).get(state.unit, ())
+    return [lock for lock in recorded if not any(fnmatchcase(lock.name, glob) for glob in state.names)]
 
 
 def take_over_locks(builder: PlanBuilder, state: Packages, history: History, other: str) -> Packages:

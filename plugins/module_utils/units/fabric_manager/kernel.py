@@ -3,8 +3,10 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Lock the kernel with Ubuntu's Fabric Manager, whose lock keeps a prebuilt driver through its dependency.
 
-Where nvidia-driver is applied, that unit decides, reports and unlocks. It runs before Fabric Manager is locked, though,
-so this unit still sets the first lock.
+`holdKernel: true` also locks it beside any other driver.
+
+Where nvidia-driver is applied, that unit decides, reports and unlocks. It runs first, though, so this unit still sets
+the first lock, and lifts the one that its own setting no longer asks for.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...nvidia.companions import FABRIC
-from ...nvidia.kernel_lock import has_kernel_lock, read_packages, settle_kernel_lock
+from ...nvidia.kernel_lock import has_kernel_lock, kernel_setting, read_packages, settle_kernel_lock
 from ...nvidia.waiting_kernel import LastCheck, probe_last_check, report_kernel_lock
 from ...system.packages.locks import record_locks, recorded_names
 from ...system.packages.model import Packages
@@ -25,10 +27,10 @@ from .settings import Settings
 
 
 class Kernel(NamedTuple):
-    """The packages of the kernel and the driver, and whether the settings allow a lock."""
+    """The packages of the kernel and the driver, and the `holdKernel` that counts."""
 
     packages: Packages
-    hold: bool
+    hold: bool | None
     locks_driver: bool  # bcd has locked Fabric Manager
     last_check: LastCheck
 
@@ -38,12 +40,15 @@ def probe_kernel(host: Host, settings: Settings, history: History, of_ubuntu: bo
     recorded = recorded_names(host)
     driver = history.applied.get(NVIDIA_DRIVER)
     if driver is None:
-        hold = settings.hold_kernel is not False
-        is_needed = has_kernel_lock(recorded) or (of_ubuntu and hold)
+        hold = settings.hold_kernel
+        is_needed = has_kernel_lock(recorded) or hold or (of_ubuntu and hold is None)
     else:
-        hold = driver.get("holdKernel") is not False
-        is_settled = has_kernel_lock(recorded) or driver.get("hold") or driver.get("version")
-        is_needed = of_ubuntu and hold and not is_settled
+        hold = kernel_setting(driver.get("holdKernel"), settings.hold_kernel)
+        is_driver_locked = driver.get("hold") or driver.get("version")
+        follows_own_lock = of_ubuntu and hold is not False and not is_driver_locked
+        is_needed = (follows_own_lock or settings.hold_kernel) and not has_kernel_lock(recorded)
+        was_asked = history.applied.get(FABRIC_MANAGER, {}).get("holdKernel")
+        is_needed = is_needed or (was_asked and not settings.hold_kernel)
     if not is_needed:
         return None
     packages = read_packages(host)
@@ -67,8 +72,11 @@ def plan_kernel(builder: PlanBuilder, kernel: Kernel | None, history: History) -
     return False
 
 
-def report_overruled_setting(builder: PlanBuilder, settings: Settings, history: History) -> None:
-    """Report a `holdKernel` that the applied nvidia-driver does not share."""
+def is_overruled(host: Host, settings: Settings, history: History) -> bool:
+    """Return whether the applied nvidia-driver keeps this unit's `holdKernel` from having its effect."""
     driver = history.applied.get(NVIDIA_DRIVER)
-    if driver is not None and settings.hold_kernel not in (None, driver.get("holdKernel", True)):
-        builder.warn(f"{FABRIC_MANAGER}: holdKernel has no effect beside {NVIDIA_DRIVER}. Move it to that unit.")
+    if driver is None or settings.hold_kernel is None:
+        return False
+    if settings.hold_kernel:
+        return driver.get("holdKernel") is False
+    return has_kernel_lock(recorded_names(host))

@@ -18,10 +18,10 @@ from ...engine.plan import History, Plan, PlanBuilder, follow_up
 from ...engine.predicted_host import is_known
 from ...engine.step import Effect, Step, command_line, fail, run
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
+from ...engine.unit_names import NVIDIA_DRIVER
 from ...nvidia.chips import generation_of_product
 from ...nvidia.fabric import UMAD, Board, FabricState
 from ...nvidia.smi import client as smi
-from ...nvidia.unlocked_kernel import report_independent_module
 from ...nvidia.waiting_kernel import report_remaining_lock
 from ...system.packages.locks import record_locks
 from ...system.packages.model import Packages
@@ -30,7 +30,7 @@ from ...system.systemd.steps import control
 from ...tenants.model import Tenant, describe, has_hold
 from ...tenants.table import Action, blockers, is_drainable
 from .boot_service import RepairService, plan_repair_service
-from .kernel import Kernel, plan_kernel, report_overruled_setting
+from .kernel import Kernel, plan_kernel
 from .packages import Requirement, lock_ubuntus_driver, plan_packages, report_remaining_locks
 from .settings import Settings
 
@@ -63,19 +63,18 @@ class State(NamedTuple):
     load_file: File | None = None
     locks: Packages | None = None  # the packages, if the record of their locks may need an update
     kernel: Kernel | None = None
-    kernel_packages: Packages | None = None  # read only for an explicit `holdKernel: true`
+    is_overruled: bool = False  # nvidia-driver has another `holdKernel`
     of_ubuntu: bool = False  # the driver comes from Ubuntu's archive; read with `packages`
     repair: RepairService | None = None
     ubuntu_packages: Packages | None = None  # if the driver is Ubuntu's, and Fabric Manager's packages are converged
     has_idle_switches: bool = False  # the board has NVSwitches, but the vfio unit has taken every GPU
 
 
-def plan(settings: Settings, observed: State, history: History) -> Plan:
+def plan(_settings: Settings, observed: State, history: History) -> Plan:
     """Plan Fabric Manager on an NVSwitch board. On any other host, only report GPUs that wait for a fabric."""
     builder = PlanBuilder()
-    report_overruled_setting(builder, settings, history)
-    if observed.kernel_packages:
-        report_independent_module(builder, observed.kernel_packages, UNIT)
+    if observed.is_overruled:
+        builder.wait_for_site(f"{UNIT}: holdKernel has no effect beside {NVIDIA_DRIVER}.\nMove it to that unit.")
     if observed.has_idle_switches:
         builder.warn(
             f"{UNIT}: Skipped Fabric Manager, because the vfio unit has taken every GPU. Remove {UNIT} from this host. "

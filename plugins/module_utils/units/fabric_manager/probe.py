@@ -15,7 +15,6 @@ from ...engine.unit_names import FABRIC_MANAGER as UNIT
 from ...nvidia import fabric, gpu_operator
 from ...nvidia.companions import FABRIC
 from ...nvidia.driver import library_version, loaded_driver
-from ...nvidia.kernel_lock import read_packages
 from ...nvidia.pci import has_taken_all, managers
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
@@ -27,7 +26,7 @@ from ...system.systemd.probe import probe_service
 from ...tenants.account import read_tenants
 from ...tenants.table import Action
 from .boot_service import RepairService, probe_repair_service
-from .kernel import probe_kernel
+from .kernel import is_overruled, probe_kernel
 from .packages import PACKAGES, is_locked, packages_are_converged
 from .plan import MODULES_LOAD_FILE, RESTART, SERVICE, State
 from .settings import Settings
@@ -43,9 +42,14 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         return _probe_image(host, settings, history)
     if has_taken_all(host):  # Fabric Manager needs the driver, which does not load without a GPU
         return State(has_idle_switches=bool(fabric.switches(host) or managers(host)))
+    return _probe_board(host, settings, history)._replace(is_overruled=is_overruled(host, settings, history))
+
+
+def _probe_board(host: Host, settings: Settings, history: History) -> State:
     board = fabric.read_board(host)
     if not board.is_switched:
-        return State(board, fabric=fabric.unregistered_gpus(host))
+        kernel = probe_kernel(host, settings, history, of_ubuntu=False)
+        return State(board, fabric=fabric.unregistered_gpus(host), kernel=kernel)
 
     gpu_operator.refuse_beside(host, gpu_operator.DRIVER, FABRIC_MANAGER)  # its container runs Fabric Manager too
     driver = loaded_driver(host)
@@ -65,8 +69,6 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         return observed
     of_ubuntu = host.exists(UBUNTU_DRIVER.format(branch=driver.version.partition(".")[0]))
     observed = observed._replace(kernel=probe_kernel(host, settings, history, of_ubuntu))
-    if settings.hold_kernel:
-        observed = observed._replace(kernel_packages=read_packages(host))
     observed = observed._replace(repair=_probe_repair(host, packages, history))
     if not packages_are_converged(packages, driver.version, bool(board.managers), history):
         observed = observed._replace(packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER), of_ubuntu=of_ubuntu)

@@ -15,7 +15,7 @@ NULL_MEANS_DEFAULTS = True
 
 
 class Settings(NamedTuple):
-    """`hold_kernel` counts only on a host without the nvidia-driver unit. If it is None, it counts as true."""
+    """`hold_kernel` is as in nvidia-driver, whose own setting takes precedence."""
 
     hold_kernel: bool | None = None
 

@@ -77,7 +77,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         )
     _validate(settings, observed)
     selects = tuple(entry.select for entry in settings.gpus)
-    report_unused_entries(builder, UNIT, selects, [each.gpu for each in observed.gpus], observed.taken)
+    values = [(entry.watts, entry.ecc) for entry in settings.gpus]
+    report_unused_entries(builder, UNIT, selects, [each.gpu for each in observed.gpus], observed.taken, values)
     # The driver forgets the limit of an idle GPU without persistence mode, so that comes first.
     persists = history.applied.get(NVIDIA_DRIVER, {}).get(persistence.SETTING) is not False
     limited = [each for each in observed.gpus if _is_limited(settings, each)]

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import join_texts
-from ...nvidia.driver import OPEN, version_numbers
+from ...nvidia.driver import OPEN, PROPRIETARY, version_numbers
 from ...nvidia.kernel_lock import is_locked_by_site, is_prebuilt, uses_dkms
 from ...nvidia.module_builds import module_drivers
 from ...nvidia.package_choice import (
@@ -122,11 +122,6 @@ def _describe_no_choice(target: Target, installation: Installation, history: His
             f"{fix}, or add the missing packages to a repository.",
             headers_source_advice(installation.release),
         )
-    if flavour := _differing_flavour(target, installation):
-        return (
-            f"No repository on this host ({packages.distribution.words}) provides the {target.flavour} kernel module, "
-            f"the default of branch {target.branch}. To keep this driver, set open: {str(flavour == OPEN).lower()}."
-        )
     has_branch = choose(sets, offered, packages, target.branch) is not None
     if not has_branch and (successor := next_branch(history.ask, (it.driver[0] for it in sets))):
         return (
@@ -137,15 +132,16 @@ def _describe_no_choice(target: Target, installation: Installation, history: His
     if has_branch:
         versions = offered_versions(sets, offered, target.branch)
         return f"{problem} Available versions: {', '.join(versions[-4:])}. {CHOOSE_ANOTHER}"
+    if target.is_default_flavour and _offers_other_flavour(target, installation, history):
+        other = str(target.flavour != OPEN).lower()
+        return f"{problem} To use the other kernel module, which is offered, set open: {other}."
     return f"{problem} {_advise_branches(target, installation, history)}"
 
 
-def _differing_flavour(target: Target, installation: Installation) -> str:
-    """Return the installed driver's flavour if only the default of `open` asks for another driver, or else ""."""
-    module = installation.on_disk
-    if module is None or not target.is_default_flavour or module.flavour == target.flavour:
-        return ""
-    return module.flavour if target.accepts(module.version, target.flavour) else ""
+def _offers_other_flavour(target: Target, installation: Installation, history: History) -> bool:
+    other = target._replace(flavour=PROPRIETARY if target.flavour == OPEN else OPEN)
+    sets, offered = _offered_sets(other, installation, history, installation.release)
+    return choose(sets, offered, installation.packages, target.branch, target.version) is not None
 
 
 def _advise_branches(target: Target, installation: Installation, history: History) -> str:

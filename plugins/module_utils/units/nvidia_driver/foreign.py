@@ -10,6 +10,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from ...engine.host import Host
+from ...engine.outcome import Pending
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...nvidia.driver import OPEN
 from ...nvidia.kernel_lock import is_prebuilt, uses_dkms
@@ -77,14 +78,12 @@ def lacks_known_module(distribution: Distribution, installed: Collection[str]) -
 
 
 def describe_ignored(foreign: Foreign, settings: Settings) -> list[str]:
-    """Return a warning for each setting that has no effect on the driver."""
+    """Return a warning for each setting that the driver does not need."""
     ignored = []
-    if settings.hold and not foreign.is_lockable:
+    if settings.hold and not (foreign.is_lockable or foreign.is_repackaged):
         ignored.append("hold locks nothing")
     if settings.version and foreign.is_repackaged:
         ignored.append("version locks nothing")
-    if settings.hold_kernel:
-        ignored.append("holdKernel locks nothing")
     if settings.repository and foreign.is_repackaged:
         ignored.append("repository adds no source")
     if settings.allow_new_kernel:
@@ -92,6 +91,19 @@ def describe_ignored(foreign: Foreign, settings: Settings) -> list[str]:
     if settings.components:
         ignored.append("components installs nothing")
     return [f"{UNIT}: {effect} on this host. {foreign.origin} Manage it with its own tools." for effect in ignored]
+
+
+def missing_locks(foreign: Foreign, settings: Settings) -> list[Pending]:
+    """Return a wait if the settings ask for locks on another packager's rpms, which a system update still moves."""
+    names = [name for name, value in (("hold", settings.hold), ("holdKernel", settings.hold_kernel)) if value]
+    if not (foreign.is_repackaged and names):
+        return []
+    listed = " and ".join(names)
+    message = (
+        f"{UNIT}: bcd cannot set the locks for {listed}. {foreign.origin}\nRemove {listed} for this host, and lock its "
+        "packages with dnf versionlock."
+    )
+    return [Pending("NotReady", message, by_site=True).in_parts()]
 
 
 def describe_refusal(foreign: Foreign, target: Target, library: str | None, module: ModuleFile | None) -> str:

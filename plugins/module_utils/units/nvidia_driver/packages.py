@@ -177,8 +177,7 @@ def _flavour_warnings(target: Target, installation: Installation) -> list[str]:
     change = f"{UNIT}: The kernel module changes from {module.flavour} to {target.flavour}"
     if not has_proprietary_module(target.branch):
         return [f"{change}, the only one of branch {target.branch}."]
-    keep = f"For the {module.flavour} one, set open: {str(module.flavour == OPEN).lower()}."
-    return [f"{change}, the default of branch {target.branch}. {keep}"]
+    return [f"{change}, because branch {target.branch} cannot run this host's GPUs with the {module.flavour} one."]
 
 
 def _finish_new_kernel(builder: PlanBuilder, target: Target, choice: Choice, loaded: str, history: History) -> None:

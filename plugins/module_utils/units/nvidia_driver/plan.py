@@ -11,12 +11,11 @@ from __future__ import annotations
 
 from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.step import Step
-from ...engine.unit_names import NVIDIA_DRIVER
+from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...nvidia.chips import PciGpu
 from ...nvidia.driver import Loaded
-from ...nvidia.kernel_lock import settle_kernel_lock
+from ...nvidia.kernel_lock import is_prebuilt, kernel_setting, settle_kernel_lock, unlocked_selectors
 from ...nvidia.retired_branch import report_retirement
-from ...nvidia.unlocked_kernel import report_independent_module, report_unlocked_driver
 from ...nvidia.waiting_kernel import report_kernel_lock, report_missing_metapackage, report_remaining_lock
 from ...system.kernel import initramfs
 from ...system.packages.index import STAMP
@@ -26,7 +25,7 @@ from .archive_pin import plan_pinned_source
 from .auto import plan_no_branch, with_branch
 from .companions import restore_enablement
 from .components import plan_components
-from .foreign import describe_ignored
+from .foreign import describe_ignored, missing_locks
 from .headers import FIRST_INSTALL, plan_headers
 from .needrestart import plan_needrestart, plan_needrestart_removal
 from .packages import unlock_headers
@@ -62,7 +61,10 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     planned = _plan(settings, observed, history)
     planned = planned._replace(pending=tuple(with_way_back(wait, settings, observed) for wait in planned.pending))
     if observed.foreign:
-        planned = planned._replace(warnings=(*describe_ignored(observed.foreign, settings), *planned.warnings))
+        planned = planned._replace(
+            warnings=(*describe_ignored(observed.foreign, settings), *planned.warnings),
+            pending=(*planned.pending, *missing_locks(observed.foreign, settings)),
+        )
     if observed.auto:
         packages = observed.installation.packages if observed.installation else None
         planned = with_branch(planned, observed.auto, packages, history)
@@ -165,13 +167,18 @@ def _plan_unlocking(
     return release_stale_locks(builder, observed.locks, history, version)
 
 
+def holds_kernel(settings: Settings, history: History) -> bool | None:
+    """Return the host's `holdKernel`, which Fabric Manager's unit may have set."""
+    return kernel_setting(settings.hold_kernel, history.applied.get(FABRIC_MANAGER, {}).get("holdKernel"))
+
+
 def plan_kernel_lock(builder: PlanBuilder, settings: Settings, packages: Packages, history: History) -> bool:
     """Set or lift the kernel's locks as the settings require, and return whether that is planned."""
     return settle_kernel_lock(
         builder,
         packages,
         history,
-        hold_kernel=settings.hold_kernel is not False,
+        hold_kernel=holds_kernel(settings, history),
         locks_driver=bool(settings.hold or settings.version),
         frees_driver=settings.hold is False,
         may_unlock=INSTALL_FOLLOW_UP not in history.follow_ups,  # the module may be missing only until that is finished
@@ -193,11 +200,15 @@ def _plan_kernel(builder: PlanBuilder, settings: Settings, observed: State, hist
 
 
 def _report_unlocked_kernel(builder: PlanBuilder, settings: Settings, packages: Packages, history: History) -> None:
-    if not settings.hold_kernel:
+    """Wait if `holdKernel` is true beside a prebuilt driver without a lock. Fabric Manager's first pass may set one."""
+    awaits_fabric = FABRIC_MANAGER in history.given.units and FABRIC_MANAGER not in history.applied
+    if not settings.hold_kernel or settings.hold or settings.version or awaits_fabric:
         return
-    report_independent_module(builder, packages, NVIDIA_DRIVER)
-    if not (settings.hold or settings.version):
-        report_unlocked_driver(builder, packages, history)
+    if is_prebuilt(packages.installed) and unlocked_selectors(packages):
+        builder.wait_for_site(
+            f"{NVIDIA_DRIVER}: holdKernel cannot lock the kernel alone, because the driver's module is prebuilt for "
+            "it.\nSet hold: true, or remove holdKernel."
+        )
 
 
 def _plan_additions(builder: PlanBuilder, target: Target, observed: State, history: History) -> None:

@@ -15,7 +15,7 @@ from ...errors import NotKnownYet, StepFailed
 from ...nvidia import driver, gpu_operator
 from ...nvidia.chips import PciGpu
 from ...nvidia.device_nodes import UVM_NODES
-from ...nvidia.driver import MODULES, OPEN, driver_gpus, library_version, loaded_driver
+from ...nvidia.driver import MODULES, OPEN, PROPRIETARY, driver_gpus, library_version, loaded_driver
 from ...nvidia.kernel_lock import has_kernel_lock, is_prebuilt, read_packages, uses_dkms
 from ...nvidia.package_globs import companion_globs, package_globs
 from ...nvidia.package_lineage import stem_of
@@ -50,7 +50,7 @@ from .foreign import foreign_driver, lacks_known_module
 from .headers import Kernels, has_module, kernel_globs, probe_kernels
 from .needrestart import probe_needrestart
 from .persistence import probe_persistence
-from .plan import has_nothing_to_do, is_loaded
+from .plan import has_nothing_to_do, holds_kernel, is_loaded
 from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
 from .settings import AUTO, Settings
 from .source import SOURCE, InstalledDriver, source_request
@@ -106,15 +106,18 @@ def _with_source_and_kernels(host: Host, settings: Settings, observed: State, hi
     if installed and INSTALL_FOLLOW_UP not in history.follow_ups:
         observed = observed._replace(kernels=probe_kernels(host, settings, observed.packages, history))
     known = installation.packages.installed if installation else observed.packages
-    if packages := _probe_kernel_lock(host, settings, known):
+    if packages := _probe_kernel_lock(host, settings, known, history, has_driver=observed.library is not None):
         observed = observed._replace(kernel_lock=packages, kernel_check=probe_last_check(host, packages, NVIDIA_DRIVER))
     return _with_source(host, observed, request, history)
 
 
-def _probe_kernel_lock(host: Host, settings: Settings, installed: Collection[str]) -> Packages | None:
+def _probe_kernel_lock(
+    host: Host, settings: Settings, installed: Collection[str], history: History, *, has_driver: bool
+) -> Packages | None:
+    """A first driver may need a newer kernel, so the lock that `holdKernel` asks for follows it."""
     locked = recorded_names(host)
     may_need_lock = is_prebuilt(installed) and (settings.hold or settings.version or locked)
-    is_asked = settings.hold_kernel and distribution(host).is_known
+    is_asked = has_driver and holds_kernel(settings, history) and distribution(host).is_known
     if may_need_lock or is_asked or has_kernel_lock(locked):
         return read_packages(host)
     return None
@@ -128,7 +131,7 @@ def _with_predicted_kernels(host: Host, settings: Settings | None, observed: Sta
         driver_packages = probe_packages(host, package_globs(host), NVIDIA_DRIVER)
         return observed._replace(
             kernels=probe_kernels_ahead(host, settings, driver_packages, history),
-            kernel_lock=_probe_kernel_lock(host, settings, driver_packages.installed),
+            kernel_lock=_probe_kernel_lock(host, settings, driver_packages.installed, history, has_driver=True),
         )
     except NotKnownYet:
         return observed
@@ -172,6 +175,8 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
                 persistence=probe_persistence(host, removes=True), needrestart=probe_needrestart(host)
             )
             locks = driver_locks(host, NVIDIA_DRIVER in history.applied)
+            if locks and has_kernel_lock(recorded_names(host)):
+                locks = read_packages(host)
             if history.follow_ups:
                 observed = observed._replace(companions=probe_companions(host))
             return observed._replace(
@@ -185,9 +190,8 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
         observed = _with_auto_branch(host, settings, observed, history)
         return _after_predicted_install(host, observed, error.after, history)
     observed = _with_auto_branch(host, settings, observed, history)
+    observed = _with_packaged_flavour(host, settings, observed)
     observed = _with_package_state(host, settings, observed, history)
-    if observed.foreign and not observed.packages:  # only now is it known that its flavour stays
-        observed = _with_package_state(host, settings, observed, history)
     target, _notes = target_of(settings, observed)
     if is_installed(target, observed) and is_loaded(observed.loaded, observed.on_disk):
         return _with_upkeep_state(host, observed, history)
@@ -202,6 +206,17 @@ def _with_auto_branch(host: Host, settings: Settings | None, observed: State, hi
         host = host.without_steps()
     kept = keep_driver(host, loaded_driver(host), read_module_file(host), library_version(host))
     return observed._replace(auto=kept or choose_branch(host, settings.open, host_gpus(observed.gpus), history))
+
+
+def _with_packaged_flavour(host: Host, settings: Settings, observed: State) -> State:
+    """Add the flavour of a driver that has no module for the running kernel, as after a kernel update."""
+    is_known_already = settings.open is not None or observed.auto or observed.on_disk or observed.loaded
+    if is_known_already or not (observed.library and distribution(host).is_known):
+        return observed
+    kept = keep_driver(host, None, None, observed.library)
+    if kept is None or kept.is_open is None:
+        return observed
+    return observed._replace(packaged_flavour=OPEN if kept.is_open else PROPRIETARY)
 
 
 def _with_package_state(host: Host, settings: Settings, observed: State, history: History) -> State:
@@ -239,8 +254,7 @@ def _may_be_foreign(host: Host, settings: Settings, observed: State) -> bool:
     distro = distribution(host)
     if lacks_known_module(distro, observed.packages):
         return True
-    has_settings = settings.hold_kernel or settings.allow_new_kernel
-    return bool(has_settings) and distro.is_known and host.exists(UNINSTALLER)
+    return bool(settings.allow_new_kernel) and distro.is_known and host.exists(UNINSTALLER)
 
 
 def with_installation(host: Host, observed: State, installed: bool, history: History) -> State:

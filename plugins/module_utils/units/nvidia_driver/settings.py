@@ -40,13 +40,13 @@ FIELDS = (
 
 
 class Settings(NamedTuple):
-    """If `open` is None, the GPUs decide the kernel module flavour. An empty `version` is any in the branch.
+    """If `open` is None, an installed flavour stays, or else the GPUs decide. An empty `version` is any of the branch.
 
     `branch` may be AUTO, so take a host's branch from `target_of`.
 
     If `hold` is None, existing package locks stay as they are. If `allow_new_kernel` is None, only the headers
     of `hold` or of a first installation may bring a kernel. If `components` is None, a desktop gets `display`.
-    If `hold_kernel` is None, it counts as true.
+    If `hold_kernel` is None, only the kernel of a locked driver with a prebuilt module is locked.
     """
 
     branch: str

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from ...nvidia.chips import PciGpu, describe_pci_gpu, generation
+from ...nvidia.chips import PciGpu, describe_pci_gpu
 from ...nvidia.driver import OPEN, Loaded
 from ...nvidia.retired_branch import BranchCheck
 from ...nvidia.waiting_kernel import LastCheck
@@ -25,7 +25,7 @@ from .persistence import Persistence
 from .reload import DriverUsage
 from .settings import Settings
 from .source import SOURCE
-from .target import Flavour, ModuleFile, Target, branch_of, can_drive, flavour_for, host_gpus
+from .target import Flavour, ModuleFile, Target, branch_of, can_drive, flavour_for, host_gpus, keeps_open
 from .upkeep import InTreeDrivers, Nodes
 
 
@@ -66,6 +66,7 @@ class State(NamedTuple):
     branch_check: BranchCheck | None = None  # read once the requested driver is loaded
     image_kernel: str = ""  # in an image, the release that gets the driver
     auto: AutoBranch | None = None  # only for `branch: auto`
+    packaged_flavour: str = ""  # of the installed packages; read only if the running kernel has no module
 
     @property
     def foreign(self) -> Foreign | None:
@@ -78,32 +79,37 @@ def target_of(settings: Settings, observed: State) -> tuple[Target, tuple[str, .
     branch = observed.auto.branch if observed.auto else settings.branch
     undriven = _undriven_gpus(settings, observed)
     gpus = tuple(gpu for gpu in host_gpus(observed.gpus) if gpu not in undriven)
-    is_open = _wants_open(settings, observed, gpus)
-    flavour = flavour_for(int(branch), is_open, gpus, settings.version) if branch else Flavour("")
+    flavour = Flavour("")
+    if branch:
+        flavour = flavour_for(int(branch), _wants_open(settings, observed, gpus), gpus, settings.version)
     hold = bool(settings.version or settings.hold) and not (observed.foreign and observed.foreign.is_repackaged)
     allow_new_kernel = bool(settings.allow_new_kernel)
     components = ("display", "graphics") if observed.drives_desktop else settings.components or ()
     target = Target(branch, flavour.name, settings.version, hold, allow_new_kernel, components)
-    has_choice = all(len(generation(gpu.device).flavours) > 1 for gpu in gpus)
     notes = [
         f"The host's driver {target.description} does not support GPU {describe_pci_gpu(gpu)}. If you need that GPU, "
         "set branch to one that does."
         for gpu in undriven
     ]
-    return target._replace(is_default_flavour=is_open is None and has_choice), (*flavour.notes, *notes)
+    return target._replace(is_default_flavour=settings.open is None), (*flavour.notes, *notes)
 
 
 def _wants_open(settings: Settings, observed: State, gpus: tuple[PciGpu, ...]) -> bool | None:
-    """Return the setting `open`, or else the flavour of a driver that keeps it, or None to leave it to the GPUs."""
+    """Return the setting `open`, or else the installed flavour if it can stay, or None to leave it to the GPUs."""
     if settings.open is not None:
         return settings.open
     if observed.auto:
         return observed.auto.is_open
-    if observed.foreign and observed.on_disk:
-        return observed.on_disk.flavour == OPEN
-    if observed.loaded and not gpus:  # they have disappeared under it
-        return observed.loaded.flavour == OPEN
-    return None
+    installed = _installed_flavour(observed)
+    return keeps_open(installed, int(settings.branch), gpus) if installed else None
+
+
+def _installed_flavour(observed: State) -> str:
+    """Return the flavour that the next boot loads, or "". A module file without its library may be a leftover."""
+    module = observed.on_disk
+    if module and (module.version == observed.library or not observed.loaded):
+        return module.flavour
+    return observed.loaded.flavour if observed.loaded else observed.packaged_flavour
 
 
 def _undriven_gpus(settings: Settings, observed: State) -> tuple[PciGpu, ...]:

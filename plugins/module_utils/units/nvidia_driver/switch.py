@@ -44,7 +44,7 @@ from .reload import (
 )
 from .settings import Settings
 from .signed_alternative import describe_signed_alternative
-from .state import State, is_installed, is_on_disk, target_of
+from .state import State, is_installed, target_of
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, ModuleFile, Target, branch_of
 from .upkeep import DRIVER_GROUP, NODES_GROUP, PERSISTENCED, UVM
 
@@ -111,32 +111,15 @@ def _wait_if_held(builder: PlanBuilder, target: Target, observed: State, history
     if _replaces_running_companion(target, _companions(observed, history)):  # also in a transaction of its own
         tenants += blockers(usage.tenants, Action.STOP_FABRIC_MANAGER, waivers=usage.waivers)
     users = describe(tenants)
-    is_only_default = _differs_only_by_default(target, observed)
-    if is_only_default and not users and not usage.is_in_rollout:
-        users = "; ".join(filter(None, blocking_users(usage)))
     if not users:
         return False
     change = f"Driver {target.description} will be installed"
     if observed.library and observed.library != observed.loaded.version:
         change = f"The libraries are {observed.library} already. Driver {target.description} will be completed"
     message = f"{UNIT}: {change} once the GPUs are free.\nBlocked by: {users}."
-    if is_only_default:
-        keeps, changes = ("false", "true") if target.flavour == OPEN else ("true", "false")
-        message += f"\nOnly the default of open differs. Set open: {keeps} to keep the driver, or else {changes}."
-        if observed.installation:  # no system update may change the driver meanwhile
-            plan_holds(builder, target, observed.installation, history)
     drainable = is_drainable(tenants, usage.tenants, keeps_holds=True)
     builder.wait("Busy", message, by_hold=has_hold(tenants), drainable=drainable)
     return True
-
-
-def _differs_only_by_default(target: Target, observed: State) -> bool:
-    """Return whether the host runs an intact driver that satisfies every setting which the site has made."""
-    loaded = observed.loaded
-    if loaded is None or not target.is_default_flavour or loaded.flavour == target.flavour:
-        return False
-    as_loaded = target._replace(flavour=loaded.flavour)
-    return observed.library == loaded.version and is_on_disk(as_loaded, observed.on_disk, observed.library)
 
 
 def _companions(observed: State, history: History) -> Companions:

@@ -47,7 +47,7 @@ class Target(NamedTuple):
     hold: bool = False
     allow_new_kernel: bool = False
     components: tuple[str, ...] = ()
-    is_default_flavour: bool = False  # `open` is omitted, and the GPUs could run the other flavour too
+    is_default_flavour: bool = False  # `open` is omitted
     is_update: bool = False  # the newest release is wanted, although another is installed
 
     @property
@@ -179,6 +179,14 @@ def can_drive(gpu: PciGpu, driver: Loaded) -> bool:
     kind = generation(gpu.device)
     is_supported = BranchRange(kind.first, kind.last).contains(int(branch_of(driver.version)))
     return is_supported and driver.flavour in kind.flavours
+
+
+def keeps_open(installed: str, branch: int, gpus: Sequence[PciGpu]) -> bool | None:
+    """Return the value of `open` that keeps the installed flavour, or None if the branch or a GPU lacks it."""
+    is_offered = branch >= FIRST_OPEN_BRANCH if installed == OPEN else has_proprietary_module(branch)
+    if is_offered and all(installed in generation(gpu.device).flavours for gpu in gpus):
+        return installed == OPEN
+    return None
 
 
 def _choose_flavour(branch: int, want_open: bool | None, gpus: Sequence[PciGpu]) -> str:

@@ -193,7 +193,7 @@ def test_the_first_matching_selector_wins() -> None:
     outcome = converge_unit(UNIT, host, settings)
     assert values(gpus, "power.limit") == ["600.00", "300.00", "65.00", "600.00"]
     assert values(gpus, "ecc.mode.pending") == ["Enabled", "Enabled", "Enabled", "Disabled"]
-    assert [wait.reason for wait in outcome.pending] == ["RebootRequired"]
+    assert [wait.reason for wait in outcome.pending] == ["NotReady", "RebootRequired"]  # for the hidden entry, and ECC
 
 
 def test_a_selector_without_a_gpu_is_terminal_once_nvidia_smi_answers() -> None:

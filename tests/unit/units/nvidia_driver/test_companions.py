@@ -18,7 +18,7 @@ from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, converge_driver, reas
 from tests.unit.fakes.driver_machine import DriverMachine
 from tests.unit.fakes.promises import lines
 
-TO_580 = {"branch": "580"}
+TO_580 = {"branch": "580", "open": True}
 BUILD = "-0ubuntu0.24.04.1"
 FABRIC, IMEX = COMPANIONS = ("nvidia-fabricmanager", "nvidia-imex")
 

@@ -41,17 +41,20 @@ def warned_settings(outcome):
 
 @pytest.mark.parametrize("packager", PACKAGES)
 @pytest.mark.parametrize("branch", ["580", "auto"])
-def test_another_packagers_driver_is_left_alone_with_a_warning_for_each_setting(packager, branch):
+def test_another_packagers_driver_is_left_alone_and_cannot_be_locked(packager, branch):
     host = repackaged(packager)
     packages = dict(host.packages)
 
     outcome = promises.check_is_truthful(UNIT, lambda: host, {"branch": branch, **EVERYTHING})
 
-    assert outcome.state == "converged"
-    assert warned_settings(outcome) == list(EVERYTHING)
+    [wait] = outcome.pending
+    assert "Remove hold and holdKernel for this host" in wait.message
+    assert warned_settings(outcome) == ["repository", "allowNewKernel", "components"]
     assert host.packages == packages
     assert not [call for call in host.calls if "dnf" in call or "yum.repos.d" in call]
-    assert converge_driver(host, {"branch": branch}).warnings == ()
+    without_locks = converge_driver(host, {"branch": branch})
+    assert without_locks.state == "converged"
+    assert without_locks.warnings == ()
 
 
 def test_nvidias_own_rpms_are_locked_without_a_warning():
@@ -61,7 +64,7 @@ def test_nvidias_own_rpms_are_locked_without_a_warning():
     assert [call for call in host.calls if "versionlock add" in call]
 
 
-@pytest.mark.parametrize("setting", ["hold", "holdKernel", "allowNewKernel", "components"])
+@pytest.mark.parametrize("setting", ["hold", "allowNewKernel", "components"])
 def test_a_run_files_driver_gets_the_warning_too(setting):
     outcome = converge_driver(from_run_file(), {"branch": "auto", setting: EVERYTHING[setting]})
     assert outcome.state == "converged"

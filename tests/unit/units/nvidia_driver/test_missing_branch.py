@@ -66,8 +66,7 @@ def test_an_index_without_drivers_gets_the_advice_on_sources():
     assert "auto" not in message
 
 
-def test_a_driver_that_differs_only_in_the_default_flavour_is_told_to_set_open():
+def test_a_driver_of_the_other_flavour_than_the_default_needs_no_source():
     host = running(NEW)
     host.repo = {}
-    assert "To keep this driver, set open: false." in converge_driver(host, {"branch": "580"}).failure.message
-    assert converge_driver(host, {"branch": "580", "open": False}).state == "converged"
+    assert converge_driver(host, {"branch": "580"}).state == "converged"

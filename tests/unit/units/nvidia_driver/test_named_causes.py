@@ -19,7 +19,7 @@ from tests.unit.fakes.driver_machine import KERNEL, STAMP
 from tests.unit.fakes.promises import converge_unit
 from tests.unit.fakes.whole_host import WholeHost
 
-TO_580 = {"branch": "580"}
+TO_580 = {"branch": "580", "open": True}
 LEFTOVER = "/usr/lib/modprobe.d/blacklist-nvidia.conf"
 PVE_KERNEL = "6.17.2-1-pve"
 # The output of apt 2.6 for a source that answers 401.

@@ -20,7 +20,7 @@ from tests.unit.fakes.driver_machine import DriverMachine
 from tests.unit.fakes.fake_host import FakeHost, Killed
 from tests.unit.fakes.promises import lines
 
-TO_580 = {"branch": "580"}
+TO_580 = {"branch": "580", "open": True}
 
 
 def unloaded(done: Any) -> list[str]:
@@ -173,26 +173,18 @@ def busy_proprietary_580():
     return host
 
 
-def test_the_default_flavour_alone_replaces_no_busy_driver():
+def test_an_unset_flavour_keeps_a_busy_driver_and_locks_it():
     host = busy_proprietary_580()
     packages = dict(host.packages)
 
-    [wait] = converge_driver(host, {**TO_580, "hold": True}).pending
+    assert converge_driver(host, {"branch": "580", "hold": True}).state == "converged"
 
-    assert wait.reason == "Busy"
     assert host.held
-    assert "process 4242 (python3)" in wait.message
-    assert "Set open: false to keep the driver" in wait.message
-    assert host.packages == packages
-    assert converge_driver(host, {**TO_580, "open": False}).state == "converged"
     assert host.packages == packages
 
 
-def test_the_flavour_changes_on_request_or_on_an_idle_host():
-    assert reasons(converge_driver(busy_proprietary_580(), {**TO_580, "open": True})) == ["RebootRequired"]
-    idle = running(NEW)
-    assert converge_driver(idle, TO_580).state == "converged"
-    assert idle.running == f"{NEW} open"
+def test_the_flavour_changes_on_request():
+    assert reasons(converge_driver(busy_proprietary_580(), {"branch": "580", "open": True})) == ["RebootRequired"]
 
 
 @pytest.mark.slow

@@ -26,7 +26,7 @@ from tests.unit.fakes.driver_hosts import NEWER, OLD, bare, converge_driver, rea
 SECURE_BOOT = "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c"
 ON = "\x06\x00\x00\x00\x01"
 CERTIFICATE, PRIVATE_KEY = "/var/lib/shim-signed/mok/MOK.der", "/var/lib/shim-signed/mok/MOK.priv"
-TO_580 = {"branch": "580"}
+TO_580 = {"branch": "580", "open": True}
 
 
 class Key:

@@ -28,7 +28,7 @@ from ....units.container_toolkit.cdi_spec import STAMP as CDI_STAMP
 from ....units.gpu_sharing.settings import MPS
 from ....units.nvidia_driver.pinning import is_exact_pin
 from ....units.nvidia_driver.settings import AUTO, check
-from ....units.nvidia_driver.target import branch_of, flavour_for, host_gpus
+from ....units.nvidia_driver.target import branch_of, flavour_for, host_gpus, keeps_open
 from ...passes.section import converge_section
 from ...run.applied import reconcile_applied
 from ...run.desired import accepted_config, signed_units
@@ -158,7 +158,10 @@ def selects(wire: dict[str, Any], driver: Mapping[str, str], host: Host) -> bool
         settings = check(wire)
         if settings.branch == AUTO:
             return settings.open in (None, driver["flavour"] == OPEN)
-        flavour = flavour_for(int(settings.branch), settings.open, host_gpus(gpus(host)), settings.version)
+        branch = int(settings.branch)
+        cards = host_gpus(gpus(host))
+        is_open = keeps_open(driver["flavour"], branch, cards) if settings.open is None else settings.open
+        flavour = flavour_for(branch, is_open, cards, settings.version)
     except Refused:
         return False
     is_version = settings.branch == branch_of(driver["version"]) and settings.version in ("", driver["version"])

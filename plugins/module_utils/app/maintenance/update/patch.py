@@ -13,6 +13,7 @@ from ....engine.host import Host
 from ....engine.state_files import StateFiles
 from ....engine.unit_names import NVIDIA_DRIVER
 from ....errors import StepFailed
+from ....nvidia.kernel_lock import is_prebuilt
 from ....system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Scope, Updates
 from ....system.packages.backends import backend_for
 from ....system.packages.inventory import installed_by_architecture
@@ -166,7 +167,7 @@ def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str, refres
 
     updates = reading.read_updates(resolver, unrestricted, whole)
     for group in updates["left_out"]:
-        if group["cause"] == KERNEL_LOCK:
+        if group["cause"] == KERNEL_LOCK and is_prebuilt(observed.installed):  # else the site asked for the lock
             group["message"] = driver.kernel_advice
     left_out = [*_without(updates["left_out"], driver.transaction.names), *on_branch.left_out]
     if scope.exclude:

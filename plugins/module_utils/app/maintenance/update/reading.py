@@ -122,7 +122,7 @@ def _group_by_cause(host: Host, observed: Packages, obstacles: Mapping[str, Obst
         groups.setdefault(causes.get(name, CONFLICT), []).append(name)
 
     messages = dict(INTENDED_MESSAGES)
-    of_kernel = [name for name in groups.get(UNIT_LOCK, ()) if name.startswith(("linux-", "kernel"))]
+    of_kernel = [name for name in groups.get(UNIT_LOCK, ()) if name.startswith(("linux-", *IMAGES))]
     if any(name.startswith(IMAGES) for name in of_kernel) and (waiting := waiting_kernel(host)):
         messages[KERNEL_LOCK] = waiting
         groups[KERNEL_LOCK] = of_kernel

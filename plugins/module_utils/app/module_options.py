@@ -28,9 +28,8 @@ GROUP_OPTIONS = {name: SECTION_OPTIONS[name] for name in ("max_disruption", "sig
 
 def unit_options(fields: tuple[Field, ...], **extra: dict[str, Any]) -> dict[str, Any]:
     """Return the argument spec of a unit's module. `extra` adds or replaces options that are not settings."""
-    state = {"type": "str", "choices": ["present", "absent", "gathered"], "default": "present"}
-    exclusive = {"type": "bool", "default": True}
-    common = {"state": state, "exclusive": exclusive, "target": SECTION_OPTIONS["target"]}
+    state = {"type": "str", "choices": ["present", "absent", "unmanaged", "gathered"], "default": "present"}
+    common = {"state": state, "exclusive": {"type": "bool"}, "target": SECTION_OPTIONS["target"]}
     return {**common, **_field_options(fields), **GROUP_OPTIONS, **extra}
 
 

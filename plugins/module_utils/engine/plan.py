@@ -35,14 +35,16 @@ from .step import Step, fail, unknown_step
 
 
 class Shareable(NamedTuple):
-    """How a unit's settings split into entries: the smallest parts that one contributor can own, as names and texts."""
+    """How a unit's settings split into entries: the smallest parts that one writer can set, as names and texts."""
 
     to_entries: Callable[[Mapping[str, Any]], dict[str, str]]  # raises Refused for invalid settings
     to_settings: Callable[[Mapping[str, str]], dict[str, Any]]
     selected: Callable[[Mapping[str, Any], Mapping[str, str]], set[str]]  # (a removal's settings, entries) -> names
-    boot_files: tuple[str, ...]  # they show the entries if the state files are lost
-    boot_settings: Callable[[list[str]], list[dict[str, Any]]]  # their texts -> the settings of each line
+    boot_files: tuple[str, ...] = ()  # they show the entries if the state files are lost
+    boot_settings: Callable[[list[str]], list[dict[str, Any]]] = lambda _texts: []  # -> the settings of each line
     ordered: tuple[str, ...] = ()  # the prefixes of the entries whose order matters
+    first_wins: bool = False  # a new one of those goes before the others, and not after them
+    excluded: Callable[[Mapping[str, str], Mapping[str, str]], set[str]] = lambda _given, _entries: set()  # -> names
 
 
 class Hook:

@@ -23,23 +23,33 @@ from .host import Host
 from .outcome import Pending
 from .plan import History
 from .predicted_host import PredictedHost
+from .spec_defaults import with_spec_defaults
 from .state_format import STATE, VERSION, Fields, StateFile, has_shape
 
 TEXT = (str, None)
 NUMBER = (int, None)
 
 
-def _declare(name: str, shape: Fields, if_lost: str, version: int = VERSION) -> StateFile[Fields]:
+def _declare(
+    name: str, shape: Fields, if_lost: str, version: int = VERSION, decode: Callable[[Fields], Fields] = dict
+) -> StateFile[Fields]:
     """Declare a file in which a mapping at the top may be missing, but not null."""
     empty: Fields = {key: {} for key, inner in shape.items() if isinstance(inner, dict)}
     return StateFile(
         f"{STATE}/{name}",
         is_valid=lambda fields: has_shape({**empty, **fields}, shape),
-        decode=dict,
+        decode=decode,
         encode=dict,
         if_lost=if_lost,
         version=version,
     )
+
+
+def _decode_input(fields: Fields) -> Fields:
+    """In format version 1 of asked.json, the settings of every writer had the specification's defaults."""
+    if fields["version"] == 1 and "units" in fields:
+        return {**fields, "units": with_spec_defaults(fields["units"])}
+    return dict(fields)
 
 
 APPLIED = _declare(
@@ -49,7 +59,7 @@ APPLIED = _declare(
         "before": {str: (dict, None)},
         "observed_generation": NUMBER,
     },
-    "units that are no longer in the section will not be removed unless you list them in `known`, or in "
+    "a unit that a NodeSpec or a FleetConfig drops will not be removed unless you list it in `known`, or in "
     "bcd_converge_known for playbooks",
 )
 FOLLOW_UPS = _declare(
@@ -73,13 +83,14 @@ ACCEPTED_INPUT = _declare(
     {
         "units": {str: dict},
         "limits": {str: str},
-        "writers": {"units": ({str: {str: [str]}}, None), "holds": ({str: str}, None)},
+        "writers": {"units": ({str: {str: [str]}}, None), "omitted": ([str], None), "holds": ({str: str}, None)},
         "owners": {str: str},  # version 1
         "newest": {str: NUMBER},
         "newest_units": TEXT,
-        "from_spec": {str: {"generation": NUMBER, "listed": [str], "owned": [str]}},
+        "from_spec": {str: {"generation": NUMBER, "listed": [str], "owned": ([str], None)}},
         "listed": ([str], None),
         "own": ([str], None),
+        "from_helper": ([str], None),
         "numbering": ({str: [str]}, None),
         "selections": ({str: {str: str}}, None),
         "host": {"generation": NUMBER, "max_disruption": TEXT, "node_id": TEXT, "site": TEXT},
@@ -96,6 +107,12 @@ ACCEPTED_INPUT = _declare(
     "the agent's disruption limit and the latest generation will be lost: converge with the latest input "
     "immediately afterwards",
     version=2,  # a program that reads only version 1 would apply other defaults, and undo a run
+    decode=_decode_input,
+)
+SHARED = _declare(  # format version 1 had the writers of single settings here; it is only read
+    "shared.json",
+    {"units": {str: {"section": {str: str}, "shared": {str: str}}}},
+    "the next converge then drops the settings of tasks from the units that it lists",
 )
 PASS_FILES = (APPLIED, FOLLOW_UPS, TRIES, REBOOTS, ACCEPTED_INPUT)
 
@@ -223,6 +240,10 @@ class StateFiles:
         """Return the last accepted wire settings, by unit. Raises StepFailed."""
         asked = self._load(ACCEPTED_INPUT)
         return dict(asked["units"]) if "units" in asked else self.applied()
+
+    def shared_settings(self) -> dict[str, Any]:
+        """Return the units in shared.json. Raises StepFailed."""
+        return dict(self._read(SHARED).get("units", {}))
 
     def require_readable(self) -> None:
         """Raise StepFailed, before any step, if a file that every unit updates is damaged or from a newer release."""

@@ -16,9 +16,10 @@ from typing import Any, Union
 from ..errors import Refused
 from ..formats.strict_json import duplicates, reject_constant, unique_keys
 from ..limits import limit_error, parse_int
+from .removals import WORDS, removal_word
 from .settings import null_settings_error
 
-Settings = Union[dict[str, Any], Refused]  # a unit's settings, or the error in them
+Settings = Union[dict[str, Any], str, Refused]  # a unit's settings, the word that removes it, or an error
 
 
 def from_mapping(units: Mapping[str, Any]) -> dict[str, Settings]:
@@ -51,8 +52,11 @@ def decode(unit: str, text: Any) -> Settings:
 def _check_mapping(unit: str, settings: Any) -> Settings:
     if error := limit_error(settings):
         return Refused(f"{unit}: The settings exceed a limit: {error}.")
-    if isinstance(settings, dict):
+    if isinstance(settings, dict) or settings in WORDS:
         return settings
     if settings is None:
         return null_settings_error(unit)
-    return Refused(f"{unit}: The settings must be a mapping ({{}} for no settings), not {settings!r}.")
+    return Refused(
+        f"{unit}: The settings must be a mapping ({{}} for no settings), not {settings!r}. To remove the unit, "
+        f"use {removal_word(unit)}."
+    )

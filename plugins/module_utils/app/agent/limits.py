@@ -19,7 +19,7 @@ from ...units import registry
 from ..passes.hold_back import HoldBackPlans, is_disruptive
 from ..run.maintenance_status import rollout_status
 from ..run.order import Catalog
-from ..run.ownership import OMITTED, waiting_units
+from ..run.writers import omitted_units
 
 ROLL_OUT = f"With the host's section or spec, run {host_command('rollout', 'bcd_rollout_restart_workloads=true')}."
 NEEDS_ROLLOUT = f"The agent never reboots. {ROLL_OUT}"
@@ -29,7 +29,7 @@ NEEDS_RESTART = (
 )
 NEEDS_SECTION = (
     "The agent does not begin this change, because a later rollout's section omits this unit. "
-    f"Run {host_command('converge')} with the host's whole section, which applies or removes the unit."
+    f"Run {host_command('converge')} with a section that sets the unit, or that removes it."
 )
 
 
@@ -51,7 +51,7 @@ def limited_units(host: Host, maintenance: str) -> Catalog:
         if maintenance:
             message = f"{name}: The agent begins no disruptive change during maintenance. {maintenance}"
             return unit.with_hook(HoldBackPlans(partial(is_disruptive, name), message))
-        if name in waiting_units(StateFiles(host), OMITTED):
+        if name in omitted_units(StateFiles(host)):
             return unit.with_hook(HoldBackPlans(partial(is_disruptive, name), f"{name}: {NEEDS_SECTION}"))
         if name == NVIDIA_DRIVER:
             from ...units.nvidia_driver.sparing import SpareDriver

@@ -23,6 +23,7 @@ from ..passes.section import converge_section
 from ..run import holds, section
 from ..run.desired import Sections, accepted_config, from_spec
 from ..run.result import with_warnings
+from ..run.section_report import report
 from .redact import redact
 from .tape import TapeHost
 
@@ -91,7 +92,7 @@ def _examine(host: Host, spec: Mapping[str, Any] | None) -> dict[str, Any]:
 
     def plan_units(seen: Host) -> Any:
         options = (given := wanted().host) and section.normalized(given)
-        return options and section.report(converge_section(options, seen, StateFiles(seen)), "never")
+        return options and report(converge_section(options, seen, StateFiles(seen)), "never")
 
     def plan_holds(seen: Host) -> Any:
         options = (given := wanted().devices) and holds.with_signed_options(holds.normalized(given), seen)

@@ -22,9 +22,9 @@ from ...engine.state_format import StateFile
 from ...errors import BcdError, DiskFull, MirrorOutage, StepFailed
 from ...system.maintenance import kept_drain, patch_record, patch_watch, pool_notes, unverified
 from ..run.options import Limit
-from ..run.ownership import OMITTED, save_owners
 from ..run.result import error_result
 from ..run.session import open_host
+from ..run.writers import units_part
 
 Fields = Mapping[str, Any]
 
@@ -241,7 +241,8 @@ def save_ended(host: Host, jobs: dict[str, str]) -> None:
 
 def omit_units(host: Host, units: list[str]) -> None:
     with host_lock(host, "rollout"):
-        save_owners(StateFiles(host), dict.fromkeys(units, OMITTED))
+        records = StateFiles(host)
+        records.save_accepted_input(**units_part(records, {}, omitted=units))
 
 
 def change_cordoned_node(_host: Host, options: Fields) -> Fields:

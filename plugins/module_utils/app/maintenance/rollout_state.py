@@ -12,6 +12,7 @@ from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
+from ...engine.spec_defaults import with_spec_defaults
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER, ORDER
 from ...errors import BcdError, Refused, StepFailed
@@ -35,11 +36,12 @@ from ...tenants.processes import idle_clients
 from ...units import registry
 from ..passes.features import export_if_configured
 from ..run.gate import verify_spec
-from ..run.options import Origin
+from ..run.options import Origin, SectionOptions
 from ..run.result import error_result, with_warnings
 from ..run.root_lists import source_refusal
+from ..run.scope import section_merge
 from ..run.session import open_host
-from ..run.shared_settings import Sharing
+from ..run.writers import unit_writers, units_of
 from .downloads import discard_unless_mid_change, follow_phase
 from .driver_source import require_source
 from .rollback.driver import choose_driver, describe_choice, read_packager
@@ -195,16 +197,19 @@ def _planned_mark(earlier: Mark, params: Mapping[str, Any], host: Host, records:
 
 
 def _targets(units: Mapping[str, Any] | None, host: Host, records: StateFiles) -> dict[str, Any]:
-    """Return the settings as a pass would accept them, which is with those of tasks that share the unit."""
+    """Return the settings as a pass would accept them, which is with those of the other writers."""
     if units is None:
         raise Refused("The state planned needs units. Set it to the settings of each unit that is to change.")
     check_limits("units", units)
     for unit, settings in units.items():
         if unit not in ORDER or not (settings is None or isinstance(settings, Mapping)):
             raise Refused(f"Invalid units entry {unit!r}: use a unit's name with its settings, or null to remove it.")
-    named = {unit: settings for unit, settings in units.items() if settings is not None}
-    merged = Sharing(registry.unit, host, records).for_section(named, signed=False)
-    return {unit: merged.get(unit) for unit in units}
+    options = SectionOptions(writer="inventory", node_spec="given" if units_of(records, ["spec"]) else None)
+    if units_of(records, ("spec", "fleet")):
+        units = with_spec_defaults(units)
+    merge = section_merge(options, registry.unit, host, records)
+    merged = {unit: merge.set(unit, settings) for unit, settings in units.items()}
+    return {unit: units[unit] if isinstance(settings, Refused) else settings for unit, settings in merged.items()}
 
 
 def _next_record(record: Record | None, params: Mapping[str, Any], host: Host, records: StateFiles) -> Record | None:
@@ -249,7 +254,7 @@ def _accepted_section(host: Host, records: StateFiles) -> dict[str, Any]:
         "host": asked.get("host", {}),
         "limits": asked.get("limits", {}),
         "newest": newest,
-        "owners": asked.get("owners", {}),
+        "writers": unit_writers(records),
     }
 
 

@@ -9,10 +9,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...engine.host import Host
+from ...engine.spec_defaults import with_spec_defaults
 from ...engine.state_files import StateFiles
 from ...errors import NotKnownYet
 from ..run.desired import accepted_config, signed_units
-from ..run.ownership import SECTION, waiting_units
+from ..run.writers import omitted_units, units_of
 
 
 def superseded_units(section: Mapping[str, Any], host: Host) -> list[str]:
@@ -23,11 +24,12 @@ def superseded_units(section: Mapping[str, Any], host: Host) -> list[str]:
         return []
     if options is None:
         return []
-    accepted = signed_units(options.signed_spec) if options.signed_spec else options.units or {}
+    accepted = with_spec_defaults(signed_units(options.signed_spec)) if options.signed_spec else options.units or {}
     records = StateFiles(host)
     applied = records.applied()
     known = [unit for unit in section if unit in accepted or unit in applied]
     replaced = [unit for unit in known if not section[unit] == accepted.get(unit) == applied.get(unit)]
     if options.signed_spec:  # the next spec replaces it as a whole
         return replaced
-    return replaced + [unit for unit in waiting_units(records, SECTION) if unit not in section]
+    waiting = records.before_waiting().keys() - {*section, *omitted_units(records)}
+    return replaced + [unit for unit in units_of(records, ("spec", "fleet", "inventory")) if unit in waiting]

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ...engine.removals import removal_error
 from ...engine.settings import wire_settings
 from ...errors import Refused
 from ...limits import check_limits
@@ -19,10 +20,6 @@ from ..run.result import with_warnings
 from .single_unit import failure_result, unit_context, unit_result
 
 GATHERS = "{unit}: state: gathered only reads, and ignores {options}. To apply settings, use state: present."
-REMOVES_ALL = (
-    "{unit}: state: absent removes the whole unit, and ignores {options}. To keep a part, use state: present with "
-    "the settings that stay."
-)
 
 
 def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
@@ -30,49 +27,48 @@ def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_
     if params["state"] == "gathered":
         from ..run.gather import gathered_result
 
-        return _warn_of_settings(gathered_result(catalog(unit)), unit, params, GATHERS)
+        result = gathered_result(catalog(unit))
+        if given := [option for option in _given_options(unit, params) if params[option] not in ([], {})]:
+            warning = GATHERS.format(unit=unit, options=", ".join(given))
+            return with_warnings(result, [*result.get("warnings", ()), warning])
+        return result
 
-    exclusive = params.get("exclusive") is not False
-    absent = params["state"] == "absent"
-    if absent and catalog(unit).sharing is None:  # it has no parts to remove
-        exclusive = True
-    given = wire_settings(fields_of(unit), params)
-    settings = None
-    if not (absent and exclusive):
-        try:
-            check_limits(unit, given)
-        except Refused as error:
-            return failure_result(unit, error, absent, check_mode)
-        # For a removal only the names count, and normalisation would drop one whose value is null.
-        settings = normalize_settings(unit, _blank_nulls(given) if absent else given)
-    request = SingleUnitRequest(
-        settings,
-        params["signed_spec"],
-        params["max_disruption"],
-        unit_context(params),
-        exclusive,
-        absent and not exclusive,
-        spare_driver=params.get("spare_driver"),
-    )
+    try:
+        request = _request(unit, params)
+    except Refused as error:
+        return failure_result(unit, error, params["state"] != "present", check_mode)
     if params.get("target") == "image":
         from .image import image_unit_result
 
-        result = image_unit_result(unit, catalog, request, check_mode)
-    else:
-        result = unit_result(unit, catalog, request, check_mode)
-    # Only while there is something to remove: a task whose state is a variable keeps its settings.
-    if absent and exclusive and result.get("removal") in ("done", "planned", "waiting"):
-        return _warn_of_settings(result, unit, params, REMOVES_ALL)
-    return result
+        return image_unit_result(unit, catalog, request, check_mode)
+    return unit_result(unit, catalog, request, check_mode)
 
 
-def _warn_of_settings(result: dict[str, Any], unit: str, params: Mapping[str, Any], message: str) -> dict[str, Any]:
-    """Add a warning if the task has settings. `repository` does not count, because module_defaults often has it."""
+def _request(unit: str, params: Mapping[str, Any]) -> SingleUnitRequest:
+    """A removal concerns the settings that the task names, or else the whole unit. Raises Refused."""
+    request = SingleUnitRequest(
+        signed_spec=params["signed_spec"],
+        max_disruption=params["max_disruption"],
+        given=unit_context(params),
+        exclusive=params.get("exclusive"),
+        spare_driver=params.get("spare_driver"),
+    )
+    given = wire_settings(fields_of(unit), params)
+    check_limits(unit, given)
+    if params["state"] == "present":
+        return request._replace(settings=normalize_settings(unit, given))
+    if error := removal_error(unit, params["state"]):
+        raise error
+    if request.exclusive or not _given_options(unit, params):
+        return request
+    # Only the names count, and normalisation would drop one whose value is null.
+    return request._replace(settings=normalize_settings(unit, _blank_nulls(given)), remove=True)
+
+
+def _given_options(unit: str, params: Mapping[str, Any]) -> list[str]:
+    """Return the task's settings, even empty ones. `repository` does not count: module_defaults often has it."""
     options = [field.option for field in fields_of(unit) if field.option != "repository"]
-    given = [option for option in options if params.get(option) not in (None, [], {})]
-    if not given:
-        return result
-    return with_warnings(result, [*result.get("warnings", ()), message.format(unit=unit, options=", ".join(given))])
+    return [option for option in options if params.get(option) is not None]
 
 
 def _blank_nulls(value: Any) -> Any:

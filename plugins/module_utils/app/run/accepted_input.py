@@ -5,7 +5,7 @@
 
 The file has `units` (wire settings by unit), `host` and `devices` (the options beside them), `limits` (the
 max_disruption of single units) and `newest` (the newest accepted generation, where `host` or `devices` has another).
-root_lists.py keeps its `listed` and `own`, numbering.py its `numbering`, ownership.py its `owners`,
+root_lists.py keeps its `listed` and `own`, numbering.py its `numbering`, writers.py its `writers`,
 generations.py its `newest_units`, and spec_record.py its `from_spec`.
 
 A unit's new settings are written once they are planned without a refusal and before the first step, together with the
@@ -94,8 +94,8 @@ def unit_options(
     if is_stricter(limit, ceiling):
         limits.update(dict.fromkeys(units, limit))
     parts = {"limits": limits, **_newest(asked, "host", generation, host.get("generation"))}
-    if section:  # shared_settings.py tells by `host` that there has been one
-        parts["host"] = {**host, "node_id": section.node_id, "site": section.site} if K8S_JOIN in units else {**host}
+    if section and K8S_JOIN in units:
+        parts["host"] = {**host, "node_id": section.node_id, "site": section.site}
     return parts
 
 
@@ -105,6 +105,8 @@ def remember_section(
     """Remember the options of an accepted whole section. Of other units, only those `staying` keep their input."""
     asked = records.accepted_input()
     generation = options.generation
+    if K8S_JOIN in staying:  # its labels have them
+        options = options._replace(**{name: asked.get("host", {}).get(name) for name in ("node_id", "site")})
     if "units" in asked:
         records.save_accepted_input(
             units={unit: settings for unit, settings in asked["units"].items() if unit in units or unit in staying},

@@ -16,14 +16,14 @@ from ...engine.codes import ONLY_ACKNOWLEDGED
 from ...engine.state_files import StateFiles
 from .generations import newest_of_node
 from .options import HoldsOptions
-from .ownership import SECTION, read_owners
 from .spec_record import read_record
 from .summary import PROGRESSING
+from .writers import units_of
 
 
 def only_acknowledges(options: HoldsOptions, records: StateFiles) -> bool:
     """Return whether a bare spec leaves the holds alone. On a node without units, a new generation releases them."""
-    has_units = read_record("host", options, records).owned or SECTION in read_owners(records).values()
+    has_units = units_of(records, ("spec", "fleet", "inventory"))
     return bool(has_units) or _is_removing_units(options, records) or _generation_has_holds(options, records)
 
 

@@ -72,7 +72,7 @@ def withheld_note(withheld: Sequence[str], refused: Sequence[str]) -> str:
     """Return the note that explains why units that left the section are still on the host."""
     return (
         f"Not removing {', '.join(withheld)} while {', '.join(refused)} is refused: "
-        "fix the section, or remove the unit with state: absent in its own module."
+        "fix the section, or remove the unit with its own module."
     )
 
 
@@ -85,15 +85,16 @@ def is_older(options: SectionOptions | HoldsOptions, part: str, records: StateFi
 
 
 def is_ordered_by_node(options: SectionOptions | HoldsOptions) -> bool:
-    """Return whether the run has new input from an unsigned complete spec, which generations.py orders."""
-    return options.complete and options.signed_spec is None and not options.origin.is_replay
+    """Return whether the run has new input from an unsigned spec, which generations.py orders."""
+    has_generation = options.complete or (options.is_spec and bool(options.generation))
+    return has_generation and options.signed_spec is None and not options.origin.is_replay
 
 
 def may_have_control_plane(options: SectionOptions | HoldsOptions, records: StateFiles) -> bool:
     """Return whether spec_record.py has to judge the input. Other hosts do not import it."""
     if options.origin.is_replay:
         return False
-    return options.complete or options.node_spec in WITHOUT_SPEC or "from_spec" in records.accepted_input()
+    return options.is_spec or options.node_spec in WITHOUT_SPEC or "from_spec" in records.accepted_input()
 
 
 def older_warnings(options: SectionOptions | HoldsOptions, part: str, records: StateFiles) -> list[str]:

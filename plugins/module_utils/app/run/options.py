@@ -17,7 +17,7 @@ from .option_records import Option
 
 Limit = Literal["none", "service", "gpu"]
 FailOn = Literal["terminal", "failed", "progressing", "never"]
-Writer = Literal["spec", "fleet", "inventory", "task"]  # see writers.py
+Writer = Literal["spec", "fleet", "inventory", "task", "shared"]  # see writers.py
 Entries = Optional[Sequence[Mapping[str, Any]]]
 
 ANY_DISRUPTION: Limit = "gpu"

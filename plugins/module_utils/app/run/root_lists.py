@@ -33,23 +33,27 @@ from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...trust.allowed_sources import KEY, is_allowed_source, source_entry
 from .options import Origin
 from .order import Catalog
-from .shared_settings import Inherited
 
 
 def with_allowed_sources(
-    catalog: Catalog, host: Host, records: StateFiles, origin: Origin, inherited: Mapping[str, Inherited]
+    catalog: Catalog, host: Host, records: StateFiles, origin: Origin, inherited: Mapping[str, dict[str, Any]]
 ) -> Catalog:
-    """Return the catalog, whose units check their own and their inherited settings against root's lists."""
+    """Return the catalog, whose units check their settings against root's lists.
+
+    `inherited` has, by unit, the settings that the run keeps without naming them. They count as those of a replay.
+    """
 
     def load(name: str) -> Unit:
         unit = catalog(name)
         if name == CONTAINER_TOOLKIT:
             unit = unit.with_hook(_HelperDefaults(unit, host, records, origin))
-        if unit.root_list is not None and name in inherited:
+        inherits_listed = unit.root_list is not None and name in inherited
+        inherits_source = "repository" in inherited.get(name, ())
+        if inherits_listed:
             unit = unit.with_hook(_RefuseRevokedInherited(unit, inherited[name], host, records))
-            if inherited[name].is_accepted:  # `Sharing` has put the run's own settings through the helper's check
-                unit = unit._replace(check=unit.plain_check or unit.check)
-        return unit.with_hook(RefuseRevoked(unit, host, records, origin))
+        if inherits_listed or inherits_source:  # `Merge` has put the run's own settings through the helper's check
+            unit = unit._replace(check=unit.plain_check or unit.check)
+        return unit.with_hook(RefuseRevoked(unit, host, records, Origin.AGENT if inherits_source else origin))
 
     return load
 
@@ -87,7 +91,7 @@ class _HelperDefaults(Hook):
 class _RefuseRevokedInherited(Hook):
     """Judges the settings that a run only merges in as those of a replay."""
 
-    def __init__(self, unit: Unit, inherited: Inherited, host: Host, records: StateFiles) -> None:
+    def __init__(self, unit: Unit, inherited: dict[str, Any], host: Host, records: StateFiles) -> None:
         self._unit = unit
         self._inherited = inherited
         self._host = host
@@ -95,12 +99,9 @@ class _RefuseRevokedInherited(Hook):
 
     def before_probe(self, settings: Any) -> Any:
         check = self._unit.plain_check or self._unit.check
-        inherited = check(self._inherited.settings)
+        inherited = check(self._inherited)
         if refusal := _unlisted_setting(self._unit, inherited, self._host, self._records, Origin.AGENT):
-            raise RefusedByConfig(
-                f"{refusal} An earlier run set it: name it in this run, or remove it with state: absent and "
-                "exclusive: false."
-            )
+            raise RefusedByConfig(f"{refusal} An earlier run set it. Remove it with state: absent.")
         return settings
 
 

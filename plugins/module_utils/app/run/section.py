@@ -6,13 +6,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
 from ...engine import unit_names, wire
 from ...engine.host import Host
 from ...engine.outcome import Advice, Outcome
+from ...engine.removals import split_removals
 from ...engine.secret import RunContext
+from ...engine.spec_defaults import with_spec_defaults
 from ...engine.state_files import StateFiles
 from ...engine.state_format import AGENT
 from ...errors import BcdError, Refused, StepFailed
@@ -22,17 +23,19 @@ from ...units.normalize import normalize_section_options
 from . import accepted_input, guard, summary
 from .agreement import agreed_generation, agreed_node, agreed_section
 from .gate import apply_gate
+from .merging import Merge
 from .numbering import with_numbering
-from .options import Origin, SectionOptions
+from .options import Origin, SectionOptions, Writer
 from .order import Catalog, check_precondition, reconcile_selected, reconcile_units
-from .ownership import Ownership, owners_part, save_owners
 from .repairs import take_report
 from .result import as_removal, failed_outcome
 from .root_lists import with_allowed_sources
+from .scope import Scope, find_scope, replayed_scope, section_merge, waiting_removals
 from .secrets import section_context
 from .section_report import SectionRun, deciding_results
-from .shared_settings import Sharing
+from .success import describe_unmet, judges_waits
 from .summary import UnitRequest
+from .writers import units_of, writer_of
 
 HOSTNAME = "/proc/sys/kernel/hostname"
 
@@ -44,18 +47,8 @@ def normalized(options: SectionOptions) -> SectionOptions:
 
 
 def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, records: StateFiles) -> SectionRun:
-    """Reconcile every unit that the section names, and remove the applied units that it no longer names."""
+    """Reconcile every unit that the section names, and remove those that scope.py allows."""
     return _SectionPass(options, catalog, host, records).run()
-
-
-class _Scope(NamedTuple):
-    """The units of one pass."""
-
-    named: Mapping[str, Any]  # the section's settings, with the shared ones merged in
-    requests: Sequence[UnitRequest]  # in order, with the removals
-    leaving: Collection[str]  # the units that the input no longer lists
-    kept: Collection[str]  # the applied units that the pass leaves alone
-    ownership: Ownership
 
 
 class _SectionPass:
@@ -65,22 +58,19 @@ class _SectionPass:
         self.options = options
         self.host = host
         self.records = records
-        self.sharing = Sharing(catalog, host, records)
+        self.plain_catalog = catalog
+        self.inherited: dict[str, dict[str, Any]] = {}
         origin = options.origin
         if options.signed_spec is not None:  # it needs no entry in root's lists
             origin = Origin.OPERATOR
-        catalog = with_allowed_sources(catalog, host, records, origin, self.sharing.inherited)
-        self.catalog = with_numbering(catalog, records)
+        self.catalog = with_numbering(with_allowed_sources(catalog, host, records, origin, self.inherited), records)
         self.is_signed = False
-        self.protected: list[str] = []  # the units of a complete spec that other input lacks
+        self.merge: Merge | None = None  # for new input
 
     def run(self) -> SectionRun:
         warnings = config_warnings(self.host)
         try:
-            section = self._read_section()
-            warnings += self._protect_spec_units(section)
-            scope = self._find_scope(section)
-            self._check_options(scope)
+            scope = self._admit(*self._read_section())
             if unmet := self._unmet_precondition(scope):
                 self._disregard_generation()
                 return self._finish((), unmet)._replace(declined=True)
@@ -88,8 +78,6 @@ class _SectionPass:
             outcomes = self._reconcile_guarded(scope)
             for outcome in outcomes:
                 warnings += [unit_names.named(outcome.unit, warning) for warning in outcome.warnings]
-            warnings += self.sharing.finish({outcome.unit: outcome for outcome in outcomes})
-            warnings += scope.ownership.warnings(outcomes, self.sharing.warned_units())
             warnings += older
             finished = self._finish(outcomes, None)._replace(kept=scope.kept, settings=scope.named)
         except BcdError as error:
@@ -105,8 +93,8 @@ class _SectionPass:
 
     # Before the first unit
 
-    def _read_section(self) -> Mapping[str, Any]:
-        """Return the settings by unit, from the signed spec if there is one."""
+    def _read_section(self) -> tuple[Mapping[str, Any], Mapping[str, str]]:
+        """Return the settings and the removals by unit, from the signed spec if there is one."""
         try:
             self.records.require_readable()
             signed = _signed_section(self.options, self.catalog, self.host, self.records)
@@ -114,73 +102,56 @@ class _SectionPass:
             self._disregard_generation()
             raise
         if signed is None:
-            units = _requested_units(self.options)
-            self._admit_generation(units)
-            return units
+            return _requested_units(self.options)
         self.is_signed = True
         self.options, section = signed
-        return section
+        return section, {}
 
-    def _admit_generation(self, section: Mapping[str, Any]) -> None:
-        if not guard.is_ordered_by_node(self.options):
-            return
-        from .generations import admit_units
-
+    def _admit(self, section: Mapping[str, Any], removals: Mapping[str, str]) -> Scope:
+        """Return the scope of the pass. Raises Refused for input that is stale, or whose options do not fit it."""
         try:
-            self.options = admit_units(self.options, section, self.records)
-        except BcdError:
-            self._disregard_generation()
-            raise
+            if guard.is_ordered_by_node(self.options):
+                from .generations import admit_units
 
-    def _protect_spec_units(self, section: Mapping[str, Any]) -> list[str]:
-        """Set `protected`, and return the warning about it. Raises Refused."""
-        if not guard.may_have_control_plane(self.options, self.records):
-            return []
-        from .spec_record import admit, kept_warning
+                self.options = admit_units(self.options, section, self.records)
+            if guard.may_have_control_plane(self.options, self.records):
+                from .spec_record import admit
 
-        try:
-            self.protected = admit("host", section.keys(), self.options, self.records)
-        except BcdError:
-            self._disregard_generation()
-            raise
-        if not self.protected or self.options.keep_units:
-            return []
-        return [kept_warning("units", self.protected)]
-
-    def _find_scope(self, section: Mapping[str, Any]) -> _Scope:
-        named = section
-        listed = set(section)
-        if not self.options.origin.is_replay:  # the agent's copy of the section is merged already
-            named = self.sharing.for_section(section, self.is_signed)
-        ownership = Ownership(self.options, listed, self.catalog, self.records)
-        kept = {*ownership.kept, *self.protected}
-        named = {unit: settings for unit, settings in named.items() if unit not in self.protected}
-        requests = summary.unit_requests(named, {*self.records.applied(), *(self.options.known or ())} - kept)
-        leaving = _leaving_units(requests, listed, self.records)
-        scope = _Scope(named, requests, leaving, kept, ownership)
-        if self.options.keep_units:
-            return self._keep_unlisted(scope, listed)
-        return scope
-
-    def _keep_unlisted(self, scope: _Scope, listed: Collection[str]) -> _Scope:
-        """Limit the pass to the listed units, and let the others keep their accepted input."""
-        if self.options.only is None and scope.leaving:
-            self.options = self.options._replace(only=sorted(listed))
-        if self.is_signed:  # the agent still removes what a signed spec lacks
-            return scope
-        accepted = {unit for unit in scope.leaving if unit in self.records.accepted_units()}
-        kept = {*scope.kept, *accepted.difference(self.options.only or ())}
-        return scope._replace(requests=_without(scope.requests, kept), kept=kept)
-
-    def _check_options(self, scope: _Scope) -> None:
-        try:
+                admit("host", section.keys(), self.options, self.records)
+            scope = self._find_scope(section, removals)
             summary.check_only(self.options.only or (), [request.unit for request in scope.requests])
             guard.refuse_older_section(self.options, scope.named, self.catalog, self.records, scope.kept)
         except BcdError:
             self._disregard_generation()
             raise
+        return scope
 
-    def _unmet_precondition(self, scope: _Scope) -> Refused | None:
+    def _find_scope(self, section: Mapping[str, Any], removals: Mapping[str, str]) -> Scope:
+        options = self.options
+        if writer_of(options) in ("spec", "fleet"):
+            section = with_spec_defaults(section)
+        if options.origin.is_replay and not self.is_signed:
+            scope = replayed_scope(section, self.records)
+        else:
+            self.merge = section_merge(options, self.plain_catalog, self.host, self.records)
+            scope = find_scope(section, removals, options, self.merge, self.records)
+            self.inherited.update(self.merge.inherited)
+        if options.keep_units:
+            return self._keep_unlisted(scope, {*section, *removals})
+        return scope
+
+    def _keep_unlisted(self, scope: Scope, listed: Collection[str]) -> Scope:
+        """Limit the pass to the listed units, and let the others keep their accepted input."""
+        unlisted = [unit for unit in scope.leaving if unit not in listed]
+        if self.options.only is None and unlisted:
+            self.options = self.options._replace(only=sorted(listed))
+        if self.is_signed:  # the agent still removes what a signed spec lacks
+            return scope
+        accepted = {unit for unit in unlisted if unit in self.records.accepted_units()}
+        kept = {*scope.kept, *accepted.difference(self.options.only or ())}
+        return scope._replace(requests=_without(scope.requests, kept), kept=kept)
+
+    def _unmet_precondition(self, scope: Scope) -> Refused | None:
         unit = self.options.if_converged
         if self.is_signed or not unit:
             return None
@@ -188,22 +159,23 @@ class _SectionPass:
 
     # The units
 
-    def _reconcile_guarded(self, scope: _Scope) -> tuple[Outcome, ...]:
+    def _reconcile_guarded(self, scope: Scope) -> tuple[Outcome, ...]:
         """Reconcile the units, without the removals if any unit is refused, and remember what was accepted."""
+        self._keep_node_identity()
         context = section_context(self.options)
         applied = self.records.applied()
-        waiting = scope.ownership.waiting_removals(scope.requests, self.host)
+        waiting = waiting_removals(scope, self.options, self.catalog, self.host)
         requests = _without(scope.requests, waiting)
         refused, withheld = self._predict_refusals(requests, scope.leaving, context)
         requests = _without(requests, withheld)
 
-        outcomes = self._reconcile(requests, scope.ownership, context)
+        outcomes = self._reconcile(requests, context)
         accepted = _accepted_requests(requests, outcomes, self.records)
         try:
-            if accepted or not requests:
-                self._save_owners(accepted, scope.ownership)
             if not refused and len(accepted) == len(requests):
-                self._remember_options(requests, outcomes, staying=[*scope.ownership.kept, *waiting])
+                self._remember_options(requests, outcomes, staying=[*scope.kept, *waiting])
+            if self.merge:
+                self.merge.finish(outcomes, may_wait=self._may_wait(outcomes))
         except StepFailed as error:
             outcomes = _all_failed(outcomes, error)
 
@@ -230,13 +202,11 @@ class _SectionPass:
             return [], []
         return refused, [unit for unit in removals if unit not in refused]
 
-    def _reconcile(
-        self, requests: Sequence[UnitRequest], ownership: Ownership, context: RunContext
-    ) -> dict[str, Outcome]:
+    def _reconcile(self, requests: Sequence[UnitRequest], context: RunContext) -> dict[str, Outcome]:
         only = self.options.only
         limit = self.options.max_disruption
         if self._remembers_options:
-            self.records.options(partial(self._options_of_unit, ownership))
+            self.records.options(self._options_of_unit)
         if only is None:
             return reconcile_units(requests, self.catalog, self.host, self.records, limit, context)
         return reconcile_selected(requests, only, self.catalog, self.host, self.records, limit, context)
@@ -247,18 +217,24 @@ class _SectionPass:
     def _remembers_options(self) -> bool:
         return not (self.host.predicted or self.options.origin.is_replay)
 
-    def _options_of_unit(self, ownership: Ownership, unit: str) -> dict[str, Any]:
+    def _options_of_unit(self, unit: str) -> dict[str, Any]:
         """Return the parts of asked.json that are saved in one write with the unit's settings."""
         return {
             **accepted_input.unit_options(self.options.max_disruption, [unit], self.records, self.options),
-            **owners_part(self.records, ownership.claims([unit])),
+            **(self.merge.record_part([unit]) if self.merge else {}),
         }
 
-    def _save_owners(self, accepted: Sequence[UnitRequest], ownership: Ownership) -> None:
-        if self.host.predicted:
-            return
-        units = [request.unit for request in accepted if self.records.is_requested(request.unit, request.settings)]
-        save_owners(self.records, ownership.claims(units))
+    def _may_wait(self, outcomes: Mapping[str, Outcome]) -> bool:
+        return not (
+            judges_waits(self.options) and describe_unmet([*outcomes.values()], self.records, self.options.only)
+        )
+
+    def _keep_node_identity(self) -> None:
+        """A task that omits the node's id and site keeps those of the other writers, like any setting."""
+        if self.merge and writer_of(self.options) == "task" and self.options.keep_units is not False:
+            stored = self.records.accepted_input().get("host", {})
+            node_id = self.options.node_id or stored.get("node_id")
+            self.options = self.options._replace(node_id=node_id, site=self.options.site or stored.get("site"))
 
     def _remember_options(
         self, requests: Sequence[UnitRequest], outcomes: Mapping[str, Outcome], staying: Collection[str]
@@ -274,20 +250,15 @@ class _SectionPass:
             if accepted_input.is_left_to_rollout(request, outcomes[request.unit], records)
         ]
         units = [unit for unit in outcomes if unit not in held]
-        if options.only is None and not (held or self.protected):
+        if options.only is None and not held and self._speaks_for_host(staying):
             accepted_input.remember_section(options, units, staying, guard.resets_generation(options), records)
         elif selected := _selected(options, units):
             accepted_input.remember_units(options.max_disruption, selected, records, options)
 
-
-def _leaving_units(requests: Sequence[UnitRequest], listed: Collection[str], records: StateFiles) -> list[str]:
-    """Return the units that the input no longer lists. A shared one among them only loses the section's keys."""
-    unlisted = _without(requests, listed)
-    return [
-        request.unit
-        for request in unlisted
-        if request.leaves or not records.is_requested(request.unit, request.settings)
-    ]
+    def _speaks_for_host(self, staying: Collection[str]) -> bool:
+        """Return whether the run's options become the host's. Those of a writer that outranks the run's stay."""
+        above: tuple[Writer, ...] = ("spec", "fleet", "inventory") if writer_of(self.options) == "task" else ("spec",)
+        return self.options.is_spec or not set(staying).intersection(units_of(self.records, above))
 
 
 def _without(requests: Iterable[UnitRequest], units: Collection[str]) -> list[UnitRequest]:
@@ -344,19 +315,19 @@ def _options_from_spec(options: SectionOptions, intent: Any) -> tuple[SectionOpt
 
     agreed_node(intent.node_id, options.node_id)
     is_given = options.units is not None or options.wire_units is not None
-    units = agreed_section(intent.host, _requested_units(options) if is_given else None)
+    units = agreed_section(intent.host, _requested_units(options)[0] if is_given else None)
     generation = agreed_generation(intent.generation, options.generation)
     is_complete = options.complete or intent.complete
     return options._replace(units=units, wire_units=None, generation=generation, complete=is_complete), units
 
 
-def _requested_units(options: SectionOptions) -> dict[str, Any]:
-
+def _requested_units(options: SectionOptions) -> tuple[dict[str, Any], dict[str, str]]:
+    """Return the settings and the removals in the options, by unit. Raises Refused."""
     if options.wire_units is not None:
-        return dict(wire.from_list(options.wire_units))
+        return split_removals(wire.from_list(options.wire_units))
     if options.units is None:
-        raise Refused("units is null. Set it to the host's units, or to {} to remove all of them.")
-    return dict(wire.from_mapping(options.units))
+        raise Refused("units is null. Set it to the host's units.")
+    return split_removals(wire.from_mapping(options.units))
 
 
 def finish(

@@ -10,22 +10,24 @@ from typing import Any
 
 from ...engine.host import Host
 from ...engine.outcome import Outcome
+from ...engine.secret import RunContext
+from ...engine.spec_defaults import with_spec_defaults
 from ...engine.state_files import StateFiles
 from ...errors import Refused
-from ...formats.text import join_first
 from ...trust.config import config_warnings
-from .accepted_input import is_accepted, is_left_to_rollout, is_refused, remember_units, unit_options
+from .accepted_input import is_accepted, is_left_to_rollout, remember_units, unit_options
 from .agreement import agreed_node, agreed_unit
 from .gate import apply_gate
-from .guard import admit_signed, dropped_settings
+from .guard import admit_signed
+from .merging import Merge
 from .numbering import with_numbering
 from .options import Origin, SingleUnitRequest
 from .order import Catalog, reconcile_unit
-from .ownership import KEPT, SECTION, TASK, owners_part, save_owners
 from .result import as_removal
 from .root_lists import with_allowed_sources
-from .shared_settings import Sharing
+from .success import describe_unmet
 from .summary import UnitRequest
+from .writers import WRITERS
 
 
 def reconcile_single_unit(
@@ -39,70 +41,51 @@ def reconcile_single_unit(
         lambda intent: {unit: _signed_settings(unit, request, intent)},
         lambda units: admit_signed(request.max_disruption, units, catalog, records),
     )
-    sharing = Sharing(catalog, host, records)
-    if signed is not None:
-        settings = sharing.for_task(unit, signed[unit], "signed")
-    else:
-        settings = sharing.for_task(unit, request.settings, _sharing_mode(request))
-    unmerged = _unmerged_warnings(unit, request, catalog, records)
-    owners = {} if settings is None else _new_owners(unit, request, catalog)
-    records.options(
-        lambda name: {**unit_options(request.max_disruption, [name], records), **owners_part(records, owners)}
-    )
+    merge = _task_merge(request, catalog, host, records)
+    settings = _merged_settings(unit, request, signed, merge)
+    records.options(lambda name: {**unit_options(request.max_disruption, [name], records), **merge.record_part([name])})
     unit_request = UnitRequest(unit, settings, leaves=settings is None)
     was_applied = unit_request.leaves and unit in records.applied()
-    catalog = with_numbering(with_allowed_sources(catalog, host, records, Origin.OPERATOR, sharing.inherited), records)
-    outcome = reconcile_unit(unit_request, catalog, host, records, request.max_disruption, request.given)
+    catalog = with_numbering(with_allowed_sources(catalog, host, records, Origin.OPERATOR, merge.inherited), records)
+    outcome = reconcile_unit(unit_request, catalog, host, records, request.max_disruption, _context(request, records))
     is_held = is_left_to_rollout(unit_request, outcome, records)
     if not (host.predicted or is_held) and is_accepted(unit_request, outcome, records):
         remember_units(request.max_disruption, [unit], records)
-        save_owners(records, owners)
-    if is_refused(outcome):
-        unmerged = []
+    merge.finish({unit: outcome}, may_wait=not describe_unmet([outcome], records))
     if unit_request.leaves:
         outcome = as_removal(outcome, was_applied, records, host.predicted)
-    return outcome, [*config_warnings(host), *outcome.warnings, *unmerged, *sharing.finish({unit: outcome})]
+    return outcome, [*config_warnings(host), *outcome.warnings]
 
 
-def _unmerged_warnings(unit: str, request: SingleUnitRequest, catalog: Catalog, records: StateFiles) -> list[str]:
-    """Warn if a task with `exclusive: false` drops settings, because its unit cannot merge them."""
-    if request.exclusive is not False or request.signed_spec is not None or catalog(unit).sharing:
-        return []
-    dropped = [path.strip() for path in dropped_settings(records.accepted_units().get(unit), request.settings, "")]
-    if not dropped:
-        return []
-    warning = (
-        f"{unit}: This unit does not merge settings, even with exclusive: false, so the task drops "
-        f"{join_first(dropped, 5)}. To keep them, put all its settings in one task."
-    )
-    return [warning]
-
-
-def _sharing_mode(request: SingleUnitRequest) -> str:
-    if request.exclusive is not False:
-        return "replace"
-    if request.remove:
-        return "remove"
-    return "add"
-
-
-def _new_owners(unit: str, request: SingleUnitRequest, catalog: Catalog) -> dict[str, str]:
-    """Return the unit with its owner, unless the task only contributes to it."""
+def _task_merge(request: SingleUnitRequest, catalog: Catalog, host: Host, records: StateFiles) -> Merge:
     if request.signed_spec is not None:  # the task applies a part of the signed section
-        return {unit: SECTION}
-    if request.exclusive is not False:
-        return {unit: TASK}
-    if catalog(unit).sharing:
-        return {}
-    return {unit: KEPT}
+        return Merge("spec", WRITERS, catalog, host, records)
+    if request.exclusive:
+        return Merge("task", set(WRITERS) - {"spec"}, catalog, host, records)
+    return Merge("task" if request.exclusive is None else "shared", (), catalog, host, records)
+
+
+def _merged_settings(unit: str, request: SingleUnitRequest, signed: Mapping[str, Any] | None, merge: Merge) -> Any:
+    """Return the unit's settings after the task, or None to remove the unit. Raises Refused."""
+    given = request.settings if signed is None else with_spec_defaults(signed)[unit]
+    if given is None or request.remove:
+        return merge.remove(unit, given)
+    return merge.set(unit, given)
+
+
+def _context(request: SingleUnitRequest, records: StateFiles) -> RunContext:
+    """A task that omits the node's id and site keeps those of the host's section, like any setting."""
+    given = request.given
+    stored = {} if request.exclusive else records.accepted_input().get("host", {})
+    return given._replace(
+        node_id=given.node_id or stored.get("node_id") or "", site=given.site or stored.get("site") or ""
+    )
 
 
 def _signed_settings(unit: str, request: SingleUnitRequest, intent: Any) -> Mapping[str, Any] | None:
     """Return the unit's signed settings, or None to remove it. Raises Refused if the options differ."""
 
     if request.remove:
-        raise Refused(
-            f"{unit}: exclusive: false cannot remove part of a signed spec. Sign a spec without the settings."
-        )
+        raise Refused(f"{unit}: Cannot remove a part of a signed spec. Sign a spec without the settings.")
     agreed_node(intent.node_id, request.given.node_id)
     return agreed_unit(intent.host, unit, request.settings)

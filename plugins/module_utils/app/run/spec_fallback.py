@@ -1,18 +1,15 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Complete the input of a run that has no spec with the units and holds that a control plane last sent."""
+"""Complete the input of a run that has no spec with the units that a control plane last sent."""
 
 from __future__ import annotations
-
-from collections.abc import Collection
 
 from ...engine.codes import DISRUPTIONS
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
-from .option_records import from_kept
-from .options import HoldsOptions, Origin, SectionOptions
-from .spec_record import admit, is_spec, kept_warning, read_record
+from .options import Origin, SectionOptions
+from .spec_record import read_record
 
 
 def with_accepted_units(options: SectionOptions, host: Host, records: StateFiles) -> SectionOptions:
@@ -37,35 +34,7 @@ def with_accepted_units(options: SectionOptions, host: Host, records: StateFiles
 
 def _defers_to_spec(options: SectionOptions, records: StateFiles) -> bool:
     has_own_units = (options.units or options.wire_units) and options.node_spec != "overrides"
-    if has_own_units or is_spec(options) or options.take_over:
+    if has_own_units or options.is_spec or options.take_over:
         return False
     record = read_record("host", options, records)
-    if options.has_section:
-        return bool(record.owned)
-    return record.generation is not None
-
-
-def with_accepted_holds(options: HoldsOptions, records: StateFiles) -> tuple[HoldsOptions, list[str]]:
-    """Return the options with the accepted assignments that they must not release, and warnings. Raises Refused."""
-    kept = admit("devices", _allocations(options), options, records)
-    if not kept:
-        return options, []
-    accepted = from_kept(HoldsOptions, records.accepted_input().get("devices", {}))
-    return _with_holds_of(accepted, kept, options), [kept_warning("holds", kept)]
-
-
-def _allocations(options: HoldsOptions) -> list[str]:
-    entries = [*(options.assignments or ()), *(options.rejected or ())]
-    return [str(entry.get("allocation_id")) for entry in entries]
-
-
-def _with_holds_of(accepted: HoldsOptions, names: Collection[str], options: HoldsOptions) -> HoldsOptions:
-    assignments = [entry for entry in accepted.assignments or () if entry["allocation_id"] in names]
-    rejected = [entry for entry in accepted.rejected or () if entry["allocation_id"] in names]
-    return options._replace(
-        assignments=[*assignments, *(options.assignments or ())],
-        rejected=[*rejected, *(options.rejected or ())] or None,
-        generation=accepted.generation,
-        complete=accepted.complete,
-        node_id=options.node_id or accepted.node_id,
-    )
+    return bool(record.owned) or (record.generation is not None and not options.has_section)

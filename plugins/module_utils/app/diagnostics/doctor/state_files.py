@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ....engine.host import Host
+from ....engine.state_files import SHARED
 from ....engine.state_format import StateFile
 from ....errors import StepFailed
 from ....health import record as health_record
@@ -22,7 +23,7 @@ from ....tenants import guests
 from ....trust import accepted_spec
 from ....units import registry
 from ...metrics import history
-from ...run import conditions, holds, journal, repairs, reset_record, shared_settings
+from ...run import conditions, holds, journal, repairs, reset_record
 from ...slurm_gres import record as gres_record
 
 # A unit lists its own files. probe.py already reads the events and the files of engine.state_files.
@@ -48,7 +49,7 @@ FILES: tuple[StateFile[Any], ...] = (
     kept_drain.FILE,
     rollout_record.FILE,
     rollout_plan.FILE,
-    shared_settings.FILE,
+    SHARED,
     record.HOLD_FILES,
     arguments.FILES,
 )

@@ -35,9 +35,9 @@ from ...run.desired import accepted_config, signed_units
 from ...run.option_records import from_kept
 from ...run.options import Origin, SectionOptions
 from ...run.order import EMPTY_CONTEXT, reconcile_unit
-from ...run.ownership import KEPT, TASK, read_owners, save_owners
 from ...run.result import render_unit
 from ...run.summary import UnitRequest
+from ...run.writers import unit_writers, units_of, units_part, writers_of_owners
 from ..temporary_source import raise_failure
 from .pinning import restore_pinning
 
@@ -92,9 +92,8 @@ def _restore_section(
                 units.setdefault(MIG_LAYOUT, _added_layout(current[MIG_LAYOUT], record, host))
             if CONTAINER_TOOLKIT in current and host.exists(CDI_STAMP):  # its CDI spec must follow the driver back
                 units.setdefault(CONTAINER_TOOLKIT, _added_toolkit(current[CONTAINER_TOOLKIT]))
-    for unit, owner in read_owners(records).items():
-        if owner in (TASK, KEPT):  # also one that a task has added since
-            units.setdefault(unit, current[unit])
+    for unit in units_of(records, ("task", "shared")):  # also one that a task has added since
+        units.setdefault(unit, current[unit])
     if not remove_units:
         # Changing the driver back stops MPS, and its service would bring it back at the next boot.
         leaving = {GPU_SHARING} if _changes_driver(record, host) or GPU_SHARING not in current else set()
@@ -103,9 +102,14 @@ def _restore_section(
             records.end_waiting(added)
             records.apply(added, None)
     others = {part: number for part, number in records.accepted_input().get("newest", {}).items() if part != "host"}
-    owners = {**record.accepted.get("owners", {}), **read_owners(records)}  # a removed unit has lost its owner
+    earlier = record.accepted.get("writers") or writers_of_owners(record.accepted.get("owners", {}))
+    removed = {unit: claims for unit, claims in earlier.items() if unit not in unit_writers(records)}
     records.save_accepted_input(
-        **{**record.accepted, "units": units, "owners": owners, "newest": {**others, **record.accepted["newest"]}}
+        units=units,
+        host=record.accepted["host"],
+        limits=record.accepted["limits"],
+        newest={**others, **record.accepted["newest"]},
+        **units_part(records, removed),
     )
     return units
 
@@ -206,7 +210,6 @@ def _unpin(record: Record, host: Host, records: StateFiles) -> None:
     if wanted != current:
         request = UnitRequest(NVIDIA_DRIVER, wanted, leaves=wanted is None)
         raise_failure(reconcile_unit(request, registry.unit, host, records, "none", EMPTY_CONTEXT))
-        save_owners(records, {})
 
 
 def _earlier_pinning(record: Record) -> Pinning | None:

@@ -1,0 +1,121 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Split a unit's settings into entries by its fields, for the units that have no rules of their own.
+
+An entry is a setting, a label, an item of a set, or one setting of the GPUs that a selector names. Its text is that
+part of the settings, as JSON.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from functools import partial
+from typing import Any
+
+from ..engine.plan import Shareable, Unit
+from ..engine.settings import strict
+from ..engine.unit_names import CONTAINER_TOOLKIT, NVIDIA_DRIVER
+
+GPUS = "gpus"
+LABELS = "labels"
+SETS = ("components", "runtimes", "taints")
+# Pairs of settings of which the later replaces the earlier. Each has the value that it needs for that, or None for any.
+EXCLUSIONS: dict[str, tuple[dict[str, bool | None], ...]] = {
+    NVIDIA_DRIVER: ({"version": None, "branch": None}, {"version": None, "hold": False}),
+    CONTAINER_TOOLKIT: (
+        {"version": None, "hold": False},
+        {"cdi": False, "cdiOnly": True},
+        {"cdi": False, "forceCdiOnly": True},
+        {"cdiOnly": False, "forceCdiOnly": True},
+    ),
+}
+
+
+def sharing_of(unit: Unit) -> Shareable:
+    """Return the rules by which the settings of several writers merge in this unit."""
+    return unit.sharing or Shareable(
+        partial(_to_entries, unit),
+        _to_settings,
+        partial(_selected, unit),
+        ordered=(f"{GPUS} ",),
+        first_wins=True,
+        excluded=partial(_excluded, unit.name),
+    )
+
+
+def _to_entries(unit: Unit, settings: Mapping[str, Any]) -> dict[str, str]:
+    return {
+        f"{key} {name}".strip(): json.dumps({key: part})
+        for key, value in strict(unit.name, unit.fields, settings).items()
+        for name, part in _parts(key, value)
+    }
+
+
+def _parts(key: str, value: Any) -> Iterator[tuple[str, Any]]:
+    """Yield each part of a setting with its name. An empty list is a part, because it may differ from no list."""
+    if key == GPUS and value:
+        yield from _gpu_parts(value)
+    elif key == LABELS and value:
+        yield from ((name, {name: text}) for name, text in value.items())
+    elif key in SETS and value:  # a taint's key and effect identify it
+        yield from ((re.sub(r"=[^:]*", "", str(item)), [item]) for item in value)
+    else:
+        yield "", value
+
+
+def _gpu_parts(entries: list[dict[str, Any]]) -> Iterator[tuple[str, Any]]:
+    first: dict[str, dict[str, Any]] = {}
+    for entry in entries:
+        first.setdefault(_selector_name(entry), entry)
+    for selector, entry in first.items():
+        select = {key: value for key, value in entry.items() if key == "select"}
+        if entry == select:
+            yield selector, [entry]
+        yield from ((f"{selector} {key}", [{**select, key: entry[key]}]) for key in entry if key not in select)
+
+
+def _selector_name(entry: Mapping[str, Any]) -> str:
+    return json.dumps(entry.get("select"), sort_keys=True, separators=(",", ":")).lower()
+
+
+def _to_settings(entries: Mapping[str, str]) -> dict[str, Any]:
+    settings: dict[str, Any] = {}
+    for text in entries.values():
+        ((key, part),) = json.loads(text).items()
+        if key == LABELS:
+            settings.setdefault(key, {}).update(part)
+        elif key in (GPUS, *SETS):
+            settings.setdefault(key, []).extend(part)
+        else:
+            settings[key] = part
+    if GPUS in settings:
+        by_selector: dict[str, dict[str, Any]] = {}
+        for entry in settings[GPUS]:
+            by_selector.setdefault(_selector_name(entry), {}).update(entry)
+        settings[GPUS] = list(by_selector.values())
+    return settings
+
+
+def _selected(unit: Unit, given: Mapping[str, Any], entries: Mapping[str, str]) -> set[str]:
+    """Values do not matter. A selector alone selects all settings of its entry."""
+    named = _to_entries(unit, given)
+    selectors = tuple(f"{name} " for name in named if name.startswith(f"{GPUS} "))
+    return {name for name in entries if name in named or name.startswith(selectors)}
+
+
+def _excluded(unit: str, given: Mapping[str, str], entries: Mapping[str, str]) -> set[str]:
+    new = _to_settings(given)
+    old = _to_settings(entries)
+    return {
+        earlier
+        for pair in EXCLUSIONS.get(unit, ())
+        for later, earlier in (tuple(pair), tuple(reversed(pair)))
+        if _has(new, later, pair[later]) and _has(old, earlier, pair[earlier]) and earlier not in new
+    }
+
+
+def _has(settings: Mapping[str, Any], key: str, value: bool | None) -> bool:
+    return key in settings and value in (None, settings[key])

@@ -102,6 +102,13 @@ options:
       - Stored as C(allow_non_cdi) under C([containers]).
     type: bool
     version_added: 1.2.0
+  env_file_group:
+    description:
+      - The group that may read the env file of a hold with an C(env), beside root. Defaults to C(docker), if that
+        exists. The next pass over the holds applies it.
+      - Stored as C(env_file_group) under C([containers]). An empty string removes it.
+    type: str
+    version_added: 2.0.0
   condition_events:
     description:
       - Whether the host journals each change of a condition as an event of type C(node.condition.changed), which
@@ -270,6 +277,7 @@ OPTIONS = {
     "no_proxy": {"type": "list", "elements": "str"},
     "metrics_directory": {"type": "str"},
     "allow_non_cdi": {"type": "bool"},
+    "env_file_group": {"type": "str"},
     "condition_events": {"type": "bool"},
     "kubelet": {
         "type": "dict",

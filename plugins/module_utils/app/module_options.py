@@ -12,7 +12,7 @@ from typing import Any
 
 from ..engine.settings import Field
 from .run.option_records import argument_spec
-from .run.options import HoldsOptions, SectionOptions
+from .run.options import ASSIGNMENT, HoldsOptions, SectionOptions
 
 SECTION_OPTIONS = argument_spec(SectionOptions)  # host_section and host_plan
 SECTION_RULES: dict[str, Any] = {
@@ -21,7 +21,7 @@ SECTION_RULES: dict[str, Any] = {
 }
 HOLDS_OPTIONS = argument_spec(HoldsOptions)  # cdi_holds
 HOLDS_RULES: dict[str, Any] = {"required_one_of": [["assignments", "acknowledge", "signed_spec"]]}
-ASSIGNMENT_OPTIONS = HOLDS_OPTIONS["assignments"]["options"]  # also in sign_spec
+ASSIGNMENT_OPTIONS = ASSIGNMENT  # of sign_spec
 # Every module takes these, so that they can be set in module_defaults for the action group `all`.
 GROUP_OPTIONS = {name: SECTION_OPTIONS[name] for name in ("max_disruption", "signed_spec")}
 

@@ -13,6 +13,7 @@ import os
 import re
 import sys
 from collections.abc import Callable
+from hashlib import sha256
 from typing import NamedTuple
 
 from ..formats.version import release_in
@@ -23,6 +24,7 @@ from .plan import PlanBuilder
 from .step import remove, write
 
 SYSTEM_PYTHON = "/usr/bin/python3"
+DIGEST = "# SHA-256 "
 INSTALLED = re.compile(r"^# Release (\S+)\nExecStart=(\S+)", re.MULTILINE)
 
 
@@ -52,13 +54,19 @@ def probe_program(
         return program._replace(is_from_newer_release=True)
     if not (python and host.exists(python)):
         python = _choose_python(host)
-    if release != VERSION or not program.exists or may_be_damaged:
+    current = host.read(path) or ""
+    if release != VERSION or may_be_damaged or current != _with_digest(current.rpartition(DIGEST)[0]):
         from .standalone import render_script
 
-        text = render_script(module())
-        if host.read(path) != text:
+        text = _with_digest(render_script(module()))
+        if current != text:
             program = program._replace(new_text=text)
     return program._replace(python=python)
+
+
+def _with_digest(script: str) -> str:
+    """Add a last line by which a pass finds a damaged program without packing it."""
+    return f"{script}{DIGEST}{sha256(script.encode(errors='surrogateescape')).hexdigest()}\n"
 
 
 def _choose_python(host: Host) -> str:

@@ -87,6 +87,14 @@ class Section(NamedTuple):
     complete: bool = False  # it comes from a complete spec
     rejected: Mapping[str, str] = {}  # allocation -> why its assignment is invalid
     planned: tuple[PlannedChange, ...] = ()
+    # The allocations that are assigned or leaving, by source. One that an earlier release bound may be in neither.
+    from_spec: frozenset[str] = frozenset()  # a NodeSpec's, whose hold is never edited
+    guarded: frozenset[str] = frozenset()  # the others: their running work is spared, and a container must get its GPU
+    replicas: int | None = None  # of gpu-sharing, unless slot_count is set
+
+    def is_from_spec(self, allocation: str) -> bool:
+        """Return whether a NodeSpec has brought the allocation."""
+        return allocation in self.from_spec or (self.complete and allocation not in self.guarded)
 
 
 LIMITS_FIELDS = (
@@ -146,6 +154,11 @@ RESERVED_VARIABLES = frozenset(
         "BCD_DEVICE_ID",
     )
 )
+
+
+def passthrough_name(gpu: str) -> str:
+    """Return the name of an entry of `passthrough`. The space keeps it distinct from allocation ids."""
+    return f"passthrough {gpu}"
 
 
 def check(given: Mapping[str, Any]) -> Section:
@@ -234,7 +247,7 @@ def _env_line_error(line: Any) -> str:
 
 def _missing_key_errors(wire: Mapping[str, Any]) -> Iterator[str]:
     if "assignments" not in wire:
-        yield "assignments is required: pass the complete list, or [] to release all holds."
+        yield "assignments is required."
     for field, keys in REQUIRED.items():
         for at, entry in enumerate(wire.get(field, ())):
             yield from (f"{field}[{at}] has no {key}." for key in keys if key not in entry)

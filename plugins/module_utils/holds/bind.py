@@ -21,11 +21,13 @@ from ..tenants import model as tenancy
 from ..tenants.table import Action, Verdict, with_verdict
 from . import cdi_spec, slices
 from .admission import Ledger
-from .assignment import BINDINGS, KUBERNETES, Assignment, Device, Limits
+from .assignment import BINDINGS, KUBERNETES, SLOT_ID, Assignment, Device, Limits
 from .cdi_edits import require_usable
 from .conflicts import Claims, Failure, ResolvedDevice, resolve_devices, unsupported_device
+from .edits import fill_from_assignment
+from .env_access import env_mode, group_steps
 from .env_file import env_error, env_notes
-from .keep import PlanContext, fill_from_assignment, finish_bind, plan_slice, render_spec
+from .keep import PlanContext, finish_bind, plan_slice, render_spec
 from .kubernetes_releases import awaiting_bind
 from .passthrough import passthrough_owners
 from .planned import first_planned, split_awaited, split_devices
@@ -101,8 +103,7 @@ class Binder:
                 continue
             with context.builder.group(wanted.allocation):
                 if wanted.allocation not in context.wanted:
-                    pending = f"{wanted.allocation}: Pods still use the devices of its pending release."
-                    context.builder.wait("NotReady", f"{pending} It will be bound again when they have terminated.")
+                    context.wait_for_pods(wanted.allocation, "Pods still use the devices of its pending release")
                     continue
                 failure = self._bind(wanted)
                 if failure is not None:
@@ -121,9 +122,15 @@ class Binder:
         resolved = resolve_devices(devices, cards, self._context.section.slots)
         if isinstance(resolved, Failure):
             return resolved
+        if failure := self._beyond_replicas(wanted):
+            return failure
         if waiting_unit == VFIO:  # until then, the GPU counts as passed through
             self._wait_for_unit(wanted, VFIO)
         conflict = self._conflict(wanted)
+        if conflict and self._only_awaits_pods(wanted):
+            self._leaving.add(wanted.allocation, wanted.devices)
+            self._context.wait_for_pods(wanted.allocation, f"{conflict}, and pods still use it")
+            return None
         if conflict:
             return Failure("overlap", conflict)
         if is_new and (sickness := self._sickness(resolved) or self._outage(wanted).failure):
@@ -134,6 +141,23 @@ class Binder:
             return None
         return self._book_and_bind(wanted, resolved, planned_unit, is_new=is_new)
 
+    def _beyond_replicas(self, wanted: Assignment) -> Failure | None:
+        """Return the failure of a new hold with a slot that gpu-sharing does not provide."""
+        section = self._context.section
+        observed = self._context.observed
+        if not section.replicas or wanted.allocation not in section.guarded or wanted.allocation in observed.held:
+            return None
+        for device in wanted.devices:
+            if (slot := SLOT_ID.fullmatch(device.id)) and int(slot[2]) >= section.replicas:
+                if first_planned(observed, GPU_SHARING):
+                    self._postpone(wanted, GPU_SHARING)
+                message = (
+                    f"{slot[1]} has no slot s{slot[2]}: gpu-sharing has {section.replicas} replicas. Use a lower slot, "
+                    "or set more replicas."
+                )
+                return Failure("device-missing", message)
+        return None
+
     def _book_and_bind(
         self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...], planned_unit: str, *, is_new: bool
     ) -> Failure | None:
@@ -142,7 +166,7 @@ class Binder:
         error = "" if obstacle else slices.cpulist_error(wanted.limits)
         if error:  # a later pass may succeed, so keep its devices claimed
             self._firm_claims().add(wanted.allocation, wanted.devices)
-            raise StepFailed(error)
+            raise StepFailed(f"{wanted.allocation}: {error}")
         obstacle = obstacle or self._booking.admit(wanted.limits)
         if isinstance(obstacle, Failure):
             if first_planned(self._context.observed, HUGEPAGES):  # its pools also decide how much memory is left
@@ -195,6 +219,16 @@ class Binder:
                 f"{wanted.allocation}: No container could use it yet. {observed.docker_obstacle} If the hold is not "
                 "for Docker, set the runtimes of container-toolkit to a list without docker."
             )
+
+    def _only_awaits_pods(self, wanted: Assignment) -> bool:
+        """Return whether the hold's conflicts end with the pending releases. A NodeSpec's hold fails meanwhile."""
+        releases = {release.allocation: release.devices for release in self._context.releases.waiting}
+        if wanted.allocation not in self._context.section.guarded or wanted.allocation in self._context.observed.held:
+            return False
+        is_claimed = self._read_claims(self._leaving_devices).conflict(wanted.devices)
+        return bool(is_claimed) and not self._read_claims({**self._leaving_devices, **releases}).conflict(
+            wanted.devices
+        )
 
     def _conflict(self, wanted: Assignment) -> str:
         """Return the first conflict with a firm claim other than the allocation's own cancelled release, or ""."""
@@ -295,23 +329,24 @@ class Binder:
         for_slots = [GPU_SHARING] if any(is_slot(device.id) for device in held.devices) else []
         with self._unknown_until(*for_slots, CONTAINER_TOOLKIT, NVIDIA_DRIVER):
             spec, ceiling = render_spec(context, held, resolved)
-            require_usable(held, resolved, observed, ceiling, chosen=bool(context.section.ceiling))
+            require_usable(held, resolved, observed, ceiling, context.section)
         env = cdi_spec.render_env_file(held, [device.visible for device in resolved], observed.mps)
-        plan_slice(context, held)
         name = held.allocation
+        sharing = group_steps(name, observed.env_access, is_rewritten=True) if held.env else []
+        plan_slice(context, held)
         context.save_damaged(name)
         unchecked = f" ({UNREADABLE_MEMORY})" if observed.memory is None and books_memory(held.limits) else ""
         files = (
             (record_path(name), HOLD_FILES.render(held), HOLD_FILES.mode, f"binding {name}{unchecked}"),
             (cdi_spec.spec_path(name), spec, 0o644, f"CDI spec of {name}"),
-            (cdi_spec.env_path(name), env, 0o644, f"env file of {name}"),
+            (cdi_spec.env_path(name), env, env_mode(env), f"env file of {name}"),
         )
         steps = [write(path, text, f"Write {path}: {purpose}", mode=mode) for path, text, mode, purpose in files]
         others = self._users(wanted, resolved, Verdict.NOTE)
         if held.binding != KUBERNETES and observed.docker_obstacle:
             steps[0] = steps[0]._replace(warning=f"Docker cannot use {name} yet. {observed.docker_obstacle}")
         context.builder.add(
-            steps[0]._replace(note=others and Advice(f"{name} is bound although {others}.")), *steps[1:]
+            steps[0]._replace(note=others and Advice(f"{name} is bound although {others}.")), *steps[1:], *sharing
         )
         finish_bind(context, held)
         context.note(*env_notes(wanted), *_pod_notes(wanted))
@@ -371,7 +406,7 @@ class Booking:
         wanted = self._context.wanted
         held = self._context.observed.held
         completed = {
-            name: fill_from_assignment(self._context, hold, wanted[name])
+            name: fill_from_assignment(self._context.section, hold, wanted[name])
             for name, hold in held.items()
             if name in wanted
         }

@@ -29,7 +29,7 @@ from ..nvidia.device_nodes import CONTROL
 from ..nvidia.gpu import is_slot
 from ..nvidia.mps import PIPE, SERVICE
 from ..units.container_toolkit.config import OUTPUT
-from .assignment import KUBERNETES
+from .assignment import KUBERNETES, Section
 from .conflicts import ResolvedDevice
 from .state import Held, State, Vendor
 
@@ -194,12 +194,9 @@ def _downgrade_mount(mount: Edits, path: str, ceiling: str | None) -> dict[str, 
 
 
 def require_usable(
-    held: Held, resolved: Sequence[ResolvedDevice], observed: State, ceiling: str | None, chosen: bool
+    held: Held, resolved: Sequence[ResolvedDevice], observed: State, ceiling: str | None, section: Section
 ) -> None:
-    """Raise StepFailed if a container of the hold would not start, or could not use its devices.
-
-    `chosen` is true if the ceiling is the operator's max_cdi_version.
-    """
+    """Raise StepFailed if a container of the hold would not start, or could not use its devices."""
     if observed.mps and any(is_slot(device.id) for device in held.devices) and not observed.mps_pipe:
         raise StepFailed(
             f"A container of {held.allocation} could not reach MPS: {PIPE}/control is missing. Start {SERVICE}."
@@ -211,6 +208,11 @@ def require_usable(
             f"A container of {held.allocation} would get no GPU: this host provides GPUs through CDI, and "
             f"{OUTPUT} is missing. Converge container-toolkit with cdi: true."
         )
+    if not observed.vendors and held.allocation in section.guarded:
+        raise StepFailed(
+            f"A container of {held.allocation} would get no GPU: this host has no CDI spec from NVIDIA. Converge "
+            "container-toolkit with cdi: true."
+        )
     require_paths(held, resolved, observed.vendors, observed.wsl)
     for device, entry in _entries(held, resolved, observed):
         problem = "" if observed.wsl else _node_problem(device, merge_edits(entry.device, entry.common), observed)
@@ -218,6 +220,7 @@ def require_usable(
             raise StepFailed(
                 f"{entry.path} {problem}, so a container of {held.allocation} could not use it. {REGENERATE_HINT}"
             )
+    chosen = bool(section.ceiling)  # by the operator
     needed = _needed_but_lost(held, resolved, observed, ceiling, chosen)
     if needed:
         fix = "Raise max_cdi_version." if chosen else "Upgrade the container runtime."

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Repair the existing holds that are still assigned, and provide the planning context that all hold steps share.
 
-A hold never changes while it is held. A reboot removes its slice and env file, however, and a new driver changes the
-edits that its CDI spec needs.
+A hold never changes while it is held: plan.py replaces an edited one. A reboot removes its slice and env file,
+however, and a new driver changes the edits that its CDI spec needs.
 """
 
 from __future__ import annotations
@@ -17,10 +17,11 @@ from ..errors import NotKnownYet, NotReady, StepFailed
 from ..formats.text import join_first
 from ..nvidia.gpu import Card, parent_gpu
 from . import cdi_spec, slices
-from .aliases import is_alias
-from .assignment import HOLD, Assignment, Section
+from .assignment import HOLD, Assignment, Section, passthrough_name
 from .cdi_edits import default_ceiling, require_usable, runtime_notes
 from .conflicts import Failure, ResolvedDevice, by_uuid, resolve_devices
+from .edits import changed_keys, fill_from_assignment
+from .env_access import PRIVATE_MODE, env_mode, group_steps
 from .env_file import env_error
 from .events import Journal, bound_event, failed_event
 from .kubernetes_releases import ReleaseOutcomes
@@ -45,7 +46,7 @@ class PlanContext:
         section: Section,
         observed: State,
         journal: Journal,
-        wanted: Mapping[str, Assignment],
+        wanted: dict[str, Assignment],
         releases: ReleaseOutcomes,
     ) -> None:
         self.builder = builder
@@ -57,6 +58,7 @@ class PlanContext:
         self.notes: dict[str, None] = {}
         self.warnings: list[str] = []  # on input that is not applied, repeated in every pass
         self.failures: list[dict[str, str]] = []
+        self.awaiting_pods: set[str] = set()  # the allocations that only a Kubernetes release holds up
         self._cards: Mapping[str, Card] | None = None
 
     def cards(self) -> Mapping[str, Card]:
@@ -82,6 +84,11 @@ class PlanContext:
         if self.observed.root:  # other accounts cannot write the journal
             self.journal.add(self.builder, failed_event(allocation, self.section.generation, *failure))
 
+    def wait_for_pods(self, allocation: str, cause: str) -> None:
+        """Report that a new hold waits for the pods of a pending release."""
+        self.awaiting_pods.add(allocation)
+        self.builder.wait("NotReady", f"{allocation}: {cause}. It will be bound when they have terminated.")
+
     def note(self, *sentences: str) -> None:
         """Add notes that need attention. A note that applies to several holds appears once."""
         self.notes.update(dict.fromkeys(sentences))
@@ -93,20 +100,7 @@ def plan_kept_holds(context: PlanContext) -> None:
         held = context.observed.held.get(allocation)
         if held is not None and not held.error:
             with context.builder.group(held.allocation):
-                _plan_kept_hold(context, fill_from_assignment(context, held, assignment), assignment)
-
-
-def fill_from_assignment(context: PlanContext, held: Held, assignment: Assignment) -> Held:
-    """Complete a hold that was recovered from its CDI spec with the assignment's values. Its devices stay."""
-    if held.record_text is not None:
-        return held
-    has_no_limits = held.limits is None and held.binding == HOLD  # a hold with limits names its slice
-    return held._replace(
-        reservation=held.reservation or assignment.reservation,
-        generation=held.generation or context.section.generation,
-        limits=None if has_no_limits else assignment.limits or held.limits,
-        env=assignment.env if held.env_text is None else held.env,
-    )
+                _plan_kept_hold(context, fill_from_assignment(context.section, held, assignment), assignment)
 
 
 def _plan_kept_hold(context: PlanContext, held: Held, assignment: Assignment) -> None:
@@ -132,17 +126,11 @@ def _plan_kept_hold(context: PlanContext, held: Held, assignment: Assignment) ->
         _report_unknown_devices(context, held, assignment)
     observed = context.observed
     visible = [device.visible for device in resolved]
-    _ensure_file(
-        context,
-        cdi_spec.env_path(held.allocation),
-        cdi_spec.render_env_file(held, visible, observed.mps),
-        held.env_text,
-        held,
-    )
+    _ensure_env_file(context, held, cdi_spec.render_env_file(held, visible, observed.mps))
     text, ceiling = render_spec(context, held, resolved)
     path = cdi_spec.spec_path(held.allocation)
     try:
-        require_usable(held, resolved, observed, ceiling, chosen=bool(context.section.ceiling))
+        require_usable(held, resolved, observed, ceiling, context.section)
     except StepFailed as error:
         context.builder.wait("NotReady", error.message)
         if held.spec_text is None or path in held.damaged_files:  # otherwise keep the old spec, which may still work
@@ -187,6 +175,19 @@ def _ensure_file(
     context.builder.add(write(path, text, f"{verb} {path}", mode=mode))
 
 
+def _ensure_env_file(context: PlanContext, held: Held, text: str) -> None:
+    """Plan the env file and its group. Without the group, the file stays with root and the other repairs go on."""
+    path = cdi_spec.env_path(held.allocation)
+    _ensure_file(context, path, text, held.env_text, held, mode=env_mode(text))
+    if env_mode(text) != PRIVATE_MODE:
+        return
+    is_rewritten = text != held.env_text or path in held.damaged_files
+    try:
+        context.builder.add(*group_steps(held.allocation, context.observed.env_access, is_rewritten=is_rewritten))
+    except StepFailed as error:
+        context.builder.wait("NotReady", f"{held.allocation}: {error.message}")
+
+
 def finish_bind(context: PlanContext, held: Held) -> None:
     """Plan the last steps of a bind: journal its event, then mark the state file as bound."""
     context.journal.add(
@@ -199,35 +200,31 @@ def finish_bind(context: PlanContext, held: Held) -> None:
 
 def _restore_env(context: PlanContext, held: Held) -> None:
     """Restore the env file of a hold whose devices are not visible now, from its CDI spec if possible."""
-    path = cdi_spec.env_path(held.allocation)
-    if held.env_text is not None and path not in held.damaged_files:
+    if held.env_text and cdi_spec.env_path(held.allocation) not in held.damaged_files:
+        _ensure_env_file(context, held, held.env_text)
         return
     visible = cdi_spec.parse_visible_devices(held.spec_text or "")
     if not visible and all(device.device_class != "gpu.mig" for device in held.devices):
         visible = tuple(parent_gpu(device.id) or device.id for device in held.devices)
     if visible:
-        _ensure_file(context, path, cdi_spec.render_env_file(held, visible, context.observed.mps), held.env_text, held)
+        _ensure_env_file(context, held, cdi_spec.render_env_file(held, visible, context.observed.mps))
+    elif held.env_text:
+        _ensure_env_file(context, held, held.env_text)
 
 
 def _report_ignored_changes(context: PlanContext, held: Held, wanted: Assignment) -> bool:
-    """Return whether the assignment differs from the hold. That is a warning, or in a complete spec a failure."""
-    pairs = {
-        "binding": (held.binding, wanted.binding),
-        "devices": ({one.id for one in held.devices}, {one.id for one in wanted.devices}),
-        "limits": (held.limits, wanted.limits),
-        "env": (held.env, wanted.env),
-        "reservation_id": (held.reservation, wanted.reservation),
-    }
-    if any(is_alias(device.id) for device in wanted.devices):  # not resolved now, so it may name the same device
-        del pairs["devices"]
-    changed = [name for name, (bound, requested) in pairs.items() if bound != requested]
+    """Return whether the assignment differs from a hold that stays, and report that."""
+    changed = ", ".join(changed_keys(held, wanted))
     if not changed:
         return False
-    message = f"The assignment changed its {', '.join(changed)}, but a bound hold stays as it is. {HOW_TO_CHANGE}"
-    if context.section.complete:
+    if context.section.is_from_spec(held.allocation):
+        message = f"The assignment changed its {changed}, but a bound hold stays as it is. {HOW_TO_CHANGE}"
         context.fail(held.allocation, Failure("hold-differs", message))
-    else:
-        context.warnings.append(f"{held.allocation}: {message}")
+    elif held.allocation not in context.section.guarded:  # plan.py reports why the edit of a guarded one waits
+        context.warnings.append(
+            f"{held.allocation}: An earlier release has ignored the edit of its {changed}. To apply it, stop the "
+            "workload, and run the play or task that lists the hold."
+        )
     return True
 
 
@@ -237,18 +234,26 @@ def _report_unknown_devices(context: PlanContext, held: Held, wanted: Assignment
         resolved = resolve_devices(wanted.devices, context.cards(), context.section.slots)
     except (NotKnownYet, NotReady):  # a GPU of another hold does not answer
         return
-    if isinstance(resolved, Failure):
-        devices = join_first((device.id for device in held.devices), 3)
-        context.warnings.append(
-            f"{held.allocation}: The assignment is not applied: {resolved.message}. The hold keeps {devices}. "
-            "Correct the input, or release the hold."
-        )
+    if not isinstance(resolved, Failure):
+        return
+    devices = join_first((device.id for device in held.devices), 3)
+    outcome = f"{resolved.message}. The hold keeps {devices}. Correct the input, or release the hold."
+    if held.allocation in context.section.guarded:
+        context.fail(held.allocation, resolved._replace(message=outcome))
+    else:
+        context.warnings.append(f"{held.allocation}: The assignment is not applied: {outcome}")
 
 
 def _report_passthrough(context: PlanContext, held: Held) -> None:
     for gpu, instance in context.section.passthrough.items():
-        if any(parent_gpu(device.id) == gpu for device in held.devices):
-            context.warnings.append(
-                f"{held.allocation}: passthrough gives {gpu} to {instance}, but this hold keeps it. "
-                "Release the hold, or remove the GPU from passthrough."
-            )
+        if not any(parent_gpu(device.id) == gpu for device in held.devices):
+            continue
+        message = (
+            f"{held.allocation}: passthrough gives {gpu} to {instance}, but this hold keeps it. "
+            "Release the hold, or remove the GPU from passthrough."
+        )
+        if held.allocation in context.section.guarded:
+            with context.builder.group(passthrough_name(gpu)):
+                context.builder.wait("Busy", message)
+        else:
+            context.warnings.append(message)

@@ -9,25 +9,31 @@ is bound after the next probe, so a section can move a GPU between allocations i
 
 A plain hold is released in the pass that finds it unassigned. Pods may still use a Kubernetes hold, so its release
 is recorded first, the hold is then withdrawn, and the release is reported once no pod uses its devices.
+
+Outside a NodeSpec, a plain hold's release waits for its workload, and so does an edit. An edit is a release and a bind,
+and begins only if the bind would succeed.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from typing import cast
 
+from ..engine.codes import AssignmentReason
 from ..engine.plan import History, Plan, PlanBuilder
 from ..engine.predicted_host import is_known, require_known
 from ..engine.step import fail, remove, write
 from . import kubernetes_releases, passthrough, slices
-from .assignment import BINDINGS, KUBERNETES, Assignment, Device, Section
+from .assignment import BINDINGS, HOLD, KUBERNETES, Assignment, Device, Section
 from .bind import Binder
 from .cdi_spec import env_path, hold_from_spec, releasing_spec_path, spec_path
 from .conflicts import Failure, unsupported_device
+from .edits import edited_holds
 from .events import Journal, released_event
 from .keep import PlanContext, plan_kept_holds
 from .record import HOLD_FILES, record_path
 from .rejected import as_assignment, with_rejected_holds
-from .state import RELEASES, SLICES, Held, State
+from .state import EDIT, RELEASES, SLICES, Held, State
 
 WELL_FORMED = (*BINDINGS, "BINDING_INSTANCE", "BINDING_NODE")  # the last two are unsupported, but not typos
 NOT_COMPARED = "Without root, the host's holds are neither compared with the list nor released. Set become: true."
@@ -40,21 +46,19 @@ def plan(section: Section, observed: State, history: History) -> Plan:
     has no steps, and only reports why the new holds fail.
     """
     section = with_rejected_holds(section, observed.held)
-    builder = PlanBuilder()
-    journal = Journal(observed.events)
-    wanted = {assignment.allocation: assignment for assignment in section.assignments}
-    releases = kubernetes_releases.classify_releases(_without_unreadable_users(observed), wanted)
-    for pending in (*releases.free, *releases.waiting):
-        wanted.pop(pending.allocation, None)
-    if not section.complete:  # where each assignment fails alone
-        wanted.update(_protected_holds(section, observed, builder))
-    context = PlanContext(builder, section, observed, journal, wanted, releases)
+    context = _new_context(section, observed)
+    builder = context.builder
+    journal = context.journal
+    replaced = _plan_edits(context, history) if observed.root else []
+    for allocation in replaced:
+        del context.wanted[allocation]
     leaving = _plan_existing_holds(context) if observed.root else {}
     for allocation, error in section.rejected.items():
         with builder.group(f"rejected {allocation}"):
             context.fail(allocation, Failure("invalid-assignment", error))
     has_new = any(assignment.allocation not in observed.held for assignment in section.assignments)
-    if has_new or any(held.error for held in observed.held.values()):
+    # An edit was checked in the section's order, so no later hold may be bound before it.
+    if not replaced and (has_new or any(held.error for held in observed.held.values())):
         binder = Binder(context, leaving, history.failed)
         binder.rebind_unreadable()
         binder.bind_new()
@@ -69,7 +73,78 @@ def plan(section: Section, observed: State, history: History) -> Plan:
     builder.add_result("held", sorted(observed.held))
     builder.add_result("releasing", [release.allocation for release in observed.releases])
     builder.add_result("failures", context.failures)
-    return builder.plan()
+    planned = builder.plan()
+    waits = (wait._replace(by_release=wait.group in context.awaiting_pods) for wait in planned.pending)
+    return planned._replace(pending=tuple(waits))
+
+
+def _new_context(section: Section, observed: State) -> PlanContext:
+    builder = PlanBuilder()
+    wanted = {assignment.allocation: assignment for assignment in section.assignments}
+    releases = kubernetes_releases.classify_releases(_without_unreadable_users(observed), wanted)
+    for pending in (*releases.free, *releases.waiting):
+        wanted.pop(pending.allocation, None)
+    wanted.update(_protected_holds(section, observed, builder))
+    return PlanContext(builder, section, observed, Journal(observed.events), wanted, releases)
+
+
+def _plan_edits(context: PlanContext, history: History) -> list[str]:
+    """Return the edited holds that this plan releases, and the next one binds again. Report why the others stay."""
+    idle = []
+    for allocation in edited_holds(context.section, context.observed.held):
+        if allocation in history.failed or allocation not in context.wanted:
+            continue
+        with context.builder.group(_edit_group(allocation)):
+            if not _waits_for_users(context, allocation, "edited"):
+                idle.append(allocation)
+    while idle:  # one that stays keeps its devices, which another edit may have wanted
+        trial = _bind_without(context, idle, history)
+        stuck = [allocation for allocation in idle if _report_obstacle(context, trial, allocation)]
+        if not stuck:
+            break
+        idle = [allocation for allocation in idle if allocation not in stuck]
+    return idle
+
+
+def _edit_group(allocation: str) -> str:
+    """Return a step group whose failure does not keep the hold that stays from being repaired."""
+    return f"{EDIT} {allocation}"
+
+
+def _waits_for_users(context: PlanContext, allocation: str, change: str) -> bool:
+    """Return whether the hold's workload is running, and if so wait for it."""
+    users = context.observed.users.get(allocation)
+    if users:
+        message = f"{allocation}: It cannot be {change} while {users}.\nStop that workload, and run again."
+        context.builder.wait("Busy", message)
+    return bool(users)
+
+
+def _bind_without(context: PlanContext, edited: Collection[str], history: History) -> PlanContext:
+    """Plan, for a trial, the binds that would follow the release of these holds and of the idle unassigned ones."""
+    observed = context.observed
+    users = {name: observed.users.get(name) for name in observed.held if name not in context.wanted}
+    free = [name for name, work in users.items() if is_known(work) and not work and observed.held[name].binding == HOLD]
+    staying = {name: held for name, held in observed.held.items() if name not in (*edited, *free)}
+    trial = _new_context(context.section, observed._replace(held=staying))
+    Binder(trial, {}, history.failed).bind_new()
+    return trial
+
+
+def _report_obstacle(context: PlanContext, trial: PlanContext, allocation: str) -> bool:
+    """Return whether the trial could not bind the allocation, and if so report why."""
+    tried = trial.builder.plan()
+    failures = [failure for failure in trial.failures if failure["allocation_id"] == allocation]
+    waits = [wait for wait in tried.pending if wait.group == allocation]
+    steps = [step for step in tried.steps if step.group == allocation and step.kind in ("fail", "later")]
+    group = _edit_group(allocation)
+    with context.builder.group(group):
+        for failure in failures:
+            context.fail(allocation, Failure(cast(AssignmentReason, failure["reason"]), failure["message"]))
+        for wait in waits:
+            context.builder.wait(wait.reason, wait.message)
+        context.builder.add(*(step._replace(group=group) for step in steps))
+    return bool(failures or waits or steps)
 
 
 def _without_unreadable_users(observed: State) -> State:
@@ -90,6 +165,7 @@ def _protected_holds(section: Section, observed: State, builder: PlanBuilder) ->
         device.id: entry.allocation
         for entry in section.assignments
         if entry.allocation not in observed.held
+        and (entry.allocation in section.guarded or not section.complete)  # where each assignment fails alone
         and (entry.binding not in WELL_FORMED or unsupported_device(entry.devices))
         for device in entry.devices
     }
@@ -135,7 +211,7 @@ def _plan_releases(context: PlanContext) -> Mapping[str, tuple[Device, ...]]:
                 leaving[allocation] = held.devices
                 if allocation in pending:
                     _withdraw(context, held)
-            else:
+            elif not _waits_for_users(context, allocation, "released"):
                 leaving[allocation] = held.devices
                 _release_plain_hold(context, held)
     return leaving

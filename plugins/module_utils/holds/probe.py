@@ -42,6 +42,8 @@ from ..units.container_toolkit.config import ACCEPT_VARIABLE, CDI_ONLY, CONFIG, 
 from .assignment import ALLOCATION, HOLD, KUBERNETES, Assignment, Section
 from .cdi_edits import drop_devices_without_edits
 from .cdi_spec import RELEASING_SPEC, env_path, hold_from_spec, parse_assigned_env, spec_path
+from .edits import edited_holds, leaving_holds
+from .env_access import env_mode, read_env_access
 from .events import read_events
 from .kubernetes_releases import pod_users, read_releases, unknown_users
 from .passthrough import gpus_on_vfio
@@ -79,7 +81,11 @@ def probe(host: Host, section: Section, history: History) -> State:
     if root:
         observed = _with_root_state(host, observed)
     wanted = with_rejected_holds(section, observed.held).assignments
-    new = _to_bind(wanted, observed.held)
+    edited = edited_holds(section, observed.held)
+    new = _to_bind(wanted, {name: held for name, held in observed.held.items() if name not in edited})
+    if root:
+        observed = with_env_access(host, observed, wanted)
+        observed = _with_users(host, observed, [*edited, *leaving_holds(section, observed.held)])
     has_passthrough = _has_passthrough(section, observed)
     if wanted:
         observed = with_devices(host, observed, history, wanted)
@@ -102,6 +108,22 @@ def probe(host: Host, section: Section, history: History) -> State:
 def _to_bind(wanted: Sequence[Assignment], held: Mapping[str, Held]) -> list[Assignment]:
     """Return the assignments that have no readable hold."""
     return [entry for entry in wanted if entry.allocation not in held or held[entry.allocation].error]
+
+
+def with_env_access(host: Host, observed: State, wanted: Sequence[Assignment] = ()) -> State:
+    """Add the groups of the env files that have, or will have, an assignment's own lines."""
+    private = [name for name, held in observed.held.items() if held.env or parse_assigned_env(held.env_text or "")]
+    if not private and not any(entry.env for entry in wanted):
+        return observed
+    return observed._replace(env_access=deferred(read_env_access, host, private))
+
+
+def _with_users(host: Host, observed: State, allocations: Sequence[str]) -> State:
+    if not allocations:
+        return observed
+    from .users import read_users  # not for a converged pass
+
+    return observed._replace(users=read_users(host, (observed.held[name] for name in allocations), observed.slices))
 
 
 def _has_passthrough(section: Section, observed: State) -> bool:
@@ -223,7 +245,7 @@ def _read_hold(host: Host, allocation: str, root: bool) -> Held:
         return Held(allocation, error=f"{problem}, so {EVERY_GPU_HELD}.")
     record = _read_hold_file(host, path, 0o600) if root else HoldFile(path)
     spec = _read_hold_file(host, spec_path(allocation), 0o644)
-    env = _read_hold_file(host, env_path(allocation), 0o644)
+    env = _read_hold_file(host, env_path(allocation)) if root else HoldFile(env_path(allocation))
     damaged = tuple(file.path for file in (record, spec, env) if file.is_damaged)
     errors = [file.error for file in (record, spec) if file.error]
     unsaved = None
@@ -266,13 +288,14 @@ def _hold_without_record(allocation: str, spec: HoldFile, env: HoldFile, errors:
     return Held(allocation, error=message, spec_text=spec.text)
 
 
-def _read_hold_file(host: Host, path: str, mode: int) -> HoldFile:
+def _read_hold_file(host: Host, path: str, mode: int | None = None) -> HoldFile:
+    """Without `mode` it is an env file, whose mode follows from its text."""
     file, error = _read_file(host, path)
     if error:
         return HoldFile(path, error=error, is_damaged=True)
     if file is None:
         return HoldFile(path)
-    return HoldFile(path, file.text, is_damaged=file.uid != 0 or file.mode != mode)
+    return HoldFile(path, file.text, is_damaged=file.uid != 0 or file.mode != (mode or env_mode(file.text)))
 
 
 def _read_file(host: Host, path: str) -> tuple[File | None, str]:

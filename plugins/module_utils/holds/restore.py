@@ -25,7 +25,7 @@ from .assignment import KUBERNETES, UNIT, Assignment, Section
 from .events import Journal
 from .keep import PlanContext, plan_kept_holds
 from .kubernetes_releases import classify_releases
-from .probe import has_mps, inspect_vendor, read_held, with_devices
+from .probe import has_mps, inspect_vendor, read_held, with_devices, with_env_access
 from .record import record_path
 from .slices import read_controllers, read_slices
 from .state import BOUND, State, Vendor
@@ -75,7 +75,7 @@ def _restore(
             controllers=deferred(read_controllers, host),
             mps=has_mps(host),
         )
-        return complete(observed, history)
+        return complete(with_env_access(host, observed), history)
 
     unit = Unit(UNIT, (), lambda _given: Section(ceiling=ceiling), probe, _plan, lambda *_: Plan(), recorded=False)
     return converge(Goal(unit, {}), host, records, "none")

@@ -23,6 +23,7 @@ BOUND = "bound"  # a hold becomes bound after its AllocationBound event is journ
 # Step groups. The space keeps them distinct from allocation ids.
 RELEASES = "Kubernetes releases"
 SLICES = "leftover slices"
+EDIT = "edit of"  # and the allocation
 
 
 class Held(NamedTuple):
@@ -134,6 +135,13 @@ class Awaited(NamedTuple):
     short_of_pages: frozenset[str] = frozenset()  # the allocations that fit into a huge page pool that is to grow
 
 
+class EnvAccess(NamedTuple):
+    """The ID of the group that may read private env files, and by allocation the one that each file has."""
+
+    gid: str = "0"
+    current: Mapping[str, str] = {}
+
+
 class State(NamedTuple):
     """The result of one probe. `cards`, `memory` and `pods` may be Unknown values, which raise when used."""
 
@@ -151,6 +159,8 @@ class State(NamedTuple):
     mps: bool = False  # the managed bcd-mps.service is installed
     mps_pipe: bool = False  # its daemon has created the control pipe
     held: Mapping[str, Held] = {}  # by allocation
+    env_access: EnvAccess = EnvAccess()  # read only if a hold has an `env`
+    users: Mapping[str, str] = {}  # by allocation: the running work of a hold that is to be released or edited, or ""
     slices: Mapping[str, Slice] = {}  # every hold slice, by allocation
     # By path: cgroup.controllers of the root, and cgroup.subtree_control of it, bcd.slice and bcd-alloc.slice.
     controllers: Mapping[str, str] = {}

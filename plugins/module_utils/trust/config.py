@@ -27,6 +27,7 @@ HEALTH_KEYS = ("monitor", "cordon", "allow_holds", "max_cordons")
 
 EVENTS_TABLE = "events"
 CONDITIONS_KEY = "conditions"
+ENV_GROUP_KEY = "env_file_group"
 
 # The table of each key. The two pins are accepted in any table.
 TABLE_OF = {
@@ -41,6 +42,7 @@ TABLE_OF = {
     CONDITIONS_KEY: EVENTS_TABLE,
     "allowed_arguments": "kernel",
     "allow_non_cdi": "containers",
+    ENV_GROUP_KEY: "containers",
     **dict.fromkeys(OVERRIDES, OVERRIDES_TABLE),
     **dict.fromkeys(HEALTH_KEYS, HEALTH_TABLE),
 }

@@ -40,6 +40,7 @@
     no_proxy: "{{ bcd_config_no_proxy | default(omit) }}"
     metrics_directory: "{{ bcd_config_metrics_directory | default(omit) }}"
     allow_non_cdi: "{{ bcd_config_allow_non_cdi | default(omit) }}"
+    env_file_group: "{{ bcd_config_env_file_group | default(omit) }}"
     condition_events: "{{ bcd_config_condition_events | default(omit) }}"
     kubelet:
       kubeconfig: "{{ bcd_config_kubelet_kubeconfig | default(omit) }}"

@@ -26,7 +26,7 @@ from ..run.result import failed_outcome, with_warnings
 from ..run.session import needs_helper, open_host
 from .features import export_if_configured
 
-NO_ASSIGNMENTS = "assignments is null. Set it to the complete list, or to [] to release every hold."
+NO_ASSIGNMENTS = "assignments is null. Set it to the holds to bind, or with state: absent to release."
 
 
 def holds_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
@@ -37,8 +37,7 @@ def holds_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
 def run_holds(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     """Run a pass and return its result. In check mode the pass is only predicted.
 
-    Paging, CDI names, `fail_on` and `describe_node` are applied on this side of the helper, so that they work with any
-    version of it.
+    Paging, CDI names, a given `fail_on` and `describe_node` are applied on this side of the helper.
     """
     result = first_page(_pass_result(options, check_mode))
     is_unapplied = result.pop("unapplied", False) and "reason" not in result
@@ -52,10 +51,21 @@ def run_holds(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
         result = with_waiting_section(result, options.generation)
     if "holds" in result:
         result["holds"] = [{**held, "cdi_devices": list(map(cdi_name, held["devices"]))} for held in result["holds"]]
-        result["cdi_devices"] = [name for held in result["holds"] for name in held["cdi_devices"]]
+        result["cdi_devices"] = [name for held in _own_holds(result, options) for name in held["cdi_devices"]]
     if "section" in result and _fails_task(result, options.fail_on or "never"):
         result.setdefault("msg", result["section"]["message"])
     return result
+
+
+def _own_holds(result: Mapping[str, Any], options: HoldsOptions) -> list[Mapping[str, Any]]:
+    """Return the holds of the run's own assignments, in their order. A NodeSpec has all of them."""
+    if options.is_spec:
+        return list(result["holds"])
+    if options.state == "absent" or not result["holds"]:
+        return []
+    holds = {held["allocation_id"]: held for held in result["holds"]}
+    names = (entry["allocation_id"] for entry in normalized(options).assignments or ())
+    return [holds[name] for name in names if name in holds]
 
 
 def _fails_task(result: Mapping[str, Any], fail_on: str) -> bool:

@@ -137,12 +137,12 @@ def remembering_unit(unit: Unit, settings: Mapping[str, Any] | None, records: St
 
 
 def remembering_holds(
-    unit: Unit, options: HoldsOptions, resets: bool, records: StateFiles, selections: Selections
+    unit: Unit, options: HoldsOptions, resets: bool, records: StateFiles, selections: Selections, **more: Any
 ) -> Unit:
     """Return the holds' unit with a hook that remembers its options once they are accepted."""
     kept = kept_part(options)
     generation = options.generation
-    parts = {"devices": kept, **_newest(records.accepted_input(), "devices", generation, generation, resets)}
+    parts = {"devices": kept, **more, **_newest(records.accepted_input(), "devices", generation, generation, resets)}
     chosen: dict[str, Mapping[str, str]] = dict(selections.current)
     if options.origin.is_replay:  # it has the GPUs in place of the selectors that were resolved
         chosen = {**selections.earlier(), **chosen}

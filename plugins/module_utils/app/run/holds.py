@@ -5,27 +5,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from contextlib import suppress
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn
 
 from ...engine.codes import STALE_GENERATION
 from ...engine.host import Host
-from ...engine.outcome import Advice, Outcome
-from ...engine.plan import Hook, Plan, Unit
+from ...engine.outcome import Advice, Outcome, Pending
+from ...engine.plan import History, Hook, Plan, Unit
 from ...engine.predicted_host import deferred
 from ...engine.reconcile import Goal, converge
 from ...engine.settings import wire_settings
 from ...engine.state_files import StateFiles
 from ...engine.state_format import STATE, StateFile
+from ...engine.unit_names import GPU_SHARING
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
 from ...formats.redaction import hide_value
 from ...holds.aliases import Selections, resolve_aliases, resolve_passthrough
-from ...holds.assignment import FIELDS, KUBERNETES, RESERVED_VARIABLES
+from ...holds.assignment import FIELDS, KUBERNETES, RESERVED_VARIABLES, Section
 from ...holds.assignment import check as check_assignments
 from ...holds.cdi_spec import ENV_FILES
 from ...holds.events import failed_event as event
 from ...holds.options import ignored_warning, normalize_options
+from ...holds.plan import NOT_COMPARED
 from ...holds.probe import read_cards
 from ...holds.probe import read_held as read_holds
 from ...holds.rejected import split_assignments
@@ -33,18 +36,23 @@ from ...holds.state import BOUND, Awaited, Event, Held, State
 from ...holds.unit import ACKNOWLEDGEMENT_UNIT as ACKNOWLEDGEMENT
 from ...holds.unit import UNIT
 from ...limits import check_limits
+from ...nvidia.gpu import is_slot
 from . import guard, summary
 from .accepted_input import is_refused, remembering_holds
 from .agreement import agreed_devices, agreed_generation, agreed_node
 from .gate import apply_gate
+from .hold_writers import Merged, kept_selections, merge_holds, settle_record
 from .holds_service import with_boot_service
+from .holds_success import is_predicted_to_fail, is_unmet, undone_names, without_others
 from .journal import Signing, count_dropped, of_holds, trim, visible_events
 from .options import HoldsOptions, Origin
 from .result import render
 from .root_lists import accept_signing_key, allowed_signing_key
 from .session import condition_journal
+from .writers import holds_part, writer_of
 
 OBSERVED = f"{STATE}/devices.json"  # has the observed generation
+MAX_HELPER_ENTRIES = 4096
 AS_ROOT = "Only root can change holds. Set become: true."
 
 FILE: StateFile[int] = StateFile(
@@ -78,6 +86,7 @@ class HoldsRun(NamedTuple):
     warnings: tuple[str, ...] = ()
     is_stale: bool = False  # it was refused for its generation
     is_unapplied: bool | None = None  # set for a bare spec that only acknowledged
+    is_unmet: bool = False  # it fails a task that does not set `fail_on`
 
 
 def normalized(options: HoldsOptions) -> HoldsOptions:
@@ -156,19 +165,19 @@ def _acknowledge_bare_spec(options: HoldsOptions, host: Host, records: StateFile
 
 
 def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool) -> HoldsRun:
-    older: list[str] = []
     warnings: list[str] = []
-    if options.assignments is not None:
-        options, warnings = _admit_input(options, records)
-        older = guard.older_warnings(options, "devices", records)
-    else:
+    if options.assignments is None:
         warnings = _ignored_without_assignments(options)
+    else:
+        _admit_generation(options, records)
     selections = Selections(lambda: records.accepted_input().get("selections") or {})
-    given = options = _resolved(options, host, selections)
+    merged, unit = _merge(options, selections, host, records)
+    older = (
+        [] if options.assignments is None else guard.older_warnings(_as_ordered(options, merged), "devices", records)
+    )
     if options.origin.is_replay:
         options = options._replace(signing_key=allowed_signing_key(options.signing_key, host, records))
-    unit = _unit(given, selections, host, records)
-    settings = wire_settings(unit.fields, options._asdict())
+    settings = wire_settings(unit.fields, merged.options._asdict())
     signing = Signing(options.signing_key, host)
     signing.prepare(settings)
     events = visible_events(host) if host.predicted else ()  # before the prediction adds any
@@ -176,27 +185,30 @@ def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool
     if conditions:
         warnings += conditions.recover()
     rounds = _RecordRounds()
-    outcome = converge(Goal(unit.with_hook(rounds), settings), host, records, options.max_disruption)
-    outcome = _with_earlier_plans(outcome, rounds.plans)
+    whole = converge(Goal(rounds.watching(unit), settings), host, records, options.max_disruption)
+    whole = _with_earlier_plans(whole, rounds.plans)
+    outcome = without_others(whole, merged.others, rounds.plans, rounds.failed)
     outcome = with_boot_service(outcome, rounds.last, host, records)
     warnings += outcome.warnings
     if not is_refused(outcome):
-        warnings += older
+        warnings += [*merged.warnings, *older]
     if not host.predicted:
         if not is_refused(outcome):
             _sign_events(signing, options, host, records)
         if conditions and options.assignments is not None:
-            has_pods = any(entry.get("binding") == KUBERNETES for entry in options.assignments)
-            warnings += conditions.observe_holds(outcome, has_pods)
+            has_pods = any(entry.get("binding") == KUBERNETES for entry in merged.options.assignments or ())
+            observed = outcome._replace(failure=outcome.failure or whole.failure, pending=whole.pending)
+            warnings += conditions.observe_holds(observed, has_pods)
         events, note = _trimmed_events(rounds.first, options.origin, host, records)
         if note:
             outcome = outcome._replace(notes=(*outcome.notes, Advice(note)))
+    generation = merged.options.generation
     finished = HoldsRun(
         outcome,
         partial=options.assignments is None,
         first=rounds.first,
         last=rounds.last,
-        events=signing.allowed(events) if root else _unjournaled_events(outcome, options.generation),
+        events=signing.allowed(events) if root else _unjournaled_events(outcome, generation),
         root=root,
         signed=signing.done,
         unsigned=signing.error,
@@ -204,7 +216,41 @@ def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool
         warnings=tuple(dict.fromkeys(warnings)),
         is_stale=bool(older) and is_refused(outcome),
     )
-    return _with_observed_generation(finished, options.generation, host)
+    if not (finished.partial or options.origin.is_replay or is_refused(outcome)):
+        finished = _judged(finished, options, host, records)
+        _settle(finished, options, merged, rounds, host, records)
+    if generation != options.generation:  # another writer's, whose holds this outcome does not cover
+        generation = None
+    return _with_observed_generation(finished, generation, host)
+
+
+def _judged(finished: HoldsRun, options: HoldsOptions, host: Host, records: StateFiles) -> HoldsRun:
+    """Decide whether the pass fails a task that does not set `fail_on`."""
+    if options.fail_on is not None or options.is_spec:
+        return finished
+    outcome = finished.outcome
+    if finished.root and host.predicted:
+        return finished._replace(is_unmet=is_predicted_to_fail(outcome, options))
+    if not finished.root and finished.last and finished.last.held:
+        outcome = outcome._replace(pending=(*outcome.pending, Pending("NotReady", NOT_COMPARED)))
+        return finished._replace(outcome=outcome, is_unmet=True)
+    return finished._replace(
+        is_unmet=bool(finished.unsigned) or is_unmet(outcome, options, finished.last, host, records)
+    )
+
+
+def _settle(
+    finished: HoldsRun, options: HoldsOptions, merged: Merged, rounds: _RecordRounds, host: Host, records: StateFiles
+) -> None:
+    """Update the record under the pass's lock, so that the agent never binds an assignment whose task has failed."""
+    if host.predicted or not merged.writers:
+        return
+    undone: set[str] = set()
+    if writer_of(options) == "task":
+        fails = finished.is_unmet or options.fail_on == "progressing"
+        undone = undone_names(finished.outcome, options, finished.last, rounds.failed, fails)
+    with suppress(StepFailed):  # the pass has reported that it cannot write the file
+        settle_record(merged, undone, finished.last.held if finished.last else merged.writers, records)
 
 
 def _ignored_without_assignments(options: HoldsOptions) -> list[str]:
@@ -213,16 +259,17 @@ def _ignored_without_assignments(options: HoldsOptions) -> list[str]:
     return [ignored_warning(name, "assignments") for name, value in given.items() if value]
 
 
-def _admit_input(options: HoldsOptions, records: StateFiles) -> tuple[HoldsOptions, list[str]]:
-    """Return the options that a control plane's earlier specs allow, and warnings. Raises Refused."""
+def _admit_generation(options: HoldsOptions, records: StateFiles) -> None:
+    """Record a NodeSpec's generation. Raises Refused if a control plane's earlier specs do not allow the input."""
     if not guard.may_have_control_plane(options, records):
-        return options, []
+        return
     from .generations import admit_holds
-    from .spec_fallback import with_accepted_holds
+    from .spec_record import admit
 
     if guard.is_ordered_by_node(options):
         admit_holds(options, records)
-    return with_accepted_holds(options, records)
+    entries = [*(options.assignments or ()), *(options.rejected or ())]
+    admit("devices", [str(entry.get("allocation_id")) for entry in entries], options, records)
 
 
 def _sign_events(signing: Signing, options: HoldsOptions, host: Host, records: StateFiles) -> None:
@@ -264,22 +311,71 @@ def _resolved(options: HoldsOptions, host: Host, selections: Selections) -> Hold
     return options._replace(passthrough=resolve_passthrough(options.passthrough, host, selections))
 
 
-def _unit(options: HoldsOptions, selections: Selections, host: Host, records: StateFiles) -> Unit:
+def _merge(options: HoldsOptions, selections: Selections, host: Host, records: StateFiles) -> tuple[Merged, Unit]:
+    """Return the input of all writers, and the unit that applies it, or else reports why the input is not accepted."""
     if options.assignments is None:
-        return ACKNOWLEDGEMENT
-    unit = UNIT.with_hook(_AwaitUnits(host, records))
-    if guard.is_older(options, "devices", records):
-        unit = unit._replace(check=partial(_check_older_generation, options, host, records))
+        return Merged(options), ACKNOWLEDGEMENT
+    options = _resolved(options, host, selections)
+    try:
+        held = read_holds(host, host.uid() == 0)
+        merged = merge_holds(options, held, records)
+        _refuse_too_many(merged.options, held)
+    except BcdError as error:
+        return Merged(options), UNIT._replace(check=partial(_raise, error))
+    if merged.others:
+        selections.current.update({**kept_selections(merged, selections.earlier()), **selections.current})
+        merged = merged._replace(options=_resolved(merged.options, host, selections))  # their GPUs may be new
+    unit = UNIT._replace(check=partial(_check, _as_ordered(options, merged), merged, held, records))
+    unit = unit.with_hook(_AwaitUnits(host, records))
     if host.predicted:
-        return unit
-    return remembering_holds(unit, options, guard.resets_generation(options), records, selections)
+        return merged, unit
+    writers = {} if options.origin.is_replay else holds_part(records, merged.writers)
+    resets = guard.resets_generation(options)
+    return merged, remembering_holds(unit, merged.options, resets, records, selections, **writers)
 
 
-def _check_older_generation(options: HoldsOptions, host: Host, records: StateFiles, given: dict[str, Any]) -> Any:
-    """Refuse options that release anything, as well as invalid ones."""
-    settings = UNIT.check(given)
-    guard.refuse_older_holds(options, read_holds(host), records)
-    return settings
+def _raise(error: BcdError, _given: dict[str, Any]) -> NoReturn:
+    raise error
+
+
+def _refuse_too_many(options: HoldsOptions, held: Collection[str]) -> None:
+    """Keep an account from filling the disk with one hold after another. The limit must not block a release."""
+    names = {entry["allocation_id"] for entry in options.assignments or ()}
+    has_too_many = len(names) > MAX_HELPER_ENTRIES and options.state == "present" and bool(names.difference(held))
+    others = max(len(options.passthrough or ()), len(options.instances or ()))
+    if options.origin is Origin.HELPER and (has_too_many or others > MAX_HELPER_ENTRIES):
+        raise Refused(
+            f"bcd helper accepts at most {MAX_HELPER_ENTRIES} holds or virtual machines on a host. Release some, or "
+            "run as root."
+        )
+
+
+def _as_ordered(options: HoldsOptions, merged: Merged) -> HoldsOptions:
+    """Return the merged options with the generation by which the run is ordered. Beside a NodeSpec, it has none."""
+    is_own = merged.options.generation == options.generation
+    return merged.options._replace(generation=options.generation if is_own else None)
+
+
+def _check(
+    ordered: HoldsOptions, merged: Merged, held: Collection[str], records: StateFiles, given: dict[str, Any]
+) -> Section:
+    """Return the section with its writers. Refuses an older generation that releases anything."""
+    section = check_assignments(given)
+    if guard.is_older(ordered, "devices", records):
+        guard.refuse_older_holds(ordered, held, records)
+    section = section._replace(from_spec=merged.written_by("spec"), guarded=merged.written_by("inventory", "task"))
+    has_slots = any(is_slot(device.id) for entry in section.assignments for device in entry.devices)
+    return section._replace(replicas=_replicas(records)) if has_slots and "slot_count" not in given else section
+
+
+def _replicas(records: StateFiles) -> int | None:
+    """Return the replicas of gpu-sharing that are in effect, or None if the host has no such unit."""
+    settings = records.before_waiting().get(GPU_SHARING) or records.applied().get(GPU_SHARING)
+    if not settings:
+        return None
+    from ...units.gpu_sharing.settings import check
+
+    return check(settings).replicas
 
 
 class _AwaitUnits(Hook):
@@ -307,6 +403,16 @@ class _RecordRounds(Hook):
         self.first: State | None = None
         self.last: State | None = None
         self.plans: list[Plan] = []
+        self.failed: set[str] = set()  # the step groups
+
+    def watching(self, unit: Unit) -> Unit:
+        """Return the unit with this hook. Only its planner learns which step groups have failed."""
+
+        def plan(settings: Any, observed: Any, history: History) -> Plan:
+            self.failed = set(history.failed)
+            return unit.plan(settings, observed, history)
+
+        return unit._replace(plan=plan).with_hook(self)
 
     def after_probe(self, settings: Any, observed: Any) -> Any:
         if isinstance(observed, State):  # an acknowledgement reads only the journal
@@ -393,7 +499,7 @@ def read_observed(host: Host) -> int | None:
 
 
 def report(finished: HoldsRun) -> dict[str, Any]:
-    """Return the result keys. Only refused options and a host that cannot be opened set `msg`, which fails the task."""
+    """Return the result keys. With `msg`, the task fails."""
     outcome = finished.outcome
     result: dict[str, Any] = dict(render(outcome._replace(extra_results={})))
     if not (finished.broken or is_refused(outcome)):
@@ -417,6 +523,8 @@ def report(finished: HoldsRun) -> dict[str, Any]:
         result["unapplied"] = finished.is_unapplied
     if not finished.partial:
         result.update(_section(finished, state, result["conditions"]))
+    if finished.is_unmet:
+        result["msg"] = result["section"]["message"]
     return result
 
 
@@ -491,9 +599,10 @@ def _allocation_changes(finished: HoldsRun) -> dict[str, list[str]]:
     }
     waiting = {release.allocation for release in last.releases}
     gone = {name for name in first.held if name not in last.held} - waiting
+    edited = after & before & newly_released
     return {
-        "bound": sorted(after - before),
-        "kept": sorted(after & before),
-        "released": sorted(gone | newly_released),
+        "bound": sorted((after - before) | edited),
+        "kept": sorted((after & before) - edited),
+        "released": sorted(gone | (newly_released - edited)),
         "releasing": sorted(waiting),
     }

@@ -25,7 +25,7 @@ WITHOUT_SPEC = ("expected", "overrides")  # the values of node_spec for a run th
 KEPT = Option(kept=True)
 
 WIRE_UNIT = {"unit": {"type": "str", "required": True}, "settings": {"type": "raw", "required": True}}
-ASSIGNMENT = {
+ASSIGNMENT: dict[str, dict[str, Any]] = {
     "allocation_id": {"type": "str", "required": True},
     "reservation_id": {"type": "str"},
     "binding": {"type": "str", "required": True},
@@ -52,6 +52,8 @@ ASSIGNMENT = {
     "env": {"type": "list", "elements": "str", "no_log": True},
     "instance_id": {"type": "str"},
 }
+# With state: absent, an allocation_id is enough. The pass demands the rest otherwise.
+HOLD = {**ASSIGNMENT, **{key: {**ASSIGNMENT[key], "required": False} for key in ("binding", "devices")}}
 REJECTED = {"allocation_id": {"type": "str", "required": True}, "problem": {"type": "str", "required": True}}
 PLANNED_CHANGE = {"unit": {"type": "str", "required": True}, "gpu": {"type": "str"}, "waits": {"type": "bool"}}
 PASSTHROUGH = {"gpu": {"type": "str", "required": True}, "instance": {"type": "str", "required": True}}
@@ -125,7 +127,7 @@ class SectionOptions(NamedTuple):
 class HoldsOptions(NamedTuple):
     """The options of cdi_holds, which documents them."""
 
-    assignments: Annotated[Entries, Option(kept=True, spec={"options": ASSIGNMENT})] = None
+    assignments: Annotated[Entries, Option(kept=True, spec={"options": HOLD})] = None
     generation: Annotated[Optional[int], KEPT] = None
     allow_older_generation: bool = False
     passthrough: Annotated[Entries, Option(kept=True, spec={"options": PASSTHROUGH, "no_log": False})] = None
@@ -138,7 +140,7 @@ class HoldsOptions(NamedTuple):
     max_disruption: Limit = ANY_DISRUPTION
     signed_spec: Optional[Mapping[str, Any]] = None
     ignore_rollout: bool = False
-    fail_on: Annotated[Optional[FailOn], Option(local=True)] = None
+    fail_on: Optional[FailOn] = None
     complete: Annotated[bool, Option(kept=True, sparse=True)] = False
     rejected: Annotated[Entries, Option(kept=True, sparse=True, spec={"options": REJECTED})] = None
     node_spec: Optional[Literal["given", "expected", "acknowledgement"]] = None
@@ -148,7 +150,7 @@ class HoldsOptions(NamedTuple):
     describe_units: Annotated[bool, Option(local=True)] = True
     state: Literal["present", "absent"] = "present"
     exclusive: bool = False
-    writer: Optional[Literal["inventory"]] = None
+    writer: Optional[Literal["inventory", "task"]] = None  # the role always sets it
     origin: Origin = Origin.OPERATOR
 
     @property

@@ -39,7 +39,15 @@ from ...system.kubernetes.kubelet import OVERRIDES_TABLE, parse_overrides
 from ...trust.acceptance import verify_join_record
 from ...trust.allowed_clusters import parse_allowed_clusters
 from ...trust.allowed_sources import parse_allowed_sources
-from ...trust.config import CONDITIONS_KEY, EVENTS_TABLE, HEALTH_TABLE, VERDICTS_TABLE, config_warnings, read_pins
+from ...trust.config import (
+    CONDITIONS_KEY,
+    ENV_GROUP_KEY,
+    EVENTS_TABLE,
+    HEALTH_TABLE,
+    VERDICTS_TABLE,
+    config_warnings,
+    read_pins,
+)
 from ...trust.envelope import parse_envelope, render_envelope
 from ...trust.metrics_directory import KEY as METRICS_KEY
 from ...trust.metrics_directory import TABLE as METRICS_TABLE
@@ -79,6 +87,7 @@ FIELDS = (
     Field("kubelet", "kubelet", (dict,)),
     Field("conditionEvents", "condition_events", (bool,)),
     Field("allowNonCdi", "allow_non_cdi", (bool,)),
+    Field("envFileGroup", "env_file_group", (str,)),
 )
 GROUP_NAME = re.compile(r"[a-z_][a-z0-9_-]{0,31}")
 
@@ -106,6 +115,7 @@ class Settings(NamedTuple):
     condition_events: bool | None = None
     allowed_kernel_arguments: str | None = None
     allow_non_cdi: bool | None = None
+    env_file_group: str | None = None
 
 
 class State(NamedTuple):
@@ -234,6 +244,7 @@ def check(given: Mapping[str, Any]) -> Settings:
         values.get("conditionEvents"),
         arguments,
         values.get("allowNonCdi"),
+        values.get("envFileGroup"),
     )
 
 
@@ -360,6 +371,7 @@ def _updated_tables(tables: Tables, settings: Settings) -> dict[str, dict[str, A
     # False removes the key, about which the program of a release warns.
     _put(updated, EVENTS_TABLE, CONDITIONS_KEY, "" if settings.condition_events is False else settings.condition_events)
     _put(updated, "containers", "allow_non_cdi", "" if settings.allow_non_cdi is False else settings.allow_non_cdi)
+    _put(updated, "containers", ENV_GROUP_KEY, settings.env_file_group)
     _put(updated, "sysctl", "allowed_keys", settings.allowed_sysctls)
     _put(updated, "packages", "allowed_sources", settings.allowed_sources)
     _put(updated, "kernel", "allowed_arguments", settings.allowed_kernel_arguments)

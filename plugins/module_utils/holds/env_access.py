@@ -1,0 +1,75 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Who may read a hold's env file. An assignment's own lines may be secrets, so only root and one group get those.
+
+A write leaves the file to root, and the group follows in a step of its own. So no other account can ever read it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ..engine.host import Host
+from ..engine.root_config import read_host_config
+from ..engine.step import Effect, Step, command_line, run
+from ..errors import Refused, StepFailed
+from ..installation import CONFIG
+from ..trust.config import ENV_GROUP_KEY
+from .cdi_spec import ENV_FILES, env_path, parse_assigned_env
+from .state import EnvAccess
+
+PUBLIC_MODE = 0o644
+PRIVATE_MODE = 0o640
+DEFAULT_GROUP = "docker"
+ROOT_GID = "0"
+
+
+def env_mode(text: str) -> int:
+    """Return the mode of an env file with this text."""
+    return PRIVATE_MODE if parse_assigned_env(text) else PUBLIC_MODE
+
+
+def read_env_access(host: Host, allocations: Iterable[str]) -> EnvAccess:
+    """Return the group for private env files, and the one that these allocations' files have. Raises StepFailed."""
+    gid = _read_wanted_gid(host)
+    answers = {allocation: host.ask(_gid_query(allocation)) for allocation in allocations}
+    return EnvAccess(gid, {allocation: answer.out.strip() for allocation, answer in answers.items() if not answer.rc})
+
+
+def _read_wanted_gid(host: Host) -> str:
+    try:
+        named = read_host_config(host).get("containers", {}).get(ENV_GROUP_KEY)
+    except Refused as error:
+        raise StepFailed(error.message, retryable=False) from None
+    answer = host.ask(("getent", "group", str(named or DEFAULT_GROUP)))
+    fields = answer.out.split(":")
+    if not answer.rc and len(fields) > 2:
+        return fields[2].strip()
+    if named:
+        raise StepFailed(
+            f"Group {named} does not exist, so only root could read a hold's env file. Create the group, or correct "
+            f"{ENV_GROUP_KEY} in {CONFIG}."
+        )
+    return ROOT_GID
+
+
+def _gid_query(allocation: str) -> tuple[str, ...]:
+    return ("stat", "-c", "%g", env_path(allocation))
+
+
+def group_steps(allocation: str, access: EnvAccess, *, is_rewritten: bool) -> list[Step]:
+    """Return the step that gives a private env file its group, unless it has that."""
+    current = ROOT_GID if is_rewritten else access.current.get(allocation, ROOT_GID)
+    if current == access.gid:
+        return []
+    path = env_path(allocation)
+    effect = Effect("answers", command_line(_gid_query(allocation)), access.gid)
+    argv = ("chgrp", "--no-dereference", access.gid, path)
+    return [run(argv, f"Allow group {access.gid} to read {path}", effects=(effect,))]
+
+
+def has_exposed_env(host: Host) -> bool:
+    """Return whether every account can read an assignment's own lines, as before release 2.0.0."""
+    files = (host.file(f"{ENV_FILES}/{name}") for name in host.names(ENV_FILES))
+    return any(file and file.mode & 0o004 and env_mode(file.text) == PRIVATE_MODE for file in files)

@@ -32,4 +32,5 @@ FABRIC_REPAIR_SERVICE = "bcd-fabric-manager.service"
 HOLDS_SERVICE = "bcd-holds.service"
 
 VERSION = "1.7.0"  # as in galaxy.yml
-VERSION_MISMATCH_FIX = "install the collection's version of the helper with the bcd_helper role"
+PROTOCOL = 2  # the major release whose defaults this code has; the helper and its clients must agree on it
+VERSION_MISMATCH_FIX = "run the playbook bettercompute.bcd.enroll as root, which installs the collection's bcd program"

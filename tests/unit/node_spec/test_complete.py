@@ -13,11 +13,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client.fields import request_fields
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import node as describing
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import status as host_status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import PlanBuilder
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests import pki
@@ -198,11 +196,10 @@ def test_maintenance_outlasts_newer_specs_that_have_its_units(node):
     assert rollout()["reason"] == STALE
 
 
-def test_the_helper_decides_too_and_an_older_one_gets_no_new_field(node):
+def test_the_helper_decides_too(node):
     node.section("helper", units={}, generation=11, complete=True)
     result = node.devices("helper", node.assignments(["a0"]), generation=10, complete=True)
     assert result["section"]["reason"] == STALE
-    assert not {"complete", "rejected", "describe_node"} & set(request_fields(HoldsOptions(describe_node=True)))
 
 
 STATES = st.tuples(st.sampled_from(["", "x", "y"]), st.lists(st.booleans(), min_size=2, max_size=2))

@@ -9,8 +9,6 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.reset.run import RESTORE_LATER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import ownership
@@ -19,7 +17,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result i
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome, Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
-from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.released_wording import add_newer_keys
 from ansible_collections.bettercompute.bcd.plugins.modules import rollout_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import describe_progress
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.passes import status_of
@@ -128,17 +125,10 @@ def test_the_warning_of_a_removal_lets_two_includes_share_the_host(host):
     ("units", "state"),
     [(SYSCTL, "converged"), ({"sysctl": {"net.no.such_key": 1}}, "progressing"), ({"tpu-driver": {}}, "failed")],
 )
-def test_a_section_has_the_state_of_a_module_also_from_an_older_helper(host, units, state):
+def test_a_section_has_the_state_of_a_module(host, units, state):
     result = role(units, fail_on="never")
     assert result["state"] == state
     assert status_of(result)["state"] == state
-
-    status = result["ansible_facts"]["bcd_converge_status"]
-    assert status.pop("state") == state
-    del result["state"]
-    add_newer_keys(result)
-    assert result["state"] == state
-    assert status["state"] == state
 
 
 @pytest.mark.parametrize(
@@ -236,13 +226,6 @@ def test_a_rollback_keeps_the_unit_that_a_task_added_meanwhile(host):
     pass_through()
     assert task("rollout_state", **{**params, "state": "rolling_back", "remove_units": True})["units"]
     assert is_passed_through(host)
-
-
-def test_an_older_helper_is_named_as_the_cause_of_a_refusal(host, monkeypatch):
-    released = "vfio does not take exclusive: false, because its settings cannot be shared. Omit it."
-    monkeypatch.setattr(single_unit, "needs_helper", lambda: True)
-    monkeypatch.setattr(client, "_call", lambda *_request: {"reason": "Refused", "msg": released})
-    assert "helper is too old" in pass_through(exclusive=False)["msg"]
 
 
 @pytest.mark.parametrize("consent", [{"known": ["cpu"]}, {"force_leave": True}], ids=str)

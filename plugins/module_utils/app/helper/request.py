@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Parse and validate a request to `bcd helper`: one strict JSON object with an op and that op's fields.
+"""Parse and validate a request to `bcd helper`: one strict JSON object with the protocol, an op and its fields.
 
 An unknown field is refused, never ignored, because a newer client may mean it as a restriction. There is no field
 for a path, or for anything that root observes or decides itself, such as busy GPUs or allowed clusters.
@@ -20,12 +20,12 @@ from ...formats.strict_json import excerpt, parse
 from ...holds.assignment import FIELDS
 from ...holds.assignment import UNIT as SECTION
 from ...holds.slices import NAME
-from ...installation import VERSION, VERSION_MISMATCH_FIX
+from ...installation import PROTOCOL, VERSION, VERSION_MISMATCH_FIX
 from ...trust.envelope import UNIT_NAME
-from ..helper_client.fields import REQUIRED, request_options
+from ..helper_client.fields import PROTOCOL_FIELD, request_options
 from ..run.agreement import without_nulls
 from ..run.option_records import from_params
-from ..run.options import HoldsOptions, Limit, SectionOptions
+from ..run.options import HoldsOptions, SectionOptions, SingleUnitRequest
 
 ID = re.compile(r"[A-Za-z0-9_]{1,80}")
 FILE_KINDS = ("cdi", "allocation-env", "k8s-token")
@@ -51,18 +51,14 @@ NULL = type(None)
 
 
 class UnitRequest(NamedTuple):
-    """host.unit: reconcile one unit. Settings of None remove it; {} with a signed spec selects the spec's settings."""
+    """host.unit: the request of a unit's module, and the parts of its context other than the token."""
 
     unit: str
-    settings: Mapping[str, Any] | None
-    signed_spec: Mapping[str, Any] | None
-    max_disruption: Limit
+    options: SingleUnitRequest
     check: bool
     node_id: str | None = None
     site: str | None = None
     force_leave: bool = False
-    exclusive: bool = True
-    remove: bool = False
 
 
 class SectionRequest(NamedTuple):
@@ -115,35 +111,28 @@ class SliceRequest(NamedTuple):
 Request = Union[UnitRequest, SectionRequest, DevicesRequest, IntentRequest, QueryRequest, FileRequest, SliceRequest]
 
 
-def _option_types(record: type[SectionOptions | HoldsOptions]) -> dict[str, tuple[type, ...]]:
+def _option_types(record: type) -> dict[str, tuple[type, ...]]:
     return {name: (it.kind, NULL) if it.default is None else (it.kind,) for name, it in request_options(record).items()}
 
 
-def _optional(record: type[SectionOptions | HoldsOptions]) -> tuple[str, ...]:
-    return tuple(name for name in request_options(record) if name not in REQUIRED[record])
-
-
-# The fields of each op, and the exact types that their values may have.
-SPEC = (OBJECT, NULL)
+RECORDS: dict[str, type] = {"host.unit": SingleUnitRequest, "host.section": SectionOptions, "devices": HoldsOptions}
+# An omitted option has its default. `settings` is no such option, because null removes the unit.
 OPTIONAL = {
-    "host.unit": ("node_id", "site", "force_leave", "exclusive", "remove"),
-    "host.section": _optional(SectionOptions),
-    "devices": _optional(HoldsOptions),
-    "host.doctor": ("expected_rdma_ports", "expected_rdma_rate"),
-    "host.health": ("expected_gpus",),
+    "host.unit": {*request_options(SingleUnitRequest), "node_id", "site", "force_leave"} - {"settings"},
+    "host.section": set(request_options(SectionOptions)),
+    "devices": set(request_options(HoldsOptions)),
+    "host.doctor": {"expected_rdma_ports", "expected_rdma_rate"},
+    "host.health": {"expected_gpus"},
 }
+# The fields of each op, and the exact types that their values may have.
 OPS: dict[str, dict[str, tuple[type, ...]]] = {
     "host.unit": {
         "unit": (TEXT,),
-        "settings": (OBJECT, NULL),
-        "signed_spec": SPEC,
-        "max_disruption": (TEXT,),
+        **_option_types(SingleUnitRequest),
         "check": (FLAG,),
         "node_id": (TEXT, NULL),
         "site": (TEXT, NULL),
         "force_leave": (FLAG,),
-        "exclusive": (FLAG,),
-        "remove": (FLAG,),
     },
     "host.section": {**_option_types(SectionOptions), "plans": (FLAG,), "check": (FLAG,)},
     "devices": {**_option_types(HoldsOptions), "check": (FLAG,)},
@@ -167,6 +156,11 @@ def parse_request(data: bytes) -> Request:
     if not isinstance(fields, dict):
         raise Refused(
             f"The request must be a JSON object, not {_type_name(fields)}. To fix this, {VERSION_MISMATCH_FIX}."
+        )
+    if fields.pop(PROTOCOL_FIELD, None) != PROTOCOL:
+        raise Refused(
+            f"The request is from another major release than bcd helper {VERSION}, which has other defaults, so "
+            f"nothing was changed. Use the collection {PROTOCOL}.x, or {VERSION_MISMATCH_FIX}."
         )
     return _build_request(_check_fields(fields))
 
@@ -202,7 +196,7 @@ def _check_fields(fields: dict[str, Any]) -> dict[str, Any]:
 
 def _build_request(fields: dict[str, Any]) -> Request:
     op = fields.pop("op")
-    options = request_options(HoldsOptions if op == "devices" else SectionOptions)
+    options = request_options(RECORDS[op]) if op in RECORDS else {}
     choices = {"kind": FILE_KINDS, **{name: it.spec["choices"] for name, it in options.items() if "choices" in it.spec}}
     for name in choices.keys() & fields.keys():
         if fields[name] not in (*choices[name], None):  # OPS has already decided which may be null
@@ -249,18 +243,20 @@ def _check_unit_names(units: list[Any]) -> None:
 def _check_lengths(op: str, fields: dict[str, Any], names: tuple[str, ...], limit: int) -> None:
     """Raise Refused if a list exceeds the limit, which bounds the work and the state that a request can cause."""
     for name in names:
-        if len(fields[name] or ()) > limit:
+        if len(fields.get(name) or ()) > limit:
             raise Refused(f"{op}: {name} has {len(fields[name])} entries, and the limit is {limit}.")
 
 
 def _unit(fields: dict[str, Any]) -> UnitRequest:
     _check_unit_names([fields["unit"]])
-    parsed = UnitRequest(**fields)
-    if parsed.remove and parsed.exclusive:
-        raise Refused("host.unit: remove needs exclusive: false. To remove the whole unit, send settings: null.")
-    if parsed.settings is None and not parsed.exclusive:
-        raise Refused("host.unit: exclusive: false needs settings. Send the settings to add or remove.")
-    return parsed
+    options = from_params(SingleUnitRequest, fields)
+    if options.remove and (options.exclusive or options.settings is None):
+        raise Refused(
+            "host.unit: remove needs settings, and no exclusive: true. To remove the whole unit, send only "
+            "settings: null."
+        )
+    others = {name: value for name, value in fields.items() if name not in SingleUnitRequest._fields}
+    return UnitRequest(options=options, **others)
 
 
 def _section(fields: dict[str, Any]) -> SectionRequest:
@@ -268,18 +264,18 @@ def _section(fields: dict[str, Any]) -> SectionRequest:
     _check_lengths(op, fields, ("units", "wire_units", "known", "only"), MAX_UNITS)
     plans = fields.pop("plans")
     check = fields.pop("check")
-    if fields["units"] is not None and fields["wire_units"] is not None:
-        raise Refused(f"{op}: units and wire_units are mutually exclusive.")
     options = from_params(SectionOptions, fields)
+    if options.units is not None and options.wire_units is not None:
+        raise Refused(f"{op}: units and wire_units are mutually exclusive.")
     if not (options.has_section or options.needs_control_plane):
         raise Refused(f"{op}: One of units, wire_units or signed_spec is required.")
-    for entry in fields["wire_units"] or ():
+    for entry in options.wire_units or ():
         if not isinstance(entry, dict) or set(entry) != {"unit", "settings"}:
             raise Refused(
                 f"{op}: Invalid wire_units entry {quote(entry)}: use an object with the keys unit and settings."
             )
-    named = [entry["unit"] for entry in fields["wire_units"] or ()]
-    _check_unit_names([*(fields["units"] or ()), *named, *(fields["known"] or ()), *(fields["only"] or ())])
+    named = [entry["unit"] for entry in options.wire_units or ()]
+    _check_unit_names([*(options.units or ()), *named, *(options.known or ()), *(options.only or ())])
     return SectionRequest(options, plans, check)
 
 
@@ -288,9 +284,9 @@ def _devices(fields: dict[str, Any]) -> DevicesRequest:
 
     check = fields.pop("check")
     _check_lengths("devices", fields, ("passthrough", "instances"), MAX_ENTRIES)
-    if fields["assignments"] is None and fields["acknowledge"] is None and fields["signed_spec"] is None:
+    if all(fields.get(name) is None for name in ("assignments", "acknowledge", "signed_spec")):
         raise Refused("devices: One of assignments, acknowledge or signed_spec is required.")
-    if not all(isinstance(event, str) for event in fields["acknowledge"] or ()):
+    if not all(isinstance(event, str) for event in fields.get("acknowledge") or ()):
         raise Refused("devices: acknowledge must be a list of event ids, as strings.")
     names = {field.wire for field in FIELDS}
     options = without_nulls({name: value for name, value in fields.items() if name in names})

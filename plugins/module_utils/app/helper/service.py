@@ -24,7 +24,7 @@ from ...engine.results import UnitResult
 from ...engine.root_config import read_host_config
 from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused, RefusedByConfig, StepFailed
-from ...installation import CONFIG, GROUP, VERSION
+from ...installation import CONFIG, GROUP, PROTOCOL, VERSION
 from ...nvidia.claims import read_holds
 from ...system.packages.repository import FIELD as REPOSITORY
 from ...trust.allowed_clusters import parse_allowed_clusters
@@ -34,6 +34,7 @@ from ...units.registry import refuse_unknown, unit
 from ..diagnostics.doctor.run import doctor_result
 from ..diagnostics.info import info_result
 from ..health.check import health_result
+from ..helper_client.fields import PROTOCOL_FIELD
 from ..helper_client.transport import Peer, is_member
 from ..metrics.export import export_metrics
 from ..passes.holds import run_holds
@@ -42,7 +43,7 @@ from ..passes.single_unit import unit_context, unit_result
 from ..passes.status import status_result
 from ..run import join_token
 from ..run.finished import DEVICES, HOST, UNIT, Pass
-from ..run.options import Origin, SectionOptions, SingleUnitRequest
+from ..run.options import Origin, SectionOptions
 from ..run.order import Catalog
 from ..run.result import as_valid_utf8, error_result, failed_unit
 from ..signed.host_intent import intent_result
@@ -200,33 +201,23 @@ def _with_root_lists(name: str) -> Unit:
 
 
 def _unit(parsed: request.UnitRequest) -> dict[str, Any]:
-
+    options = parsed.options
     try:
         refuse_unknown(parsed.unit)
     except Refused as error:
-        return failed_unit(parsed.unit, error, absent=parsed.settings is None)
+        return failed_unit(parsed.unit, error, absent=options.settings is None)
+    catalog = _catalog(options.signed_spec)
     names = {"node_id": parsed.node_id, "site": parsed.site, "force_leave": parsed.force_leave}
     if parsed.unit != K8S_JOIN:
-        unit_request = SingleUnitRequest(
-            parsed.settings,
-            parsed.signed_spec,
-            parsed.max_disruption,
-            unit_context(names),
-            parsed.exclusive,
-            parsed.remove,
-        )
-        return unit_result(parsed.unit, _catalog(parsed.signed_spec), unit_request, parsed.check)
+        return unit_result(parsed.unit, catalog, options._replace(given=unit_context(names)), parsed.check)
 
     host = machine.open_machine()
-    join = parsed.settings or join_token.join_settings(SectionOptions(signed_spec=parsed.signed_spec))
+    join = options.settings or join_token.join_settings(SectionOptions(signed_spec=options.signed_spec))
     reference, token = next(iter(join_token.staged_secrets(host, join).items()), ("", ""))
     context = unit_context({**names, "join_token_ref": reference, "token": token})
-    unit_request = SingleUnitRequest(
-        parsed.settings, parsed.signed_spec, parsed.max_disruption, context, parsed.exclusive, parsed.remove
-    )
-    result = unit_result(parsed.unit, _catalog(parsed.signed_spec), unit_request, parsed.check)
+    result = unit_result(parsed.unit, catalog, options._replace(given=context), parsed.check)
     if not parsed.check:
-        join_token.delete_if_unneeded(host, [cast(UnitResult, result)], leaves=parsed.settings is None)
+        join_token.delete_if_unneeded(host, [cast(UnitResult, result)], leaves=options.settings is None)
     return result
 
 
@@ -278,7 +269,7 @@ def _query(query: request.QueryRequest) -> dict[str, Any]:
 
 
 def _encode(result: dict[str, Any]) -> bytes:
-    return json.dumps(as_valid_utf8(result)).encode()
+    return json.dumps({**as_valid_utf8(result), PROTOCOL_FIELD: PROTOCOL}).encode()
 
 
 # -- logging: a client's free text never reaches the journal

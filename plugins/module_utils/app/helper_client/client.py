@@ -19,20 +19,13 @@ from ...engine.host import Host
 from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
 from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused, RefusedByConfig, StepFailed, Unreadable
-from ...formats.released_wording import (
-    add_newer_keys,
-    explain_auto_branch,
-    is_event_backlog,
-    is_exclusive_only,
-    lacks_node_spec,
-)
-from ...installation import SOCKET, VERSION_MISMATCH_FIX
+from ...installation import PROTOCOL, SOCKET, VERSION_MISMATCH_FIX
 from ..run.join_token import join_settings
 from ..run.options import HoldsOptions, SectionOptions, SingleUnitRequest
 from ..run.secrets import section_context
 from ..run.session import NO_MEMBER
 from . import transport
-from .fields import request_fields
+from .fields import PROTOCOL_FIELD, request_fields
 from .transport import MAX_REQUEST_BYTES
 
 SOCKET_PARENTS = ("/", "/run", "/run/bcd")  # write access to any of them allows replacing the socket
@@ -67,32 +60,26 @@ RESULT_KEYS: dict[str, dict[str, type]] = {
 }
 
 ACKNOWLEDGE_BATCH = 4000  # ids have at most 130 characters, so a batch takes a quarter of a request
-# The helper of release 0.1.0 refuses every list of assignments, even [], while this many events are waiting.
-OLD_HELPER_LIMIT = 10_000
+OTHER_RELEASE = (
+    "bcd helper on this host is from another major release, which has other defaults, so nothing was changed. To fix "
+    f"this, {VERSION_MISMATCH_FIX}."
+)
 
 
 def unit_by_helper(name: str, options: SingleUnitRequest, check_mode: bool) -> dict[str, Any]:
     """Reconcile one unit through the helper and return its result. Raises BcdError."""
-    settings = None if options.settings is None else dict(options.settings)
+    given = options.given
     request = {
         "op": "host.unit",
         "unit": name,
-        "settings": settings,
-        "signed_spec": options.signed_spec,
-        "max_disruption": options.max_disruption,
+        **request_fields(options),
+        "node_id": given.node_id or None,
+        "site": given.site or None,
+        "force_leave": given.force_leave,
         "check": check_mode,
-        "node_id": options.given.node_id or None,
-        "site": options.given.site or None,
-        **(
-            {} if options.exclusive else {"exclusive": False, "remove": options.remove}
-        ),  # an older helper refuses these
-        **({"force_leave": True} if options.given.force_leave else {}),  # an older helper refuses the field
     }
-    token = next(iter(options.given.secrets.values()), None) if name == K8S_JOIN and settings is not None else None
-    result = _call(request, options.given, None if check_mode else token)
-    if is_exclusive_only(str(result.get("msg"))):
-        raise Refused(f"{name}: bcd helper is too old for exclusive: false. To fix this, {VERSION_MISMATCH_FIX}.")
-    return result
+    joins = name == K8S_JOIN and options.settings is not None and not check_mode
+    return _call(request, given, next(iter(given.secrets.values()), None) if joins else None)
 
 
 def section_by_helper(options: SectionOptions, check_mode: bool, plans: bool) -> dict[str, Any]:
@@ -160,8 +147,6 @@ def _call(
             _masked(response, context) if context.secrets else response, op, RESULT_KEYS.get(op, {"changed": bool})
         )
     except Refused as error:
-        if request.get("node_spec") == "given" and lacks_node_spec(error.message):  # it takes any input for a spec
-            return _call({name: value for name, value in request.items() if name != "node_spec"}, context, token)
         raise type(error)(context.masked(error.message)) from None
     except StepFailed as error:
         raise StepFailed(context.masked(error.message), error.retryable) from None
@@ -185,8 +170,12 @@ def _check_socket_ownership(host: Host) -> None:
 
 
 def _exchange(request: Mapping[str, Any]) -> Any:
+    """Return the helper's response. Raises BcdError, also if the helper is from another major release.
+
+    Such a helper has refused the request: it has another protocol, or does not know that field.
+    """
     try:
-        text = json.dumps(request, allow_nan=False)
+        text = json.dumps({PROTOCOL_FIELD: PROTOCOL, **request}, allow_nan=False)
     except (ValueError, RecursionError) as error:
         raise Refused(f"Cannot encode the options as JSON for bcd helper: {error}.") from None
     if len(text) > MAX_REQUEST_BYTES:
@@ -199,16 +188,18 @@ def _exchange(request: Mapping[str, Any]) -> Any:
     except Unreadable:
         raise StepFailed(NO_MEMBER) from None
     try:
-        return json.loads(explain_auto_branch(response.decode(), VERSION_MISMATCH_FIX))
+        answer = json.loads(response.decode())
     except (ValueError, RecursionError):
         problem = "closed the connection without responding" if not response else "sent an incomplete response"
         raise StepFailed(f"bcd helper {problem}. Check journalctl -u bcd-helper.service and retry.") from None
+    if isinstance(answer, dict) and answer.pop(PROTOCOL_FIELD, None) != PROTOCOL:
+        raise Refused(OTHER_RELEASE)
+    return answer
 
 
 def _parse_result(response: Any, op: str, keys: Mapping[str, type]) -> dict[str, Any]:
     """Return the response if it is a result with these keys. Otherwise raise the error that it reports."""
     if isinstance(response, dict):
-        add_newer_keys(response)
         is_complete = all(isinstance(response.get(key), kind) for key, kind in keys.items())
         if is_complete and (len(keys) > 1 or "msg" not in response):
             return response
@@ -230,7 +221,7 @@ def _masked(value: Any, context: RunContext) -> Any:
     return [_masked(item, context) for item in value] if isinstance(value, list) else value
 
 
-# -- holds: a backlog of events must not block a pass
+# -- holds: a long list of acknowledgements must not block a pass
 
 
 def holds_result_by_helper(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
@@ -238,69 +229,18 @@ def holds_result_by_helper(options: HoldsOptions, check_mode: bool) -> dict[str,
     accepted = options.acknowledge
     changed = False
     if isinstance(accepted, list) and len(accepted) > ACKNOWLEDGE_BATCH:
-        changed = _acknowledge(accepted[ACKNOWLEDGE_BATCH:], check_mode)["changed"]
+        changed = _acknowledge(accepted[ACKNOWLEDGE_BATCH:], check_mode)
         options = options._replace(acknowledge=accepted[:ACKNOWLEDGE_BATCH])
-    send = _send_bare_spec if options.node_spec == "acknowledgement" else holds_by_helper
-    try:
-        result = send(options, check_mode)
-    except Refused as refusal:
-        changes = options.planned_changes or ()
-        if any(change.get("waits") for change in changes):  # the helper of 1.4.0 knows only the others
-            others = [change for change in changes if not change.get("waits")]
-            return holds_result_by_helper(options._replace(planned_changes=others or None), check_mode)
-        if check_mode or not is_event_backlog(refusal.message):
-            raise
-        result = _drop_events_and_retry(options)
+    result = holds_by_helper(options, check_mode)
     return {**result, "changed": result["changed"] or changed}
 
 
-def _send_bare_spec(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
-    """The helper of 1.3.0 knows no bare specs, and that of 1.4.0 does not say whether one is unapplied."""
-    try:
-        result = holds_by_helper(options, check_mode)
-    except Refused as refusal:
-        if not lacks_node_spec(refusal.message):
-            raise
-        journal = HoldsOptions(acknowledge=options.acknowledge or [], signing_key=options.signing_key)
-        result = holds_by_helper(journal, check_mode)
-    if "section" in result or "unapplied" in result:
-        return result
-    status = call_helper("host.status")
-    sections = (status["section"], status["devices"])
-    observed = min((section["observed_generation"] or 0 for section in sections if section), default=0)
-    return {**result, "unapplied": observed < (options.generation or 0)}
-
-
-def _acknowledge(ids: Sequence[str], check_mode: bool = False) -> dict[str, Any]:
-    """Acknowledge the events in batches, and return whether that changed anything and which events are left."""
+def _acknowledge(ids: Sequence[str], check_mode: bool) -> bool:
+    """Acknowledge the events in batches, and return whether that changed anything."""
     changed = False
-    events = []
-    for start in range(0, len(ids) or 1, ACKNOWLEDGE_BATCH):
+    for start in range(0, len(ids), ACKNOWLEDGE_BATCH):
         result = holds_by_helper(HoldsOptions(acknowledge=ids[start : start + ACKNOWLEDGE_BATCH]), check_mode)
         if "msg" in result:
             raise StepFailed(result["msg"], result.get("retryable") is True)
         changed = changed or result["changed"]
-        events = result["events"]
-    return {"changed": changed, "events": events}
-
-
-def _drop_events_and_retry(options: HoldsOptions) -> dict[str, Any]:
-    """Apply the journal's retention on behalf of an old helper, and return the dropped events one last time."""
-    acknowledged = _acknowledge(options.acknowledge or [])
-    oldest = acknowledged["events"][: -(OLD_HELPER_LIMIT - 1)]
-    if not oldest:
-        result = holds_by_helper(options, False)
-        return {**result, "changed": result["changed"] or acknowledged["changed"]}
-    note = (
-        f"Dropped the oldest undelivered events ({len(oldest)}, from {oldest[0]['id']} to {oldest[-1]['id']}): the "
-        f"installed helper refuses every run while {OLD_HELPER_LIMIT} wait. Upgrade it with the role bcd_program."
-    )
-    try:
-        _acknowledge([event["id"] for event in oldest])
-        result = holds_by_helper(options, False)
-    except BcdError as error:
-        raise StepFailed(f"{error.message} {note}") from None
-    events = [*oldest, *result["events"]]
-    journal = {"waiting": len(events), "dropped": len(oldest)}
-    messages = {key: [*result.get(key, ()), note] for key in ("notes", "warnings")}
-    return {**result, "changed": True, "events": events, "journal": journal, **messages}
+    return changed

@@ -8,16 +8,9 @@ from __future__ import annotations
 from typing import Any
 
 from ..run.option_records import Declared, declared
-from ..run.options import HoldsOptions, SectionOptions
+from ..run.options import HoldsOptions, SectionOptions, SingleUnitRequest
 
-# The helper of release 0.1.0 requires these fields and refuses all others, so this list never changes.
-# Any other option is sent only if it is set.
-REQUIRED = {
-    SectionOptions: "units wire_units known generation only fail_on fail_on_secrets label node_id site signed_spec "
-    "max_disruption".split(),
-    HoldsOptions: "assignments generation passthrough instances max_cdi_version slot_count acknowledge signing_key "
-    "node_id signed_spec max_disruption".split(),
-}
+PROTOCOL_FIELD = "protocol"  # in every request and response
 
 
 def request_options(record: type) -> dict[str, Declared]:
@@ -25,12 +18,6 @@ def request_options(record: type) -> dict[str, Declared]:
     return {name: option for name, option in declared(record).items() if not option.local}
 
 
-def request_fields(options: SectionOptions | HoldsOptions) -> dict[str, Any]:
+def request_fields(options: SectionOptions | HoldsOptions | SingleUnitRequest) -> dict[str, Any]:
     """Return the options as the fields of a request."""
-    values = options._asdict()
-    required = REQUIRED[type(options)]
-    return {
-        name: values[name]
-        for name, option in request_options(type(options)).items()
-        if name in required or values[name] not in (None, option.default)
-    }
+    return {name: getattr(options, name) for name in request_options(type(options))}

@@ -49,8 +49,6 @@ from .section import run_section
 
 HOSTNAME = "/proc/sys/kernel/hostname"
 ROOT_ONLY = "Only root can read this."
-OLDER_HELPER = "tenants: The helper is too old to report the GPUs' owners. Update it with the playbook enroll."
-NO_PATCH_STATE = "patch: The helper is too old to report the patch state. Update it with the playbook enroll."
 UNKNOWN = "unknown"
 UNMANAGED = "unmanaged"
 DEVICE_KEYS = (
@@ -66,7 +64,7 @@ def status_result() -> dict[str, Any]:
     helper_errors: list[str] = []
     try:
         if needs_helper():
-            return _correct_older_helper(call_helper("host.status"))
+            return call_helper("host.status")
     except BcdError as error:  # still report everything that does not need root
         helper_errors = [f"helper: {error.message}"]
     return _status(helper_errors)
@@ -75,27 +73,6 @@ def status_result() -> dict[str, Any]:
 def status_text(result: Mapping[str, Any]) -> str:
     """Format the status for a terminal."""
     return "\n".join(format_status(result)) + "\n"
-
-
-def _correct_older_helper(result: dict[str, Any]) -> dict[str, Any]:
-    """Add the keys that an older helper lacks, as unknown."""
-    if "gpus" not in result:
-        return result
-    if "unlisted_gpus" not in result:
-        result = _with_unknown_owners(result)
-    if "patch" not in result:
-        result = {**result, "patch": None, "unreadable": [*result["unreadable"], NO_PATCH_STATE]}
-    return {**result, "report": format_status(result)}
-
-
-def _with_unknown_owners(result: dict[str, Any]) -> dict[str, Any]:
-    """The oldest helper reads no tenants, and reports a host that has neither section as converged."""
-    result = {**result, **with_owners(result["gpus"], None, result.get("health"))}
-    if result["gpus"]:
-        result["unreadable"] = [*result["unreadable"], OLDER_HELPER]
-    if result["state"] == "converged" and result["section"] is None and not result["devices"]:
-        result["state"] = UNMANAGED
-    return result
 
 
 def _status(helper_errors: list[str]) -> dict[str, Any]:

@@ -15,6 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper impor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client.transport import Peer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import PROTOCOL
 from tests.unit.fakes.fake_host import FakeHost
 
 CONFIG = "/etc/bcd/config.toml"
@@ -57,8 +58,10 @@ def stand_in(monkeypatch: pytest.MonkeyPatch, host: FakeHost) -> FakeHost:
 
 
 def ask(request: dict[str, Any], **fields: Any) -> Any:
-    """Return the helper's response to the request with these fields."""
-    return json.loads(helper.answer(json.dumps({**request, **fields}).encode(), PEER))
+    """Return the helper's response to the request with these fields, as a client of this release sees it."""
+    response = json.loads(helper.answer(json.dumps({"protocol": PROTOCOL, **request, **fields}).encode(), PEER))
+    assert response.pop("protocol") == PROTOCOL
+    return response
 
 
 def untouched(host: FakeHost) -> bool:

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import request as asking
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
-from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import VERSION
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import PROTOCOL, VERSION
 from tests.unit.examples import examples
 
 UNIT: dict[str, Any] = {
@@ -49,10 +49,12 @@ INTENT: dict[str, Any] = {"op": "host.intent", "signed_spec": {}, "check": False
 FILE: dict[str, Any] = {"op": "file.write", "kind": "cdi", "id": "alloc_1", "content": None}
 SLICE: dict[str, Any] = {"op": "slice.apply", "slice": "bcd-alloc-alloc_1.slice", "limits": {}}
 EACH = (UNIT, SECTION, DEVICES, INTENT, FILE, SLICE, {"op": "host.info"}, {"op": "host.status"}, {"op": "host.doctor"})
-BOTH = "To fix this, install the collection's version of the helper with the bcd_helper role."
+BOTH = "To fix this, run the playbook bettercompute.bcd.enroll as root, which installs the collection's bcd program."
 
 
 def read(sent: Any) -> Any:
+    if isinstance(sent, dict):
+        sent = {"protocol": PROTOCOL, **sent}
     return asking.parse_request(sent if isinstance(sent, bytes) else json.dumps(sent).encode())
 
 
@@ -64,12 +66,12 @@ def refused(sent: Any) -> str:
 
 def test_a_unit_request_is_parsed_unchanged() -> None:
     found = read({**UNIT, "node_id": "node-1", "check": True})
-    assert found == asking.UnitRequest("sysctl", {"vm.swappiness": 10}, None, "gpu", True, "node-1", None)
+    assert found == asking.UnitRequest("sysctl", asking.SingleUnitRequest({"vm.swappiness": 10}), True, "node-1")
 
 
 def test_null_settings_differ_from_empty_settings() -> None:
-    assert read({**UNIT, "settings": None}).settings is None
-    assert read({**UNIT, "settings": {}}).settings == {}
+    assert read({**UNIT, "settings": None}).options.settings is None
+    assert read({**UNIT, "settings": {}}).options.settings == {}
 
 
 def test_a_section_has_the_module_s_options_and_no_secrets() -> None:
@@ -95,8 +97,9 @@ def test_an_unknown_field_is_refused_with_the_helper_s_version(sent: dict[str, A
 
 
 @pytest.mark.parametrize("sent", EACH, ids=lambda sent: str(sent["op"]))
-def test_every_field_is_required(sent: dict[str, Any]) -> None:
-    for name in sent.keys() - {"op"}:
+def test_every_field_but_a_module_s_option_is_required(sent: dict[str, Any]) -> None:
+    required = {"host.unit": {"unit", "settings", "check"}, "host.section": {"plans", "check"}, "devices": {"check"}}
+    for name in required.get(sent["op"], sent.keys() - {"op"}):
         told = refused({key: value for key, value in sent.items() if key != name})
         assert told == f"Invalid {sent['op']} request for bcd helper {VERSION}: missing field {name}. {BOTH}"
 
@@ -366,7 +369,7 @@ def test_a_parsed_request_holds_exactly_the_sent_values(sent: dict[str, Any], mo
     whole = {**sent, **{name: value for name, value in more.items() if name != "op"}}
     found = told = None
     try:
-        found = asking.parse_request(json.dumps(whole).encode())
+        found = read(whole)
     except Refused as fault:
         told = fault.message
     if found is None:

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import request
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import service as helper
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import PROTOCOL
 from tests.pki import ControlPlane
 from tests.unit.examples import examples
 from tests.unit.fakes.fake_host import FakeHost
@@ -88,7 +89,7 @@ def tampered(draw: Any, spec: dict[str, Any]) -> dict[str, Any]:
 def answered(host: FakeHost, sent: dict[str, Any]) -> Any:
     with pytest.MonkeyPatch.context() as patch:
         stand_in(patch, host)
-        return json.loads(helper.answer(json.dumps(sent).encode(), PEER))
+        return json.loads(helper.answer(json.dumps({"protocol": PROTOCOL, **sent}).encode(), PEER))
 
 
 def machine() -> FakeHost:

@@ -39,7 +39,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext, Secret
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.canonical_json import canonical
-from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import SOCKET
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import PROTOCOL, SOCKET
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.registry import unit
 from tests.unit.examples import examples
 from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
@@ -92,6 +92,8 @@ class Server:
         self.path = f"{folder}/helper.sock"
         self.answers: dict[str, Any] = {"file.write": {"changed": True}}
         self.asked: list[dict[str, Any]] = []
+        self.protocols: list[int] = []  # of the requests
+        self.stamp: dict[str, int] = {"protocol": PROTOCOL}  # on each response
         self.late = 0.0
         self._listener = socket.socket(socket.AF_UNIX)
         self._listener.bind(self.path)
@@ -108,9 +110,13 @@ class Server:
                 asked = everything(peer)
                 if not asked:  # it connected, and thought better of it
                     continue
-                self.asked.append(json.loads(asked))
+                fields = json.loads(asked)
+                self.protocols.append(fields.pop("protocol"))
+                self.asked.append(fields)
                 time.sleep(self.late)
                 answer = self.answers.get(self.asked[-1]["op"], b"")
+                if isinstance(answer, dict):
+                    answer = {**answer, **self.stamp}
                 peer.sendall(answer if isinstance(answer, bytes) else json.dumps(answer).encode())
 
     def ops(self) -> list[str]:
@@ -174,18 +180,10 @@ def hold_options(**more: Any) -> dict[str, Any]:
 def test_a_unit_sends_one_request_and_returns_its_response(helper: Server, check: bool) -> None:
     helper.answers["host.unit"] = UNIT
     assert sysctl(check, given=RunContext({}, "node_01", "fra"), max_disruption="none") == UNIT
-    assert helper.asked == [
-        {
-            "op": "host.unit",
-            "unit": "sysctl",
-            "settings": {"vm.swappiness": 10},
-            "signed_spec": None,
-            "max_disruption": "none",
-            "check": check,
-            "node_id": "node_01",
-            "site": "fra",
-        }
-    ]
+    [asked] = helper.asked
+    assert asked.items() >= {"op": "host.unit", "unit": "sysctl", "settings": {"vm.swappiness": 10}}.items()
+    assert asked.items() >= {"max_disruption": "none", "check": check, "node_id": "node_01", "site": "fra"}.items()
+    assert helper.protocols == [PROTOCOL]
 
 
 def test_a_removal_sends_null_and_a_signed_spec_alone_sends_no_settings(helper: Server) -> None:
@@ -204,65 +202,32 @@ def test_a_section_is_one_request_without_secrets(helper: Server, check: bool, p
     helper.answers["host.section"] = SECTION
     units = {"sysctl": {"vm.swappiness": 10}}
     assert section_result(options(units=units, generation=3, label="one"), check, plans) == SECTION
-    assert helper.asked == [
-        {
-            "op": "host.section",
-            "units": units,
-            "wire_units": None,
-            "known": None,
-            "generation": 3,
-            "only": None,
-            "plans": plans,
-            "fail_on": "failed",
-            "fail_on_secrets": False,
-            "label": "one",
-            "node_id": None,
-            "site": None,
-            "signed_spec": None,
-            "max_disruption": "gpu",
-            "check": check,
-        }
-    ]
+    [asked] = helper.asked
+    assert asked.items() >= {"op": "host.section", "units": units, "generation": 3, "label": "one"}.items()
+    assert asked.items() >= {"plans": plans, "check": check}.items()
+    assert "secrets" not in asked
 
 
 def test_devices_are_one_request(helper: Server) -> None:
     helper.answers["devices"] = HOLDS
     assignments: list[Any] = [{"allocation_id": "a1", "binding": "exclusive", "devices": [], "env": None}]
     assert holds_result(hold_options(assignments=assignments, generation=2), True) == HOLDS
-    assert helper.asked == [
-        {
-            "op": "devices",
-            "assignments": assignments,
-            "generation": 2,
-            "passthrough": None,
-            "instances": None,
-            "max_cdi_version": None,
-            "slot_count": None,
-            "acknowledge": None,
-            "signing_key": None,
-            "node_id": None,
-            "signed_spec": None,
-            "max_disruption": "gpu",
-            "check": True,
-        }
-    ]
+    [asked] = helper.asked
+    assert asked.items() >= {"op": "devices", "assignments": assignments, "generation": 2, "check": True}.items()
 
 
-def test_the_answers_of_a_released_helper_get_the_keys_that_they_lack(helper: Server) -> None:
-    unknown = {"action": "nvidia-driver: known after a: b is installed", "disruption": "none", "done": False}
-    refusal = {**REFUSAL, "msg": "k8s-join: https://a is not in /etc/bcd/config.toml: have root add it there"}
-    other = {**REFUSAL, "msg": "containerd: /etc/containerd/config.toml line 3 is no TOML: correct it"}
-    units = [{**UNIT, "steps": [*UNIT["steps"], unknown]}, {**UNIT, **refusal}, {**UNIT, **other}]
-    helper.answers["host.section"] = {**SECTION, "units": units}
-    results = through_helper.call_helper("host.section")["units"]
-    assert [step.get("known_after") for step in results[0]["steps"]] == [None, "a: b is installed"]
-    assert [result.get("refused_by_config") for result in results] == [None, True, None]
+@pytest.mark.parametrize("stamp", [{}, {"protocol": PROTOCOL + 1}], ids=["older", "newer"])
+def test_every_route_names_enroll_for_a_helper_of_another_major_release(helper: Server, stamp: dict[str, int]) -> None:
+    helper.stamp = stamp
+    ops = ("host.unit", "host.section", "devices", "host.info", "file.write")
+    helper.answers.update(dict.fromkeys(ops, REFUSAL))
+    results = [sysctl(), joined(), section_result(options(), False), holds_result(hold_options(), False)]
+    messages = [*(result["msg"] for result in results), info_result()["ansible_facts"]["bcd"]["unreadable"][0]]
+    assert [message for message in messages if "bettercompute.bcd.enroll" not in message] == []
+    assert helper.ops() == ["host.unit", "file.write", "host.section", "devices", "host.info"]  # no retry
 
 
-@pytest.mark.parametrize(
-    ("answer", "expected"),
-    [({"refused_by_config": True}, True), ({"msg": "units = false in root's config.toml"}, True), ({}, None)],
-)
+@pytest.mark.parametrize(("answer", "expected"), [({"refused_by_config": True}, True), ({}, None)])
 def test_a_refusal_of_the_whole_request_keeps_its_cause(helper: Server, answer: Any, expected: Any) -> None:
     helper.answers["host.unit"] = {**REFUSAL, **answer}
     assert unit_result("sysctl", unit, SingleUnitRequest({}), True).get("refused_by_config") is expected
@@ -359,8 +324,8 @@ def test_a_malformed_response_is_an_error(helper: Server, answer: Any) -> None:
     message, *rest = failing(sysctl())
     assert rest == ["StepFailed", False, "failed", False]
     assert message == (
-        "bcd helper sent an invalid response to host.unit. To fix this, install the collection's version of the "
-        "helper with the bcd_helper role."
+        "bcd helper sent an invalid response to host.unit. To fix this, run the playbook bettercompute.bcd.enroll as "
+        "root, which installs the collection's bcd program."
     )
 
 
@@ -371,8 +336,12 @@ JSON = st.recursive(
 )
 
 
+def stamped(value: Any) -> bytes:
+    return json.dumps({**value, "protocol": PROTOCOL} if isinstance(value, dict) else value).encode()
+
+
 @settings(max_examples=examples(150), deadline=None)
-@given(answer=st.binary(max_size=64) | JSON.map(lambda value: json.dumps(value).encode()))
+@given(answer=st.binary(max_size=64) | JSON.map(stamped))
 def test_a_task_returns_its_keys_for_any_response(answer: bytes) -> None:
     """Responses are arbitrary bytes, or JSON with a result's keys and arbitrary values."""
     with pytest.MonkeyPatch.context() as patch:
@@ -384,7 +353,7 @@ def test_a_task_returns_its_keys_for_any_response(answer: bytes) -> None:
         result = sysctl()
     assert set(result) >= set(UNIT)
     assert {name: type(result[name]) for name in UNIT} == {name: type(value) for name, value in UNIT.items()}
-    assert "msg" in result or json.loads(answer) == result
+    assert "msg" in result or json.loads(answer) == {**result, "protocol": PROTOCOL}
 
 
 # -- nobody there, and somebody else
@@ -611,10 +580,8 @@ def test_client_and_helper_have_the_same_fields_and_limits(helper: Server) -> No
     holds_result(hold_options(), False)
     info_result()
     for asked in helper.asked:
-        opt_in = {"force_leave", "exclusive", "remove", "allow_older_generation", "ignore_rollout", "keep_units"}
-        opt_in |= {"complete", "planned_changes", "rejected", "node_spec", "take_over", "spare_driver"}
-        assert set(asked) == {"op", *request.OPS[asked["op"]]} - opt_in
-        request.parse_request(json.dumps(asked).encode())
+        assert set(asked) == {"op", *request.OPS[asked["op"]]}
+        request.parse_request(stamped(asked))
     assert set(helper.ops()) == {"file.write", "host.unit", "host.section", "devices", "host.info"}
     assert join_token.FILE == "/var/lib/bcd-hostconfig/k8s/bootstrap-token"
 

@@ -297,17 +297,6 @@ def test_a_patch_state_that_the_account_may_not_read_is_unknown(host: FakeHost, 
     assert "patch: Only root can read this." in result["unreadable"]
 
 
-def test_the_patch_state_of_an_older_helper_is_unknown(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
-    answer = told(host)
-    del answer["patch"]
-    host.user = 1000
-    host.put(SOCKET, "")
-    monkeypatch.setattr(status, "call_helper", lambda _op: answer)
-    result = told(host)
-    assert result["patch"] is None
-    assert status.NO_PATCH_STATE in result["unreadable"]
-
-
 # -- GPUs
 
 

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import errno
-import json
 
 import pytest
 
@@ -179,7 +178,7 @@ def through(host, monkeypatch):
     """Call holds_result_by_helper, with the helper's answer() in place of its socket."""
     monkeypatch.setattr(through_helper, "_check_socket_ownership", lambda _host: None)
     monkeypatch.setattr(
-        through_helper.transport, "exchange", lambda _path, data: json.dumps(helped.ask(json.loads(data))).encode()
+        through_helper.transport, "exchange", lambda _path, data: helped.helper.answer(data, helped.PEER)
     )
     return lambda **options: through_helper.holds_result_by_helper(HoldsOptions(**options), False)
 

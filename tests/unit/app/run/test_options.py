@@ -18,11 +18,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_r
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
     KEPT,
-    HoldsOptions,
-    Origin,
     SectionOptions,
 )
-from tests.unit.app.helper import helped
 from tests.unit.app.run.guarded import UNITS, GuardedHost
 
 
@@ -40,13 +37,6 @@ def test_a_declaration_gives_the_argument_spec_and_the_remembered_part():
     }
     assert kept_part(Later(3, hurry=True)) == {"patience": 3, "gentle": True}
     assert from_kept(Later, {"patience": 3, "hurry": True, "of_a_newer_release": 1}) == Later(3)
-
-
-@pytest.mark.parametrize(("record", "released"), [(SectionOptions, helped.SECTION), (HoldsOptions, helped.DEVICES)])
-def test_the_first_helper_gets_only_its_own_fields_unless_a_newer_option_is_set(record, released):
-    fields = {name: value for name, value in released.items() if name not in ("op", "plans", "check")}
-    assert request_fields(record(origin=Origin.AGENT)) == fields
-    assert request_fields(record(allow_older_generation=True)) == {**fields, "allow_older_generation": True}
 
 
 def test_secrets_are_no_field_of_a_request():

@@ -16,7 +16,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture import tape  # noqa: F401
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import output
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
@@ -210,13 +209,3 @@ def test_a_host_is_unmanaged_until_a_run_gives_it_a_section(shelf, monkeypatch, 
     assert capsys.readouterr().out.startswith("localhost: unmanaged\n")
     converge(host, KEPT)
     assert status.status_result()["state"] == "converged"
-
-
-def test_an_older_helper_does_not_make_an_unmanaged_host_converged(monkeypatch):
-    use(monkeypatch, FakeHost())
-    answer = {**status.status_result(), "state": "converged", "report": ["localhost: converged"]}
-    monkeypatch.setattr(session, "needs_helper", lambda: True)
-    monkeypatch.setattr(through_helper, "call_helper", lambda _op: answer)
-    result = status.status_result()
-    assert result["state"] == "unmanaged"
-    assert result["report"][0] == "localhost: unmanaged"

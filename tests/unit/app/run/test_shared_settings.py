@@ -10,14 +10,13 @@ import json
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import service as helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.shared_settings import MAX_SHARED
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from tests.pki import ControlPlane
-from tests.unit.app.helper.helped import CONFIG, PEER, UNIT, ask, stand_in
+from tests.unit.app.helper.helped import CONFIG, UNIT, ask, stand_in
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.params import SECTION_OPTIONS
 from tests.unit.units.kernel_modules.test_kernel_modules import LOAD, PROBE, modprobe
@@ -247,14 +246,11 @@ def test_nothing_unsigned_is_merged_into_a_signed_spec(host):
     assert lines(host) == [f"{FORWARD} = 1"]
 
 
-def test_the_helper_merges_and_gets_the_new_fields_only_when_they_are_used(host, monkeypatch):
-    requests = []
-
+def test_the_helper_merges(host, monkeypatch):
     def send(request, *unused):
-        requests.append(request)
         with monkeypatch.context() as as_root:
             as_root.setattr(single_unit, "needs_helper", lambda: False)
-            return json.loads(helper.answer(json.dumps(request).encode(), PEER))
+            return ask(json.loads(json.dumps(request)))
 
     monkeypatch.setattr(single_unit, "needs_helper", lambda: True)
     monkeypatch.setattr(through_helper, "_call", send)
@@ -262,13 +258,16 @@ def test_the_helper_merges_and_gets_the_new_fields_only_when_they_are_used(host,
     sysctl({SWAP: 5})
     sysctl({MAPS: 0}, state="absent")
     assert lines(host) == [f"{FORWARD} = 1", f"{SWAP} = 5"]
-    assert ["exclusive" in request or "remove" in request for request in requests] == [False, True, True]
     assert FORWARD in sysctl({SWAP: 5}, exclusive=True)["warnings"][0]
 
 
 @pytest.mark.parametrize(
     "fields",
-    [{"remove": True}, {"exclusive": False, "settings": None}, {"exclusive": False, "remove": True, "unit": "cpu"}],
+    [
+        {"remove": True, "exclusive": True},
+        {"remove": True, "settings": None},
+        {"exclusive": False, "remove": True, "unit": "cpu"},
+    ],
 )
 def test_the_helper_refuses_a_contradictory_request(host, fields):
     assert ask(UNIT, **fields)["reason"] == "Refused"

@@ -204,8 +204,7 @@ def test_every_route_waits_and_can_force(host, route, through, monkeypatch):
         host.user = 0 if through == "root" else 1000
         route(force)
         assert host.exists(KUBELET_CONF) is not force
-    # The helper of an older release refuses fields that it does not know.
-    assert ["force_leave" in request for request in requests] == ([False, True] if through == "helper" else [])
+    assert [request["force_leave"] for request in requests] == ([False, True] if through == "helper" else [])
 
 
 @pytest.mark.slow

@@ -33,4 +33,5 @@ HOLDS_SERVICE = "bcd-holds.service"
 
 VERSION = "1.7.0"  # as in galaxy.yml
 PROTOCOL = 2  # the major release whose defaults this code has; the helper and its clients must agree on it
+SCRIPT_PROTOCOL = f"# protocol: {PROTOCOL}"  # a line of the launcher
 VERSION_MISMATCH_FIX = "run the playbook bettercompute.bcd.enroll as root, which installs the collection's bcd program"

@@ -327,6 +327,8 @@ def _format_trust(result: Result) -> Iterator[str]:
 
 def _format_agent(result: Result) -> Iterator[str]:
     agent = result["agent"]
+    if agent and agent["fault"]:
+        yield from wrapped("  ", agent["fault"])
     last = (agent or {}).get("last")
     if not last:
         return

@@ -39,6 +39,7 @@ from ..health.check import current_health
 from ..helper_client.client import call_helper
 from ..run import repairs, summary
 from ..run.desired import accepted_config
+from ..run.installed_program import program_warnings
 from ..run.maintenance_status import rollout_status
 from ..run.notices import needs_attention
 from ..run.options import HoldsOptions, SectionOptions
@@ -212,7 +213,7 @@ def _agent_status(host: Host) -> dict[str, Any] | None:
         return None
     except BcdError as error:
         return {"last": None, "repairs": [], "fault": error.message}
-    return {"last": record["last"], "repairs": record["repairs"], "fault": None}
+    return {"last": record["last"], "repairs": record["repairs"], "fault": next(iter(program_warnings(host)), None)}
 
 
 def _unreadable(result: Mapping[str, Any], fact_errors: list[str]) -> list[str]:

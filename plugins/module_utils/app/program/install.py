@@ -25,7 +25,16 @@ from ...engine.host import Host, fix_hint
 from ...engine.lock import host_lock
 from ...engine.observations import File
 from ...errors import BcdError, Refused, StepFailed
-from ...installation import DIGEST_FILE, EXIT_WRONG_VERSION, PROGRAMS, REQUEST, SCRIPT, SCRIPT_MARKER, VERSION
+from ...installation import (
+    DIGEST_FILE,
+    EXIT_WRONG_VERSION,
+    PROGRAMS,
+    REQUEST,
+    SCRIPT,
+    SCRIPT_MARKER,
+    SCRIPT_PROTOCOL,
+    VERSION,
+)
 from ..run.result import error_result
 from . import cache, tree
 
@@ -107,7 +116,7 @@ def render(interpreter: str, folder: str, previous: str) -> str:
     If its code cannot be loaded, it declines requests as another version would, and Ansible sends the program.
     """
     return (
-        f"#!{interpreter} -IB\n{MARKER_LINE}"
+        f"#!{interpreter} -IB\n{MARKER_LINE}{SCRIPT_PROTOCOL}\n"
         + (f"# before: {previous}\n" if previous else "")
         + f"""import sys
 

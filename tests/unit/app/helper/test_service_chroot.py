@@ -29,6 +29,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper.serve
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import rootfs
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import PROTOCOL
 from tests.unit.app.helper.served import Served, answer, serving
 from tests.unit.fakes.jail import enter, in_jail, require_jail
 
@@ -100,6 +101,13 @@ def service(tree: Path, log: Path) -> Iterator[Served]:
     assert "bug in bettercompute.bcd" not in log.read_text()
 
 
+def ask(service: Served, sent: Any) -> Any:
+    """Return the response to a request of this release, or to bytes."""
+    response = service.ask({"protocol": PROTOCOL, **sent} if isinstance(sent, dict) else sent)
+    assert response.pop("protocol") == PROTOCOL
+    return response
+
+
 def shown(folder: Path) -> dict[str, str]:
     """Every file below, with its text or where it leads."""
     found = (path for path in folder.rglob("*") if path.is_symlink() or path.is_file())
@@ -114,13 +122,13 @@ def shown(folder: Path) -> dict[str, str]:
 
 @pytest.mark.slow
 def test_a_unit_is_applied_and_removed_over_a_real_socket(service: Served, tree: Path, log: Path) -> None:
-    result = service.ask({**UNIT, "settings": {"vm.swappiness": 10}})
+    result = ask(service, {**UNIT, "settings": {"vm.swappiness": 10}})
     assert result["state"] == "converged", result
     assert result["changed"] is True, result
     assert (tree / "proc/sys/vm/swappiness").read_text() == "10\n"
     assert "vm.swappiness = 10\n" in (tree / "etc/sysctl.d/90-bcd.conf").read_text()
-    assert service.ask({**UNIT, "settings": {"vm.swappiness": 10}})["changed"] is False
-    assert service.ask({**UNIT, "settings": None})["changed"] is True
+    assert ask(service, {**UNIT, "settings": {"vm.swappiness": 10}})["changed"] is False
+    assert ask(service, {**UNIT, "settings": None})["changed"] is True
     assert not (tree / "etc/sysctl.d/90-bcd.conf").exists()
     assert log.read_text().splitlines()[0] == "host.unit sysctl for uid 0: converged, changed"
 
@@ -161,10 +169,10 @@ def test_slow_clients_do_not_block_a_hundred_others(service: Served, tree: Path)
         client.send(b"{")
     told: list[Any] = [None] * 100
 
-    def ask(at: int) -> None:
-        told[at] = service.ask({**UNIT, "settings": {"vm.swappiness": 10}, "check": True})
+    def ask_as(at: int) -> None:
+        told[at] = ask(service, {**UNIT, "settings": {"vm.swappiness": 10}, "check": True})
 
-    threads = [threading.Thread(target=ask, args=(at,)) for at in range(len(told))]
+    threads = [threading.Thread(target=ask_as, args=(at,)) for at in range(len(told))]
     for thread in threads:
         thread.start()
     for thread in threads:
@@ -180,7 +188,7 @@ def test_concurrent_passes_are_serialized(service: Served, tree: Path) -> None:
     told: list[Any] = []
     threads = [
         threading.Thread(
-            target=lambda value=value: told.append(service.ask({**UNIT, "settings": {"vm.swappiness": value}}))
+            target=lambda value=value: told.append(ask(service, {**UNIT, "settings": {"vm.swappiness": value}}))
         )
         for value in (10, 20) * 4
     ]
@@ -194,7 +202,7 @@ def test_concurrent_passes_are_serialized(service: Served, tree: Path) -> None:
 
 
 def test_only_root_can_read_the_token(service: Served, tree: Path, log: Path) -> None:
-    assert service.ask(LAY) == {"changed": True}
+    assert ask(service, LAY) == {"changed": True}
     laid = tree / "var/lib/bcd-hostconfig/k8s/bootstrap-token"
     assert laid.read_text() == f"{TOKEN}\n"
     assert laid.stat().st_mode & 0o7777 == 0o600
@@ -240,7 +248,7 @@ def test_root_does_not_write_into_a_directory_of_another_account(
         else:
             os.chown(folder, 1000, 1000)
     before = shown(elsewhere)
-    told = service.ask(PLACES[place])
+    told = ask(service, PLACES[place])
     assert f"{place} is not a directory only root can write: bcd will not write as root under it" in told["msg"]
     assert told["reason"] == "StepFailed"
     assert told["retryable"] is (place == "/etc/modules-load.d")  # where a module cannot be loaded here either
@@ -277,9 +285,9 @@ def test_a_link_at_the_destination_is_replaced_and_its_target_kept(service: Serv
     for name in ("etc/sysctl.d/90-bcd.conf", "etc/sysctl.d/.90-bcd.conf.bcd-new", "run/bcd/allocations/a.env"):
         (tree / name).symlink_to("/etc/passwd")
     (tree / "var/lib/bcd-hostconfig/k8s/bootstrap-token").symlink_to("/etc/passwd")
-    assert service.ask(SYSCTL)["state"] == "converged"
-    assert service.ask(ENV) == {"changed": True}
-    assert service.ask(LAY) == {"changed": True}
+    assert ask(service, SYSCTL)["state"] == "converged"
+    assert ask(service, ENV) == {"changed": True}
+    assert ask(service, LAY) == {"changed": True}
     assert (tree / "etc/passwd").read_text() == "root\n"
     assert not any(path.is_symlink() for path in tree.rglob("*"))
 
@@ -383,12 +391,12 @@ def test_an_unsafe_configuration_prevents_startup_and_is_reported_to_clients(tre
 
 
 def test_a_configuration_change_takes_effect_without_a_restart(service: Served, tree: Path) -> None:
-    assert service.ask(SYSCTL)["state"] == "converged"
+    assert ask(service, SYSCTL)["state"] == "converged"
     config = tree / "etc/bcd/config.toml"
     config.write_text("[host]\nunits = false\n")
-    assert service.ask({**UNIT, "settings": None})["msg"].startswith("host.unit: this host's configuration is managed")
+    assert ask(service, {**UNIT, "settings": None})["msg"].startswith("host.unit: this host's configuration is managed")
     config.chmod(0o666)
-    assert service.ask({**UNIT, "settings": None})["msg"] == CONFIG
+    assert ask(service, {**UNIT, "settings": None})["msg"] == CONFIG
     assert (tree / "etc/sysctl.d/90-bcd.conf").exists()
 
 
@@ -461,7 +469,7 @@ def asked_as(service: Served, uid: int, gid: int, groups: list[int]) -> Any:
             os.setgroups(groups)
             os.setresgid(gid, gid, gid)
             os.setresuid(uid, uid, uid)
-            os.write(theirs, json.dumps(service.ask(SYSCTL)).encode())
+            os.write(theirs, json.dumps(ask(service, SYSCTL)).encode())
         finally:
             os._exit(0)
     os.close(theirs)

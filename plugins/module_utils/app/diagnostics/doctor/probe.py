@@ -73,6 +73,7 @@ from ....units.k8s_join.swap.probe import kubelet_allows_swap
 from ....units.k8s_join.swap.sources import parse_swaps
 from ....units.mig_layout.boot_service import SERVICE as MIG
 from ....units.nvidia_driver.probe import read_module_file
+from ...run.installed_program import is_other_release
 from ..gpu_facts import mig_mode
 from .dcgm import probe_dcgm
 from .driver_components import probe_lost_components
@@ -415,8 +416,11 @@ def _uptime(host: Host) -> int:
 
 def probe_program(host: Host) -> Program:
     """Return the installed program's version, taken from the directory that its script runs."""
-    match = re.search(rf"{PROGRAMS}/([0-9A-Za-z.+_-]+)", host.read(SCRIPT) or "")
-    return Program(match.group(1), is_gone=not host.names(match.group(0))) if match else Program()
+    launcher = host.read(SCRIPT) or ""
+    match = re.search(rf"{PROGRAMS}/([0-9A-Za-z.+_-]+)", launcher)
+    if not match:
+        return Program()
+    return Program(match.group(1), is_gone=not host.names(match.group(0)), is_other_release=is_other_release(launcher))
 
 
 def _require_readable(host: Host, file: StateFile[Fields]) -> None:

@@ -112,6 +112,7 @@ class Program(NamedTuple):
     installed: str = ""
     own: str = ""
     is_gone: bool = False  # the script exists, but its code directory is missing or empty
+    is_other_release: bool = False  # another major one
 
 
 class Cluster(NamedTuple):

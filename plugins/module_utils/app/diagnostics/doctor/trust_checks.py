@@ -21,6 +21,7 @@ from ....installation import (
 from ....system.systemd.model import Service
 from ....trust.config import intended_key
 from ....trust.pins import ROOTS
+from ...run.installed_program import OTHER_RELEASE
 from .state import FAILURE, FIRST, OK, RECORD, WARNING, CheckResult, Snapshot
 
 # Keep this wording: it is a public text, which a site's monitoring may match.
@@ -162,7 +163,7 @@ def agent(snapshot: Snapshot) -> Iterator[CheckResult]:
         yield CheckResult(FAILURE, f"{AGENT_SERVICE} has failed. Check journalctl -u {AGENT_SERVICE}.")
     if state.last_error:
         yield CheckResult(WARNING, f"The agent's last pass failed. {state.last_error}")
-    if timer_problems:
+    if timer_problems or snapshot.program.is_other_release:
         return
     is_running = (
         state.service.runs or state.service.active == "activating"
@@ -184,12 +185,15 @@ def agent(snapshot: Snapshot) -> Iterator[CheckResult]:
 def program(snapshot: Snapshot) -> Iterator[CheckResult]:
     """Check that the installed bcd program exists and has the same version as this collection."""
     state = snapshot.program
+    level = FAILURE if snapshot.helper.installed or snapshot.agent.installed else WARNING
     if state.is_gone:
         yield CheckResult(
-            FAILURE if snapshot.helper.installed or snapshot.agent.installed else WARNING,
+            level,
             f"{SCRIPT} runs {PROGRAMS}/{state.installed}, which is missing or empty. Reinstall it with the "
             "bcd_program role.",
         )
+    elif state.is_other_release:
+        yield CheckResult(level, OTHER_RELEASE)
     elif state.installed and state.own and state.installed.partition("+")[0] != state.own:
         yield CheckResult(
             WARNING,

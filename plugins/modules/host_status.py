@@ -231,7 +231,7 @@ agent:
   description:
     - The agent's history. C(last) is the outcome of its last pass, with a C(state) and C(message) for C(host) and
       C(devices), or null before the first pass. C(repairs) lists the latest repairs, each with C(at), C(unit) and
-      C(action). C(fault) is set if the history cannot be read.
+      C(action). C(fault) is set if the history cannot be read, or if the agent is from another major release.
     - Entries other than drift repairs also have a C(kind), which is V(removing) for a step of a removal, V(removed) or
       V(released).
   returned: always

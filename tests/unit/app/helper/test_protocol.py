@@ -64,7 +64,7 @@ def send(options):
         SingleUnitRequest(SYSCTL),
         SingleUnitRequest(SYSCTL, exclusive=False, remove=True),
         SingleUnitRequest(SYSCTL, exclusive=True, spare_driver=False),
-        SingleUnitRequest(None, unmanaged=True),
+        SingleUnitRequest(None),
         SectionOptions(units={}),
         SectionOptions(units={}, writer="inventory", fail_on="failed", keep_units=False, spare_driver=False),
         HoldsOptions(assignments=[HOLD], state="absent"),

@@ -410,7 +410,7 @@ def test_the_helper_serves_the_socket_passed_by_systemd(tree: Path, log: Path) -
         return helper.serve()
 
     with serving(serve, log) as found:
-        assert found.ask(SYSCTL)["state"] == "converged"
+        assert ask(found, SYSCTL)["state"] == "converged"
         # Commands inherit the umask and the working directory, so neither may come from the caller.
         assert "Umask:\t0022\n" in Path(f"/proc/{found.process}/status").read_text()
         assert Path(f"/proc/{found.process}/cwd").resolve() == tree.resolve()

@@ -20,4 +20,8 @@ def request_options(record: type) -> dict[str, Declared]:
 
 def request_fields(options: SectionOptions | HoldsOptions | SingleUnitRequest) -> dict[str, Any]:
     """Return the options as the fields of a request."""
-    return {name: getattr(options, name) for name in request_options(type(options))}
+    values = options._asdict()
+    return {
+        name: option.default if values[name] is None else values[name]
+        for name, option in request_options(type(options)).items()
+    }

@@ -5,12 +5,13 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils.roles.cut_values import check_task_values
-from ..plugin_utils.roles.names import check_names
+from ..plugin_utils.roles.names import COLLECTION, check_names, refuse_maintenance_dry_run
 from ..plugin_utils.variables import Variables
 
 
@@ -21,6 +22,10 @@ class ActionModule(ActionBase):
 
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         super().run(tmp, task_vars)
-        warnings = check_names(Variables(task_vars or {}, self._templar), self._task.check_mode)
+        variables = Variables(task_vars or {}, self._templar)
+        is_in_role = Path(self._task.get_path()).resolve().is_relative_to((COLLECTION / "roles").resolve())
+        if is_in_role and not self._task.check_mode:
+            refuse_maintenance_dry_run(variables)
+        warnings = check_names(variables, self._task.check_mode)
         warnings += check_task_values(self._task.get_path(), task_vars or {}, self._task.check_mode)
         return {"changed": False, "warnings": warnings}

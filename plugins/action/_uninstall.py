@@ -8,13 +8,11 @@ from __future__ import annotations
 from typing import Any
 
 from ..plugin_utils.next_command import complete_commands
-from ..plugin_utils.roles.names import TRUE
+from ..plugin_utils.roles.names import refuse_maintenance_dry_run
 from ..plugin_utils.templates import as_data
 from ..plugin_utils.transport.module_action import ModuleAction
 from ..plugin_utils.transport.request import Call
-from ..plugin_utils.variables import InvalidVariable, Variables
-
-DRY_RUN = "bcd_maintenance_dry_run"
+from ..plugin_utils.variables import Variables
 
 
 class ActionModule(ModuleAction):
@@ -23,8 +21,8 @@ class ActionModule(ModuleAction):
     MODULE = "_uninstall"
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
-        if str(Variables(task_vars, self._templar).get(DRY_RUN)).lower() in TRUE and not self._task.check_mode:
-            raise InvalidVariable(f"The uninstall playbook has no {DRY_RUN}. For a dry run, use --check. Or unset it.")
+        if not self._task.check_mode:
+            refuse_maintenance_dry_run(Variables(task_vars, self._templar))
         return super()._run_task(call, task_vars)
 
     def _with_notices(self, result: dict[str, Any], task_vars: Any) -> dict[str, Any]:

@@ -12,6 +12,7 @@ short_description: Check the names of the variables (private)
 version_added: 1.2.0
 description:
   - Warns of misspelt variables. Outside check mode, it fails if an unknown variable asks for a dry run.
+  - In a role, it also fails for a dry-run variable of the maintenance playbooks.
   - Only the collection's own roles and playbooks may use this action. It can change in any release.
 author:
   - bettercompute (@bettercompute)

@@ -45,6 +45,27 @@ def test_no_role_or_module_changes_a_host_under_a_supposed_dry_run(tmp_path):
     assert state_of(fleet.host("one")) == before
 
 
+def test_a_dry_run_of_maintenance_stops_the_roles_outside_maintenance(tmp_path):
+    variables = {"bcd_maintenance_dry_run": True, "bcd_devices_assignments": []}
+    fleet = build(tmp_path, {"one": SYSCTL}, variables={"one": variables})
+    before = state_of(fleet.host("one"))
+    roles = [role(path.name) for path in (TOP / "roles").iterdir()]
+    refused = [rescued(task, "'use --check' in ansible_failed_result.msg") for task in roles]
+    played = play(fleet, [*refused, {**role("bcd_converge"), "check_mode": True}])
+    assert played.rc == 0, played.out
+    assert f"rescued={len(roles) + 1} " in played.out
+    converged = fleet.play("converge")
+    assert converged.rc == 2
+    assert "--check" in converged.out
+    assert state_of(fleet.host("one")) == before
+
+    tasks = tmp_path / "drain.yml"
+    tasks.write_text(json.dumps([role("bcd_converge")]))
+    played = fleet.play("rollout", "-e", "bcd_rollout_dry_run=false", "-e", f"bcd_maintenance_drain_tasks={tasks}")
+    assert played.rc == 0, played.out
+    assert "bcd_converge :" in played.out
+
+
 @pytest.mark.matrix
 @pytest.mark.oldest_core
 def test_a_typo_fails_one_task_and_stays_in_the_status(tmp_path):

@@ -6,15 +6,20 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from typing import NamedTuple
 
 from ..engine.host import Host
 from ..errors import NotKnownYet, Unreadable
 from .systemd.model import SYSTEMD_RUN_DIR
 
-HINT = (
-    "This is a container or a chroot. To change only its files and packages, set target: image "
-    "(bcd_converge_target: image in the role)."
-)
+FIX = "To change only its files and packages, set target: image (bcd_converge_target: image in the role)."
+HINT = f"This is a container or a chroot. {FIX}"
+CHROOT = f"This is a chroot, so the run would change the kernel of the machine around it. {FIX}"
+
+
+class _Mount(NamedTuple):
+    source: tuple[str, ...]  # the device, the directory on it and the file system
+    is_writable: bool
 
 
 def with_image_hint(message: str, host: Host) -> str:
@@ -27,19 +32,53 @@ def with_image_hint(message: str, host: Host) -> str:
 
 def is_container_or_chroot(host: Host) -> bool:
     """Return whether there is evidence that this root file system is not the one that the kernel booted."""
-    root = _root_mount(host, "self")
-    root_of_init = _root_mount(host, "1")
-    if root_of_init and root != root_of_init:
+    root = _root(_mounts(host, "self"))
+    if _differs_from_init(host, root):
         return True
     if host.exists(SYSTEMD_RUN_DIR):
         return host.exists("/run/systemd/container")
     return "overlay" in root or host.exists("/.dockerenv") or host.exists("/run/.containerenv")
 
 
-def _root_mount(host: Host, process: str) -> tuple[str, ...]:
-    """Return the device, the directory on it and the file system of a process's root, or () if that is no mount."""
-    for line in reversed((host.read(f"/proc/{process}/mountinfo") or "").splitlines()):
-        fields = line.split()
-        if fields[4:5] == ["/"]:
-            return fields[2], fields[3], fields[fields.index("-") + 1]
-    return ()
+def is_chroot_with_kernel_access(host: Host) -> bool:
+    """Return whether this is a chroot from which a pass could change the running kernel."""
+    try:
+        mounts = _mounts(host, "self")
+        if not mounts:  # whatever has booted has /proc
+            return not host.names("/proc") and (host.exists("/sys/kernel") or _has_running_modules(host))
+        if "/etc/hostname" in mounts:  # by a container runtime, whose containers may see the host's init
+            return False
+        root = _root(mounts)
+        if root and not _differs_from_init(host, root):
+            return False
+        kernel = (mounts.get("/proc/sys") or mounts.get("/proc"), mounts.get("/sys"))
+        return any(mount and mount.is_writable for mount in kernel) or _has_running_modules(host)
+    except Unreadable:
+        return False
+
+
+def _has_running_modules(host: Host) -> bool:
+    """Return whether modprobe would find modules for the running kernel. It needs neither /proc nor /sys."""
+    releases = host.names("/lib/modules")
+    return bool(releases) and host.ask(("uname", "-r")).out.strip() in releases
+
+
+def _differs_from_init(host: Host, root: tuple[str, ...]) -> bool:
+    return _root(_mounts(host, "1")) not in ((), root)
+
+
+def _root(mounts: dict[str, _Mount]) -> tuple[str, ...]:
+    """Return the source of the root, or () if that is no mount, as in a chroot into a plain directory."""
+    return mounts["/"].source if "/" in mounts else ()
+
+
+def _mounts(host: Host, process: str) -> dict[str, _Mount]:
+    """Return the topmost mount at each mount point that a process sees."""
+    mounts = {}
+    for line in (host.read(f"/proc/{process}/mountinfo") or "").split("\n"):
+        mount, _separator, file_system = line.partition(" - ")
+        fields = mount.split(" ")
+        if len(fields) >= 5:
+            source = (fields[2], fields[3], file_system.partition(" ")[0])
+            mounts[fields[4]] = _Mount(source, is_writable="".join(fields[5:]).startswith("rw"))
+    return mounts

@@ -58,6 +58,7 @@ KNOWN = SETTABLE | {f"bcd_{name}" for name in (*OUTPUTS.split(), *FILTER_INPUTS.
 OURS = re.compile(r"(?i:bcd|bdc)[-_.A-Z]")
 # The playbooks without a dry run of their own, and the roles, have only check mode.
 MISSING_DRY_RUNS = tuple(name for name in (f"{prefix}_dry_run" for prefix in INPUTS) if name not in SETTABLE)
+MAINTENANCE_DRY_RUNS = sorted(name for name in SETTABLE if name.endswith("_dry_run"))
 DRY_RUN_SYNONYM = r"(?:check|noop|plan|pretend|preview|simulate|test|whatif)(?:mode|only|run)?"
 SITE_FLAGS = re.compile(r"bcd_(check|plan|simulate|test\w*)")  # as likely to switch a site's own tasks on
 PATCH_PREFIX = "bcd_patch_"
@@ -85,6 +86,25 @@ def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[
                 _refuse_lost_input(variables, name)
             warnings.append(_describe_unknown(name, playbook))
     return [warning for warning in warnings if warning]
+
+
+def refuse_maintenance_dry_run(variables: Variables) -> None:
+    """Raise InvalidVariable if a dry run of maintenance is set for a run that has none and would change the host."""
+    if "bcd_playbook" in variables.values:  # a site's task within maintenance, which has decided that the run is real
+        return
+    for name in MAINTENANCE_DRY_RUNS:
+        if _is_true(variables, name):
+            raise InvalidVariable(
+                f"{name} applies only to the playbooks rollout, patch, reboot and reset. For a dry run, use --check. "
+                f"To change the hosts, unset it or pass the extra variable {name}=false."
+            )
+
+
+def _is_true(variables: Variables, name: str) -> bool:
+    try:
+        return str(variables.get(name)).lower() in TRUE
+    except InvalidVariable:  # its template may need variables that only maintenance gets
+        return False
 
 
 def check_patch_names(variables: Variables) -> None:
@@ -120,7 +140,7 @@ def _dry_run_names(playbook: str) -> list[str]:
 
 def _resembles_dry_run(name: str, playbook: str) -> bool:
     letters = _letters(name)
-    if name in KNOWN:  # an inventory may make every rollout dry, and still converge
+    if name in KNOWN:
         return bool(playbook) and name.endswith("_dry_run") and name not in _dry_run_names(playbook)
     if playbook:
         sequence = "reboot" if playbook == "patch" else playbook

@@ -15,7 +15,7 @@ from ansible.utils.display import Display
 from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC
 from ..next_command import complete_commands, complete_job_commands
 from ..roles.cut_values import check_task_values
-from ..roles.names import COLLECTION, check_names
+from ..roles.names import COLLECTION, check_names, refuse_maintenance_dry_run
 from ..templates import HAS_TRUST_TAGS, as_data
 from ..terminal.changes import describe_changes
 from ..terminal.layout import find_playbook_commands
@@ -57,8 +57,11 @@ class ModuleAction(ActionBase):
     def _check_names(self, task_vars: Mapping[str, Any]) -> None:
         """Warn of misspelt variables, and remember one that asks for a dry run or whose value is cut."""
         is_dry = self._task.check_mode or self.MODULE in READ_ONLY_MODULES
+        variables = Variables(task_vars, self._templar)
         try:
-            warnings = check_names(Variables(task_vars, self._templar), is_dry)
+            if self.IS_ROLE and not is_dry:
+                refuse_maintenance_dry_run(variables)
+            warnings = check_names(variables, is_dry)
             warnings += check_task_values(self._task.get_path(), task_vars, is_dry)
         except InvalidVariable as error:
             self._refusal = error

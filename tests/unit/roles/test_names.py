@@ -6,8 +6,11 @@
 from __future__ import annotations
 
 import pytest
+from ansible.parsing.dataloader import DataLoader
+from ansible.template import Templar
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import refuse_maintenance_dry_run
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
 from tests.tools.paths import TOP
 from tests.unit.roles.name_check import check
 from tests.unit.roles.test_role_options import load_variables
@@ -71,6 +74,18 @@ def test_a_role_has_only_check_mode(name):
         check({name: "true"}, "")
     assert check({name: True, "ansible_check_mode": True}, "") == [advice]
     assert check({name: "false"}, "") == []
+
+
+@pytest.mark.parametrize("prefix", ["maintenance", "rollout", "patch", "reboot", "reset"])
+def test_a_dry_run_of_maintenance_stops_a_role_unless_maintenance_runs_it(prefix):
+    def run_role(values):
+        refuse_maintenance_dry_run(Variables(values, Templar(DataLoader(), values)))
+
+    name = f"bcd_{prefix}_dry_run"
+    with pytest.raises(InvalidVariable, match=f"{name} applies only to .* use --check.* {name}=false"):
+        run_role({name: "yes"})
+    run_role({name: "false"})
+    run_role({name: True, "bcd_playbook": "reboot"})
 
 
 @pytest.mark.parametrize("playbook", ["", "rollout"])

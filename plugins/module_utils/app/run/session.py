@@ -17,6 +17,7 @@ from ...engine.state_files import StateFiles
 from ...engine.state_format import IMAGE_MARKER
 from ...errors import NotKnownYet, Refused, StepFailed, Unreadable
 from ...installation import GROUP, HELPER_SOCKET, SOCKET
+from ...system.builder import CHROOT, is_chroot_with_kernel_access
 from ...trust.config import require_managed_host, wants_condition_events
 
 if TYPE_CHECKING:
@@ -63,8 +64,15 @@ def open_host(check_mode: bool, what: str, outside: bool = False) -> Iterator[tu
 
 
 def refuse_unbooted_image(host: machine.Host) -> None:
-    """Raise Refused after `target: image` in this boot: no probe would see that running services have older files."""
-    if not host.predicted and host.exists(IMAGE_MARKER):
+    """Raise Refused for a change in a chroot, or after `target: image` in this boot.
+
+    In the second case, no probe would see that running services have older files.
+    """
+    if host.predicted:
+        return
+    if is_chroot_with_kernel_access(host):
+        raise Refused(CHROOT)
+    if host.exists(IMAGE_MARKER):
         raise Refused(
             "This machine was prepared with target: image and has not booted since. Reboot it, or set target: image. "
             f"If it is no image, restart its container runtimes and remove {IMAGE_MARKER}."

@@ -61,7 +61,8 @@ def test_a_dry_run_of_maintenance_stops_the_roles_outside_maintenance(tmp_path):
 
     tasks = tmp_path / "drain.yml"
     tasks.write_text(json.dumps([role("bcd_converge")]))
-    played = fleet.play("rollout", "-e", "bcd_rollout_dry_run=false", "-e", f"bcd_maintenance_drain_tasks={tasks}")
+    extra = {"bcd_reboot_dry_run": False, "bcd_reboot_request": "now", "bcd_maintenance_drain_tasks": str(tasks)}
+    played = fleet.play("reboot", "-e", json.dumps(extra))
     assert played.rc == 0, played.out
     assert "bcd_converge :" in played.out
 

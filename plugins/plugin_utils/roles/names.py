@@ -23,16 +23,16 @@ INPUTS = {
         node_specs organization password playbooks project_branch project_credential project_url rollout
         root_credentials slices token url username validate_certs wait""",
     "bcd_config": """allow_non_cdi allowed_clusters allowed_kernel_arguments allowed_sources allowed_sysctls
-        authorized_keys command_roots condition_events cryptography_package health host_units kubelet_kubeconfig
-        kubelet_node_name kubelet_root_dir kubelet_runtime_socket members metrics_directory no_proxy proxy python
-        signing_key join_pin join_record""",
+        authorized_keys command_roots condition_events cryptography_package env_file_group health host_units
+        kubelet_kubeconfig kubelet_node_name kubelet_root_dir kubelet_runtime_socket members metrics_directory no_proxy
+        proxy python signing_key join_pin join_record""",
     "bcd_converge": """allow_older_generation fail_on force_leave generation ignore_rollout join_token keep_units known
         label max_disruption mode node_id only overrides secrets signed_spec site spare_driver take_over target
         units wire_units""",
     "bcd_device_plugin": "api gpu_resource grpcio_package kubelet_services mig_resource slot_resource state",
-    "bcd_devices": """allow_older_generation assignments events_ca_path events_headers events_url fail_on generation
-        ignore_rollout instances max_cdi_version max_disruption node_id passthrough signed_spec signing_key
-        slot_count take_over""",
+    "bcd_devices": """allow_older_generation assignments events_ca_path events_headers events_url exclusive fail_on
+        generation ignore_rollout instances max_cdi_version max_disruption node_id passthrough signed_spec signing_key
+        slot_count state take_over""",
     "bcd_doctor": "capture_dir fail_on",
     "bcd_enroll": "agent helper",
     "bcd_fleet": "discovery",

@@ -86,9 +86,12 @@ def test_sysctl_warns_unless_systemd_loads_the_module_at_boot(host):
         host.shell("rm -f /run/loaded; setpriv --bounding-set -sys_module /usr/lib/systemd/systemd-modules-load")
         return "loaded" in host.run("ls", "/run").split()
 
-    def warns():
-        outcome = host.converge("sysctl", {"net.netfilter.nf_conntrack_tcp_be_liberal": 1})
-        return any("{load: [nf_conntrack]}" in note for note in outcome.notes)
+    def needs_own_file():
+        host.converge("sysctl", {"net.netfilter.nf_conntrack_tcp_be_liberal": 1})
+        has_file = "90-bcd-sysctl.conf" in host.run("ls", "/etc/modules-load.d").split()
+        assert is_loaded_at_boot()
+        host.converge("sysctl", {})
+        return has_file
 
     for path, text, is_loaded in (
         ("/etc/modules", "# nf_conntrack\n", False),
@@ -98,13 +101,13 @@ def test_sysctl_warns_unless_systemd_loads_the_module_at_boot(host):
     ):
         host.write(path, text)
         assert is_loaded_at_boot() == is_loaded, text
-        assert warns() != is_loaded, text
+        assert needs_own_file() != is_loaded, text
         host.write(path, "")
         host.shell("rm -f /etc/modules-load.d/site.conf")
 
     host.converge("kernel_modules", {"load": ["nf_conntrack"]})
     assert is_loaded_at_boot()
-    assert not warns()
+    assert not needs_own_file()
 
 
 @pytest.mark.parametrize("kind", ["real", "simulated"])

@@ -46,12 +46,12 @@ GPU = """<hostdev mode='subsystem' type='pci' managed='no'>
 def host():
     with Container(root=root_with("libvirt", *PACKAGES)) as started:
         started.run(SETUP)
+        started.run("systemctl restart libvirtd; virsh list")  # it starts without any hook, and is not restarted again
         started.write("/etc/libvirt/hooks/qemu.d/own", OWN_HOOK, mode=0o755)
         task = {"bettercompute.bcd.vfio": {"libvirt_hook": True}}
         play = {"hosts": "all", "gather_facts": False, "roles": ["bettercompute.bcd.bcd_program"], "tasks": [task]}
         run = Login(started).play([play])
         assert run.rc == 0, run.messages
-        started.run("systemctl restart libvirtd")
         for name, device in (("plain", ""), ("first", GPU.format(bus=23)), ("second", GPU.format(bus="0x28"))):
             started.run("virsh define /dev/stdin", stdin=DOMAIN.format(name=name, device=device))
         yield started

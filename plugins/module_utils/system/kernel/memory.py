@@ -19,14 +19,15 @@ THP_ENABLED = "/sys/kernel/mm/transparent_hugepage/enabled"
 class Memory(NamedTuple):
     """The host's memory in KiB, or 0 if unknown. `nodes` lists the NUMA nodes that have both memory and CPUs.
 
-    Memory without CPUs (a GPU's, or far memory) backs no virtual machine. Such nodes appear only in `memory_nodes`,
-    over which the kernel spreads its boot reservation.
+    Memory without CPUs (a GPU's, or far memory) backs no virtual machine, but the kernel spreads huge pages over all
+    `memory_nodes`. `without_cpus` includes empty nodes, because a GPU's memory appears only once its driver runs.
     """
 
     total: int = 0
     nodes: tuple[int, ...] = ()
     memory_nodes: tuple[int, ...] = ()
     node_total: Mapping[int, int] = {}
+    without_cpus: tuple[int, ...] = ()
 
 
 def node_ids(host: Host) -> tuple[int, ...]:
@@ -38,17 +39,17 @@ def node_ids(host: Host) -> tuple[int, ...]:
 def probe_memory(host: Host) -> Memory:
     """Read the host's memory and NUMA nodes. A node without meminfo or cpulist is assumed to have memory or CPUs."""
     totals: dict[int, int] = {}
-    with_cpus = []
+    without_cpus = []
     for node in node_ids(host):
         total = read_total(host, f"{NODES_DIR}/node{node}/meminfo")
-        if total == 0:
-            continue
-        totals[node] = total or 0
+        if total != 0:
+            totals[node] = total or 0
         cpus = host.read(f"{NODES_DIR}/node{node}/cpulist")
-        if cpus is None or cpus.strip():
-            with_cpus.append(node)
+        if cpus is not None and not cpus.strip():
+            without_cpus.append(node)
+    nodes = tuple(node for node in totals if node not in without_cpus)
     known = {node: total for node, total in totals.items() if total}
-    return Memory(read_total(host, "/proc/meminfo") or 0, tuple(with_cpus), tuple(totals), known)
+    return Memory(read_total(host, "/proc/meminfo") or 0, nodes, tuple(totals), known, tuple(without_cpus))
 
 
 def probe_pool(host: Host, size: Size, wanted: Mapping[Node, int]) -> Pool:
@@ -80,7 +81,18 @@ def parse_total(text: str) -> int:
 
 def parse_available(text: str) -> int:
     """Return MemAvailable from /proc/meminfo, in KiB."""
-    match = re.search(r"^MemAvailable:\s+(\d+) kB", text, re.MULTILINE)
+    return _parse_field(text, "MemAvailable")
+
+
+def read_available(host: Host, meminfo: str, without_cpus: tuple[int, ...]) -> int:
+    """Return MemAvailable of /proc/meminfo in KiB, less the free memory of these nodes. It is 0 only if unknown."""
+    available = parse_available(meminfo)
+    free = sum(_parse_field(host.read(f"{NODES_DIR}/node{node}/meminfo") or "", "MemFree") for node in without_cpus)
+    return max(1, available - free) if available else 0
+
+
+def _parse_field(meminfo: str, name: str) -> int:
+    match = re.search(rf"\b{name}:\s+(\d+) kB", meminfo)
     return int(match.group(1)) if match else 0
 
 

@@ -82,6 +82,11 @@ def same_value(wanted: str, actual: str) -> bool:
     return number is not None and number == _number(right)
 
 
+def is_switch(value: str) -> bool:
+    """Return whether the value means on or off."""
+    return value.strip().lower() in TRUE | FALSE
+
+
 def _number(text: str) -> int | None:
     """Parse a number as the kernel does: 0x starts hexadecimal and 0 octal."""
     match = re.fullmatch(r"([+-]?)(?:0x([0-9a-f]+)|(0[0-7]*)|([1-9][0-9]{0,19}))", text)

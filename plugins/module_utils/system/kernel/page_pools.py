@@ -93,17 +93,27 @@ def count_file(size: Size, node: Node) -> str:
     return f"{pool_directory(size, node)}/nr_hugepages"
 
 
-def counts_by_node(counts: tuple[int, ...], per_numa: bool, nodes: tuple[int, ...]) -> dict[Node, int]:
+def counts_by_node(
+    counts: tuple[int, ...], per_numa: bool, nodes: tuple[int, ...], without_cpus: tuple[int, ...] = ()
+) -> dict[Node, int]:
     """Return the wanted pages by node.
 
     A single count applies to the host, or to each node with `per_numa`. Several counts apply to the nodes in order.
     If all are zero, the host's pool is set, so that unlisted nodes release their pages too.
+
+    The kernel would spread the host's count over the nodes `without_cpus` too, so beside those it is divided here.
     """
     if not any(counts):
         return {None: 0}
-    if len(counts) == 1:
-        return dict.fromkeys(nodes, counts[0]) if per_numa else {None: counts[0]}
-    return dict(zip(nodes, counts))
+    if len(counts) > 1:
+        return dict(zip(nodes, counts))
+    if per_numa:
+        return dict.fromkeys(nodes, counts[0])
+    if not (nodes and without_cpus):
+        return {None: counts[0]}
+    share, remainder = divmod(counts[0], len(nodes))
+    shares = [share + 1] * remainder + [share] * (len(nodes) - remainder)
+    return dict(zip((*nodes, *without_cpus), shares + [0] * len(without_cpus)))
 
 
 def node_suffix(node: Node) -> str:

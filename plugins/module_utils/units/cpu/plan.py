@@ -158,14 +158,15 @@ def _set_governor(policy: Policy, governor: str) -> Step:
 
 
 def _report_unapplied_governor(builder: PlanBuilder, governor: str, observed: State) -> None:
-    """Report a governor that cannot be set or restored. That is normal for a virtual machine, so it warns only once."""
+    """Report a governor that cannot be set or restored. That is normal for a virtual machine, which converges."""
     if observed.policies:
         if not observed.systemd:
             builder.advise(f"{UNIT}: systemd is not running, so the governor is lost at each boot until the next pass.")
         return
     problem = f"{UNIT}: The governor {governor} is not set, because no CPU has a frequency driver."
     if observed.is_bare_metal:
-        builder.warn(f"{problem} Let the operating system control the frequency in the firmware, or remove governor.")
+        fix = "Let the operating system control the frequency in the firmware, or remove governor."
+        builder.wait_for_site(f"{problem} {fix}")
     else:
         builder.advise(f"{problem} In a virtual machine, set it on the hypervisor.")
 
@@ -176,8 +177,8 @@ def _report_governor_services(builder: PlanBuilder, governor: str, observed: Sta
         builder.wait_for_site(f"{UNIT}: {observed.boot_override}")
     for service in observed.governor_services:
         if service == POWER_PROFILES and observed.has_energy_preference and governor != "powersave":
-            # Every stock desktop has it, so the unit does not wait. D-Bus would start it if it were only disabled.
-            builder.warn(
+            # D-Bus would start it if it were only disabled.
+            builder.wait_for_site(
                 f"{UNIT}: {service} resets the governor at every boot, usually to powersave. To keep {governor}, run "
                 f"systemctl mask --now {service}."
             )

@@ -96,8 +96,7 @@ def reserve(builder: PlanBuilder, request: Request, reservation: Reservation, hi
             if not pages.total:
                 ensure_absent(builder, RECORDS[size], reservation.records.get(size))
         if boot.loader.tool and STEP_GROUP not in history.failed:
-            is_ignored_next_boot = any(ignored_pairs(line, pairs, native) for line in status.lines)
-            _wait_for_pages(builder, request, status, ignored_pairs(boot.running, pairs, native), is_ignored_next_boot)
+            _wait_for_pages(builder, request, status, boot.running, native)
 
 
 def _conflicts(lines: Iterable[str], pairs: tuple[Group, ...], native: Size) -> list[str]:
@@ -109,23 +108,26 @@ def _conflicts(lines: Iterable[str], pairs: tuple[Group, ...], native: Size) -> 
     return list(dict.fromkeys(messages))
 
 
-def _wait_for_pages(
-    builder: PlanBuilder, request: Request, status: Arguments, ignored: list[str], is_ignored_next_boot: bool
-) -> None:
-    """Wait for the pages that only a boot provides. `ignored` describes the pairs that the running kernel ignored."""
-    if ignored:
-        status = status._replace(active=False)
-    if request.short and ignored and is_ignored_next_boot:
-        builder.wait("NotReady", ignored[0])
-    else:
-        for size, pages in request.short.items():
-            reason, message = _shortfall_reason(size, pages, status)
-            builder.wait(reason, message, ineffective=status.booted_without)
+def _wait_for_pages(builder: PlanBuilder, request: Request, status: Arguments, running: str, native: Size) -> None:
+    """Wait for the pages that only a boot provides. A reboot is advised only if the kernel will reserve them."""
+    for size, pages in request.short.items():
+        if ignored := _ignored_at_next_boot(pages.arguments, status.lines, running, native):
+            builder.wait_for_site(ignored)
+            continue
+        is_active = status.active and not ignored_pairs(running, (pages.arguments,), native)
+        reason, message = _shortfall_reason(size, pages, status._replace(active=is_active))
+        builder.wait(reason, message, ineffective=status.booted_without)
     if request.needs_small_pool:
         builder.wait(
             "RebootRequired",
             f"{UNIT}: This kernel needs the boot argument {SIZE_2M.argument} for 2 MiB pages: reboot the node.",
         )
+
+
+def _ignored_at_next_boot(pair: Group, lines: tuple[str, ...], running: str, native: Size) -> str:
+    """Return a message if the first boot entry ignores the pair, or if another does and so did this boot."""
+    candidates = lines if ignored_pairs(running, (pair,), native) else lines[:1]
+    return next((message for line in candidates for message in ignored_pairs(line, (pair,), native)), "")
 
 
 def _argument_pairs(request: Request, reservation: Reservation, boot: Boot) -> tuple[Group, ...]:

@@ -32,7 +32,7 @@ def gather(host: Host, applied: Applied) -> Findings:
 
 
 def _gather_pools(host: Host, line: str, managed: Container[str]) -> Findings:
-    nodes = probe_memory(host).nodes
+    memory = probe_memory(host)
     reservations = reserved_pages(line, native_size(host.read("/proc/meminfo") or ""))
     parts = []
     notes = []
@@ -41,8 +41,11 @@ def _gather_pools(host: Host, line: str, managed: Container[str]) -> Findings:
         reserved = reservations.get(size.kib)
         if reserved and sum(map(int, re.findall(r"([0-9]{1,18})(?:,|$)", reserved))) != total:
             notes.append(left_out(size.wire, f"The kernel booted with hugepages={reserved}, but has {total} pages."))
+        elif elsewhere := sum(_count(host, size, node) for node in memory.without_cpus):
+            reason = f"{elsewhere} of its {total} pages are on NUMA nodes without CPUs, where bcd keeps none."
+            notes.append(left_out(size.wire, reason))
         elif total or size.wire in managed:
-            counts = [_count(host, size, node) for node in nodes]
+            counts = [_count(host, size, node) for node in memory.nodes]
             is_uneven = len(set(counts)) > 1 and sum(counts) == total
             parts.append(Part(size.wire, {size.wire: counts if is_uneven else total}))
     return Findings(tuple(parts), tuple(notes))

@@ -136,7 +136,7 @@ def wanted_pages(settings: Settings, observed: State) -> dict[Size, dict[Node, i
                 f"{UNIT}: {size.wire} has {len(counts)} counts, but this host has {len(observed.memory.nodes)} NUMA "
                 "nodes with memory and CPUs. Specify one count per node."
             )
-        wanted[size] = settings.targets(size, observed.memory.nodes)
+        wanted[size] = settings.targets(size, observed.memory.nodes, observed.memory.without_cpus)
     for size in LARGE_SIZES:
         if any(wanted.get(size, {}).values()) and observed.pools[size].host is None:
             raise Refused(
@@ -151,10 +151,13 @@ def wanted_pages(settings: Settings, observed: State) -> dict[Size, dict[Node, i
 def _refuse_too_many(wanted: Wanted, memory: Memory, other_pools_kib: int) -> None:
     summary = " and ".join(f"{sum(by_node.values())} pages of {size.words}" for size, by_node in wanted.items())
     needed_kib = sum(count * size.kib for size, by_node in wanted.items() for count in by_node.values())
-    if memory.total and needed_kib and needed_kib + other_pools_kib > memory.total - HOST_RESERVE_KIB:
+    elsewhere_kib = sum(memory.node_total.get(node, 0) for node in memory.without_cpus)
+    host_kib = memory.total - elsewhere_kib
+    if host_kib > 0 and needed_kib and needed_kib + other_pools_kib > host_kib - HOST_RESERVE_KIB:
+        where = " on its NUMA nodes with CPUs" if elsewhere_kib else ""
         others = f" and {_mib(other_pools_kib)} is in pools of other sizes" if other_pools_kib else ""
         raise Refused(
-            f"{UNIT}: {summary} need {_mib(needed_kib)}, but this host has {_mib(memory.total)}, of which "
+            f"{UNIT}: {summary} need {_mib(needed_kib)}, but this host has {_mib(host_kib)}{where}, of which "
             f"{_mib(HOST_RESERVE_KIB)} is reserved for the system{others}. Request fewer pages."
         )
     for node, total in memory.node_total.items():
@@ -170,7 +173,7 @@ def _withhold_growth(builder: PlanBuilder, wanted: Wanted, observed: State) -> s
     """Return the step groups of the growing pools if they would take the last memory from running work."""
     needed_kib = 0
     growing = set()
-    for size, by_node in wanted.items():
+    for size, by_node in _with_cpus(wanted, observed.memory).items():
         for node, count in by_node.items():
             pages = observed.pools[size].at(node)
             needed_kib += (max(count, pages.used) - pages.total) * size.kib
@@ -185,8 +188,16 @@ def _withhold_growth(builder: PlanBuilder, wanted: Wanted, observed: State) -> s
     return growing
 
 
+def _with_cpus(wanted: Wanted, memory: Memory) -> Wanted:
+    """Return the pools without those that are only emptied, which give the CPUs no memory and are empty at boot."""
+    return {
+        size: {node: count for node, count in by_node.items() if node not in memory.without_cpus}
+        for size, by_node in wanted.items()
+    }
+
+
 def _report_sysctl_unit(builder: PlanBuilder, wanted: Wanted, observed: State, history: History) -> None:
-    """Warn if the sysctl unit sets another size for a managed pool, unless the unit already waits because of that."""
+    """Wait if the sysctl unit sets another size for a managed pool, unless the unit already waits because of that."""
     parameters = {name.replace("/", "."): value for name, value in history.applied.get(SYSCTL, {}).items()}
     count = parameters.get("vm.nr_hugepages")
     if count is None or observed.sysctl_override:
@@ -194,7 +205,7 @@ def _report_sysctl_unit(builder: PlanBuilder, wanted: Wanted, observed: State, h
     default_kib = default_size(observed.command_line, observed.reservation.native)
     for size, by_node in wanted.items():
         if size.kib == default_kib and str(count) != str(sum(by_node.values())):
-            builder.warn(
+            builder.wait_for_site(
                 f"{UNIT}: vm.nr_hugepages = {count} in the {SYSCTL} unit has no effect, because {size.wire} resizes "
                 f"the same pool. Remove it from {SYSCTL}."
             )
@@ -296,7 +307,8 @@ def _plan_systemd_units(
                 "systemd is not running, so after a reboot these settings are not restored until the next pass."
             )
         return
-    lines = boot_service.service_commands(wanted, settings.transparent, observed.service.file)
+    restored = _with_cpus(wanted, observed.memory)
+    lines = boot_service.service_commands(restored, settings.transparent, observed.service.file)
     needs_reload = (
         boot_service.plan_service(builder, observed.service, lines) if wanted or settings.transparent else False
     )

@@ -32,7 +32,10 @@ LIBVIRT_DAEMONS = ("virtqemud", "libvirtd")
 def probe(host: Host, settings: Settings | None, history: History) -> State:
     """Read the requested pools, the mount and the boot service. Read the boot loader only if it is needed."""
     host_memory = memory.probe_memory(host)
-    targets = {size: settings.targets(size, host_memory.nodes) for size in settings.counts} if settings else {}
+    without_cpus = host_memory.without_cpus
+    targets = {}
+    if settings:
+        targets = {size: settings.targets(size, host_memory.nodes, without_cpus) for size in settings.counts}
     pools = dict.fromkeys(SIZES, Pool())
     for size in SIZES:
         if settings is None or size in targets:
@@ -44,7 +47,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     large = [size for size in LARGE_SIZES if settings is None or size in (SIZE_1G, native, *targets)]
     mounts = tuple(_read_mount(host, manager, size, targets) for size in large)
     is_short = falls_short(targets, pools) or (SIZE_2M in targets and pools[SIZE_2M].host is None)
-    grows = _must_grow(targets, pools)
+    grows = _must_grow(targets, pools, without_cpus)
     differs = _must_resize(targets, pools)
     policy = settings.transparent if settings else ""
     return State(
@@ -58,16 +61,20 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         mounts=mounts,
         service=probe_unit_file(host, boot_service.SERVICE, boot_service.WANTED_BY),
         other_pools_kib=_other_pools_kib(host, targets) if grows else 0,
-        available_kib=memory.parse_available(meminfo) if grows else 0,
+        available_kib=memory.read_available(host, meminfo, without_cpus) if grows else 0,
         sysctl_override=_describe_sysctl_override(host, targets, default_size(command_line, native)),
         tuned_override=tuned.describe_override(host, "vm", "transparent_hugepages", policy),
         kubelet=probe_kubelet(host, {} if host.is_image else targets, differs or RESIZE in history.targets),
     )
 
 
-def _must_grow(targets: Wanted, pools: Mapping[Size, Pool]) -> bool:
-    """Return whether a pool has fewer pages in all than requested."""
-    return any(pools[size].at(None).persistent < sum(by_node.values()) for size, by_node in targets.items())
+def _must_grow(targets: Wanted, pools: Mapping[Size, Pool], without_cpus: tuple[int, ...]) -> bool:
+    """Return whether a pool has fewer pages in the CPUs' memory than requested."""
+    for size, by_node in targets.items():
+        elsewhere = sum(pools[size].at(node).persistent for node in without_cpus)
+        if pools[size].at(None).persistent - elsewhere < sum(by_node.values()):
+            return True
+    return False
 
 
 def _must_resize(targets: Wanted, pools: Mapping[Size, Pool]) -> bool:

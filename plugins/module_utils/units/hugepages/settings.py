@@ -47,9 +47,9 @@ class Settings(NamedTuple):
     per_numa: bool = False
     transparent: str = ""
 
-    def targets(self, size: Size, nodes: tuple[int, ...]) -> dict[Node, int]:
+    def targets(self, size: Size, nodes: tuple[int, ...], without_cpus: tuple[int, ...] = ()) -> dict[Node, int]:
         """Return the target page counts of a managed size by NUMA node. The key None is the whole host."""
-        return page_pools.counts_by_node(self.counts[size], self.per_numa, nodes)
+        return page_pools.counts_by_node(self.counts[size], self.per_numa, nodes, without_cpus)
 
 
 def check(given: dict[str, Any]) -> Settings:

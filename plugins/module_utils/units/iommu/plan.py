@@ -19,10 +19,6 @@ INTEL_ON = "intel_iommu=on"  # the other vendors' IOMMUs are enabled without an 
 X86_PASSTHROUGH = "iommu=pt"
 ARM_PASSTHROUGH = "iommu.passthrough=1"
 PASSTHROUGH = frozenset((X86_PASSTHROUGH, ARM_PASSTHROUGH))
-UNTIL_REBOOT = (  # the unit asks for no reboot while the IOMMU is on
-    "until you reboot. Run the reboot playbook on this host with a new request, such as the extra variables "
-    "bcd_reboot_request=iommu and bcd_reboot_restart_workloads=true."
-)
 # The arguments by the CPU's vendor_id. An Arm CPU has no vendor_id, and its SMMU is enabled by default.
 VENDOR_ARGUMENTS = {
     "GenuineIntel": (INTEL_ON,),
@@ -50,14 +46,14 @@ class State(NamedTuple):
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
-    """Plan the kernel arguments. Ask for a reboot only if the IOMMU is not enabled yet."""
+    """Plan the kernel arguments. Ask for a reboot if the IOMMU is not enabled, or not in the requested mode."""
     builder = PlanBuilder()
     wanted = iommu_arguments(settings, observed.vendor)
     boot_arguments = ensure_arguments(builder, UNIT, wanted, observed.boot, history)
     if not boot_arguments.loader or STEP_GROUP in history.failed:
         return builder.plan()  # the boot loader is unknown or was not updated, so a reboot would not help
     if observed.is_enabled:
-        _report_next_boot(builder, wanted, boot_arguments, observed)
+        _report_next_boot(builder, settings, wanted, boot_arguments, observed)
         return builder.plan()
     message = (
         f"{UNIT}: the IOMMU is on from the next boot ({' '.join(wanted) or 'no argument needed'}): reboot the node; "
@@ -112,22 +108,26 @@ def iommu_arguments(settings: Settings, vendor: str) -> tuple[str, ...]:
 
 
 def _report_next_boot(
-    builder: PlanBuilder, wanted: tuple[str, ...], boot_arguments: Arguments, observed: State
+    builder: PlanBuilder, settings: Settings, wanted: tuple[str, ...], boot_arguments: Arguments, observed: State
 ) -> None:
-    """Report the arguments that an enabled IOMMU lacks. It is a warning only if the next boot changes the mode."""
+    """Report the arguments that an enabled IOMMU lacks. Only a mode that the settings name is worth a reboot."""
     running = PASSTHROUGH.intersection(words(observed.command_line))
     coming = PASSTHROUGH.intersection((*wanted, *words(" ".join(boot_arguments.lines))))
     if running and boot_arguments.lines and not coming:
-        builder.warn(f"{UNIT}: {min(running)} stays in effect {UNTIL_REBOOT}")
+        builder.wait("RebootRequired", f"{UNIT}: {min(running)} stays in effect until the next boot: reboot the node")
     if boot_arguments.active:
         return
     arguments = " ".join(wanted)
-    if boot_arguments.booted_without:
-        builder.warn(
-            f"{UNIT}: The kernel booted without the argument {arguments}, although {boot_arguments.loader} was "
-            "configured before this boot. Check which boot loader and entry the node uses."
-        )
-    elif PASSTHROUGH.intersection(wanted) and not observed.is_passthrough:
-        builder.warn(f"{UNIT}: The IOMMU is enabled, but {wanted[-1]} is not in effect {UNTIL_REBOOT}")
+    booted_without = (
+        f"The kernel booted without the argument {arguments}, although {boot_arguments.loader} was configured before "
+        "this boot. Check which boot loader and entry the node uses."
+    )
+    if settings.passthrough and settings.is_explicit and not (observed.is_passthrough or running):
+        message = f"{UNIT}: The IOMMU is enabled, but {wanted[-1]} takes effect at the next boot: reboot the node"
+        if boot_arguments.booted_without:
+            message += f". {booted_without}"
+        builder.wait("RebootRequired", message, boot_arguments.booted_without)
+    elif boot_arguments.booted_without:
+        builder.warn(f"{UNIT}: {booted_without}")
     else:
         builder.note(f"{UNIT}: The IOMMU is enabled. {arguments} takes effect at the next boot.")

@@ -18,8 +18,10 @@ class Settings(NamedTuple):
     """With `passthrough`, the host's own devices bypass the IOMMU and avoid its overhead."""
 
     passthrough: bool
+    is_explicit: bool = False  # `passthrough` was given, so it is worth a reboot
 
 
 def check(given: dict[str, Any]) -> Settings:
     """Validate settings in wire form. Raises Refused."""
-    return Settings(strict(UNIT, FIELDS, given).get("passthrough", True))
+    wire = strict(UNIT, FIELDS, given)
+    return Settings(wire.get("passthrough", True), is_explicit="passthrough" in wire)

@@ -16,11 +16,20 @@ from ...engine.plan import History, Plan, PlanBuilder, follow_up
 from ...engine.predicted_host import deferred
 from ...engine.state_format import STATE, VISIBLE_NAMES, StateFile
 from ...engine.step import Effect, Step, fail, remove, run
+from ...engine.unit_names import KERNEL_ARGUMENTS
 from ...engine.unit_names import KERNEL_MODULES as UNIT
 from ...errors import Refused
 from ...system.kernel import bridge_filter, initramfs
 from ...system.kernel.initramfs import Initramfs, contains_any, missing_tool_note, plan_rebuild
-from ...system.kernel.modprobe import COMMAND_LINE, MANAGED_CONF, Directive, options_in, parse_options, same_value
+from ...system.kernel.modprobe import (
+    COMMAND_LINE,
+    MANAGED_CONF,
+    Directive,
+    is_switch,
+    options_in,
+    parse_options,
+    same_value,
+)
 from ...tenants.services import DRIVER
 from . import driver_modules
 from .driver_modules import Driver
@@ -126,7 +135,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             _plan_record_removal(builder, observed.modules[name], history)
     if history.is_image and (settings.options or settings.blacklist):
         builder.defer(f"Put {MANAGED_CONF} into effect")
-    builder.warn(*_ignored_options(settings, observed))
+    _report_ignored_options(builder, settings, observed, history)
     _report_other_files(builder, settings, observed)
     return builder.plan()
 
@@ -179,7 +188,9 @@ def _stale_hidden_options(name: str, settings: Settings, observed: State, histor
     return [
         f"{key}={value}"
         for key, value in parse_options(settings.options[name])
-        if module.parameters.get(key) is None and not (key in given and same_value(value, given[key]))
+        if module.parameters.get(key) is None
+        and key not in module.unknown
+        and not (key in given and same_value(value, given[key]))
     ]
 
 
@@ -402,9 +413,7 @@ def _plan_reload(
     attempt = f"load {name} with {' '.join(differing)}"
     error = history.tried.get(attempt)
     if error == "":
-        builder.warn(
-            f"{name} was loaded with {' '.join(differing)} during this boot, but the kernel reports a different value."
-        )
+        _report_other_value(builder, name, module, differing)
         return
     if error:
         builder.wait("RebootRequired", f"{UNIT}: {error.rstrip('.')}. Stop the users of {name}, or reboot the node.")
@@ -425,27 +434,44 @@ def _plan_reload(
     builder.add(_modprobe_step(name, settings, "service"))
 
 
-def _ignored_options(settings: Settings, observed: State) -> list[str]:
-    """Return warnings on the options that have no effect."""
-    warnings = [observed.ignored_by_driver] if observed.ignored_by_driver else []
+def _report_other_value(builder: PlanBuilder, name: str, module: Module, differing: list[str]) -> None:
+    """Wait if a reloaded module has reversed a switch. Another value may only be rounded, or shown in another form."""
+    problem = f"{name} was loaded with {' '.join(differing)} during this boot, but the kernel reports a different value"
+    options = parse_options(" ".join(differing))
+    if any(is_switch(value) and is_switch(module.parameters.get(key) or "") for key, value in options):
+        builder.wait_for_site(f"{UNIT}: {problem}. Check the kernel log, and correct or remove the option.")
+    else:
+        builder.warn(f"{problem}.")
+
+
+def _report_ignored_options(builder: PlanBuilder, settings: Settings, observed: State, history: History) -> None:
+    """Wait for the options that a module ignores, and warn of those of a module that is not meant to load."""
+    if observed.ignored_by_driver:
+        builder.warn(observed.ignored_by_driver)
     for name, line in sorted(settings.options.items()):
         module = observed.modules[name]
         if name in settings.blacklist and line != NO_MODESET:
-            warnings.append(
+            builder.warn(
                 f"The options of {name} have no effect, because it is blacklisted. Remove it from options or from "
                 "blacklist."
             )
-        if module.unknown:
-            warnings.append(
-                f"{name} has no parameter {', '.join(module.unknown)}, so the kernel ignores it. Correct or remove the "
-                f"option; modinfo -p {name} lists the valid ones."
+        if module.unknown and name not in settings.blacklist:
+            builder.wait_for_site(
+                f"{UNIT}: {name} has no parameter {', '.join(module.unknown)}, so the kernel ignores it. Correct or "
+                f"remove the option; modinfo -p {name} lists the valid ones."
             )
         if module.builtin and (arguments := _missing_arguments(name, line, observed)):
-            warnings.append(
-                f"{name} is built into this kernel, so modprobe.d options do not apply. Add {' '.join(arguments)} to "
-                "the kernel-arguments unit, and reboot."
-            )
-    return warnings
+            _wait_for_arguments(builder, name, arguments, history)
+
+
+def _wait_for_arguments(builder: PlanBuilder, name: str, arguments: list[str], history: History) -> None:
+    """Wait for the kernel arguments that give a built-in module its options."""
+    problem = f"{UNIT}: {name} is built into this kernel, so modprobe.d options do not apply."
+    coming = dict(parse_options(" ".join(history.applied.get(KERNEL_ARGUMENTS, {}).get("arguments", ()))))
+    if all(argument.partition("=")[0] in coming for argument in arguments):
+        builder.wait("RebootRequired", f"{problem} The next boot has them as arguments: reboot the node")
+    else:
+        builder.wait_for_site(f"{problem} Add {' '.join(arguments)} to the {KERNEL_ARGUMENTS} unit, and reboot.")
 
 
 def _missing_arguments(name: str, line: str, observed: State) -> list[str]:

@@ -1,19 +1,17 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Report the parameters that a boot skips, that Kubernetes overwrites, or that containers do not inherit."""
+"""Report the parameters that Kubernetes overwrites, or that containers do not inherit."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from ...engine.host import Host
 from ...engine.plan import PlanBuilder
-from ...engine.unit_names import KERNEL_MODULES
-from ...errors import NotKnownYet, Unreadable
+from ...errors import BcdError, NotKnownYet, Unreadable
 from ...system.kernel.parameters import Key, same_value
-from .late_modules import find_late_modules
 
 KUBELET_SOCKET = "/var/lib/kubelet/device-plugins/kubelet.sock"  # of every kubelet, whatever its --root-dir
 RUNTIME_SIGNS = ("/run/docker.sock", "/run/libpod", KUBELET_SOCKET)
@@ -51,20 +49,35 @@ NOT_INHERITED = (
 class Caveats(NamedTuple):
     """The parts of the host that can defeat a parameter. Each is read only if one of the keys depends on it."""
 
-    late_modules: Mapping[str, Sequence[Key]] = {}
     has_kubelet: bool = False
+    runs_kubelet: bool = False  # its socket stays behind when it stops
     has_containers: bool = False
 
 
 def probe_caveats(host: Host, keys: Sequence[Key]) -> Caveats:
-    """Read the files that load modules at boot, and the signs of a kubelet and of a container runtime."""
+    """Read the signs of a kubelet and of a container runtime."""
     concerns_kubernetes = any(key.name in KUBELET_VALUES or key.name in KUBE_PROXY_SETTINGS for key in keys)
     concerns_containers = any(key.name.startswith(NOT_INHERITED) for key in keys)
+    has_kubelet = concerns_kubernetes and _is_visible(host, KUBELET_SOCKET)
     return Caveats(
-        late_modules=find_late_modules(host, keys),
-        has_kubelet=concerns_kubernetes and _is_visible(host, KUBELET_SOCKET),
+        has_kubelet=has_kubelet,
+        runs_kubelet=has_kubelet and any(map(_kubelet_replaces, keys)) and _runs_kubelet(host),
         has_containers=concerns_containers and any(_is_visible(host, path) for path in RUNTIME_SIGNS),
     )
+
+
+def _kubelet_replaces(key: Key) -> bool:
+    return key.name in KUBELET_VALUES and not same_value(key.value, KUBELET_VALUES[key.name])
+
+
+def _runs_kubelet(host: Host) -> bool:
+    from ...system.kubernetes.kubelet import find_kubelet  # not for a converged pass
+
+    try:
+        kubelet = find_kubelet(host)
+    except (BcdError, NotKnownYet):
+        return False
+    return bool(kubelet and kubelet.pid)
 
 
 def _is_visible(host: Host, path: str) -> bool:
@@ -75,11 +88,9 @@ def _is_visible(host: Host, path: str) -> bool:
 
 
 def report_caveats(builder: PlanBuilder, keys: Sequence[Key], caveats: Caveats) -> None:
-    """Warn of a value that is certainly lost. Where that depends on what bcd cannot see, advise."""
-    for module, its_keys in caveats.late_modules.items():
-        _report_late_module(builder, module, its_keys)
+    """Wait for a value that is certainly lost. Where that depends on what bcd cannot see, advise."""
     if caveats.has_kubelet:
-        _report_kubernetes(builder, keys)
+        _report_kubernetes(builder, keys, caveats.runs_kubelet)
     names = [key.name for key in keys if key.name.startswith(NOT_INHERITED)]
     if names and caveats.has_containers:
         builder.advise(
@@ -88,24 +99,17 @@ def report_caveats(builder: PlanBuilder, keys: Sequence[Key], caveats: Caveats) 
         )
 
 
-def _report_late_module(builder: PlanBuilder, module: str, keys: Sequence[Key]) -> None:
-    message = (
-        f"The next boot does not set {', '.join(key.name for key in keys)}, because {module} is not loaded in time. "
-        f"Add the module to {KERNEL_MODULES}: {{load: [{module}]}}"
-    )
-    if all(key.name.startswith("net.bridge.bridge-nf-call-") and key.value == "1" for key in keys):
-        builder.advise(message)  # these are the module's defaults, so a service that loads it later is enough
-    else:
-        builder.warn(message)
-
-
-def _report_kubernetes(builder: PlanBuilder, keys: Sequence[Key]) -> None:
+def _report_kubernetes(builder: PlanBuilder, keys: Sequence[Key], runs_kubelet: bool) -> None:
     for key in keys:
-        if key.name in KUBELET_VALUES and not same_value(key.value, KUBELET_VALUES[key.name]):
-            builder.warn(
+        if _kubelet_replaces(key):
+            message = (
                 f"The kubelet needs {key.name} = {KUBELET_VALUES[key.name]}, and replaces {key.value} whenever it "
                 "starts. Remove the parameter from this host's settings."
             )
+            if runs_kubelet:
+                builder.wait_for_site(message)
+            else:
+                builder.warn(message)
         elif key.name in KUBE_PROXY_SETTINGS:
             builder.advise(
                 f"By default, kube-proxy overwrites {key.name} whenever it starts. If this node runs it, set "

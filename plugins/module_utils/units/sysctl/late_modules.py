@@ -1,20 +1,25 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Find the parameters that the boot skips, because their module loads after systemd-sysctl has run."""
+"""Load the modules that provide parameters early in the boot. systemd-sysctl skips those of a later module."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from typing import NamedTuple
 
+from ...engine.file_steps import HEADER, ensure_absent, ensure_file
 from ...engine.host import Host
+from ...engine.observations import File
+from ...engine.plan import PlanBuilder
 from ...errors import NotKnownYet, Unreadable
 from ...system.drop_ins import drop_ins
-from ...system.kernel.modprobe import COMMAND_LINE, other_directives
+from ...system.kernel.modprobe import COMMAND_LINE, Directive, other_directives
 from ...system.kernel.modules import running_release
 from ...system.kernel.parameters import Key
 
+LOAD_FILE = "/etc/modules-load.d/90-bcd-sysctl.conf"
 # The module that registers a parameter, by the start of its name. The first match counts.
 PROVIDERS = {
     "nf_conntrack": ("net.netfilter.nf_conntrack_", "net.nf_conntrack_max"),
@@ -26,23 +31,56 @@ PROVIDERS = {
     "lockd": ("fs.nfs.nlm_", "fs.nfs.nsm_"),
     "nfsv4": ("fs.nfs.nfs_callback_tcpport", "fs.nfs.idmap_cache_timeout"),
     "nfs": ("fs.nfs.",),
+    "mpls_router": ("net.mpls.",),
+    "rdma_ucm": ("net.rdma_ucm.",),
+    "tipc": ("net.tipc.",),
 }
 ALIASES = {"ip_conntrack": "nf_conntrack"}
 LOAD_DIRECTORIES = tuple(f"{top}/modules-load.d" for top in ("/etc", "/run", "/usr/local/lib", "/usr/lib"))
 UDEV_DIRECTORIES = ("/etc/udev/rules.d", "/usr/lib/udev/rules.d")
 
 
-def find_late_modules(host: Host, keys: Iterable[Key]) -> dict[str, list[Key]]:
-    """Return the keys that the next boot does not set, by the module that provides them."""
-    provided: dict[str, list[Key]] = {}
-    for key in keys:
-        module = next((name for name, prefixes in PROVIDERS.items() if key.name.startswith(prefixes)), "")
-        if module:
-            provided.setdefault(module, []).append(key)
+class LateModules(NamedTuple):
+    """The modules that only LOAD_FILE loads in time, that file, and the modprobe.d lines that would defeat it."""
+
+    names: tuple[str, ...] = ()
+    file: File | None = None
+    blocks: tuple[Directive, ...] = ()
+
+
+def probe_late_modules(host: Host, keys: Iterable[Key]) -> LateModules:
+    """Find the late modules of these keys. One stays in the file while a key needs it, whatever else loads it."""
+    file = host.file(LOAD_FILE)
+    listed = file.text.splitlines() if file else []
+    providers = sorted({_provider(key) for key in keys} - {""})
+    names = tuple(module for module in providers if module in listed)
     try:
-        return {module: its_keys for module, its_keys in provided.items() if _is_late(host, module)}
+        names = tuple(module for module in providers if module in listed or _is_late(host, module))
+        blocks = _blocks(host, names)
     except (Unreadable, NotKnownYet):
-        return {}
+        blocks = ()
+    return LateModules(names, file, blocks)
+
+
+def plan_late_modules(builder: PlanBuilder, observed: LateModules) -> None:
+    """Plan the file. It loads nothing now, and at boot only modules that the host already had."""
+    if observed.names:
+        text = HEADER + "".join(f"{name}\n" for name in observed.names)
+        ensure_file(builder, LOAD_FILE, text, observed.file, group=LOAD_FILE)
+    else:
+        ensure_absent(builder, LOAD_FILE, observed.file, group=LOAD_FILE)
+    for line in observed.blocks:
+        builder.wait_for_site(f"The next boot does not set the parameters of {line.module}. {line.describe_block()}")
+
+
+def _provider(key: Key) -> str:
+    return next((module for module, prefixes in PROVIDERS.items() if key.name.startswith(prefixes)), "")
+
+
+def _blocks(host: Host, modules: tuple[str, ...]) -> tuple[Directive, ...]:
+    if not modules:
+        return ()
+    return tuple(line for line in other_directives(host, frozenset(modules)) if line.disables)
 
 
 def _is_late(host: Host, module: str) -> bool:

@@ -30,6 +30,7 @@ from ...system.kernel.parameters import (
 )
 from ...trust.sysctl_policy import weakens_hardening
 from .caveats import Caveats, report_caveats
+from .late_modules import LateModules, plan_late_modules
 from .ordering import write_order
 from .settings import Settings
 
@@ -45,6 +46,7 @@ class State(NamedTuple):
     overrides: tuple[Override, ...] = ()  # settings of the same parameters in other files, in reading order
     allowed: frozenset[tuple[str, ...]] = frozenset()  # path parts of the keys that root allows to be lowered
     caveats: Caveats = Caveats()
+    late_modules: LateModules = LateModules()
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -74,6 +76,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
                 has_writes = True
     if not has_writes:
         _plan_file(builder, _keys_to_persist(settings, observed, history), observed)
+        plan_late_modules(builder, observed.late_modules)
     if missing and history.is_image:
         builder.defer(f"Set {', '.join(sorted(missing))}")
     elif missing:
@@ -90,9 +93,10 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
 
 
 def absent(observed: State, history: History) -> Plan:
-    """Remove the drop-in. The live values stay until the next boot."""
+    """Remove the drop-ins. The live values stay until the next boot."""
     builder = PlanBuilder()
     ensure_absent(builder, FILE, observed.file, group=FILE)
+    plan_late_modules(builder, observed.late_modules)
     builder.advise(LIVE_VALUES_NOTE)
     return builder.plan()
 

@@ -12,6 +12,7 @@ from ...engine.root_config import read_host_config
 from ...system.kernel.parameters import find_overrides, read_live
 from ...trust.sysctl_policy import allowed_parts
 from .caveats import Caveats, probe_caveats
+from .late_modules import probe_late_modules
 from .plan import FILE, State, weakening_keys
 from .settings import Settings
 
@@ -30,4 +31,5 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         overrides=find_overrides(host, frozenset(paths), FILE) if paths else (),
         allowed=allowed_parts(root_config.get("sysctl", {}).get("allowed_keys", "")),
         caveats=probe_caveats(host, settings.keys) if settings and not host.is_image else Caveats(),
+        late_modules=probe_late_modules(host, settings.keys if settings else ()),
     )

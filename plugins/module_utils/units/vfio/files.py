@@ -14,6 +14,7 @@ from ...nvidia.vfio import Taken
 
 SERVICE = "bcd-vfio.service"
 WANTED_BY = "sysinit.target"
+RELOAD_LIBVIRT = "reload libvirt"  # a follow-up: it looks for hooks only when it starts or reloads
 HOOK = "/etc/libvirt/hooks/qemu.d/bcd"
 
 # Only these two services load drivers early, and a device with driver_override refuses every other driver.

@@ -14,7 +14,7 @@ from ...engine.codes import Disruption
 from ...engine.file_steps import ensure_absent, ensure_file, file_matches
 from ...engine.plan import History, Plan, PlanBuilder, follow_up
 from ...engine.predicted_host import is_known
-from ...engine.step import Effect, Step, fail, remove, run, set_value, write
+from ...engine.step import Effect, Step, fail, remove, run, set_value
 from ...engine.unit_names import IOMMU
 from ...engine.unit_names import VFIO as UNIT
 from ...errors import Refused
@@ -28,7 +28,7 @@ from ...nvidia.smi.client import SMI
 from ...nvidia.vfio import FILE, RECORD, Taken
 from ...system.systemd import steps as systemd
 from ...tenants.model import ids_of
-from .files import HOOK, HOOK_TEXT, SERVICE, SERVICE_TEXT, UNBIND_SCRIPT, render_script
+from .files import HOOK, HOOK_TEXT, RELOAD_LIBVIRT, SERVICE, SERVICE_TEXT, UNBIND_SCRIPT, render_script
 from .settings import Settings
 from .state import Card, Function, State
 
@@ -40,7 +40,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     is_ready = _check_selectors(builder, settings, observed) and _check_iommu(builder, observed, history)
     with builder.group(HOOK):
-        _plan_hook(builder, settings.hook, observed)
+        _plan_hook(builder, settings.hook, observed, history)
     if not is_ready:
         return builder.plan()
     admitted, moving = _admit(builder, observed, history)
@@ -162,16 +162,17 @@ def _why_unfit(cards: list[Card], history: History) -> str:
     return owners and f"{UNIT}: {_name(cards)} would not stay on vfio-pci: {owners}."
 
 
-def _plan_hook(builder: PlanBuilder, is_wanted: bool, observed: State) -> None:
+def _plan_hook(builder: PlanBuilder, is_wanted: bool, observed: State, history: History) -> None:
     if not is_wanted:
         ensure_absent(builder, HOOK, observed.hook)
     elif not observed.has_program:
         builder.wait("NotReady", f"{UNIT}: The libvirt hook needs {SCRIPT}. Install it with the role bcd_program.")
-    elif observed.hook is None:
-        note = "libvirt finds new hooks only when it starts. Restart libvirtd or virtqemud, which stops no guest."
-        builder.add(write(HOOK, HOOK_TEXT, f"Write {HOOK}", mode=0o755)._replace(warning=note))
     else:
-        ensure_file(builder, HOOK, HOOK_TEXT, observed.hook, mode=0o755)
+        schedules = (RELOAD_LIBVIRT,) if observed.libvirt else ()
+        is_written = ensure_file(builder, HOOK, HOOK_TEXT, observed.hook, mode=0o755, schedules=schedules)
+        if observed.libvirt and (is_written or RELOAD_LIBVIRT in history.follow_ups):
+            action = f"Reload {' and '.join(observed.libvirt)}, so that libvirt finds the hook"
+            builder.add(run(("systemctl", "reload", *observed.libvirt), action, completes=(RELOAD_LIBVIRT,)))
 
 
 def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[list[Card], list[Card]]:

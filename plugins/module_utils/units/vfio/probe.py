@@ -35,7 +35,7 @@ from ...tenants.model import Kind, Tenant, describe, has_hold, ids_of, possible_
 from ...tenants.table import Action, blockers, is_drainable
 from ...tenants.waivers import Waivers, read_waivers
 from .containers import dependent_containers
-from .files import HOOK, IDENTITY_FUNCTION, SERVICE, WANTED_BY
+from .files import HOOK, IDENTITY_FUNCTION, RELOAD_LIBVIRT, SERVICE, WANTED_BY
 from .owners import driverctl_owners, vfio_owners
 from .settings import Settings
 from .state import Card, Function, State, Users
@@ -48,12 +48,13 @@ CONSOLES = "/sys/class/vtconsole"
 DRIVERS_WITHOUT_DMA = ("", "pci-stub", "pcieport")
 PCI_BRIDGE = "0x0604"
 BRIDGE_RULE_ENDED = (5, 19)
+LIBVIRT_SERVICES = ("libvirtd.service", "virtqemud.service")
 REMOVES_FRAMEBUFFER_SINCE = (6, 0)  # vfio-pci then evicts the firmware's framebuffer when it binds a VGA device
 CONVENTIONAL_CONFIG_BYTES = 256  # such a device has no serial number
 VARIANT = re.compile(r"^alias vfio_(pci:v000010DE\S+) (\w+)$", re.MULTILINE)
 
 
-def probe(host: Host, settings: Settings | None, _history: History) -> State:
+def probe(host: Host, settings: Settings | None, history: History) -> State:
     """Read the unit's files and GPUs. The users of a GPU are read only if it must move."""
     selects = settings.selects if settings else ()
     record = read_record(host)
@@ -65,6 +66,9 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         record,
         has_program=bool(settings and settings.hook) and host.exists(SCRIPT),
     )
+    may_lack_hook = observed.hook is None or RELOAD_LIBVIRT in history.follow_ups
+    if observed.has_program and may_lack_hook and observed.systemd.running:
+        observed = observed._replace(libvirt=tuple(name for name in LIBVIRT_SERVICES if is_active(host, name)))
     if not (selects or record):
         return observed
     identities = {address: _identity(host, address, taken.identity) for address, taken in record.items()}

@@ -74,6 +74,7 @@ class State(NamedTuple):
     hook: File | None
     record: Mapping[str, Taken]
     has_program: bool = False
+    libvirt: tuple[str, ...] = ()  # its active services; read only if they may lack the hook
     gpus: tuple[Gpu, ...] = ()
     identities: Mapping[str, str] = {}  # of the GPUs that are selected or recorded, by address
     selected: tuple[Card, ...] = ()

@@ -51,7 +51,7 @@ def test_nodes_without_memory_or_cpus_are_excluded() -> None:
     for node, cpus, kib in ((0, "0-3", 1000), (1, "4-7", 0), (2, "", 1500), (3, "8-11", 500)):
         host.put(f"{NODES}/node{node}/cpulist", f"{cpus}\n")
         host.put(f"{NODES}/node{node}/meminfo", f"Node {node} MemTotal:  {kib} kB\n")
-    assert probe_memory(host) == Memory(3000, (0, 3), (0, 2, 3), {0: 1000, 2: 1500, 3: 500})
+    assert probe_memory(host) == Memory(3000, (0, 3), (0, 2, 3), {0: 1000, 2: 1500, 3: 500}, (2,))
 
 
 def test_a_kernel_without_numa_has_no_nodes() -> None:

@@ -127,17 +127,25 @@ def test_a_governor_that_a_driver_lacks_is_refused_before_anything_is_written() 
     assert not any(call.startswith("set ") for call in host.calls)
 
 
-@pytest.mark.parametrize(("flags", "is_repeated"), [("fpu vme", True), ("fpu hypervisor lahf_lm", False)])
-def test_a_machine_without_cpufreq_converges_with_a_warning(flags: str, is_repeated: bool) -> None:
-    host = FakeHost({f"{SYS}/online": "0-3\n", f"{SYS}/cpu0/topology/core_id": "0\n"})
-    host.put("/proc/cpuinfo", f"processor\t: 0\nflags\t\t: {flags}\n")
+def without_cpufreq(flags: str) -> FakeHost:
+    cpuinfo = f"processor\t: 0\nflags\t\t: {flags}\n"
+    return FakeHost({f"{SYS}/online": "0-3\n", f"{SYS}/cpu0/topology/core_id": "0\n", "/proc/cpuinfo": cpuinfo})
+
+
+def test_a_virtual_machine_without_cpufreq_converges_with_one_warning() -> None:
+    host = without_cpufreq("fpu hypervisor lahf_lm")
     first = converge_cpu(host, {"governor": "performance"})
     assert first.state == "converged"
     [message] = first.advice
     assert "The governor performance is not set" in message
-    again = converge_cpu(host, {"governor": "performance"})
-    assert bool(again.warnings or again.advice) == is_repeated
-    assert converge_cpu(host, {}).notes == ()
+    assert converge_cpu(host, {"governor": "performance"}).advice == []
+
+
+def test_a_server_without_cpufreq_waits_for_its_firmware() -> None:
+    host = without_cpufreq("fpu vme")
+    [wait] = converge_cpu(host, {"governor": "performance"}).pending
+    assert "The governor performance is not set" in wait.message
+    assert converge_cpu(host, {}).state == "converged"
 
 
 def test_a_governor_that_no_boot_restores_is_reported() -> None:
@@ -412,10 +420,10 @@ def test_the_unit_waits_for_a_service_that_sets_another_governor_at_boot(files, 
     assert governors(host) == ["performance"]
 
 
-def test_power_profiles_daemon_is_a_warning_where_it_sets_the_governor():
+def test_power_profiles_daemon_is_a_wait_where_it_sets_the_governor():
     host = scaling(1)
     host.put("/run/systemd/system/x", "")
     Systemd(host).add("power-profiles-daemon.service", active=True)
-    assert converge_cpu(host, {"governor": "performance"}).warnings == ()
+    assert converge_cpu(host, {"governor": "performance"}).state == "converged"
     host.put(f"{SYS}/cpu0/cpufreq/energy_performance_preference", "performance\n")
-    assert "systemctl mask --now" in converge_cpu(host, {"governor": "performance"}).warnings[0]
+    assert "systemctl mask --now" in converge_cpu(host, {"governor": "performance"}).pending[0].message

@@ -94,14 +94,21 @@ def test_a_count_that_the_reservation_hides_is_reported():
     assert "The kernel ignores hugepages=2" in note
 
 
-def test_a_count_that_hides_the_reservation_is_reported_instead_of_a_lack_of_memory():
+def test_no_reboot_is_advised_while_another_count_hides_the_reservation():
     host = fragmented(linux="default_hugepagesz=1G hugepages=2")
-    (note,) = converge_hugepages(host, {"pages1g": 4}).notes
-    assert "The kernel ignores hugepagesz=1G hugepages=4" in note
+    for _boot in range(2):
+        outcome = converge_hugepages(host, {"pages1g": 4})
+        assert not outcome.reboot_now
+        (wait,) = outcome.pending
+        assert wait.reason == "NotReady"
+        assert "The kernel ignores hugepagesz=1G hugepages=4" in wait.message
+        host.boot()
+
+    host.put("/etc/default/grub", host.text("/etc/default/grub").replace(" hugepages=2", ""))
+    update_grub(host, ())
+    assert converge_hugepages(host, {"pages1g": 4}).reboot_now
     host.boot()
-    (wait,) = converge_hugepages(host, {"pages1g": 4}).pending
-    assert wait.reason == "NotReady"
-    assert "The kernel ignores hugepagesz=1G hugepages=4" in wait.message
+    assert converge_hugepages(host, {"pages1g": 4}).state == "converged"
 
 
 @pytest.mark.parametrize("default", ["", "default_hugepagesz=2M", "default_hugepagesz=1G"])

@@ -81,6 +81,6 @@ def test_a_sysctl_for_the_same_pool_is_named_if_it_differs():
     host = HugeHost()
     host.put("/proc/sys/vm/nr_hugepages", "0\n")
     converge_unit(registry.unit("sysctl"), host, {"vm.nr_hugepages": "128"})
-    (warning,) = converge_unit(UNIT, host, {"pages2m": 256}).warnings
-    assert "vm.nr_hugepages = 128 in the sysctl unit has no effect, because pages2m" in warning
-    assert converge_unit(UNIT, host, {"pages2m": 128}).warnings == ()
+    (wait,) = converge_unit(UNIT, host, {"pages2m": 256}).pending
+    assert "vm.nr_hugepages = 128 in the sysctl unit has no effect, because pages2m" in wait.message
+    assert converge_unit(UNIT, host, {"pages2m": 128}).state == "converged"

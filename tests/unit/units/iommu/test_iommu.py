@@ -75,7 +75,7 @@ def test_the_vendor_is_read_from_cpuinfo() -> None:
 
 def test_passthrough_is_a_boolean_that_defaults_to_true() -> None:
     assert check({}) == Settings(True)
-    assert check({"passthrough": False}) == Settings(False)
+    assert check({"passthrough": False}) == Settings(False, is_explicit=True)
     for wrong in ("yes", 1, None):
         with pytest.raises(Refused):
             check({"passthrough": wrong})
@@ -131,9 +131,8 @@ def test_an_enabled_iommu_gets_the_arguments_without_a_reboot() -> None:
     assert first.state == "converged"
     assert first.pending == ()
     assert first.changed is True
-    [warning] = first.warnings
-    assert "iommu=pt is not in effect until you reboot" in warning
-    assert "bcd_reboot_request" in warning
+    [note] = first.notes
+    assert "iommu=pt takes effect at the next boot" in note
     assert "amd_iommu=on iommu=pt" in (host.text(DROP_IN) or "")
     again = converge_iommu(host, {})
     assert again.state == "converged"
@@ -145,23 +144,24 @@ def test_an_enabled_iommu_gets_the_arguments_without_a_reboot() -> None:
 
 
 @pytest.mark.parametrize("loader", LOADERS)
-def test_a_change_of_passthrough_is_a_warning_until_the_reboot(loader: str) -> None:
+def test_a_change_of_passthrough_waits_for_a_reboot(loader: str) -> None:
     host = machine(loader)
     turn_on(host)
     for passthrough in (True, False):
         settings = {"passthrough": passthrough}
-        [warning] = converge_iommu(host, settings).warnings
-        assert "iommu=pt" in warning
+        outcome = converge_iommu(host, settings)
+        assert outcome.reboot_now
+        assert "iommu=pt" in outcome.pending[0].message
         reboot(host, f"boot-{passthrough}")
-        assert converge_iommu(host, settings).notes == ()
+        assert converge_iommu(host, settings).state == "converged"
 
 
 @pytest.mark.parametrize(("passthrough", "mapping"), [(True, "identity"), (False, "DMA-FQ")])
-def test_arguments_that_change_nothing_are_no_warning(passthrough: bool, mapping: str) -> None:
+def test_arguments_that_change_nothing_need_no_reboot(passthrough: bool, mapping: str) -> None:
     host = machine("grub")
     turn_on(host)
     host.put("/sys/kernel/iommu_groups/0/type", f"{mapping}\n")
-    assert converge_iommu(host, {"passthrough": passthrough}).warnings == ()
+    assert converge_iommu(host, {"passthrough": passthrough}).state == "converged"
 
 
 def test_an_iommu_without_groups_is_not_enabled() -> None:
@@ -192,8 +192,8 @@ def test_arm_replaces_the_x86_argument_of_the_first_release_without_asking_for_a
     outcome = converge_iommu(host, {})
     assert outcome.state == "converged"
     assert outcome.pending == ()
-    [warning] = outcome.notes
-    assert "iommu.passthrough=1 is not in effect until you reboot" in warning
+    [note] = outcome.notes
+    assert "iommu.passthrough=1 takes effect at the next boot" in note
     assert [word for word in next_line(host).split() if "iommu" in word] == ["iommu.passthrough=1"]
     reboot(host, "third-boot")
     assert converge_iommu(host, {}).notes == ()

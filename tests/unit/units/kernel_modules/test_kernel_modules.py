@@ -420,14 +420,16 @@ def test_the_state_file_is_removed_with_the_options(left: dict[str, Any] | None)
     assert converge_modules(host, left).changed is False
 
 
-def test_a_hidden_option_of_a_built_in_module_is_a_warning_until_the_command_line_has_it() -> None:
+def test_a_hidden_option_of_a_built_in_module_waits_until_the_command_line_has_it() -> None:
     host = debian()
     settings = {"options": {"ext4": "unseen=1"}}
-    for _run in range(2):
-        [warning] = converge_modules(host, settings).warnings
-        assert "Add ext4.unseen=1 to the kernel-arguments unit" in warning
+    [wait] = converge_modules(host, settings).pending
+    assert wait.reason == "NotReady"
+    assert "Add ext4.unseen=1 to the kernel-arguments unit" in wait.message
+    StateFiles(host).apply("kernel-arguments", {"arguments": ["ext4.unseen=1"]})
+    assert [wait.reason for wait in converge_modules(host, settings).pending] == ["RebootRequired"]
     host.put("/proc/cmdline", "ro ext4.unseen=1\n")
-    assert converge_modules(host, settings).notes == ()
+    assert converge_modules(host, settings).state == "converged"
 
 
 @pytest.mark.parametrize(
@@ -439,7 +441,7 @@ def test_a_hidden_option_of_a_built_in_module_is_a_warning_until_the_command_lin
         ("nf_conntrack", "hashsize", False),
     ],
 )
-def test_an_option_that_the_module_does_not_have_is_a_warning(module: str, option: str, is_ignored: bool) -> None:
+def test_an_option_that_the_module_does_not_have_is_a_wait(module: str, option: str, is_ignored: bool) -> None:
     declared = {  # from Debian's Linux 6.1, whose nf_conntrack exposes hashsize without declaring it
         "softdog": "soft_noboot:Softdog action, set to 1 to ignore reboots, 0 to reboot (default=0) (int)\n",
         "nf_conntrack": "expect_hashsize: (uint)\n",
@@ -450,8 +452,8 @@ def test_an_option_that_the_module_does_not_have_is_a_warning(module: str, optio
     converge_modules(host, settings)
     host.files.pop("/sys/module/softdog/parameters/dyndbg", None)
     outcome = converge_modules(host, settings)
-    assert outcome.state == "converged"
-    assert any(f"{module} has no parameter {option}" in text for text in outcome.warnings) == is_ignored
+    assert outcome.state == ("progressing" if is_ignored else "converged")
+    assert any(f"{module} has no parameter {option}" in wait.message for wait in outcome.pending) == is_ignored
 
 
 # -- the initramfs
@@ -599,6 +601,21 @@ def test_a_file_writable_by_others_is_corrected() -> None:
     host.files[LOAD] = File(host.text(LOAD) or "", mode=0o666)
     assert converge_modules(host, SANDBOX).changed
     assert host.files[LOAD].mode == 0o644
+
+
+def test_a_switch_that_the_kernel_reverses_is_a_wait() -> None:
+    host = debian()
+
+    def without_support(machine: FakeHost, argv: tuple[str, ...]) -> Answer:
+        done = modprobe(machine, argv)
+        machine.put("/sys/module/kvm_intel/parameters/nested", "N\n")
+        return done
+
+    without_support(host, ("modprobe", "kvm_intel"))
+    host.programs["modprobe"] = without_support
+    [wait] = converge_modules(host, {"options": {"kvm_intel": "nested=1"}}).pending
+    assert wait.reason == "NotReady"
+    assert "loaded with nested=1 during this boot" in wait.message
 
 
 def test_a_value_that_the_kernel_reformats_is_loaded_once_and_noted() -> None:

@@ -9,16 +9,14 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.redact import redact
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.tape import TapeHost
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.reconcile import Goal, converge
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_modules.unit import UNIT as MODULES
-from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.late_modules import find_late_modules
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.late_modules import probe_late_modules
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.settings import check
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.unit import UNIT
 from tests.unit.fakes.fake_host import FakeHost
-from tests.unit.fakes.promises import converge_unit
+from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, converge_unit, second_pass_is_quiet
 
+LOAD_FILE = "/etc/modules-load.d/90-bcd-sysctl.conf"
 CONNTRACK = {"net.netfilter.nf_conntrack_max": 1048576}
 KUBELET = {"/var/lib/kubelet/device-plugins/kubelet.sock": ""}
 LOADED = {
@@ -44,21 +42,37 @@ def machine(settings, files):
     return FakeHost({**{f"/proc/sys/{name.replace('.', '/')}": "7\n" for name in settings}, **files})
 
 
-@pytest.mark.parametrize("is_check", [False, True])
-def test_a_parameter_of_a_late_module_is_a_warning_until_the_module_loads_at_boot(is_check):
-    host = machine(CONNTRACK, LOADED)
-    for _run in range(2):
-        outcome = converge_unit(UNIT, host, CONNTRACK, check=is_check)
-        [warning] = outcome.warnings
-        assert warning == (
-            "The next boot does not set net.netfilter.nf_conntrack_max, because nf_conntrack is not loaded in time. "
-            "Add the module to kernel-modules: {load: [nf_conntrack]}"
-        )
-        assert outcome.pending == ()
+def loaded_at_boot(host):
+    return [line for line in (host.text(LOAD_FILE) or "").splitlines() if not line.startswith("#")]
 
-    seen = PredictedHost(host) if is_check else host
-    converge(Goal(MODULES, {"load": ["nf_conntrack"]}), seen, StateFiles(seen))
-    assert converge(Goal(UNIT, CONNTRACK), seen, StateFiles(seen)).notes == ()
+
+def test_a_late_module_is_loaded_at_boot_while_a_parameter_needs_it():
+    check_is_truthful(UNIT, lambda: machine(CONNTRACK, LOADED), CONNTRACK)
+    a_kill_loses_nothing(UNIT, lambda: machine(CONNTRACK, LOADED), CONNTRACK, loaded_at_boot)
+    for later in (None, {"vm.swappiness": 7}):
+        host = machine({**CONNTRACK, "vm.swappiness": 7}, LOADED)
+        outcome = converge_unit(UNIT, host, CONNTRACK)
+        assert outcome.state == "converged"
+        assert outcome.notes == ()
+        assert loaded_at_boot(host) == ["nf_conntrack"]
+        second_pass_is_quiet(UNIT, host, CONNTRACK)
+        converge_unit(UNIT, host, later)
+        assert not host.exists(LOAD_FILE)
+
+
+def test_a_later_unit_that_loads_the_module_too_causes_no_change():
+    host = machine(CONNTRACK, LOADED)
+    converge_unit(UNIT, host, CONNTRACK)
+    converge_unit(MODULES, host, {"load": ["nf_conntrack"]})
+    second_pass_is_quiet(UNIT, host, CONNTRACK)
+
+
+def test_a_late_module_that_the_site_blacklists_is_a_wait():
+    host = machine(CONNTRACK, {**LOADED, "/etc/modprobe.d/site.conf": "blacklist nf_conntrack\n"})
+    [wait] = converge_unit(UNIT, host, CONNTRACK).pending
+    assert "/etc/modprobe.d/site.conf contains 'blacklist nf_conntrack'" in wait.message
+    host.put("/etc/modprobe.d/site.conf", "")
+    assert converge_unit(UNIT, host, CONNTRACK).state == "converged"
 
 
 @pytest.mark.parametrize(
@@ -77,38 +91,38 @@ def test_a_parameter_of_a_late_module_is_a_warning_until_the_module_loads_at_boo
         ({"/etc/modprobe.d/site.conf": "options nf_conntrack hashsize=262144\n"}, True),
     ],
 )
-def test_a_site_that_restores_the_value_in_its_own_way_gets_no_warning(files, is_lost):
+def test_a_site_that_restores_the_value_in_its_own_way_gets_no_file(files, is_lost):
     host = machine(CONNTRACK, {**LOADED, **files})
-    assert bool(converge_unit(UNIT, host, CONNTRACK).warnings) == is_lost
-
     tape = {}
     keys = check(CONNTRACK).keys
-    find_late_modules(TapeHost(tape, host), keys)
+    probe_late_modules(TapeHost(tape, host), keys)
     if "/proc/cmdline" not in files:  # a capture hides the values of most arguments
-        assert bool(find_late_modules(TapeHost(redact(tape, {}, ())[0]), keys)) == is_lost
+        assert bool(probe_late_modules(TapeHost(redact(tape, {}, ())[0]), keys).names) == is_lost
+
+    converge_unit(UNIT, host, CONNTRACK)
+    assert host.exists(LOAD_FILE) == is_lost
 
 
 def test_a_built_in_module_is_never_late():
     host = machine(CONNTRACK, {"/sys/module/nf_conntrack/parameters/hashsize": "65536\n"})
-    assert converge_unit(UNIT, host, CONNTRACK).notes == ()
+    converge_unit(UNIT, host, CONNTRACK)
+    assert not host.exists(LOAD_FILE)
 
 
-@pytest.mark.parametrize(("value", "is_lost"), [(0, True), (1, False)])
-def test_a_late_module_that_has_the_value_by_default_is_reported_only_once(value, is_lost):
-    settings = {"net.bridge.bridge-nf-call-iptables": value}
-    host = machine(settings, {"/sys/module/br_netfilter/refcnt": "0\n"})
-    first = converge_unit(UNIT, host, settings)
-    [message] = first.advice
-    assert "{load: [br_netfilter]}" in message
-    second = converge_unit(UNIT, host, settings)
-    assert bool(second.warnings) == is_lost
-    assert second.advice == list(second.warnings)
+def test_a_value_that_a_running_kubelet_replaces_is_a_wait():
+    kubelet = {**KUBELET, "/proc/812/comm": "kubelet\n", "/proc/812/status": "Uid:\t0\t0\t0\t0\n"}
+    host = machine({"vm.overcommit_memory": 2}, kubelet)
+    [wait] = converge_unit(UNIT, host, {"vm.overcommit_memory": 2}).pending
+    assert "kubelet needs vm.overcommit_memory = 1" in wait.message
+    assert converge_unit(UNIT, host, {"vm.overcommit_memory": 1}).state == "converged"
 
 
 @pytest.mark.parametrize(("files", "value", "is_lost"), [(KUBELET, 2, True), (KUBELET, 1, False), ({}, 2, False)])
-def test_a_value_that_the_kubelet_replaces_is_a_warning(files, value, is_lost):
+def test_a_kubelet_that_does_not_run_is_only_a_warning(files, value, is_lost):
     settings = {"vm.overcommit_memory": value}
-    warnings = converge_unit(UNIT, machine(settings, files), settings).warnings
+    outcome = converge_unit(UNIT, machine(settings, files), settings)
+    assert outcome.state == "converged"
+    warnings = outcome.warnings
     assert ["kubelet needs vm.overcommit_memory = 1" in text for text in warnings] == ([True] if is_lost else [])
 
 

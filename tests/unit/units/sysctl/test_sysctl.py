@@ -361,9 +361,10 @@ def test_keys_are_unknown_until_a_predicted_module_is_loaded() -> None:
         "net.bridge.bridge-nf-call-iptables: known after kernel module br_netfilter is loaded",
         "Set vm.swappiness to 10 (now: 60)",
         f"Write {FILE}",
+        "Write /etc/modules-load.d/90-bcd-sysctl.conf",
     ]
     assert outcome.pending == ()
-    assert "net.bridge.bridge-nf-call-iptables = 1\n" in outcome.diff[-1]["after"]
+    assert "net.bridge.bridge-nf-call-iptables = 1\n" in outcome.diff[-2]["after"]
     assert host.calls == []
 
 

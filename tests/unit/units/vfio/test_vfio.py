@@ -23,9 +23,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.health.assessmen
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import EXIT_START_REFUSED
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT
-from tests.unit.fakes import hold_host
-from tests.unit.fakes.fake_host import Killed
+from tests.unit.fakes import hold_host, promises
+from tests.unit.fakes.fake_host import FakeHost, Killed
 from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, converge_unit, second_pass_is_quiet
+from tests.unit.fakes.systemd import Systemd
 from tests.unit.fakes.vfio_host import BUS, VfioHost
 from tests.unit.fakes.whole_host import UNITS
 
@@ -292,6 +293,7 @@ def test_a_variant_driver_is_preferred():
 @pytest.mark.parametrize("select", [{"index": 0}, {"index": 2}, {"model": "*"}])
 def test_the_other_units_stay_converged_and_keep_their_gpus(select):
     host = VfioHost(driver=False)
+    host.put("/sys/kernel/iommu_groups/0/type", "identity\n")
     units = {**UNITS, "mig-layout": {"layout": "off", "gpus": [{"select": {"index": 1}, "layout": "3g.40gb"}]}}
     section(host, units)
     labels = discover_labels(host)
@@ -365,11 +367,28 @@ def test_the_hook_waits_for_the_program_and_leaves_other_hooks():
     host.put(other, "mine")
     assert "bcd_program" in converge_unit(UNIT, host, {"libvirtHook": True}).pending[0].message
     host.put("/usr/local/sbin/bcd", "")
-    assert "Restart libvirtd" in converge_unit(UNIT, host, {"libvirtHook": True}).notes[0]
+    assert converge_unit(UNIT, host, {"libvirtHook": True}).state == "converged"
     assert host.files[HOOK].mode == 0o755
     converge_unit(UNIT, host, None)
     assert host.text(HOOK) is None
     assert host.text(other) == "mine"
+
+
+def test_a_running_libvirt_is_reloaded_for_a_new_hook():
+    def hypervisor():
+        host = FakeHost({"/usr/local/sbin/bcd": "", "/run/systemd/system/x": ""})
+        Systemd(host).add("virtqemud.service", active=True)
+        return host
+
+    def is_reloaded(host):
+        return "systemctl reload virtqemud.service" in host.calls
+
+    host = hypervisor()
+    assert converge_unit(UNIT, host, {"libvirtHook": True}).state == "converged"
+    assert is_reloaded(host)
+    promises.second_pass_is_quiet(UNIT, host, {"libvirtHook": True})
+    promises.check_is_truthful(UNIT, hypervisor, {"libvirtHook": True})
+    promises.a_kill_loses_nothing(UNIT, hypervisor, {"libvirtHook": True}, is_reloaded)
 
 
 @pytest.mark.parametrize(

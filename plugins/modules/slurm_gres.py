@@ -12,13 +12,16 @@ description:
   - Writes the GPUs and MIG devices that no hold or virtual machine has into C(gres.conf), and returns the node's
     C(Gres=) value for C(slurm.conf). Other lines of the file stay. Slots, and GPUs that MPS serves, are not offered.
   - Holds, C(vfio) and C(gpu-sharing) refuse these devices until this module takes them back.
-  - Never changes the devices under running jobs. It drains the node, and reports C(Busy) until they have ended. Then it
-    stops slurmd and writes the file. Once slurmctld has the same GPUs, it starts slurmd and ends its own drain.
+  - Never changes the devices under running jobs. It drains the node, and fails as C(Busy) until they have ended. Then
+    it stops slurmd and writes the file. Once C(slurm.conf) has the same GPUs, and the prolog if they need it, it starts
+    slurmd and ends its own drain.
+  - Changes nothing, and fails as C(Busy), while a pod or a process outside Slurm computes on a device that Slurm would
+    get.
+  - The task fails while it waits, except for your edit of C(slurm.conf), for a reboot, and in check mode.
   - Later passes of C(mig-layout), also by the agent, finish such a change and keep the file in step with the layout.
   - Also writes C(bcd-task-prolog) beside the file. Set it as C(TaskProlog), so that C(CUDA_VISIBLE_DEVICES) names a
     job's devices by UUID.
-  - Does nothing if slurmd is not installed. Requires root, systemd and Slurm 22.05 or later, and does not use the
-    helper.
+  - Requires root, systemd and Slurm 22.05 or later, and does not use the helper. A host without GPUs needs no slurmd.
 options:
   state:
     description:
@@ -79,8 +82,9 @@ extends_documentation_fragment:
   - bettercompute.bcd.everywhere
   - bettercompute.bcd.attributes
 notes:
-  - The prolog is required unless Slurm has all of the host's GPUs, whole, of one model and with C(/dev/nvidia<n>) in
-    PCI order. O(state=absent) leaves an empty prolog, because C(slurm.conf) may still name it.
+  - The prolog is required unless Slurm has all of the host's GPUs whole, and either C(ConstrainDevices) is on or they
+    are of one model with C(/dev/nvidia<n>) in PCI order.
+  - O(state=absent) leaves an empty prolog, because C(slurm.conf) may still name it.
   - The drop-in C(slurmd.service.d/bcd-gres.conf) keeps slurmd from starting while the file's device numbers or UUIDs
     are outdated.
   - To use this module on a configless node, give the node its own C(slurm.conf) and drop C(--conf-server).
@@ -98,11 +102,14 @@ author:
 """
 
 EXAMPLES = r"""
-- name: Give Slurm every free GPU except the first
+- name: Give Slurm every free GPU except the first, once the jobs have ended
   bettercompute.bcd.slurm_gres:
     exclude:
       - index: 0
   register: slurm
+  until: slurm is succeeded or slurm.state == 'failed'
+  retries: 60
+  delay: 60
   become: true
 
 - name: Choose the type names that jobs ask for
@@ -154,9 +161,9 @@ state:
 pending:
   description:
     - The reasons why the task is waiting, each with a C(reason) and a C(message).
-    - V(Busy) means that jobs remain, or that a pod uses a device that Slurm would get.
-    - V(NotReady) means that slurmctld has other GPUs for the node than RV(gres), that slurmd has not registered, or
-      that the GPUs have no driver yet.
+    - V(Busy) means that jobs remain, or that a pod or a process uses a device that Slurm would get.
+    - V(NotReady) means that slurmctld has other GPUs for the node than RV(gres), that C(slurm.conf) lacks the prolog,
+      that slurmd is missing or has not registered, or that the GPUs have no driver yet.
   returned: always
   type: list
   elements: dict

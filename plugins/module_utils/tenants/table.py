@@ -121,10 +121,11 @@ RULES = {
     # Only a Kubernetes hold is offered, and that keeps the other reservations away.
     Action.OFFER: Rule(blocked_by=frozenset({Kind.POD})),
     Action.FINISH_RELEASE: Rule(blocked_by=ALL_PODS),
+    # The caller leaves out the processes of Slurm's own jobs, which the drain ends.
     Action.GIVE_TO_SLURM: Rule(
-        blocked_by=ALL_HOLDS | VM_GPUS | (SCHEDULED_WORK - {Kind.SLURM_JOB}) | {Kind.PLUGIN},
+        blocked_by=ALL_HOLDS | VM_GPUS | (SCHEDULED_WORK - {Kind.SLURM_JOB}) | {Kind.PLUGIN, Kind.PROCESS},
         drains=frozenset({Kind.SLURM_JOB}),
-        notes=LOCAL_WORK,
+        notes=frozenset({Kind.GPU_CONTAINER}),
     ),
     # The kernel waits forever for a GPU that anything has open. The unit stops the services that it knows.
     Action.MOVE_TO_VFIO: Rule(

@@ -20,6 +20,7 @@ from tests.sim import slurm
 from . import promises
 
 CONF = "/etc/slurm/gres.conf"
+PROLOG = "/etc/slurm/bcd-task-prolog"
 SLURMD = "slurmd.service"
 DEFAULTS = {"state": "present", "path": CONF, "take_over": False} | dict.fromkeys(
     ("exclude", "exclude_devices", "types")
@@ -35,7 +36,7 @@ class Node:
     def __init__(self, host, folder, **fields):
         self.host, self.root, self.loaded = host, str(folder), ""
         slurm.install(self.root, "gpu-01", **fields)
-        host.put("/etc/slurm/slurm.conf", "")
+        host.put("/etc/slurm/slurm.conf", f"TaskProlog={PROLOG}\n")
         host.services.add(SLURMD, active=True)
         host.programs["scontrol"] = lambda _host, argv: Answer(*slurm.scontrol(self.root, list(argv[1:])))
         host.programs["squeue"] = lambda _host, argv: Answer(*slurm.squeue(self.root, list(argv[1:])))

@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from tests.unit.fakes.gres_host import gres
+from tests.unit.fakes.gres_host import PROLOG, gres
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.slurm_node import MIG_MANAGER, SLURM_CONF
@@ -29,7 +29,7 @@ def managed(host):
 
 
 def set_gres(host, value):
-    host.put("/etc/slurm/slurm.conf", SLURM_CONF.replace("gpu:2", value))
+    host.put("/etc/slurm/slurm.conf", SLURM_CONF.replace("gpu:2", value) + f"TaskProlog={PROLOG}\n")
     host.node.change(gres=value)
 
 

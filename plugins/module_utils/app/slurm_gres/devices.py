@@ -201,14 +201,18 @@ def _layout(resources: Iterable[Resource]) -> tuple[str, ...]:
     return tuple(f"{resource.id} {resource.type}" for resource in resources)
 
 
-def is_in_cuda_order(choice: Choice) -> bool:
-    """Return whether CUDA's device numbers are the positions in gres.conf.
+def needs_prolog(choice: Choice, *, is_constrained: bool) -> bool:
+    """Return whether Slurm's own numbers in CUDA_VISIBLE_DEVICES may name other devices than a job's.
 
-    CUDA counts all GPUs: the fastest model first, and by PCI address within a model.
+    CUDA counts the GPUs that a job can open: the fastest model first, and by PCI address within a model.
     """
-    addresses = [resource.pci for resource in choice.given]
-    is_all_whole = not choice.withheld and all(resource.id == resource.uuid for resource in choice.given)
-    return is_all_whole and len({device.product for device in choice.given}) <= 1 and addresses == sorted(addresses)
+    if not choice.given:
+        return False
+    if choice.withheld or any(device.id != device.uuid for device in choice.given):
+        return True
+    addresses = [device.pci for device in choice.given]
+    is_in_cuda_order = len({device.product for device in choice.given}) == 1 and addresses == sorted(addresses)
+    return not (is_constrained or is_in_cuda_order)
 
 
 def count_types(resources: Iterable[Resource]) -> Counter[str]:

@@ -4,14 +4,15 @@
 """Plan a change of Slurm's devices, in an order that no job can notice and that any later pass can finish.
 
 Claim the new devices, drain the node, wait for its jobs, stop slurmd, write the files, and release the old devices.
-Then wait until slurmctld has the same GPUs, start slurmd and resume the node. slurmd stays stopped meanwhile, because
-slurmctld marks a node as invalid that registers with other GPUs than it expects, and replaces the drain's reason.
+Then wait until slurm.conf has the same GPUs and any prolog that they need, start slurmd and resume the node. slurmd
+stays stopped meanwhile, because slurmctld marks a node as invalid that registers with other GPUs than it expects, and
+replaces the drain's reason.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any
+from typing import Any, NamedTuple
 
 from ...engine.codes import Disruption
 from ...engine.file_steps import ensure_absent, ensure_file
@@ -25,11 +26,11 @@ from ...system.slurm.daemon import SERVICE
 from ...system.slurm.model import GRES, SlurmNode, render_node
 from ...system.systemd.model import DAEMON_RELOAD
 from ...system.systemd.steps import control, plan_daemon_reload
-from ...tenants.model import describe
+from ...tenants.model import Kind, Tenant, describe
 from ...tenants.services import guard_services
 from ...tenants.table import Action, Verdict, blockers, with_verdict
 from . import files
-from .devices import Choice, Resource, count_types, is_in_cuda_order, missing_gpus
+from .devices import Choice, Resource, count_types, missing_gpus, needs_prolog
 from .location import beside
 from .probe import STOPPED, Settings, State, check, choose, known_devices, new_devices, probe
 from .record import FILE, Record
@@ -38,6 +39,8 @@ from .type_names import unmatched_keys
 NAME = "slurm-gres"
 GROUP = "Slurm's GPUs"
 REGISTER_SECONDS = 60.0
+NO_SLURMD = "slurmd is not installed, so Slurm gets no GPUs.\nInstall it, or leave this host out of the task."
+NO_PROLOG = "Without bcd's task prolog, a job's CUDA_VISIBLE_DEVICES can name a device that Slurm did not give it."
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -45,8 +48,9 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     if not observed.path:
         if settings.path:
-            builder.warn("slurmd is not installed on this machine, so Slurm gets no GPUs.")
             builder.add_result("gres", "")
+        if observed.on_bus and not settings.leaving:
+            builder.wait_for_site(NO_SLURMD)
         return builder.plan()
     with builder.group(GROUP):
         if not settings.path:
@@ -58,11 +62,10 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         builder.add_result("withheld", dict(choice.withheld))
         if is_known(observed.slurm) and observed.slurm.node:
             builder.add_result("node", observed.slurm.node.name)
-        _note_prolog(builder, observed, choice)
         if settings.types and choice.given and (keys := unmatched_keys(settings.types, known_devices(observed))):
             builder.advise(f"No device of this node matches these keys of types: {', '.join(keys)}.")
         text = _conf_text(settings, observed, goal, choice)
-        if users := describe(blockers(observed.tenants, Action.GIVE_TO_SLURM, new_devices(observed, choice))):
+        if users := describe(_users(observed, choice).blocking):
             _drain_for_replaced_gpu(builder, observed)
             builder.wait(
                 "Busy",
@@ -70,7 +73,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
                 "again when it is free, or exclude it.",
             )
         else:
-            _Change(builder, observed, history, goal, choice).plan(text, counts)
+            _Change(builder, observed, history, goal, choice).plan(text, counts, is_pass=not settings.path)
     return builder.plan()
 
 
@@ -135,12 +138,30 @@ def _has_foreign_block(observed: State) -> bool:
     return uuids.isdisjoint({*present, *(gpu.uuid for gpu in observed.inventory)})
 
 
-def _note_prolog(builder: PlanBuilder, observed: State, choice: Choice) -> None:
-    if choice.given and not (is_in_cuda_order(choice) or observed.runs_prolog):
-        builder.advise(
-            f"Set TaskProlog={beside(observed.path, files.PROLOG)} in slurm.conf, or run it from your own TaskProlog. "
-            "Otherwise a job's CUDA_VISIBLE_DEVICES can name a device that Slurm did not give it."
-        )
+class _Users(NamedTuple):
+    """The tenants of the devices that Slurm is to get."""
+
+    blocking: list[Tenant]
+    possible: list[Tenant]
+
+
+def _users(observed: State, choice: Choice) -> _Users:
+    """A process whose MIG device is unknown may be on one that Slurm does not get, as a hold's workload is."""
+    new = new_devices(observed, choice)
+    users = _Users([], list(with_verdict(observed.tenants, Action.GIVE_TO_SLURM, Verdict.NOTE, new)))
+    for tenant in blockers(observed.tenants, Action.GIVE_TO_SLURM, new):
+        if tenant.kind is Kind.PROCESS and not tenant.unreadable and tenant.has_any(choice.withheld):
+            users.possible.append(tenant)
+        else:
+            users.blocking.append(tenant)
+    return users
+
+
+class _Edit(NamedTuple):
+    """A change that the site has to make in slurm.conf."""
+
+    problem: str
+    fix: str
 
 
 class _Change:
@@ -155,7 +176,7 @@ class _Change:
         self.saved = observed.record
         self.slurmd_runs = observed.slurmd not in ("", *STOPPED)
 
-    def plan(self, text: str, counts: Counter[str]) -> None:
+    def plan(self, text: str, counts: Counter[str], *, is_pass: bool) -> None:
         is_stale = text != self.observed.conf_text
         if self.goal.leaving and not (self.saved or is_stale):
             return
@@ -168,8 +189,15 @@ class _Change:
                 return
         self._write_files(text, is_stale)
         self._save(devices=atoms)
-        if self._check_controller(node, text, counts):
-            self._return_to_service(node)
+        gres_edit = self._gres_edit(node, text, counts)
+        prolog_edit = self._prolog_edit()
+        is_out_of_service = self.goal.stopped or (node and GRES in node.purposes)
+        if prolog_edit and is_pass and not (gres_edit or is_out_of_service):  # the pass has not caused this
+            self.builder.warn(" ".join(prolog_edit))
+        elif edits := [edit for edit in (gres_edit, prolog_edit) if edit]:
+            self._wait_for_edits(edits)
+            return
+        self._return_to_service(node)
 
     def _node(self, is_stale: bool) -> SlurmNode | None:
         """Return the Slurm node, if any. Raises StepFailed if its slurmd would not read the file."""
@@ -184,18 +212,31 @@ class _Change:
             )
         return node
 
-    def _check_controller(self, node: SlurmNode | None, text: str, counts: Counter[str]) -> bool:
-        """Return whether slurmd may register with the new gres.conf. Otherwise wait for slurmctld to agree."""
+    def _gres_edit(self, node: SlurmNode | None, text: str, counts: Counter[str]) -> _Edit | None:
+        """Return the edit without which slurmd may not register with the new gres.conf."""
         is_foreign = self.goal.leaving and (files.gpu_lines(text) or self.observed.location.unread)
         if is_foreign:
             self.builder.advise("Slurm may still have this host's GPUs, from lines or a file that bcd does not manage.")
         if node is None:
-            return True
+            return None
         outdated = [gres for gres in self.observed.gres if not files.agrees(gres, counts)]
         if is_foreign or not outdated:
-            return True
-        self._wait_for_controller(node, outdated[0], files.render_gres(counts))
-        return False
+            return None
+        gres = files.render_gres(counts)
+        change = f"Set Gres={gres} for the node" if gres else "Remove the GPUs from the node's Gres"
+        return _Edit(
+            f"Slurm expects Gres={outdated[0] or '(null)'} on node {node.name}.",
+            f"{change} in slurm.conf on the controller and all nodes, restart slurmctld, and run again.",
+        )
+
+    def _prolog_edit(self) -> _Edit | None:
+        if self.observed.runs_prolog or not needs_prolog(self.choice, is_constrained=self.observed.is_constrained):
+            return None
+        return _Edit(
+            NO_PROLOG,
+            f"Set TaskProlog={beside(self.observed.path, files.PROLOG)} in slurm.conf on the controller and all nodes, "
+            "or call it from your own TaskProlog. Then run scontrol reconfigure, and run again.",
+        )
 
     def _return_to_service(self, node: SlurmNode | None) -> None:
         """Start slurmd and resume the node. A removal then ends with the state file."""
@@ -271,24 +312,21 @@ class _Change:
                 step = write(path, text, f"Update {path}", mode=observed.conf.mode)
             else:
                 step = write(path, text, f"Write {path}", mode=0o644)
-            new = new_devices(observed, self.choice)
-            users = describe(with_verdict(observed.tenants, Action.GIVE_TO_SLURM, Verdict.NOTE, new))
+            users = describe(_users(observed, self.choice).possible)
             builder.add(step._replace(warning=users and f"Slurm's jobs may share a GPU until this ends: {users}."))
         elif is_stale:
             ensure_absent(builder, path, observed.conf)
         if observed.systemd.running:
             plan_daemon_reload(builder, observed.systemd, (), is_due, self.history)
 
-    def _wait_for_controller(self, node: SlurmNode, outdated: str, gres: str) -> None:
+    def _wait_for_edits(self, edits: list[_Edit]) -> None:
         """A slurmd that a boot starts would register as invalid, and slurmctld would take the drain over."""
         if self.goal.stopped and not self.observed.is_paused:
             self.builder.add(write(files.PAUSE, files.PAUSE_TEXT, f"Keep {SERVICE} from starting at boot"))
-        change = f"Set Gres={gres} for the node" if gres else "Remove the GPUs from the node's Gres"
-        outage = "The node stays drained, with slurmd stopped.\n" if self.goal.stopped else ""
-        self.builder.wait_for_slurm_conf(
-            f"Slurm expects Gres={outdated or '(null)'} on node {node.name}.\n{outage}"
-            f"{change} in slurm.conf on the controller and all nodes, restart slurmctld, and run again."
-        )
+        lines = [edit.problem for edit in edits]
+        if self.goal.stopped:
+            lines.append("The node stays drained, with slurmd stopped.")
+        self.builder.wait_for_slurm_conf("\n".join((*lines, *(edit.fix for edit in edits))))
 
     def _start_slurmd(self, node: SlurmNode | None) -> bool:
         """Return whether slurmd has registered since it was stopped."""

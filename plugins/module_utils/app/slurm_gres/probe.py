@@ -20,16 +20,18 @@ from ...formats.released_wording import is_launcher_of_1_0_0
 from ...holds.passthrough import gpus_on_vfio
 from ...installation import SCRIPT
 from ...nvidia import pci
+from ...nvidia.clients import is_service_program
 from ...nvidia.gpu import Gpu, Select, is_atom, parent_gpu, parse_selects
 from ...nvidia.smi.client import SMI
 from ...system.slurm import drain
-from ...system.slurm.conf import conf_lines, configured_gres, in_hostlist, is_loaded, task_prolog
+from ...system.slurm.conf import conf_lines, configured_gres, constrains_devices, in_hostlist, is_loaded, task_prolog
 from ...system.slurm.daemon import SERVICE, read_processes
 from ...system.slurm.probe import has_slurmd
 from ...system.systemd.model import Systemd
 from ...system.systemd.probe import has_unit, probe_systemd, unit_state
 from ...tenants.account import read_tenants
 from ...tenants.model import Kind, Tenant
+from ...tenants.slurm import is_started_by_slurm
 from ...tenants.table import Action
 from .devices import Choice, Inventory, Resource, choose_free, follow_layouts, read_inventory, with_owners
 from .files import DROP_IN, PAUSE, PROLOG, block_uuids, gpu_lines
@@ -74,6 +76,7 @@ class State(NamedTuple):
     location: Location = Location()
     has_slurm_conf: bool = False
     runs_prolog: bool = False  # slurm.conf's TaskProlog is bcd's, or a script that names it
+    is_constrained: bool = False  # by ConstrainDevices
     gres: tuple[str, ...] = ()  # the values that must have Slurm's GPUs before slurmd can register
     site: Site = Site()  # read only if there is no state file
     systemd: Systemd = Systemd(False)
@@ -110,7 +113,7 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
     record = read_record(host)
     path = _conf_path(host, settings, record)
     if path is None:
-        return State()
+        return State(on_bus=len(pci.gpus(host)) if settings.path else 0)
     systemd = probe_systemd(host)
     slurmd = ""
     if has_unit(host, SERVICE) and systemd.running:
@@ -131,6 +134,7 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
         location=location,
         has_slurm_conf=host.exists(location.slurm_conf),
         runs_prolog=deferred(_runs_prolog, host, location.slurm_conf, beside(path, PROLOG)) is True,
+        is_constrained=deferred(constrains_devices, host, location.slurm_conf) is True,
         gres=deferred(_read_gres, host, location.slurm_conf, slurm),
         site=Site() if record else deferred(lambda: read_site(host, path, location.slurm_conf, slurm.node)),
         systemd=systemd,
@@ -230,11 +234,22 @@ def _with_running_work(host: Host, settings: Settings, observed: State) -> State
     kinds = set(Kind)
     if not gets_gpu:
         kinds.remove(Kind.PLUGIN)
-    tenants = deferred(read_tenants, host, Action.GIVE_TO_SLURM, kinds)
+    tenants = deferred(_read_other_tenants, host, observed.slurm, kinds)
     guests = []
     if is_known(tenants):
         guests = [tenant for tenant in tenants if tenant.kind is Kind.GUEST and not tenant.unreadable]
     return observed._replace(inventory=with_owners(observed.inventory, guests), tenants=tenants)
+
+
+def _read_other_tenants(host: Host, slurm: drain.State, kinds: set[Kind]) -> tuple[Tenant, ...]:
+    """Return the tenants without monitors, and without the processes that will end with Slurm's jobs."""
+    may_have_jobs = not is_known(slurm) or bool(slurm.node and slurm.node.busy)
+
+    def is_exempt(process: Tenant) -> bool:
+        return is_service_program(process.program) or (may_have_jobs and is_started_by_slurm(host, process.pid))
+
+    tenants = read_tenants(host, Action.GIVE_TO_SLURM, kinds)
+    return tuple(tenant for tenant in tenants if not (tenant.kind is Kind.PROCESS and tenant.pid and is_exempt(tenant)))
 
 
 def _included_gpu_lines(host: Host, path: str, slurm: drain.State) -> tuple[str, ...]:

@@ -13,6 +13,7 @@ from ...engine.reconcile import Goal, converge
 from ...errors import BcdError, StepFailed
 from ..run.result import failed_outcome, render, with_warnings
 from ..run.session import open_host
+from ..run.success import describe_unmet
 from .plan import NAME, UNIT
 
 NEEDS_ROOT = f"{NAME}: Only root can give GPUs to Slurm. Set become: true for this task."
@@ -21,13 +22,17 @@ OPTIONS = ("state", "path", "exclude", "exclude_devices", "take_over", "types")
 
 def gres_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     """Return the module's result. The helper has no request for this, so it needs root."""
+    unmet = ""
     try:
         if machine.open_machine().uid() != 0:
             raise StepFailed(NEEDS_ROOT, retryable=False)
         with open_host(check_mode, NAME) as (host, records):
             outcome = converge(Goal(UNIT, {name: params[name] for name in OPTIONS}), host, records)
+            if not check_mode:
+                unmet = describe_unmet([outcome], records)
     except BcdError as error:
         outcome = failed_outcome(NAME, error)
-    return with_warnings(
-        {"gres": None, "node": None, "devices": [], "withheld": {}, **render(outcome)}, outcome.warnings
-    )
+    result: dict[str, Any] = {"gres": None, "node": None, "devices": [], "withheld": {}, **render(outcome)}
+    if unmet:
+        result.setdefault("msg", unmet)
+    return with_warnings(result, outcome.warnings)

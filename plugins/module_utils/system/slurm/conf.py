@@ -49,6 +49,14 @@ def task_prolog(host: Host, path: str) -> str:
     return values[-1] if values else ""
 
 
+def constrains_devices(host: Host, path: str) -> bool:
+    """Return whether a job can open only its own devices of gres.conf, which Slurm then numbers from 0."""
+    files = (path, posixpath.join(posixpath.dirname(path), "cgroup.conf"))
+    fields = line_fields("\n".join(line for file in files for line in conf_lines(host, file)))
+    is_constrained = fields.get("constraindevices", "").lower() in ("yes", "true", "up", "1")
+    return is_constrained and "cgroup" in fields.get("taskplugin", "")
+
+
 def conf_lines(host: Host, path: str, depth: int = MAX_INCLUDE_DEPTH) -> Iterator[str]:
     """Yield the lines of one of Slurm's files and of those that it includes, without comments."""
     return (line for _file, line in _walk(host, path, depth) if line)

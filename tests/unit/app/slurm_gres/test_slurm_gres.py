@@ -23,7 +23,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model im
 from tests.kubelet.pods import Container, Pod
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import Killed
-from tests.unit.fakes.gres_host import CONF, DEFAULTS, SLURMD, Node, gres, offered, unit_pass
+from tests.unit.fakes.gres_host import CONF, DEFAULTS, PROLOG, SLURMD, Node, gres, offered, unit_pass
 from tests.unit.fakes.hold_host import (
     KUBELET,
     VENDOR,
@@ -40,7 +40,6 @@ BOTH, ONE = "gpu:h100_80gb_hbm3:2", "gpu:h100_80gb_hbm3:1"
 SPLIT = {"gpus": [{"select": {"index": 1}, "layout": "3g.40gb:2"}]}
 AFTER_SPLIT = f"gpu:3g.40gb:2,{ONE}"
 NOT_FIRST = {"exclude": [{"index": 0}]}
-PROLOG = "/etc/slurm/bcd-task-prolog"
 OTHER_BLOCK = (
     f"{files.BEGIN}Name=gpu Type=l4 File=/dev/nvidia0  # GPU-77777777-0000-4000-8000-000000000007\n{files.END}"
 )
@@ -81,7 +80,7 @@ def test_the_node_stays_drained_until_slurmctld_has_the_same_gpus(node):
 def test_a_restarted_slurmctld_counts_although_it_shows_its_saved_gpus(node):
     node.give()
     assert waits(gres(node.host, **NOT_FIRST)) == ["NotReady"]
-    node.host.put("/etc/slurm/slurm.conf", "Include nodes.conf  # all of them\n")
+    node.host.put("/etc/slurm/slurm.conf", f"TaskProlog={PROLOG}\nInclude nodes.conf  # all of them\n")
     others = f"NodeName=gpu-[1-9],gpu-[02-09] Gres={BOTH}\n"
     node.host.put("/etc/slurm/nodes.conf", f"{others}NodeName=DEFAULT \\\n gres={ONE}\nNodeName=a,gpu-[7,01-03]\n")
     assert waits(gres(node.host, **NOT_FIRST)) == ["NotReady"]
@@ -123,7 +122,6 @@ def test_the_files_name_minor_numbers_and_mig_capabilities(node):
     caps = [f"/dev/nvidia-caps/nvidia-cap{host.read(f'{path}/access').split()[1]}" for path in (gi, f"{gi}/ci0")]
     assert offered(node.loaded) == [["/dev/nvidia1", *caps], ["/dev/nvidia0"]]
     assert done.extra_results["withheld"] == {held: f"allocation job holds {held}"}
-    assert "TaskProlog=" in done.notes[0]
     assert all(uuid in host.text(files.DROP_IN) for uuid in (done.extra_results["devices"][0]["uuid"], *uuids(host)))
 
 
@@ -156,13 +154,14 @@ def test_the_prolog_is_asked_for_if_cuda_has_another_order(node, difference):
         cards[1].product = "NVIDIA A100-SXM4-80GB"
     elif difference == "minor":
         cards[0].minor, cards[1].minor = 1, 0
-    assert any("Set TaskProlog=" in note for note in node.give().notes) == bool(difference)
+    host.put("/etc/slurm/slurm.conf", "")
+    assert any("Set TaskProlog=" in wait.message for wait in node.give().pending) == bool(difference)
     host.put("/etc/slurm/slurm.conf", "Include site.conf\n")
     host.put("/etc/slurm/site.conf", "TaskProlog=/etc/slurm/site.sh\n")
     host.put("/etc/slurm/site.sh", f"#!/bin/sh\n# {PROLOG}\n")
-    assert bool(gres(host).notes) == bool(difference)
+    assert bool(gres(host).pending) == bool(difference)
     host.put("/etc/slurm/site.sh", f"#!/bin/sh\n{PROLOG}\n")
-    assert not gres(host).notes
+    assert not gres(host).pending
 
 
 def test_a_pass_drains_a_node_whose_gpu_was_replaced_under_slurmd(node):
@@ -198,7 +197,7 @@ def test_outdated_scripts_are_replaced_beside_a_job(node):
     assert host.text(files.DROP_IN) == current_drop_in
 
 
-def test_a_new_gpu_waits_for_a_pod_and_a_process_is_noted(node):
+def test_a_new_gpu_waits_for_a_pod_and_for_a_process(node):
     host = node.host
     node.give(**NOT_FIRST)
     add_kubelet(host, Pod("train", "train", (Container("main", (uuids(host)[0],)),)))
@@ -213,9 +212,9 @@ def test_a_new_gpu_waits_for_a_pod_and_a_process_is_noted(node):
     host.machine.occupy(0, 4242)
     host.machine.occupy(1, 4343)  # on Slurm's own GPU
     node.change(gres=BOTH)
-    done = gres(host)
-    assert waits(done) == []
-    assert [("4242" in note, "4343" in note) for note in done.notes] == [(True, False)]
+    [wait] = gres(host).pending
+    assert "4242" in wait.message
+    assert "4343" not in wait.message
 
 
 def test_a_converged_node_keeps_its_gpus_without_looking_at_what_runs(node, monkeypatch):

@@ -162,7 +162,9 @@ def test_the_option_renames_only_an_idle_node_and_lasts(tmp_path):
 
 
 def test_one_name_for_two_products_still_needs_the_prolog(tmp_path):
-    assert "TaskProlog" in gres(site(tmp_path, "gpu:any:2", second=A100).host).notes[0]
+    host = site(tmp_path, "gpu:any:2", second=A100).host
+    host.put("/etc/slurm/slurm.conf", "")
+    assert "TaskProlog" in gres(host).pending[0].message
 
 
 @pytest.mark.parametrize("name", ["a b", "a:b", "a,b", "a#", "a\nName=nic", "no_consume", None, True, ["a"]])

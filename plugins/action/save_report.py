@@ -15,7 +15,6 @@ from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
 from ..module_utils.app.diagnostics.owners import is_sick
-from ..plugin_utils.fleet.gate_names import WAITS
 from ..plugin_utils.play_hosts import included_hosts
 from ..plugin_utils.report.document import PLACE_KEYS, PLAN, STATUS, fleet_document, places, reboot_reasons, removals_of
 from ..plugin_utils.report.files import ReportWriteError, write_report
@@ -109,6 +108,4 @@ def _describe_plans(results: Mapping[str, Any], devices: Mapping[str, Any], beco
     for host, result in (*results.items(), *devices.items()):
         if isinstance(result, Mapping):
             report.add(host, result, planned=True)
-            if waits := result.get("ansible_facts", {}).get(WAITS):
-                report.layout_waits(host, waits)
     return [*report.details(), *report.remedies(becomes)]

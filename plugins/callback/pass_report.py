@@ -92,7 +92,6 @@ from ansible.plugins.callback import CallbackBase
 
 from ..plugin_utils.command_line import is_launched
 from ..plugin_utils.files import PRIVATE, as_json, write_atomically
-from ..plugin_utils.fleet.gate_names import WAITS
 from ..plugin_utils.report.document import task_error
 from ..plugin_utils.roles.failure import unfold_failure
 from ..plugin_utils.terminal.events import as_events, end_of_diff
@@ -213,11 +212,7 @@ class CallbackModule(CallbackBase):
         """Record a result of this collection, and return whether it was one."""
         planned = bool(_part(result, "task").check_mode)
         host = _part(result, "host").get_name()
-        facts = _part(result, "result").get("ansible_facts")
-        facts = facts if isinstance(facts, Mapping) else {}
         self._becomes |= _is_bcd_task(result) and bool(_part(result, "task").become)
-        if WAITS in facts:
-            self._pass.layout_waits(host, str(facts[WAITS] or ""))
         if _is_bcd_task(result) and "censored" in _part(result, "result"):
             self._hidden[host] = bool(result.is_failed())
             return True

@@ -44,8 +44,7 @@ notes:
   - A later entry of C(hosts) may repeat a host, and its variables win. A range cannot include a port.
   - C(hostConfig), C(policy), a cluster key or a unit without a value is refused, because the file may be truncated.
     Write C({}) instead. Only C(iommu), C(fabric-manager) and C(container-toolkit) may be null, which means C({}).
-  - While a busy GPU keeps a host from its pool's MIG layout, C(ansible_facts.bcd_layout_waits) in the task's result
-    says why. Read it there, because a fact cache may keep an old value. With C(async) it is not reported.
+  - While a busy GPU keeps a host from its pool's MIG layout, the unit C(mig-layout) waits as C(Busy).
 author:
   - bettercompute (@bettercompute)
 """

@@ -17,14 +17,15 @@ description:
     return to DEFAULT when it stops. Drift in a limit or compute mode is corrected without a restart.
   - RV(conditions) has V(MPSDown) until the daemon responds with the configured limits.
   - With O(mode=timeslice) or O(state=absent), the service is stopped and removed, and the compute modes are reset. Time
-    slicing is the driver's default behavior. A GPU that you have put in EXCLUSIVE_PROCESS mode gets a warning.
+    slicing is the driver's default behavior.
+  - Time slicing waits while you keep a GPU in EXCLUSIVE_PROCESS mode, or NVIDIA's device plugin offers no replicas.
   - The service is not changed while an allocation holds one of its GPUs or a process computes on one. The unit waits
     and names the users. A stopped service is still started for the slots that need it.
 options:
   mode:
     description:
       - How clients share a GPU. V(time-slicing) is an alias of V(timeslice).
-      - Required unless O(state=absent) or O(signed_spec) is given.
+      - Required unless the host has a mode already, or O(state=absent) or O(signed_spec) is given.
     type: str
     choices: [mps, timeslice, time-slicing]
   replicas:

@@ -20,11 +20,13 @@ description:
   - Instances do not survive a reboot, and on Hopper and later neither does MIG mode. The module installs
     C(bcd-mig.service), which restores both at boot before anything opens a GPU. The service needs only C(nvidia-smi),
     and changes nothing if any GPU already has an instance.
+  - If C(nvidia-mig-manager.service) or a script of yours applies a layout at boot, a new layout is refused. The current
+    one is accepted, and C(bcd-mig.service) is enabled by the first run after you have disabled yours.
 options:
   state:
     description:
       - V(present) applies the layouts.
-      - V(absent) stops managing the unit. The layouts and C(bcd-mig.service) stay in place.
+      - V(unmanaged) stops managing the unit. The layouts and C(bcd-mig.service) stay in place.
       - V(gathered) changes nothing and returns the current layouts in RV(gpus), and as options in RV(gathered).
         RV(gpus[].pending) and RV(pending) report mode changes that are waiting for a reset.
     type: str
@@ -32,7 +34,7 @@ options:
     default: present
   layout:
     description:
-      - The layout for every MIG-capable GPU that no entry in O(gpus) matches. If omitted, those GPUs are not managed.
+      - The layout for every MIG-capable GPU that no entry in O(gpus) matches. If none is set, those GPUs are not managed.
       - V(off) disables MIG mode. V(empty) enables it without instances. C(all-<profile>), such as V(all-1g.10gb),
         creates as many instances of a profile as fit.
       - Otherwise, give comma-separated profiles with optional counts, such as V(3g.40gb,2g.20gb,1g.10gb:2), or a
@@ -82,6 +84,7 @@ options:
     description:
       - A new layout waits while NVIDIA's device plugin offers the GPU on a Node that is not cordoned.
       - V(true) goes ahead. Pods that arrive before you restart the plugin then get devices that no longer exist.
+      - The default is V(false).
     type: bool
     aliases: [ignoreNewPods]
     version_added: 1.3.0

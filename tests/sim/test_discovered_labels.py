@@ -119,8 +119,8 @@ def test_the_mig_gate_holds_for_a_layout_that_depends_on_a_label(tmp_path):
     with site.host("gpu").gpus() as gpus:
         gpus.occupy(0, pid=4242)
     played = site.play("converge")
-    assert played.rc == 0, played.out
-    assert "process 4242" in of_task(played, "Converge the host", "gpu-01")[-1]["ansible_facts"]["bcd_layout_waits"]
+    assert played.rc == 2, played.out
+    assert "is waiting for GPU 0 (process 4242" in of_task(played, "Fail the host", "gpu-01")[-1]["msg"]
 
 
 @pytest.mark.matrix

@@ -472,20 +472,18 @@ def test_a_changed_layout_waits_for_gpus_that_are_held(site: Fleet) -> None:
     played = site.play("bettercompute.bcd.plan", variables=report)
     assert played.rc == 0, played.out
     said = " ".join(played.out.partition("PASS REPORT")[2].split())
-    assert f"{MIG}: note: mig-layout: The pool's layout all-1g.10gb is waiting for GPU 0 (allocation a1)" in said
+    assert "mig-layout: The pool's layout all-1g.10gb is waiting for GPU 0 (allocation a1)" in said
     assert "The host keeps 3g.40gb:2 until the first run after those GPUs are free." in said
     told = json.loads((site.scratch / "bcd-report" / "fleet.json").read_text(encoding="utf-8"))["hosts"][MIG]
     assert told["pool"] == "gpus"
-    assert told["drift"] == []
-    [notes] = [unit["notes"] for unit in told["units"] if unit["unit"] == "mig-layout"]
-    assert any("is waiting for GPU 0 (allocation a1)" in note for note in notes)
+    [[wait]] = [unit["pending"] for unit in told["units"] if unit["unit"] == "mig-layout"]
+    assert wait["reason"] == "Busy"
+    assert instances(host) == before
 
-    # The units run before the holds, so the run that releases the hold still waits.
     site.write("held.json", {"bcd_devices_assignments": []})
     played = site.play("bettercompute.bcd.converge", extra=("-e", "@held.json"), variables=report)
-    assert "This run released a1, so the next run changes the layout" in played.out.partition("PASS REPORT")[2]
-    assert played.rc == 0
-    assert instances(host) == before
+    assert played.rc == 0, played.out
+    assert instances(host) == [["1g.10gb"] * 7] * 2
 
 
 def test_a_host_that_cannot_be_probed_does_not_block_the_others(site: Fleet) -> None:

@@ -70,6 +70,20 @@ def test_a_free_host_gets_the_layout_and_is_not_probed_again(site: Fleet) -> Non
     assert len(set(queries)) == len(queries) <= 4, queries
 
 
+def test_a_busy_gpu_fails_the_run_until_it_is_free(site: Fleet) -> None:
+    occupy(site)
+    ran = Ran(site.play("bettercompute.bcd.converge", as_json=True))
+    assert ran.played.rc == 2, ran.played.out
+    [failure] = [task["result"] for task in ran.events["tasks"] if task["action"].endswith("fail")]
+    assert WAITS in failure["msg"]
+    assert instances(site.host(MIG)) == [[], []]
+
+    with site.host(MIG).gpus() as gpus:
+        gpus.cards[0].processes.clear()
+    assert site.converge().played.rc == 0
+    assert instances(site.host(MIG)) == DIVIDED
+
+
 @pytest.mark.matrix
 def test_the_role_also_leaves_the_idle_gpu_unchanged(tmp_path: Path) -> None:
     """Each host runs the role in another way, after an earlier probe has left the fact that its GPUs are free."""
@@ -82,7 +96,10 @@ def test_the_role_also_leaves_the_idle_gpu_unchanged(tmp_path: Path) -> None:
     tasks = [{"ansible.builtin.set_fact": {"bcd": stale, "cacheable": True}}, ROLE, SAY]
     for way in WAYS:
         occupy(site, f"{way}-01")
-    plays = [{"hosts": way, "gather_facts": False, "vars": own, "tasks": tasks} for way, own in WAYS.items()]
+    plays = [
+        {"hosts": way, "gather_facts": False, "vars": {**own, "bcd_converge_fail_on": "failed"}, "tasks": tasks}
+        for way, own in WAYS.items()
+    ]
 
     ran = Ran(site.play(str(site.write("own.yml", plays)), as_json=True))
 
@@ -101,7 +118,7 @@ def test_a_delegated_task_is_gated_for_the_target_host_with_the_labels_of_the_ru
     site.write("fleet.json", document)
     occupy(site)
     units = f"{{{{ hostvars['{MIG}'].bcd_converge_units }}}}"
-    task = {"bettercompute.bcd.host_section": {"units": units}, "delegate_to": MIG}
+    task = {"bettercompute.bcd.host_section": {"units": units, "fail_on": "failed"}, "delegate_to": MIG}
     book = site.write("own.yml", [{"hosts": "localhost", "gather_facts": False, "tasks": [task, SAY]}])
     ran = Ran(site.play(str(book), extra=("-e", '{"bcd_labels": {"rack": "r{{ 1 }}"}}'), as_json=True))
     assert ran.events["tasks"][-1]["result"]["msg"] == WAITS
@@ -111,7 +128,7 @@ def test_a_delegated_task_is_gated_for_the_target_host_with_the_labels_of_the_ru
 @pytest.mark.matrix
 def test_an_asynchronous_task_passes_the_gate_and_leaves_no_module_behind(site):
     occupy(site)
-    task = {"bettercompute.bcd.host_section": {"units": "{{ bcd_converge_units }}"}}
+    task = {"bettercompute.bcd.host_section": {"units": "{{ bcd_converge_units }}", "fail_on": "failed"}}
     [event] = play(site, {**task, "async": 600, "poll": 1}, ansible_pipelining=False).events["tasks"]
     assert event["result"]["finished"]
     assert instances(site.host(MIG)) == [[], []]

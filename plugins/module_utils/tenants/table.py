@@ -293,3 +293,12 @@ def is_drainable(users: Iterable[Tenant], tenants: Iterable[Tenant], *, keeps_ho
     if any(user.unreadable or user.kind in OUTLAST_ROLLOUT or is_desktop(user.program) for user in users):
         return False
     return all(keeps_holds and owner.kind in HOLDS for owner in blockers(tenants, Action.ROLLOUT))
+
+
+def awaits_release(users: Collection[Tenant], tenants: Iterable[Tenant]) -> bool:
+    """Return whether the `users` are only Kubernetes releases among the `tenants`, and their pods."""
+    released = [device for tenant in tenants if tenant.kind is Kind.RELEASE for device in tenant.devices or ()]
+    others = [user for user in users if user.kind is not Kind.RELEASE]
+    if len(others) == len(users) or any(user.unreadable for user in users):
+        return False
+    return all((user.kind is Kind.POD or user.pod) and user.has_any(released) for user in others)

@@ -1,10 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Apply the MIG gate (see mig_gate.py) to the options of host_section and host_plan, and describe the wait.
-
-A gated host converges to its current layout, so its own result does not mention the layout that is pending.
-"""
+"""Apply the MIG gate (see mig_gate.py) to the options of host_section and host_plan, and describe the wait."""
 
 from __future__ import annotations
 
@@ -12,9 +9,12 @@ import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from ...module_utils.engine.outcome import Pending
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.engine.wire import decode
 from ...module_utils.errors import Refused
+from ...module_utils.tenants.model import from_facts
+from ...module_utils.tenants.table import Action, awaits_release, blockers, is_drainable
 from ...module_utils.units.normalize import merge_units, normalize_section_options
 from ...module_utils.units.settings import refusal
 from .errors import to_builtin
@@ -50,10 +50,27 @@ class Gate(NamedTuple):
 
     def blocked_by(self, gpus: Any) -> dict[str, Any]:
         """Return who keeps the gate closed, like the result key `blocked_by` of mig-layout."""
-        wanted = self.overridden or render(self.pool, self.profile, self.labels)[MIG_LAYOUT]
-        blocking = [gpu for gpu in to_builtin(gpus, GPUS_PATH, []) if blocks_change(gpu, wanted)]
+        blocking = self._blocking(gpus)
         holds = sorted({name for gpu in blocking for name in gpu.get("allocations") or ()})
         return {"holds": holds, "others": not all(map(_has_only_holds, blocking))}
+
+    def wait(self, message: str, facts: Mapping[str, Any]) -> Pending:
+        """Return the wait of a closed gate, for the facts of host_info. Only root gets the fact `tenants`."""
+        blocking = self._blocking(facts["gpus"])
+        tenants = [from_facts(item) for item in facts.get("tenants") or ()]
+        ids = [gpu[key] for gpu in blocking for key in ("uuid", "pci") if gpu.get(key)]
+        users = blockers(tenants, Action.REPARTITION, ids)
+        return Pending(
+            "Busy",
+            message,
+            by_hold=any(gpu.get("allocations") for gpu in blocking),
+            by_release=awaits_release(users, tenants),
+            drainable=bool(users) and is_drainable(users, tenants),
+        )
+
+    def _blocking(self, gpus: Any) -> list[Mapping[str, Any]]:
+        wanted = self.overridden or render(self.pool, self.profile, self.labels)[MIG_LAYOUT]
+        return [gpu for gpu in to_builtin(gpus, GPUS_PATH, []) if blocks_change(gpu, wanted)]
 
 
 def _has_only_holds(gpu: Mapping[str, Any]) -> bool:

@@ -10,7 +10,6 @@ from typing import Any
 
 from ...module_utils.app.run.summary import CONVERGED, FAILED, PROGRESSING, join_messages, message_of
 from ..ansible_internals.values import warning_text
-from ..fleet.gate_names import WAITS
 from .document import NodeSpec
 
 Status = dict[str, Any]
@@ -137,9 +136,6 @@ def _state(status: Status) -> str:
 def _host_section(result: Mapping[str, Any]) -> dict[str, Any]:
     section = dict(result["section"])
     section["units"] = [{**_select(unit, UNIT_KEYS), "message": message_of([unit])} for unit in result["units"]]
-    # The MIG gate has sent the host its current layout in place of the spec's, so no unit reports the wait.
-    if waits := result.get("ansible_facts", {}).get(WAITS):
-        section.update(state=PROGRESSING, observed_generation=None, message=f"{section['message']} {waits}".strip())
     if rollout := result.get("rollout"):
         needs_run = rollout["state"] == "failed" or rollout["phase"] in ("planned", "waiting")
         same_spec = "Give that playbook the same NodeSpec." if needs_run else ""

@@ -63,7 +63,6 @@ from ...module_utils.engine.codes import REMOVED, REMOVING, UnitState
 from ...module_utils.engine.results import UnitResult, WaitEntry
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.system.maintenance.rollout_status import state_with_rollout
-from ..fleet.gate_names import WAITS
 from ..roles.signed_spec import value_of
 from .host_facts import (
     FINDINGS,
@@ -121,7 +120,7 @@ def fleet_document(
             entry = _host_from_status(result)
         else:
             entry = _host_from_plan(result, _mapping(devices.get(key)), _mapping(facts.get(key)))
-        _note_layout(entry, waits.get(key) or _mapping(result.get("ansible_facts")).get(WAITS))
+        _note_layout(entry, waits.get(key))
         hosts[name] = {**place, **_with_health(_with_rollout(entry, result), _mapping(result.get("health")))}
     _add_pool_notes(hosts, results)
     counts = {**_counts(hosts.values()), "pools": _counts_by_pool(hosts.values())}
@@ -250,7 +249,7 @@ def _section_verdict(host: Mapping[str, Any], fail_on: str) -> str:
 
 
 def _note_layout(host: Mapping[str, Any], sentence: Any) -> None:
-    """Add a note on the pending MIG layout. A gated host is sent its current layout, so no unit reports the wait."""
+    """Add a note on the pending MIG layout. No unit reports the wait of a section that a filter has gated."""
     for unit in host["units"]:
         if unit["unit"] == MIG_LAYOUT and isinstance(sentence, str) and sentence:
             unit["notes"].append(text(sentence))

@@ -36,6 +36,7 @@ if "AWX_PRIVATE_DATA_DIR" in os.environ:
     preload_fleet_code()
 
 NO_GPU_INFO = "Nothing was changed, because host_info could not report which GPUs are in use. Fix this before retrying."
+NOT_STARTED = "The asynchronous job was not started. To apply the other units meanwhile, set fail_on: failed."
 
 
 class SectionAction(ProgramAction):
@@ -51,22 +52,32 @@ class SectionAction(ProgramAction):
         gate = self._gate(call, variables) if _may_take_layout(variables) else None
         if gate is None:
             return super()._run_task(call, task_vars)
-        result = None
-        waits = ""
         if not self._task.async_val:  # an asynchronous job would decline too late
             result = self._execute(call._replace(args={**call.args, "if_converged": MIG_LAYOUT}), task_vars)
-        if result is None or result.get("declined"):
-            info = self._host_info(task_vars)
-            if info.get("failed"):
-                return {**info, "msg": f"{NO_GPU_INFO} {info.get('msg')}"}
-            try:
-                options, waits = gate.passed(info["ansible_facts"]["bcd"]["gpus"])
-            except (AttributeError, KeyError, TypeError, ValueError) as error:
-                raise AnsibleActionFail(f"{NO_GPU_INFO} Its result is malformed: {error!r}.") from None
-            result = super()._run_task(call._replace(args={**call.args, **options}), task_vars)
-            if waits:
-                result = {**result, "blocked_by": gate.blocked_by(info["ansible_facts"]["bcd"]["gpus"])}
-        return {**result, "ansible_facts": {**result.get("ansible_facts", {}), WAITS: waits}}
+            if not result.get("declined"):
+                return _with_fact(result, "")
+        return self._run_after_probe(call, gate, task_vars)
+
+    def _run_after_probe(self, call: Call, gate: Gate, task_vars: dict[str, Any]) -> Any:
+        """Run the module with the pool's layout if its GPUs are free, and otherwise with the current one."""
+        from ..fleet.gated_result import fails_task, with_wait
+
+        info = self._host_info(task_vars, availability=True)
+        if info.get("failed"):
+            return {**info, "msg": f"{NO_GPU_INFO} {info.get('msg')}"}
+        try:
+            facts = info["ansible_facts"]["bcd"]
+            options, message = gate.passed(facts["gpus"])
+            wait = gate.wait(message, facts) if message else None
+        except (AttributeError, KeyError, TypeError, ValueError) as error:
+            raise AnsibleActionFail(f"{NO_GPU_INFO} Its result is malformed: {error!r}.") from None
+        fails = wait is not None and fails_task(wait, gate.params, is_plan=self._only_reads(call))
+        if fails and self._task.async_val:  # the job's own result would replace the failure
+            return {"failed": True, "changed": False, "msg": f"{message} {NOT_STARTED}"}
+        result = super()._run_task(call._replace(args={**call.args, **options}), task_vars)
+        if wait is not None:
+            result = with_wait(result, wait, gate.blocked_by(facts["gpus"]), fails=fails)
+        return _with_fact(result, message)
 
     def _gate(self, call: Call, values: Mapping[str, Any]) -> Gate | None:
         """Return None if the task requests another layout, has its own precondition, or has invalid options."""
@@ -85,6 +96,13 @@ class SectionAction(ProgramAction):
 
     def _host_info(self, values: dict[str, Any], **options: Any) -> Any:
         return self._execute(Call("host_info", options, host_info.OPTIONS, {}), values)
+
+
+def _with_fact(result: dict[str, Any], waits: str) -> dict[str, Any]:
+    """A failed result gets no facts, because Ansible would print and then drop them."""
+    if result.get("failed"):
+        return result
+    return {**result, "ansible_facts": {**result.get("ansible_facts", {}), WAITS: waits}}
 
 
 def _selected_units(call: Call) -> list[str] | None:

@@ -51,7 +51,7 @@ def venv():
     return install.cached("mitogen", (PACKAGES, sys.version), build)
 
 
-def converge(tmp_path, venv, strategy):
+def converge(tmp_path, venv, strategy, *words):
     """Run the converge playbook and return the result of its first task."""
     [plugins] = venv.glob("lib/*/site-packages/ansible_mitogen/plugins/strategy")
     variables = {"ANSIBLE_STRATEGY": strategy, "ANSIBLE_STRATEGY_PLUGINS": str(plugins)}
@@ -61,7 +61,7 @@ def converge(tmp_path, venv, strategy):
         str(tmp_path),
         str(tmp_path / "sim/inventory.yml"),
         "bettercompute.bcd.converge",
-        *("--inventory", "fleet.json"),
+        *("--inventory", "fleet.json", *words),
         python=str(venv / "bin/python"),
         as_json=True,
         variables=variables,
@@ -89,7 +89,7 @@ def test_a_busy_gpu_holds_the_layout_back_until_it_is_free(tmp_path, venv, strat
     with host.gpus() as gpus:
         gpus.cards[0].processes.append(Process(4242, "train"))
 
-    held_back = converge(tmp_path, venv, strategy)
+    held_back = converge(tmp_path, venv, strategy, "-e", "bcd_converge_fail_on=failed")
     assert instance_counts(host) == [0, 0]
     assert "is waiting for GPU 0 (process 4242 (train))" in held_back["ansible_facts"]["bcd_layout_waits"]
 

@@ -277,16 +277,6 @@ def test_a_layout_that_the_mig_manager_undid_is_restored_with_a_warning(host, ad
     assert len(host.machine.instances(0)) == 7
 
 
-@on("slurm")
-def test_adopt_leaves_a_layout_to_the_mig_manager(host, admin):
-    free_gpus(host)
-    host.machine.smi(("-i", "0", "-mig", "1"))
-    host.machine.smi(("mig", "-i", "0", "-cgi", "3g.40gb", "-C"))
-    gathered = admin.module("host_gather")
-    assert "3g.40gb" not in str(gathered["units"])
-    assert MIG_MANAGER in str(gathered["notes"])
-
-
 @on("workstation")
 def test_a_limit_that_a_service_of_the_site_would_undo_is_not_converged(host, admin):
     add_site_service(host, "/usr/bin/nvidia-smi -pl 300")

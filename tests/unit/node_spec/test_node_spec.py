@@ -147,7 +147,6 @@ def test_the_status_is_private_and_stays_in_its_directory(node, tmp_path):
         (result(), result(), "CONVERGED", 7),
         (result(), result("FAILED"), "FAILED", 7),
         (result("PROGRESSING", 6), result("FAILED"), "PROGRESSING", 6),
-        (result(ansible_facts={"bcd_layout_waits": "GPU 0 is held."}), result(), "PROGRESSING", None),
         (result(rollout=ROLLED_BACK), result(), "FAILED", 7),
         (lambda: {"failed": True, "msg": "No Python."}, result(), "FAILED", None),
         (result(), lambda: {"skipped": True}, "UNKNOWN", None),

@@ -361,7 +361,6 @@ def test_the_document_matches_the_table() -> None:
     waiting = unit("cpu", "progressing", pending=waits("RebootRequired", REBOOT), changed=True)
     report.add("b", plan("PROGRESSING", refused("sysctl", "no"), waiting, unit("iommu", notes=["n" * 500])))
     report.add_error("gone", "unreachable: no route")
-    report.layout_waits("b", "the pool's layout waits")
     document = report.document()
     assert document["kind"] == "PassReport"
     assert document["version"] == 1
@@ -376,7 +375,7 @@ def test_the_document_matches_the_table() -> None:
         "failures": ["sysctl: no. Fix this before retrying."],
         "waits": [REBOOT],
         "conditions": [],
-        "notes": ["mig-layout: the pool's layout waits", "iommu: " + "n" * 500],
+        "notes": ["iommu: " + "n" * 500],
         "steps": [],
     }
     assert document["hosts"]["gone"]["state"] == "no result"
@@ -520,12 +519,8 @@ LAYOUT_WAITS = "The layout off is waiting for GPU 0. The host keeps 7g.80gb unti
 def test_a_layout_no_longer_waits_for_a_hold_that_the_run_released(holds, others, planned, ending):
     blocked_by = {"holds": holds, "others": others}
     report = PassReport()
-    report.layout_waits("gated", LAYOUT_WAITS)
-    report.add("gated", {"section": {"state": "CONVERGED"}, "units": [], "blocked_by": blocked_by}, planned)
     layout = unit("mig-layout", "progressing", pending=waits("Busy", LAYOUT_WAITS))
     report.add("busy", {**layout, "blocked_by": blocked_by}, planned)
-    for host in ("gated", "busy"):
-        report.add(host, {**unit("devices"), "section": {"state": "CONVERGED"}, "released": ["a1"]}, planned)
+    report.add("busy", {**unit("devices"), "section": {"state": "CONVERGED"}, "released": ["a1"]}, planned)
     hosts = report.document()["hosts"]
-    assert hosts["gated"]["notes"][0].endswith(ending)
     assert hosts["busy"]["waits"][0].endswith(ending)

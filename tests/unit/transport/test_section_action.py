@@ -11,6 +11,9 @@ import pytest
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section_report import SectionRun, report
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.modules import host_section
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.section_action import SectionAction
@@ -22,7 +25,9 @@ VARIABLES = {
     "bcd_profile_config": {"name": "p", "hostConfig": {"mig-layout": {"from": "pool"}}},
 }
 OF_POOL = {"mig-layout": {"layout": "7g.80gb"}}
-DECLINED, CONVERGED = {"declined": True}, {"changed": False}
+DECLINED = {"declined": True}
+KEPT = Outcome("mig-layout", changed=False, state="converged")
+CONVERGED = report(SectionRun((KEPT,), None, "CONVERGED", "gpu-01", 7), None)
 IDLE = {"uuid": "GPU-1", "index": 1, "layout": "3g.40gb:2", "allocations": [], "processes": []}
 BUSY = {**IDLE, "uuid": "GPU-0", "index": 0, "processes": [{"pid": 7, "name": "train"}]}
 
@@ -55,8 +60,8 @@ def no_connection(monkeypatch):
     monkeypatch.setattr(ActionBase, "run", lambda *_arguments: {})
 
 
-def probed(gpus):
-    return {"ansible_facts": {"bcd": {"gpus": gpus}}}
+def probed(gpus, *tenants):
+    return {"ansible_facts": {"bcd": {"gpus": gpus, "tenants": [tenant.facts() for tenant in tenants]}}}
 
 
 def test_a_host_that_declines_is_probed_and_keeps_its_layout_while_a_gpu_is_busy():
@@ -64,10 +69,59 @@ def test_a_host_that_declines_is_probed_and_keeps_its_layout_while_a_gpu_is_busy
     result = task.run(None, VARIABLES)
     assert task.calls == [
         ("host_section", {"units": OF_POOL, "if_converged": "mig-layout"}),
-        ("host_info", {}),
+        ("host_info", {"availability": True}),
         ("host_section", {"units": {"mig-layout": {"layout": "3g.40gb:2"}}}),
     ]
-    assert "7g.80gb is waiting for GPU 0 (process 7 (train))" in result["ansible_facts"]["bcd_layout_waits"]
+    assert "7g.80gb is waiting for GPU 0 (process 7 (train))" in result["msg"]
+    assert result["failed"] is True
+    assert result["state"] == "progressing"
+    assert result["unconverged"] == ["mig-layout"]
+    assert [wait["reason"] for wait in result["units"][0]["pending"]] == ["Busy"]
+
+
+@pytest.mark.parametrize(
+    ("options", "check_mode", "fails"),
+    [
+        ({}, True, False),
+        ({"fail_on": "failed"}, False, False),
+        ({"fail_on": "progressing"}, True, True),
+        ({"complete": True, "generation": 7}, False, False),
+        ({"node_spec": "given"}, False, False),
+        ({"only": ["sysctl"]}, False, False),
+        ({"only": ["mig_layout"]}, False, True),
+    ],
+)
+def test_a_closed_gate_fails_a_task_as_any_wait_does(options, check_mode, fails):
+    task = Section(DECLINED, probed([BUSY, IDLE]), CONVERGED, **options)
+    task._task.check_mode = check_mode
+    result = task.run(None, VARIABLES)
+    assert result.get("failed", False) is fails
+    assert result["section"]["state"] == "PROGRESSING"
+    assert result["section"]["observed_generation"] is None
+    if not fails:
+        assert result["ansible_facts"]["bcd_converge_status"]["state"] == "progressing"
+        assert "is waiting for GPU 0" in result["ansible_facts"]["bcd_layout_waits"]
+
+
+@pytest.mark.parametrize(("other", "fails"), [(Kind.POD, False), (Kind.PROCESS, True)])
+def test_a_kubernetes_release_in_progress_fails_no_task(other, fails):
+    tenants = [Tenant(kind, "a1", ("GPU-0",), "") for kind in (Kind.RELEASE, other)]
+    result = Section(DECLINED, probed([BUSY, IDLE], *tenants), CONVERGED).run(None, VARIABLES)
+    assert result.get("failed", False) is fails
+    assert result["state"] == "progressing"
+
+
+def test_a_rollout_is_the_remedy_for_a_pod():
+    pod = Tenant(Kind.POD, "default/train", ("GPU-0",), "")
+    result = Section(DECLINED, probed([BUSY, IDLE], pod), CONVERGED).run(None, VARIABLES)
+    assert result["units"][0]["pending"][0]["drainable"] is True
+
+
+def test_an_asynchronous_job_that_could_not_report_the_wait_is_not_started():
+    task = Section(probed([BUSY, IDLE]))
+    task._task.async_val = 600
+    assert "was not started" in task.run(None, VARIABLES)["msg"]
+    assert [module for module, _options in task.calls] == ["host_info"]
 
 
 @pytest.mark.parametrize(
@@ -87,7 +141,7 @@ def test_a_postponed_layout_says_whether_only_holds_block_it(facts, others):
 
 def test_a_busy_gpu_with_unreadable_instances_blocks_changes_to_the_others():
     task = Section(DECLINED, probed([{**BUSY, "layout": None, "mig_mode": "enabled"}, IDLE]), CONVERGED)
-    waits = task.run(None, VARIABLES)["ansible_facts"]["bcd_layout_waits"]
+    waits = task.run(None, VARIABLES)["msg"]
     assert "GPU 0 (process 7 (train)), whose instances nvidia-smi does not report. The host keeps each" in waits
     kept = {"gpus": [{"select": {"uuid": "GPU-1"}, "layout": "3g.40gb:2"}]}
     assert task.calls[-1] == ("host_section", {"units": {"mig-layout": kept}})
@@ -108,7 +162,7 @@ def test_the_gate_stays_closed_if_the_probe_fails():
     task = Section(DECLINED, {"failed": True, "msg": "MemoryError"})
     result = task.run(None, VARIABLES)
     assert result["failed"] is True
-    assert task.calls[-1] == ("host_info", {})
+    assert task.calls[-1] == ("host_info", {"availability": True})
     assert "host_info could not report which GPUs are in use" in result["msg"]
 
 
@@ -117,4 +171,4 @@ def test_the_gate_stays_closed_if_the_probe_returns_a_malformed_result(result):
     task = Section(DECLINED, result)
     with pytest.raises(AnsibleActionFail, match="host_info could not report which GPUs are in use"):
         task.run(None, VARIABLES)
-    assert task.calls[-1] == ("host_info", {})
+    assert task.calls[-1] == ("host_info", {"availability": True})

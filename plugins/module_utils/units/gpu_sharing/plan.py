@@ -52,7 +52,7 @@ class DesiredService(NamedTuple):
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Run the MPS service on every GPU without MIG or, for time slicing, remove it."""
     if settings.mode == TIMESLICE:
-        return _plan_time_slicing(observed, history)
+        return _plan_time_slicing(settings.replicas, observed, history)
     if _is_all_for_guests(observed, history):
         return absent(observed, history)._replace(warnings=(describe_all_taken(UNIT),))
 
@@ -72,21 +72,23 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     return builder.plan()
 
 
-def _plan_time_slicing(observed: State, history: History) -> Plan:
-    """Remove the service, and report the site's own settings that keep a GPU from being shared."""
+def _plan_time_slicing(replicas: int, observed: State, history: History) -> Plan:
+    """Remove the service, and wait for the site's own settings that keep a GPU from being shared."""
     builder = PlanBuilder()
     _remove_service(builder, observed, history)
     if observed.all_taken:
         builder.warn(describe_all_taken(UNIT))
+    if replicas == 1:
+        return builder.plan()
     if indexes := ",".join(str(gpu.index) for gpu in observed.exclusive_gpus):
-        builder.warn(
-            f"{UNIT}: GPU(s) {indexes} are in {EXCLUSIVE.upper()} mode, so a second client fails. Run nvidia-smi -i "
+        builder.wait_for_site(
+            f"{UNIT}: GPU(s) {indexes} are in {EXCLUSIVE.upper()} mode, so a second client fails.\nRun nvidia-smi -i "
             f"{indexes} -c {DEFAULT.upper()}, and remove any command that sets the mode at boot."
         )
     if observed.has_unshared_plugin:
-        builder.advise(
-            "NVIDIA's device plugin does not read replicas, and still gives each GPU to one pod. Set "
-            "sharing.timeSlicing in its configuration."
+        builder.wait_for_site(
+            f"{UNIT}: NVIDIA's device plugin does not read replicas, and still gives each GPU to one pod.\nSet "
+            "sharing.timeSlicing in its configuration, or remove the unit."
         )
     return builder.plan()
 

@@ -41,7 +41,7 @@ NOT_PROBED: Any = Unknown(StepFailed("The GPUs' users were not probed, because n
 def probe(host: Host, settings: Settings | None, history: History) -> State:
     """Read the service. For time slicing, once the service is gone, also read what else prevents sharing."""
     observed = _probe_service(host, settings, history)
-    if settings is None or settings.mode != TIMESLICE or observed.unit.file is not None:
+    if settings is None or settings.mode != TIMESLICE or is_managed_unit(observed.unit.file):
         return observed
     exclusive = deferred(_exclusive_gpus, host)
     return observed._replace(
@@ -60,9 +60,13 @@ def _exclusive_gpus(host: Host) -> tuple[Gpu, ...]:
 def _has_unshared_plugin(host: Host) -> bool:
     if not host.exists(DEVICE_PLUGINS):
         return False
-    from ...nvidia.pods import nvidia_plugin_sockets  # only on a Kubernetes node
+    from ...nvidia.pods import REPLICA, nvidia_plugin_sockets, read_registered  # only on a Kubernetes node
 
-    return bool(nvidia_plugin_sockets(host)) and not _plugin_shares(host)
+    if not nvidia_plugin_sockets(host):
+        return False
+    # A plugin that has just started has registered nothing yet.
+    offered = [name for resource, names in read_registered(host).items() if "nvidia" in resource for name in names]
+    return bool(offered) and not any(REPLICA in name for name in offered)
 
 
 def _probe_service(host: Host, settings: Settings | None, history: History) -> State:

@@ -15,8 +15,10 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from ...engine.file_steps import ensure_file, file_matches
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
+from ...engine.unit_names import MIG_LAYOUT as UNIT
 from ...nvidia.boot_service import MIG_SERVICE, render_boot_service
 from ...nvidia.gpu import Gpu
 from ...nvidia.mig.model import require_profile
@@ -50,9 +52,11 @@ def plan_service(builder: PlanBuilder, observed: State, targets: tuple[Target, .
     Until a GPU instance exists, the service lacks the compute instances that need its id.
     """
     if not observed.systemd.running:
-        builder.advise(
-            f"systemd is not running, so {SERVICE} was not installed. The MIG instances will be lost at the next boot."
-        )
+        if any(target.on for target in targets):
+            builder.wait_for_site(
+                f"{UNIT}: systemd is not running, so {SERVICE} cannot restore the MIG instances at the next boot.\n"
+                "Run the host with systemd, or converge it after each boot with fail_on: failed."
+            )
         return
     by_gpu = {target.gpu.uuid: _target_commands(observed.program, target) for target in targets}
     lines = [line for observed_gpu in observed.gpus for line in by_gpu.get(observed_gpu.gpu.uuid, ())]
@@ -86,9 +90,16 @@ def layout_commands(program: str, selector: str, instances: Iterable[Instance]) 
 
 def _has_commands(observed: State, lines: list[str]) -> bool:
     """Return whether the service has exactly these commands or, if there are none, is absent."""
+    if lines and _leaves_boot_to_site(observed):
+        return file_matches(observed.service.file, render_service(lines, observed.kubelets))
     if lines:
         return observed.service.is_kept(render_service(lines, observed.kubelets))
     return not (observed.service.file or observed.service.enabled)
+
+
+def _leaves_boot_to_site(observed: State) -> bool:
+    """Return whether the service stays disabled, as it would race with the site's. It still records the instances."""
+    return bool(observed.site.boot_conflicts) and not observed.service.enabled
 
 
 def render_service(lines: Iterable[str], kubelets: Iterable[str] = ()) -> str:
@@ -109,11 +120,15 @@ def _update_service(
     lines += [line for selector in sorted(existing) for line in existing[selector]]
     if _has_commands(observed, lines) and DAEMON_RELOAD not in history.follow_ups:
         return
-    if lines:
-        needs_reload = systemd.ensure_unit(builder, observed.service, render_service(lines, observed.kubelets))
+    service = observed.service
+    text = render_service(lines, observed.kubelets)
+    if lines and _leaves_boot_to_site(observed):
+        needs_reload = ensure_file(builder, service.path, text, service.file, schedules=(DAEMON_RELOAD,))
+    elif lines:
+        needs_reload = systemd.ensure_unit(builder, service, text)
     else:
-        needs_reload = systemd.remove_unit(builder, observed.service)
-    systemd.plan_daemon_reload(builder, observed.systemd, (observed.service,), needs_reload, history, optional=True)
+        needs_reload = systemd.remove_unit(builder, service)
+    systemd.plan_daemon_reload(builder, observed.systemd, (service,), needs_reload, history, optional=True)
 
 
 def _parse_commands(observed: File | None) -> Mapping[str, tuple[str, ...]]:

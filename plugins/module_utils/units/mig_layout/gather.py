@@ -5,9 +5,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 from ...engine.findings import Applied, Findings, Part, left_out
 from ...engine.host import Host
 from ...engine.outcome import Pending
@@ -24,6 +21,8 @@ from .probe import read_instances
 from .settings import check
 from .site import read_boot_conflicts
 from .state import QUERIED, label
+
+ONLY_IF_GATHERED = "If a GPU's layout was left out, first fix that and adopt the host again."
 
 
 def gather(host: Host, applied: Applied) -> Findings:
@@ -54,43 +53,50 @@ def gather(host: Host, applied: Applied) -> Findings:
         else:
             settled[gpu] = layout
         gpus.append({"uuid": gpu.uuid, "index": gpu.index, "name": gpu.name, "layout": layout, "pending": next_mode})
-    parts = _parts(settled, len(gpus))
-    if applied is not None:
-        notes += _unmanaged_layouts(settled, applied)
-    harmless: tuple[str, ...] = (f"{ADMIN_UNIT_DIR}/{SERVICE}",)
+    parts = _parts(settled, len(gpus), applied)
     if parts and (conflicts := read_boot_conflicts(host, manages_all_gpus=True)):
-        notes += conflicts
-        harmless = ()  # a second boot service would race with the site's
+        notes += [f"{conflict} {ONLY_IF_GATHERED}" for conflict in conflicts]
+        parts = _all_or_none(parts) if len(settled) == len(gpus) else ()
     return Findings(
         parts,
         tuple(notes),
-        harmless=harmless,
+        harmless=(f"{ADMIN_UNIT_DIR}/{SERVICE}",),
         pending=tuple(pending),
         extra_results={"gpus": gpus},
     )
 
 
-def _parts(settled: dict[Gpu, str], capable: int) -> tuple[Part, ...]:
-    """Return one layout if all MIG-capable GPUs have it, and otherwise one for each PCI address."""
+def _parts(settled: dict[Gpu, str], capable: int, applied: Applied) -> tuple[Part, ...]:
+    """Return one layout if all MIG-capable GPUs have it, and otherwise one for each PCI address.
+
+    Those of GPUs that the applied settings do not select are added to them, unless MIG mode is off on all of those.
+    """
     layouts = set(settled.values())
     if layouts <= {MIG_OFF}:
         return ()
+    unselected = [gpu for gpu in settled if applied is None or check(dict(applied)).of(gpu) is None]
+    adds = any(settled[gpu] != MIG_OFF for gpu in unselected)
     if len(layouts) == 1 and len(settled) == capable:
-        return (Part("layout", {"layout": layouts.pop()}),)
+        return (Part("layout", {"layout": layouts.pop()}, adds_to_applied=adds),)
     return tuple(
-        Part(f"GPU {gpu.index}", {"gpus": [{"select": {"pci": gpu.pci}, "layout": layout}]})
+        Part(
+            f"GPU {gpu.index}",
+            {"gpus": [{"select": {"pci": gpu.pci}, "layout": layout}]},
+            adds_to_applied=adds and gpu in unselected,
+        )
         for gpu, layout in settled.items()
     )
 
 
-def _unmanaged_layouts(settled: dict[Gpu, str], applied: Mapping[str, Any]) -> list[str]:
-    """Return a note for each GPU in MIG mode that the applied settings do not select."""
-    settings = check(dict(applied))
-    return [
-        left_out(f"the layout {layout} of GPU {gpu.index}", "The last applied settings do not select that GPU.")
-        for gpu, layout in settled.items()
-        if layout != MIG_OFF and settings.of(gpu) is None
-    ]
+def _all_or_none(parts: tuple[Part, ...]) -> tuple[Part, ...]:
+    """Join the GPUs' parts. With only some GPUs, a pass would take the site's boot commands to be for the others."""
+    if len(parts) == 1:
+        return parts
+    joined = []
+    for adds in (False, True):
+        if entries := [entry for part in parts if part.adds_to_applied is adds for entry in part.settings["gpus"]]:
+            joined.append(Part("the layouts", {"gpus": entries}, adds_to_applied=adds))
+    return tuple(joined)
 
 
 def _fail_if_dead(gpu: Gpu, mode: str) -> None:

@@ -13,7 +13,7 @@ from ...errors import Refused
 from ...nvidia import gpu_operator
 from ...nvidia.blockers import ResetBlockers
 from ...nvidia.boot_service import KUBELETS, WANTED_BY, smi_path
-from ...nvidia.gpu import MODES, Gpu
+from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu
 from ...nvidia.gpu_index import remaining_gpus
 from ...nvidia.mig.layout_syntax import ALL, MIG_OFF, Layout
 from ...nvidia.mig.probe import Devices, Tables
@@ -56,7 +56,8 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         ):
             blockers = reset_blockers(host)
     in_mig_mode = [gpu.uuid for gpu, mig in gpus if settings.of(gpu) and is_known(mig) and MODES.get(mig.current)]
-    site = read_site(host, [settings.of(gpu) for gpu, _mig in gpus], [gpu for gpu, _mig in changing], in_mig_mode)
+    layouts = [settings.of(gpu) for gpu, mig in gpus if not (is_known(mig) and mig.current in NOT_SUPPORTED)]
+    site = read_site(host, layouts, [gpu for gpu, _mig in changing], in_mig_mode)
     if settings.ignore_new_pods:
         site = site._replace(admits_pods=False)
     manager = probe_systemd(host)

@@ -88,7 +88,7 @@ class Site(NamedTuple):
 
 
 def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu], in_mig_mode: list[str]) -> Site:
-    """Read who depends on the GPUs. `layouts` has the layout of each, or None for one that bcd does not manage."""
+    """Read who depends on the GPUs. `layouts` has that of each with MIG, or None if bcd does not manage it."""
     site = _read_outdated(host, in_mig_mode)
     if changing or any(layout and layout.kind != MIG_OFF for layout in layouts):
         site = site._replace(boot_conflicts=read_boot_conflicts(host, all(layouts)))
@@ -230,7 +230,8 @@ def read_boot_conflicts(host: Host, manages_all_gpus: bool) -> tuple[str, ...]:
     if deferred(is_enabled_by_link, host, MIG_MANAGER) is True:
         fixes[MIG_MANAGER] = f"run systemctl disable {MIG_MANAGER}"
     return tuple(
-        f"{name} applies its own MIG layout at each boot. For bcd to manage the layout, {fix}."
+        f"{name} applies its own MIG layout at each boot. For bcd to manage the layout, {fix}, and converge before the "
+        "next boot."
         for name, fix in fixes.items()
     )
 

@@ -46,5 +46,5 @@ def pass_error(result: SectionResult) -> str:
 
 
 def layout_wait(result: SectionResult) -> str:
-    """Return why the MIG gate keeps the pool's layout from the host, which the units' results do not show."""
+    """Return why the MIG gate keeps the pool's layout from the host, or "" if it is open."""
     return str(result.get("ansible_facts", {}).get(WAITS) or "")

@@ -53,7 +53,7 @@ def describe_change(change: Change, facts: Facts) -> str:
         if others := [unit for unit in change.changing if unit != NVIDIA_DRIVER]:
             text += f", then {', '.join(others)}"
         return f"{text}."
-    items = open_items(change.plan, change.units)
+    items = open_items(change.units)
     lines = [" ".join(item.text.split()).rstrip(".") for item in items]
     summary = sentences(join_first(lines, 3, "; ", " (and {} more)")) or FINISH
     begun = facts.maintenance.units if facts.maintenance.has_partial_change else []
@@ -73,7 +73,7 @@ def prepare_change(context: Context) -> None:
     context.with_work(work).require(Moment.START)
     change = work.change
     description = describe_change(change, context.start)
-    host.say(f"Changing {description}" if change.changing and open_items(change.plan, change.units) else description)
+    host.say(f"Changing {description}" if change.changing and open_items(change.units) else description)
     # The phase draining would let a later run return the host unverified.
     phase = phases.DRAINING if work.needs_drain and change.may_release else phases.APPLYING
     record_phase(

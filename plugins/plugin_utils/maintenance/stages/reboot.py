@@ -125,7 +125,7 @@ def run_for_unconverged(context: Context, plan: Any) -> NextRun | None:
     if not units:
         return None
     run = NextRun("converge", reason=f"Not converged: {units}.")
-    if is_disruptive(plan, plan["units"]) or context.start.stored.is_marked:
+    if is_disruptive(plan["units"]) or context.start.stored.is_marked:
         was_rolled_back = context.start.stored.rollout.phase == phases.ROLLED_BACK
         run = NextRun(ROLLOUT, [RETRY] if was_rolled_back else [], run.reason)
     return run

@@ -152,8 +152,8 @@ def test_a_gpu_host_without_slurmd_fails(task):
 
 @pytest.mark.parametrize("has_slurmd", [True, False])
 def test_a_host_without_gpus_passes(tmp_path, task, has_slurmd):
-    host = GpuHost(Machine.from_products([]))
-    del host.programs["nvidia-smi"]
+    host = GpuHost(Machine())
+    host.programs.pop("nvidia-smi", None)
     if has_slurmd:
         Node(host, tmp_path)
     assert task(host)["state"] == "converged"

@@ -103,7 +103,6 @@ def test_an_unreachable_host_stops_its_pool_because_a_rollout_may_have_broken_it
         ),
         ({}, planned(unit(DRIVER, INSTALL), secrets_needed=["token"]), "InvalidInput", "has yet to join"),
         ({}, planned(unit("cpu", WRITE, removal="waiting")), "NoLongerDue", "no longer needs a change"),
-        ({}, planned(unit(), ansible_facts={"bcd_layout_waits": "The layout waits."}), "", ""),
     ],
 )
 def test_why_a_host_is_not_changed(facts, change, code, reason):

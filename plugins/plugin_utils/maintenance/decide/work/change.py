@@ -34,13 +34,13 @@ def find_change(
         applied=applied or {},
         needs=read_needs(plan, options.section, facts.stored.applied),
         changes_driver=changes_driver,
-        takes_gpus=is_disruptive(plan, units),
+        takes_gpus=is_disruptive(units),
         may_release=unfinished_work.needs_release or _is_untouched(facts, availability),
     )
     pause = plan_pause(facts, options)
     if CONTAINER_TOOLKIT in change.needs.waiting and pause.covers_workloads:
         pause = with_all_containers(pause, facts.users)
-    has_work = bool(open_items(plan, units))
+    has_work = bool(open_items(units))
     is_unfinished = _is_unfinished(facts.stored.rollout, options.change, availability, unfinished_work)
     is_due = options.section.is_given and (has_work or is_unfinished)
     return Work(_kinds(change, availability), is_due, unfinished_work, pause, change=change)

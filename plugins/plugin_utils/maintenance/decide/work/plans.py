@@ -40,26 +40,24 @@ class OpenItem(NamedTuple):
     text: str
 
 
-def open_items(plan: SectionResult, units: Sequence[UnitResult]) -> list[OpenItem]:
+def open_items(units: Sequence[UnitResult]) -> list[OpenItem]:
     """Return the steps and removals that are still to do, or else the waits that a drain may end."""
     actions = [(unit["unit"], step["action"]) for unit in units for step in steps_left(unit)]
     actions += [(unit["unit"], "Remove the unit") for unit in units if unit["removal"] and not unit["steps"]]
-    return [OpenItem(unit, f"{unit}: {action}") for unit, action in actions] or _open_waits(plan, units)
+    return [OpenItem(unit, f"{unit}: {action}") for unit, action in actions] or _open_waits(units)
 
 
-def _open_waits(plan: SectionResult, units: Sequence[UnitResult]) -> list[OpenItem]:
+def _open_waits(units: Sequence[UnitResult]) -> list[OpenItem]:
     waits = []
     for unit in units:
         waits += [OpenItem(unit["unit"], wait["message"]) for wait in unit["pending"] if wait["reason"] != "NotReady"]
-    if gate := layout_wait(plan):
-        waits.append(OpenItem(MIG_LAYOUT, gate))
     return waits
 
 
-def is_disruptive(plan: SectionResult, units: Sequence[UnitResult]) -> bool:
+def is_disruptive(units: Sequence[UnitResult]) -> bool:
     """Return whether these units of a plan need a drained host."""
     has_disruptive_step = any(step["disruption"] != "none" for unit in units for step in steps_left(unit))
-    return has_disruptive_step or bool(_open_waits(plan, units)) or any(map(replaces_driver, units))
+    return has_disruptive_step or bool(_open_waits(units)) or any(map(replaces_driver, units))
 
 
 def replaces_driver(unit: UnitResult) -> bool:
@@ -87,7 +85,7 @@ def read_needs(plan: SectionResult, section: Section, applied: Collection[str]) 
     return Needs(
         waiting=names,
         actions=tuple(actions),
-        takes_devices=bool(layout_wait(plan)) or any(map(_takes_devices, waiting)),
+        takes_devices=any(map(_takes_devices, waiting)),
         to_recreate={container: name for name, wait in waits for container in wait.get("containers", ())},
         reboots=_waiting_for(units, "RebootRequired"),
         not_ready=_waiting_for(units, "NotReady"),
@@ -132,7 +130,7 @@ def judge_pass(result: SectionResult, only: list[str] | None) -> PassVerdict:
     )
     is_settling = bool(reasons) and not needs_drain and not any("reason" in unit for unit in units)
     return PassVerdict(
-        problem=pass_error(result) or message_of(units) or layout_wait(result),
+        problem=pass_error(result) or message_of(units),
         needs_drain=needs_drain,
         needs_reboot=any(waits_for(unit, "RebootRequired") for unit in units) and not has_no_driver,
         is_settling=is_settling,

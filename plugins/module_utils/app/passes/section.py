@@ -11,11 +11,9 @@ from typing import Any
 from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.lease import read_lease
-from ...engine.plan import Unit
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE, ROLLOUT_PLAN, UNVERIFIED_RECORD
-from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import BcdError, Refused, StaleGeneration
 from ...trust.config import HEALTH_TABLE
 from ...units import registry
@@ -33,6 +31,7 @@ from .features import export_if_configured, may_use, obeying_rollout, refresh_ho
 from .in_the_way import with_work_in_the_way
 from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
+from .sparing import sparing_driver
 from .undone import undone_warnings
 
 NOT_VERIFIED = (
@@ -112,8 +111,8 @@ def converge_section(
             from ..run.spec_fallback import with_accepted_units
 
             options = with_accepted_units(options, host, records)
-        if options.spare_driver:
-            units = _sparing_driver(units)
+        if options.spares_driver:
+            units = sparing_driver(units)
         with obeying_rollout(units, host, records, options.origin, options.ignore_rollout) as gated:
             finished = reconcile_section(options, gated, host, records)
     except BcdError as error:
@@ -135,20 +134,6 @@ def converge_section(
 
     unusable = refresh_holds(finished.outcomes, host, records)
     return finished._replace(inventory=inventory(host, records), warnings=(*finished.warnings, *unusable))
-
-
-def _sparing_driver(catalog: Catalog) -> Catalog:
-    """Return a catalog whose driver waits as Busy where the agent's would wait for a rollout."""
-
-    def load(name: str) -> Unit:
-        unit = catalog(name)
-        if name != NVIDIA_DRIVER:
-            return unit
-        from ...units.nvidia_driver.sparing import SpareDriver
-
-        return unit.with_hook(SpareDriver("Busy"))
-
-    return load
 
 
 def _with_maintenance(

@@ -22,6 +22,7 @@ from .features import export_if_configured, obeying_rollout, refresh_holds, with
 from .in_the_way import with_work_in_the_way
 from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
+from .sparing import sparing_driver
 from .undone import undone_warnings
 
 
@@ -41,6 +42,8 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
 
             return unit_by_helper(unit, request, check_mode)
         units = with_slurm(catalog)
+        if request.spare_driver or (request.spare_driver is None and request.signed_spec is None):
+            units = sparing_driver(units)
         # pylint: disable-next=used-before-assignment  # it misses the tuple that the first item binds
         with open_host(check_mode, unit) as (host, records), obeying_rollout(units, host, records) as gated:
             refuse_unbooted_image(host)

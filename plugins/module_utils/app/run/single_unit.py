@@ -77,9 +77,8 @@ def _context(request: SingleUnitRequest, records: StateFiles) -> RunContext:
     """A task that omits the node's id and site keeps those of the host's section, like any setting."""
     given = request.given
     stored = {} if request.exclusive else records.accepted_input().get("host", {})
-    return given._replace(
-        node_id=given.node_id or stored.get("node_id") or "", site=given.site or stored.get("site") or ""
-    )
+    node_id = given.node_id or stored.get("node_id") or ""
+    return given._replace(node_id=node_id, site=given.site or stored.get("site") or "")
 
 
 def _signed_settings(unit: str, request: SingleUnitRequest, intent: Any) -> Mapping[str, Any] | None:

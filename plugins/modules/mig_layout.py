@@ -34,7 +34,7 @@ options:
     default: present
   layout:
     description:
-      - The layout for every MIG-capable GPU that no entry in O(gpus) matches. If none is set, those GPUs are not managed.
+      - The layout for every MIG-capable GPU that no entry in O(gpus) matches. Without it, they are not managed.
       - V(off) disables MIG mode. V(empty) enables it without instances. C(all-<profile>), such as V(all-1g.10gb),
         creates as many instances of a profile as fit.
       - Otherwise, give comma-separated profiles with optional counts, such as V(3g.40gb,2g.20gb,1g.10gb:2), or a

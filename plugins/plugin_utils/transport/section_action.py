@@ -60,7 +60,7 @@ class SectionAction(ProgramAction):
 
     def _run_after_probe(self, call: Call, gate: Gate, task_vars: dict[str, Any]) -> Any:
         """Run the module with the pool's layout if its GPUs are free, and otherwise with the current one."""
-        from ..fleet.gated_result import fails_task, with_wait
+        from .gated_result import fails_task, with_wait
 
         info = self._host_info(task_vars, availability=True)
         if info.get("failed"):

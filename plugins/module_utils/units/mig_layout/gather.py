@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from ...engine.findings import Applied, Findings, Part, left_out
 from ...engine.host import Host
 from ...engine.outcome import Pending
@@ -92,11 +94,10 @@ def _all_or_none(parts: tuple[Part, ...]) -> tuple[Part, ...]:
     """Join the GPUs' parts. With only some GPUs, a pass would take the site's boot commands to be for the others."""
     if len(parts) == 1:
         return parts
-    joined = []
-    for adds in (False, True):
-        if entries := [entry for part in parts if part.adds_to_applied is adds for entry in part.settings["gpus"]]:
-            joined.append(Part("the layouts", {"gpus": entries}, adds_to_applied=adds))
-    return tuple(joined)
+    entries: dict[bool, list[Any]] = {False: [], True: []}
+    for part in parts:
+        entries[part.adds_to_applied] += part.settings["gpus"]
+    return tuple(Part("the layouts", {"gpus": gpus}, adds_to_applied=adds) for adds, gpus in entries.items() if gpus)
 
 
 def _fail_if_dead(gpu: Gpu, mode: str) -> None:

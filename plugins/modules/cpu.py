@@ -9,8 +9,8 @@ module: cpu
 short_description: Manage the CPU frequency governor and CPU isolation
 version_added: 0.1.0
 description:
-  - Sets the frequency governor on every CPU that supports one. A host without cpufreq is left unchanged, with a
-    warning. A virtual machine gets that warning only when the settings change.
+  - Sets the frequency governor on every CPU that supports one. Without cpufreq, a physical host waits, and a virtual
+    machine converges with a note.
   - Isolates CPUs from the scheduler, the timer tick and RCU callbacks with the kernel arguments C(isolcpus),
     C(nohz_full) and C(rcu_nocbs). The module reports that a reboot is required until the kernel shows exactly these
     CPUs as isolated.
@@ -21,20 +21,18 @@ options:
       - The frequency governor, such as V(performance). A governor that a CPU's driver does not offer is refused.
       - It is set immediately and, on systemd hosts, at every boot through C(/etc/tmpfiles.d/bcd-cpu.conf). RV(notes)
         lists other services that also set governors.
-      - If omitted, the governor is not managed.
     type: str
   isolate:
     description:
       - The CPUs to isolate, as a CPU list such as V(4-63,68-127). V(N) is the host's last CPU, as in V(4-N).
         V(0-15:2/4) selects the first 2 of every 4 CPUs.
       - A list is refused if it includes CPU 0, a CPU that the host does not have, all CPUs, or a descending range.
-      - If empty or omitted, the isolation arguments that the module added earlier are removed.
+      - If empty, the isolation arguments that the module added earlier are removed.
     type: str
 extends_documentation_fragment:
   - bettercompute.bcd.unit
 notes:
-  - The unit waits while tuned, cpupower or cpufrequtils sets another governor at boot, and warns of
-    power-profiles-daemon.
+  - The unit waits while tuned, cpupower, cpufrequtils or power-profiles-daemon sets another governor at boot.
   - The module configures the boot loader that the host actually boots with. It preserves other kernel arguments and
     their order, and removes only those that it added.
   - GRUB is configured with the drop-in C(/etc/default/grub.d/90-bcd-cpu.cfg), and every entry of the generated menu is

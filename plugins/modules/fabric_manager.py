@@ -22,7 +22,7 @@ description:
     services such as C(nvidia-persistenced) and DCGM do not count.
   - If the driver can be updated without Fabric Manager, installs C(bcd-fabric-manager.service), which brings the locked
     package to the driver's version at boot. The service stays with the lock.
-  - With O(state=absent), Fabric Manager keeps running and its package stays locked. So does the kernel, with a warning.
+  - With O(state=unmanaged), Fabric Manager keeps running. The locks on its package and on the kernel stay.
 options:
   hold_kernel:
     description:

@@ -14,16 +14,16 @@ description:
   - If a GPU does not respond, it is reported as failed and the others are still configured.
   - A GPU without power management or ECC is skipped with a note, unless an entry in O(gpus) requests that setting for
     it.
-  - Turns persistence mode on for each GPU with a power limit, because an idle GPU would otherwise lose the limit. It
-    does not if M(bettercompute.bcd.nvidia_driver) has turned the mode off.
+  - Turns persistence mode on for each GPU with a power limit, because an idle GPU would otherwise lose the limit. If
+    M(bettercompute.bcd.nvidia_driver) has turned the mode off, the unit waits.
   - Installs C(bcd-power-limits.service), which restores the limits at boot, before container runtimes, the kubelet and
     C(slurmd) start. The service needs only C(nvidia-smi).
   - A replacement GPU gets the limit of its PCI address at boot, or else the limit of all GPUs.
-  - With O(state=absent), the service is removed. The current limits and modes stay in effect.
+  - With O(state=unmanaged), the service is removed. The current limits and modes stay in effect.
 options:
   power_limit_watts:
     description:
-      - The power limit of every GPU, in watts. If omitted, the limit is not managed.
+      - The power limit of every GPU, in watts.
       - If the value is outside the range of any affected GPU, the task is refused before anything changes.
       - The limit is set if it differs by at least one watt, and then verified.
       - A driver reload, a move to vfio-pci and some MIG changes reset the limit, and the next run sets it again. In
@@ -32,7 +32,7 @@ options:
     aliases: [powerLimitWatts]
   ecc:
     description:
-      - Whether ECC is enabled on every GPU that supports it. If omitted, ECC is not managed.
+      - Whether ECC is enabled on every GPU that supports it.
       - A change takes effect at the next GPU reset. The module does not reset GPUs, and reports that a reboot is
         required.
     type: bool
@@ -40,7 +40,8 @@ options:
     description:
       - Settings for specific GPUs. Each GPU uses the first entry whose O(gpus[].select) matches it. Settings that the
         entry omits come from the top-level options.
-      - An entry that matches no GPU is refused. One that an earlier entry hides gets a warning.
+      - An entry that matches no GPU is refused. The unit waits if an earlier entry hides one with other values, or if
+        one names a single GPU that the C(vfio) unit has taken.
     type: list
     elements: dict
     suboptions:
@@ -101,7 +102,7 @@ EXAMPLES = r"""
 
 - name: Stop managing GPU settings and keep the current values
   bettercompute.bcd.gpu_settings:
-    state: absent
+    state: unmanaged
 """
 
 RETURN = r"""

@@ -21,26 +21,27 @@ description:
     only a shell.
   - With 1 GiB pages, mounts hugetlbfs at C(/dev/hugepages1G), through C(dev-hugepages1G.mount) on systemd hosts.
     Without them, the mount is removed once none of its pages are in use.
-  - With O(state=absent), the pools, kernel arguments, mount and service stay in place. To free the pages, set the
+  - With O(state=unmanaged), the pools, kernel arguments, mount and service stay in place. To free the pages, set the
     counts to V(0) first.
 options:
   pages_2m:
     description:
-      - The number of 2 MiB pages. V(0) empties the pool. If omitted, the pool is not managed.
+      - The number of 2 MiB pages. V(0) empties the pool.
       - A single number applies to the whole host, or to each NUMA node if O(per_numa=true). A list of several numbers
-        gives one count per node, in node order. Only nodes with both memory and CPUs count.
-      - A count that exceeds the memory of the host or node is refused.
+        gives one count per node, in node order. Only nodes with both memory and CPUs count, so a GPU's memory gets no
+        pages.
+      - A count that exceeds the memory of those nodes is refused.
     type: list
     aliases: [pages2m]
     elements: int
   pages_1g:
-    description: The number of 1 GiB pages, in the same format as O(pages_2m). If omitted, the pool is not managed.
+    description: The number of 1 GiB pages, in the same format as O(pages_2m).
     type: list
     aliases: [pages1g]
     elements: int
   pages_512m:
     description:
-      - The number of 512 MiB pages, in the same format as O(pages_2m). If omitted, the pool is not managed.
+      - The number of 512 MiB pages, in the same format as O(pages_2m).
       - Requires an Arm kernel with 64 KiB base pages.
     type: list
     aliases: [pages512m]
@@ -48,7 +49,7 @@ options:
     version_added: 1.0.0
   pages_16g:
     description:
-      - The number of 16 GiB pages, in the same format as O(pages_2m). If omitted, the pool is not managed.
+      - The number of 16 GiB pages, in the same format as O(pages_2m).
       - Requires an Arm kernel with 64 KiB base pages.
     type: list
     aliases: [pages16g]
@@ -60,7 +61,7 @@ options:
     type: bool
     aliases: [perNuma]
   transparent:
-    description: The transparent huge page policy. If omitted, the policy is not managed.
+    description: The transparent huge page policy.
     type: str
     choices: [always, madvise, never]
 extends_documentation_fragment:
@@ -79,8 +80,8 @@ notes:
   - Kernels before Linux 5.8 have no 2 MiB pool when booted with C(default_hugepagesz=1G). In that case 2 MiB pages also
     need kernel arguments and a reboot.
   - The kernel ignores a C(hugepages=) argument without a size that follows the reservation. If
-    C(GRUB_CMDLINE_LINUX_DEFAULT) has one, the reservation repeats it with its size. RV(notes) reports other conflicting
-    arguments.
+    C(GRUB_CMDLINE_LINUX_DEFAULT) has one, the reservation repeats it with its size. The unit waits, and requests no
+    reboot, while another argument would make the kernel ignore the reservation.
 seealso:
   - module: bettercompute.bcd.cpu
   - module: bettercompute.bcd.host_info
@@ -107,7 +108,7 @@ EXAMPLES = r"""
 
 - name: Stop managing huge pages and leave them in place
   bettercompute.bcd.hugepages:
-    state: absent
+    state: unmanaged
 """
 
 RETURN = r"""

@@ -12,8 +12,8 @@ description:
   - Adds the kernel argument that enables the IOMMU, C(intel_iommu=on) or C(amd_iommu=on). See M(bettercompute.bcd.cpu)
     for how each boot loader is configured.
   - Supports Intel, AMD and Hygon CPUs, and Arm CPUs, whose SMMU is enabled by default. Other vendors are refused.
-  - If the kernel already shows an IOMMU with groups, no reboot is requested. The arguments are still written, and
-    the module warns until a reboot puts a change of O(passthrough) into effect.
+  - If the kernel already shows an IOMMU with groups, the arguments are still written. A reboot is then requested only
+    to put a change of O(passthrough) into effect.
   - With O(state=absent), the kernel arguments that the module added are removed.
   - The removal of C(intel_iommu=on) waits while a running QEMU guest, or one that libvirt defines, has a PCI device.
 options:
@@ -21,7 +21,7 @@ options:
     description:
       - Whether the host's own devices bypass the IOMMU, which avoids its overhead. Adds C(iommu=pt), or
         C(iommu.passthrough=1) on Arm.
-      - Defaults to V(true).
+      - It is V(true) until a task sets it.
     type: bool
 extends_documentation_fragment:
   - bettercompute.bcd.unit

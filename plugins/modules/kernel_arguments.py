@@ -13,8 +13,10 @@ description:
     for how each boot loader is configured.
   - Requests a reboot while the running kernel lacks an argument, or still has one that the module removed. The kernel
     accepts names that it does not know, so this verifies delivery, not effect.
-  - Removes only the arguments that it added, when they leave the list or with O(state=absent). An argument that the
-    boot loader already had stays.
+  - Adds to the arguments of other tasks. For one name, a later task replaces an earlier one's value. Names that are
+    known to repeat, such as C(console), C(pci) and C(rd.lvm.lv), keep the values of all tasks.
+  - O(state=absent) removes the O(arguments), or without them all that the module added. A name alone selects all its
+    values. An argument that the boot loader already had stays.
   - Without a signed spec, the helper accepts only C(cgroup_enable), C(clocksource), C(intel_idle.max_cstate),
     C(numa_balancing), C(processor.max_cstate), C(skew_tick), C(swapaccount), C(tsc) and the entries of
     O(bettercompute.bcd.host_config#module:allowed_kernel_arguments).
@@ -32,21 +34,7 @@ options:
       - An argument that contradicts a unit of the host is refused, such as C(iommu=off) beside V(iommu) or V(vfio).
       - C(sysctl.*) is always refused. So are the names that replace the boot itself, such as C(root), C(init) and
         C(systemd.unit).
-      - Defaults to no arguments.
     type: raw
-  exclusive:
-    description:
-      - If V(true), the task replaces all arguments that bcd manages with this unit, and warns about those that it
-        drops.
-      - If V(false), the task adds to the managed arguments, so that several roles can share a host. They stay until a
-        task removes them; the C(bcd_converge) role and the agent preserve them.
-      - If V(false) with O(state=absent), the task removes only the O(arguments). A name alone selects all its values.
-      - For one name, the host's section overrides a task, with a warning, and a later task overrides an earlier one.
-        Names that are known to repeat, such as C(console), C(pci) and C(rd.lvm.lv), keep the values of all tasks.
-      - Arguments cannot be added to or removed from a O(signed_spec).
-    type: bool
-    default: true
-    version_added: 1.2.0
 extends_documentation_fragment:
   - bettercompute.bcd.unit
 seealso:

@@ -14,7 +14,9 @@ description:
     affect it. With dracut, C(/etc/dracut.conf.d/bcd.conf) puts the latter into every initramfs.
   - A loaded module whose parameters differ from O(options) is reloaded if it is unused. Otherwise the task reports that
     a reboot is required and names the module's users.
-  - With O(state=absent), the files are removed and loaded modules stay loaded.
+  - Adds to the modules and options of other tasks. The options of one module merge by name.
+  - With O(state=absent), the modules in O(load) and O(blacklist) and the options in O(options) are removed. An empty
+    string selects all options of a module. With none of these, the files are removed. Loaded modules stay loaded.
 options:
   load:
     description: The modules to load now and at every boot, by name or alias. A name has at most 64 characters.
@@ -33,28 +35,12 @@ options:
       - Use the module's real name. Blacklisting an alias does not block the module.
     type: list
     elements: str
-  exclusive:
-    description:
-      - If V(true), the task replaces all kernel module settings that bcd manages on the host, and warns about the
-        modules and options that it drops.
-      - If V(false), the task adds to the managed settings, so that several roles can share a host. Options are merged
-        individually. Up to 2,048 shared modules and options stay until a task removes them; the C(bcd_converge) role
-        and the agent preserve them.
-      - If V(false) with O(state=absent), the task removes only the modules in O(load) and O(blacklist) and the options
-        in O(options). An empty string selects all options of a module.
-      - In a conflict, the host's section overrides a task, with a warning, and a later task overrides an earlier one.
-      - The task converges all settings of the unit, up to its own O(max_disruption). If it fails, its settings are not
-        stored.
-      - Settings cannot be added to or removed from a O(signed_spec).
-    type: bool
-    default: true
-    version_added: 1.0.0
 extends_documentation_fragment:
   - bettercompute.bcd.unit
 notes:
   - If a module was loaded without an option that the kernel does not expose, the option counts as different until the
     module is reloaded or the host reboots. NVIDIA driver options are read from C(/proc/driver/nvidia/params).
-  - The module warns of an option without effect, such as one that a loaded module does not have, or
+  - The unit waits for an option without effect, such as one that a loaded module does not have, or
     C(NVreg_EnableGpuFirmware=0) for NVIDIA's open modules.
   - In a section with C(nvidia-driver), the modules that come with the driver or need it, such as C(nvidia_peermem), are
     loaded after the driver. With separate tasks, put M(bettercompute.bcd.nvidia_driver) first.
@@ -81,10 +67,10 @@ EXAMPLES = r"""
     load: [vfio-pci]
     blacklist: [nouveau]
 
-- name: Add a module and keep those of other roles
+- name: Stop loading one module at boot, and keep the others
   bettercompute.bcd.kernel_modules:
     load: [nfs]
-    exclusive: false
+    state: absent
 
 - name: Stop managing kernel modules and leave them loaded
   bettercompute.bcd.kernel_modules:
@@ -193,7 +179,7 @@ require_supported_python()
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import unit_options
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_modules.settings import FIELDS
 
-OPTIONS = unit_options(FIELDS, exclusive={"type": "bool", "default": True})
+OPTIONS = unit_options(FIELDS)
 
 
 def main() -> None:

@@ -22,16 +22,10 @@ description:
     and changes nothing if any GPU already has an instance.
   - If C(nvidia-mig-manager.service) or a script of yours applies a layout at boot, a new layout is refused. The current
     one is accepted, and C(bcd-mig.service) is enabled by the first run after you have disabled yours.
+  - With O(state=unmanaged), the layouts and C(bcd-mig.service) stay in place. To undo them, first set O(layout=off).
+  - O(state=gathered) also returns the current layouts in RV(gpus). RV(gpus[].pending) and RV(pending) report mode
+    changes that are waiting for a reset.
 options:
-  state:
-    description:
-      - V(present) applies the layouts.
-      - V(unmanaged) stops managing the unit. The layouts and C(bcd-mig.service) stay in place.
-      - V(gathered) changes nothing and returns the current layouts in RV(gpus), and as options in RV(gathered).
-        RV(gpus[].pending) and RV(pending) report mode changes that are waiting for a reset.
-    type: str
-    choices: [present, absent, gathered]
-    default: present
   layout:
     description:
       - The layout for every MIG-capable GPU that no entry in O(gpus) matches. Without it, they are not managed.
@@ -48,7 +42,8 @@ options:
   gpus:
     description:
       - Layouts for specific GPUs. Each GPU uses the first entry whose O(gpus[].select) matches it.
-      - An entry that matches no MIG-capable GPU is refused.
+      - An entry that matches no MIG-capable GPU is refused. The unit waits if an earlier entry hides one with another
+        layout, or if one partitions a single GPU that the C(vfio) unit has taken.
     type: list
     elements: dict
     suboptions:

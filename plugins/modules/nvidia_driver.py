@@ -31,7 +31,7 @@ description:
   - Blacklists nouveau in C(/etc/modprobe.d/bcd-nouveau.conf), and rebuilds the initramfs if that may contain nouveau.
     If nouveau is loaded, a reboot is required.
   - Creates missing device nodes, and enables and starts C(nvidia-persistenced) if it is installed.
-  - With O(state=absent), the driver, its package locks and the nouveau blacklist stay in place. The files for
+  - With O(state=unmanaged), the driver, its package locks and the nouveau blacklist stay in place. The files for
     O(persistence_mode) are removed. A lock on the kernel (see O(hold_kernel)) stays too, with a warning.
 options:
   branch:
@@ -54,7 +54,7 @@ options:
     description:
       - An exact driver version, such as V(580.95.05), which also determines the branch. The packages are locked at this
         version.
-      - If you later omit the option, the packages stay locked, but the module can still change the branch.
+      - It replaces an earlier task's O(branch), and a later O(branch) replaces it. The packages then stay locked.
     type: str
   hold:
     description:
@@ -74,7 +74,7 @@ options:
     description:
       - V(true) locks the kernel once the driver is installed, and warns whenever a newer one waits. With a prebuilt
         module, it needs O(hold) or O(version), and the playbook C(patch) updates the kernel with the driver. With any
-        other, as from DKMS, the kernel stays until you remove the option.
+        other, as from DKMS, the kernel stays until you set V(false).
       - If omitted, the kernel is locked only while bcd locks a driver with a prebuilt module, or its Fabric Manager,
         because a new kernel's module may need a newer driver.
       - V(false) lifts the lock. With a prebuilt module, a system update can then install a kernel that has no driver.
@@ -146,8 +146,8 @@ notes:
     metapackage is installed, current and not held.
   - A driver from a C(.run) file, from NVIDIA vGPU software, from RPM Fusion or of unknown origin is accepted if it
     matches the settings. Otherwise the task is refused, and no package is installed over it. A setting that such a
-    driver does not need, such as O(components), gets a warning. bcd cannot lock another packager's rpms, so with them
-    O(hold) and O(hold_kernel) wait.
+    driver does not need gets a warning. The unit waits if the driver lacks one of the O(components). bcd cannot lock
+    another packager's rpms, so with them O(hold) and O(hold_kernel) wait too.
   - If there is no module for the running kernel, the kernel headers are installed, including for flavors such as
     C(+64k), and DKMS builds it. On rpm systems that kernel's modules packages come too. Headers are never locked.
   - With DKMS, newer kernels get their headers and the module too. With apt, a metapackage such as

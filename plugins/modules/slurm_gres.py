@@ -34,6 +34,7 @@ options:
       - GPUs that Slurm does not get, or gives back, with all their MIG devices.
       - Each entry is an index, a UUID, a quoted PCI address, a PCI ID or V(all), or a mapping with one key below.
       - An entry that matches no GPU is refused, unless a GPU is on vfio-pci, where it cannot be identified.
+      - If omitted, the last value stays. V([]) clears it.
     type: list
     elements: dict
     suboptions:
@@ -54,6 +55,7 @@ options:
       - The ids of single devices that Slurm does not get, or gives back, as in RV(devices). An index or a
         PCI address may replace the UUID.
       - When a GPU gets another layout, Slurm gets all its new MIG devices.
+      - If omitted, the last value stays. V([]) clears it.
     type: list
     elements: str
   take_over:

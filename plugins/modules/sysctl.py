@@ -12,13 +12,14 @@ description:
   - Sets kernel parameters under C(/proc/sys) and persists them in C(/etc/sysctl.d/90-bcd.conf).
   - Each value is applied to the running kernel first. If the kernel rejects or alters it, the task fails and the value
     is not persisted. The other parameters are still set.
-  - A parameter that the kernel does not have is persisted and reported in RV(pending) as V(NotReady). Load the module
-    that provides it with M(bettercompute.bcd.kernel_modules).
-  - With O(state=absent), the file is removed. The running values stay until the next reboot.
+  - A parameter that the kernel does not have is persisted and waits as V(NotReady), which fails the task. Load the
+    module that provides it with M(bettercompute.bcd.kernel_modules).
+  - With O(state=absent), the parameters in O(values) leave the file, whatever their values. Without O(values), the file
+    is removed. The running values stay until the next reboot.
 options:
   values:
     description:
-      - A dictionary of parameters and their values. If there are none to manage, the file is removed.
+      - A dictionary of parameters and their values.
       - Names can use dots or slashes, and the first separator sets the style. In dotted names a slash stands for a
         literal dot, as in C(net.ipv4.conf.eth0/100.forwarding). The slash form of this name is
         C(net/ipv4/conf/eth0.100/forwarding).
@@ -26,21 +27,6 @@ options:
         whitespace is collapsed. Fractional numbers are refused. Strings are never converted to booleans.
       - For a parameter with several numbers, such as C(kernel.printk), a shorter value sets only the leading numbers.
     type: dict
-  exclusive:
-    description:
-      - If V(true), the task replaces all parameters that bcd manages with this unit, and warns about those that it
-        drops.
-      - If V(false), the task adds to the managed parameters, so that several roles can share a host. Up to 2,048 shared
-        parameters stay until a task removes them; the C(bcd_converge) role and the agent preserve them.
-      - If V(false) with O(state=absent), the task removes only the parameters named in O(values), regardless of their
-        values.
-      - In a conflict, the host's section overrides a task, with a warning, and a later task overrides an earlier one.
-      - The task converges all settings of the unit, up to its own O(max_disruption). If it fails, its settings are not
-        stored.
-      - Parameters cannot be added to or removed from a O(signed_spec).
-    type: bool
-    default: true
-    version_added: 1.0.0
 extends_documentation_fragment:
   - bettercompute.bcd.unit
 seealso:
@@ -58,8 +44,10 @@ notes:
   - If a later C(sysctl.d) file, ufw or Apport overrides a managed parameter at boot, the module sets the live value and
     waits until you change that. If only C(sysctl --system) reads the other value, RV(notes) names the file.
   - A boot skips the parameters of a module that loads late, such as C(nf_conntrack), C(br_netfilter) or C(sunrpc). The
-    module warns until C(modules-load.d) loads it, or a udev rule or C(install) command runs C(sysctl) for it.
-  - It also warns of values that the kubelet or kube-proxy replaces, and of common ones that containers do not inherit.
+    module therefore lists it in C(/etc/modules-load.d/90-bcd-sysctl.conf), unless the host already loads it in time or
+    runs C(sysctl) for it.
+  - The unit waits if a running kubelet replaces a value. RV(notes) names values that kube-proxy may replace, and common
+    ones that containers do not inherit.
 author:
   - bettercompute (@bettercompute)
 """
@@ -81,13 +69,11 @@ EXAMPLES = r"""
   bettercompute.bcd.sysctl:
     values:
       vm.max_map_count: 262144
-    exclusive: false
 
 - name: Remove only that parameter from the file
   bettercompute.bcd.sysctl:
     values:
       vm.max_map_count: 262144
-    exclusive: false
     state: absent
 
 - name: Stop managing kernel parameters
@@ -197,7 +183,7 @@ require_supported_python()
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import unit_options
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.settings import FIELDS
 
-OPTIONS = unit_options(FIELDS, exclusive={"type": "bool", "default": True})
+OPTIONS = unit_options(FIELDS)
 
 
 def main() -> None:

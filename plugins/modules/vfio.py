@@ -13,8 +13,8 @@ description:
     C(bcd-vfio.service) binds them again at every boot, before other drivers load.
   - A GPU that is held, given to Slurm or a pod, or open in a process is not moved. The module reports V(Busy).
   - A GPU that shows the host's console moves at the next boot, and the console goes dark.
-  - A GPU that is no longer selected returns to the host's driver once no virtual machine has it. With O(state=absent),
-    all GPUs return and the hook is removed. A GPU fails to return while C(vfio-pci.ids=) or C(driverctl) claims it.
+  - With O(state=absent), the O(gpus) return to the host's driver once no virtual machine has them. Without O(gpus), all
+    return and the hook is removed. A GPU fails to return while C(vfio-pci.ids=) or C(driverctl) claims it.
 options:
   gpus:
     description:
@@ -51,11 +51,10 @@ options:
   libvirt_hook:
     description:
       - Whether to install C(/etc/libvirt/hooks/qemu.d/bcd), which refuses to start a virtual machine on a GPU that is
-        held, has a pending release, is given to Slurm or a pod, or computes. If omitted, the hook is not installed.
+        held, has a pending release, is given to Slurm or a pod, or computes. It is V(false) until a task sets it.
       - Another function, a virtual function or a vGPU of the GPU counts too. The hook also refuses a guest that needs
         memory or huge pages that holds have booked. A guest counts with its memory, a 32nd more and 256 MiB.
-      - It needs libvirt 6.5 or later and the role C(bcd_program).
-        Restart the libvirt daemon after the first installation.
+      - It needs libvirt 6.5 or later and the role C(bcd_program). A running libvirt daemon is reloaded for it.
     type: bool
     aliases: [libvirtHook]
 extends_documentation_fragment:

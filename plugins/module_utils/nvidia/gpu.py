@@ -189,36 +189,37 @@ def report_unused_entries(
     selects: tuple[Select, ...],
     gpus: Sequence[Gpu],
     taken: Sequence[Gpu],
-    values: Sequence[object] = (),
+    values: Sequence[object],
 ) -> None:
     """Report the entries of `gpus` that no GPU uses. Each must match one of these GPUs, or one that vfio has taken.
 
-    `values` has what each entry asks for. With them, the unit waits for an entry that another value hides.
+    `values` has what each entry asks for, or None if any GPU on vfio-pci complies. The unit waits for a value that is
+    lost. An entry for a model is skipped like a host whose GPUs are all taken, because other hosts may need it.
     """
     if not gpus:
         builder.warn(describe_all_taken(unit))
         return
     for number, select in enumerate(selects):
-        if names_function(select, selects, (*gpus, *taken)):
-            continue
         used = [first_match(selects, gpu) or 0 for gpu in gpus if matches(select, gpu)]
-        if not used:
-            builder.warn(
-                f"{unit}: Ignored gpus[{number}] ({select}), because the vfio unit has taken its GPUs for virtual "
-                "machines. Remove the entry, or take those GPUs out of vfio."
-            )
+        if number in used or names_function(select, selects, (*gpus, *taken)):
             continue
-        earlier = selects[used[0]]
-        is_for_other_hosts = select.kind in ("model", BY_PCI_ID) and earlier not in (select, EVERY_GPU)
-        if number not in used and not is_for_other_hosts:
-            message = (
-                f"{unit}: Ignored gpus[{number}] ({select}), because a GPU uses only the first entry that matches it, "
-                f"gpus[{used[0]}] ({earlier}). Put the narrower entry first, or merge the two."
-            )
-            if values and any(values[other] != values[number] for other in used):
-                builder.wait_for_site(message)
-            else:
-                builder.warn(message)
+        is_for_model = select.kind in ("model", BY_PCI_ID)
+        if used:
+            earlier = selects[used[0]]
+            if is_for_model and earlier not in (select, EVERY_GPU):
+                continue
+            cause = f"a GPU uses only the first entry that matches it, gpus[{used[0]}] ({earlier})"
+            fix = "Put the narrower entry first, or merge the two."
+            is_lost = any(values[other] != values[number] for other in used)
+        else:
+            cause = "the vfio unit has taken its GPUs for virtual machines"
+            fix = "Remove the entry, or take those GPUs out of vfio."
+            is_lost = values[number] is not None and not is_for_model
+        message = f"{unit}: Ignored gpus[{number}] ({select}), because {cause}. {fix}"
+        if is_lost:
+            builder.wait_for_site(message)
+        else:
+            builder.warn(message)
 
 
 def describe_all_taken(unit: str) -> str:

@@ -29,6 +29,7 @@ from ...tenants.model import HOLDS, Kind, Tenant, describe
 from ...tenants.table import Action, blockers
 from .record import Share
 
+KEEPS_EXCLUSIONS = "If omitted, the option keeps its last value, and [] clears it."
 EXCLUDED = "it is excluded"
 RESERVATIONS = (*HOLDS, Kind.VFIO)  # only files are read for these
 
@@ -150,7 +151,7 @@ def choose_free(
 def _refuse_unknown_gpus(exclude: Sequence[Select], inventory: Inventory) -> None:
     for select in exclude:
         if is_unmatched(select, exclude, inventory):
-            raise Refused(describe_unmatched("exclude", select, list(inventory)))
+            raise Refused(f"{describe_unmatched('exclude', select, list(inventory))} {KEEPS_EXCLUSIONS}")
 
 
 def _refuse_unknown_devices(
@@ -159,7 +160,8 @@ def _refuse_unknown_devices(
     known = [resource.id for resources in included.values() for resource in resources]
     for atom in atoms:
         if atom not in known and not atom.startswith(excluded_gpus):
-            raise Refused(f"exclude_devices has {atom!r}, which does not exist. Use one of {', '.join(known)}.")
+            problem = f"exclude_devices has {atom!r}, which does not exist."
+            raise Refused(f"{problem} Use one of {', '.join(known)}. {KEEPS_EXCLUSIONS}")
 
 
 def missing_gpus(inventory: Inventory, shares: Mapping[str, Share]) -> list[str]:

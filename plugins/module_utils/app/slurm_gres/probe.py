@@ -15,7 +15,7 @@ from ...engine.observations import File
 from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...errors import NotReady, Refused
-from ...formats.gpu_selector import INDEX, selector_advice
+from ...formats.gpu_selector import selector_advice
 from ...formats.released_wording import is_launcher_of_1_0_0
 from ...holds.passthrough import gpus_on_vfio
 from ...installation import SCRIPT
@@ -48,15 +48,16 @@ class Settings(NamedTuple):
     path: str = ""
     leaving: bool = False
     take_over: bool = False
-    exclude: tuple[Select, ...] = ()
-    exclude_devices: tuple[str, ...] = ()
-    types: Mapping[str, str] | None = None  # None keeps those of the state file
+    # For these, None keeps the value of the state file.
+    exclude: tuple[Select, ...] | None = None
+    exclude_devices: tuple[str, ...] | None = None
+    types: Mapping[str, str] | None = None
 
-    @property
-    def has_indexes(self) -> bool:
-        """Whether an exclusion names a GPU by its index."""
-        heads = (name.partition("/")[0] for name in self.exclude_devices)
-        return any(select.kind == "index" for select in self.exclude) or any(map(INDEX.fullmatch, heads))
+    def applied_to(self, record: Record) -> Record:
+        """Return the goal with the options that the task names."""
+        options = {"exclude": self.exclude, "exclude_devices": self.exclude_devices, "types": self.types}
+        named: dict[str, Any] = {name: value for name, value in options.items() if value is not None}
+        return record._replace(take_over=self.take_over, leaving=self.leaving, **named)
 
 
 class State(NamedTuple):
@@ -99,9 +100,9 @@ def check(options: Mapping[str, Any]) -> Settings:
     path = options["path"]
     if not re.fullmatch(r"(/[\w.+-]+)+/gres\.conf", path) or posixpath.normpath(path) != path:
         raise Refused(f"Invalid path {path!r}: use the absolute path of gres.conf, such as /etc/slurm/gres.conf.")
-    exclude = parse_selects(options["exclude"] or (), "exclude")
-    devices = tuple(options["exclude_devices"] or ())
-    for name in devices:  # on a host with a GPU on vfio-pci, nothing else would notice it
+    exclude = None if options["exclude"] is None else parse_selects(options["exclude"], "exclude")
+    devices = None if options["exclude_devices"] is None else tuple(options["exclude_devices"])
+    for name in devices or ():  # on a host with a GPU on vfio-pci, nothing else would notice it
         if not name.startswith(("GPU-", "MIG-")) and (advice := selector_advice(name.partition("/")[0])):
             raise Refused(f"Invalid exclude_devices entry {name!r}: name one device in each entry. {advice}")
     types = None if options.get("types") is None else check_types(options["types"])
@@ -120,12 +121,13 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
         slurmd = unit_state(host, SERVICE)
     slurm = _read_slurm(host, record, slurmd)
     location = read_location(host, path)
+    counts_gpus = settings.path and settings.applied_to(record or Record(path)).has_indexes
     observed = State(
         path=path,
         record=record,
         inventory=_read_devices(host, settings, record),
         has_vfio=bool(gpus_on_vfio(host)),
-        on_bus=len(pci.gpus(host)) if settings.has_indexes else 0,
+        on_bus=len(pci.gpus(host)) if counts_gpus else 0,
         slurm=slurm,
         conf=host.file(path),
         included=deferred(_included_gpu_lines, host, path, slurm),
@@ -184,19 +186,17 @@ def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
     """
     goal = observed.record or Record(observed.path)
     if settings.path:
-        goal = goal._replace(take_over=settings.take_over, leaving=settings.leaving)
+        goal = settings.applied_to(goal)
     if goal.leaving:
         choice = Choice({}, (), {})
     elif settings.path:
-        choice = choose_free(observed.inventory, settings.exclude, settings.exclude_devices, observed.has_vfio)
+        choice = choose_free(observed.inventory, goal.exclude, goal.exclude_devices, observed.has_vfio)
         if 0 < observed.on_bus < goal.numbered and choice.shares.keys() - goal.gpus.keys():
             raise Refused(
                 "A GPU has left the PCI bus, so an excluded index may now mean another GPU. Check the host, or exclude "
                 "by PCI address or UUID."
             )
         goal = goal._replace(numbered=observed.on_bus and max(observed.on_bus, goal.numbered))
-        if settings.types is not None:
-            goal = goal._replace(types=settings.types)
         if not observed.record:
             others = [device for device in known_devices(observed) if device not in choice.given]
             has_block = bool(observed.conf and block_uuids(observed.conf.text))

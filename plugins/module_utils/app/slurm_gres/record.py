@@ -11,11 +11,20 @@ from typing import NamedTuple
 
 from ...engine.host import Host
 from ...engine.state_format import Fields, StateFile
+from ...formats.gpu_selector import INDEX
 from ...nvidia.claims import SLURM_GRES
+from ...nvidia.gpu import Select
 
 SHAPE = {"path": str, "devices": [str], "gpus": {str: {"layout": [str], "given": [str]}}, "stopped": int}
 FLAGS = {"take_over": bool, "leaving": bool}
-OPTIONAL = {"numbered": (int, None), "types": ({str: str}, None), "adopted": ({str: str}, None), "order": ([str], None)}
+OPTIONAL = {
+    "numbered": (int, None),
+    "types": ({str: str}, None),
+    "adopted": ({str: str}, None),
+    "order": ([str], None),
+    "exclude": ([str], None),
+    "exclude_devices": ([str], None),
+}
 TYPE_NAME = re.compile(r"(?!no_consume$)[\w.+@/-]*", re.ASCII)  # "" for no type
 
 
@@ -39,6 +48,14 @@ class Record(NamedTuple):
     types: Mapping[str, str] = {}  # the option
     adopted: Mapping[str, str] = {}  # the site's type names, see type_names.py
     order: tuple[str, ...] = ()  # of the types in the site's Gres
+    exclude: tuple[Select, ...] = ()  # the option
+    exclude_devices: tuple[str, ...] = ()  # the option
+
+    @property
+    def has_indexes(self) -> bool:
+        """Whether an exclusion names a GPU by its index."""
+        heads = (name.partition("/")[0] for name in self.exclude_devices)
+        return any(select.kind == "index" for select in self.exclude) or any(map(INDEX.fullmatch, heads))
 
 
 def _is_valid(fields: Fields) -> bool:
@@ -58,11 +75,20 @@ def _decode(fields: Fields) -> Record:
         types=fields.get("types") or {},
         adopted=fields.get("adopted") or {},
         order=tuple(fields.get("order") or ()),
+        exclude=tuple(map(_decode_select, fields.get("exclude") or ())),
+        exclude_devices=tuple(fields.get("exclude_devices") or ()),
     )
+
+
+def _decode_select(text: str) -> Select:
+    kind, _equals, value = text.partition("=")
+    return Select(kind, int(value) if kind == "index" and INDEX.fullmatch(value) else value)
 
 
 def _encode(record: Record) -> Fields:
     fields = {name: value for name, value in record._asdict().items() if value or name not in OPTIONAL}
+    if record.exclude:
+        fields["exclude"] = [f"{kind}={value}" for kind, value in record.exclude]
     return {**fields, "gpus": {uuid: share._asdict() for uuid, share in record.gpus.items()}}
 
 

@@ -87,9 +87,10 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         builder.add(*(persistence.set_mode(gpu, True) for gpu in without_persistence))
     _plan_gpus(builder, settings, observed, history)
     if without_persistence and not persists:
-        builder.advise(
-            f"Persistence mode is off on GPU(s) {', '.join(str(gpu.index) for gpu in without_persistence)}, so the "
-            f"power limit is reset when the last client exits. Remove {persistence.SETTING} from {NVIDIA_DRIVER}."
+        indexes = ", ".join(str(gpu.index) for gpu in without_persistence)
+        builder.wait_for_site(
+            f"{UNIT}: Persistence mode is off on GPU(s) {indexes}, so the power limit is reset when the last client "
+            f"exits.\nSet {persistence.SETTING}: true in {NVIDIA_DRIVER}, or remove the limit."
         )
     _plan_service(builder, observed, _boot_commands(settings, [each.gpu for each in limited], persists))
     _report_site_limits(builder, observed.site_commands, {str(settings.of(gpu).watts) for gpu, _readings in limited})

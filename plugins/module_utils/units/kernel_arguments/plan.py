@@ -14,6 +14,7 @@ from ...engine.unit_names import KERNEL_ARGUMENTS as UNIT
 from ...errors import Refused
 from ...formats.cmdline import edit_cmdline, groups, misordered_groups, name, same_name_arguments, unquoted, words
 from ...formats.cmdline_effect import overridden_groups
+from ...nvidia.gsp_firmware import IgnoredOption
 from ...system.boot.arguments import STEP_GROUP, Arguments, ensure_arguments, read_record
 from ...system.boot.loader import Boot
 from .conflicts import refuse_conflicts, refuse_unpaired_pages
@@ -29,7 +30,7 @@ class State(NamedTuple):
 
     boot: Boot
     removed: File | None
-    ignored_by_driver: str = ""  # a warning if an argument for the NVIDIA driver has no effect
+    ignored_by_driver: IgnoredOption = IgnoredOption()
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -37,8 +38,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     wanted = settings.arguments
     refuse_conflicts(wanted, history)
-    if observed.ignored_by_driver:
-        builder.warn(observed.ignored_by_driver)
+    observed.ignored_by_driver.report(builder, UNIT)
     with builder.group(STEP_GROUP):
         owned = tuple(map(unquoted, read_record(observed.boot).owned))
         removed = _record_removed(builder, [word for word in owned if word not in wanted], observed, history)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.unit_names import KERNEL_ARGUMENTS
-from ...nvidia.gsp_firmware import describe_ignored_option
+from ...nvidia.gsp_firmware import find_ignored_option
 from ...system.boot.probe import probe_boot
 from ...system.kernel.modprobe import parse_options
 from .plan import REMOVED, State
@@ -19,5 +19,5 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     """Read the boot loader, and the NVIDIA driver if it may ignore an argument."""
     arguments = settings.arguments if settings else ()
     options = [word.removeprefix("nvidia.") for word in arguments if word.startswith("nvidia.")]
-    ignored = describe_ignored_option(host, parse_options(" ".join(options)), history)
+    ignored = find_ignored_option(host, parse_options(" ".join(options)), history)
     return State(probe_boot(host, KERNEL_ARGUMENTS), host.file(REMOVED), ignored)

@@ -12,7 +12,7 @@ from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.unit_names import NVIDIA_DRIVER, VFIO
 from ...nvidia.driver import library_version, loaded_driver
-from ...nvidia.gsp_firmware import describe_ignored_option
+from ...nvidia.gsp_firmware import IgnoredOption, find_ignored_option
 from ...nvidia.pci import gpus, has_taken_all
 from ...system.kernel.modprobe import parse_options
 from ...system.kernel.modules import kernel_name
@@ -49,16 +49,16 @@ def probe_driver(host: Host) -> Driver:
     return Driver(loaded.version if loaded else None, library_version(host), has_gpu)
 
 
-def describe_ignored_options(host: Host, options: Mapping[str, str], history: History) -> str:
-    """Return a warning if the driver ignores the options of its modules, or ""."""
+def find_ignored_options(host: Host, options: Mapping[str, str], history: History) -> IgnoredOption:
+    """Return whether the driver ignores the options of its modules. A host whose driver is skipped does not wait."""
     names = sorted(name for name in options if kernel_name(name) in BUNDLED)
     if names and has_taken_all(host):
-        return (
+        return IgnoredOption(
             f"The options of {', '.join(names)} have no effect, because the {VFIO} unit has taken every GPU. "
             "Remove them from this host, or set them in its virtual machines."
         )
     line = " ".join(options[name] for name in names if kernel_name(name) == "nvidia")
-    return describe_ignored_option(host, parse_options(line), history)
+    return find_ignored_option(host, parse_options(line), history)
 
 
 def describe_missing(name: str, driver: Driver) -> str:

@@ -19,6 +19,7 @@ from ...engine.step import Effect, Step, fail, remove, run
 from ...engine.unit_names import KERNEL_ARGUMENTS
 from ...engine.unit_names import KERNEL_MODULES as UNIT
 from ...errors import Refused
+from ...nvidia.gsp_firmware import IgnoredOption
 from ...system.kernel import bridge_filter, initramfs
 from ...system.kernel.initramfs import Initramfs, contains_any, missing_tool_note, plan_rebuild
 from ...system.kernel.modprobe import (
@@ -72,7 +73,7 @@ class State(NamedTuple):
     overrides: tuple[Directive, ...] = ()
     driver: Driver = Driver()
     cut_off_guests: str = ""  # a message if loading br_netfilter would harm virtual machines
-    ignored_by_driver: str = ""  # a warning if options of the NVIDIA driver have no effect
+    ignored_by_driver: IgnoredOption = IgnoredOption()
 
 
 class LoadedWith(NamedTuple):
@@ -446,8 +447,7 @@ def _report_other_value(builder: PlanBuilder, name: str, module: Module, differi
 
 def _report_ignored_options(builder: PlanBuilder, settings: Settings, observed: State, history: History) -> None:
     """Wait for the options that a module ignores, and warn of those of a module that is not meant to load."""
-    if observed.ignored_by_driver:
-        builder.warn(observed.ignored_by_driver)
+    observed.ignored_by_driver.report(builder, UNIT)
     for name, line in sorted(settings.options.items()):
         module = observed.modules[name]
         if name in settings.blacklist and line != NO_MODESET:

@@ -33,7 +33,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     observed = _read_state(host, settings)
     if settings.options:
         observed = observed._replace(overrides=(*observed.overrides, *command_line_options(host)))
-        ignored = driver_modules.describe_ignored_options(host, settings.options, history)
+        ignored = driver_modules.find_ignored_options(host, settings.options, history)
         observed = observed._replace(ignored_by_driver=ignored)
     if bridge_filter.MODULE in settings.load:
         module = observed.modules[bridge_filter.MODULE]

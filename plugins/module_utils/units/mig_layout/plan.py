@@ -68,7 +68,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         )
     _validate_selectors(settings, observed)
     selects = tuple(entry.select for entry in settings.gpus)
-    report_unused_entries(builder, UNIT, selects, [each.gpu for each in observed.gpus], observed.taken)
+    layouts = [None if entry.layout.kind == MIG_OFF else entry.layout for entry in settings.gpus]
+    report_unused_entries(builder, UNIT, selects, [each.gpu for each in observed.gpus], observed.taken, layouts)
     scheduled = _prepare_resets(builder, settings, observed, history)
     results = GpuResults({}, {}, [], [])
     for observed_gpu in observed.gpus:

@@ -103,10 +103,13 @@ def plan_components(
         for name, package in packages.installed.items()
         if upstream(package.version) == version
     ]
-    if installation.foreign:  # `describe_ignored` warns
+    if installation.foreign:  # see `unmet_settings`
         return
     if not driver:
-        builder.warn(f"{UNIT}: Ignored components, because the driver does not come from known packages.")
+        builder.wait_for_site(
+            f"{UNIT}: Cannot add components, because no installed package has the driver's version {version}.\n"
+            "Reinstall the driver, or set components to []."
+        )
         return
     packager = installed_packager(packages.distribution, versions_before_change(packages, history))
     choice = Choice(PackageSet("", (), packager=packager), tuple(sorted(driver)), version)

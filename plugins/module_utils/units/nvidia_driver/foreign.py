@@ -12,7 +12,7 @@ from typing import NamedTuple
 from ...engine.host import Host
 from ...engine.outcome import Pending
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
-from ...nvidia.driver import OPEN
+from ...nvidia.driver import LIBRARY_FOLDERS, OPEN
 from ...nvidia.kernel_lock import is_prebuilt, uses_dkms
 from ...system.distribution import Distribution
 from ...system.packages.model import Packages, is_driver_version
@@ -22,23 +22,39 @@ from .target import UNINSTALLER, ModuleFile, Target
 VGPU_DAEMONS = ("/usr/bin/nvidia-gridd", "/usr/bin/nvidia-vgpu-mgr")  # of a guest, and of a hypervisor
 VGPU_PACKAGES = ("nvidia-linux-grid", "nvidia-vgpu")
 NVIDIAS_RPMS = re.compile(r"nvidia-driver.*|libnvidia-ml")  # RPM Fusion and ELRepo have the libraries under other names
+# Any one of these files shows that a driver has the component.
+COMPONENT_FILES = {
+    "video": [f"{folder}/libnvidia-encode.so.1" for folder in LIBRARY_FOLDERS],
+    "graphics": [f"{folder}/libGLX_nvidia.so.0" for folder in LIBRARY_FOLDERS],
+    "display": [f"{folder}/xorg/modules/drivers/nvidia_drv.so" for folder in ("/usr/lib", "/usr/lib64")],
+}
 
 
 class Foreign(NamedTuple):
     """A foreign driver: a sentence on its `origin`, and one on `replacing` it.
 
     `is_repackaged` means that it has another packager's rpms, which the system's update moves. bcd knows only some of
-    their names, so a lock would split them. `is_lockable` means that it is one package that bcd knows.
+    their names, so a lock would split them. `is_lockable` means that it is one package that bcd knows. `components` are
+    those that it has.
     """
 
     origin: str
     replacing: str
     is_repackaged: bool = False
     is_lockable: bool = False
+    components: tuple[str, ...] = ()
 
 
 def foreign_driver(host: Host, packages: Packages, library: str | None, module: ModuleFile | None) -> Foreign | None:
     """Return the installed driver if it is foreign. `library` is the version of its library, if there is one."""
+    foreign = _identify(host, packages, library, module)
+    if foreign is None:
+        return None
+    components = tuple(name for name, paths in COMPONENT_FILES.items() if any(map(host.exists, paths)))
+    return foreign._replace(components=components)
+
+
+def _identify(host: Host, packages: Packages, library: str | None, module: ModuleFile | None) -> Foreign | None:
     names = [name for name, package in packages.installed.items() if is_driver_version(package.version)]
     vgpu_packages = [name for name in names if name.startswith(VGPU_PACKAGES)]
     evidence = list(vgpu_packages)
@@ -88,22 +104,25 @@ def describe_ignored(foreign: Foreign, settings: Settings) -> list[str]:
         ignored.append("repository adds no source")
     if settings.allow_new_kernel:
         ignored.append("allowNewKernel installs no kernel")
-    if settings.components:
-        ignored.append("components installs nothing")
     return [f"{UNIT}: {effect} on this host. {foreign.origin} Manage it with its own tools." for effect in ignored]
 
 
-def missing_locks(foreign: Foreign, settings: Settings) -> list[Pending]:
-    """Return a wait if the settings ask for locks on another packager's rpms, which a system update still moves."""
-    names = [name for name, value in (("hold", settings.hold), ("holdKernel", settings.hold_kernel)) if value]
-    if not (foreign.is_repackaged and names):
-        return []
-    listed = " and ".join(names)
-    message = (
-        f"{UNIT}: bcd cannot set the locks for {listed}. {foreign.origin}\nRemove {listed} for this host, and lock its "
-        "packages with dnf versionlock."
-    )
-    return [Pending("NotReady", message, by_site=True).in_parts()]
+def unmet_settings(foreign: Foreign, settings: Settings) -> list[Pending]:
+    """Return a wait for missing components, and for locks on another packager's rpms, which an update still moves."""
+    messages = []
+    locks = [name for name, value in (("hold", settings.hold), ("holdKernel", settings.hold_kernel)) if value]
+    if foreign.is_repackaged and locks:
+        listed = " and ".join(locks)
+        messages.append(
+            f"bcd cannot set the locks for {listed}. {foreign.origin}\nRemove {listed} for this host, and lock its "
+            "packages with dnf versionlock."
+        )
+    if missing := [name for name in settings.components or () if name not in foreign.components]:
+        messages.append(
+            f"The driver lacks {', '.join(missing)}, which bcd cannot add. {foreign.origin}\nAdd that with the "
+            "driver's own tools, or set components to [] for this host."
+        )
+    return [Pending("NotReady", f"{UNIT}: {message}", by_site=True).in_parts() for message in messages]
 
 
 def describe_refusal(foreign: Foreign, target: Target, library: str | None, module: ModuleFile | None) -> str:

@@ -110,7 +110,7 @@ def plan_persistence(builder: PlanBuilder, wanted: bool | None, observed: Persis
             f"Persistence mode is not managed, because this host's own {SERVICE} passes {OFF}. Remove that option, or "
             "set persistenceMode."
         )
-    modes = () if is_declined else _known_modes(builder, observed)
+    modes = () if is_declined else _known_modes(builder, observed, is_requested=wanted is not None)
     differing = [gpu for gpu, mode in modes if mode is (not on)]
     with builder.group(PERSISTENCED):
         if _plan_daemon(builder, observed, history, on, differing):
@@ -153,12 +153,16 @@ def _boot_commands(modes: tuple[GpuMode, ...], on: bool) -> list[str]:
     return [f"-pm {on:d}", *(f"-pm {on:d} -i {gpu.pci}" for gpu, _mode in modes)]
 
 
-def _known_modes(builder: PlanBuilder, observed: Persistence) -> tuple[GpuMode, ...]:
-    """Return the modes, or none if nvidia-smi does not answer. A failed GPU is not a failure of the driver's unit."""
+def _known_modes(builder: PlanBuilder, observed: Persistence, *, is_requested: bool) -> tuple[GpuMode, ...]:
+    """Return the modes, or none if nvidia-smi does not answer. Only a mode that the settings request then waits."""
     try:
         return tuple(observed.modes)
     except (NotReady, StepFailed) as error:
-        builder.advise(f"Persistence mode was not verified: {error.message}")
+        message = f"Persistence mode was not verified: {error.message}"
+        if is_requested:
+            builder.wait("NotReady", message)
+        else:
+            builder.advise(message)
     except NotKnownYet:
         pass
     return ()

@@ -25,7 +25,7 @@ from .archive_pin import plan_pinned_source
 from .auto import plan_no_branch, with_branch
 from .companions import restore_enablement
 from .components import plan_components
-from .foreign import describe_ignored, missing_locks
+from .foreign import describe_ignored, unmet_settings
 from .headers import FIRST_INSTALL, plan_headers
 from .needrestart import plan_needrestart, plan_needrestart_removal
 from .packages import unlock_headers
@@ -63,7 +63,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if observed.foreign:
         planned = planned._replace(
             warnings=(*describe_ignored(observed.foreign, settings), *planned.warnings),
-            pending=(*planned.pending, *missing_locks(observed.foreign, settings)),
+            pending=(*planned.pending, *unmet_settings(observed.foreign, settings)),
         )
     if observed.auto:
         packages = observed.installation.packages if observed.installation else None

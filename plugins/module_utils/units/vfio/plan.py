@@ -200,9 +200,10 @@ def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[lis
                 continue
             admitted.append(card)
             if card.keeps_framebuffer:
-                builder.warn(
+                builder.wait(
+                    "NotReady",
                     f"{UNIT}: Before Linux 6.0, the firmware's console stays on GPU {card.gpu.pci} and keeps a virtual "
-                    "machine from using it. Add initcall_blacklist=sysfb_init to the kernel-arguments unit, and reboot."
+                    "machine from using it.\nAdd initcall_blacklist=sysfb_init to kernel-arguments, and reboot.",
                 )
             if card.users.resident:
                 builder.wait(

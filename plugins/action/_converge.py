@@ -19,7 +19,7 @@ from ..plugin_utils.roles.failure import fold_failure, wants_brief_failure
 from ..plugin_utils.roles.options import ONLY, read_mode, without_kept
 from ..plugin_utils.roles.passes import UNSAVED_FACTS, failed, merge_passes, with_converge_again
 from ..plugin_utils.roles.tags import describe_skipped, selection
-from ..plugin_utils.roles.units import leaves_units_alone, manages_units, units_of_section
+from ..plugin_utils.roles.units import leaves_units_alone, manages_units, named_units
 from ..plugin_utils.templates import as_data
 from ..plugin_utils.terminal.plans import without_state_files
 from ..plugin_utils.terminal.text import sanitize
@@ -98,7 +98,7 @@ class ActionModule(_section.ActionModule):
         if not is_check and join.is_due(result):
             result = self._join(result, options, host)
         result = with_converge_again(result, is_check=is_check)
-        return add_warnings(without_state_files(result), describe_skipped(tags, lambda: units_of_section(options)))
+        return add_warnings(without_state_files(result), describe_skipped(tags, lambda: named_units(options)))
 
     def _converge_each_unit(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         """Run a pass for each unit that has work to do, then one that records and evaluates all units."""
@@ -108,8 +108,9 @@ class ActionModule(_section.ActionModule):
         if plan.get("failed"):
             return plan
         passes = []
+        each = {**options, "fail_on": options.get("fail_on") or "failed"}  # a later unit may end a wait
         for unit in (unit for unit in without_kept(plan["todo"], options) if unit in options.get("only", [unit])):
-            passes.append(self._run_section("host_section", {**options, "only": [unit]}, host))
+            passes.append(self._run_section("host_section", {**each, "only": [unit]}, host))
             _print_pass(host.values["inventory_hostname"], unit, passes[-1])
         errors = [str(one.get("msg")) for one in passes if one.get("failed")]
         # A failed unit does not block a join. Without one, select no unit, so that nothing is retried.

@@ -13,6 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from ansible.errors import AnsibleActionFail
+from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.utils.display import Display
 
 from ..module_utils.system.maintenance.state import PATCH, REBOOT, RESET, ROLLOUT
@@ -192,6 +193,8 @@ class ActionModule(_section.ActionModule):
             known = read_known_units(self.variables)
             self.link.known = known if isinstance(known, list) else []
             return section
+        if change.remove_units:
+            self.link.keep_units = boolean(self.variables.get("bcd_converge_keep_units"), strict=False)
         if self.args["step"] == "assess":
             self.ledger.write("spec-units", self.host, query_spec_units(self.remote, self.variables))
         if sent := self._spec_units():

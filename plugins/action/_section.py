@@ -20,8 +20,9 @@ from ..plugin_utils.roles.units import (
     leaves_units_alone,
     manages_units,
     missing_section_error,
+    named_units,
     section_source,
-    units_of_section,
+    section_writer,
 )
 from ..plugin_utils.terminal.plans import without_state_files
 from ..plugin_utils.transport.action import add_warnings, skipped
@@ -70,7 +71,7 @@ class ActionModule(SectionAction):
         if not manages_units(options):
             return skipped(NO_UNITS)
         result = without_state_files(self._run_section(module, options, host))
-        return add_warnings(result, describe_skipped(tags, lambda: units_of_section(options)))
+        return add_warnings(result, describe_skipped(tags, lambda: named_units(options)))
 
     def _read_options(self, host: Variables, names: Collection[str], tags: Selection) -> dict[str, Any]:
         options = read_section_options(host, names, tags)
@@ -81,6 +82,7 @@ class ActionModule(SectionAction):
         if needs_section and options.get("units", UNSET) is None:
             raise missing_section_error(host)
         options.update({name: value for name, value in source.items() if name in names})
+        options.update(section_writer(host, is_shipped=not self.IS_ROLE))
         only_verifies = "units" not in names or "generation" not in names  # as the plan after a reboot does
         if only_verifies and (options.pop("complete", None) or "units" not in names):
             options["node_spec"] = "given"

@@ -12,6 +12,8 @@ from ansible.plugins.action import ActionBase
 
 from ..module_utils.app.run.summary import FAIL_ON
 from ..plugin_utils.report.document import STATUS, verdict
+from ..plugin_utils.roles.units import named_units, read_section
+from ..plugin_utils.terminal.changes import describe_unlisted
 from ..plugin_utils.terminal.plain_lines import show
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 
@@ -27,15 +29,26 @@ class ActionModule(ActionBase):
         super().run(tmp, task_vars)
         host = Variables(task_vars or {}, self._templar)
         if self._task.args["source"] == STATUS:
-            return _judge_status(self._task, host.values["inventory_hostname"], host.values["bcd_status"])
+            return _judge_status(self._task, host, host.values["bcd_status"])
         return _judge_plan(host)
 
 
-def _judge_status(task: Any, name: str, status: Mapping[str, Any]) -> dict[str, Any]:
+def _judge_status(task: Any, host: Variables, status: Mapping[str, Any]) -> dict[str, Any]:
     """Return a failure, or print the status."""
     if error := verdict(status, DEFAULT_FAIL_ON):
         return {"failed": True, "msg": error}
-    return show(task, status.get("report"), status.get("report") or (), name)
+    lines = [*(status.get("report") or ()), *describe_unlisted(_unlisted_units(status, host))]
+    return show(task, lines, lines, host.values["inventory_hostname"])
+
+
+def _unlisted_units(status: Mapping[str, Any], host: Variables) -> set[str]:
+    """Return the host's units that its variables lack. A status needs no variables, so an error in them is no error."""
+    try:
+        section = read_section(host)
+        listed = named_units(section)
+    except InvalidVariable:
+        return set()
+    return {unit["unit"] for unit in status.get("units") or () if section and unit["unit"] not in listed}
 
 
 def _judge_plan(host: Variables) -> dict[str, Any]:

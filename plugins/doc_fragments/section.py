@@ -13,7 +13,8 @@ class ModuleDocFragment:
 options:
   units:
     description:
-      - The host's complete section, as a dictionary of unit names and their settings.
+      - A dictionary of unit names and their settings. They are added to those that the host has, as a unit's own
+        module adds them. The host's other units are left alone.
       - The README lists the units. The module of the same name documents each unit's settings, such as
         M(bettercompute.bcd.nvidia_driver) for V(nvidia-driver). V(sysctl) takes a flat dictionary of parameters and
         values.
@@ -29,10 +30,8 @@ options:
       - Write V({}) for a unit without settings. V(iommu), V(fabric-manager) and V(container-toolkit) also accept null,
         if every unit name in the section is known. In other cases null is refused, because it may be an indentation
         error.
-      - A unit that was applied earlier and is no longer listed is removed, so an empty dictionary removes all units.
-        Units and settings that tasks applied with C(exclusive=false) are kept.
-      - If a task applied the unit and its removal would disturb workloads, the removal waits with the reason
-        V(HeldBack) until O(known) names the unit, or O(only) names no other.
+      - V(absent) in place of the settings removes a unit. The units that leave their work on the host take
+        V(unmanaged) instead, as in their modules.
       - If a unit is unknown or its settings are refused, that unit fails, the others are applied, and no unit is
         removed.
       - One of O(units), O(wire_units) or O(signed_spec) is required.
@@ -58,8 +57,8 @@ options:
         required: true
   known:
     description:
-      - Units to treat as previously applied, in addition to those in the host's state file. Use this to remove a unit
-        after the state file was lost, or to confirm the removal of a unit that a task applied.
+      - Units to remove if the section lacks them, even if the host's state file was lost. A task's settings in them
+        stay, unless O(keep_units=false).
     type: list
     elements: str
   generation:
@@ -81,18 +80,12 @@ options:
     description:
       - Whether the units are one section of the node's whole desired state, whose other section goes to
         M(bettercompute.bcd.cdi_holds). A complete NodeSpec sets this.
-      - O(generation) is then required. If it is older than the newest one of either section, nothing changes.
+      - O(generation) is then required.
     type: bool
     default: false
     version_added: 1.3.0
   node_spec:
-    description:
-      - How the input relates to a control plane's NodeSpecs. The roles set this.
-      - V(given) means that it comes from a NodeSpec, as O(complete) and O(signed_spec) imply. Other input keeps the
-        units that complete specs have brought, and without any units it applies the accepted ones.
-      - V(expected) means that the run has no spec, although the site sends complete ones. It protects a host whose last
-        spec came through release 1.3.0.
-      - V(overrides) means the same, and that the units are only overrides, which such a host leaves to its next spec.
+    description: The roles set this option. Do not set it in your own tasks.
     type: str
     choices: [given, expected, overrides]
     version_added: 1.4.0
@@ -101,9 +94,13 @@ options:
     type: str
     choices: [fleet, inventory]
     version_added: 2.0.0
+  task_units:
+    description: The roles set this option. Do not set it in your own tasks.
+    type: dict
+    version_added: 2.0.0
   take_over:
     description:
-      - Whether input without a spec replaces the units that complete specs have brought, and removes those that it
+      - Whether input without a spec replaces the units that NodeSpecs have brought, and removes those that it
         lacks. The host then forgets that a control plane owned them.
     type: bool
     default: false
@@ -140,17 +137,19 @@ options:
     version_added: 1.1.0
   keep_units:
     description:
-      - Whether to keep applied units that the section lacks. If the host has any, the pass runs as if O(only) named the
-        section's units. A unit that O(only) itself names is still removed.
-      - The result omits the kept units, except with O(signed_spec), whose removals the agent still carries out.
+      - If V(false), the section replaces the host's units and settings, and removes those that it lacks. It spares
+        those of a NodeSpec, and of tasks with C(exclusive=false). If a task applied the unit and its removal would
+        disturb workloads, the removal waits with the reason V(HeldBack) until the section names the unit as V(absent).
+      - If V(true), a FleetConfig or a NodeSpec keeps the units that it lacks, as other input does by default. The agent
+        still carries out the removals of O(signed_spec).
     type: bool
     version_added: 1.1.0
   spare_driver:
     description:
-      - Whether to leave a working driver alone if only a reboot could load the requested one, as when the GPUs are in
-        use. V(nvidia-driver) then waits with the reason V(Busy). By default it installs the packages, and C(nvidia-smi)
-        and new GPU programs fail until the reboot.
-      - A host still gets its first driver, and idle GPUs a new one.
+      - Whether to leave a driver alone while a job, server, container or pod uses it. V(nvidia-driver) then waits with
+        the reason V(Busy). A display or a monitor does not count.
+      - If V(false), the unit installs the packages, and C(nvidia-smi) and new GPU programs fail until the reboot.
+      - The default is V(true), and V(false) for a NodeSpec. A rollout ignores this option.
     type: bool
     version_added: 1.6.0
   target:
@@ -206,6 +205,10 @@ options:
     description:
       - Which outcomes fail the task. The task fails once, after all units were processed, and still returns the full
         result.
+      - If unset, the task fails as with V(failed), and also if a unit waits as V(Busy) or V(NotReady), for a reboot
+        that cannot help, or for its removal to be named. It passes if a unit waits for a reboot that can help or behind
+        one, for O(max_disruption), O(only), a rollout, C(slurm.conf) or a Kubernetes release. No wait fails check mode
+        or a NodeSpec.
       - V(terminal) fails on errors that a retry cannot fix, such as refused settings.
       - V(failed) also fails if a step failed.
       - V(progressing) also fails if a unit is waiting, for example for a reboot.

@@ -13,24 +13,25 @@ class ModuleDocFragment:
 options:
   state:
     description:
-      - V(present) applies the settings. Settings that are omitted are not managed.
-      - V(absent) stops managing the whole unit and needs no other option. It does not restore the host's earlier
-        configuration. RV(ignore:notes) lists anything that is left in place.
+      - V(present) adds the settings to those that the host has from other tasks and from its inventory. If two differ
+        on a setting, the later one wins.
+      - V(absent) removes the settings that the task names, whatever their values, or else the whole unit. It does not
+        restore the host's earlier configuration. RV(ignore:notes) lists anything that is left in place.
+      - V(unmanaged) takes the place of V(absent) in the modules that leave their work on the host. Those are
+        C(nvidia_driver), C(fabric_manager), C(gpu_settings), C(mig_layout), C(container_toolkit) and C(hugepages). It
+        was added in version 2.0.0.
       - V(gathered) changes nothing, takes no lock and ignores the other options. It returns the host's current
         settings in RV(ignore:gathered), as options that can be passed back to the module without changing a live value.
         RV(ignore:notes) lists what was left out. It needs root, and was added in version 1.0.0.
     type: str
-    choices: [present, absent, gathered]
+    choices: [present, absent, unmanaged, gathered]
     default: present
   exclusive:
     description:
-      - If V(true), a section that lacks the unit removes it, such as that of the C(bcd_converge) role. If the removal
-        would disturb workloads, it waits until it is asked for by name.
-      - If V(false), such a section leaves the unit alone unless it is signed, and only O(state=absent) removes it.
-      - In both cases the task replaces all settings of the unit, and so does a section that lists it. With V(false),
-        the task warns of those that it drops.
+      - If V(true), the task replaces all settings of the unit, or removes the whole unit, apart from what a NodeSpec
+        has brought.
+      - If V(false), the task's settings also outlast a section with C(keep_units=false), and an unsigned NodeSpec.
     type: bool
-    default: true
     version_added: 1.2.0
   max_disruption:
     description:

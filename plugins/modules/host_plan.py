@@ -107,6 +107,12 @@ removing:
   returned: always, unless the host runs an older helper
   type: list
   elements: str
+unlisted:
+  description: The units that the host has and the section lacks. They are left alone, and are no drift.
+  returned: if there are any
+  type: list
+  elements: str
+  version_added: 2.0.0
 secrets_needed:
   description:
     - The references of secrets that a run would need and that are missing from O(secrets), such as a join token. Units
@@ -169,7 +175,8 @@ reboot_required:
 reboot_now:
   description:
     - Whether to reboot now. Unlike RV(reboot_required), it is false if the next boot is broken, if the last reboot had
-      no effect, or while steps are held back.
+      no effect, while steps are held back, or while a reboot would end running work, which C(running_work) in
+      RV(pending) names.
   returned: always
   type: bool
   version_added: 1.7.0

@@ -9,11 +9,11 @@ module: host_section
 short_description: Converge all units of a host
 version_added: 0.1.0
 description:
-  - Applies every unit of a host's section in one task, in a fixed order. Each unit is planned against the changes of
+  - Applies every unit of a section in one task, in a fixed order. Each unit is planned against the changes of
     the units before it. After a unit changes the host, the earlier units are checked again until nothing changes.
   - A unit that fails or waits does not stop the others. The task fails at most once, at the end, according to
     O(fail_on). Its message names every unit that has not converged.
-  - Units that are no longer in the section are removed first.
+  - Removals come first.
   - In check mode, returns the plan and the diffs of a real run.
 extends_documentation_fragment:
   - bettercompute.bcd.section
@@ -41,7 +41,6 @@ EXAMPLES = r"""
       cpu:
         governor: performance
         isolate: 4-63,68-127
-    fail_on: terminal
     label: "{{ inventory_hostname }}"
 
 - name: Apply only the kernel parameters, without disrupting services
@@ -50,9 +49,11 @@ EXAMPLES = r"""
     only: [sysctl]
     max_disruption: none
 
-- name: Remove all units
+- name: Remove one unit, and stop managing another
   bettercompute.bcd.host_section:
-    units: {}
+    units:
+      sysctl: absent
+      hugepages: unmanaged
 """
 
 RETURN = r"""
@@ -111,6 +112,12 @@ removing:
   returned: always, unless the host runs an older helper
   type: list
   elements: str
+unlisted:
+  description: The units that the host has and the section lacks. They are left alone, and are no drift.
+  returned: if there are any
+  type: list
+  elements: str
+  version_added: 2.0.0
 secrets_needed:
   description:
     - The references of secrets that a pending step needs and that are missing from O(secrets), such as a join token. In
@@ -171,7 +178,8 @@ reboot_required:
 reboot_now:
   description:
     - Whether to reboot now. Unlike RV(reboot_required), it is false if the next boot is broken, if the last reboot had
-      no effect, while steps are held back, or if O(spare_driver) finds the driver in use.
+      no effect, while steps are held back, or while a reboot would end running work, which C(running_work) in
+      RV(pending) names.
   returned: always
   type: bool
   version_added: 1.7.0

@@ -34,8 +34,8 @@ SECRET_NAME = re.compile(r"secret|token|password|_pass$|_key$|_headers$|_url$|_e
 BOOLEAN_WORDS = ("true", "yes", "on", "1", "false", "no", "off", "0", "n", "f")
 # Variables for which a null or an empty string could mean "nothing", "no limit" or "off", with their valid values.
 NEVER_EMPTY = {
-    "bcd_converge_units": "the host's units, or {} to remove every unit",
-    "bcd_converge_wire_units": "the host's units, or [] to remove every unit",
+    "bcd_converge_units": "the host's units, or {} for none",
+    "bcd_converge_wire_units": "the host's units, or [] for none",
     "bcd_converge_max_disruption": "none, service or gpu",
     "bcd_devices_assignments": "the host's assignments, or [] to release every hold",
     "bcd_devices_max_disruption": "none, service or gpu",

@@ -27,6 +27,14 @@ LEFT_IN_PLACE = {
 }
 
 
+class RemovalWord(Refused):
+    """A word in place of a unit's settings. Only `split_removals` accepts it: a spec has settings alone."""
+
+    def __init__(self, unit: str, word: str) -> None:
+        super().__init__(f"{unit}: A spec takes no {word}. It removes every unit that it lacks, so leave this one out.")
+        self.word = word
+
+
 def removal_word(unit: str) -> str:
     """Return the word that removes this unit."""
     return UNMANAGED if unit in LEFT_IN_PLACE else ABSENT
@@ -43,8 +51,8 @@ def removal_error(unit: str, word: str) -> Refused | None:
 
 
 def split_removals(section: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
-    """Return the settings and the removals of a section, by unit. A wrong word becomes a Refused as the settings."""
-    words = {unit: word for unit, word in section.items() if word in WORDS}
+    """Return the settings and the removals of a decoded section, by unit. A wrong word becomes a Refused."""
+    words = {unit: given.word for unit, given in section.items() if isinstance(given, RemovalWord)}
     errors = {unit: error for unit, word in words.items() if (error := removal_error(unit, word))}
     settings = {unit: errors.get(unit, given) for unit, given in section.items() if unit in errors or unit not in words}
     return settings, {unit: word for unit, word in words.items() if unit not in errors}

@@ -102,6 +102,7 @@ class SectionResult(TypedDict, total=False):
     units: list[UnitResult]
     section: SectionStatus
     superseded: list[str]
+    unlisted: list[str]
     secrets_needed: list[str]
     msg: str
     ansible_facts: dict[str, Any]

@@ -16,10 +16,10 @@ from typing import Any, Union
 from ..errors import Refused
 from ..formats.strict_json import duplicates, reject_constant, unique_keys
 from ..limits import limit_error, parse_int
-from .removals import WORDS, removal_word
+from .removals import WORDS, RemovalWord, removal_word
 from .settings import null_settings_error
 
-Settings = Union[dict[str, Any], str, Refused]  # a unit's settings, the word that removes it, or an error
+Settings = Union[dict[str, Any], Refused]
 
 
 def from_mapping(units: Mapping[str, Any]) -> dict[str, Settings]:
@@ -52,8 +52,10 @@ def decode(unit: str, text: Any) -> Settings:
 def _check_mapping(unit: str, settings: Any) -> Settings:
     if error := limit_error(settings):
         return Refused(f"{unit}: The settings exceed a limit: {error}.")
-    if isinstance(settings, dict) or settings in WORDS:
+    if isinstance(settings, dict):
         return settings
+    if settings in WORDS:
+        return RemovalWord(unit, settings)
     if settings is None:
         return null_settings_error(unit)
     return Refused(

@@ -253,8 +253,12 @@ def _read_name(given: Mapping[str, Any], key: str, path: str, errors: list[Input
 
 
 def _pool_profile(pool: Mapping[str, Any], profiles: Mapping[str, Units], path: str, errors: list[InputError]) -> Units:
-    name = pool.get("profile")
+    if "profile" not in pool:
+        return {}
+    name = pool["profile"]
     if name is None:
+        text = "The profile is empty, which would remove its units from the hosts. Name a profile, or delete the key."
+        errors.append(InputError(child_path(path, "profile"), text))
         return {}
     if isinstance(name, str) and name in profiles:
         return profiles[name]

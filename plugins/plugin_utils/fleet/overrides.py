@@ -5,9 +5,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Any
 
-from ...module_utils.engine.unit_names import MIG_LAYOUT, ORDER
+from ...module_utils.engine.removals import ABSENT, UNMANAGED, removal_error
+from ...module_utils.engine.unit_names import MIG_LAYOUT, ORDER, unnamed
 from ...module_utils.errors import Refused
 from ...module_utils.units.normalize import merge_units, normalize_unit_name
 from .errors import InputError, as_written, child_path, respell_keys, value_error
@@ -18,8 +20,11 @@ POOL_OVERRIDES = "overrides"
 HOST_OVERRIDES = "bcd_converge_overrides"
 
 
-def override_errors(overrides: Any, path: str) -> list[InputError]:
-    """Check each setting by itself. Rules over several settings apply to the merged unit, when it is rendered."""
+def override_errors(overrides: Any, path: str, words: Collection[str] = (ABSENT, UNMANAGED)) -> list[InputError]:
+    """Check each setting by itself. Rules over several settings apply to the merged unit, when it is rendered.
+
+    Besides null, `words` may stand for a unit's settings.
+    """
     if overrides is None:
         return []
     if not isinstance(overrides, dict):
@@ -31,6 +36,9 @@ def override_errors(overrides: Any, path: str) -> list[InputError]:
         key_path = child_path(path, name)
         if unit not in ORDER:
             errors.append(unknown_unit_error(key_path))
+        elif isinstance(changes, str) and changes in words:
+            if error := removal_error(unit, changes):
+                errors.append(InputError(key_path, unnamed(unit, error.message)))
         elif changes is not None:
             errors += _change_errors(unit, changes, key_path)
     return errors
@@ -41,7 +49,7 @@ def pool_override_errors(overrides: Any, path: str) -> list[InputError]:
     text = "A pool cannot override mig-layout. Set policy.migLayout, with from: pool in the profile."
     names = overrides if isinstance(overrides, dict) else ()
     layouts = [InputError(child_path(path, name), text) for name in names if normalize_unit_name(name) == MIG_LAYOUT]
-    return [*override_errors(overrides, path), *layouts]
+    return [*override_errors(overrides, path, words=()), *layouts]
 
 
 def _change_errors(unit: str, changes: Any, path: str) -> list[InputError]:

@@ -15,13 +15,13 @@ from ...module_utils.formats.coercion import to_list
 from ...module_utils.units.normalize import normalize_unit_name
 from ..variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from .tags import Selection, selection
-from .units import read_section, units_of_section
+from .units import named_units, read_section
 
 PREFIX = "bcd_converge_"
 KNOWN = "bcd_converge_known"
 ONLY = "bcd_converge_only"
 SECTION = ("units", "wire_units", "signed_spec")
-MODULE_ONLY = ("fail_on_secrets", "if_converged", "complete", "node_spec", "writer")
+MODULE_ONLY = ("fail_on_secrets", "if_converged", "complete", "node_spec", "writer", "task_units")
 # A helper refuses a name in `only` that it does not know. Every release knows these.
 FIRST_UNITS = """kernel-modules sysctl hugepages cpu iommu nvidia-driver fabric-manager gpu-settings mig-layout
     gpu-sharing container-toolkit k8s-join"""
@@ -60,7 +60,7 @@ def without_kept(units: Iterable[str], options: Mapping[str, Any]) -> list[str]:
     """Return the units that `only` may name. The host would remove an unlisted one in spite of keep_units."""
     if not boolean(options.get("keep_units"), strict=False):
         return list(units)
-    listed = units_of_section(options)
+    listed = named_units(options)
     return [unit for unit in units if unit in listed or unit not in ORDER]
 
 
@@ -131,13 +131,13 @@ def _read_only(variables: Variables) -> Any:
 def _apply_tags(only: Any, tags: Selection, options: Mapping[str, Any]) -> Any:
     """Return the units of `only` that --tags and --skip-tags select, or UNSET for all.
 
-    A unit tag never removes its unit: it skips the user's other tasks, and one of them may complete the section.
+    A unit tag never removes a unit that the section lacks: it skips the user's other tasks, which may add it.
     """
     tagged = tags.tagged
     skipped = tags.skipped
     if not tagged and not skipped:
         return only
-    section = units_of_section(options)
+    section = named_units(options)
     selected = [unit for unit in tagged if unit in section] if tagged else ORDER
     excluded = [unit for unit in ORDER if unit in skipped or unit not in selected]
     if only is UNSET:

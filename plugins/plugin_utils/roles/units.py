@@ -9,6 +9,7 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from ...module_utils.engine.removals import OVERRIDDEN, WORDS, RemovalWord
 from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.engine.wire import decode
 from ...module_utils.errors import Refused
@@ -17,6 +18,7 @@ from ...module_utils.units.normalize import merge_units, normalize_units
 from ..node_spec.source import SPEC_DIR, read_node_spec, spec_options
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .signed_spec import read_unverified
+from .writers import is_hosts_variable
 
 UNITS = "bcd_converge_units"
 WIRE_UNITS = "bcd_converge_wire_units"
@@ -38,11 +40,13 @@ def read_section(variables: Variables) -> dict[str, Any]:
             f"{OVERRIDES} cannot be used with {SIGNED_SPEC}. Merge the overrides before signing, with the "
             "bettercompute.bcd.converge_units lookup, and set them to {} for the role."
         )
+    # A NodeSpec removes whatever it lacks.
+    removals = {} if spec else {unit: OVERRIDDEN for unit in ORDER if overrides.get(unit, UNSET) is None}
     try:
         if overrides and units is not UNSET:
-            units = merge_units(units, overrides)
+            units = {**merge_units(units, overrides), **removals}
         if overrides and wire_units is not UNSET:
-            wire_units = _merge_wire_units(wire_units, overrides)
+            wire_units = [*_merge_wire_units(wire_units, overrides), *_to_wire(removals)]
     except Refused as error:
         raise InvalidVariable(f"{OVERRIDES} cannot be merged over the units: {error.message}") from None
     options = {"units": units, "wire_units": wire_units, "signed_spec": signed_spec}
@@ -56,6 +60,25 @@ def section_source(variables: Variables) -> dict[str, Any]:
         return options
     has_only_overrides = _read_units(variables, has_wire_units=WIRE_UNITS in variables.values) == {}
     return {"node_spec": "overrides"} if has_only_overrides else options
+
+
+def section_writer(variables: Variables, is_shipped: bool) -> dict[str, Any]:
+    """Return the options that say whose the section is, and so what it removes. Raises InvalidVariable.
+
+    Without them, a host takes the section for a task's. `is_shipped`: only the shipped playbooks run the task.
+    """
+
+    def is_hosts(name: str) -> bool:
+        return is_shipped or is_hosts_variable(variables, name)
+
+    if read_node_spec(variables) or not (is_hosts(UNITS) and is_hosts(WIRE_UNITS)):
+        return {}
+    values = variables.values
+    is_fleets = "bcd_pool_config" in values and "host_units" in str(values.get(UNITS)) and WIRE_UNITS not in values
+    options: dict[str, Any] = {"writer": "fleet" if is_fleets else "inventory"}
+    if not is_hosts(OVERRIDES) and (overrides := read_overrides(variables)):
+        options["task_units"] = merge_units({}, overrides)
+    return options
 
 
 def read_overrides(variables: Variables) -> dict[Any, Any]:
@@ -92,11 +115,11 @@ def missing_section_error(variables: Variables) -> InvalidVariable:
             "inventory source, or not at all. List it after that source (-i hosts.yml -i fleet.yml)."
         )
     elif read_overrides(variables):
-        fix = f"{OVERRIDES} alone would remove every unit that it does not name. Set the units that it overrides."
+        fix = f"Set it to the units that {OVERRIDES} overrides, or to {{}} if there are none."
     elif "bcd_devices_assignments" in variables.values:
         fix = f"Set it to the host's units. To manage only holds, use the role bcd_devices or a NodeSpec ({SPEC_DIR})."
     else:
-        fix = f"Set it to the host's units, or to {{}} to remove every unit, or set {SIGNED_SPEC}."
+        fix = f"Set it to the host's units, or set {SIGNED_SPEC}."
     return InvalidVariable(f"{UNITS} is not defined. {fix}")
 
 
@@ -120,10 +143,19 @@ def manages_units(section: Mapping[str, Any]) -> bool:
 
 
 def units_of_section(section: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the section as a mapping, whichever option gives it. Raises InvalidVariable.
+    """Return the settings in the section by unit, whichever option gives it. Raises InvalidVariable.
 
     A wire unit that cannot be decoded has a Refused in place of its settings.
     """
+    return {unit: given for unit, given in named_units(section).items() if not _is_removal(given)}
+
+
+def _is_removal(given: Any) -> bool:
+    return isinstance(given, RemovalWord) or given in WORDS
+
+
+def named_units(section: Mapping[str, Any]) -> dict[str, Any]:
+    """Return those settings, and the units that the section names in order to remove them. Raises InvalidVariable."""
     try:
         if "wire_units" in section:
             entries = _wire_entries(section["wire_units"])
@@ -151,9 +183,7 @@ def _read_units(variables: Variables, has_wire_units: bool) -> Any:
                 return units
     units = variables.get_parsed(UNITS)
     if units is not UNSET and not isinstance(units, Mapping):
-        raise InvalidVariable(
-            f"Invalid {UNITS} {_excerpt(units)}: use a mapping of unit names to settings, or {{}} to remove every unit."
-        )
+        raise InvalidVariable(f"Invalid {UNITS} {_excerpt(units)}: use a mapping of unit names to settings.")
     return units
 
 
@@ -168,11 +198,15 @@ def _merge_wire_units(wire_units: Any, overrides: Mapping[Any, Any]) -> list[Any
             if names.count(unit) > 1:
                 raise Refused(f"{WIRE_UNITS} names {unit} twice. Name each unit once.")
             decoded[unit] = settings = decode(unit, entry["settings"])
-            if isinstance(settings, Refused):
+            if isinstance(settings, Refused) and not isinstance(settings, RemovalWord):
                 raise settings
     merged = merge_units(decoded, overrides)
     kept = [entry for entry in entries if entry["unit"] not in overrides]
-    return kept + [{"unit": unit, "settings": json.dumps(settings, default=str)} for unit, settings in merged.items()]
+    return kept + _to_wire(merged)
+
+
+def _to_wire(units: Mapping[str, Any]) -> list[Any]:
+    return [{"unit": unit, "settings": json.dumps(settings, default=str)} for unit, settings in units.items()]
 
 
 def _wire_entries(wire_units: Any) -> list[Any]:

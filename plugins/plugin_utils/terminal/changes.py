@@ -5,12 +5,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ...module_utils.app.run.notices import units_of
 from ...module_utils.app.run.summary import with_removal
 from ...module_utils.engine.codes import REMOVED
+from ...module_utils.engine.unit_names import in_order
 from ...module_utils.formats.text import join_first
 
 MAX_HOLDS = 10
@@ -24,6 +25,12 @@ def describe_changes(result: Mapping[str, Any], host: str, planned: bool) -> lis
         return []
     verb = "would change" if planned else "changed"
     return [f"{host} {verb}: {', '.join(names)}"]
+
+
+def describe_unlisted(units: Iterable[str]) -> list[str]:
+    """Return a line on the units that a host has and the input lacks, if there are any."""
+    names = ", ".join(in_order(units))
+    return [f"Not in this input, and left alone: {names}."] if names else []
 
 
 def _name(unit: Mapping[str, Any]) -> str:

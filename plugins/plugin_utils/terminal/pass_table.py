@@ -26,6 +26,7 @@ from ..report.messages import describe_progress, describe_rollout, mask_host_nam
 from ..report.page_labels import counted
 from ..report.shapes import TEXT, Each, Maybe, maybe
 from ..sentences import sentences
+from .changes import describe_unlisted
 from .layout import HANGING_INDENT, format_table, wrap
 from .plans import describe_plan, planned_steps
 from .text import sanitize, truncate
@@ -64,6 +65,7 @@ class PassReport:
         self._changed: dict[str, list[str]] = {}
         self._would_change: dict[str, list[str]] = {}
         self._removed: dict[str, list[str]] = {}
+        self._unlisted: dict[str, list[str]] = {}
         self._released: dict[str, list[str]] = {}
         self._task_errors: dict[str, list[str]] = {}
         self._survivors: set[str] = set()  # hosts whose errors were all ignored or rescued
@@ -147,6 +149,7 @@ class PassReport:
         """Record the state of a whole section, and return its units."""
         self._unresolved.discard(host)
         self._rollouts[host] = rollout_of(result)
+        self._unlisted[host] = maybe(result.get("unlisted"), Each(TEXT)) or []
         self._broken_boots[host] = summary.broken_boot_message(result["section"].get("conditions") or ())
         units = [unit for unit in result.get("units") or () if isinstance(unit, Mapping) and _is_unit(unit)]
         if not units and result["section"].get("state") != summary.CONVERGED:
@@ -361,8 +364,10 @@ class PassReport:
         left = [unit for unit in self._units_of(host) if unit.get("removal") != "done"]
         latest = self._devices(host)
         devices = latest.get("devices", {})
+        unlisted = set(self._unlisted.get(host, ())).difference(self._units.get(host, ()))  # by any task of the run
         return [
             *describe_removals([*removed, *left]),
+            *describe_unlisted(unlisted if self._planned.get(host) or self._planned_units(host) else ()),
             *describe_releases({"released": self._released.get(host)}, planned=False),
             *describe_releases(devices if latest.get("predicted") else {**devices, "released": []}, planned=True),
         ]

@@ -10,7 +10,7 @@ argument_specs:
       - bettercompute (@bettercompute)
     description:
       - Applies every unit in a host's section, and reports all units that have not converged in one message. Never
-        reboots the host. Each wait is a warning, with the command that would end it.
+        reboots the host. A wait names the command that would end it.
       - Sets C(bcd_converge_status) to the result of M(bettercompute.bcd.host_section), even if the role fails. Its
         added key C(converge_again) says whether a unit waits for a reboot or a prerequisite, except in check mode.
         Pending reboots are also in the custom statistic C(bcd_converge_reboot_required).
@@ -25,10 +25,13 @@ argument_specs:
     options:
       bcd_converge_units:
         description:
-          - The host's complete section, as a dictionary of unit names and their settings. See
+          - The host's section, as a dictionary of unit names and their settings. See
             O(bettercompute.bcd.host_section#module:units) for the units and the accepted spellings.
-          - A unit that was applied earlier and is no longer listed is removed, so V({}) removes all units. Null and an
-            empty string are refused.
+          - The host's other units are left alone. To remove one, write V(absent) in place of its settings, or
+            V(unmanaged) for a unit that leaves its work on the host.
+          - As the host's variable, it also removes the settings that it has set earlier, and that a listed unit now
+            lacks. As a variable of a play or a role, it only adds.
+          - Null and an empty string are refused.
           - Required unless O(bcd_converge_wire_units) or O(bcd_converge_signed_spec) is given.
           - A NodeSpec from C(bcd_node_spec_dir) or C(bcd_node_spec_file) replaces all three. Its status is written to
             C(bcd_node_status_dir). See C(docs/control-planes.md).
@@ -68,12 +71,13 @@ argument_specs:
       bcd_converge_fail_on:
         description:
           - Which outcomes fail the role on a host. The role fails once, after all units were processed.
+          - If unset, the role fails unless the settings are in effect, only a reboot is missing, or you have chosen the
+            wait. See O(bettercompute.bcd.host_section#module:fail_on).
           - V(terminal) fails on errors that a retry cannot fix, such as refused settings. V(failed) also fails if a
             step failed. V(progressing) also fails if a unit is waiting. V(never) does not fail on the outcome of any
             unit.
         type: str
         choices: [terminal, failed, progressing, never]
-        default: failed
       bcd_converge_max_disruption:
         description:
           - The most disruptive kind of step that may run. Steps above this level are reported with the reason
@@ -101,18 +105,18 @@ argument_specs:
         version_added: 1.1.0
       bcd_converge_keep_units:
         description:
-          - Whether to keep the applied units that the section lacks, so that the role removes none. Defaults to
-            V(false).
-          - The agent still removes the units that a signed spec lacks.
+          - If V(false), the section replaces the host's units and settings, and removes those that it lacks. It spares
+            those of a NodeSpec, and of tasks with C(exclusive=false).
+          - If V(true), a FleetConfig or a NodeSpec keeps the units that it lacks, as the variables do by default. The
+            agent still removes the units that a signed spec lacks.
         type: bool
         version_added: 1.2.0
       bcd_converge_spare_driver:
         description:
-          - Whether to leave a working driver alone if only a reboot could load the requested one, as when the GPUs are
-            in use. The unit then waits with the reason V(Busy), and the role prints the rollout that makes the change.
-          - Defaults to V(false), which installs the packages. C(nvidia-smi) and new GPU programs then fail until the
-            reboot.
-          - A host still gets its first driver, and idle GPUs a new one. The playbook C(rollout) ignores this variable.
+          - Whether to leave a driver alone while a job, server, container or pod uses it. The unit then waits with the
+            reason V(Busy), and the role prints the rollout that makes the change.
+          - If V(false), the role installs the packages, and C(nvidia-smi) and new GPU programs fail until the reboot.
+          - Defaults to V(true), and to V(false) for a NodeSpec. The playbook C(rollout) ignores this variable.
         type: bool
         version_added: 1.6.0
       bcd_converge_target:
@@ -126,16 +130,14 @@ argument_specs:
         description:
           - Apply only these units, and plan the others. A list or a comma-separated string. By default all units are
             applied. An empty string is refused.
-          - Unit names in C(--tags) and C(--skip-tags) narrow the selection further. Unlike C(--tags), this variable can
-            select a unit for removal.
+          - Unit names in C(--tags) and C(--skip-tags) narrow the selection further.
           - The tag of a unit is its name with the prefix C(bcd_), as in C(bcd_sysctl). The bare name works too, unless
             you have tagged the role or its play. C(--skip-tags always) disables unit tags.
         type: list
         elements: str
       bcd_converge_known:
         description:
-          - Units to treat as previously applied, in addition to those in the host's state file. Use this to remove a
-            unit after the state file was lost, or to confirm the removal of a unit that a task applied.
+          - Units to remove if the section lacks them, even if the host's state file was lost.
         type: list
         elements: str
       bcd_converge_generation:
@@ -151,7 +153,7 @@ argument_specs:
         type: bool
       bcd_converge_take_over:
         description:
-          - Whether the variables replace the units that complete NodeSpecs have brought, and remove those that they
+          - Whether the variables replace the units that NodeSpecs have brought, and remove those that they
             lack. Otherwise a run without a spec keeps them.
           - Defaults to V(false). Set it for a single run with C(-e), when a host leaves its control plane.
         type: bool

@@ -32,7 +32,7 @@ from .in_the_way import with_work_in_the_way
 from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
 from .sparing import sparing_driver
-from .undone import undone_warnings
+from .undone import undone_warnings, with_others_restored
 
 NOT_VERIFIED = (
     "A reboot or reset has not verified this host, so it may still be out of service. The status playbook prints the "
@@ -125,7 +125,10 @@ def converge_section(
     if finished.error is None and (journal := condition_journal(host, records)):
         warnings = journal.observe_units(reconciled, is_whole=finished.only is None, boot=boot)
         finished = finished._replace(warnings=(*finished.warnings, *warnings))
-    undone = undone_warnings(reconciled, host, records, options.ignore_rollout)
+    restored = with_others_restored(reconciled, finished.kept, host, records, options.ignore_rollout)
+    by_unit = {outcome.unit: outcome for outcome in (*finished.outcomes, *restored)}
+    finished = finished._replace(outcomes=tuple(by_unit.values()))
+    undone = undone_warnings(reconciled, finished.kept, host, records, options.ignore_rollout)
     unrecorded = [] if options.origin.is_replay else record_new_devices(reconciled, host)
     finished = finished._replace(warnings=(*finished.warnings, *undone, *unrecorded))
     if host.predicted or not any(outcome.changed for outcome in finished.outcomes):

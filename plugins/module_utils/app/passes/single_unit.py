@@ -10,6 +10,7 @@ from typing import Any, cast
 
 from ...engine.results import ConditionEntry
 from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
+from ...engine.unit_names import ORDER
 from ...errors import BcdError
 from ..run.finished import UNIT, Pass
 from ..run.options import SingleUnitRequest
@@ -23,7 +24,7 @@ from .in_the_way import with_work_in_the_way
 from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
 from .sparing import sparing_driver
-from .undone import undone_warnings
+from .undone import undone_warnings, with_others_restored
 
 
 def unit_context(params: Mapping[str, Any]) -> RunContext:
@@ -48,9 +49,11 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
         with open_host(check_mode, unit) as (host, records), obeying_rollout(units, host, records) as gated:
             refuse_unbooted_image(host)
             outcome, warnings = reconcile_single_unit(unit, gated, request, host, records)
+            others = set(ORDER) - {unit}
+            [outcome] = with_others_restored([outcome], others, host, records)
             warnings += refresh_holds([outcome], host, records)
             warnings += record_new_devices([outcome], host)
-            warnings += undone_warnings([outcome], host, records)
+            warnings += undone_warnings([outcome], others, host, records)
             if boot := boot_conditions(host):
                 outcome = postpone_reboot(outcome)
                 warnings.append(boot[0].message)

@@ -1,14 +1,14 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Warn of what a disruption of the GPUs undoes, and the pass does not restore."""
+"""Restore the units of other writers that a disruption of the GPUs undoes, and warn of what stays undone."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from ...engine.host import Host
-from ...engine.outcome import Outcome
+from ...engine.outcome import Outcome, StepResult
 from ...engine.predicted_host import deferred, is_known
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import (
@@ -20,13 +20,34 @@ from ...engine.unit_names import (
     dependents_of,
     restorable,
 )
+from ..run.options import ANY_DISRUPTION
 from .site_specs import is_spec_managed
 
 
+def with_others_restored(
+    outcomes: Sequence[Outcome], others: Collection[str], host: Host, records: StateFiles, ignore_rollout: bool = False
+) -> list[Outcome]:
+    """Apply those `others` again that the outcomes have undone, as a further step of the last disruptive one."""
+    changed = [it for it in outcomes if _disrupts_gpus(it, host.predicted)]
+    if not changed or _awaits_driver(changed) or _is_rollout(host, ignore_rollout):
+        return list(outcomes)
+    undone = set(_forecast_undone(changed)) - {FABRIC_MANAGER}  # the driver starts that again
+    units = restorable(undone.intersection(others, records.applied()))
+    if not units:
+        return list(outcomes)
+    if not host.predicted:
+        from ..run.applied import reconcile_applied  # not for a converged pass
+
+        for unit in units:
+            reconcile_applied(unit, host, records, ANY_DISRUPTION)
+    step = StepResult(f"Apply the host's settings of {', '.join(units)} again", "none", done=not host.predicted)
+    return [it._replace(steps=(*it.steps, step)) if it is changed[-1] else it for it in outcomes]
+
+
 def undone_warnings(
-    outcomes: Sequence[Outcome], host: Host, records: StateFiles, ignore_rollout: bool = False
+    outcomes: Sequence[Outcome], others: Collection[str], host: Host, records: StateFiles, ignore_rollout: bool = False
 ) -> list[str]:
-    """Return warnings of the applied units that the pass leaves out, and of the site's own CDI specs."""
+    """Return warnings of the applied units that are still undone, and of the site's own CDI specs."""
     changed = [it for it in outcomes if _disrupts_gpus(it, host.predicted)]
     if not changed:
         return []
@@ -40,9 +61,15 @@ def undone_warnings(
     left_out = restorable(records.applied().keys() - {outcome.unit for outcome in outcomes})
     if not left_out or _is_rollout(host, ignore_rollout):  # maintenance restores them itself
         return warnings
-    if awaits_reboot and any(outcome.unit == NVIDIA_DRIVER for outcome in changed):  # no GPU can be probed until then
+    if _awaits_driver(changed):
         return warnings
-    return [*warnings, *_left_out_warnings(left_out, forecast, host)]
+    return [*warnings, *_left_out_warnings(left_out, [unit for unit in forecast if unit not in others], host)]
+
+
+def _awaits_driver(changed: Sequence[Outcome]) -> bool:
+    """No GPU can be probed until the reboot that loads a new driver."""
+    awaits_reboot = any(wait.reason == "RebootRequired" for outcome in changed for wait in outcome.pending)
+    return awaits_reboot and any(outcome.unit == NVIDIA_DRIVER for outcome in changed)
 
 
 def _forecast_undone(changed: Sequence[Outcome]) -> list[str]:

@@ -95,6 +95,15 @@ class Merge:
             return error
         return change.settings
 
+    def credit_task(self, unit: str, part: Any) -> None:
+        """Record a part of the settings that `set` has got as a task's, so that the writer's next input keeps it."""
+        change = self._changes.get(unit)
+        if change is None or not isinstance(part, Mapping):
+            return
+        with suppress(Refused):  # the pass refuses the whole settings
+            names = {*change.claims.get("task", ()), *sharing_of(self._catalog(unit)).to_entries(part)}
+            self._changes[unit] = change._replace(claims={**change.claims, "task": sorted(names)})
+
     def drop(self, unit: str) -> Settings | None:
         """Return the settings that the other writers have in a unit that the run lacks, or None if there are none."""
         before: Settings | None = self._before.get(unit)

@@ -119,6 +119,7 @@ def _optional_keys(finished: SectionRun) -> dict[str, Any]:
         "declined": finished.declined or None,
         "health": finished.health,
         "rollout": finished.rollout,
+        "unlisted": unit_names.in_order(finished.kept) or None,
         "superseded": finished.superseded or None,
     }
     return {key: value for key, value in values.items() if value is not None}

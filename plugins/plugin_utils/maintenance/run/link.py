@@ -29,8 +29,8 @@ from .machines import check_answer
 # A rollout never forces a worker out of its cluster.
 # The plan after a reboot applies nothing, so it has no generation.
 WITHOUT = {
-    "rollout": ["force_leave", "only"],
-    "reboot": ["force_leave", "only", "generation", "allow_older_generation"],
+    "rollout": ["force_leave", "only", "keep_units"],
+    "reboot": ["force_leave", "only", "keep_units", "generation", "allow_older_generation"],
 }
 
 
@@ -46,6 +46,7 @@ class ActionLink:
         self.narrator = Narrator(host)
         self.lease: dict[str, Any] = dict(ledger.plan().lease)
         self.known: list[str] = []
+        self.keep_units: bool | None = None
         self.facts: Result = {}
         self.has_changed = False
 
@@ -67,6 +68,8 @@ class ActionLink:
         without = WITHOUT[self._action.playbook]
         given = {**options, "plan": plan, "without": without, "fail_on": "never", "ignore_rollout": True}
         given["spare_driver"] = False  # maintenance makes the change that other runs leave to it
+        if self.keep_units is not None:
+            given.setdefault("keep_units", self.keep_units)
         if "known" in given:
             given["known"] = [*self.known, *given["known"]]
         result = self._guarded(lambda: self._action.run_section(given, self.variables))

@@ -81,7 +81,7 @@ def assess_reboot(host: RemoteHost, facts: Facts, options: Options, _operation: 
     """Return the reboot playbook's work. With `again`, a plan shows whether the last reboot was enough."""
     repeats_reboot = False
     if options.boot.again and facts.boot.rebooted_for and not facts.boot.reasons:
-        plan = plan_units(host, list(facts.boot.rebooted_for), has_section=options.section.is_given)
+        plan = plan_units(host, list(facts.boot.rebooted_for), facts, has_section=options.section.is_given)
         repeats_reboot = bool(plan.get("reboot_required"))
     return find_reboot(facts, options, repeats_reboot=repeats_reboot, reading=_read_updates(host, facts, options))
 
@@ -101,14 +101,15 @@ def _read_updates(host: RemoteHost, facts: Facts, options: Options) -> Reading:
         return Reading(refusal=stop.blocker)
 
 
-def plan_units(host: RemoteHost, awaited: list[str], *, has_section: bool) -> Result:
-    """Plan the section in the variables, or else the last applied one. An `awaited` unit that it lacks is a removal."""
+def plan_units(host: RemoteHost, awaited: list[str], facts: Facts, *, has_section: bool) -> Result:
+    """Plan the section in the variables, or else the last applied one, with the `awaited` units that are removed."""
+    removed = [unit for unit in awaited if unit not in facts.stored.applied]
     if has_section:
-        return host.plan(known=awaited)
+        return host.plan(known=removed)
     result = host.read_applied()
     if "applied" not in result:
         return result
-    return host.plan(known=awaited, units=result["applied"])
+    return host.plan(known=removed, units=result["applied"])
 
 
 def assess_reset(_host: RemoteHost, facts: Facts, options: Options, operation: Operation) -> Work:

@@ -82,7 +82,7 @@ def apply_awaited_units(context: Context, *, may_reboot: bool) -> AfterReboot:
             remedy = Remedy(first_run=REBOOT_AGAIN)
     require_restored(context, restored)
 
-    plan = plan_units(context.host, awaited, has_section=context.options.section.is_given)
+    plan = plan_units(context.host, awaited, context.start, has_section=context.options.section.is_given)
     if "section" not in plan:
         stop_if(problem_of(plan) or "No plan.", "VerificationFailed", prefix=NOT_VERIFIABLE)
     if reasons := _reboots_still_needed(plan, restored.reapplied, awaited):

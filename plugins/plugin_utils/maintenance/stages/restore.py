@@ -68,7 +68,7 @@ def require_restored(context: Context, restored: Restored) -> None:
     if restored.lost and UNITS not in options.verification.ignore_lost:
         fix = f"To go on without that, {advise_accepting(options, [UNITS])}."
         if context.work.kinds & (WorkKind.CHANGE | WorkKind.ROLLBACK) and not options.change.remove_units:
-            fix += " If you have dropped them on purpose, run converge, which removes them."
+            fix += " If the host no longer needs them, name them as absent or unmanaged, and run converge."
         cause = f"Cannot apply the host's other units again: {restored.lost}"
         raise Stop(Blocker("RestoreFailed", Effect.FAIL, cause, fix))
     if unconverged := sentences(restored.lost, restored.unconverged):

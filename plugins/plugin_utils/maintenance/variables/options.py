@@ -31,7 +31,14 @@ from ...roles.maintenance_settings import (
 )
 from ...roles.options import read_choice, read_selected_units
 from ...roles.signed_spec import read_unverified
-from ...roles.units import leaves_units_alone, manages_units, missing_section_error, read_section, units_of_section
+from ...roles.units import (
+    leaves_units_alone,
+    manages_units,
+    missing_section_error,
+    named_units,
+    read_section,
+    units_of_section,
+)
 from ...variables import UNSET, InvalidVariable, Variables, is_empty
 from ..model.options import ROLLBACK_SPEC, VERIFY_VARIABLES, Options, Section
 from ..model.schedule import OVERDUE_DAYS, find_cutoff
@@ -149,7 +156,7 @@ def read_rollout_section(
     settings = units_of_section(section)
     only = _or_none(read_selected_units(variables))
     if not change.remove_units:
-        only = [unit for unit in settings if only is None or unit in only]
+        only = [unit for unit in named_units(section) if only is None or unit in only]
     signed = section.get("signed_spec")
     rollback = _or_none(variables.get(ROLLBACK_SPEC))
     return Section(

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.mps import PIPE
 from tests.gpu.fake import GpuHost
 from tests.pki import ControlPlane
@@ -70,6 +70,26 @@ def test_a_file_with_the_wrong_owner_is_rewritten(host: GpuHost, changed: dict[s
     host.files[ENV] = host.files[ENV]._replace(**changed)
     assert write("allocation-env", env) == {"changed": True}
     assert host.files[ENV] == File(env, 0o644)
+
+
+def test_only_dockers_group_can_read_an_env_file_with_other_lines_than_bcds(host: GpuHost) -> None:
+    groups = {ENV: "0"}
+
+    def chgrp(_host, argv):
+        groups[argv[-1]] = argv[-2]
+        return Answer(0, "", "")
+
+    host.programs.update(
+        getent=lambda _host, _argv: Answer(0, "docker:x:998:\n", ""),
+        stat=lambda _host, argv: Answer(0, groups[argv[-1]], ""),
+        chgrp=chgrp,
+    )
+    env = "BCD_ALLOCATION_ID=alloc_1\nHF_TOKEN=secret\n"
+
+    assert write("allocation-env", env) == {"changed": True}
+    assert host.files[ENV] == File(env, 0o640)
+    assert groups[ENV] == "998"
+    assert write("allocation-env", env) == {"changed": False}
 
 
 @pytest.mark.parametrize("ceiling", [None, "0.3.0", "0.5.0", "0.6.0", "1.1.0"])

@@ -10,8 +10,11 @@ from typing import Any, NamedTuple
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import History, Plan, PlanBuilder, Unit
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.settings import Field
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step import Effect, remove, run, write
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
+
+FIELDS = (Field("text", "text", (str,)),)
 
 
 class Shelf:
@@ -48,7 +51,7 @@ class Shelf:
         def absent(now: State, _past: History) -> Plan:
             return Plan((remove(path, f"remove {path}"),) if now.text is not None else ())
 
-        self.units[name] = Unit(name, (), checked(name), look, plan, absent, takes_gpus=disruption == "gpu")
+        self.units[name] = Unit(name, FIELDS, checked(name), look, plan, absent, takes_gpus=disruption == "gpu")
 
     def caller(self, name: str, program: str, brings: str) -> None:
         """A unit that runs `program` until the file `brings` is there."""

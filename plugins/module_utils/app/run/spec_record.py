@@ -98,6 +98,6 @@ def _allocations(asked: Mapping[str, Any]) -> list[str]:
 def _save(part: str, record: SpecRecord, records: StateFiles) -> None:
     asked = records.accepted_input()
     entry: dict[str, Any] = {"generation": record.generation, "listed": list(record.listed)}
-    if not _has_writers(part, asked):  # writers.py still reads them from here
+    if record.owned and not _has_writers(part, asked):  # writers.py still reads them from here
         entry["owned"] = list(record.owned)
     records.save_accepted_input(from_spec={**asked.get("from_spec", {}), part: entry})

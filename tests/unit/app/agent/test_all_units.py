@@ -170,5 +170,5 @@ def test_worker_stays_joined_after_a_mistyped_unit_name(cluster):
     assert "kernel.core_pattern" in run({"sysctl": {"kernel.core_pattern": "|/bin/sh"}})["msg"]
     assert kept(host) == (0, ["host CONVERGED"])
     assert host.text("/etc/kubernetes/kubelet.conf")
-    assert run({"sysctl": {}})["removed"] == ["k8s-join"]
+    assert run({"sysctl": {}, "k8s-join": "absent"})["removed"] == ["k8s-join"]
     assert host.text("/etc/kubernetes/kubelet.conf") is None

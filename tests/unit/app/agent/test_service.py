@@ -199,7 +199,7 @@ def test_a_removed_unit_is_not_brought_back(shelf: Shelf, monkeypatch: pytest.Mo
 
     with monkeypatch.context() as patch:
         patch.setattr(host, "remove", stuck)
-        assert "Read-only" in converge(host, units={"kernel-modules": X})["msg"]
+        assert "Read-only" in converge(host, units={"kernel-modules": X, "sysctl": "absent"})["msg"]
     assert set(record(host, APPLIED)["units"]) == {"sysctl", "kernel-modules"}
     assert Kept(host).rc == 0
     assert host.text("/etc/sysctl") is None
@@ -284,7 +284,7 @@ def test_a_damaged_state_file_is_reported_and_nothing_changes(shelf: Shelf) -> N
     assert kept.rc == 1
     (said,) = kept.said
     assert said.startswith(
-        f"host FAILED: {ASKED} is not a valid state file of version 1. Inspect it, then move it away ("
+        f"host FAILED: {ASKED} is not a valid state file of version 2. Inspect it, then move it away ("
     )
     host.files.pop(ASKED)
     converge(host, units={"sysctl": X})
@@ -449,7 +449,7 @@ def test_a_pending_release_is_rechecked_soon(case):
     hold(host, assignments=[assign("a1", gpu, binding=KUBERNETES)], generation=1, node_id="node-1")
     add_kubelet(host, Pod("1b4e28ba-2fa1-11d2-883f-0016d3cca427", "train", (Container("main", (gpu,), "app"),)))
     wanted = [assign("a2", gpu)] if case == "wanted by another" else []
-    assert hold(host, assignments=wanted, generation=2, node_id="node-1")["releasing"] == ["a1"]
+    assert hold(host, assignments=wanted, exclusive=True, generation=2, node_id="node-1")["releasing"] == ["a1"]
     if case == "record lost":
         host.put("/var/lib/bcd-hostconfig/releasing.json", "{")
     assert Kept(host).rc == 2
@@ -892,7 +892,7 @@ def test_a_unit_that_left_the_section_before_its_first_step_is_not_applied_by_th
         converge(host, units={"sysctl": X, "gpu-settings": Y})
         host.unreadable.clear()
     assert "gpu-settings" in json.loads(host.text(ASKED) or "")["units"]
-    converge(host, units={"sysctl": X})
+    converge(host, units={"sysctl": X, "gpu-settings": "unmanaged"})
     assert agent.run(lambda _line: None) == 0
     assert host.text("/etc/gpu-settings") is None
     assert json.loads(host.text(ASKED) or "")["units"] == {"sysctl": X}

@@ -182,7 +182,7 @@ BY_ANOTHER = json.dumps(ControlPlane().join_response("node-1", 1, []))
         ),
         (without("/usr/local/sbin/bcd"), "program", "/usr/local/sbin/bcd is missing"),
         (put(f"{STATE}/applied.json", "{"), "records", f"{STATE}/applied.json is not a valid state file of version 1"),
-        (put(f"{STATE}/asked.json", "{"), "records", f"{STATE}/asked.json is not a valid state file of version 1"),
+        (put(f"{STATE}/asked.json", "{"), "records", f"{STATE}/asked.json is not a valid state file of version 2"),
         (
             put(f"{STATE}/k8s-join.json", "{"),
             "records",

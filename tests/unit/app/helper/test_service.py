@@ -95,7 +95,7 @@ def test_a_section_is_planned_and_applied_whole(host: FakeHost) -> None:
     assert result["section"]["observed_generation"] == 3
     assert host.text(SWAPPINESS) == "10\n"
     assert result["ansible_stats"]["data"] == {"bcd_converge_reboot_required": {}}
-    assert ask(SECTION, units={})["changed"] is True
+    assert ask(SECTION, units={"sysctl": "absent"})["changed"] is True
     assert host.text(DROP_IN) is None
 
 
@@ -118,7 +118,8 @@ def test_holds_are_planned_from_the_vendor_spec_on_the_host(gpus: GpuHost) -> No
     result = ask(DEVICES, assignments=[assign("alloc_1", gpu)], generation=1)
     assert result["bound"] == ["alloc_1"]
     assert json.loads(gpus.text("/etc/cdi/bcd-alloc_1.json") or "")["devices"][0]["name"] == gpu
-    assert ask(DEVICES, assignments=[], generation=2)["released"] == ["alloc_1"]
+    released = ask(DEVICES, assignments=[{"allocation_id": "alloc_1"}], state="absent")
+    assert released["released"] == ["alloc_1"]
     assert gpus.text("/etc/cdi/bcd-alloc_1.json") is None
 
 

@@ -29,7 +29,7 @@ from tests.unit.fakes.shelf import Shelf
 
 CODE = "c0de" * 16
 UNITS = {**SECTION_OPTIONS, "units": {"sysctl": {"text": "x"}}, "label": "one"}
-HELD = {**HOLDS_OPTIONS, "assignments": []}
+HELD = {**HOLDS_OPTIONS, "assignments": [], "exclusive": True}
 OF_A_UNIT = {"state": "present", "text_of_it": "x", "max_disruption": "gpu", "signed_spec": None}
 
 
@@ -110,7 +110,8 @@ def test_a_unit_module_reconciles_only_its_unit(ask: Any, host: FakeHost, module
     refused = answered(ask(module=module, params={**OF_A_UNIT, "text_of_it": "no"}))
     assert refused["reason"] == "Refused"
     assert "no is refused" in refused["msg"]
-    gone = answered(ask(module=module, params={**OF_A_UNIT, "state": "absent"}))
+    state = "absent" if module == "sysctl" else "unmanaged"
+    gone = answered(ask(module=module, params={**OF_A_UNIT, "text_of_it": None, "state": state}))
     assert gone["changed"] is True
     assert not host.exists(path)
 

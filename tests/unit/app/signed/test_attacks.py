@@ -44,6 +44,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import ho
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import ACCEPTED_INPUT, StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import (
     ACCEPTED_STATE_FILE,
@@ -281,15 +282,28 @@ def refused(host: FakeHost, told: str, asks: Callable[[bool], Outcome]) -> None:
 def test_an_unsigned_request_changes_nothing(host: FakeHost, how: str) -> None:
     enrolled(host, how)
     told = "a signed spec, but none was given. Create one with the sign_spec module"
-    sections: list[dict[str, Any]] = [EVIL, WANTED, {}, {"../etc": {}}]
+    sections: list[dict[str, Any]] = [EVIL, WANTED, {"sysctl": "absent"}, {"../etc": {}}]
     for units in sections:
         refused(host, told, partial(by_section, units=units, generation=99))
     refused(host, told, partial(by_section, units={"mig-layout": {"layout": "off"}}, if_converged="mig-layout"))
-    refused(host, told, lambda check: by_section(check, wire_units=[], known=["sysctl"], generation=99))
+    for claim in ({"take_over": True}, {"node_spec": "given"}, {"complete": True}):
+        refused(host, told, partial(by_section, wire_units=[], known=["sysctl"], generation=99, **claim))
     asked: list[dict[str, Any] | None] = [EVIL["sysctl"], {}, None]
     for settings in asked:
         refused(host, told, partial(by_unit, settings=settings))
     refused(host, told, lambda check: by_holds(check, assignments=[], generation=99))
+
+
+@pytest.mark.parametrize("options", [{}, {"keep_units": False}, {"known": ["sysctl"]}, {"writer": "inventory"}])
+def test_an_unsigned_request_without_units_only_repeats_the_signed_spec(host: FakeHost, options) -> None:
+    enrolled(host, BY_ROOT)
+    before = dict(host.files)
+    host.put(SWAP, "60\n")
+
+    result = by_section(units={}, generation=99, **options)
+
+    assert result["section"]["observed_generation"] == 5
+    assert host.files == before
 
 
 def test_options_that_differ_from_the_spec_change_nothing(host: FakeHost) -> None:
@@ -353,7 +367,8 @@ def test_an_invalid_assignment_holds_nothing_even_if_signed(host: FakeHost, chan
     assert told in result["msg"]
     assert result["reason"] == "Refused"
     assert result["changed"] is False
-    assert host.calls == []
+    assert host.calls == [f"write {ACCEPTED_INPUT.path}"]  # only its generation
+    assert not StateFiles(host).accepted_input().get("devices")
 
 
 # -- trust files that another account can write

@@ -108,9 +108,9 @@ def _drops(unit: str, claims: Claims | None, options: SectionOptions) -> bool:
 
 
 def _needs_name(claims: Claims, options: SectionOptions) -> bool:
-    if options.is_spec:
+    if options.is_spec and not options.origin.is_replay:
         return False
-    if options.keep_units is False or options.take_over:
+    if options.is_spec or options.keep_units is False or options.take_over:
         return not claims.keys() & {"spec", "fleet", "inventory"}
     return True
 

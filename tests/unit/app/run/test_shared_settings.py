@@ -13,7 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.shared_settings import MAX_SHARED
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.merging import MAX_ENTRIES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from tests.pki import ControlPlane
 from tests.unit.app.helper.helped import CONFIG, UNIT, ask, stand_in
@@ -40,7 +40,7 @@ def host(monkeypatch):
 
 
 def task(module, check=False, **options):
-    defaults = {"state": "present", "exclusive": False, "signed_spec": None, "max_disruption": "gpu"}
+    defaults = {"state": "present", "exclusive": None, "signed_spec": None, "max_disruption": "gpu"}
     return result_of(module, {**defaults, **options}, check)
 
 
@@ -49,7 +49,13 @@ def sysctl(values, **options):
 
 
 def role(units, check=False, **options):
-    return result_of("host_section", {**SECTION_OPTIONS, "units": units, **options}, check)
+    """Run the role with the host's variable."""
+    return result_of("host_section", {**SECTION_OPTIONS, "units": units, "writer": "inventory", **options}, check)
+
+
+def play(units, check=False, **options):
+    """Run the role with a play's variable, or the module host_section."""
+    return role(units, check, writer=None, **options)
 
 
 def lines(host, path=BOOT):
@@ -89,15 +95,15 @@ def test_check_mode_shows_the_merged_file_and_remembers_nothing(host):
     result = sysctl({SWAP: 5}, check=True)
     assert result["changed"]
     assert result["diff"][-1]["after"].endswith(f"{FORWARD} = 1\n{SWAP} = 5\n")
-    assert FORWARD in sysctl({SWAP: 5}, check=True, exclusive=True)["warnings"][0]
+    assert FORWARD not in sysctl({SWAP: 5}, check=True, exclusive=True)["diff"][-1]["after"]
     assert state(host) == before
 
 
-@pytest.mark.parametrize("first_is_exclusive", [True, False])
-def test_the_default_replaces_everything_and_names_what_it_drops(host, first_is_exclusive):
-    assert "warnings" not in sysctl({FORWARD: 1, MAPS: 70000}, exclusive=first_is_exclusive)
-    (warning,) = sysctl({SWAP: 5, "vm/max_map_count": 70000}, exclusive=True)["warnings"]
-    assert f"drops {FORWARD}. Set exclusive: false" in warning
+@pytest.mark.parametrize("first", [True, False, None])
+def test_an_exclusive_task_replaces_the_keys_of_every_writer(host, first):
+    sysctl({FORWARD: 1}, exclusive=first)
+    role({"sysctl": {PERF: 4, MAPS: 70000}})
+    sysctl({SWAP: 5, "vm/max_map_count": 70000}, exclusive=True)
     assert lines(host) == [f"{MAPS} = 70000", f"{SWAP} = 5"]
 
 
@@ -117,47 +123,63 @@ def test_a_task_changes_and_removes_only_its_own_keys_in_any_spelling(host):
 def test_the_role_and_a_task_do_not_undo_each_other(host, units, order):
     assert_quiet(host, *[lambda: role(units), lambda: sysctl({SWAP: 5})][::order])
     assert lines(host) == [f"{name} = {value}" for name, value in {**units.get("sysctl", {}), SWAP: 5}.items()]
-    result = role({})
+    result = role({"sysctl": {}})
     assert lines(host) == [f"{SWAP} = 5"]
     assert result["removed"] == []
     assert result.get("warnings") is None
 
 
-def test_the_section_wins_a_conflict_until_it_drops_the_key(host):
+def test_the_later_writer_wins_a_conflict_and_reports_a_change(host):
     role({"sysctl": {SWAP: 10}})
-    for result in (sysctl({SWAP: 5}), role({"sysctl": {SWAP: 10}})):
-        assert not result["changed"]
-        assert f"{SWAP} is '10' in the host's section (role bcd_converge) and '5' in a task" in result["warnings"][0]
-    role({})
+    assert sysctl({SWAP: 5})["changed"]
+    assert lines(host) == [f"{SWAP} = 5"]
+    assert role({"sysctl": {SWAP: 10}})["changed"]
+    assert lines(host) == [f"{SWAP} = 10"]
+
+
+def test_a_task_removes_the_key_that_it_names_whoever_set_it(host):
+    role({"sysctl": {SWAP: 10, FORWARD: 1}})
+    assert sysctl({SWAP: 5}, state="absent")["changed"]
+    assert lines(host) == [f"{FORWARD} = 1"]
+
+
+def test_the_hosts_variable_removes_its_own_keys_from_a_unit_that_it_lists(host):
+    role({"sysctl": {FORWARD: 1, MAPS: 70000}})
+    sysctl({SWAP: 5})
+    assert role({})["unlisted"] == ["sysctl"]
+    assert lines(host) == [f"{FORWARD} = 1", f"{MAPS} = 70000", f"{SWAP} = 5"]
+    role({"sysctl": {FORWARD: 1}})
+    assert lines(host) == [f"{FORWARD} = 1", f"{SWAP} = 5"]
+
+
+def test_a_play_only_adds(host):
+    role({"sysctl": {FORWARD: 1}})
+    assert_quiet(host, lambda: play({"sysctl": {SWAP: 5}}), lambda: play({"sysctl": {MAPS: 70000}}))
+    assert lines(host) == [f"{FORWARD} = 1", f"{MAPS} = 70000", f"{SWAP} = 5"]
+
+
+def test_what_a_play_overrides_outlasts_the_inventory_which_keeps_its_own_keys(host):
+    role({"sysctl": {FORWARD: 1, MAPS: 70000, SWAP: 5}}, task_units={"sysctl": {SWAP: 5}})
+    role({"sysctl": {FORWARD: 1}})
+    assert lines(host) == [f"{FORWARD} = 1", f"{SWAP} = 5"]
+
+
+@pytest.mark.parametrize("run", [role, play])
+def test_keep_units_false_replaces_all_but_the_keys_of_a_task_that_is_not_exclusive(host, run):
+    role({"sysctl": {PERF: 4}})
+    sysctl({MAPS: 70000})
+    sysctl({SWAP: 5}, exclusive=False)
+    run({"sysctl": {FORWARD: 1}}, keep_units=False)
+    assert lines(host) == [f"{FORWARD} = 1", f"{SWAP} = 5"]
+    run({}, keep_units=False)
     assert lines(host) == [f"{SWAP} = 5"]
 
 
-def test_a_task_cannot_remove_a_key_of_the_section(host):
-    role({"sysctl": {SWAP: 10}})
-    sysctl({SWAP: 5})
-    assert "Not removing" in sysctl({SWAP: 5}, state="absent")["warnings"][0]
-    assert lines(host) == [f"{SWAP} = 10"]
-    role({})
-    assert BOOT not in host.files
-
-
-@pytest.mark.parametrize("earlier", [None, {"units": {}}, {"units": {"sysctl": {MAPS: 70000}}}])
-@pytest.mark.parametrize("units", [{}, {"sysctl": {FORWARD: 1}}])
-def test_the_role_warns_when_it_drops_the_keys_of_an_exclusive_task(host, earlier, units):
-    if earlier:
-        role(**earlier)
-    sysctl({SWAP: 5}, exclusive=True)
-    role(units, only=["cpu"])
-    for check in (True, False):
-        (warning,) = role(units, check)["warnings"]
-        assert f"drops {SWAP}, which a module task set" in warning
-    assert_quiet(host, lambda: role(units))
-
-
-@pytest.mark.parametrize("run", [lambda: role({"sysctl": {SWAP: 5}}), lambda: sysctl({SWAP: 5}, exclusive=True)])
-def test_a_host_that_shares_nothing_gets_no_new_state_file(host, run):
-    assert_quiet(host, run)
-    assert f"{STATE}/shared.json" not in host.files
+def test_a_mistyped_key_fails_its_task_and_no_other(host):
+    role({"sysctl": {FORWARD: 1}})
+    assert "vm.swapiness" in sysctl({"vm.swapiness": 5})["msg"]
+    assert_quiet(host, lambda: role({"sysctl": {FORWARD: 1}}), lambda: sysctl({SWAP: 5}))
+    assert lines(host) == [f"{FORWARD} = 1", f"{SWAP} = 5"]
 
 
 def test_a_refused_task_or_section_changes_nothing(host):
@@ -169,7 +191,7 @@ def test_a_refused_task_or_section_changes_nothing(host):
             assert result["reason"] == "Refused"
             assert result.get("warnings") is None
         assert state(host) == before
-    assert f"limit is {MAX_SHARED}" in sysctl({f"vm.key{number}": 1 for number in range(MAX_SHARED)})["msg"]
+    assert f"limit is {MAX_ENTRIES}" in sysctl({f"vm.key{number}": 1 for number in range(MAX_ENTRIES)})["msg"]
     assert state(host) == before
 
 
@@ -178,13 +200,8 @@ def test_a_refused_section_that_omits_the_unit_drops_no_key(host, units):
     role({"sysctl": {FORWARD: 1}})
     sysctl({SWAP: 5})
     before = state(host)
-    assert role(units)["section"]["state"] == "FAILED"
+    assert role(units, keep_units=False)["section"]["state"] == "FAILED"
     assert state(host) == before
-
-
-def test_a_partly_refused_first_section_owns_its_keys(host):
-    role({"sysctl": {SWAP: 10}, "cpu": {"isolate": "two"}})
-    assert "The section wins" in sysctl({SWAP: 5})["warnings"][0]
 
 
 def test_a_failed_task_does_not_fail_the_other_tasks(host):
@@ -203,12 +220,18 @@ def test_modules_and_their_options_are_merged_one_by_one(host):
     )
     assert lines(host, LOAD) == ["tun", "vhost_net"]
     assert lines(host, PROBE)[0] == 'options nvidia NVreg_A=1 NVreg_B="x y"'
-    assert "The section wins" in task("kernel_modules", load=["nouveau"])["warnings"][0]
     task("kernel_modules", state="absent", load=["vhost_net", "softdog"], options={"nvidia": "NVreg_A=0"})
     assert lines(host, LOAD) == ["tun"]
     assert lines(host, PROBE)[0] == 'options nvidia NVreg_B="x y"'
     task("kernel_modules", state="absent", options={"nvidia": ""})
     assert lines(host, PROBE)[::2] == ["blacklist nouveau", "blacklist softdog"]
+
+
+def test_blacklisting_a_module_replaces_loading_it(host):
+    task("kernel_modules", load=["tun", "vhost_net"])
+    task("kernel_modules", blacklist=["tun"])
+    assert "blacklist tun" in lines(host, PROBE)
+    assert lines(host, LOAD) == ["vhost_net"]
 
 
 def test_the_boot_files_are_kept_if_the_state_files_are_lost(host):
@@ -223,22 +246,22 @@ def test_the_boot_files_are_kept_if_the_state_files_are_lost(host):
     assert lines(host, PROBE) == probe
 
 
-@pytest.mark.parametrize("text", ["{", '{"version": 2, "units": {}}', '{"version": 1, "units": {"sysctl": {}}}'])
+@pytest.mark.parametrize("text", ["{", '{"version": 3, "units": {}}', '{"version": 2, "writers": {"units": []}}'])
 def test_a_damaged_or_newer_state_file_stops_the_run(host, text):
     sysctl({SWAP: 5})
-    host.put(f"{STATE}/shared.json", text)
+    host.put(f"{STATE}/asked.json", text)
     before = state(host)
     for result in (sysctl({FORWARD: 1}), role({})):
-        assert f"{STATE}/shared.json" in result["msg"]
+        assert f"{STATE}/asked.json" in result["msg"]
     assert state(host) == before
 
 
 def test_nothing_unsigned_is_merged_into_a_signed_spec(host):
     plane = ControlPlane()
-    sysctl({SWAP: 5})
+    sysctl({SWAP: 5}, exclusive=False)
     host.put(CONFIG, plane.config())
     spec = plane.desired_state(generation=1, host={"sysctl": {FORWARD: 1}})
-    assert f"The signed spec drops {SWAP}" in role(None, signed_spec=spec)["warnings"][0]
+    assert play(None, signed_spec=spec)["changed"]
     assert sysctl({SWAP: 5})["reason"] == "Refused"
     assert sysctl({SWAP: 5}, signed_spec=spec)["reason"] == "Refused"
     assert sysctl({FORWARD: 1}, signed_spec=spec, state="absent")["reason"] == "Refused"
@@ -258,7 +281,8 @@ def test_the_helper_merges(host, monkeypatch):
     sysctl({SWAP: 5})
     sysctl({MAPS: 0}, state="absent")
     assert lines(host) == [f"{FORWARD} = 1", f"{SWAP} = 5"]
-    assert FORWARD in sysctl({SWAP: 5}, exclusive=True)["warnings"][0]
+    sysctl({SWAP: 5}, exclusive=True)
+    assert lines(host) == [f"{SWAP} = 5"]
 
 
 @pytest.mark.parametrize(
@@ -266,7 +290,6 @@ def test_the_helper_merges(host, monkeypatch):
     [
         {"remove": True, "exclusive": True},
         {"remove": True, "settings": None},
-        {"exclusive": False, "remove": True, "unit": "cpu"},
     ],
 )
 def test_the_helper_refuses_a_contradictory_request(host, fields):
@@ -308,13 +331,13 @@ def test_every_run_warns_about_a_misplaced_restriction(host, text):
 
 @pytest.mark.parametrize("own", [{}, {FORWARD: 1}], ids=["section only", "shared"])
 def test_mistyped_unit_name_keeps_the_keys_of_the_section(host, own):
-    role({"sysctl": {SWAP: 10}})
+    role({"sysctl": {SWAP: 10}}, writer="fleet")
     if own:
         sysctl(own)
     before = state(host)
-    assert role({"sysclt": {SWAP: 10}})["section"]["state"] == "FAILED"
+    assert role({"sysclt": {SWAP: 10}}, writer="fleet")["section"]["state"] == "FAILED"
     assert state(host) == before
-    role({})
+    role({}, writer="fleet")
     assert lines(host) == ([f"{FORWARD} = 1"] if own else [])
 
 

@@ -23,7 +23,7 @@
             name: bettercompute.bcd.bcd_converge
             rolespec_validate: false
           vars:
-            bcd_converge_before_devices: true # so one request has both sections of a NodeSpec
+            bcd_converge_before_devices: true # so it can send their request along, or release holds first
       always:
         - name: Converge the host's device holds
           ansible.builtin.import_role:

@@ -11,10 +11,10 @@ from typing import Any
 from ansible.utils.display import Display
 
 from ..module_utils.app.run.summary import join_messages
-from ..plugin_utils.ansible_internals.actions import without_traces
+from ..plugin_utils.ansible_internals.actions import load_action, without_traces
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import read_node_spec
-from ..plugin_utils.roles import join
+from ..plugin_utils.roles import join, releases
 from ..plugin_utils.roles.failure import fold_failure, wants_brief_failure
 from ..plugin_utils.roles.options import ONLY, read_mode, without_kept
 from ..plugin_utils.roles.passes import UNSAVED_FACTS, failed, merge_passes, with_converge_again
@@ -95,10 +95,24 @@ class ActionModule(_section.ActionModule):
             self.batch.save(host.values["inventory_hostname"])
         else:
             result = self._run_section("host_section", options, host)
+        if not is_check and _precedes_holds(host) and self._releases_holds(result, host):
+            result = merge_passes(result, self._run_section("host_section", options, host))
         if not is_check and join.is_due(result):
             result = self._join(result, options, host)
         result = with_converge_again(result, is_check=is_check)
         return add_warnings(without_state_files(result), describe_skipped(tags, lambda: named_units(options)))
+
+    def _releases_holds(self, result: dict[str, Any], host: Variables) -> bool:
+        """Release the dropped holds if a unit may wait for them, and return whether there were any."""
+        if not releases.may_wait_for_release(result, host):
+            return False
+        try:
+            holds = load_action(self, "bettercompute.bcd._devices", {"release": True}).run(task_vars=dict(host.values))
+        except InvalidVariable:  # the holds' task reports it
+            return False
+        if holds.get("released"):
+            releases.save_releases(holds, host.values["inventory_hostname"])
+        return bool(holds.get("released"))
 
     def _converge_each_unit(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         """Run a pass for each unit that has work to do, then one that records and evaluates all units."""
@@ -133,11 +147,16 @@ class ActionModule(_section.ActionModule):
         return merge_passes(first, join.without_token(second, token))
 
 
-def _takes_holds_along(host: Variables) -> bool:
-    """Return whether the role bcd_devices follows with the same NodeSpec. Variables could depend on this result."""
+def _precedes_holds(host: Variables) -> bool:
+    """Return whether the role bcd_devices follows."""
     values = host.values
     is_whole = set(values.get("ansible_run_tags", ())) <= {"all"} and not values.get("ansible_skip_tags")
-    return bool(values.get(BEFORE_DEVICES)) and is_whole and read_node_spec(host) is not None
+    return bool(values.get(BEFORE_DEVICES)) and is_whole
+
+
+def _takes_holds_along(host: Variables) -> bool:
+    """Return whether the role bcd_devices follows with the same NodeSpec. Variables could depend on this result."""
+    return _precedes_holds(host) and read_node_spec(host) is not None
 
 
 def _print_pass(host: str, unit: str, result: dict[str, Any]) -> None:

@@ -14,7 +14,7 @@ from ..module_utils.holds.planned import planned_changes
 from ..modules import host_info
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import option_names, read_node_spec
-from ..plugin_utils.roles import devices
+from ..plugin_utils.roles import devices, releases
 from ..plugin_utils.roles.options import module_defaults, read_target
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.batch import Batch
@@ -24,7 +24,7 @@ from . import cdi_holds
 
 VARIABLES = {
     name: f"bcd_devices_{name}"
-    for name in cdi_holds.ActionModule.OPTIONS.keys() - {"acknowledge", "planned_changes", *devices.FROM_NODE_SPEC}
+    for name in cdi_holds.ActionModule.OPTIONS.keys() - set(devices.MODULE_ONLY) | {"fail_on"}
 }
 JOURNAL_FAILED = "Cannot read or update the event journal. To find the cause, run the doctor playbook."
 NOT_MANAGED = "No variable or spec defines holds for this host."
@@ -33,7 +33,10 @@ NO_HOLDS = dict.fromkeys(("assignments", "signed_spec", "passthrough", "instance
 
 
 class ActionModule(cdi_holds.ActionModule):
-    """Hold the host's devices and deliver the events. With `plan`, a failed assignment does not fail the task."""
+    """Hold the host's devices and deliver the events. With `plan`, a failed assignment does not fail the task.
+
+    With `release`, it only releases holds, ahead of the role's own task.
+    """
 
     IS_ROLE = True
 
@@ -58,13 +61,7 @@ class ActionModule(cdi_holds.ActionModule):
         """Return a result with the node's holds, conditions and events. In check mode, this needs no lock."""
         if _is_image(self._task, host):
             return {}
-        options = _describing(devices.journal_options(host, []), with_units)
-        was_check = self._task.check_mode
-        self._task.check_mode = True
-        try:
-            return self._run_holds(options, host)
-        finally:
-            self._task.check_mode = was_check
+        return self._predict(_describing(devices.journal_options(host, []), with_units), host)
 
     def _hold(self, call: Call, host: Variables) -> dict[str, Any]:
         options = devices.read_holds_options(host, self.OPTIONS, bool(self._task.check_mode))
@@ -74,18 +71,23 @@ class ActionModule(cdi_holds.ActionModule):
         if options is None and acknowledgement:
             return _acknowledged(self._run_holds(_describing(acknowledgement), host))
         if options is None:
+            devices.refuse_lone_passthrough(host)
             if not self._task.check_mode and devices.delivers_conditions(host):
                 return self._deliver_conditions(host)
-            return add_warnings(skipped(NOT_MANAGED), devices.ignored_variables(host))
+            return skipped(NOT_MANAGED)
+        if call.args.get("release"):
+            return self._release(options, host)
         if call.args.get("plan"):
             return self._run_after_units(options, host, "bcd_plan")
         fail_on = devices.read_fail_on(host)
         url = devices.read_events_url(host)
         result = self._run_after_units({**options, **acknowledgement}, host, "bcd_converge_status")
-        if result.get("failed"):
-            return result
         if "section" not in result:
             return _acknowledged(result)
+        if self.batch:
+            result = releases.with_earlier_releases(result, self.batch)
+        if result.get("reason") == "Refused":
+            return result
         if not self._task.check_mode and url is not UNSET and result["events"]:
             result = self._deliver(result, url, host)
         message = result.get("msg") or devices.failure_of(result, fail_on)
@@ -97,10 +99,25 @@ class ActionModule(cdi_holds.ActionModule):
         if self._task.check_mode and has_holds:
             units = host.values.get(registered, {}).get("units") or ()
             if changes := planned_changes(units):
-                result = self._run_holds({**options, "planned_changes": changes}, host)
-                if result.get("reason") != "Refused":  # as by an older helper
-                    return result
+                options = {**options, "planned_changes": changes}
         return self._run_holds(options, host)
+
+    def _release(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
+        """Release the holds that a whole pass would release, and bind none."""
+        planned = self._predict({**options, "fail_on": "never"}, host)
+        leaving = [{"allocation_id": name} for name in planned.get("released", ())]
+        if not leaving:
+            return {"changed": False}
+        absent = {"assignments": leaving, "state": "absent", "fail_on": "never"}
+        return self._run_holds({**options, **NO_HOLDS, **absent}, host)
+
+    def _predict(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
+        was_check = self._task.check_mode
+        self._task.check_mode = True
+        try:
+            return self._run_holds(options, host)
+        finally:
+            self._task.check_mode = was_check
 
     def _run_holds(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         result = super()._run_task(_holds_call(self._task, options, host), dict(host.values))
@@ -139,8 +156,7 @@ def first_request(task: Any, host: Variables) -> Request | None:
         options = devices.read_holds_options(host, ActionModule.OPTIONS, check)
         acknowledgement = {} if check else devices.read_acknowledgement(host)
         if options is not None:
-            devices.read_fail_on(host)  # an invalid variable must stop the pass
-            devices.read_events_url(host)
+            devices.read_events_url(host)  # an invalid variable must stop the pass
             options = {**options, **acknowledgement}
         elif acknowledgement:
             options = _describing(acknowledgement)

@@ -13,11 +13,10 @@ class ModuleDocFragment:
 options:
   assignments:
     description:
-      - The complete list of allocations to hold on this host. Holds that are not listed are released, so V([]) releases
-        all of them.
-      - If omitted without O(signed_spec), the module only processes O(acknowledge), and neither reads nor changes
-        holds.
-      - One of O(assignments), O(acknowledge) or O(signed_spec) is required.
+      - The allocations to hold on this host, or with O(state=absent) to release. V([]) is refused, unless O(exclusive)
+        is set.
+      - One of O(assignments), O(signed_spec), O(passthrough), O(instances) or O(acknowledge) is required. With only
+        O(acknowledge), the module neither reads nor changes holds.
     type: list
     elements: dict
     suboptions:
@@ -35,17 +34,17 @@ options:
           - The consumer of the devices. Use V(BINDING_HOLD) for a workload manager on the host, or
             V(BINDING_KUBERNETES) for the kubelet's device plugins.
           - Any other value fails the assignment with V(unsupported-binding).
+          - Required with O(state=present).
         type: str
-        required: true
       devices:
         description:
           - The devices to hold. M(bettercompute.bcd.host_info) lists the GPUs and MIG devices in
             RV(ignore:ansible_facts.bcd.gpus[].atoms).
           - Two holds cannot share a device, and a whole GPU cannot be held together with one of its parts. A GPU in MIG
             mode has no slots.
+          - Required with O(state=present).
         type: list
         elements: dict
-        required: true
         suboptions:
           id:
             description:
@@ -53,7 +52,7 @@ options:
                 slot of a shared GPU. Slots are numbered from 0.
               - Outside a signed spec, UUIDs are case-insensitive, C(<gpu>) can be an index, a quoted PCI address or
                 V(all), and a MIG device can be given by its C(MIG-) UUID. The hold, its CDI names and its events always
-                use the canonical ID. An older helper does not know these aliases.
+                use the canonical ID.
             type: str
             required: true
           device_class:
@@ -64,7 +63,8 @@ options:
       limits:
         description:
           - Host resources to reserve with the devices. For V(BINDING_HOLD), the systemd slice
-            C(bcd-alloc-<allocation_id>.slice) enforces them on cgroup v2. Nothing enforces them on pods.
+            C(bcd-alloc-<allocation_id>.slice) enforces them on cgroup v2. A Kubernetes hold only books memory and
+            huge pages, and outside a NodeSpec fails with C(cpus), C(cpu_millis) or an C(env), which reach no pod.
           - The hold is bound only if its memory and huge pages fit beside the other holds and the virtual machines.
             Otherwise it fails with V(resources-exhausted).
         type: dict
@@ -97,7 +97,8 @@ options:
             letters, digits and C(_@%+=:,./-). Podman and Docker treat quotes as part of the value.
           - A new hold fails with V(unsupported-env) if a line has a command substitution outside single quotes, or
             if another line's trailing backslash or unclosed quote could expose one.
-          - Every account on the host can read the file. Results and diffs do not show the values.
+          - With such lines, only root and O(bettercompute.bcd.host_config#module:env_file_group), by default C(docker),
+            can read the file. Results and diffs do not show the values.
         type: list
         elements: str
       instance_id:

@@ -13,19 +13,38 @@ description:
     file for the workload manager, and a systemd slice if the assignment reserves CPUs or memory.
   - A container requests a held device as C(bcd.dev/gpu=<name>), where the name is the device ID with C(/) replaced by
     C(_).
-  - Holds that are no longer listed are released before new ones are bound, so a GPU can move between allocations in one
-    run.
-  - A hold does not change until it is released, and every run warns of an edited assignment. To apply the edit, stop
-    the workload and give the assignment a new C(allocation_id).
+  - A task adds its holds to those that the host has, and releases only those that it names with O(state=absent).
+  - An edited assignment replaces its hold. A plain hold is neither released nor edited while its container runs. The
+    task then fails, and the hold stays as it is.
   - At every boot, C(bcd-holds.service) restores a hold's slice, env file and CDI spec before the container runtimes
     start. The first hold installs that service, and the last release removes it.
   - A new hold waits while Docker runs without CDI and no other runtime could use it.
-  - An assignment that cannot be fulfilled is listed in RV(failures), and the others are still bound. Unless O(fail_on)
-    is set, the task fails only on invalid options, on an older O(generation) that would release a hold, or if the host
-    cannot be managed at all.
+  - An assignment that cannot be fulfilled is listed in RV(failures) and fails the task. The others are still bound.
   - Every bind, release and failure is journaled on the host, and returned in RV(events) until you pass its ID to
     O(acknowledge).
 options:
+  state:
+    description:
+      - Whether to bind or to release the holds in O(assignments), and the entries of O(passthrough) and O(instances).
+      - With V(absent), an assignment needs only its O(assignments[].allocation_id).
+    type: str
+    choices: [present, absent]
+    default: present
+    version_added: 2.0.0
+  exclusive:
+    description:
+      - Whether to release every hold that O(assignments) lacks, except those that a NodeSpec has brought. Releases come
+        before binds, so a GPU can move between allocations in one run.
+      - O(passthrough), O(instances), O(max_cdi_version), O(slot_count), O(signing_key) and O(node_id) then also replace
+        what earlier runs have set.
+    type: bool
+    default: false
+    version_added: 2.0.0
+  writer:
+    description: The roles set this option. Do not set it in your own tasks.
+    type: str
+    choices: [inventory, task]
+    version_added: 2.0.0
   generation:
     description:
       - A version number for the assignments, which you increase with each change. It is included in events, and
@@ -44,17 +63,16 @@ options:
     description:
       - Whether the assignments are one section of the node's whole desired state, whose other section goes to
         M(bettercompute.bcd.host_section). A complete NodeSpec sets this.
-      - O(generation) is then required. If it is older than the newest one of either section, nothing changes.
-      - An assignment that differs from its bound hold fails with V(hold-differs), and an invalid one in O(signed_spec)
-        with V(invalid-assignment).
+      - O(generation) is then required, and an invalid assignment in O(signed_spec) fails alone, with
+        V(invalid-assignment).
     type: bool
     default: false
     version_added: 1.3.0
   node_spec:
     description:
       - How the input relates to a control plane's NodeSpecs. The roles set this.
-      - V(given) means that it comes from a NodeSpec, as O(complete) and O(signed_spec) imply. Other input keeps the
-        holds that complete specs have brought.
+      - V(given) means that it comes from a NodeSpec, as O(complete) and O(signed_spec) imply. It releases every
+        hold that it lacks, and fails an edited assignment with V(hold-differs). No other input changes its holds.
       - V(acknowledgement) is for a complete spec that acknowledges events and omits both sections. It releases the
         holds only on a host without units, and only with a new generation.
       - V(expected) means that the run has no spec, although the site sends complete ones. It protects a host whose last
@@ -64,7 +82,7 @@ options:
     version_added: 1.4.0
   take_over:
     description:
-      - Whether input without a spec replaces the holds that complete specs have brought, and removes those that it
+      - Whether input without a spec replaces the holds that NodeSpecs have brought, and removes those that it
         lacks. The host then forgets that a control plane owned them.
     type: bool
     default: false
@@ -158,7 +176,9 @@ options:
         Dropping only the group of C(/dev/dri) produces a note.
     type: str
   slot_count:
-    description: The number of slots on each shared GPU, at least 1. Defaults to 48.
+    description:
+      - The number of slots on each shared GPU, at least 1. Defaults to the C(replicas) of C(gpu-sharing). Without that
+        unit, and in a NodeSpec, it is 48.
     type: int
   ignore_rollout:
     description:
@@ -198,13 +218,14 @@ options:
     description:
       - Which outcomes fail the task. The task fails after all other holds were bound and released, and still returns
         the full result.
+      - If unset, the task fails unless its holds are in effect. Only a Kubernetes hold may wait, for a reboot or for
+        the pods of a release. Check mode fails only on what cannot be fulfilled, and a NodeSpec as with V(never).
       - V(terminal) fails if an assignment cannot be fulfilled, for example because its GPU is missing.
       - V(failed) also fails if a step failed that a retry may fix.
       - V(progressing) also fails if a hold is waiting or, in check mode, if any change is pending.
       - V(never) fails only on invalid options, or if the host cannot be managed at all.
     type: str
     choices: [terminal, failed, progressing, never]
-    default: never
     version_added: 1.0.0
 attributes:
   check_mode:
@@ -217,10 +238,12 @@ extends_documentation_fragment:
   - bettercompute.bcd.assignments
 notes:
   - A hold is bound only if a container could use it. It waits while NVIDIA's CDI spec names a missing path, lacks a
-    device node that CUDA needs, has outdated device numbers, or is missing on a CDI-only host. A slot also waits for
-    the MPS control pipe. Existing holds keep their specs meanwhile, and the state is V(progressing).
+    device node that CUDA needs, has outdated device numbers, or is missing. A slot also waits for the MPS control pipe.
+    Existing holds keep their specs meanwhile, and the state is V(progressing).
+  - A NodeSpec's hold is bound without NVIDIA's CDI spec, unless the host accepts only CDI.
+  - The assignments that a failed task has not bound are forgotten, so nothing binds them later.
   - A hold is not released while a malformed assignment names its device.
-  - A Kubernetes hold is withdrawn as soon as it is no longer listed, and released when no pod uses its devices. Pods
+  - A Kubernetes hold is withdrawn at once, and released when no pod uses its devices. Pods
     that have succeeded or failed do not count. Their phase is read from the API server with the kubelet's credentials.
   - The journal keeps 10,000 events. A run that adds more drops the oldest, and reports this in RV(notes) and
     RV(journal). Changes of conditions have their own limit of 500, which spares the latest of each condition.
@@ -239,8 +262,6 @@ author:
 EXAMPLES = r"""
 - name: Hold the first GPU with CPUs and memory
   bettercompute.bcd.cdi_holds:
-    fail_on: failed  # by default, the play goes on after a failed assignment
-    generation: 42
     assignments:
       - allocation_id: alloc_01jz8k2v
         reservation_id: rsv_01jz8k1q
@@ -257,10 +278,16 @@ EXAMPLES = r"""
   bettercompute.bcd.cdi_holds:
     acknowledge: "{{ held.events | map(attribute='id') }}"
 
+- name: Release the hold
+  bettercompute.bcd.cdi_holds:
+    assignments:
+      - allocation_id: alloc_01jz8k2v
+    state: absent
+
 - name: Release all holds
   bettercompute.bcd.cdi_holds:
-    fail_on: failed
     assignments: []
+    exclusive: true
 """
 
 RETURN = r"""
@@ -287,13 +314,13 @@ releasing:
   elements: str
 holds:
   description:
-    - The holds after the run, or before it in check mode. Each has an C(allocation_id), C(binding), C(devices), the
+    - All holds of the host after the run, or before it in check mode. Each has an C(allocation_id), C(binding), C(devices), the
       C(generation) at which it was bound, and the CDI names of its devices in C(cdi_devices).
   returned: when O(assignments) is given
   type: list
   elements: dict
 cdi_devices:
-  description: The CDI names of the devices in all RV(holds), for use with C(podman run --device).
+  description: The CDI names of the devices of this task's assignments, for use with C(podman run --device).
   returned: when O(assignments) is given
   type: list
   elements: str
@@ -450,8 +477,7 @@ steps:
   elements: dict
 notes:
   description:
-    - Messages that do not affect the state. One on input that is not applied, such as an edited assignment, is also a
-      warning.
+    - Messages that do not affect the state.
   returned: always
   type: list
   elements: str

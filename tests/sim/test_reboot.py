@@ -37,8 +37,8 @@ POOL_A, POOL_B = {"bcd_pool": "a"}, {"bcd_pool": "b"}
 KEPT = (
     "Allocations hold the host's devices: alloc_1. "
     "Add the extra variable bcd_reboot_keep_holds=true to keep them through the work. "
-    "To release a hold, stop its workload, and apply bcd_devices_assignments or your cdi_holds task without it. "
-    "The list [] releases all holds."
+    "To release a hold, stop its workload, and converge without it in bcd_devices_assignments. "
+    "If a task has bound it, run cdi_holds with state: absent."
 )
 NO_EFFECT = "cpu: The kernel booted without the argument: reboot the node"
 HELD = "/etc/cdi/bcd-alloc_1.json"

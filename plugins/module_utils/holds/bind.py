@@ -22,7 +22,7 @@ from ..tenants.table import Action, Verdict, with_verdict
 from . import cdi_spec, slices
 from .admission import Ledger
 from .assignment import BINDINGS, KUBERNETES, SLOT_ID, Assignment, Device, Limits
-from .cdi_edits import require_usable
+from .cdi_edits import require_readable, require_usable
 from .conflicts import Claims, Failure, ResolvedDevice, resolve_devices, unsupported_device
 from .edits import fill_from_assignment
 from .env_access import env_mode, group_steps
@@ -306,6 +306,9 @@ class Binder:
             return Failure("node-unprivileged", UNPRIVILEGED)
         if wanted.allocation not in self._context.observed.held and (unsafe := env_error(wanted)):
             return Failure("unsupported-env", unsafe)
+        is_new = wanted.allocation not in self._context.observed.held and wanted.allocation not in self._cancelled
+        if is_new and wanted.allocation in self._context.section.guarded and (lost := _lost_to_pods(wanted)):
+            return Failure("invalid-assignment", lost)
         return unsupported_device(wanted.devices)
 
     def _plan_steps(self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...]) -> None:
@@ -330,6 +333,8 @@ class Binder:
         with self._unknown_until(*for_slots, CONTAINER_TOOLKIT, NVIDIA_DRIVER):
             spec, ceiling = render_spec(context, held, resolved)
             require_usable(held, resolved, observed, ceiling, context.section)
+        if held.allocation in context.section.guarded:
+            require_readable(spec, held, observed)
         env = cdi_spec.render_env_file(held, [device.visible for device in resolved], observed.mps)
         name = held.allocation
         sharing = group_steps(name, observed.env_access, is_rewritten=True) if held.env else []
@@ -349,17 +354,19 @@ class Binder:
             steps[0]._replace(note=others and Advice(f"{name} is bound although {others}.")), *steps[1:], *sharing
         )
         finish_bind(context, held)
-        context.note(*env_notes(wanted), *_pod_notes(wanted))
+        context.note(*env_notes(wanted))
+        if lost := _lost_to_pods(wanted):
+            context.note(f"{name}: {lost}")
 
 
-def _pod_notes(wanted: Assignment) -> list[str]:
+def _lost_to_pods(wanted: Assignment) -> str:
     """Name the parts of a Kubernetes assignment that reach no pod. Its other limits still book memory."""
     limits = wanted.limits or Limits()
     given = {"cpus": limits.cpus, "cpu_millis": limits.cpu_millis, "env": wanted.env}
     keys = [key for key, value in given.items() if value]
     if wanted.binding != KUBERNETES or not keys:
-        return []
-    return [f"{wanted.allocation}: Pods do not get the hold's {', '.join(keys)}. Use the pod's own spec instead."]
+        return ""
+    return f"Pods do not get the hold's {', '.join(keys)}. Use the pod's own spec instead."
 
 
 class Booking:

@@ -322,6 +322,14 @@ def runtime_notes(text: str, held: Held, observed: State) -> list[str]:
     return notes
 
 
+def require_readable(text: str, held: Held, observed: State) -> None:
+    """Raise StepFailed if the spec of a plain hold is too new for every runtime that supports CDI."""
+    outdated = _outdated_runtimes(text, held, observed)
+    if held.binding != KUBERNETES and outdated and outdated == _cdi_runtimes(held, observed):
+        problems = " ".join(runtime_notes(text, held, observed))
+        raise StepFailed(f"No container could use {held.allocation}: {problems}", retryable=False)
+
+
 def _relevant_runtimes(held: Held, observed: State) -> list[str]:
     return [name for name in observed.runtimes if held.binding != KUBERNETES or name in KUBERNETES_RUNTIMES]
 

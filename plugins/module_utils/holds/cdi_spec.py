@@ -18,7 +18,7 @@ from ..errors import StepFailed
 from ..nvidia.cdi.spec import VENDOR_KIND
 from ..nvidia.cdi.validation import minimum_version, spec_errors
 from ..nvidia.cdi.versions import VERSIONS
-from ..nvidia.claims import CDI, DEVICE_ID, EVERY_GPU_HELD, KIND, spec_devices
+from ..nvidia.claims import CDI, DEVICE_ID, ENV_FILES, EVERY_GPU_HELD, KIND, spec_devices
 from ..nvidia.gpu import GPU, MIG, is_slot
 from ..nvidia.mps import PIPE
 from .assignment import HOLD, KUBERNETES, RESERVED_VARIABLES, SLOT, Device, Limits
@@ -38,7 +38,6 @@ from .conflicts import ResolvedDevice
 from .slices import slice_name
 from .state import Held, Vendor
 
-ENV_FILES = "/run/bcd/allocations"
 RELEASING_SPEC = re.compile(r"bcd\.releasing\.(\w+)\.json")
 
 # Annotations.

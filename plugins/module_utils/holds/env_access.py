@@ -9,14 +9,17 @@ A write leaves the file to root, and the group follows in a step of its own. So 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from stat import S_IROTH
 
 from ..engine.host import Host
 from ..engine.root_config import read_host_config
-from ..engine.step import Effect, Step, command_line, run
+from ..engine.step import Effect, Step, command_line, run, write
 from ..errors import Refused, StepFailed
 from ..installation import CONFIG
+from ..nvidia.claims import ENV_FILES
 from ..trust.config import ENV_GROUP_KEY
-from .cdi_spec import ENV_FILES, env_path, parse_assigned_env
+from .assignment import ALLOCATION
+from .cdi_spec import env_path, parse_assigned_env
 from .state import EnvAccess
 
 PUBLIC_MODE = 0o644
@@ -69,7 +72,27 @@ def group_steps(allocation: str, access: EnvAccess, *, is_rewritten: bool) -> li
     return [run(argv, f"Allow group {access.gid} to read {path}", effects=(effect,))]
 
 
-def has_exposed_env(host: Host) -> bool:
-    """Return whether every account can read an assignment's own lines, as before release 2.0.0."""
-    files = (host.file(f"{ENV_FILES}/{name}") for name in host.names(ENV_FILES))
-    return any(file and file.mode & 0o004 and env_mode(file.text) == PRIVATE_MODE for file in files)
+def write_env_file(host: Host, allocation: str, text: str) -> bool:
+    """Give an env file its text, mode and group outside a pass. Return whether it changed. Raises StepFailed."""
+    path = env_path(allocation)
+    mode = env_mode(text)
+    file = host.file(path)
+    is_rewritten = file is None or not file.regular or (file.text, file.mode, file.uid) != (text, mode, 0)
+    if is_rewritten:
+        host.apply(write(path, text, f"Write {path}", mode=mode))
+    if mode != PRIVATE_MODE:
+        return is_rewritten
+    steps = group_steps(allocation, read_env_access(host, [allocation]), is_rewritten=is_rewritten)
+    for step in steps:
+        host.apply(step)
+    return is_rewritten or bool(steps)
+
+
+def read_exposed(host: Host) -> dict[str, str]:
+    """Return the text of each env file whose assigned lines every account can read, by allocation."""
+    files = {name.removesuffix(".env"): host.file(f"{ENV_FILES}/{name}") for name in host.names(ENV_FILES)}
+    return {
+        allocation: file.text
+        for allocation, file in files.items()
+        if ALLOCATION.fullmatch(allocation) and file and file.mode & S_IROTH and env_mode(file.text) == PRIVATE_MODE
+    }

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Normalize the options of cdi_holds.
 
-Normalization does not read the host, so its result can be sent to any version of the helper. Nulls are kept and mean
-"not given": a null or blank `assignments` must never become the empty list, which releases every hold.
+Normalization does not read the host, so its result can be sent to the helper. Nulls are kept and mean "not given": a
+null or blank `assignments` must never become the empty list, which can release holds.
 """
 
 from __future__ import annotations
@@ -52,11 +52,6 @@ def check_env_types(options: Mapping[str, Any]) -> None:
                 f"The env of {assignment.get('allocation_id', 'an assignment')} must be a list of KEY=VALUE strings, "
                 "such as env: [RANK=0, WORLD_SIZE=8]."
             )
-
-
-def ignored_warning(name: str, assignments: str) -> str:
-    """Return the warning for an option or variable that is given without the one named `assignments`."""
-    return f"Ignoring {name}, because {assignments} is not set. Set that to the complete list of holds too."
 
 
 def _normalize_fields(given: Mapping[Any, Any], fields: tuple[Field, ...], where: str) -> dict[Any, Any]:

@@ -211,7 +211,9 @@ def _plan_releases(context: PlanContext) -> Mapping[str, tuple[Device, ...]]:
                 leaving[allocation] = held.devices
                 if allocation in pending:
                     _withdraw(context, held)
-            elif not _waits_for_users(context, allocation, "released"):
+            elif _waits_for_users(context, allocation, "released"):
+                context.wanted[allocation] = as_assignment(held)  # so that it is still repaired
+            else:
                 leaving[allocation] = held.devices
                 _release_plain_hold(context, held)
     return leaving

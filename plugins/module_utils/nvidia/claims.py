@@ -25,6 +25,7 @@ DEVICE_ID = "bcd.dev/device-id"  # the annotation
 BINDING = "bcd.dev/binding"
 CDI = "/etc/cdi"
 SPEC = re.compile(r"bcd-(.+)\.json", re.DOTALL)  # any name matches, so that no hold is overlooked
+ENV_FILES = "/run/bcd/allocations"
 RECORDS = f"{STATE}/holds"
 RECORD = re.compile(r"([^.].*)\.json", re.DOTALL)
 RELEASING = f"{STATE}/releasing.json"

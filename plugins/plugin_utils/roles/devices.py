@@ -11,27 +11,37 @@ from typing import Any
 from ansible.module_utils.parsing.convert_bool import boolean
 
 from ...module_utils.app.run.summary import FAIL_ON
-from ...module_utils.holds.options import ignored_warning
 from ..node_spec.source import read_node_spec, spec_options
 from ..variables import UNSET, InvalidVariable, Variables
 from .options import read_choice
 from .signed_spec import read_unverified
 from .units import SIGNED_SPEC
+from .writers import is_hosts_variable
 
 PREFIX = "bcd_devices_"
 ASSIGNMENTS, OWN_SPEC, EVENTS_URL = (PREFIX + name for name in ("assignments", "signed_spec", "events_url"))
+FAIL_ON_VARIABLE = f"{PREFIX}fail_on"
 CONDITION_EVENTS = "bcd_config_condition_events"
 FROM_NODE_SPEC = ("complete", "node_spec", "rejected", "describe_node", "describe_units")
 # The role acknowledges what it has delivered, and fails only after that.
-MODULE_ONLY = ("acknowledge", "fail_on", "planned_changes", "state", "exclusive", "writer", *FROM_NODE_SPEC)
+MODULE_ONLY = ("acknowledge", "fail_on", "planned_changes", "writer", *FROM_NODE_SPEC)
 
 
 def read_holds_options(host: Variables, spec: Mapping[str, Any], is_plan: bool = False) -> dict[str, Any] | None:
     """Return the options of cdi_holds, whose argument spec is `spec`, or None if the host's holds are not managed."""
+    options = _read_input(host, spec, is_plan)
+    if options is None:
+        return None
+    if is_plan:  # the controller judges a plan
+        return {**options, "fail_on": "never"}
+    return {**options, "fail_on": read_fail_on(host)} if host.get(FAIL_ON_VARIABLE) is not UNSET else options
+
+
+def _read_input(host: Variables, spec: Mapping[str, Any], is_plan: bool) -> dict[str, Any] | None:
     if node := read_node_spec(host):
         if not node.devices:
             return None
-        others = _read_options(host, spec, without=("assignments", "signed_spec"))
+        others = _read_options(host, spec, without=("assignments", "signed_spec", "state", "exclusive"))
         if is_plan or not node.host:  # this spares the status a second request
             others["describe_node"] = True
         return {**others, **node.devices, **node.identity()}
@@ -41,7 +51,8 @@ def read_holds_options(host: Variables, spec: Mapping[str, Any], is_plan: bool =
     if OWN_SPEC not in host.values and (shared := host.get(SIGNED_SPEC)) not in (None, UNSET):
         options["signed_spec"] = shared
     if "assignments" in options:
-        return {**options, **spec_options(host)}
+        writer = "inventory" if is_hosts_variable(host, ASSIGNMENTS) else "task"
+        return {**options, **spec_options(host), "writer": writer}
     body = read_unverified(options.get("signed_spec"))
     # An unreadable signed spec counts as managed, so that the host refuses it.
     return options if "signed_spec" in options and (not body or "devices" in body) else None
@@ -59,18 +70,19 @@ def _read_options(host: Variables, spec: Mapping[str, Any], without: tuple[str, 
     return {name: value for name, value in values.items() if value is not UNSET}
 
 
-def ignored_variables(host: Variables) -> list[str]:
-    """Return the warnings for a host whose holds are not managed. A control plane's next spec may bring some."""
+def refuse_lone_passthrough(host: Variables) -> None:
+    """Raise InvalidVariable if a host without managed holds has guests. A control plane's next spec may bring holds."""
     name = f"{PREFIX}passthrough"
     if OWN_SPEC in host.values or SIGNED_SPEC in host.values:
-        return []
+        return
     try:
         is_ignored = host.get(name) not in (UNSET, None, [], "") and not spec_options(host)
     except InvalidVariable:  # nothing reads it
-        return []
-    if not is_ignored:
-        return []
-    return [f"{host.values['inventory_hostname']}: {ignored_warning(name, ASSIGNMENTS)}"]
+        return
+    if is_ignored:
+        raise InvalidVariable(
+            f"{name} needs {ASSIGNMENTS}. For a host without holds, set that to [] in the inventory files."
+        )
 
 
 def read_acknowledgement(host: Variables) -> dict[str, Any]:
@@ -90,8 +102,8 @@ def journal_options(host: Variables, acknowledge: list[str]) -> dict[str, Any]:
 
 
 def read_fail_on(host: Variables) -> str:
-    """Return bcd_devices_fail_on. Raises InvalidVariable."""
-    return read_choice(host, f"{PREFIX}fail_on", FAIL_ON, "failed")
+    """Return bcd_devices_fail_on. If that is unset, the host also decides which waits fail. Raises InvalidVariable."""
+    return read_choice(host, FAIL_ON_VARIABLE, FAIL_ON, "failed")
 
 
 def read_events_url(host: Variables) -> Any:

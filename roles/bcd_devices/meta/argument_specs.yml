@@ -9,8 +9,8 @@ argument_specs:
     author:
       - bettercompute (@bettercompute)
     description:
-      - Creates a hold for each assignment and releases the holds that are no longer listed. Optionally posts the
-        resulting events to an HTTPS endpoint from the controller.
+      - Creates a hold for each assignment. Optionally posts the resulting events to an HTTPS endpoint from the
+        controller.
       - Sets C(bcd_devices_status) to the result of M(bettercompute.bcd.cdi_holds), even if the role fails.
       - Import the role with C(rolespec_validate=false). The module validates the same values, and accepts spellings
         that Ansible's role validation rejects, such as camelCase keys and sizes with a suffix.
@@ -19,8 +19,10 @@ argument_specs:
     options:
       bcd_devices_assignments:
         description:
-          - The complete list of allocations to hold on the host. Holds that are not listed are released, so V([])
-            releases all of them.
+          - The allocations to hold on the host.
+          - As the host's variable, it releases the holds that it has listed before and now lacks. What a play or a role
+            passes only adds holds, and V([]) is then refused without O(bcd_devices_exclusive).
+          - A plain hold is neither released nor edited while its container runs.
           - If the variable is unset or C(omit), and no signed spec manages holds, the role changes no hold.
           - An empty string is refused. So is null, unless a signed spec is given.
         type: list
@@ -38,16 +40,14 @@ argument_specs:
           binding:
             description:
               - V(BINDING_HOLD) for a workload manager on the host, or V(BINDING_KUBERNETES) for the kubelet's device
-                plugins. Any other value fails the assignment.
+                plugins. Any other value fails the assignment. Required with O(bcd_devices_state=present).
             type: str
-            required: true
           devices:
             description:
               - The devices to hold. M(bettercompute.bcd.host_info) lists the IDs of GPUs and MIG devices. Two holds
-                cannot share a device.
+                cannot share a device. Required with O(bcd_devices_state=present).
             type: list
             elements: dict
-            required: true
             options:
               id:
                 description:
@@ -89,8 +89,8 @@ argument_specs:
                 type: int
           env:
             description:
-              - Extra C(KEY=VALUE) lines for the hold's env file, which every account on the host can read. Results do
-                not show the values.
+              - Extra C(KEY=VALUE) lines for the hold's env file, which only root and one group can then read. Results
+                do not show the values.
               - See O(bettercompute.bcd.cdi_holds#module:assignments[].env) for quoting and restrictions.
             type: list
             elements: str
@@ -98,6 +98,17 @@ argument_specs:
           instance_id:
             description: Accepted and ignored.
             type: str
+      bcd_devices_state:
+        description: Whether to bind or to release O(bcd_devices_assignments). Defaults to V(present).
+        type: str
+        choices: [present, absent]
+        version_added: 2.0.0
+      bcd_devices_exclusive:
+        description:
+          - Whether to release every hold that O(bcd_devices_assignments) lacks, except those that a NodeSpec has
+            brought. Defaults to V(false).
+        type: bool
+        version_added: 2.0.0
       bcd_devices_generation:
         description:
           - A version number for the assignments, which you increase with each change. It is included in events, and
@@ -111,12 +122,14 @@ argument_specs:
         type: bool
       bcd_devices_take_over:
         description:
-          - Whether the variables replace the holds that complete NodeSpecs have brought, and remove those that they
+          - Whether the variables replace the holds that NodeSpecs have brought, and remove those that they
             lack. Otherwise a run without a spec keeps them.
           - Defaults to V(false). Set it for a single run with C(-e), when a host leaves its control plane.
         type: bool
       bcd_devices_passthrough:
-        description: GPUs that are reserved for virtual machines through VFIO. They cannot be held.
+        description:
+          - GPUs that are reserved for virtual machines through VFIO. They cannot be held.
+          - Requires O(bcd_devices_assignments).
         type: list
         elements: dict
         options:
@@ -151,7 +164,8 @@ argument_specs:
             runtimes can read. See O(bettercompute.bcd.cdi_holds#module:max_cdi_version).
         type: str
       bcd_devices_slot_count:
-        description: The number of slots on each shared GPU, at least 1. Defaults to 48.
+        description:
+          - The number of slots on each shared GPU. See O(bettercompute.bcd.cdi_holds#module:slot_count).
         type: int
       bcd_devices_ignore_rollout:
         description:
@@ -183,11 +197,12 @@ argument_specs:
         description:
           - Which outcomes fail the role on a host. The role fails once, after the other holds were bound and the events
             were delivered.
+          - If unset, the role fails unless its holds are in effect, or wait for a reboot, a rollout or the pods of a
+            release. Check mode and a NodeSpec fail as with V(failed).
           - V(terminal) fails if an assignment cannot be fulfilled. V(failed) also fails if a step failed.
             V(progressing) also fails if a hold is waiting. V(never) does not fail on the outcome of any assignment.
         type: str
         choices: [terminal, failed, progressing, never]
-        default: failed
       bcd_devices_events_url:
         description:
           - The C(https://) URL to which the controller posts the host's events, as a JSON list of the oldest 1,000. The

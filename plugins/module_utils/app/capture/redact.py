@@ -16,8 +16,8 @@ from ...engine.state_files import ACCEPTED_INPUT, APPLIED
 from ...engine.state_format import JOIN_TOKEN, STATE
 from ...formats import redaction
 from ...formats.foreign import SECRET_NAME, is_managed
-from ...holds.cdi_spec import ENV_FILES
 from ...installation import CONFIG, PROXY_CONFIG
+from ...nvidia.claims import ENV_FILES
 from ...nvidia.signed_modules import DKMS_CERTIFICATE, UBUNTU_CERTIFICATE
 from ...system.kubernetes.model import JOIN_FILE
 from . import command_lines, documents, lines, rules

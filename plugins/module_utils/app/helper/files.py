@@ -17,7 +17,7 @@ from ...engine.reconcile import Goal, converge
 from ...errors import Refused, StepFailed
 from ...holds.cdi_edits import drop_devices_without_edits
 from ...holds.cdi_spec import env_path, spec_path
-from ...holds.env_access import PRIVATE_MODE, PUBLIC_MODE, env_mode, group_steps, read_env_access
+from ...holds.env_access import write_env_file
 from ...holds.record import record_path
 from ...holds.slices import NAME, cgroup_path
 from ...holds.submitted_spec import collect_vendor_edits, submitted_env_error, submitted_spec_error
@@ -49,9 +49,9 @@ def file_result(request: FileRequest) -> dict[str, Any]:
             raise Refused(f"file.write: Invalid content for {path}: {error}.")
         if request.content is not None:
             _refuse_if_directory_full(host, path)
-        if request.kind == "allocation-env" and request.content and env_mode(request.content) == PRIVATE_MODE:
-            return {"changed": _write_private_env(host, request.id, request.content)}
-        return {"changed": _write_or_delete(host, path, request.content, PUBLIC_MODE)}
+            if request.kind == "allocation-env":
+                return {"changed": write_env_file(host, request.id, request.content)}
+        return {"changed": _write_or_delete(host, path, request.content, 0o644)}
 
 
 def slice_result(request: SliceRequest) -> dict[str, Any]:
@@ -121,16 +121,6 @@ def _path_and_problem(host: Host, kind: str, allocation: str, content: str | Non
         if vendor.spec is not None
     ]
     return spec_path(allocation), submitted_spec_error(allocation, content, collect_vendor_edits(specs))
-
-
-def _write_private_env(host: Host, allocation: str, content: str) -> bool:
-    """Write an env file that only root and the configured group can read. Return whether it changed."""
-    access = read_env_access(host, [allocation])
-    is_rewritten = _write_or_delete(host, env_path(allocation), content, PRIVATE_MODE)
-    steps = group_steps(allocation, access, is_rewritten=is_rewritten)
-    for step in steps:
-        host.apply(step)
-    return is_rewritten or bool(steps)
 
 
 def _write_or_delete(host: Host, path: str, content: str | None, mode: int) -> bool:

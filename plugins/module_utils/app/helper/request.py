@@ -284,8 +284,10 @@ def _devices(fields: dict[str, Any]) -> DevicesRequest:
 
     check = fields.pop("check")
     _check_lengths("devices", fields, ("passthrough", "instances"), MAX_ENTRIES)
-    if all(fields.get(name) is None for name in ("assignments", "acknowledge", "signed_spec")):
-        raise Refused("devices: One of assignments, acknowledge or signed_spec is required.")
+    if all(
+        fields.get(name) is None for name in ("assignments", "acknowledge", "signed_spec", "passthrough", "instances")
+    ):
+        raise Refused("devices: One of assignments, acknowledge, signed_spec, passthrough or instances is required.")
     if not all(isinstance(event, str) for event in fields.get("acknowledge") or ()):
         raise Refused("devices: acknowledge must be a list of event ids, as strings.")
     names = {field.wire for field in FIELDS}

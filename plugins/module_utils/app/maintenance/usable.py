@@ -15,7 +15,7 @@ from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred
 from ...errors import BcdError, NotReady, StepFailed
-from ...holds.assignment import HOLD, KUBERNETES, Device
+from ...holds.assignment import HOLD, KUBERNETES, Device, Section
 from ...holds.cdi_edits import require_usable
 from ...holds.conflicts import Failure, by_uuid, resolve_devices
 from ...holds.plugin_status import read_conditions
@@ -84,7 +84,7 @@ def _require_startable(held: Held, device: Device, observed: State) -> None:
     if isinstance(resolved, Failure):
         raise NotReady(f"{resolved.message}. Check nvidia-smi -L.")
     # A pod gets NVIDIA's edits from the plugin, as the container of a plain hold gets them from its spec.
-    require_usable(held._replace(binding=HOLD, devices=(device,)), resolved, observed, None, chosen=False)
+    require_usable(held._replace(binding=HOLD, devices=(device,)), resolved, observed, None, Section())
 
 
 def read_healthy_devices(host: Host, kubelet: Kubelet) -> tuple[tuple[str, str], ...]:

@@ -20,7 +20,7 @@ from ...engine.state_files import StateFiles
 from ...engine.state_format import ROLLOUT_PLAN
 from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ...errors import BcdError, NotKnownYet
-from ...nvidia.claims import RECORDS, SLURM_GRES
+from ...nvidia.claims import ENV_FILES, RECORDS, SLURM_GRES
 from ...trust import metrics_directory
 from ..run.finished import Pass
 from ..run.options import Origin
@@ -82,6 +82,15 @@ def refresh_holds(outcomes: Iterable[Outcome], host: machine.Host, records: Stat
     from ...holds.restore import describe_problems, restore_holds
 
     return [f"A hold may be unusable: {problem}" for problem in describe_problems(restore_holds(host, records))]
+
+
+def protect_holds(host: machine.Host, records: StateFiles) -> list[str]:
+    """Take the holds' env files from other accounts, if they can read them. Return warnings."""
+    if host.predicted or not host.names(ENV_FILES):
+        return []
+    from .exposed_env import protect_env_files
+
+    return protect_env_files(host, records)
 
 
 def with_slurm(catalog: Catalog) -> Catalog:

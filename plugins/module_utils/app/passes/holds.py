@@ -24,9 +24,14 @@ from ..run.options import HoldsOptions
 from ..run.repairs import take_report
 from ..run.result import failed_outcome, with_warnings
 from ..run.session import needs_helper, open_host
+from ..run.writers import writer_of
 from .features import export_if_configured
 
 NO_ASSIGNMENTS = "assignments is null. Set it to the holds to bind, or with state: absent to release."
+EMPTY_LIST = (
+    "An empty list of assignments releases nothing. To release a hold, name it with state: absent. To release every "
+    "hold of the host, set exclusive: true (role: bcd_devices_state, bcd_devices_exclusive)."
+)
 
 
 def holds_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
@@ -83,13 +88,14 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     failure = None
     try:
         options = normalized(options)
-        only_acknowledges = options.assignments is None and options.signed_spec is None
-        if only_acknowledges and options.acknowledge is None:
-            raise Refused(NO_ASSIGNMENTS)
+        _refuse_empty(options)
         if needs_helper():
             from ..helper_client.client import holds_result_by_helper
 
             return holds_result_by_helper(options, check_mode)
+        if _has_only_guests(options):  # a missing list releases no hold
+            options = options._replace(assignments=[], exclusive=False, take_over=False, writer=None)
+        only_acknowledges = options.assignments is None and options.signed_spec is None
         # A host whose units another tool manages still has health checks, whose events must be able to leave it.
         outside = only_acknowledges and root and wants_condition_events(machine.open_machine())
         with open_host(check_mode or not root, "cdi_holds", outside) as (host, records):
@@ -109,6 +115,21 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     if not (check_mode or finished.partial or is_late):
         warnings += export_if_configured(Pass(DEVICES, [result], failure), host)
     return with_warnings(result, warnings)
+
+
+def _has_only_guests(options: HoldsOptions) -> bool:
+    return options.assignments is None and not options.is_spec and bool(options.passthrough or options.instances)
+
+
+def _refuse_empty(options: HoldsOptions) -> None:
+    """Raise Refused for a task that names no hold, because its author may expect it to release them all."""
+    if options.assignments is None:
+        if options.signed_spec is None and options.acknowledge is None and not _has_only_guests(options):
+            raise Refused(NO_ASSIGNMENTS)
+        return
+    is_adding = writer_of(options) == "task" and options.state == "present" and not options.origin.is_replay
+    if is_adding and not (options.assignments or options.rejected or options.exclusive or options.take_over):
+        raise Refused(EMPTY_LIST)
 
 
 def _with_agent_report(finished: HoldsRun, options: HoldsOptions, host: Host) -> HoldsRun:

@@ -27,7 +27,7 @@ from ..run.section import finish, normalized, reconcile_section, with_repairs
 from ..run.section_report import SectionRun, report
 from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from ..run.success import describe_unmet, judges_waits
-from .features import export_if_configured, may_use, obeying_rollout, refresh_holds, with_slurm
+from .features import export_if_configured, may_use, obeying_rollout, protect_holds, refresh_holds, with_slurm
 from .in_the_way import with_work_in_the_way
 from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
@@ -130,7 +130,7 @@ def converge_section(
     finished = finished._replace(outcomes=tuple(by_unit.values()))
     undone = undone_warnings(reconciled, finished.kept, host, records, options.ignore_rollout)
     unrecorded = [] if options.origin.is_replay else record_new_devices(reconciled, host)
-    finished = finished._replace(warnings=(*finished.warnings, *undone, *unrecorded))
+    finished = finished._replace(warnings=(*finished.warnings, *undone, *unrecorded, *protect_holds(host, records)))
     if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
         return finished
     from ..diagnostics.info import inventory

@@ -31,10 +31,6 @@ LISTS: dict[str, Callable[[Mapping[str, Any]], str]] = {
     "instances": lambda entry: f"instance {entry['id']}",
 }
 OTHER_OPTIONS = ("max_cdi_version", "slot_count", "signing_key", "node_id")
-EMPTY_LIST = (
-    "assignments is [], which releases nothing. To release a hold, name it with state: absent. To release every hold "
-    "of the host, set exclusive: true."
-)
 
 
 class Entry(NamedTuple):
@@ -120,9 +116,6 @@ def _checked_entries(options: HoldsOptions) -> dict[str, Entry]:
                 raise Refused(f"Invalid allocation_id {name!r}: use up to 80 letters, digits or underscores.")
         checked = options._replace(assignments=[])
     check(wire_settings(FIELDS, checked._asdict()))
-    is_empty = not (options.assignments or options.rejected or options.exclusive or options.take_over)
-    if is_empty and options.state == "present" and writer_of(options) == "task":
-        raise Refused(EMPTY_LIST)
     return _to_entries(options)
 
 

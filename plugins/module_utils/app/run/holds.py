@@ -25,9 +25,8 @@ from ...formats.redaction import hide_value
 from ...holds.aliases import Selections, resolve_aliases, resolve_passthrough
 from ...holds.assignment import FIELDS, KUBERNETES, RESERVED_VARIABLES, Section
 from ...holds.assignment import check as check_assignments
-from ...holds.cdi_spec import ENV_FILES
 from ...holds.events import failed_event as event
-from ...holds.options import ignored_warning, normalize_options
+from ...holds.options import normalize_options
 from ...holds.plan import NOT_COMPARED
 from ...holds.probe import read_cards
 from ...holds.probe import read_held as read_holds
@@ -36,6 +35,7 @@ from ...holds.state import BOUND, Awaited, Event, Held, State
 from ...holds.unit import ACKNOWLEDGEMENT_UNIT as ACKNOWLEDGEMENT
 from ...holds.unit import UNIT
 from ...limits import check_limits
+from ...nvidia.claims import ENV_FILES
 from ...nvidia.gpu import is_slot
 from . import guard, summary
 from .accepted_input import is_refused, remembering_holds
@@ -166,9 +166,7 @@ def _acknowledge_bare_spec(options: HoldsOptions, host: Host, records: StateFile
 
 def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool) -> HoldsRun:
     warnings: list[str] = []
-    if options.assignments is None:
-        warnings = _ignored_without_assignments(options)
-    else:
+    if options.assignments is not None:
         _admit_generation(options, records)
     selections = Selections(lambda: records.accepted_input().get("selections") or {})
     merged, unit = _merge(options, selections, host, records)
@@ -219,7 +217,8 @@ def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool
     if not (finished.partial or options.origin.is_replay or is_refused(outcome)):
         finished = _judged(finished, options, host, records)
         _settle(finished, options, merged, rounds, host, records)
-    if generation != options.generation:  # another writer's, whose holds this outcome does not cover
+    is_prelude = options.state == "absent" and options.writer == "inventory"  # see roles/releases.py
+    if generation != options.generation or is_prelude:  # this outcome does not cover that generation's holds
         generation = None
     return _with_observed_generation(finished, generation, host)
 
@@ -230,7 +229,7 @@ def _judged(finished: HoldsRun, options: HoldsOptions, host: Host, records: Stat
         return finished
     outcome = finished.outcome
     if finished.root and host.predicted:
-        return finished._replace(is_unmet=is_predicted_to_fail(outcome, options))
+        return finished._replace(is_unmet=is_predicted_to_fail(outcome))
     if not finished.root and finished.last and finished.last.held:
         outcome = outcome._replace(pending=(*outcome.pending, Pending("NotReady", NOT_COMPARED)))
         return finished._replace(outcome=outcome, is_unmet=True)
@@ -251,12 +250,6 @@ def _settle(
         undone = undone_names(finished.outcome, options, finished.last, rounds.failed, fails)
     with suppress(StepFailed):  # the pass has reported that it cannot write the file
         settle_record(merged, undone, finished.last.held if finished.last else merged.writers, records)
-
-
-def _ignored_without_assignments(options: HoldsOptions) -> list[str]:
-    """Warn of virtual machines. The other options may well come from module_defaults."""
-    given = {"passthrough": options.passthrough, "instances": options.instances}
-    return [ignored_warning(name, "assignments") for name, value in given.items() if value]
 
 
 def _admit_generation(options: HoldsOptions, records: StateFiles) -> None:

@@ -16,12 +16,11 @@ from ...engine.state_files import StateFiles
 from ...engine.state_format import STATE
 from ...engine.step import remove
 from ...holds.assignment import UNIT as NAME
-from ...holds.cdi_spec import ENV_FILES
 from ...holds.state import State
 from ...installation import HOLDS_SERVICE
 from ...nvidia import mps
 from ...nvidia.cdi import boot_order
-from ...nvidia.claims import KIND
+from ...nvidia.claims import ENV_FILES, KIND
 from .accepted_input import is_refused
 
 PROGRAM = f"{STATE}/restore-holds.py"
@@ -45,9 +44,13 @@ def with_boot_service(holds: Outcome, observed: State | None, host: Host, record
     """Install or remove the service, and add that to the outcome of the holds, whose last state was `observed`."""
     if observed is None or not observed.root or is_refused(holds):
         return holds
+    return merge_outcomes(holds, [holds, converge_boot_service(host, records, has_holds=bool(observed.held))])
+
+
+def converge_boot_service(host: Host, records: StateFiles, *, has_holds: bool) -> Outcome:
+    """Install, update or remove the service and its program."""
     unit = Unit(NAME, (), dict, _probe, _plan, _plan_removal, recorded=False)
-    service = converge(Goal(unit, {} if observed.held else None), host, records)
-    return merge_outcomes(holds, [holds, service])
+    return converge(Goal(unit, {} if has_holds else None), host, records)
 
 
 def _probe(host: Host, settings: Any, _history: History) -> ServiceState:
@@ -83,7 +86,7 @@ def _render_service(program: BootProgram) -> str:
         f"ExecStartPost=-/bin/rm -f {FAILURE_MARKER}",
         f"ExecStopPost=-/bin/sh -c '[ $$SERVICE_RESULT != success ] && touch {FAILURE_MARKER}'",
     )
-    after = (mps.SERVICE, boot_order.VENDOR_SERVICE)
+    after = (mps.SERVICE, boot_order.VENDOR_SERVICE, "nss-user-lookup.target")  # the env files' group may be in LDAP
     return boot_order.render_ordered_service("Slices, env files and CDI specs of the GPU holds", lines, after)
 
 

@@ -58,9 +58,9 @@ def is_unmet(outcome: Outcome, options: HoldsOptions, last: State | None, host: 
     return bool(waits) and not _has_deferred_units(host, records)
 
 
-def is_predicted_to_fail(outcome: Outcome, options: HoldsOptions) -> bool:
+def is_predicted_to_fail(outcome: Outcome) -> bool:
     """Like `is_unmet`, for check mode. The module does not know what the play's earlier tasks would have provided."""
-    if outcome.failure and (options.writer or not outcome.failure.retryable):
+    if outcome.failure and not outcome.failure.retryable:
         return True
     return bool(outcome.extra_results.get("failures"))
 

@@ -44,7 +44,7 @@ def _obstacles(host: Host) -> Iterator[str]:
         yield (
             f"The host has holds: {join_first(held, MAX_NAMED)}. End their workloads. If the host gets NodeSpecs or "
             "signed specs, send one with an empty list of devices. Otherwise release the holds with "
-            f"{COMMAND}converge -e '{{\"bcd_devices_assignments\": []}}'"
+            f'{COMMAND}converge -e \'{{"bcd_devices_assignments": [], "bcd_devices_exclusive": true}}\''
         )
     if releasing := [hold.allocation for hold in read_pending_releases(host)]:
         yield f"Pods may still use {join_first(releasing, MAX_NAMED)}. Delete them, then run {COMMAND}converge."

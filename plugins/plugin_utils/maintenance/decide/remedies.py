@@ -24,8 +24,8 @@ from .occupancy import Occupancy
 MAX_HOLDS = 10
 MAX_NAMED = 10
 HOW_TO_RELEASE = (
-    "To release a hold, stop its workload, and apply bcd_devices_assignments or your cdi_holds task without it. "
-    "The list [] releases all holds."
+    "To release a hold, stop its workload, and converge without it in bcd_devices_assignments. "
+    "If a task has bound it, run cdi_holds with state: absent."
 )
 
 

@@ -79,9 +79,13 @@ class ActionModule(cdi_holds.ActionModule):
             return self._release(options, host)
         if call.args.get("plan"):
             return self._run_after_units(options, host, "bcd_plan")
+        return self._converge({**options, **acknowledgement}, host)
+
+    def _converge(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
+        """Run the pass, and deliver its events before the task fails."""
         fail_on = devices.read_fail_on(host)
         url = devices.read_events_url(host)
-        result = self._run_after_units({**options, **acknowledgement}, host, "bcd_converge_status")
+        result = self._run_after_units(options, host, "bcd_converge_status")
         if "section" not in result:
             return _acknowledged(result)
         if self.batch:

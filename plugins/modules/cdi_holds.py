@@ -320,7 +320,7 @@ holds:
   type: list
   elements: dict
 cdi_devices:
-  description: The CDI names of the devices of this task's assignments, for use with C(podman run --device).
+  description: The CDI names of the devices of this task's assignments, for C(podman run --device).
   returned: when O(assignments) is given
   type: list
   elements: str

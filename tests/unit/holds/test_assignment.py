@@ -91,7 +91,7 @@ def test_an_unsupported_device_is_not_an_option_error(device: dict[str, str]) ->
 @pytest.mark.parametrize(
     ("given", "message"),
     [
-        ({}, "assignments is required: pass the complete list, or [] to release all holds."),
+        ({}, "assignments is required."),
         ({"assignments": None}, "assignments must be a list, not null."),
         (of(allocation_id=None), "assignments[0] has no allocation_id"),
         (of(binding=None), "assignments[0] has no binding"),

@@ -52,7 +52,7 @@ def host_with(**files: str | None) -> FakeHost:
     """A host with one hold's files as they should be, apart from those that are given; None: not there."""
     texts = {"record": HOLD_FILES.render(HELD), "spec": json.dumps(CDI), "env": LINES, **files}
     host = FakeHost()
-    for path, name, mode in ((RECORD, "record", 0o600), (SPEC, "spec", 0o644), (ENV, "env", 0o644)):
+    for path, name, mode in ((RECORD, "record", 0o600), (SPEC, "spec", 0o644), (ENV, "env", 0o640)):
         text = texts[name]
         if text is not None:
             host.files[path] = File(text, mode)

@@ -99,7 +99,7 @@ def test_the_steps_of_a_bind_are_in_order() -> None:
         "since": host.unix,
         "state": "bound",
     }
-    assert [host.files[path.format("a1")].mode for path in (ENV, RECORD, SPEC)] == [0o644, 0o600, 0o644]
+    assert [host.files[path.format("a1")].mode for path in (ENV, RECORD, SPEC)] == [0o640, 0o600, 0o644]
     assert done.extra_results["held"] == ["a1"]
 
 

@@ -29,7 +29,7 @@ JOBS = ("reload", "driver and reboot", "patch", "reboot", "reset")
 
 def assign(site, *devices, **options):
     holds = [{"allocation_id": "team", "binding": "BINDING_HOLD", "devices": [{"id": device}]} for device in devices]
-    return site.run_module("cdi_holds", False, {"assignments": holds, **options})
+    return site.run_module("cdi_holds", False, {"assignments": holds, "writer": "inventory", **options})
 
 
 def serve_on_hold(site, kind="gpu"):

@@ -35,6 +35,7 @@ def plan_and_converge(site: Site, units, *devices, **more):
     """Return what the plan and then a real pass report for one hold on each device."""
     holds = [{**assign(f"a{at}", **more), "devices": [{"id": device}]} for at, device in enumerate(devices)]
     options = {"assignments": holds, "planned_changes": planned_changes(site.admin.plan(units)["units"])}
+    options["writer"] = "inventory"
     planned = site.run_module("cdi_holds", True, options)
     site.admin.converge(units)
     return outcomes(planned), outcomes(site.run_module("cdi_holds", False, options))  # which ignores the changes

@@ -24,7 +24,7 @@ def host():
 def send(site, units, holds, check=False, limit="gpu", **more):
     """Plan or converge both sections, and return the outcome of the hold b. `holds` has each one's device."""
     assignments = [{**assign(name, **more), "devices": [{"id": device}]} for name, device in holds.items()]
-    options = {"assignments": assignments}
+    options = {"assignments": assignments, "writer": "inventory"}
     section = site.admin.converge(units, check, max_disruption=limit)
     if check:
         options["planned_changes"] = planned_changes(section["units"])

@@ -18,6 +18,7 @@ ROLE_ONLY = {"fail_on", "events_url", "events_headers", "events_ca_path"}
 MODULE_ONLY = {
     "acknowledge",
     "fail_on",
+    "writer",
     "complete",
     "node_spec",
     "rejected",
@@ -54,4 +55,7 @@ def test_the_role_variables_are_the_module_options_plus_its_own() -> None:
 
 
 def test_signed_devices_have_the_same_options_as_assignments() -> None:
-    assert shape(spec("sign_spec")["devices"]) == shape(spec()["assignments"])
+    assignments = shape(spec()["assignments"])
+    for key in ("binding", "devices"):  # a spec has no state: absent
+        assignments["options"][key]["required"] = True
+    assert shape(spec("sign_spec")["devices"]) == assignments

@@ -56,7 +56,7 @@ class Merged(NamedTuple):
     others: frozenset[str] = frozenset()
     earlier: Mapping[str, Entry] = {}
     earlier_writers: Mapping[str, Writer] = {}
-    warnings: tuple[str, ...] = ()
+    warning: str = ""
 
     def written_by(self, *writers: Writer) -> frozenset[str]:
         """Return the names that these writers have."""
@@ -100,7 +100,7 @@ def merge_holds(options: HoldsOptions, held: Mapping[str, Held], records: StateF
         frozenset({*entries, *held} - {*given, *removed}),
         earlier,
         earlier_writers,
-        _kept_warnings(options, protected - given.keys(), [name for name in held if name not in writers]),
+        _kept_warning(options, protected - given.keys(), [name for name in held if name not in writers]),
     )
 
 
@@ -172,18 +172,18 @@ def _parse(entry: Entry) -> Assignment:
     return check(wire_settings(FIELDS, {"assignments": [entry.value]})).assignments[0]
 
 
-def _kept_warnings(options: HoldsOptions, of_spec: Collection[str], unowned: Collection[str]) -> tuple[str, ...]:
+def _kept_warning(options: HoldsOptions, of_spec: Collection[str], unowned: Collection[str]) -> str:
     if options.exclusive and of_spec:
         return (
             f"Keeping the holds of a NodeSpec: {join_first(sorted(of_spec), 5)}. To release them, send a newer spec. "
-            "If the host has left its control plane, set take_over for one run.",
+            "If the host has left its control plane, set take_over for one run."
         )
     if options.writer == "inventory" and unowned:
         return (
             f"Keeping the holds that an earlier release bound, and no input has listed since: {join_first(unowned, 5)}"
-            ". Run the play that lists them, or release them with cdi_holds and state: absent.",
+            ". Run the play that lists them, or release them with cdi_holds and state: absent."
         )
-    return ()
+    return ""
 
 
 def _to_entries(options: HoldsOptions) -> dict[str, Entry]:

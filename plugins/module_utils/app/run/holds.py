@@ -189,7 +189,7 @@ def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool
     outcome = with_boot_service(outcome, rounds.last, host, records)
     warnings += outcome.warnings
     if not is_refused(outcome):
-        warnings += [*merged.warnings, *older]
+        warnings += filter(None, (merged.warning, *older))
     if not host.predicted:
         if not is_refused(outcome):
             _sign_events(signing, options, host, records)

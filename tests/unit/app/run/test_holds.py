@@ -28,6 +28,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.trust import sig
 from tests.gpu.fake import GpuHost, gpu_host
 from tests.gpu.model import Machine
 from tests.unit.fakes.fake_host import Killed
+from tests.unit.fakes.hold_host import describe
 
 OPTIONS = (
     "assignments", "generation", "passthrough", "instances", "max_cdi_version", "slot_count", "acknowledge",
@@ -55,12 +56,14 @@ PEM = SECRET.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).de
 
 @pytest.fixture
 def host() -> GpuHost:
-    return gpu_host(Machine.from_products(["H100-80GB", "L40S"]))
+    host = gpu_host(Machine.from_products(["H100-80GB", "L40S"]))
+    describe(host)
+    return host
 
 
 def run(host: Host, root: bool = True, **given: Any) -> dict[str, Any]:
-    """The result of the module with these options, as Ansible fills them."""
-    params = {**dict.fromkeys(OPTIONS), "max_disruption": "gpu", **given}
+    """The result of a pass for the host's variable, with these options as Ansible fills them."""
+    params = {**dict.fromkeys(OPTIONS), "max_disruption": "gpu", "writer": "inventory", **given}
     return holds.report(holds.converge_holds(from_params(HoldsOptions, params), host, StateFiles(host), root))
 
 
@@ -194,7 +197,7 @@ def test_check_mode_predicts_the_run(host: GpuHost) -> None:
     assert kinds(done).index(("AllocationReleased", "alloc_1")) < kinds(done).index(("AllocationBound", "alloc_2"))
 
 
-def test_an_unsatisfiable_assignment_fails_the_section_but_not_the_task(host: GpuHost) -> None:
+def test_an_unsatisfiable_assignment_fails_the_task_and_the_others_are_bound(host: GpuHost) -> None:
     wanted = [
         hold("alloc_1", gpu(host)),
         hold("alloc_2", gpu(host), binding="BINDING_INSTANCE"),
@@ -217,7 +220,8 @@ def test_an_unsatisfiable_assignment_fails_the_section_but_not_the_task(host: Gp
         "conditions": [],
     }
     assert result["state"] == "failed"
-    assert not {"msg", "reason", "retryable"} & set(result)
+    assert result["msg"] == result["section"]["message"]
+    assert not {"reason", "retryable"} & set(result)
 
 
 @pytest.mark.parametrize("check", [False, True])
@@ -245,10 +249,10 @@ def test_the_observed_generation_waits_while_progressing(host: GpuHost) -> None:
     assert result["section"]["message"]
     assert result["failures"] == []
     assert result["events"] == []
-    assert "msg" not in result
+    assert result["msg"] == result["section"]["message"]
 
 
-def test_a_failed_step_does_not_fail_the_task_and_reports_whether_to_retry(
+def test_a_failed_step_fails_the_task_and_reports_whether_to_retry(
     host: GpuHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     write = host.write
@@ -263,8 +267,7 @@ def test_a_failed_step_does_not_fail_the_task_and_reports_whether_to_retry(
     assert result["reason"] == "StepFailed"
     assert result["retryable"] is True
     assert result["state"] == "progressing"
-    assert "No space left on device" in result["section"]["message"]
-    assert "msg" not in result
+    assert "No space left on device" in result["msg"]
     assert result["events"] == []
     monkeypatch.setattr(host, "write", write)
     again = run(host, assignments=[hold("alloc_1", gpu(host))], generation=2)
@@ -387,7 +390,7 @@ def test_without_root_every_new_hold_fails_and_nothing_is_written(host: GpuHost)
         assert moved(result) == {"kept": ["alloc_1"]}
         assert result["section"]["state"] == "FAILED"
         assert any("Set become: true" in note for note in result["notes"])
-        assert "msg" not in result
+        assert "alloc_2: bcd node runs without root" in result["msg"]
 
 
 # -- confidential values

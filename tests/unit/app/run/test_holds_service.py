@@ -56,7 +56,8 @@ def host():
 
 
 def run(host, *assignments, **options):
-    return report(converge_holds(HoldsOptions(assignments=list(assignments), **options), host, StateFiles(host)))
+    given = HoldsOptions(assignments=list(assignments), writer="inventory", **options)
+    return report(converge_holds(given, host, StateFiles(host)))
 
 
 def power_off(host):
@@ -74,8 +75,8 @@ def test_the_first_hold_installs_the_service_as_predicted_and_the_last_release_r
     predicted = run(PredictedHost(host), HOLD)
     assert [step["action"] for step in run(host, HOLD)["steps"]] == [step["action"] for step in predicted["steps"]]
     assert not run(host, HOLD)["changed"]
-    readable = [path for path, file in host.files.items() if "dummy-secret" in file.text and file.mode & 0o044]
-    assert readable == ["/run/bcd/allocations/a.env"]
+    readable = [path for path, file in host.files.items() if "dummy-secret" in file.text and file.mode & 0o004]
+    assert readable == []
     run(host, assign("b", OTHER))
     assert host.services.enabled(SERVICE)
     run(host)

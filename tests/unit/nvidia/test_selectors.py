@@ -280,7 +280,8 @@ def test_a_gpu_on_vfio_excuses_no_invalid_exclusion(tmp_path, name):
 )
 def test_a_setting_does_not_move_to_the_next_gpu_after_one_was_lost(three, unit, entry):
     def apply(select):
-        return unit_result(unit, registry.unit, SingleUnitRequest({"gpus": [{"select": select, **entry}]}), False)
+        request = SingleUnitRequest({"gpus": [{"select": select, **entry}]}, exclusive=True)
+        return unit_result(unit, registry.unit, request, False)
 
     assert apply({"index": 1})["state"] == "converged"
     lose(three, SECOND)

@@ -7,11 +7,10 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import PlanBuilder
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu import Gpu, Select, report_unused_entries
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.unit.fakes.mig_hosts import H100, host_of
 from tests.unit.fakes.promises import converge_unit
+from tests.unit.fakes.vfio_host import VfioHost
 
 ALL = {"model": "*"}
 MODEL = {"model": "*H100*"}
@@ -34,10 +33,11 @@ def warnings(unit, *selects):
     return outcome.warnings
 
 
+@pytest.mark.parametrize("unit", VALUES)
 @pytest.mark.parametrize("selects", [(MODEL, FIRST), (ALL, MODEL), (FIRST, FIRST), (MODEL, MODEL)])
-def test_an_entry_behind_a_wider_one_with_another_value_waits(selects):
-    (wait,) = converge("gpu-settings", selects, VALUES["gpu-settings"]).pending
-    assert wait.message.startswith("gpu-settings: Ignored gpus[1]")
+def test_an_entry_behind_a_wider_one_with_another_value_waits(unit, selects):
+    (wait,) = converge(unit, selects, VALUES[unit]).pending
+    assert wait.message.startswith(f"{unit}: Ignored gpus[1]")
 
 
 @pytest.mark.parametrize("unit", VALUES)
@@ -53,9 +53,19 @@ def test_a_narrower_entry_first_and_a_fallback_for_other_hosts_are_quiet(unit, s
     assert warnings(unit, *selects) == ()
 
 
-def test_an_entry_for_a_gpu_of_the_vfio_unit_is_a_warning():
-    builder = PlanBuilder()
-    remaining = Gpu(0, "GPU-a", "00000000:17:00.0", "NVIDIA L4")
-    report_unused_entries(builder, "gpu-settings", (Select("index", 0), Select("index", 1)), [remaining], [])
-    (warning,) = builder.plan().warnings
-    assert warning.startswith("gpu-settings: Ignored gpus[1] (index 1), because the vfio unit")
+@pytest.mark.parametrize(
+    ("unit", "value", "state"),
+    [
+        ("gpu-settings", {"powerLimitWatts": 400}, "progressing"),
+        ("mig-layout", {"layout": "empty"}, "progressing"),
+        ("mig-layout", {"layout": "off"}, "converged"),
+    ],
+)
+def test_an_entry_for_a_gpu_of_the_vfio_unit_waits_if_it_asks_for_something(unit, value, state):
+    host = VfioHost()
+    converge_unit(registry.unit("vfio"), host, {"gpus": [{"select": FIRST}]})
+    outcome = converge_unit(registry.unit(unit), host, {"gpus": [{"select": FIRST, **value}]})
+    assert outcome.state == state
+    (message,) = (*outcome.warnings, *(wait.message for wait in outcome.pending))
+    assert message.startswith(f"{unit}: Ignored gpus[0] (index 0), because the vfio unit")
+    assert converge_unit(registry.unit(unit), host, {"gpus": [{"select": SECOND, **value}]}).pending == ()

@@ -220,8 +220,8 @@ def test_the_reset_playbook_names_its_override_for_an_idle_container(tenants):
 
 def test_a_rollout_does_not_drain_for_a_toolkit_that_waits_for_a_stopped_container():
     create_container(host := docker_host())
-    toolkit = {**render(actions.converge(host, "container-toolkit", {})), "removal": None}
-    given = options(Section(settings={"container-toolkit": {}}))
+    toolkit = {**render(actions.converge(host, "container-toolkit", {"cdiOnly": True})), "removal": None}
+    given = options(Section(settings={"container-toolkit": {"cdiOnly": True}}))
     blocker = decide_change(actions.host_info(host), planned(toolkit), given).blocker
     assert blocker.effect is Effect.SKIP
     assert "Docker container llm" in blocker.message

@@ -59,6 +59,29 @@ def test_slurm_does_not_get_a_gpu_on_which_a_process_computes(node, task):
     assert offered(node.loaded) == [["/dev/nvidia1"]]
 
 
+@pytest.mark.parametrize(
+    ("option", "value"), [("exclude", [{"index": 0}]), ("exclude", ["0000:17:00.0"]), ("exclude_devices", ["0"])]
+)
+def test_a_second_task_keeps_the_exclusions_of_the_first(node, task, option, value):
+    node.change(gres=ONE)
+    task(node.host, **{option: value})
+    assert not task(node.host, types={})["changed"]
+    assert offered(node.loaded) == [["/dev/nvidia1"]]
+
+    node.change(gres=BOTH)
+    assert task(node.host, **{option: []})["state"] == "converged"
+    assert offered(node.loaded) == [["/dev/nvidia0"], ["/dev/nvidia1"]]
+
+
+def test_an_exclusion_of_a_replaced_gpu_can_be_cleared(node, task):
+    node.change(gres=ONE)
+    task(node.host, exclude=[{"uuid": node.host.machine.cards[0].uuid}])
+    node.host.machine.cards[0].uuid = "GPU-99999999-0000-4000-8000-000000000009"
+    assert "[] clears it" in task(node.host)["msg"]
+    node.change(gres=BOTH)
+    assert task(node.host, exclude=[])["state"] == "converged"
+
+
 @pytest.mark.parametrize("program", ["/usr/lib/xorg/Xorg", "/usr/libexec/gnome-remote-desktop-daemon", "nv-hostengine"])
 def test_a_display_or_a_monitor_keeps_no_gpu_from_slurm(node, task, program):
     compute(node.host, program)

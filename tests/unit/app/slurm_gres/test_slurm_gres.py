@@ -202,7 +202,7 @@ def test_a_new_gpu_waits_for_a_pod_and_for_a_process(node):
     node.give(**NOT_FIRST)
     add_kubelet(host, Pod("train", "train", (Container("main", (uuids(host)[0],)),)))
     host.calls.clear()
-    [wait] = gres(host).pending
+    [wait] = gres(host, exclude=[]).pending
     assert wait.reason == "Busy"
     assert "train" in wait.message
     assert host.calls == []
@@ -212,7 +212,7 @@ def test_a_new_gpu_waits_for_a_pod_and_for_a_process(node):
     host.machine.occupy(0, 4242)
     host.machine.occupy(1, 4343)  # on Slurm's own GPU
     node.change(gres=BOTH)
-    [wait] = gres(host).pending
+    [wait] = gres(host, exclude=[]).pending
     assert "4242" in wait.message
     assert "4343" not in wait.message
 

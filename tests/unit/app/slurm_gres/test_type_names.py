@@ -111,7 +111,7 @@ def test_names_survive_exclusions_layouts_and_a_replaced_gpu(tmp_path):
     node = site(tmp_path, "gpu:hopper:2")
     host = node.host
     assert node.give(exclude=[{"index": 0}]).extra_results["gres"] == "gpu:hopper:1"
-    assert node.give(types={"3g.40gb": "half"}).extra_results["gres"] == "gpu:hopper:2"
+    assert node.give(exclude=[], types={"3g.40gb": "half"}).extra_results["gres"] == "gpu:hopper:2"
     assert "Set Gres=gpu:hopper:1,gpu:half:2 " in unit_pass(host, "mig-layout", SPLIT).pending[0].message
     node.change(gres="gpu:hopper:2")
     assert unit_pass(host, "mig-layout", {"layout": "off"}).pending == ()

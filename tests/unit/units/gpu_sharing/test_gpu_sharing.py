@@ -784,12 +784,12 @@ def test_the_service_is_stopped_and_the_compute_modes_are_reset(settings: dict[s
     second_pass_is_quiet(UNIT, host, settings)
 
 
-@pytest.mark.parametrize("settings", [TIMESLICE, None])
-def test_without_a_managed_service_nothing_is_changed(settings: dict[str, Any] | None) -> None:
+@pytest.mark.parametrize(("settings", "state"), [(TIMESLICE, "progressing"), (None, "converged")])
+def test_without_a_managed_service_nothing_is_changed(settings: dict[str, Any] | None, state: str) -> None:
     host = two()
     host.machine.cards[0].compute_mode = "EXCLUSIVE_PROCESS"  # an operator's own
     outcome = converge_unit(UNIT, host, settings)
-    assert outcome.state == "converged"
+    assert outcome.state == state
     assert outcome.steps == ()
     assert len(host.asked) == (1 if settings else 0)  # the compute modes
     assert modes(host)[0] == "EXCLUSIVE_PROCESS"

@@ -37,12 +37,12 @@ def test_an_exclusive_gpu_is_not_time_sliced():
     converge_unit(UNIT, host, TIMESLICE)
     host.machine.cards[1].compute_mode = "EXCLUSIVE_PROCESS"
     outcome = converge_unit(UNIT, host, TIMESLICE)
-    assert outcome.state == "converged"
     assert outcome.steps == ()
-    (warning,) = outcome.warnings
-    assert "nvidia-smi -i 1 -c DEFAULT" in warning
+    (wait,) = outcome.pending
+    assert "nvidia-smi -i 1 -c DEFAULT" in wait.message
+    assert converge_unit(UNIT, host, {**TIMESLICE, "replicas": 1}).state == "converged"
     assert host.ask(("nvidia-smi", "-i", "1", "-c", "DEFAULT")).rc == 0
-    assert converge_unit(UNIT, host, TIMESLICE).warnings == ()
+    assert converge_unit(UNIT, host, TIMESLICE).state == "converged"
 
 
 @pytest.mark.parametrize("check", [False, True])
@@ -59,13 +59,13 @@ def test_time_slicing_needs_no_answer_from_nvidia_smi():
     assert outcome.notes == ()
 
 
-@pytest.mark.parametrize(("suffix", "advises"), [("", True), ("::0", False)])
-def test_nvidias_device_plugin_needs_its_own_time_slicing(suffix, advises):
+@pytest.mark.parametrize(("suffix", "state"), [("", "progressing"), ("::0", "converged")])
+def test_nvidias_device_plugin_needs_its_own_time_slicing(suffix, state):
     host = two()
     registered = {"nvidia.com/gpu": [uuid + suffix for uuid in uuids(host)]}
     host.put(f"{PLUGINS}/kubelet_internal_checkpoint", json.dumps({"Data": {"RegisteredDevices": registered}}))
     host.put(f"{PLUGINS}/nvidia-gpu.sock", "")
     host.servers[f"{PLUGINS}/nvidia-gpu.sock"] = lambda _method, _message: b""
-    assert ("sharing.timeSlicing" in str(converge_unit(UNIT, host, TIMESLICE).advice)) is advises
-    assert converge_unit(UNIT, host, TIMESLICE).advice == []
-    assert ("sharing.timeSlicing" in str(converge_unit(UNIT, host, {**TIMESLICE, "replicas": 8}).advice)) is advises
+    outcome = converge_unit(UNIT, host, TIMESLICE)
+    assert outcome.state == state
+    assert all("sharing.timeSlicing" in wait.message for wait in outcome.pending)

@@ -95,7 +95,9 @@ def test_a_module_without_its_driver_says_so(check):
         "Add the nvidia-driver unit"
         in converge_unit(UNIT, with_kmod(bare()), {"load": [PEERMEM]}, check=check).failure.message
     )
-    assert "has no GPU" in run(with_kmod(bare(gpus=())), check=check).failure.message
+    without_gpu = with_kmod(bare(gpus=()))
+    assert "has no GPU" in converge_unit(UNIT, without_gpu, {"load": [PEERMEM]}, check=check).failure.message
+    assert run(without_gpu, check=check).state == "converged"  # skipped with the driver's unit
 
 
 @pytest.mark.parametrize(("reported", "waits"), [("0", []), ("1", ["RebootRequired"])])

@@ -26,15 +26,22 @@ def with_driver(host, check=False, **driver):
     units = {"kernel-modules": NO_FIRMWARE, "nvidia-driver": {"branch": "580", **driver}}
     seen = PredictedHost(host) if check else host
     requests = [UnitRequest(name, settings, leaves=False) for name, settings in units.items()]
-    return reconcile_units(requests, registry.unit, seen, StateFiles(seen), "gpu")["kernel-modules"].warnings
+    outcome = reconcile_units(requests, registry.unit, seen, StateFiles(seen), "gpu")["kernel-modules"]
+    return (*outcome.warnings, *site_waits(outcome))
 
 
-def test_the_open_module_is_named_in_every_run():
+def site_waits(outcome):
+    return [wait.message for wait in outcome.pending if wait.by_site]
+
+
+def test_the_open_module_waits_in_every_run():
     host = running(NEW, "-open")
     for check in (True, False, False):
-        (warning,) = converge_unit(UNIT, host, NO_FIRMWARE, check=check).warnings
-        assert warning.startswith("NVreg_EnableGpuFirmware=0 has no effect, because the open kernel modules")
-        assert ADVICE in warning
+        (message,) = site_waits(converge_unit(UNIT, host, NO_FIRMWARE, check=check))
+        assert message.startswith(
+            "kernel-modules: NVreg_EnableGpuFirmware=0 has no effect, because the open kernel modules"
+        )
+        assert ADVICE in message
 
 
 def test_the_run_that_follows_the_advice_is_quiet():
@@ -55,8 +62,8 @@ def test_a_driver_that_comes_in_the_same_run_counts(check):
 
 @pytest.mark.parametrize("device", [B200, GH200])
 def test_a_gpu_without_a_proprietary_module_is_not_advised_one(device):
-    (warning,) = converge_unit(UNIT, running(NEW, "-open", ("2330", device)), NO_FIRMWARE).warnings
-    assert warning.endswith(f"device {device}) runs only with those, so remove the option.")
+    (message,) = site_waits(converge_unit(UNIT, running(NEW, "-open", ("2330", device)), NO_FIRMWARE))
+    assert message.endswith(f"device {device}) runs only with those, so remove the option.")
 
 
 def test_a_branch_without_a_proprietary_module_is_named():
@@ -64,8 +71,8 @@ def test_a_branch_without_a_proprietary_module_is_named():
     host.machine.loaded = "620.10.01"
     host.sync()
     host.put("/proc/driver/nvidia/version", "NVRM version: NVIDIA UNIX Open Kernel Module for x86_64  620.10.01\n")
-    (warning,) = converge_unit(UNIT, host, NO_FIRMWARE, check=True).warnings
-    assert "open: false and branch 610 or earlier" in warning
+    (message,) = site_waits(converge_unit(UNIT, host, NO_FIRMWARE, check=True))
+    assert "open: false and branch 610 or earlier" in message
 
 
 @pytest.mark.parametrize(("flavour", "value"), [("", "0"), ("-open", "1"), ("-open", "18")])
@@ -76,8 +83,8 @@ def test_an_option_that_works_is_quiet(flavour, value):
 
 def test_the_option_as_a_kernel_argument_is_named_too():
     settings = {"arguments": ["nvidia.NVreg_EnableGpuFirmware=0"]}
-    (warning,) = converge_unit(registry.unit("kernel-arguments"), running(NEW, "-open"), settings).warnings
-    assert ADVICE in warning
+    (message,) = site_waits(converge_unit(registry.unit("kernel-arguments"), running(NEW, "-open"), settings))
+    assert ADVICE in message
 
 
 def test_options_of_a_blacklisted_module_are_named_unless_they_disable_it_too():

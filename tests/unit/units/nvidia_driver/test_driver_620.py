@@ -264,13 +264,14 @@ def test_the_proprietary_module_is_refused_before_any_change(site):
 
 def test_a_cuda_metapackage_gets_two_ways_that_keep_cuda(site):
     host = site(WITH_CUDA)
-    message = refusal(host, {"branch": "580"})
+    message = refusal(host, {"branch": "580", "open": True})
     assert "set open: false" in message
     converge(host, {"branch": "580", "open": False})
+    converge(host, {"branch": "580"})
 
     for command in message.rpartition("run: ")[2].split(" && "):
         host.shell(command.replace("apt-get", "apt-get -y"))
-    converge(host, {"branch": "580"})
+    converge(host, {"branch": "580", "open": True})
     assert {"cuda-toolkit-12-4", "cuda-libraries-12-4"} <= set(host.packages)
 
 

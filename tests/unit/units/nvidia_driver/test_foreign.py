@@ -47,9 +47,10 @@ def test_another_packagers_driver_is_left_alone_and_cannot_be_locked(packager, b
 
     outcome = promises.check_is_truthful(UNIT, lambda: host, {"branch": branch, **EVERYTHING})
 
-    [wait] = outcome.pending
-    assert "Remove hold and holdKernel for this host" in wait.message
-    assert warned_settings(outcome) == ["repository", "allowNewKernel", "components"]
+    locks, components = outcome.pending
+    assert "Remove hold and holdKernel for this host" in locks.message
+    assert "The driver lacks video" in components.message
+    assert warned_settings(outcome) == ["repository", "allowNewKernel"]
     assert host.packages == packages
     assert not [call for call in host.calls if "dnf" in call or "yum.repos.d" in call]
     without_locks = converge_driver(host, {"branch": branch})
@@ -64,11 +65,32 @@ def test_nvidias_own_rpms_are_locked_without_a_warning():
     assert [call for call in host.calls if "versionlock add" in call]
 
 
-@pytest.mark.parametrize("setting", ["hold", "allowNewKernel", "components"])
+@pytest.mark.parametrize("setting", ["hold", "allowNewKernel"])
 def test_a_run_files_driver_gets_the_warning_too(setting):
     outcome = converge_driver(from_run_file(), {"branch": "auto", setting: EVERYTHING[setting]})
     assert outcome.state == "converged"
     assert warned_settings(outcome) == [setting]
+
+
+@pytest.mark.parametrize(
+    ("component", "path"),
+    [
+        ("video", "/usr/lib/x86_64-linux-gnu/libnvidia-encode.so.1"),
+        ("graphics", "/usr/lib64/libGLX_nvidia.so.0"),
+        ("display", "/usr/lib/xorg/modules/drivers/nvidia_drv.so"),
+    ],
+)
+def test_a_run_files_driver_waits_only_for_a_component_that_it_lacks(component, path):
+    host = from_run_file()
+    settings = {"branch": "auto", "components": [component]}
+    [wait] = converge_driver(host, settings).pending
+    assert f"The driver lacks {component}" in wait.message
+    assert converge_driver(host, {**settings, "components": []}).state == "converged"
+
+    host.put(path, "")
+    outcome = converge_driver(host, settings)
+    assert outcome.state == "converged"
+    assert outcome.warnings == ()
 
 
 @pytest.mark.parametrize("settings", [{"version": NEW}, {"branch": "auto"}])

@@ -551,7 +551,7 @@ def test_removal_finishes_a_killed_pass() -> None:
         done = converge_driver(host, None)
         assert (host.text("/initramfs") or None) == host.text(BLACKLIST)
         # What was taken out of the kernel on the way comes back: by then it is the driver on the disk.
-        assert host.running in (running_then, f"{NEWER} open")
+        assert host.running in (running_then, f"{NEWER} proprietary")
         assert host.running
         if done.state != "converged":  # services of the former driver do not start on the new library
             assert "Cannot start nvidia-" in failure_message(done)

@@ -223,9 +223,14 @@ def test_turning_the_mode_off_is_a_disruption_that_a_limit_does_not_undo():
     assert {wait.reason for wait in run_section(host, units)["nvidia-driver"].pending} == {"HeldBack"}
     host.machine.occupy(0)
     host.machine.occupy(1, 4243)
-    assert "Persistence mode is off on GPU(s) 0, 1" in run_section(host, units, "gpu")["gpu-settings"].notes[0]
+    [wait] = run_section(host, units, "gpu")["gpu-settings"].pending
+    assert "Persistence mode is off on GPU(s) 0, 1" in wait.message
     host.boot()
     assert modes(host) == [False, False]
+
+    assert "Set persistenceMode: true" in wait.message
+    units["nvidia-driver"]["persistenceMode"] = True
+    assert run_section(host, units, "gpu")["gpu-settings"].state == "converged"
 
 
 def test_the_mode_is_read_back():

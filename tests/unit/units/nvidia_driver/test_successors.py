@@ -163,12 +163,11 @@ def test_packages_that_nvidia_split_or_merged_are_no_loss(site):
 
 
 @pytest.mark.slow
-def test_the_default_flavour_is_announced_and_open_keeps_the_installed_one(site):
+def test_the_flavour_stays_until_open_changes_it(site):
     host = site((("nvidia-driver-580",),), NVIDIAS)
-    assert "set open: false" in converge_driver(host, {"branch": "580"}, check=True).warnings[0]
-    assert not converge(host, {"branch": "595", "open": False}).warnings
+    assert not converge(host, {"branch": "595"}).warnings
     assert host.driver_packages() == site((("nvidia-driver-595",),)).driver_packages()
-    assert "from proprietary to open" in converge(host, {"branch": "595"}).warnings[0]
+    assert not converge(host, {"branch": "595", "open": True}).warnings
     assert host.driver_packages() == site((("nvidia-driver-595-open",),)).driver_packages()
 
 

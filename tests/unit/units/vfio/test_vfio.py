@@ -210,14 +210,14 @@ def test_a_desktop_on_the_console_keeps_its_gpu_at_boot_too():
     assert host.text(SCRIPT) is None
 
 
-def test_an_old_kernel_is_warned_until_the_firmwares_console_is_gone():
+def test_an_old_kernel_waits_until_the_firmwares_console_is_gone():
     host = with_console("5.15.0-122-generic")
-    assert "initcall_blacklist=sysfb_init" in converge_unit(UNIT, host, ONE).warnings[0]
+    assert "initcall_blacklist=sysfb_init" in converge_unit(UNIT, host, ONE).pending[0].message
     host.bound.update({FIRST: "vfio-pci", AUDIO: "vfio-pci"})  # the boot
     host.sync()
-    assert "initcall_blacklist=sysfb_init" in converge_unit(UNIT, host, ONE).warnings[0]
+    assert "initcall_blacklist=sysfb_init" in converge_unit(UNIT, host, ONE).pending[0].message
     del host.links["/sys/class/graphics/fb0/device"]
-    assert converge_unit(UNIT, host, ONE).warnings == ()
+    assert converge_unit(UNIT, host, ONE).state == "converged"
 
 
 def test_a_service_that_cannot_be_stopped_leaves_the_move_to_the_boot():

@@ -26,6 +26,7 @@ from tests.unit.fakes.params import SECTION_OPTIONS
 from .host import NAME, SECRET
 
 MAX_RUNS = 8
+FROM_INVENTORY = {**SECTION_OPTIONS, "writer": "inventory"}  # as the playbooks converge and plan pass a section
 
 
 @cache
@@ -64,11 +65,11 @@ class Administrator:
         return result
 
     def converge(self, units, check=False, **options):
-        return self.module("host_section", check, **{**SECTION_OPTIONS, "units": units, **options})
+        return self.module("host_section", check, **{**FROM_INVENTORY, "units": units, **options})
 
     def plan(self, units):
         facts = self.module("host_info", availability=True, labels=False)
-        result = self.module("host_plan", True, **{**SECTION_OPTIONS, "units": units, "fail_on": "never"})
+        result = self.module("host_plan", True, **{**FROM_INVENTORY, "units": units, "fail_on": "never"})
         self._report(fleet_document({NAME: result}, facts={NAME: facts}))
         return result
 

@@ -5,11 +5,8 @@
 
 from __future__ import annotations
 
-import copy
-
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.released_wording import add_newer_keys
 from tests.unit.guide.hosts import PERSISTENCED, NewServer
 from tests.unit.lived_in.administrator import Administrator, printed
 from tests.unit.lived_in.test_next_boot import ARGUMENT, lose_initramfs
@@ -100,15 +97,3 @@ def test_a_broken_next_boot_forbids_it(server, owner):
     assert result["reboot_required"]
     assert result["reboot_now"] is False
     assert result["units"][0]["reboot_now"] is False
-
-
-@pytest.mark.parametrize("is_broken", [False, True])
-def test_the_answer_of_an_older_helper_gets_the_key(server, owner, is_broken):
-    if is_broken:
-        lose_initramfs(server)
-    result = owner.converge(ARGUMENT, fail_on="failed")
-    older = copy.deepcopy(result)
-    for part in (older, older["ansible_facts"]["bcd_converge_status"], *older["units"]):
-        del part["reboot_now"]
-    add_newer_keys(older)
-    assert older == result

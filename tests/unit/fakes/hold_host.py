@@ -6,8 +6,10 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from typing import Any
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.unit import UNIT
 from tests.gpu import tools
@@ -124,6 +126,28 @@ def files(host: FakeHost) -> dict[str, str]:
     """All that there is of holds, by path."""
     kept = ("/etc/cdi/bcd-", "/run/bcd/", "/var/lib/bcd-hostconfig/")
     return {path: file.text for path, file in host.files.items() if path.startswith(kept)}
+
+
+def add_groups(host: FakeHost, **groups: int) -> Callable[[str], int]:
+    """Give the host these groups, and return a function for a file's group. A new file belongs to root's."""
+    changed: dict[str, tuple[File, int]] = {}
+
+    def group_of(path: str) -> int:
+        file, gid = changed.get(path, (None, 0))
+        return gid if file is host.files[path] else 0
+
+    def getent(_host: FakeHost, argv: tuple[str, ...]) -> Answer:
+        return Answer(0, f"{argv[2]}:x:{groups[argv[2]]}:\n") if argv[2] in groups else Answer(2)
+
+    def chgrp(_host: FakeHost, argv: tuple[str, ...]) -> Answer:
+        changed[argv[-1]] = (host.files[argv[-1]], int(argv[-2]))
+        return Answer(0)
+
+    def stat(_host: FakeHost, argv: tuple[str, ...]) -> Answer:
+        return Answer(0, f"{group_of(argv[-1])}\n") if argv[-1] in host.files else Answer(1)
+
+    host.programs.update(getent=getent, chgrp=chgrp, stat=stat)
+    return group_of
 
 
 def add_kubelet(host: GpuHost, *pods: Pod) -> None:

@@ -167,7 +167,7 @@ def test_a_hold_lasts_through_the_partitioning_of_another_gpu(host, site):
 @on("docker")
 def test_a_container_that_could_not_start_again_is_not_paused(host, site):
     device = serve_on_hold(site)
-    assign(site)
+    assign(site, node_spec="given")  # only a NodeSpec releases a hold under its container
     untouched = snapshot(host)
     assert "Assign its hold again" in driver_change(site, **KEEP)().stats["left_out"][NAME]
     assert snapshot(host) == untouched

@@ -95,7 +95,7 @@ def test_a_gpu_that_returns_from_vfio(site):
     site.admin.converge(TOOLKIT)
     gpu = site.host.machine.cards[1].uuid
     site.admin.converge({**TOOLKIT, "vfio": {"gpus": [{"index": 1}]}})
-    assert plan_and_converge(site, TOOLKIT, gpu) == (["known after vfio"], ["bound"])
+    assert plan_and_converge(site, {**TOOLKIT, "vfio": "absent"}, gpu) == (["known after vfio"], ["bound"])
 
 
 def test_a_lost_cdi_spec(site):

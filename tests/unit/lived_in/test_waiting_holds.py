@@ -110,9 +110,10 @@ def test_a_gpu_that_has_yet_to_return_from_vfio(site, by_index):
     send(site, taken, {})
     assert send(site, taken, holds, check=True) == "device-missing"
 
+    returned = {**TOOLKIT, "vfio": "absent"}
     for check in (True, False):
-        assert send(site, TOOLKIT, holds, check, limit="none") == "PROGRESSING"
-    assert send(site, TOOLKIT, holds) == "bound"
+        assert send(site, returned, holds, check, limit="none") == "PROGRESSING"
+    assert send(site, returned, holds) == "bound"
 
 
 @pytest.mark.parametrize(

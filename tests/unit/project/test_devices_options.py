@@ -40,8 +40,9 @@ def spec(module: str = "cdi_holds") -> dict[str, Any]:
 def shape(option: dict[str, Any]) -> dict[str, Any]:
     """Return the constraints on an option's value, at any depth."""
     inside = {name: shape(one) for name, one in option.get("options", {}).items()}
-    same = {key: option.get(key) for key in ("type", "elements", "choices", "required")}
-    return {**same, "no_log": bool(option.get("no_log")), "options": inside}
+    same = {key: option.get(key) for key in ("type", "elements", "choices")}
+    flags = {key: bool(option.get(key)) for key in ("required", "no_log")}
+    return {**same, **flags, "options": inside}
 
 
 def test_the_role_variables_are_the_module_options_plus_its_own() -> None:

@@ -230,7 +230,7 @@ def _judged(finished: HoldsRun, options: HoldsOptions, host: Host, records: Stat
     outcome = finished.outcome
     if finished.root and host.predicted:
         return finished._replace(is_unmet=is_predicted_to_fail(outcome))
-    if not finished.root and finished.last and finished.last.held:
+    if not finished.root and finished.last and finished.last.held and not _failures(outcome):
         outcome = outcome._replace(pending=(*outcome.pending, Pending("NotReady", NOT_COMPARED)))
         return finished._replace(outcome=outcome, is_unmet=True)
     return finished._replace(

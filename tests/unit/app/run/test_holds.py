@@ -97,7 +97,7 @@ def moved(result: dict[str, Any]) -> dict[str, list[str]]:
 def test_a_hold_is_bound_and_released(host: GpuHost) -> None:
     wanted = [hold("alloc_1", gpu(host))]
     first = run(host, assignments=wanted, generation=7, node_id="node_1")
-    assert set(first) == OF_A_UNIT | OF_A_SECTION | {"events", "advice"}
+    assert set(first) == OF_A_UNIT | OF_A_SECTION | {"events"}
     assert first["changed"] is True
     assert moved(first) == {"bound": ["alloc_1"]}
     assert first["section"] == {"state": "CONVERGED", "message": "", "observed_generation": 7, "conditions": []}
@@ -404,8 +404,16 @@ def test_an_assignment_env_is_never_shown(host: GpuHost) -> None:
     for result in results:
         assert "s3cr3t" not in json.dumps(result)
     shown = [entry for entry in results[1]["diff"] if entry["after_header"].endswith("alloc_1.env")]
-    assert "TOKEN=(not shown)\nEMPTY=(not shown)\n" in shown[0]["after"]
-    assert f"NVIDIA_VISIBLE_DEVICES={gpu(host)}\n" in shown[0]["after"]
+    assert "content hidden" in shown[0]["after"]
+
+
+def test_the_release_of_a_readable_env_file_shows_no_value(host: GpuHost) -> None:
+    run(host, assignments=[hold("alloc_1", gpu(host), env=["TOKEN=s3cr3t-value"])])
+    path = "/run/bcd/allocations/alloc_1.env"
+    host.files[path] = host.files[path]._replace(mode=0o644)  # as release 1.7.0 wrote it
+    result = run(host, assignments=[])
+    assert "TOKEN=(not shown)" in json.dumps(result)
+    assert "s3cr3t" not in json.dumps(result)
 
 
 def test_state_files_are_not_in_the_diff(host: GpuHost) -> None:

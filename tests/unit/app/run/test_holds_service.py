@@ -22,10 +22,12 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.lock impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from tests.unit.app.helper.helped import stand_in
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.hold_host import (
     KUBERNETES,
     VENDOR,
+    add_groups,
     assign,
     env,
     events,
@@ -38,10 +40,12 @@ from tests.unit.fakes.hold_host import (
 )
 from tests.unit.fakes.hold_host import converge_holds as converge_holds_unit
 from tests.unit.fakes.slice_host import reboot_slices, slice_folder
+from tests.unit.fakes.tasks import run_task
 
 SERVICE = "bcd-holds.service"
 UNIT_FILE = f"/etc/systemd/system/{SERVICE}"
 PROGRAM = "/var/lib/bcd-hostconfig/restore-holds.py"
+ENV = "/run/bcd/allocations/a.env"
 SPEC = "/etc/cdi/bcd-a.json"
 GPU, OTHER = uuids(hold_host())
 HOLD = assign("a", GPU, limits={"memory_bytes": 1 << 30}, env=["TOKEN=dummy-secret"])
@@ -233,3 +237,56 @@ def test_root_boots_no_interpreter_that_a_user_can_replace(host, monkeypatch, pa
     host.files[path] = file
     run(host, HOLD)
     assert f"ExecStart={expected} " in host.text(UNIT_FILE)
+
+
+def test_a_truncated_program_is_rewritten(host):
+    run(host, HOLD)
+    whole = host.files[PROGRAM]
+    host.files[PROGRAM] = whole._replace(text=whole.text[:1000])
+    assert run(host, HOLD)["changed"]
+    assert host.files[PROGRAM] == whole
+
+
+# -- who may read the env file
+
+
+@pytest.mark.parametrize("options", [{}, {"node_spec": "given"}])
+def test_only_root_and_dockers_group_can_read_an_env_also_after_a_boot(host, options):
+    group_of = add_groups(host, docker=990)
+    holds = (HOLD, assign("b", OTHER))
+    predicted = run(PredictedHost(host), *holds, **options)
+    assert run(host, *holds, **options)["steps"] == [{**step, "done": True} for step in predicted["steps"]]
+    for _boot in range(2):
+        assert (host.files[ENV].mode, group_of(ENV)) == (0o640, 990)
+        assert host.files["/run/bcd/allocations/b.env"].mode == 0o644
+        assert not run(host, *holds, **options)["changed"]
+        power_off(host)
+        host.services.boot()
+
+
+def test_root_names_another_group_which_must_exist(host):
+    group_of = add_groups(host, docker=990)
+    run(host, HOLD)
+    host.put("/etc/bcd/config.toml", '[containers]\nenv_file_group = "jobs"\n')
+    assert "Group jobs does not exist" in run(host, HOLD)["msg"]
+
+    group_of = add_groups(host, docker=990, jobs=1200)
+    assert "msg" not in run(host, HOLD)
+    assert group_of(ENV) == 1200
+
+
+@pytest.mark.parametrize(
+    ("module", "options"), [("host_section", {"units": {}}), ("cdi_holds", {"assignments": [assign("b", OTHER)]})]
+)
+def test_any_pass_protects_the_env_of_an_earlier_release(host, monkeypatch, module, options):
+    group_of = add_groups(stand_in(monkeypatch, host), docker=990)
+    run(host, HOLD)
+    program = host.files[PROGRAM]
+    host.files[PROGRAM] = program._replace(text="# writes every env file with mode 0644\n")
+    host.files[ENV] = host.files[ENV]._replace(mode=0o644)
+
+    run_task(module, check=True, **options)
+    assert host.files[ENV].mode == 0o644
+    assert "dummy-secret" not in str(run_task(module, **options))
+    assert (host.files[ENV].mode, group_of(ENV)) == (0o640, 990)
+    assert host.files[PROGRAM] == program

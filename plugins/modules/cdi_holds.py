@@ -314,8 +314,8 @@ releasing:
   elements: str
 holds:
   description:
-    - All holds of the host after the run, or before it in check mode. Each has an C(allocation_id), C(binding), C(devices), the
-      C(generation) at which it was bound, and the CDI names of its devices in C(cdi_devices).
+    - All holds of the host after the run, or before it in check mode. Each has an C(allocation_id), C(binding),
+      C(devices), the C(generation) at which it was bound, and the CDI names of its devices in C(cdi_devices).
   returned: when O(assignments) is given
   type: list
   elements: dict

@@ -137,14 +137,14 @@ def add_groups(host: FakeHost, **groups: int) -> Callable[[str], int]:
         return gid if file is host.files[path] else 0
 
     def getent(_host: FakeHost, argv: tuple[str, ...]) -> Answer:
-        return Answer(0, f"{argv[2]}:x:{groups[argv[2]]}:\n") if argv[2] in groups else Answer(2)
+        return Answer(0, f"{argv[2]}:x:{groups[argv[2]]}:\n") if argv[2] in groups else Answer(2, "")
 
     def chgrp(_host: FakeHost, argv: tuple[str, ...]) -> Answer:
         changed[argv[-1]] = (host.files[argv[-1]], int(argv[-2]))
-        return Answer(0)
+        return Answer(0, "")
 
     def stat(_host: FakeHost, argv: tuple[str, ...]) -> Answer:
-        return Answer(0, f"{group_of(argv[-1])}\n") if argv[-1] in host.files else Answer(1)
+        return Answer(0, f"{group_of(argv[-1])}\n") if argv[-1] in host.files else Answer(1, "")
 
     host.programs.update(getent=getent, chgrp=chgrp, stat=stat)
     return group_of

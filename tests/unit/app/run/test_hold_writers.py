@@ -68,7 +68,7 @@ def warnings(result):
 def as_earlier_release(host):
     asked = json.loads(host.text(ASKED))
     del asked["writers"]
-    host.put(ASKED, json.dumps({**asked, "version": 1}), 0o600)
+    host.files[ASKED] = host.files[ASKED]._replace(text=json.dumps({**asked, "version": 1}))
 
 
 # -- a run changes only what it names

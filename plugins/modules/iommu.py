@@ -13,7 +13,7 @@ description:
     for how each boot loader is configured.
   - Supports Intel, AMD and Hygon CPUs, and Arm CPUs, whose SMMU is enabled by default. Other vendors are refused.
   - If the kernel already shows an IOMMU with groups, the arguments are still written. A reboot is then requested only
-    to put a change of O(passthrough) into effect.
+    for a value of O(passthrough) that you have set. A NodeSpec or FleetConfig needs none for V(true).
   - With O(state=absent), the kernel arguments that the module added are removed.
   - The removal of C(intel_iommu=on) waits while a running QEMU guest, or one that libvirt defines, has a PCI device.
 options:

@@ -26,7 +26,7 @@ CPUS = "/sys/devices/system/cpu"
 POOLS = ("/sys/kernel/mm/hugepages/hugepages-2048kB", "/sys/devices/system/node/node0/hugepages/hugepages-2048kB")
 FRESH = {
     "/sys/class/iommu/dmar0/x": "",
-    "/sys/kernel/iommu_groups/0/x": "",
+    "/sys/kernel/iommu_groups/0/type": "identity\n",
     "/proc/cpuinfo": "processor\t: 0\nvendor_id\t: GenuineIntel\n",
     "/sys/devices/system/node/node0/cpulist": "0-7\n",
     "/sys/devices/system/node/node0/meminfo": "Node 0 MemTotal: 67108864 kB\n",

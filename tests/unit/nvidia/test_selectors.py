@@ -27,6 +27,7 @@ from tests.unit.fakes.vfio_host import BUS, DRIVERS, VfioHost
 FIRST, SECOND = "0000:17:00.0", "0000:28:00.0"
 UUID = "GPU-00000001-0000-4000-8000-000000000001"
 OF_SECOND = [1, " 1", UUID, UUID.lower(), SECOND, f"0000{SECOND}", "28:00.0", "pci_0000_28_00_0", "PCI:0000:28:00"]
+NO_HOLDS = {**DEVICES, "assignments": [], "exclusive": True}
 MAPPINGS = [{"index": "1"}, {"pci": "28:00.0"}]
 
 
@@ -72,7 +73,7 @@ def test_every_option_takes_a_pci_id(three, tmp_path):
     xid(three, 1, 48)
     assert check("10de:2330")["cleared"] == 1
     assert len(ask(DEVICES, assignments=[assign("job", "10de:2330")])["cdi_devices"]) == 3
-    assert ask(DEVICES, assignments=[], passthrough=[{"gpu": "10de:2330", "instance": "vm"}])["state"] == "converged"
+    assert ask(NO_HOLDS, passthrough=[{"gpu": "10de:2330", "instance": "vm"}])["state"] == "converged"
     assert gres(Node(three, tmp_path).host, exclude=["10de:2330"]).extra_results["devices"] == []
 
 
@@ -137,7 +138,7 @@ def test_an_index_keeps_its_gpu_beside_the_vfio_unit(monkeypatch):
     wanted = normalize_settings("mig-layout", {"gpus": {"select": 1, "layout": "all-1g.10gb"}})
     facts = info_result()["ansible_facts"]["bcd"]["gpus"]
     assert [gpu["uuid"] for gpu in facts if blocks_change({**gpu, "busy": ["a job"]}, wanted)] == [UUID]
-    assert ask(DEVICES, assignments=[], passthrough=[{"gpu": "0", "instance": "vm"}])["state"] == "converged"
+    assert ask(NO_HOLDS, passthrough=[{"gpu": "0", "instance": "vm"}])["state"] == "converged"
     assert StateFiles(host).accepted_input()["devices"]["passthrough"][0]["gpu"] == host.cards[FIRST].uuid
 
 
@@ -175,7 +176,7 @@ def test_a_gpu_that_the_site_binds_at_boot_has_no_index_as_before():
 
 def test_a_passed_through_gpu_keeps_its_uuid_once_its_guest_has_it(monkeypatch):
     host = stand_in(monkeypatch, VfioHost())
-    request = {**DEVICES, "assignments": [], "passthrough": [{"gpu": FIRST, "instance": "vm"}]}
+    request = {**NO_HOLDS, "passthrough": [{"gpu": FIRST, "instance": "vm"}]}
     assert ask(request)["state"] == "converged"
     take_first_gpu(host, 1)
     assert ask(request)["state"] == "converged"
@@ -223,14 +224,14 @@ def test_a_guest_and_a_hold_keep_the_gpus_of_their_indexes(three, shift):
 @pytest.mark.parametrize("added", ["2", "0000:99:00.0"])
 def test_a_running_guest_does_not_hide_an_entry_that_cannot_be_resolved(three, added):
     entries = [{"gpu": "0", "instance": "vm"}]
-    assert ask(DEVICES, assignments=[], passthrough=entries)["state"] == "converged"
+    assert ask(NO_HOLDS, passthrough=entries)["state"] == "converged"
     take_first_gpu(three, 1)
-    assert ask(DEVICES, assignments=[], passthrough=[*entries, {"gpu": added, "instance": "vm"}])["reason"] == "Refused"
+    assert ask(NO_HOLDS, passthrough=[*entries, {"gpu": added, "instance": "vm"}])["reason"] == "Refused"
 
 
 def test_a_replaced_card_is_reserved_for_the_guest_of_its_slot(three):
     entries = [{"gpu": "1", "instance": "vm"}]
-    ask(DEVICES, assignments=[], passthrough=entries)
+    ask(NO_HOLDS, passthrough=entries)
     three.cards[SECOND].uuid = UUID.replace("8000", "9000")
     three._shown = ()
     three.sync()
@@ -244,7 +245,7 @@ def test_a_group_never_means_fewer_gpus_because_one_does_not_answer(three, group
     three._shown = ()
     three.sync()
     assert ask(DEVICES, assignments=[assign("job", group)])["bound"] == []
-    assert ask(DEVICES, assignments=[], passthrough=[{"gpu": group, "instance": "vm"}])["reason"] == "Refused"
+    assert ask(NO_HOLDS, passthrough=[{"gpu": group, "instance": "vm"}])["reason"] == "Refused"
 
 
 @pytest.mark.parametrize("index", [0, 1])

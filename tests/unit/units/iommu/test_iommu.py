@@ -18,6 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.iommu.plan
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.iommu.probe import read_cpu_vendor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.iommu.settings import Settings, check
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.iommu.unit import UNIT
+from tests.unit.app.helper.helped import SECTION, ask, stand_in
 from tests.unit.fakes.boot_machines import LOADERS, machine, next_line, reboot
 from tests.unit.fakes.fake_host import FakeHost
 
@@ -246,3 +247,12 @@ def test_guests_keep_intels_argument_while_they_have_pci_devices(loader):
 
 def test_guests_do_not_need_amds_argument():
     assert converge_iommu(with_guest("grub", "AuthenticAMD"), None).state == "converged"
+
+
+@pytest.mark.parametrize(("node_spec", "needs_reboot"), [(None, True), ("given", False)])
+def test_a_node_spec_needs_no_reboot_for_an_iommu_that_is_on(monkeypatch, node_spec, needs_reboot):
+    host = stand_in(monkeypatch, machine("grub"))
+    turn_on(host)
+    result = ask(SECTION, units={"iommu": {"passthrough": True}}, node_spec=node_spec)
+    assert result["reboot_required"] is needs_reboot
+    assert "iommu=pt" in next_line(host)

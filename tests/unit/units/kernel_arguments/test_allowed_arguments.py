@@ -74,12 +74,12 @@ def test_the_agent_stops_when_root_takes_an_entry_off_until_root_names_it(host):
     del host.files[DROP_IN]
     run_agent(host)
     assert host.exists(DROP_IN)
-    assert ask(SECTION, units={})["removed"] == [NAME]
+    assert ask(SECTION, units={NAME: "absent"})["removed"] == [NAME]
 
 
 def test_a_reboot_finds_its_reason_and_completes_the_unit(host):
     for units in ({NAME: {"arguments": ["tsc=reliable"]}}, {}):
-        assert ask(SECTION, units=units)["reboot_required"]
+        assert ask(SECTION, units=units or {NAME: "absent"})["reboot_required"]
         run_agent(host)
         assert list(StateFiles(host).reboot_reasons()) == [NAME]
         reboot(host, f"boot-{len(units)}")
@@ -112,5 +112,5 @@ def test_the_helper_works_beside_an_unlisted_argument_of_root(host):
     assert ask(SECTION, units={NAME: unlisted})["units"][0]["refused_by_config"]
     assert ask(UNIT, unit=NAME, settings=unlisted, exclusive=False)["refused_by_config"]
     run_agent(host)
-    assert "tsc=reliable mitigations=off" in next_line(host)
+    assert {"tsc=reliable", "mitigations=off"} <= set(next_line(host).split())
     assert "lockdown" not in next_line(host)

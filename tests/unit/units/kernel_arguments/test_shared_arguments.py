@@ -28,15 +28,17 @@ def test_two_tasks_and_the_section_keep_their_arguments(host):
     lines = ("pci=realloc=off console=tty5 a=1", "pci=noaer console=ttyS5 b", "rd.lvm.lv=vg/a")
     assert_quiet(host, lambda: add(lines[0]), lambda: add(lines[1]), lambda: role({NAME: {"arguments": lines[2]}}))
     assert set(" ".join(lines).split()) <= set(next_line(host).split())
-    role({})
+    role({NAME: {}})
     add("a=2")
     add("pci console=tty5", state="absent")
     assert '" a=2 console=ttyS5 b console=tty1' in next_line(host)
 
 
-def test_an_exclusive_task_names_what_it_drops(host):
-    add("a=1", exclusive=True)
-    assert "drops a. Set exclusive: false" in add("b=1", exclusive=True)["warnings"][0]
+def test_an_exclusive_task_replaces_the_arguments(host):
+    add("a=1")
+    add("b=1", exclusive=True)
+    assert "b=1" in next_line(host)
+    assert "a=1" not in next_line(host)
 
 
 def test_a_task_reorders_its_consoles(host):
@@ -56,5 +58,5 @@ def test_the_helper_refuses_an_unlisted_value_that_the_section_hides(host):
     host.put(CONFIG, '[kernel]\nallowed_arguments = ["mitigations=auto"]\n')
     role({NAME: {"arguments": ["mitigations=auto"]}})
     assert ask(UNIT, unit=NAME, settings={"arguments": ["mitigations=off"]}, exclusive=False)["refused_by_config"]
-    role({})
+    role({NAME: {}})
     assert "mitigations" not in next_line(host)

@@ -73,21 +73,22 @@ def test_a_run_files_driver_gets_the_warning_too(setting):
 
 
 @pytest.mark.parametrize(
-    ("component", "path"),
+    ("component", "paths"),
     [
-        ("video", "/usr/lib/x86_64-linux-gnu/libnvidia-encode.so.1"),
-        ("graphics", "/usr/lib64/libGLX_nvidia.so.0"),
-        ("display", "/usr/lib/xorg/modules/drivers/nvidia_drv.so"),
+        ("video", ["/usr/lib/x86_64-linux-gnu/libnvidia-encode.so.1"]),
+        ("graphics", ["/usr/lib64/libGLX_nvidia.so.0"]),
+        ("display", ["/usr/lib64/libGLX_nvidia.so.0", "/usr/lib64/xorg/modules/drivers/nvidia_drv.so"]),
     ],
 )
-def test_a_run_files_driver_waits_only_for_a_component_that_it_lacks(component, path):
+def test_a_run_files_driver_waits_only_for_a_component_that_it_lacks(component, paths):
     host = from_run_file()
     settings = {"branch": "auto", "components": [component]}
     [wait] = converge_driver(host, settings).pending
     assert f"The driver lacks {component}" in wait.message
     assert converge_driver(host, {**settings, "components": []}).state == "converged"
 
-    host.put(path, "")
+    for path in paths:
+        host.put(path, "")
     outcome = converge_driver(host, settings)
     assert outcome.state == "converged"
     assert outcome.warnings == ()

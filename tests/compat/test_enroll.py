@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.compat.hosts import INSTALL_PROGRAM
 from tests.compat.versions import simulated
 
@@ -16,6 +18,7 @@ def read_program_source(version):
     return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*.py")}
 
 
+@pytest.mark.matrix  # in CI, test_upgrade_steps.py enrolls a host of the newest release
 def test_enroll_replaces_the_released_program(release, current, tmp_path):
     fleet = simulated(release.build_fleet(tmp_path, gpu="h100"), {HOST: INSTALL_PROGRAM["vars"]})
     release.play([INSTALL_PROGRAM], fleet)

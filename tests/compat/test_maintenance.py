@@ -63,7 +63,7 @@ def test_its_records_stay_in_force(release, current, tmp_path):
         host_status={},
         host_section={"units": units},
         gpu_health={"fail_on": "never"},
-        cdi_holds={"assignments": [FOR_PODS, ON_SLURMS_GPU]},
+        cdi_holds={"assignments": [FOR_PODS, ON_SLURMS_GPU], "fail_on": "never"},
     )
 
     old, new = (results["host_info"]["ansible_facts"]["bcd"] for results in (before, after))

@@ -74,7 +74,7 @@ def project(release, current, tmp_path):
 
 def test_the_readmes_role_runs_unchanged_and_its_job_after_one_step(project):
     [host] = project.simulate("gpu")
-    host.write("/usr/local/bin/docker", DOCKER, 0o755)
+    host.write("/usr/local/sbin/docker", DOCKER, 0o755)
     project.save("gpus.yml", "site.yml", "job.yml")
 
     refused = project.run("-i gpus.yml site.yml job.yml", rc=2)  # only its last task, `assignments: []`

@@ -82,6 +82,7 @@ CDI_WATCH = {
 }
 DRACUT = {"/etc/dracut.conf.d/bcd.conf"}  # nor did they configure dracut
 INDEX_NAMES = {"/etc/cdi/nvidia.json", "/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env"}
+PRIVATE_ENV = {"/run/bcd/allocations/whole.env"}  # releases before 2.0.0 let every account read it
 # The host sections that the release signs, by generation. Generation 7 is applied.
 SIGNED = {6: {"sysctl": {"vm.swappiness": 1}}, 7: KERNEL_HOST["bcd_converge_units"], 8: {}}
 
@@ -217,7 +218,7 @@ def test_converge_only_adds_the_boot_services_and_the_names_by_index(release, fl
             added = DRACUT
         assert after.keys() - before.keys() == added, host
         rewritten = {path for path in before if after.get(path) != before[path]}
-        assert rewritten <= INDEX_NAMES | NAMES_RELEASE, host
+        assert rewritten <= INDEX_NAMES | NAMES_RELEASE | PRIVATE_ENV, host
         assert bool(converge.stats[host]["changed"]) == bool(added or rewritten), host
     units = [unit for result in converge.results("gpu-01") for unit in result.get("units") or ()]
     assert {step["disruption"] for unit in units for step in unit["steps"]} <= {"none"}
@@ -244,14 +245,21 @@ def test_a_generation_older_than_the_release_accepted_is_refused(current, fleet,
     assert read_files(tmp_path / "signed-01") == read_files(fleet.trees / "signed-01")
 
 
-def test_the_installed_agent_of_the_release_reads_new_state_files(release, current, fleet, tmp_path):
+def test_the_agent_of_the_release_changes_nothing_after_a_run_of_the_working_tree(release, current, fleet, tmp_path):
     copy_trees(fleet.trees / "debian-01", tmp_path / "debian-01")
     inventory = simulated(tmp_path, {"debian-01": {**KERNEL_HOST, "bcd_converge_generation": 4}})
     current.play("converge", inventory)
-    [agent] = release.play([{"ansible.builtin.command": "/usr/local/sbin/bcd agent"}], inventory).results("debian-01")
-    # The host waits for its reboot. A repair would print further lines.
-    assert [line.split()[:2] for line in agent["stdout"].replace(":", " ").splitlines()] == [["host", "PROGRESSING"]]
-    assert read_files(tmp_path / "debian-01") == read_files(fleet.trees / "debian-01")
+    (tmp_path / "debian-01/etc/sysctl.d/90-bcd.conf").unlink()  # an agent that applied anything would restore it
+    before = read_files(tmp_path / "debian-01")
+    asked = (tmp_path / "debian-01" / ASKED[1:]).read_text()
+
+    run = release.play([{"ansible.builtin.command": "/usr/local/sbin/bcd agent"}], inventory, check=False)
+
+    [agent] = run.results("debian-01")
+    assert agent["rc"] == 1
+    assert ASKED in agent["stdout"]
+    assert read_files(tmp_path / "debian-01") == before
+    assert (tmp_path / "debian-01" / ASKED[1:]).read_text() == asked
 
 
 def test_events_of_the_release_can_be_acknowledged(current, fleet, tmp_path):
@@ -286,7 +294,7 @@ def removed(release, current, fleet, converge):
 
     This follows `converge`, because leaving the cluster affects every copy of the worker.
     """
-    empty = {host: {"bcd_converge_units": {}} for host in fleet.hosts}
+    empty = {host: {"bcd_converge_units": {}, "bcd_converge_keep_units": False} for host in fleet.hosts}
     empty["gpu-01"].update(bcd_devices_assignments=[], bcd_devices_generation=6)
     empty["signed-01"] = fleet.signed[8]
     copies = []

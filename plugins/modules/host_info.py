@@ -324,7 +324,7 @@ ansible_facts:
           sample: {"cpu": "cpu: To isolate CPUs 4-63, reboot the node."}
         ineffective_reboots:
           description: The units in C(reboot_reasons) that still need a reboot because the last one had no effect.
-          returned: always, unless the host runs an older helper
+          returned: always
           type: list
           elements: str
           sample: []

@@ -98,13 +98,13 @@ deferred:
   version_added: 1.2.0
 removed:
   description: The units that a run would remove. Units that are not present are not listed.
-  returned: always, unless the host runs an older helper
+  returned: always
   type: list
   elements: str
   sample: [hugepages]
 removing:
   description: The units whose removal is waiting, has failed, or is excluded by O(only).
-  returned: always, unless the host runs an older helper
+  returned: always
   type: list
   elements: str
 unlisted:

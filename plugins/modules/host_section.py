@@ -103,13 +103,13 @@ deferred:
 removed:
   description:
     - The units that this run removed, or would remove in check mode. Units that were not present are not listed.
-  returned: always, unless the host runs an older helper
+  returned: always
   type: list
   elements: str
   sample: [hugepages]
 removing:
   description: The units whose removal is waiting, has failed, or is excluded by O(only).
-  returned: always, unless the host runs an older helper
+  returned: always
   type: list
   elements: str
 unlisted:

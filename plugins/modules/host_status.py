@@ -109,7 +109,7 @@ rollout:
       an interruption, and otherwise V(progressing).
     - C(units) are those that it is to change, C(reason) is the failure or else the change, and C(message) has the next
       command.
-  returned: always, unless the host runs an older helper
+  returned: always
   type: dict
   version_added: 1.1.0
 patch:

@@ -186,14 +186,14 @@ state:
   sample: converged
 absent:
   description: Whether the unit is being removed.
-  returned: always, unless the host runs an older helper
+  returned: always
   type: bool
 removal:
   description:
     - The progress of the removal. One of V(done), V(planned) in check mode, V(waiting) (see RV(pending)) or V(failed).
       A removal that is V(done) may still need a reboot.
     - Null if the unit is not being removed or was not present.
-  returned: always, unless the host runs an older helper
+  returned: always
   type: str
 pending:
   description:
@@ -205,13 +205,13 @@ pending:
   elements: dict
 planned_gpus:
   description: The UUIDs of the GPUs whose layout would change.
-  returned: in check mode when there are any, unless the host runs an older helper
+  returned: in check mode when there are any
   type: list
   elements: str
   version_added: 1.4.0
 blocked_by:
   description: Who uses the GPUs whose layout has to wait.
-  returned: when the unit waits for such GPUs, unless the host runs an older helper
+  returned: when the unit waits for such GPUs
   type: dict
   version_added: 1.1.0
   contains:

@@ -101,14 +101,14 @@ state:
   sample: converged
 absent:
   description: Whether the unit is being removed.
-  returned: always, unless the host runs an older helper
+  returned: always
   type: bool
 removal:
   description:
     - The progress of the removal. One of V(done), V(planned) in check mode, V(waiting) (see RV(pending)) or V(failed).
       A removal that is V(done) may still need a reboot.
     - Null if the unit is not being removed or was not present.
-  returned: always, unless the host runs an older helper
+  returned: always
   type: str
 pending:
   description:

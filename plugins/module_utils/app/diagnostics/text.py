@@ -139,7 +139,7 @@ def _format_next_boot(result: Result) -> Iterator[str]:
 
 
 def _format_rollout(result: Result) -> Iterator[str]:
-    if result.get("rollout"):  # an older helper has no such key
+    if result.get("rollout"):
         yield from wrapped("  ", result["rollout"]["message"])
 
 

@@ -27,7 +27,9 @@ def gather(host: Host, applied: Applied) -> Findings:
     An applied setting is proposed even if it is back at its default. Otherwise the boot service would restore it.
     """
     line = running_cmdline(host)
-    findings = Findings(harmless=(RESTORE_GROUP, STEP_GROUP), extends_applied=True)
+    # The totals may be merged with the applied settings, whose perNuma would multiply them.
+    base = {"perNuma": False} if applied and applied.get("perNuma") else None
+    findings = Findings(base=base, harmless=(RESTORE_GROUP, STEP_GROUP), extends_applied=True)
     return findings.plus(_gather_pools(host, line, applied or {}), _gather_policy(host, line, applied or {}))
 
 

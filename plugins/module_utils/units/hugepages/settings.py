@@ -61,7 +61,7 @@ def check(given: dict[str, Any]) -> Settings:
         if per_numa and len(node_counts) > 1:
             raise Refused(
                 f"{UNIT}: {size.wire} has a count for each NUMA node, but perNuma applies one count to every node. "
-                "Remove perNuma or specify a single count."
+                "Set perNuma: false, or specify a single count."
             )
     policy = wire.get("transparent", "")
     if "transparent" in wire and policy not in POLICIES:

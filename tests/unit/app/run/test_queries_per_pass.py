@@ -36,6 +36,7 @@ HALF = {
 def run_pass(host: Host, units: dict[str, Any], records: StateFiles | None = None) -> dict[str, Any]:
     """A pass over the section."""
     params = {**dict.fromkeys(OPTIONS), "units": units, "max_disruption": "gpu", "fail_on": "failed"}
+    params["writer"] = "inventory"
     return section.report(
         section.converge_section(from_params(SectionOptions, params), host, records or StateFiles(host)), "failed"
     )

@@ -12,7 +12,6 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import JOIN_RECORD_FILE
 from tests.pki import ControlPlane
-from tests.unit.fakes.tasks import run_task
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch
 from tests.unit.lived_in.sections import (
     CONTAINERS,
@@ -66,11 +65,11 @@ def test_maintenance_keeps_what_worked_and_starts_nothing_that_waited(host, site
 
 
 @on("slurm")
-@pytest.mark.parametrize("exclusive", [False, True])
-def test_a_preview_names_only_the_units_that_a_converge_would_remove(host, site, admin, exclusive):
-    run_task("sysctl", values={"vm.swappiness": 1}, exclusive=exclusive)
+@pytest.mark.parametrize("writer", [None, "inventory"])
+def test_a_preview_does_not_warn_of_a_unit_that_a_converge_would_keep(host, site, admin, writer):
+    admin.converge({"sysctl": {"vm.swappiness": 1}}, writer=writer)
     preview = site.run("rollout", section={"nvidia-driver": {"branch": host.next_branch}}, check=True)
-    assert ("Only bcd_rollout_remove_units removes" in preview.printed) == exclusive
+    assert "Only bcd_rollout_remove_units removes" not in preview.printed
 
 
 @on("slurm")

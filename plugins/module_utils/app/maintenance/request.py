@@ -19,6 +19,7 @@ from ...engine.lock import host_lock
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import StateFile
+from ...engine.unit_names import CONTAINER_TOOLKIT, NVIDIA_DRIVER
 from ...errors import BcdError, DiskFull, MirrorOutage, StepFailed
 from ...system.maintenance import kept_drain, patch_record, patch_watch, pool_notes, unverified
 from ..run.options import Limit
@@ -115,9 +116,11 @@ def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
     from ...units.container_toolkit.settings import asks_for_cdi
     from .cdi_specs import static_cdi_specs
     from .driver_source import require_target
+    from .merged_settings import merged_settings
 
     with open_host(check_mode=not downloads, what="rollout") as (opened, records):
-        version = require_target(settings, opened, records)
+        merged = merged_settings({NVIDIA_DRIVER: settings}, opened, records)
+        version = require_target(merged[NVIDIA_DRIVER], opened, records)
     downloaded = live_downloads(host)
     return {
         "version": version,
@@ -279,10 +282,12 @@ def restore_clients(host: Host, timeouts: Fields) -> Fields:
 
 
 def check_toolkit(_host: Host, settings: Fields) -> None:
+    from .merged_settings import merged_settings
     from .toolkit_version import require_toolkit
 
     with open_host(check_mode=False, what="rollout") as (opened, records):
-        require_toolkit(settings, opened, records)
+        merged = merged_settings({CONTAINER_TOOLKIT: settings}, opened, records)
+        require_toolkit(merged[CONTAINER_TOOLKIT], opened, records)
 
 
 def install_updates(host: Host, scope: Fields) -> Fields:

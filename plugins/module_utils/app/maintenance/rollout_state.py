@@ -12,7 +12,6 @@ from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
-from ...engine.spec_defaults import with_spec_defaults
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER, ORDER
 from ...errors import BcdError, Refused, StepFailed
@@ -36,14 +35,14 @@ from ...tenants.processes import idle_clients
 from ...units import registry
 from ..passes.features import export_if_configured
 from ..run.gate import verify_spec
-from ..run.options import Origin, SectionOptions
+from ..run.options import Origin
 from ..run.result import error_result, with_warnings
 from ..run.root_lists import source_refusal
-from ..run.scope import section_merge
 from ..run.session import open_host
-from ..run.writers import unit_writers, units_of
+from ..run.writers import unit_writers
 from .downloads import discard_unless_mid_change, follow_phase
 from .driver_source import require_source
+from .merged_settings import merged_settings
 from .rollback.driver import choose_driver, describe_choice, read_packager
 from .rollback.pinning import read_pinning
 from .rollback.section import roll_back, unpin
@@ -204,12 +203,7 @@ def _targets(units: Mapping[str, Any] | None, host: Host, records: StateFiles) -
     for unit, settings in units.items():
         if unit not in ORDER or not (settings is None or isinstance(settings, Mapping)):
             raise Refused(f"Invalid units entry {unit!r}: use a unit's name with its settings, or null to remove it.")
-    options = SectionOptions(writer="inventory", node_spec="given" if units_of(records, ["spec"]) else None)
-    if units_of(records, ("spec", "fleet")):
-        units = with_spec_defaults(units)
-    merge = section_merge(options, registry.unit, host, records)
-    merged = {unit: merge.set(unit, settings) for unit, settings in units.items()}
-    return {unit: units[unit] if isinstance(settings, Refused) else settings for unit, settings in merged.items()}
+    return merged_settings(units, host, records)
 
 
 def _next_record(record: Record | None, params: Mapping[str, Any], host: Host, records: StateFiles) -> Record | None:

@@ -27,6 +27,7 @@ from .writers import WRITERS, Claims, unit_writers, units_part
 Settings = Mapping[str, Any]
 Entries = dict[str, str]
 
+TASKS: tuple[Writer, ...] = ("task", "shared")
 MAX_ENTRIES = 2048  # that tasks may add to one unit
 HOW_TO_REMOVE_SPECS = "Send a newer spec. If the host has left its control plane, converge it once with take_over."
 
@@ -134,6 +135,18 @@ class Merge:
             raise Refused(f"{unit}: Cannot remove {join_first(protected, 5)} of a NodeSpec. {HOW_TO_REMOVE_SPECS}")
         return self._keep_rest(unit, rules, old, old.without(names))
 
+    def restore(self, unit: str, earlier: Settings, claims: Claims) -> tuple[Settings, Claims]:
+        """Return a unit's earlier settings and writers, with the entries that only tasks have now. Raises Refused."""
+        rules = sharing_of(self._catalog(unit))
+        current = self._managed(unit, rules)
+        others = {name for writer, own in current.claims.items() if writer not in TASKS for name in own}
+        old = new = self._claimed(rules.to_entries(earlier), claims)
+        for writer in TASKS:
+            if named := {name: current.entries[name] for name in current.claims.get(writer, ()) if name not in others}:
+                new = self._claimed(*_with_entries(new, named, writer, rules))
+        settings = earlier if new.entries == old.entries else rules.to_settings(new.entries)
+        return settings, new.claims if len(new.claims) > 1 else {writer: [] for writer in new.claims}
+
     def record_part(self, units: Iterable[str]) -> dict[str, Any]:
         """Return the part of asked.json to save with the new settings of these units."""
         return units_part(self._records, {unit: self._changes[unit].claims for unit in units if unit in self._changes})
@@ -202,8 +215,9 @@ class Merge:
 
     def _managed(self, unit: str, rules: Shareable) -> _Managed:
         """Return the unit's accepted entries, each with a writer."""
-        entries = self._accepted_entries(unit, rules)
-        stored = self.writers.get(unit, {})
+        return self._claimed(self._accepted_entries(unit, rules), self.writers.get(unit, {}))
+
+    def _claimed(self, entries: Entries, stored: Claims) -> _Managed:
         claims = {
             writer: [name for name in stored[writer] if name in entries] for writer in WRITERS if writer in stored
         }

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
@@ -45,6 +45,7 @@ class Section(NamedTuple):
     is_given: bool = True
     settings: Mapping[str, Any] = {}  # by unit
     only: list[str] | None = None  # the units to apply, or None for all, including removals
+    removals: Sequence[str] = ()  # the units that it names as absent or unmanaged
     spec: dict[str, Any] | None = None  # the unverified content of a signed spec
     rollback_spec: dict[str, Any] | None = None
     rollback_envelope: Any = None

@@ -20,7 +20,7 @@ from .lines import NOT_READY, HostPreview, Line
 from .units import MAY_REBOOT, MAY_REBOOT_AGAIN, pending_line, reboot_conditions, restore_line
 from .workloads import job_line, label_warning, workload_lines
 
-HOW_TO_REMOVE = "Only bcd_rollout_remove_units removes units."
+HOW_TO_REMOVE = "Only bcd_rollout_remove_units removes an omitted unit."
 ROUNDS = (
     "A changed node stays drained until that edit and the next run. For one edit and two runs, drain the whole pool "
     "with bcd_rollout_max_unavailable=100%. For one run within the budget, raise bcd_rollout_ready_timeout, and make "
@@ -130,5 +130,5 @@ def _describe_kept(units: list[str], waiting: list[str]) -> str:
     if units:
         parts.append(f"Not removing {', '.join(units)}, which the section lacks. {HOW_TO_REMOVE}")
     if waiting:
-        parts.append(f"The agent leaves the waiting change of {', '.join(waiting)} to the next converge.")
+        parts.append(f"The agent leaves the waiting change of {', '.join(waiting)} until a run names the unit.")
     return " ".join(parts)

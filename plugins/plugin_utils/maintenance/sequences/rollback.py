@@ -73,7 +73,7 @@ def _as_rolled_back(failure: Blocker, notes: str) -> Blocker:
 def _describe_added_units(options: Options, result: Result) -> str:
     """Name the rollout's units that the earlier section lacks, and that stay on the host, or return ""."""
     restored = [unit["unit"] for unit in result["units"]]
-    added = [unit for unit in options.section.only or () if unit not in restored]
+    added = [unit for unit in options.section.units if options.section.selects(unit) and unit not in restored]
     if not added or options.change.remove_units:
         return ""
     return (

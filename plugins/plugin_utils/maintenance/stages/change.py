@@ -222,7 +222,7 @@ def _run_pass(context: Context) -> Result:
     limit = {} if context.work.needs_drain else {"max_disruption": "none"}
     if section.only is None:
         return context.host.converge(**limit)
-    if not options.change.remove_units and set(section.only) >= set(section.units):
+    if not options.change.remove_units and set(section.only) >= {*section.units, *section.removals}:
         return context.host.converge(keep_units=True, **limit)  # the host decides under its lock which those are
     return context.host.converge(only=section.only, **limit)
 

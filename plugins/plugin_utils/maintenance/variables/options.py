@@ -163,6 +163,7 @@ def read_rollout_section(
         is_given=manages_units(section),
         settings=settings,
         only=only,
+        removals=[unit for unit in named_units(section) if unit not in settings],
         spec=None if signed is None else read_unverified(signed),
         rollback_spec=None if rollback is None else read_unverified(rollback),
         rollback_envelope=rollback,

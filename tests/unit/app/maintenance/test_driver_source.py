@@ -8,12 +8,14 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_source import require_target
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.request import check_driver
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, converge_driver, running, shown
 from tests.unit.fakes.driver_machine import STAMP
 from tests.unit.fakes.package_sources import OTHER_FINGERPRINT, OTHER_KEY, UNREACHABLE
+from tests.unit.lived_in.administrator import connect
 from tests.unit.units.nvidia_driver.test_companions import BUILD, COMPANIONS, TO_580, site
 from tests.unit.units.nvidia_driver.test_source import SETTINGS, SOURCE, URL, VERSION, StockHost, converged
 
@@ -86,6 +88,15 @@ def test_a_new_repository_is_tried_and_removed_again(is_fresh):
     assert target(host, SETTINGS) == VERSION
     with pytest.raises(StepFailed, match="No repository"):
         target(host, {**SETTINGS, "branch": "590"})
+
+
+def test_the_repository_that_a_task_has_set_counts_for_the_sections_branch(monkeypatch):
+    host = StockHost()
+    connect(monkeypatch, host)
+    units = {"nvidia-driver": {"repository": SETTINGS["repository"]}}
+    StateFiles(host).save_accepted_input(units=units, writers={"units": {"nvidia-driver": {"task": []}}})
+
+    assert check_driver(host, {"branch": SETTINGS["branch"]}, downloads=True)["version"] == VERSION
 
 
 def test_a_repository_that_cannot_be_read_fails_and_does_not_stay():

@@ -32,12 +32,13 @@ from ....units.nvidia_driver.target import branch_of, flavour_for, host_gpus, ke
 from ...passes.section import converge_section
 from ...run.applied import reconcile_applied
 from ...run.desired import accepted_config, signed_units
+from ...run.merging import TASKS, Merge
 from ...run.option_records import from_kept
 from ...run.options import Origin, SectionOptions
 from ...run.order import EMPTY_CONTEXT, reconcile_unit
 from ...run.result import render_unit
 from ...run.summary import UnitRequest
-from ...run.writers import unit_writers, units_of, units_part, writers_of_owners
+from ...run.writers import Claims, unit_writers, units_of, units_part, writers_of_owners
 from ..temporary_source import raise_failure
 from .pinning import restore_pinning
 
@@ -80,7 +81,7 @@ def _restore_section(
     record: Record, remove_units: bool, kept: set[str], host: Host, records: StateFiles
 ) -> dict[str, Any]:
     """Put the earlier section back in one write, so that the agent cannot apply the new one again. Return its units."""
-    units = dict(record.accepted["units"])
+    units, writers = _earlier_section(record, host, records)
     current = records.accepted_units()
     if MIG_LAYOUT in current and units.get(GPU_SHARING, {}).get("mode") == MPS and _had_no_mig(host):
         units.setdefault(MIG_LAYOUT, {"layout": "off"})  # MPS needs its GPUs back
@@ -92,7 +93,7 @@ def _restore_section(
                 units.setdefault(MIG_LAYOUT, _added_layout(current[MIG_LAYOUT], record, host))
             if CONTAINER_TOOLKIT in current and host.exists(CDI_STAMP):  # its CDI spec must follow the driver back
                 units.setdefault(CONTAINER_TOOLKIT, _added_toolkit(current[CONTAINER_TOOLKIT]))
-    for unit in units_of(records, ("task", "shared")):  # also one that a task has added since
+    for unit in units_of(records, TASKS):  # also one that a task has added since
         units.setdefault(unit, current[unit])
     if not remove_units:
         # Changing the driver back stops MPS, and its service would bring it back at the next boot.
@@ -102,16 +103,27 @@ def _restore_section(
             records.end_waiting(added)
             records.apply(added, None)
     others = {part: number for part, number in records.accepted_input().get("newest", {}).items() if part != "host"}
-    earlier = record.accepted.get("writers") or writers_of_owners(record.accepted.get("owners", {}))
-    removed = {unit: claims for unit, claims in earlier.items() if unit not in unit_writers(records)}
     records.save_accepted_input(
         units=units,
         host=record.accepted["host"],
         limits=record.accepted["limits"],
         newest={**others, **record.accepted["newest"]},
-        **units_part(records, removed),
+        **units_part(records, writers),
     )
     return units
+
+
+def _earlier_section(record: Record, host: Host, records: StateFiles) -> tuple[dict[str, Any], dict[str, Claims]]:
+    """Return the earlier settings and their writers by unit, with the settings that tasks have added since."""
+    units = dict(record.accepted["units"])
+    writers = dict(record.accepted.get("writers") or {})
+    if not writers:  # the `owners` of an earlier release name no entries and no spec
+        writers = {**writers_of_owners(record.accepted.get("owners", {})), **unit_writers(records)}
+    merge = Merge("inventory", (), registry.unit, host, records)
+    # The rollback selects the driver itself, and its drain must not let a waiting change begin.
+    for unit in (units.keys() & units_of(records, TASKS)) - {NVIDIA_DRIVER, *records.before_waiting()}:
+        units[unit], writers[unit] = merge.restore(unit, units[unit], writers.get(unit, {}))
+    return units, writers
 
 
 def _added_toolkit(settings: Mapping[str, Any]) -> dict[str, Any]:

@@ -69,7 +69,8 @@ def layout_leaves_no_gpu_for_mps(situation: Situation) -> Reason | None:
         return None
     return Reason(
         "The layout enables MIG on every GPU, which leaves none for the host's MPS daemon.",
-        f"Remove {GPU_SHARING} first, or set bcd_rollout_remove_units=true, which removes every unit that you omit.",
+        f"Set {GPU_SHARING}: absent in the host's units, or set bcd_rollout_remove_units=true, which removes every "
+        "unit that you omit.",
     )
 
 

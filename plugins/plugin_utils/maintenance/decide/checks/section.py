@@ -43,9 +43,16 @@ def _plan_error(situation: Situation) -> tuple[str, bool]:
         return "", False
     # Settings that a host has applied before are refused only if the host has changed, as after the loss of a GPU.
     names = [unit["unit"] for unit in failed if unit["reason"] == "Refused"]
-    settings = situation.options.section.settings
-    is_old_input = all(name in change.applied and change.applied[name] == settings.get(name) for name in names)
-    return f"Cannot plan the host: {message_of(failed)}", is_old_input
+    return f"Cannot plan the host: {message_of(failed)}", all(_is_old_input(name, situation) for name in names)
+
+
+def _is_old_input(unit: str, situation: Situation) -> bool:
+    """Only the host can compare the settings of a unit that has several writers."""
+    change = situation.work.change
+    if unit not in change.applied:
+        return False
+    is_applied = change.applied[unit] == situation.options.section.settings.get(unit)
+    return is_applied or unit not in change.plan.get("superseded", ())
 
 
 def _may_fail_for_now(unit: UnitResult, situation: Situation) -> bool:
@@ -142,8 +149,7 @@ def new_driver_would_break_cdi_spec(situation: Situation) -> Reason | None:
     if options.section.applies(CONTAINER_TOOLKIT):
         is_regenerated = asks_for_cdi(options.section.settings)
     else:
-        is_removed = options.change.remove_units and options.section.selects(CONTAINER_TOOLKIT)
-        is_regenerated = packages.manages_cdi_spec and not is_removed
+        is_regenerated = packages.manages_cdi_spec and not _is_removed(CONTAINER_TOOLKIT, situation)
     if is_regenerated:
         return None
     paths = ", ".join(packages.static_cdi_specs)
@@ -153,6 +159,11 @@ def new_driver_would_break_cdi_spec(situation: Situation) -> Reason | None:
         "If the spec is unused, or your own service regenerates it, "
         "add the extra variable bcd_rollout_ignore_cdi_specs=true.",
     )
+
+
+def _is_removed(unit: str, situation: Situation) -> bool:
+    options = situation.options
+    return options.section.selects(unit) and (options.change.remove_units or unit in options.section.removals)
 
 
 def is_already_converged(situation: Situation) -> Reason | None:

@@ -78,12 +78,12 @@ def _check_docker(host: Host) -> None:
 
 
 def _check_units(host: Host) -> None:
-    """Removing k8s-join, for one, would take the host out of its cluster."""
+    """Another unit, such as k8s-join or gpu-sharing, shows that the host is no spare one."""
     applied = json.loads(host.run("cat %s", APPLIED).stdout or "{}").get("units", {})
     if others := sorted(applied.keys() - {*units_of("gpus.yml"), "mig-layout"}):
         raise Refused(
-            f"bcd manages {', '.join(others)} on the host, which the README's inventory would remove. Remove those "
-            "units, or run the uninstall playbook, which leaves their settings in place."
+            f"bcd manages {', '.join(others)} on the host, so it may be in use. Remove those units, or "
+            "run the uninstall playbook, which leaves their settings in place."
         )
 
 
@@ -102,7 +102,7 @@ def _check_idle(host: Host) -> None:
         raise Refused("A GPU is bound to vfio-pci, and the test needs all GPUs on the host. Unbind it.")
     holds = host.run("ls /etc/cdi/bcd-*.json").stdout.split()
     if others := [path for path in holds if path != f"/etc/cdi/bcd-{ALLOCATION}.json"]:
-        raise Refused(f"The host has holds, which the test would release: {', '.join(others)}. Release them first.")
+        raise Refused(f"The host has holds, and the test needs all its GPUs: {', '.join(others)}. Release them first.")
     processes = host.run("nvidia-smi --query-compute-apps=pid --format=csv,noheader")
     if processes.succeeded and (pids := processes.stdout.split()):
         raise Refused(f"These processes use a GPU: {', '.join(pids)}. Stop them, because the test reboots the host.")

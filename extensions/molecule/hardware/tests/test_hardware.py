@@ -32,7 +32,7 @@ def test_converge(project):
 
 def test_second_converge(project):
     """Converge again, without a change."""
-    assert project.play("site.yml", bcd_converge_fail_on="progressing") == 0
+    assert project.play("site.yml") == 0
 
 
 def test_gpus(host, image):
@@ -66,7 +66,7 @@ def test_mig(project, host, request, record_property):
 
     def remove():
         project.set_mig_layout(uuid, "off")
-        project.play("site.yml")  # drops the unit
+        project.play("site.yml", bcd_converge_units={"mig-layout": "unmanaged"})
         assert machine.list_gpus(host) == before
 
     request.addfinalizer(remove)

@@ -24,6 +24,8 @@ CHOICES = {
     "swap-10": ("sysctl", {"vm.swappiness": 10}),
     "swap-1": ("sysctl", {"vm.swappiness": 1}),
 }
+REMOVAL_WORDS = {"sysctl": "absent", "gpu-settings": "unmanaged", "gpu-sharing": "absent"}
+REMOVE_UNITS = "bcd_rollout_remove_units"
 PLAYBOOKS = ("rollout", "reboot", "reset")
 SWITCH, WINDOW = "bcd_maintenance_restart_workloads", "bcd_maintenance_window"
 WINDOWS = {"open": "Thu-Sun 00:00-24:00 UTC", "closed": "Wed 22:00-23:00 UTC"}  # the clock starts on a Thursday
@@ -36,7 +38,7 @@ def for_maintenance(**options):
 # The variables that a trait of the site sets
 VARIABLES = {
     "rolls-back": {"bcd_rollout_rollback": True},
-    "removes": {"bcd_rollout_remove_units": True},
+    "removes": {REMOVE_UNITS: True},
     "wide": for_maintenance(max_unavailable=2),
     "strict": {**for_maintenance(fail_on_skipped=True), "bcd_verify_expected_gpus": 2, "bcd_rollout_soak": 30},
     "pauses": for_maintenance(pause_containers="notebook,llm-serve-1,transcoder"),
@@ -47,7 +49,10 @@ VARIABLES = {
 
 
 class Inventory:
-    """`holds` is None until the site manages any. `earlier` has the units that each host would roll back to."""
+    """`holds` is None until the site manages any. `earlier` has the units that each host would roll back to.
+
+    Of the units that the site has dropped, it names the `removed` ones as absent or unmanaged, but not the `omitted`.
+    """
 
     def __init__(self, kind, traits, branch):
         self.units = dict([CHOICES["swap-10"], CHOICES["350w"], ("fabric-manager", {})])
@@ -57,6 +62,7 @@ class Inventory:
         if kind != "operator":
             self.units["container-toolkit"] = {"cdiOnly": False}
         self.holds, self.earlier = None, {}
+        self.removed, self.omitted = set(), set()
         self.settings = {name: value for trait in traits for name, value in VARIABLES.get(trait, {}).items()}
         self.signer = ControlPlane() if "signed" in traits else None
         self.generation = 0
@@ -66,15 +72,29 @@ class Inventory:
         if unit == DRIVER and "branch" in settings and (self.signer or self.units[DRIVER].keys() & {"hold", "version"}):
             settings = {"hold": False, **settings}
         self.units = {**self.units, unit: settings}
+        self.removed.discard(unit)
+        self.omitted.discard(unit)
+
+    def omit(self, unit):
+        if unit in self.units:
+            self.units = {name: settings for name, settings in self.units.items() if name != unit}
+            self.omitted.add(unit)
 
     def remove(self, unit):
-        self.units = {name: settings for name, settings in self.units.items() if name != unit}
+        self.omit(unit)
+        self.omitted.discard(unit)
+        self.removed.add(unit)
+
+    def remove_omitted(self):
+        for unit in sorted(self.omitted):
+            self.remove(unit)
 
     def variables(self, name):
         """Return a host's variables. Specs are signed anew for each run, with a generation between for a rollback."""
         if not self.signer:
             holds = {} if self.holds is None else {"bcd_devices_assignments": self.holds}
-            return {**self.settings, "bcd_converge_units": self.units, **holds}
+            removals = {unit: REMOVAL_WORDS[unit] for unit in sorted(self.removed)}
+            return {**self.settings, "bcd_converge_units": {**self.units, **removals}, **holds}
         self.generation += 2
         spec = self.signer.desired_state(name, self.generation, self.units, self.holds)
         earlier = self.signer.desired_state(

@@ -18,11 +18,12 @@ from . import advice, allowed, properties
 from .clusters import Drains, Quorum, check_scope
 from .events import Event, power_cut
 from .hosts import CLUSTERS, Head, make_hosts
-from .inventory import Inventory
+from .inventory import REMOVE_UNITS, Inventory
 from .observe import snapshot, uses_dkms
 from .properties import Change, Violation
 from .speed import speed_up
 from .terminal import PREFIX, Output, Terminal
+from .writers import BRINGS, Writers
 
 MAX_RUNS = 3  # to bring a host back to service
 MAX_COMMANDS = 6  # for a host, including the work that it does not need for that
@@ -49,6 +50,8 @@ class Life:
         self.has_rolled_back_to_dkms = False
         self.head = next((host for host in self.hosts.values() if isinstance(host, Head)), None)
         self.drains = Drains(self.terminal)
+        self.writers = Writers(self)
+        self.removable = {name: set() for name in self.hosts}
         for name in self.hosts:
             self._adopt(name)
         self.intact = {name: snapshot(host).units for name, host in self.hosts.items()}
@@ -100,9 +103,13 @@ class Life:
 
     def tick(self):
         for name in self.hosts:
-            before = self._begin()
-            self.terminal.select(name)
-            self._judge(before, Output("agent", [name], summary=self.terminal.tick()))
+            self.act(name, lambda name=name: Output("agent", [name], summary=self.terminal.tick()))
+
+    def act(self, name, action):
+        """Run something on one host that has no preview. It returns its output."""
+        before = self._begin()
+        self.terminal.select(name)
+        self._judge(before, action())
 
     def boot(self, name):
         """Cut a host's power. Its output is what `status` said before."""
@@ -154,6 +161,8 @@ class Life:
         for name, host in self.hosts.items():
             has_section = name in output.hosts and output.playbook in ("converge", "rollout")
             wanted = self.inventory.units if has_section else self.settled[name]
+            if name in output.hosts:
+                self.removable[name] |= self._named_for_removal(before[name].managed, output)
             change = Change(
                 name,
                 host,
@@ -164,15 +173,34 @@ class Life:
                 preview,
                 self.intact[name],
                 "signed" in self.traits,
+                self.removable[name],
             )
             for check in properties.OF_EACH_CHANGE:
                 for finding in check(change):
                     excuse = getattr(allowed, check.__name__, None)
                     if not (excuse and excuse(change, finding)):
                         raise Violation(check.__name__, f"after {output.playbook}, {finding}", name)
+            self.removable[name] &= change.after.managed
             self.intact[name].update((unit, change.after.units.get(unit)) for unit in change.after.met(wanted))
             if has_section:
                 self._settle(change)
+
+    def _named_for_removal(self, managed, output):
+        """Return the things that a run's input removes. A later run or the agent may finish that."""
+        inventory = self.inventory
+        own = {*inventory.units, *(f"sysctl {key}" for key in inventory.units.get("sysctl", ()))}
+        if output.playbook in BRINGS:
+            others = {*own, *inventory.omitted, *self.writers.wanted()}
+            return BRINGS[output.playbook] - others
+        if output.playbook not in ("converge", "rollout"):
+            return set()
+        units = {thing for thing in managed if not thing.startswith("hold ")}
+        named = {thing for thing in units if thing.split()[0] in inventory.removed}
+        if inventory.signer or (output.playbook == "rollout" and output.variables.get(REMOVE_UNITS)):
+            named |= units - own
+        if inventory.holds == []:
+            named.add("hold job_1")
+        return named
 
     def _settle(self, change):
         met = change.after.met(change.wanted)

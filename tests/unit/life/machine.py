@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
 
 from .hosts import CLUSTERS, KINDS
-from .inventory import CHOICES, DRIVER, VARIABLES
+from .inventory import CHOICES, DRIVER, REMOVAL_WORDS, VARIABLES
 from .walk import Walk
 
 OPERATIONS = 20  # at least
@@ -61,6 +61,7 @@ class HostLife(RuleBasedStateMachine):
         self.kind, self.walks = kind, walks
         self.traits, self.operations = (), []
         self.has_bad_driver = self.is_drained = self.has_hold = False
+        self.writers = set()  # those whose settings are present
 
     def add(self, *operations):
         if len(self.operations) < OPERATIONS:
@@ -81,6 +82,9 @@ class HostLife(RuleBasedStateMachine):
         if self.kind in CLUSTERS:
             traits = [trait for trait in traits if trait != "pair"]
         self.traits = tuple(trait for trait in traits if data.draw(one_of(False, False, True)))
+        for writer in ("task", "play"):  # most losses show only if something is there from the start
+            if data.draw(st.booleans()):
+                self._write(writer, "agent")
 
     @precondition(has_other_drivers)
     @rule(choice=choices_of(DRIVER), delivery=DELIVERIES)
@@ -96,9 +100,22 @@ class HostLife(RuleBasedStateMachine):
     def change_layout(self, choice, delivery):
         self.add(f"set {choice}", delivery)
 
-    @rule(unit=one_of("sysctl", "gpu-settings", "gpu-sharing"), delivery=DELIVERIES)
-    def remove_unit(self, unit, delivery):
-        self.add(f"remove {unit}", delivery)
+    @rule(verb=one_of("remove", "omit"), unit=one_of(*REMOVAL_WORDS), delivery=DELIVERIES)
+    def drop_unit(self, verb, unit, delivery):
+        self.add(f"{verb} {unit}", delivery)
+
+    @rule(writer=one_of("task", "play"), then=DELIVERIES | st.just("agent"))
+    def write_beside_inventory(self, writer, then):
+        self._write(writer, then)
+
+    @precondition(lambda self: self.kind in WITH_HOLDS)
+    @rule(then=DELIVERIES | st.just("agent"))
+    def begin_or_end_job(self, then):
+        self._write("job", then)
+
+    def _write(self, writer, then):
+        self.add(f"{writer} {'absent' if writer in self.writers else 'present'}", then)
+        self.writers ^= {writer}
 
     @precondition(has_other_drivers)
     @rule(choice=one_of("595", "595-locked"), rollout=ROLLOUTS)

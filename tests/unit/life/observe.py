@@ -16,12 +16,16 @@ BAD_DRIVER = "CUDA fails on this driver"
 
 
 class Snapshot(NamedTuple):
-    """`units` has what each unit controls. `applied` is the text of the file that lists the managed units."""
+    """`units` has what each unit controls. `applied` is the text of the file that lists the managed units.
+
+    `managed` has those units, and the sysctl keys and the holds that are in bcd's files.
+    """
 
     is_out: bool
     faults: frozenset[str]
     units: dict
     applied: str
+    managed: frozenset[str]
     has_unrecorded_ecc: bool
     has_pending_mig_mode: bool
     boots: int
@@ -71,6 +75,7 @@ def snapshot(host):
         frozenset(faults),
         units,
         host.text(f"{STATE}/applied.json"),
+        _managed(host),
         is_unrecorded,
         any(card.mig_pending != card.mig for card in machine.cards) and not _awaits_reboot(host, "mig-layout"),
         host.boots,
@@ -78,6 +83,13 @@ def snapshot(host):
         has_database="postgres" in host.pids,
         has_unfinished_work=any(host.exists(f"{STATE}/{name}.json") for name in ("unverified", "paused")),
     )
+
+
+def _managed(host):
+    units = json.loads(host.text(f"{STATE}/applied.json") or "{}").get("units", ())
+    keys = re.findall(r"(?m)^-?([\w.]+) *=", host.text("/etc/sysctl.d/90-bcd.conf") or "")
+    holds = re.findall(r"bcd-(job_\d)\.json", " ".join(host.names("/etc/cdi")))
+    return frozenset((*units, *(f"sysctl {key}" for key in keys), *(f"hold {name}" for name in holds)))
 
 
 def _awaits_reboot(host, unit):

@@ -50,6 +50,9 @@ class Operations:
     def remove(self, unit):
         self.inventory.remove(unit)
 
+    def omit(self, unit):
+        self.inventory.omit(unit)
+
     def hold(self):
         device = {"id": self.life.hosts["gpu-01"].machine.cards[1].uuid}
         self.inventory.holds = [{"allocation_id": "job_1", "binding": "BINDING_HOLD", "devices": [device]}]
@@ -63,6 +66,17 @@ class Operations:
     def give_up(self):
         """Name the driver from before the bad one."""
         self.inventory.set(DRIVER, self.good_driver)
+
+    # The other writers
+
+    def task(self, state):
+        self.life.writers.write("task", state)
+
+    def play(self, state):
+        self.life.writers.write("play", state)
+
+    def job(self, state):
+        self.life.writers.write("job", state)
 
     # bcd's jobs, with words of ARGUMENTS and an event
 
@@ -171,9 +185,12 @@ class Operations:
             life.follow(life.terminal.enter(f"{PREFIX}status"))
         life.follow(self.rollout())
         uninstall.finish_adoption(life)
+        life.writers.end_job()
+        self.inventory.remove_omitted()
         if advice.commands(self.converge()):
             life.follow(life.last)
             self.converge()
+        life.writers.repeat()
         life.tick()
         for name, host in life.hosts.items():
             if snapshot(host).is_out:

@@ -8,6 +8,7 @@ spares   No workload ends unasked.
 returns  A container that a reboot has ended runs again, or the preview and the summary name it.
 waits    Outside its window, no host begins a disruption.
 keeps    A unit that was converged before a run is converged after it, or the run names it.
+stays    Nothing goes that no input named: no unit, no key and no hold, whoever has set it.
 preview  The preview changes nothing, and names every unit that the run changes.
 reboots  No reboot happens that the preview did not mention.
 way-out  Once outside causes are gone, the printed commands bring a host to service in at most three runs.
@@ -35,6 +36,7 @@ class Change(NamedTuple):
     """What a run, the agent or a boot did to a host.
 
     `wanted` has the settings that the host must keep, and `intact` the state of each unit when it last met them.
+    `removable` has the things on the host whose removal an input has asked for.
     """
 
     name: str
@@ -46,6 +48,7 @@ class Change(NamedTuple):
     preview: Output | None
     intact: dict
     is_signed: bool
+    removable: set
 
 
 def works(change):
@@ -103,6 +106,11 @@ def keeps(change):
     return sorted(unit for unit in lost if unit not in change.output.text)
 
 
+def stays(change):
+    gone = change.before.managed - change.after.managed
+    return [f"{thing} is gone" for thing in sorted(gone - change.removable)]
+
+
 def preview(change):
     if change.preview is None:
         return []
@@ -123,4 +131,4 @@ def reboots(change):
         yield "the preview omits a reboot"
 
 
-OF_EACH_CHANGE = (works, spares, returns, waits, keeps, preview, reboots)
+OF_EACH_CHANGE = (works, spares, returns, waits, keeps, stays, preview, reboots)

@@ -17,6 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.action import _converge, _dev
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils import next_command
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.writers import PLAYBOOKS
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
 from tests.unit.lived_in.control_nodes import run_ansible_on
 from tests.unit.lived_in.maintenance import DONE
@@ -136,6 +137,13 @@ class Terminal(Pool):
         agent.run(lines.append)
         return "\n".join(lines)
 
+    def apply_role(self, name, units):
+        """Run the role bcd_converge in a site's own play, which passes it these units."""
+        own = self.inventory.variables(name)
+        hostvars = SimpleNamespace(raw_get={name: own}.get)
+        variables = {**own, "bcd_converge_units": units, "inventory_hostname": name, "hostvars": hostvars}
+        return ConvergeTask(lambda call: self.run_module(call.module, False, call.args), False).run_for(variables)
+
     def _status(self, output):
         for name in output.hosts:
             self.select(name)
@@ -150,7 +158,7 @@ class Terminal(Pool):
 
         self.select(name)
         variables = {**self.inventory.variables(name), **output.variables}
-        variables.update(inventory_hostname=name, ansible_run_tags=[typed.tags])
+        variables.update(inventory_hostname=name, ansible_run_tags=[typed.tags], playbook_dir=str(PLAYBOOKS))
         tasks = (ConvergeTask, DevicesTask) if typed.tags == "all" else (ConvergeTask,)
         results = [task(send, typed.check).run_for(variables) for task in tasks]
         results = [result for result in results if not result.get("skipped")]
@@ -159,7 +167,8 @@ class Terminal(Pool):
             output.progress += f"{name}: changed {changed}\n"
             for line in filter(None, (result.get("msg"), *result.get("warnings", ()))):
                 output.summary += f"{line}\n" if line.startswith(name) else f"{name}: {line}\n"
-        if any(result.get("failed") for result in results):
+        # A wait fails the task too, but excuses nothing.
+        if any(result.get("failed") and result.get("state") != "progressing" for result in results):
             output.failed.append(name)
         elif all(result["section"]["state"] == "CONVERGED" for result in results):
             output.passed.append(name)

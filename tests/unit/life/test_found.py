@@ -20,13 +20,13 @@ WALKS = {
     ),
     "a request ends containers for a unit": "docker: set no-ecc; converge; reboot if-needed",
     "a reset's preview omits pending ECC": "operator: set no-ecc; converge; xid 119; reset",
-    "a rollout's preview omits pending ECC": "slurm: set no-ecc; converge; remove gpu-settings; set 595; rollout",
+    "a rollout's preview omits pending ECC": "slurm: set no-ecc; converge; omit gpu-settings; set 595; rollout",
     "a mismatch hides a hold from MPS": "docker: hold; converge; patch; update; set mps",
     "a tenant leaves a failed host": "docker: hold; converge; bad-driver; set 595; rollout; next; release; converge",
-    "MIG takes the GPUs of a kept MPS": "operator: set mps; rollout; remove gpu-sharing; set mig-2g",
-    "a mismatch hides MPS from MIG": "operator: set mps; rollout; remove gpu-sharing; update; set mig-2g",
+    "MIG takes the GPUs of a kept MPS": "operator: set mps; rollout; omit gpu-sharing; set mig-2g",
+    "a mismatch hides MPS from MIG": "operator: set mps; rollout; omit gpu-sharing; update; set mig-2g",
     "a rollback to MPS keeps MIG and loses the owner": (
-        "operator removes: set mps; rollout; remove gpu-sharing; set mig-2g; rollout xid95@gpu_verify; rollout rollback"
+        "operator removes: set mps; rollout; omit gpu-sharing; set mig-2g; rollout xid95@gpu_verify; rollout rollback"
     ),
     "an abandoned driver leaves no stream": "rocky rolls-back: set 595; rollout cut@27; give-up",
     "an abandoned driver leaves its stream": "rocky rolls-back: set 595; rollout cut@29; give-up",
@@ -35,7 +35,7 @@ WALKS = {
         "slurm signed unmonitored: set 595; converge; give-up; rollout; drain; agent"
     ),
     "MPS that waits cordons the Node": "kubernetes cordons: set mps; converge",
-    "a rollout starts MPS that waits": "slurm: set mps; converge; remove gpu-sharing; set 595; rollout",
+    "a rollout starts MPS that waits": "slurm: set mps; converge; omit gpu-sharing; set 595; rollout",
     "a patch starts MPS that waits": "slurm: set mps; converge; patch",
     "a failed reset advises itself": "slurm: xid 119; reset xid79@gpu_reset",
     "a held container gets no new driver": "docker: hold; converge; set 580; rollout",
@@ -51,7 +51,7 @@ WALKS = {
     "a rollback leaves MIG's boot service": (
         "gres: set mig-3g; rollout; bad-driver; set 595; rollout rollback; power-cut"
     ),
-    "a rollback leaves MPS": "slurm: set mps; bad-driver; set 595; rollout rollback; remove gpu-sharing",
+    "a rollback leaves MPS": "slurm: set mps; bad-driver; set 595; rollout rollback; omit gpu-sharing",
     "a patch applies a layout that waits": "gres: set mig-2g; converge; patch",
     "converge omits the inventory": "operator: bad-driver; set 595; rollout; converge",
     "converge hides an interrupted patch": "slurm: patch kill@patch.yml; converge",
@@ -60,7 +60,7 @@ WALKS = {
     "a locked driver stays in the patch's record": "slurm updates-driver: set 580-exact; xid 79",
     "a reset leaves a reboot's record": "slurm: update; reboot if-needed xid95@reboot; reset",
     "a second reboot never comes": "operator: update; set no-ecc; converge",
-    "the advised rollout removes nothing": "slurm: set mps; rollout; remove gpu-sharing",
+    "the advised rollout removes nothing": "slurm: set mps; rollout; omit gpu-sharing",
     "the agent repartitions under a plugin": (
         "kubernetes signed unmonitored: set mig-3g; converge only-settings; agent"
     ),
@@ -88,7 +88,7 @@ WALKS = {
         "operator signed: drain; set 580; converge; load idle; set 595; rollout; converge"
     ),
     "an interrupted repair hides MPS from MIG": (
-        "operator: set mps; rollout; remove gpu-sharing; update; reboot if-needed kill@6; set mig-2g; rollout"
+        "operator: set mps; rollout; omit gpu-sharing; update; reboot if-needed kill@6; set mig-2g; rollout"
     ),
     "a rollout changes a half patched host before its reset": (
         "rocky pair wide: set 595-locked; rollout retry cut@40; patch; drain 2; patch crash@19; resume; load long; "
@@ -145,7 +145,7 @@ WALKS = {
     ),
     "a canary's Xid stops a request of reboot": (
         "slurm pair signed unmonitored restarts keeps-draining updates-driver: set swap-1; converge crash@1; drain 2; "
-        "agent; resume; agent; remove sysctl; rollout retry; patch kill@20; set 300w; converge cut@15; set no-ecc; "
+        "agent; resume; agent; omit sysctl; rollout retry; patch kill@20; set 300w; converge cut@15; set no-ecc; "
         "converge only-settings; load idle; drain 2; agent; resume; agent; xid 79; agent"
     ),
     "a retry of some units leaves the driver": (

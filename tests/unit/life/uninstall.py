@@ -37,9 +37,11 @@ def leave_and_return(life, name):
     life.terminal.select(name)
     if config:
         sick_host.configure(host, config)
-    # The inventory may have dropped some units since the last run, and their removal may have to wait.
-    settings = life.inventory.settings
-    settings[KNOWN] = sorted({*settings.get(KNOWN, ()), *json.loads(before.applied)["units"]})
+    # The site may have dropped some units since the last run, and their removal may have to wait.
+    life.inventory.remove_omitted()
+    if life.inventory.signer:  # a spec cannot name them
+        settings = life.inventory.settings
+        settings[KNOWN] = sorted({*settings.get(KNOWN, ()), *json.loads(before.applied)["units"]})
     life.run(f"{PREFIX}converge --limit {name}")
     life.terminal.select(name)
     if life.kind == "gres":

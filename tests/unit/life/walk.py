@@ -64,6 +64,7 @@ def _direct_remains(life):
     with ExitStack() as stack:
         direct = Life(life.kind, [*life.traits, "sample"], stack, life.log)
         direct.inventory.units, direct.inventory.holds = life.inventory.units, life.inventory.holds
+        direct.inventory.removed, direct.writers.states = life.inventory.removed, life.writers.states
         Operations(direct).recover()
         for name in direct.hosts:
             direct.boot(name)

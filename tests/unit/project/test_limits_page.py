@@ -22,7 +22,7 @@ CONSTANTS = {
     "Settings, a spec or a state file": ["limits.MAX_DEPTH", "limits.MAX_VALUES", "limits.MAX_DIGITS"],
     "A NodeSpec, or a spec file for `bcd`": ["formats.spec_file.MAX_SPEC_BYTES"],
     "A sysctl value": ["units.sysctl.settings.MAX_VALUE_LENGTH"],
-    "Settings added with `exclusive: false`": ["app.run.shared_settings.MAX_SHARED"],
+    "Settings that tasks have added": ["app.run.merging.MAX_ENTRIES"],
     "The kernel's command line, with `kernel-arguments`": ["units.kernel_arguments.settings.MAX_LENGTH"],
     "A CPU list": ["formats.cpulist.MAX_CPUS"],
     "`replicas` of a shared GPU": ["units.gpu_sharing.settings.MAX_REPLICAS"],

@@ -94,7 +94,7 @@ def _publish(
 
         result["msg"] = with_image_hint(result["msg"], host)
     warnings = list(finished.warnings)
-    is_late = options.complete and isinstance(finished.error, StaleGeneration)  # no fault of the host
+    is_late = options.is_spec and isinstance(finished.error, StaleGeneration)  # no fault of the host
     if not (predicted or finished.declined or is_late):
         warnings += export_if_configured(Pass(HOST, result["units"], finished.error, kept=finished.kept), host)
     return with_warnings(result, warnings)

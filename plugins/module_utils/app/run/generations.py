@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Order the generations of complete specs, each of which is a node's whole desired state.
+"""Order the generations of unsigned NodeSpecs, across both sections of a node.
 
 Each section's pass takes the host's lock by itself. Under it, the pass compares its generation with the newest of both
 sections, and records it before any step. So once a spec has begun, no section of an older one applies.

@@ -55,13 +55,15 @@ def test_a_named_branch_is_rolled_out_and_a_rollback_returns_to_auto(host, admin
 
 
 @on("docker")
-@pytest.mark.parametrize("spares", [True, False])
-def test_a_spared_driver_that_an_update_has_replaced_is_not_rebooted_under_its_workloads(host, admin, spares):
+@pytest.mark.parametrize("has_job", [True, False])
+def test_a_driver_that_an_update_has_replaced_is_not_rebooted_under_a_job(host, admin, has_job):
     admin.converge({"nvidia-driver": {"branch": "auto"}})
+    if has_job:
+        host.run_container("train", "python3", "cdi", "1", computes=True)
     host.upgrade_driver()
 
-    result = admin.converge({"nvidia-driver": {"branch": "auto"}}, spare_driver=spares)
+    result = admin.converge({"nvidia-driver": {"branch": "auto"}})
 
     assert result["reboot_required"]
-    assert result["reboot_now"] is not spares
-    assert "bettercompute.bcd.reboot" in printed(result)
+    assert result["reboot_now"] is not has_job
+    assert ("in container train" if has_job else "bettercompute.bcd.reboot") in printed(result)

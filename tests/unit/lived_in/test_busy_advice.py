@@ -45,7 +45,7 @@ def test_the_printed_rollout_changes_the_toolkit_under_containers(host, admin, s
 @on("docker")
 def test_a_new_driver_loads_once_everything_that_the_wait_names_has_stopped(host, admin):
     section = new_driver(host)
-    assert "Stop everything that uses the GPUs" in printed(admin.converge(section))
+    assert "Stop everything that uses the GPUs" in printed(admin.converge(section, spare_driver=False))
 
     for container in host.containers:
         host.play(("docker", "stop", container.name))

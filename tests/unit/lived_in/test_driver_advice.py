@@ -61,7 +61,7 @@ def test_the_rollout_that_converge_names_changes_the_driver(host, admin, site):
 @on("docker")
 def test_the_rollout_finishes_a_half_changed_host_after_its_job(host, admin, site, training):
     section = {**new_driver(host), **OTHERS}
-    advice = printed(admin.converge(section))
+    advice = printed(admin.converge(section, spare_driver=False))
     assert host.machine.library != host.machine.loaded
     host.play(("docker", "stop", "train"))
     host.containers.pop()
@@ -80,7 +80,7 @@ def test_the_rollout_finishes_a_half_changed_host_after_its_job(host, admin, sit
     ],
 )
 def test_the_rollback_repairs_the_host_under_its_job(host, admin, training, driver):
-    advice = printed(admin.converge({"nvidia-driver": driver, **OTHERS}))
+    advice = printed(admin.converge({"nvidia-driver": driver, **OTHERS}, spare_driver=False))
     apply(admin, {"nvidia-driver": {**driver, **rollback_settings(advice)}, **OTHERS})
     assert "python3" in host.pids
     assert host.faults() == []
@@ -89,7 +89,7 @@ def test_the_rollback_repairs_the_host_under_its_job(host, admin, training, driv
 @on("docker")
 def test_the_rollback_is_open_after_a_rollout_that_came_too_early(host, admin, site, training):
     section = {**new_driver(host), **OTHERS}
-    advice = printed(admin.converge(section))
+    advice = printed(admin.converge(section, spare_driver=False))
     assert roll_out_as_advised(site, advice, section).stats["reasons"] == {NAME: "GpuInUse"}
     earlier = {"nvidia-driver": rollback_settings(advice), **OTHERS}
     held_back = printed(admin.converge(earlier))

@@ -106,6 +106,6 @@ def test_opting_out_lifts_only_bcds_locks(host, admin):
 @pytest.mark.parametrize("others", [{}, {"nvidia-driver": {"branch": "580"}}])
 def test_a_removal_says_how_to_lift_the_locks(host, admin, others):
     settle(admin, {**others, **ALONE})
-    [command] = set(re.findall(r"apt-mark unhold .*", settle(admin, {})))
+    [command] = set(re.findall(r"apt-mark unhold .*", settle(admin, dict.fromkeys({**others, **ALONE}, "unmanaged"))))
     host.ask(tuple(command.split()))
     assert host.apt.held == set()

@@ -35,7 +35,7 @@ def test_fabric_manager_follows_the_driver(host, admin, later):
     assert SERVICE in str(admin.converge(UNITS, check=True))
     assert not host.exists(UNIT_FILE)
     admin.converge(UNITS)
-    admin.converge(later)
+    admin.converge(later or {"fabric-manager": "unmanaged"})
     assert StateFiles(host).applied().keys() == later.keys()
     system_update(host)
     assert "does not match the installed driver" not in str(reports(admin))

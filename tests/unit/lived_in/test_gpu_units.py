@@ -232,7 +232,7 @@ def test_a_refresh_service_without_effect_leaves_a_wait(host, admin):
 @on("docker")
 def test_a_driver_change_does_not_wait_for_a_monitors_container(host, admin):
     admin.finish(DRIVER, admin.converge(DRIVER))
-    assert admin.actions == ["stop notebook", "stop llm-serve-1", "reboot"]
+    assert admin.actions == ["stop notebook", "stop llm-serve-1", "stop transcoder", "reboot"]
     assert "dcgm-exporter" in host.machine.clients
     assert host.faults() == []
 

@@ -30,8 +30,8 @@ def test_a_model_server_outlasts_a_driver_change_under_needrestart(host, admin):
     host.add_model_server()
     pid = host.pids["ollama"]
     units = {"nvidia-driver": {"branch": host.next_branch}}
-    assert f"Write {DROP_IN}" in str(admin.plan(units))
-    assert admin.converge(units)["reboot_required"]
+    assert f"Write {DROP_IN}" in str(admin.converge(units, check=True, spare_driver=False))
+    assert admin.converge(units, spare_driver=False)["reboot_required"]
     assert host.pids["ollama"] == pid
     assert host.exists(DROP_IN)
 

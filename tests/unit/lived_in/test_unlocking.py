@@ -107,7 +107,7 @@ def test_the_locks_of_a_deleted_version_are_named_until_hold_is_set(host, admin,
 @pytest.mark.parametrize("section", [toolkit, driver, with_fabric])
 def test_a_removal_prints_the_command_that_unlocks(host, admin, section):
     apply(admin, section(hold=True))
-    run_printed_command(host, admin.converge({}))
+    run_printed_command(host, admin.converge(dict.fromkeys(section(), "unmanaged")))
     assert host.apt.held == set()
 
 
@@ -125,7 +125,7 @@ def test_hold_false_explains_the_lock_on_nvidias_fabric_manager(host, admin):
     apply(admin, with_fabric())
     assert "Fabric Manager stays locked" in printed(admin.converge(with_fabric(hold=False)))
     assert host.apt.held == {"nvidia-fabricmanager"}
-    run_printed_command(host, admin.converge(driver(hold=False)))
+    run_printed_command(host, admin.converge({**driver(hold=False), "fabric-manager": "unmanaged"}))
     assert host.apt.held == set()
 
 

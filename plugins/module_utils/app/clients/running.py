@@ -15,6 +15,7 @@ from ...system.kubernetes import probe as kubernetes
 from ...system.kubernetes.kubelet import find_kubelet, pod_cgroups
 from ...system.kubernetes.node import jobs, with_declarations
 from ...system.maintenance.paused import BY_HAND, CONTAINER, INTERRUPTED, Client, Work
+from ...system.slurm import daemon as slurm_daemon
 from ...system.slurm import probe as slurm
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, Kind, Tenant
@@ -78,7 +79,7 @@ class _Search:
     def _slurm_jobs(self) -> Iterator[str]:
         if not slurm.has_slurmd(self.host):
             return
-        names = tuple(slurm.read_processes(self.host).jobs)
+        names = tuple(slurm_daemon.read_processes(self.host).jobs)
         try:
             node = slurm.read_node(self.host, slurm.find_clients(self.host))
         except BcdError:  # a new node may not be in the cluster yet, and a running job has a slurmstepd

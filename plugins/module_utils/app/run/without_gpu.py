@@ -44,7 +44,7 @@ def fit_to_host(unit: Unit, settings: Mapping[str, Any], host: Host, records: St
     return unit._replace(probe=lambda *_inputs: None, plan=lambda *_inputs: skipped, hooks=(), converge=None)
 
 
-def _driver_modules(settings: Mapping[str, Any]) -> list[str]:
+def _driver_modules(settings: object) -> list[str]:
     """Return the modules to load that need the driver. The settings have not been checked yet."""
     from ...units.kernel_modules.driver_modules import MODULES
 

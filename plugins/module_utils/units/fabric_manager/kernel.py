@@ -41,14 +41,14 @@ def probe_kernel(host: Host, settings: Settings, history: History, of_ubuntu: bo
     driver = history.applied.get(NVIDIA_DRIVER)
     if driver is None:
         hold = settings.hold_kernel
-        is_needed = has_kernel_lock(recorded) or hold or (of_ubuntu and hold is None)
+        is_needed = has_kernel_lock(recorded) or bool(hold) or (of_ubuntu and hold is None)
     else:
         hold = kernel_setting(driver.get("holdKernel"), settings.hold_kernel)
         is_driver_locked = driver.get("hold") or driver.get("version")
         follows_own_lock = of_ubuntu and hold is not False and not is_driver_locked
-        is_needed = (follows_own_lock or settings.hold_kernel) and not has_kernel_lock(recorded)
+        is_needed = bool(follows_own_lock or settings.hold_kernel) and not has_kernel_lock(recorded)
         was_asked = history.applied.get(FABRIC_MANAGER, {}).get("holdKernel")
-        is_needed = is_needed or (was_asked and not settings.hold_kernel)
+        is_needed = is_needed or bool(was_asked and not settings.hold_kernel)
     if not is_needed:
         return None
     packages = read_packages(host)

@@ -19,10 +19,8 @@ from .state import State
 from .switch import NEW_KERNEL, REBOOTED
 
 MONITORS = programs_of(*Role) | {"nvtop", "nvitop", "gpustat", "btop"}
-WAYS_ON = (
-    "Run again once that work has ended, or change the driver with the playbook bettercompute.bcd.rollout. With "
-    "spare_driver: false, it is installed at once, and new GPU programs fail until the reboot."
-)
+ROLL_OUT = ", or change the driver with the playbook bettercompute.bcd.rollout"
+OVERRIDE = "With spare_driver: false, it is installed at once, and new GPU programs fail until the reboot."
 
 
 class SpareDriver(Hook):
@@ -44,13 +42,13 @@ class SpareDriver(Hook):
         return self._spare(plan, observed.library, observed.usage or DriverUsage())
 
     def _spare(self, plan: Plan, version: str | None, usage: DriverUsage) -> Plan:
-        return self._wait(plan, version, usage, "; ".join(blocking_users(usage)))
+        return self._wait(plan, version, usage, "; ".join(blocking_users(usage)), self._advice)
 
-    def _wait(self, plan: Plan, version: str | None, usage: DriverUsage, users: str) -> Plan:
+    def _wait(self, plan: Plan, version: str | None, usage: DriverUsage, users: str, advice: str) -> Plan:
         message = f"{NVIDIA_DRIVER}: Driver {version} stays, because a change would break it until a reboot."
         if users:
             message += f"\nBlocked by: {users}."
-        wait = Pending(self._reason, f"{message}\n{self._advice}", drainable=is_drainable((), usage.tenants))
+        wait = Pending(self._reason, f"{message}\n{advice}", drainable=is_drainable((), usage.tenants))
         return plan._replace(steps=(), pending=(*plan.pending, wait.in_parts()))
 
 
@@ -58,11 +56,15 @@ class SpareWorkloads(SpareDriver):
     """Waits only while a job, server, container or pod uses the driver. A display or a monitor would never end."""
 
     def __init__(self) -> None:
-        super().__init__("Busy", WAYS_ON)
+        super().__init__("Busy")
 
     def _spare(self, plan: Plan, version: str | None, usage: DriverUsage) -> Plan:
         workloads = [tenant for tenant in blocking_tenants(usage) if _is_workload(tenant)]
-        return self._wait(plan, version, usage, describe(workloads)) if workloads else plan
+        if not workloads:
+            return plan
+        rollout = ROLL_OUT if is_drainable((), usage.tenants) else ""
+        advice = f"Run again once that work has ended{rollout}. {OVERRIDE}"
+        return self._wait(plan, version, usage, describe(workloads), advice)
 
 
 def _is_workload(tenant: Tenant) -> bool:

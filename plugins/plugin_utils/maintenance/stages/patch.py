@@ -86,9 +86,10 @@ def _run_before_update(context: Context) -> NextRun | None:
         without_update.append("bcd_reboot_update_driver=false")
     if without_update and _is_unhealthy(context.start):
         return NextRun(REBOOT, [IF_NEEDED, *without_update])
-    if requires_driver and NVIDIA_DRIVER in plan_units(context.host, [], has_section=False).get("unconverged", ()):
-        return NextRun(ROLLOUT)
-    return None
+    if not requires_driver:
+        return None
+    plan = plan_units(context.host, [], context.start, has_section=False)
+    return NextRun(ROLLOUT) if NVIDIA_DRIVER in plan.get("unconverged", ()) else None
 
 
 def record_request(context: Context) -> PatchRecord | None:

@@ -90,7 +90,7 @@ def test_a_bare_container_gets_the_files_and_no_unit_is_called_converged(converg
     assert "vm.swappiness = 10" in host.text("/etc/sysctl.d/90-bcd.conf")
     assert "node" not in host.text("/etc/systemd/system/bcd-hugepages.service")
     assert "the image has no kernel" in " ".join(result["warnings"])
-    assert converge(host, {})["section"]["state"] == "CONVERGED"
+    assert converge(host, {}, keep_units=False)["section"]["state"] == "CONVERGED"
     assert not host.exists("/etc/sysctl.d/90-bcd.conf")
 
 

@@ -110,5 +110,6 @@ def test_a_hung_driver_does_not_stop_docker_and_is_reported(host):
 
 
 def test_the_last_release_removes_the_service(host):
+    host.run("docker rm --force held; systemctl stop quadlet")
     assert Login(host).hold([], 2)["released"] == ["serve"]
     assert host.run("find /etc /var/lib/bcd-hostconfig -name '*-holds*'").stdout == ""

@@ -57,7 +57,7 @@ HOLDS = {
 
 
 def hold(worker, *names):
-    return worker.task("cdi_holds", assignments=[HOLDS[name] for name in names], slot_count=2)
+    return worker.task("cdi_holds", assignments=[HOLDS[name] for name in names], slot_count=2, exclusive=True)
 
 
 @pytest.fixture(scope="module")

@@ -61,6 +61,6 @@ def test_a_release_does_not_wait_after_leaving(member):
     gpus.plug_in(member)
     assert member.run("find /sys/fs/cgroup -maxdepth 2 -name kubepods.slice").stdout
     assert member.task("cdi_holds", assignments=[gpus.HOLD])["bound"] == ["training"]
-    result = member.task("cdi_holds", assignments=[])
+    result = member.task("cdi_holds", assignments=[], exclusive=True)
     assert result["released"] == ["training"]
     assert result["releasing"] == []

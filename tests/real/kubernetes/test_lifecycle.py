@@ -80,7 +80,7 @@ def join(worker, **changes):
 
 
 def hold(worker, *assignments):
-    return worker.task("cdi_holds", assignments=assignments)
+    return worker.task("cdi_holds", assignments=assignments, exclusive=True)
 
 
 @contextmanager

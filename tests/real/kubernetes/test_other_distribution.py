@@ -118,7 +118,7 @@ def test_a_release_evicts_its_pod_from_the_plugins_sandbox_and_completes(worker)
     assert worker.task("cdi_holds", assignments=[gpus.HOLD])["bound"] == ["training"]
     worker.deploy("Deployment", "train", pod_spec(worker, {"resources": {"limits": {gpus.RESOURCE: 1}}}))
     uid = worker.wait_for_pod("train")["metadata"]["uid"]
-    assert worker.task("cdi_holds", assignments=[])["releasing"] == ["training"]
+    assert worker.task("cdi_holds", assignments=[], exclusive=True)["releasing"] == ["training"]
     wait_until(lambda: "released-training" in worker.run("ls /var/lib/bcd-hostconfig/events").stdout, "the release")
     assert uid not in [pod["metadata"]["uid"] for pod in worker.live_pods("train")]
     facts = worker.task("host_info")["ansible_facts"]["bcd"]["kubelet"]

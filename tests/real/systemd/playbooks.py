@@ -80,8 +80,9 @@ class Login(NamedTuple):
         return self.play("converge", *options, bcd_converge_units=units)
 
     def hold(self, assignments, generation, **options):
-        """Run cdi_holds, which must succeed, and return its result."""
-        task = {"bettercompute.bcd.cdi_holds": {"assignments": assignments, "generation": generation, **options}}
+        """Make these the host's only holds with cdi_holds, which must succeed, and return its result."""
+        given = {"assignments": assignments, "generation": generation, "exclusive": True, **options}
+        task = {"bettercompute.bcd.cdi_holds": given}
         run = self.play([{"hosts": "all", "gather_facts": False, "tasks": [task]}])
         assert run.rc == 0, run.messages
         return run.result

@@ -71,7 +71,7 @@ def test_holds_survive_a_reboot_that_destroys_the_mig_devices(host, root):
     shared_gpus.set_mig_devices(host, present=False)
     host.reboot()
     run_on(host, WHOLE)  # before any pass
-    result = root.hold(SECOND, 43)
+    result = root.hold(SECOND, 43, fail_on="failed")
     assert sorted(result["kept"]) == ["next", "notebook", "worker"]
     assert result["released"] == []
     assert result["section"]["state"] == "PROGRESSING"

@@ -63,8 +63,7 @@ options:
     description:
       - Whether the assignments are one section of the node's whole desired state, whose other section goes to
         M(bettercompute.bcd.host_section). A complete NodeSpec sets this.
-      - O(generation) is then required, and an invalid assignment in O(signed_spec) fails alone, with
-        V(invalid-assignment).
+      - O(generation) is then required.
     type: bool
     default: false
     version_added: 1.3.0
@@ -210,6 +209,7 @@ options:
     description:
       - A signed spec for this host, as returned in RV(bettercompute.bcd.sign_spec#module:envelope). It provides the
         assignments, the generation and the node ID. If these are also given as options, they must match the spec.
+        An invalid assignment fails alone, with V(invalid-assignment).
       - Required if C(/etc/bcd/config.toml) on the host pins a signer, and refused if it does not. A task that only uses
         O(acknowledge) needs no spec.
       - Requires the Python package C(cryptography) on the host.

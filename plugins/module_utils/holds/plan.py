@@ -165,7 +165,7 @@ def _protected_holds(section: Section, observed: State, builder: PlanBuilder) ->
         device.id: entry.allocation
         for entry in section.assignments
         if entry.allocation not in observed.held
-        and (entry.allocation in section.guarded or not section.complete)  # where each assignment fails alone
+        and not section.is_from_spec(entry.allocation)  # where each assignment fails alone
         and (entry.binding not in WELL_FORMED or unsupported_device(entry.devices))
         for device in entry.devices
     }

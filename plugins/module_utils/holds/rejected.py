@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Set a complete spec's invalid assignments apart, so that each fails alone and a hold of its id stays as it is."""
+"""Set a NodeSpec's invalid assignments apart, so that each fails alone and a hold of its id stays as it is."""
 
 from __future__ import annotations
 

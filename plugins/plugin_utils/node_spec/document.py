@@ -14,8 +14,6 @@ from ...module_utils.errors import Refused
 from ...module_utils.formats.coercion import normalize_keys, to_int
 from ...module_utils.formats.spec_file import MAX_SPEC_BYTES, TOO_LARGE, parse_spec_file
 from ...module_utils.formats.strict_json import excerpt
-from ...module_utils.holds import assignment
-from ...module_utils.holds.options import normalize_options
 from ...module_utils.holds.rejected import split_assignments
 from ...module_utils.trust import envelope
 from ..fleet.errors import InvalidInput
@@ -167,18 +165,12 @@ def _host_option(host: Any, is_complete: bool) -> dict[str, Any]:
 
 
 def _devices_options(devices: Any, is_complete: bool) -> dict[str, Any]:
-    """The host would refuse malformed assignments only after it has applied the units."""
+    """A malformed assignment fails alone. Raises Refused for one without an id, before the host applies any unit."""
     if not _is_list_of(devices, dict):
         effect = "release every hold" if is_complete else "leave the holds alone"
         raise Refused(f"devices must be a list of assignments. Omit it to {effect}.")
-    if is_complete:
-        valid, rejected = split_assignments(devices)
-        return {"assignments": valid, "rejected": rejected} if rejected else {"assignments": valid}
-    try:
-        assignment.check(without_nulls(normalize_options({"assignments": devices})))
-    except Refused as error:
-        raise Refused(error.message.removeprefix("devices: ").replace("assignments[", "devices[")) from None
-    return {"assignments": devices}
+    valid, rejected = split_assignments(devices)
+    return {"assignments": valid, "rejected": rejected} if rejected else {"assignments": valid}
 
 
 def _is_list_of(value: Any, kind: type) -> bool:

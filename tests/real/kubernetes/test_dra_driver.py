@@ -299,9 +299,8 @@ def test_384_slots_are_published(worker):
     hold(worker)
     worker.write("/opt/gpus.json", UNPARTED.dump())
     atoms = [f"{card.uuid}/s{number}" for card in UNPARTED.cards for number in range(48)]
-    assert worker.task("cdi_holds", assignments=[assignment("all", "gpu.slot", atoms)], slot_count=48, exclusive=True)[
-        "bound"
-    ] == ["all"]
+    holds = [assignment("all", "gpu.slot", atoms)]
+    assert worker.task("cdi_holds", assignments=holds, slot_count=48, exclusive=True)["bound"] == ["all"]
     wait_for_slices(worker, atoms)
     assert [it["spec"]["pool"]["resourceSliceCount"] for it in slices(worker)] == [3, 3, 3]
     claim(worker, "last", "gpu-slot.bcd.dev", "id", atoms[-1])

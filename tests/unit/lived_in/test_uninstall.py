@@ -47,7 +47,7 @@ def converge(admin, units):
 def hold(host, admin, *allocations):
     devices = [{"id": host.machine.cards[1].uuid}]
     assignments = [{"allocation_id": name, "binding": "BINDING_HOLD", "devices": devices} for name in allocations]
-    result = admin.module("cdi_holds", **{**HOLDS_OPTIONS, "assignments": assignments})
+    result = admin.module("cdi_holds", **{**HOLDS_OPTIONS, "assignments": assignments, "exclusive": True})
     assert result["section"]["state"] == "CONVERGED", result
 
 
@@ -203,7 +203,8 @@ def test_the_advised_release_is_limited_to_the_refused_host(host, admin):
 
     result = action._with_notices(run_module(host), {"inventory_hostname": "gpu-07"})
 
-    assert """bcd.converge --limit gpu-07 -e '{"bcd_devices_assignments": []}'""" in result["msg"]
+    variables = '{"bcd_devices_assignments": [], "bcd_devices_exclusive": true}'
+    assert f"bcd.converge --limit gpu-07 -e '{variables}'" in result["msg"]
 
 
 @on("kubernetes", "slurm")

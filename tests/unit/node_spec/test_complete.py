@@ -171,16 +171,15 @@ def test_the_advised_variables_start_the_generations_over(node):
 
 
 @pytest.mark.slow
-def test_without_the_switch_an_older_spec_applies_with_a_warning(node):
+def test_without_the_switch_an_older_spec_is_stale_too(node):
     old = {"generation": 10, "host": wire(sysctl="x"), "devices": [node.hold("a0")]}
     assert node.send(old, complete=False)["warnings"] == []
     node.send({"generation": 11, "host": wire(sysctl="y")}, complete=False)
     assert node.holds() == {"a0"}
     node.send({"generation": 11, "devices": []}, complete=False)
     status = node.send(old, complete=False)
-    assert status["state"] == "CONVERGED"
-    assert node.holds() == {"a0"}
-    assert ["older than generation 11" in warning for warning in status["warnings"]] == [True, True]
+    assert status["reason"] == STALE
+    assert node.holds() == set()
     for section in ("host", "devices"):
         assert node.send({"generation": 9, section: []}, complete=False)["reason"] == STALE
 
@@ -277,9 +276,10 @@ def test_an_invalid_assignment_fails_alone_and_keeps_its_hold(node, fault, is_bo
 
 
 @pytest.mark.parametrize("name", ["job-42", "../../x", "x" * 300, "a1"])
-def test_an_invalid_or_repeated_id_fails_alone(node, name):
+@pytest.mark.parametrize("complete", [True, False])
+def test_an_invalid_or_repeated_id_fails_alone(node, name, complete):
     odd = {**node.hold("a1"), "allocation_id": name}
-    status = node.send({"generation": 1, "devices": [odd, node.hold("a0"), odd]})
+    status = node.send({"generation": 1, "devices": [odd, node.hold("a0"), odd]}, complete=complete)
     assert failed_events(status) == {name: "invalid-assignment"}
     assert list(held(status)) == ["a0"]
 
@@ -301,8 +301,8 @@ def test_a_changed_assignment_shows_the_devices_that_it_really_has(node, change,
     node.send({"generation": 1, "devices": [node.hold("a0")]})
     status = node.send({"generation": 2, "devices": [node.hold("a0", **change)]}, complete=complete)
     assert held(status) == {"a0": [uuids(node.machine)[0]]}
-    assert status["state"] == ("FAILED" if complete else "CONVERGED")
-    assert failed_events(status) == ({"a0": "hold-differs"} if complete else {})
+    assert status["state"] == "FAILED"
+    assert failed_events(status) == {"a0": "hold-differs"}
 
 
 @pytest.mark.parametrize("spec", [{"host": wire(sysctl="x")}, {"devices": "same"}, {"acknowledge": []}])

@@ -89,16 +89,16 @@ def test_holds_report_a_release_and_why_a_step_failed(monkeypatch):
     assert "a: devices failed: StepFailed: The disk is full." in said(result)
 
 
-def test_an_edited_hold_is_advice_beside_its_warning_and_is_printed_once(monkeypatch):
+def test_a_hold_that_is_not_released_is_advice_beside_its_warning_and_is_printed_once(monkeypatch):
     host = hold_host()
     connect(monkeypatch, host)
     job = assign("job", uuids(host)[0])
     run_holds(HoldsOptions(assignments=[job]), False)
-    result = run_holds(HoldsOptions(assignments=[{**job, "env": ["RANK=1"]}]), False)
+    result = run_holds(HoldsOptions(assignments=[{**job, "allocation_id": "b", "binding": "X"}], exclusive=True), False)
     [advice] = result["advice"]
-    assert advice.startswith("job: The assignment changed its env")
+    assert advice.startswith("Not releasing job")
     assert said(result) == [advice]
-    assert format_report(None, result, False, False).count("The assignment changed") == 1
+    assert format_report(None, result, False, False).count("Not releasing job") == 1
 
 
 def test_a_warning_of_a_unit_is_also_its_advice_and_is_printed_once(bare):

@@ -46,7 +46,7 @@ def test_parameters_are_converted_and_completed():
         (host_section, {**UNITS, "wire_units": []}),
         (host_section, {**UNITS, "generation": "four"}),
         (host_section, {"wire_units": [{"unit": "sysctl"}]}),
-        (cdi_holds, {"assignments": [{"allocation_id": "a"}]}),
+        (cdi_holds, {"assignments": [{"binding": "BINDING_HOLD"}]}),
         (hugepages, {"per_numa": True, "perNuma": False}),
         (gpu_settings, {"power_limit_watts": 1, "powerLimitWatts": 2}),
     ],

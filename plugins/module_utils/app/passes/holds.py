@@ -111,7 +111,7 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
         finished = finished._replace(is_stale=True, observed=read_observed(host))
     result = report(finished)
     warnings += finished.warnings
-    is_late = options.complete and is_stale  # no fault of the host
+    is_late = options.is_spec and is_stale  # no fault of the host
     if not (check_mode or finished.partial or is_late):
         warnings += export_if_configured(Pass(DEVICES, [result], failure), host)
     return with_warnings(result, warnings)

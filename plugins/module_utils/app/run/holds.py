@@ -130,12 +130,10 @@ def _options_from_spec(options: HoldsOptions, intent: Any) -> HoldsOptions:
     assignments = agreed_devices(intent.devices, options.assignments)
     generation = agreed_generation(intent.generation, options.generation)
     is_complete = options.complete or intent.complete
-    rejected = None
-    if is_complete:
-        assignments, rejected = split_assignments(assignments)
+    assignments, rejected = split_assignments(assignments)
     spelled = normalize_options({"assignments": assignments, "signed_spec": options.signed_spec})["assignments"]
     return options._replace(
-        assignments=spelled, generation=generation, node_id=node_id, complete=is_complete, rejected=rejected
+        assignments=spelled, generation=generation, node_id=node_id, complete=is_complete, rejected=rejected or None
     )
 
 
@@ -143,7 +141,7 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     """Run one pass. Without `assignments` it only deletes the acknowledged events.
 
     If `root` is false, the host is a predicted one. Raises Refused for an invalid signing key or a stale
-    complete spec, before any hold changes.
+    NodeSpec, before any hold changes.
     """
     is_bare = options.node_spec == "acknowledgement" and options.assignments is not None
     if is_bare and (acknowledged := _acknowledge_bare_spec(options, host, records, root)):

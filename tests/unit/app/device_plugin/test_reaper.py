@@ -67,7 +67,7 @@ class Worker:
         given = {"assignments": [assign(name, self.slots[name], binding=KUBERNETES) for name in names]}
         if self.plane:
             given = {"signed_spec": self.plane.desired_state("node-1", self.generation, devices=given["assignments"])}
-        params = holds.with_signed_options(HoldsOptions(**{"slot_count": 2, **given}), self.host)
+        params = holds.with_signed_options(HoldsOptions(**{"slot_count": 2, "writer": "inventory", **given}), self.host)
         result = holds.report(holds.converge_holds(params, self.host, StateFiles(self.host)))
         self.host.unix += wait
         return result

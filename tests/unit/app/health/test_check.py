@@ -43,7 +43,7 @@ def hold(*gpus):
     assignments = [
         {"allocation_id": f"job_{gpu[-1]}", "binding": "BINDING_HOLD", "devices": [{"id": gpu}]} for gpu in gpus
     ]
-    return holds_result({**HOLDS_OPTIONS, "assignments": assignments}, False)
+    return holds_result({**HOLDS_OPTIONS, "assignments": assignments, "exclusive": True}, False)
 
 
 def section():

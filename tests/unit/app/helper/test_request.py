@@ -282,7 +282,7 @@ def test_choices_are_enforced() -> None:
 
 def test_an_empty_devices_request_is_refused() -> None:
     told = refused({**DEVICES, "assignments": None})
-    assert told == "devices: One of assignments, acknowledge or signed_spec is required."
+    assert told == "devices: One of assignments, acknowledge, signed_spec, passthrough or instances is required."
     assert refused({**DEVICES, "acknowledge": [{}]}).startswith("devices: acknowledge must be a list of event ids")
 
 

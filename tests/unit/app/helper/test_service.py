@@ -162,7 +162,7 @@ def test_an_externally_managed_host_is_left_alone(host: FakeHost, settings: Any)
     host.put(CONFIG, "[host]\nunits = false\n")
     assert ask(UNIT, settings=settings)["msg"] == OUTSIDE
     assert ask(SECTION, units={})["msg"] == OUTSIDE
-    assert ask(DEVICES, assignments=[])["msg"] == OUTSIDE
+    assert ask(DEVICES, assignments=[], exclusive=True)["msg"] == OUTSIDE
     assert ask({"op": "file.write", "kind": "k8s-token", "id": None, "content": None})["msg"] == OUTSIDE
     assert untouched(host)
 
@@ -175,7 +175,11 @@ def test_an_externally_managed_host_is_left_alone(host: FakeHost, settings: Any)
 def test_an_untrusted_configuration_fails_every_request(host: FakeHost, mode: int, uid: int, regular: bool) -> None:
     host.files[CONFIG] = File(HEADER, mode, uid, regular)
     told = f"{CONFIG} must be a regular file root owns that no one else can write"
-    for sent in ({**UNIT, "settings": None}, {**SECTION, "units": {}}, {**DEVICES, "assignments": []}):
+    for sent in (
+        {**UNIT, "settings": None},
+        {**SECTION, "units": {}},
+        {**DEVICES, "assignments": [], "exclusive": True},
+    ):
         assert ask(sent)["msg"] == told
     assert untouched(host)
 
@@ -189,7 +193,7 @@ def test_a_request_cannot_override_busy_gpus_or_allowed_clusters(gpus: GpuHost) 
         "allow_older_generation",
     }
     for name in ("busy", "busy_gpus", "allowed_clusters", "secrets", "uid", "holds", "config"):
-        for sent in ({**UNIT}, {**SECTION, "units": {}}, {**DEVICES, "assignments": []}):
+        for sent in ({**UNIT}, {**SECTION, "units": {}}, {**DEVICES, "assignments": [], "exclusive": True}):
             assert f"unknown field {name!r}" in ask(sent, **{name: []})["msg"]
     assert untouched(gpus)
 
@@ -213,15 +217,15 @@ def test_a_cluster_that_root_does_not_allow_is_not_joined(host: FakeHost) -> Non
 
 
 def test_only_the_configured_key_signs(gpus: GpuHost) -> None:
-    told = ask(DEVICES, assignments=[], signing_key="/etc/shadow", node_id="node-1")
+    told = ask(DEVICES, assignments=[], exclusive=True, signing_key="/etc/shadow", node_id="node-1")
     assert told["reason"] == "Refused"
     assert told["msg"].startswith("Cannot use signing_key '/etc/shadow': bcd helper signs only with")
     gpus.put(CONFIG, f'signing_key = "/etc/bcd/node.key"\n{HEADER}')
     assert (
         "signs only with the signing_key set in"
-        in ask(DEVICES, assignments=[], signing_key="/etc/shadow", node_id="n")["msg"]
+        in ask(DEVICES, assignments=[], exclusive=True, signing_key="/etc/shadow", node_id="n")["msg"]
     )
-    told = ask(DEVICES, assignments=[], signing_key="/etc/bcd/node.key", node_id="node-1")
+    told = ask(DEVICES, assignments=[], exclusive=True, signing_key="/etc/bcd/node.key", node_id="node-1")
     assert told["msg"].startswith("signing_key /etc/bcd/node.key does not exist")
     assert untouched(gpus)
 
@@ -241,7 +245,7 @@ def test_nothing_unsigned_is_applied_if_signing_is_required(host: FakeHost, plan
         {**UNIT, "settings": {"vm.swappiness": 10}},
         {**UNIT, "settings": None},
         {**SECTION, "units": {"sysctl": {"vm.swappiness": 10}}},
-        {**DEVICES, "assignments": []},
+        {**DEVICES, "assignments": [], "exclusive": True},
     ):
         told = ask(sent)
         assert "requires a signed spec, but none was given." in told["msg"]

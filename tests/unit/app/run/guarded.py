@@ -60,6 +60,7 @@ class GuardedHost:
         )
 
     def devices(self, route, assignments, check=False, **options):
+        options = {"writer": "inventory", **options}
         if route == "helper":
             return helped.ask(helped.DEVICES, assignments=assignments, check=check, **options)
         return run_holds.holds_result({**HOLDS_OPTIONS, "assignments": assignments, **options}, check)

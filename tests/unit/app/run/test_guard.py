@@ -228,7 +228,7 @@ def test_malformed_assignment_keeps_the_hold_whose_device_it_names(host, binding
 def test_signed_spec_of_a_refused_run_is_not_remembered(host, sign, slip):
     path = f"{STATE}/helper-intent.json"
     before = host.machine.text(path)
-    invalid = sign(11, host={"sysctl": {"text": "no"}}, devices=[{"allocation_id": "a-0"}])
+    invalid = sign(11, host={"sysctl": {"text": "no"}}, devices=[{"binding": "BINDING_HOLD"}])
     result = {
         "only": lambda: host.section(signed_spec=sign(11, host=WITHOUT_JOIN), only=["sysclt"]),
         "section": lambda: host.section(signed_spec=invalid),

@@ -61,7 +61,7 @@ def test_a_release_does_not_need_nvidia_smi(binding, keeps_another, monkeypatch)
     kept = [assign("kept", second)] * keeps_another
     holds_result({**HOLDS_OPTIONS, "assignments": [assign("job", first, binding=binding), *kept]}, False)
     calls = hang(host, "nvidia-smi")
-    result = holds_result({**HOLDS_OPTIONS, "assignments": kept}, False)
+    result = holds_result({**HOLDS_OPTIONS, "assignments": [{"allocation_id": "job"}], "state": "absent"}, False)
     assert result["released"] == ["job"]
     assert "msg" not in result
     assert [hold["allocation_id"] for hold in result["holds"]] == ["kept"] * keeps_another

@@ -26,10 +26,11 @@ from tests.unit.fakes.hold_host import assign, hold_host, uuids
 from tests.unit.fakes.params import HOLDS_OPTIONS
 
 SPEC = "/etc/cdi/bcd-job.json"
+EXCLUSIVE = {**helped.DEVICES, "exclusive": True}
 
 
 def run(check=False, **options):
-    return holds.holds_result({**HOLDS_OPTIONS, **options}, check)
+    return holds.holds_result({**HOLDS_OPTIONS, "exclusive": True, **options}, check)
 
 
 @pytest.fixture
@@ -70,14 +71,14 @@ def test_root_drops_no_event_on_a_host_of_the_first_release(host):
     host.put("/var/lib/bcd-hostconfig/asked.json", '{"version": 1, "host": {}, "limits": {}, "units": {}}')
     fill(host, 7)
     assert run(assignments=[], generation=2)["journal"] == {"waiting": 8, "dropped": 0}
-    result = helped.ask(helped.DEVICES, assignments=[assign("next", uuids(host)[0])], generation=3)
+    result = helped.ask(EXCLUSIVE, assignments=[assign("next", uuids(host)[0])], generation=3)
     assert result["journal"] == {"waiting": 5, "dropped": 4}
 
 
 @pytest.mark.slow
 def test_the_helper_releases_a_hold_behind_more_than_10000_events(host):
     old = fill(host, 10_002)
-    result = helped.ask(helped.DEVICES, assignments=[], generation=2)
+    result = helped.ask(EXCLUSIVE, assignments=[], generation=2)
     assert result["released"] == ["job"]
     assert result["state"] == "converged"
     assert host.text(SPEC) is None
@@ -141,7 +142,7 @@ def test_damaged_events_block_neither_a_release_nor_delivery(host):
         host.put(event_path(f"damaged-{number}"), "{")
     event = failed_event("old", 1, "overlap", "")._replace(body="\ud800")
     host.put(event_path(event.id), EVENT_FILES.render(event))
-    result = helped.ask(helped.DEVICES, assignments=[], generation=2)
+    result = helped.ask(EXCLUSIVE, assignments=[], generation=2)
     assert result["released"] == ["job"]
     assert ids(result) == [f"released-job-1-{host.unix}"]
     assert result["section"]["message"].count(EVENTS) == 10
@@ -169,8 +170,8 @@ def test_the_helper_limits_the_assignments_only_if_one_is_new(host, monkeypatch)
     monkeypatch.setattr(request, "MAX_ENTRIES", 2)
     slots = [assign(f"s{n}", f"{uuids(host)[1]}/s{n}") for n in range(5)]
     run(assignments=slots[:4], generation=2)
-    assert "at most 2" in helped.ask(helped.DEVICES, assignments=slots, generation=3)["msg"]
-    assert helped.ask(helped.DEVICES, assignments=slots[:3], generation=3)["released"] == ["s3"]
+    assert "at most 2" in helped.ask(EXCLUSIVE, assignments=slots, generation=3)["msg"]
+    assert helped.ask(EXCLUSIVE, assignments=slots[:3], generation=3)["released"] == ["s3"]
 
 
 @pytest.fixture
@@ -180,7 +181,7 @@ def through(host, monkeypatch):
     monkeypatch.setattr(
         through_helper.transport, "exchange", lambda _path, data: helped.helper.answer(data, helped.PEER)
     )
-    return lambda **options: through_helper.holds_result_by_helper(HoldsOptions(**options), False)
+    return lambda **options: through_helper.holds_result_by_helper(HoldsOptions(exclusive=True, **options), False)
 
 
 @pytest.mark.slow

@@ -51,7 +51,10 @@ def test_no_request_passes_for_a_replay(monkeypatch, claim):
 
     older = {"generation": 9, **claim}
     assert "older than generation 10" in result_of("host_section", {"units": {}, **older}, False)["msg"]
-    assert "older than generation 10" in result_of("cdi_holds", {"assignments": [], **older}, False)["msg"]
+    assert (
+        "older than generation 10"
+        in result_of("cdi_holds", {"assignments": [], "exclusive": True, **older}, False)["msg"]
+    )
     assert "unknown field" in host.section("helper", units={}, **older)["msg"]
     assert "unknown field" in host.devices("helper", [], **older)["msg"]
     assert host.units() == dict.fromkeys(UNITS, "x")

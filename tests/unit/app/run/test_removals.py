@@ -190,7 +190,7 @@ def test_the_agent_reports_the_removal_that_it_finishes(host, shelf):
 def test_a_release_is_reported_as_a_release(monkeypatch):
     host = use(monkeypatch, hold_host())
     holds.holds_result({**HOLDS_OPTIONS, "assignments": [assign("job1", uuids(host)[0])]}, False)
-    plan = holds.holds_result({**HOLDS_OPTIONS, "assignments": []}, True)
+    plan = holds.holds_result({**HOLDS_OPTIONS, "assignments": [], "exclusive": True}, True)
     assert "  would be released: job1\n" in output.format_report(None, plan, True, False)
 
     records = StateFiles(host)
@@ -199,7 +199,7 @@ def test_a_release_is_reported_as_a_release(monkeypatch):
     )  # as a run that was killed leaves it
     assert "  would be released: job1" in status.status_result()["report"]
     assert "devices: released job1" in agent_log(host)
-    next_run = holds.holds_result({**HOLDS_OPTIONS, "assignments": []}, False)
+    next_run = holds.holds_result({**HOLDS_OPTIONS, "assignments": [], "exclusive": True}, False)
     assert "  bcd agent released job1\n" in output.format_report(None, next_run, False, False)
 
 

@@ -291,7 +291,7 @@ def test_an_unsigned_request_changes_nothing(host: FakeHost, how: str) -> None:
     asked: list[dict[str, Any] | None] = [EVIL["sysctl"], {}, None]
     for settings in asked:
         refused(host, told, partial(by_unit, settings=settings))
-    refused(host, told, lambda check: by_holds(check, assignments=[], generation=99))
+    refused(host, told, lambda check: by_holds(check, assignments=[], exclusive=True, generation=99))
 
 
 @pytest.mark.parametrize("options", [{}, {"keep_units": False}, {"known": ["sysctl"]}, {"writer": "inventory"}])
@@ -462,7 +462,7 @@ def test_hold_reports_carry_the_signed_node_id(host: FakeHost) -> None:
     """A key to sign them with takes a node, and the spec has one."""
     enrolled(host, BY_ROOT)
     host.files["/etc/bcd/node.key"] = File(PLANE.worker.private_pem, 0o600)
-    key: dict[str, Any] = {"signing_key": "/etc/bcd/node.key", "assignments": []}
+    key: dict[str, Any] = {"signing_key": "/etc/bcd/node.key", "assignments": [], "exclusive": True}
     host.files.pop(CONFIG)
     assert "requires node_id" in by_holds(**key)["msg"]
     host.put(CONFIG, PLANE.config())

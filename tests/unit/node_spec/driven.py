@@ -59,7 +59,8 @@ class DrivenHost(GuardedHost):
         action._task = SimpleNamespace(check_mode=check, tags=[], module_defaults=None, args={}, delegate_to=None)
         action._templar = None
         call = Call(module, {}, action.OPTIONS, action.RULES)
-        return action._run_task(call, {"inventory_hostname": "node-1", **variables})
+        hostvars = SimpleNamespace(raw_get={"node-1": variables}.get)
+        return action._run_task(call, {"inventory_hostname": "node-1", "hostvars": hostvars, **variables})
 
     def task(self, part, spec, run="run", check=False, complete=True, **variables):
         """Run the task for "host" or "devices", and return the status. Each `run` has its own files."""

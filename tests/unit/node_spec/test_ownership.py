@@ -43,7 +43,8 @@ def assert_intact(node):
 def drop_record(node):
     """Leave the keys that release 1.3.0 writes."""
     asked = json.loads(node.machine.text(f"{STATE}/asked.json"))
-    del asked["from_spec"]
+    asked.update(version=1, owners=dict.fromkeys(asked["units"], "section"))
+    del asked["from_spec"], asked["writers"]
     node.machine.put(f"{STATE}/asked.json", json.dumps(asked))
 
 
@@ -75,13 +76,12 @@ def test_the_host_protects_itself_from_any_caller(node, route):
 
 def test_an_inventory_adds_and_removes_only_its_own(node):
     units = node.role("host", bcd_converge_units=OWN_UNIT)
-    holds = node.role("devices", bcd_devices_assignments=[node.hold("a1")])
+    node.role("devices", bcd_devices_assignments=[node.hold("a1")])
     assert present(node) == {"sysctl", "k8s-join", "mig-layout", "a0", "a1"}
-    assert "k8s-join, sysctl" in units["warnings"][0]
-    assert "bcd_converge_take_over" in units["warnings"][0]
-    assert "bcd_devices_take_over" in holds["warnings"][0]
+    assert units["unlisted"] == ["sysctl", "k8s-join"]
+    assert "bcd_converge_take_over" in node.role("host", bcd_converge_units={"k8s-join": "absent"})["msg"]
 
-    node.role("host", bcd_converge_units={"sysctl": {"text": "x"}})
+    node.role("host", bcd_converge_units={"sysctl": {"text": "x"}, "mig-layout": "unmanaged"})
     node.role("devices", bcd_devices_assignments=[])
     assert_intact(node)
 
@@ -95,7 +95,7 @@ def test_the_advised_variables_hand_the_host_to_the_inventory_for_good(node, has
     node.role("devices", bcd_devices_assignments=[], bcd_devices_take_over=True, **switch)
     assert present(node) == {"sysctl"}
 
-    node.role("host", bcd_converge_units={}, **switch)
+    node.role("host", bcd_converge_units={"sysctl": "absent"}, **switch)
     assert present(node) == set()
 
 
@@ -110,7 +110,7 @@ def test_overrides_alone_do_not_replace_the_settings_of_a_spec(fresh):
 
 def test_the_switch_protects_a_host_without_the_record(node):
     drop_record(node)
-    node.role("host", bcd_converge_units={}, bcd_node_spec_complete=True)
+    node.role("host", bcd_converge_units={}, bcd_converge_keep_units=False, bcd_node_spec_complete=True)
     node.role("devices", bcd_devices_assignments=[], bcd_node_spec_complete=True)
     assert_intact(node)
 
@@ -122,14 +122,14 @@ def test_an_ordinary_host_beside_them_still_follows_its_inventory(fresh, switch)
         fresh.role("host", bcd_node_spec_complete=switch)
     assert present(fresh) == {"mig-layout"}
 
-    fresh.role("host", bcd_converge_units={}, bcd_node_spec_complete=switch)
+    fresh.role("host", bcd_converge_units={"mig-layout": "unmanaged"}, bcd_node_spec_complete=switch)
     assert present(fresh) == set()
 
 
 def test_a_host_that_its_last_spec_emptied_is_an_ordinary_one(node):
     node.send({"generation": 42})
     node.role("host", bcd_converge_units={"sysctl": {"text": "own"}})
-    node.role("host", bcd_converge_units={})
+    node.role("host", bcd_converge_units={"sysctl": "absent"})
     assert present(node) == set()
 
 

@@ -48,6 +48,8 @@ class GuardedHost:
         monkeypatch.setattr(info, "inventory", lambda _host, _records: {})
 
     def section(self, route="module", check=False, **options):
+        """Apply a section that removes the units that it lacks."""
+        options = {"keep_units": False, **options}
         if route == "helper":
             return helped.ask(helped.SECTION, check=check, **options)
         return run_section.section_result({**SECTION_OPTIONS, **options}, check)

@@ -138,7 +138,7 @@ def test_a_reboot_for_a_removal_stays_due_until_it_happens(host):
     converge({"cpu": UNITS["cpu"]})
     waits = Plan(pending=(Pending("RebootRequired", "reboot the node"),))
     unit = registry.unit("cpu")._replace(absent=lambda *_: waits)
-    assert run_section(SectionOptions(units={}), False, catalog=lambda _name: unit)["removed"] == ["cpu"]
+    assert run_section(SectionOptions(units={"cpu": "absent"}), False, catalog=lambda _name: unit)["removed"] == ["cpu"]
     converge({})
     assert delivered() == [REBOOT]
     reboot(host)

@@ -268,7 +268,7 @@ def test_allow_older_generation_does_not_apply_to_signed_specs(host, sign):
     assert "Rollbacks are refused" in host.section(signed_spec=sign(9, host={}), allow_older_generation=True)["msg"]
 
 
-@pytest.mark.parametrize("text", ['{"version": 2, "units": {}}', "{"], ids=["newer", "damaged"])
+@pytest.mark.parametrize("text", ['{"version": 3, "units": {}}', "{"], ids=["newer", "damaged"])
 @pytest.mark.parametrize("name", ["asked", "reboot"])
 def test_unreadable_record_is_refused_and_left_alone(host, name, text):
     path = f"{STATE}/{name}.json"
@@ -276,7 +276,7 @@ def test_unreadable_record_is_refused_and_left_alone(host, name, text):
     host.machine.calls.clear()
     results = [host.section(units={"sysctl": Y}), host.section(check=True, units={}), host.unit("module", MIG, Y)]
     results += [host.devices("module", [])] if name == "asked" else []
-    problem = "is not a valid state file of version 1" if text == "{" else "was written by a newer release"
+    problem = "is not a valid state file of version" if text == "{" else "was written by a newer release"
     assert [result["msg"].startswith(f"{path} {problem}") for result in results] == [True] * len(results)
     assert host.machine.calls == []
     assert host.agent() == 1

@@ -32,7 +32,7 @@ def server(fresh: bool = True) -> WholeHost:
 
 
 def run_pass(host: Host, units: dict[str, Any], **options: Any) -> dict[str, Any]:
-    finished = section.converge_section(SectionOptions(units=units, **options), host, StateFiles(host))
+    finished = section.converge_section(SectionOptions(units=units, writer="fleet", **options), host, StateFiles(host))
     return section.report(finished, "never")
 
 

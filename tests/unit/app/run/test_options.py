@@ -50,7 +50,9 @@ def test_no_request_passes_for_a_replay(monkeypatch, claim):
     host.devices("module", host.assignments(["a0"]), generation=10)
 
     older = {"generation": 9, **claim}
-    assert "older than generation 10" in result_of("host_section", {"units": {}, **older}, False)["msg"]
+    assert (
+        "older than generation 10" in result_of("host_section", {"units": {"sysctl": "absent"}, **older}, False)["msg"]
+    )
     assert (
         "older than generation 10"
         in result_of("cdi_holds", {"assignments": [], "exclusive": True, **older}, False)["msg"]

@@ -63,7 +63,7 @@ def host(shelf, monkeypatch):
 
 def converge(host, units, check=False, **options):
     target = PredictedHost(host) if check else host
-    params = {**SECTION_OPTIONS, "units": units, **options}
+    params = {**SECTION_OPTIONS, "units": units, "keep_units": False, **options}
     ended = section.with_repairs(
         section.converge_section(from_params(SectionOptions, params), target, StateFiles(target)),
         from_params(SectionOptions, params),
@@ -162,13 +162,6 @@ def test_the_cli_names_a_removal(host, capsys):
     assert "  sysctl  progressing (would be removed)\n" in capsys.readouterr().out
     assert cli.main(["converge", "--spec", "/spec.json"]) == 0
     assert "  sysctl  converged (removed)\n" in capsys.readouterr().out
-
-
-def test_the_cli_prints_the_answer_of_an_older_helper(host):
-    result = converge(host, KEPT)
-    units = [{key: unit[key] for key in unit.keys() - {"absent", "removal"}} for unit in result["units"]]
-    older = {"changed": True, "section": result["section"], "units": units}
-    assert "  sysctl  converged\n" in output.format_report(older, None, False, False)
 
 
 def test_the_agent_reports_the_removal_that_it_finishes(host, shelf):

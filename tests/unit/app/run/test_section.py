@@ -208,10 +208,10 @@ def test_check_mode_records_nothing() -> None:
 # -- units removed from the section
 
 
-def test_a_dropped_unit_is_removed_and_forgotten() -> None:
+def test_an_absent_unit_is_removed_and_forgotten() -> None:
     host = FakeHost()
     converge(host, units={"sysctl": X, "kernel-modules": X})
-    result = converge(host, units={"kernel-modules": X})
+    result = converge(host, units={"kernel-modules": X, "sysctl": "absent"})
     assert [(entry["unit"], entry["changed"]) for entry in result["units"]] == [
         ("kernel-modules", False),
         ("sysctl", True),
@@ -220,11 +220,11 @@ def test_a_dropped_unit_is_removed_and_forgotten() -> None:
     assert [entry["unit"] for entry in converge(host, units={"kernel-modules": X})["units"]] == ["kernel-modules"]
 
 
-def test_an_empty_section_removes_all_units_in_reverse_order() -> None:
+def test_units_are_removed_in_reverse_order() -> None:
     host = FakeHost()
     converge(host, units={"sysctl": X, "kernel-modules": X})
     host.calls.clear()
-    result = converge(host, units={})
+    result = converge(host, units={"kernel-modules": "absent", "sysctl": "absent"})
     assert [call for call in host.calls if "bcd-hostconfig" not in call] == [
         "remove /etc/sysctl",
         "remove /etc/kernel-modules",
@@ -244,7 +244,7 @@ def test_known_supplements_a_lost_record() -> None:
 def test_a_unit_of_another_version_cannot_be_removed() -> None:
     host = FakeHost()
     StateFiles(host).apply("gpu-sharing", {"mode": "mps"})
-    result = converge(host, units={"sysctl": X})
+    result = converge(host, units={"sysctl": X}, keep_units=False)
     assert of(result, "gpu-sharing")["state"] == "failed"
     assert of(result, "sysctl")["state"] == "converged"
     assert StateFiles(host).applied().keys() == {"gpu-sharing", "sysctl"}
@@ -253,7 +253,7 @@ def test_a_unit_of_another_version_cannot_be_removed() -> None:
 def test_todo_is_in_unit_order() -> None:
     host = FakeHost()
     converge(host, units={"sysctl": X})
-    result = converge(PredictedHost(host), units={"kernel-modules": X, "cpu": X})
+    result = converge(PredictedHost(host), units={"kernel-modules": X, "cpu": X, "sysctl": "absent"})
     assert result["todo"] == ["sysctl", "kernel-modules", "cpu"]
     assert [entry["unit"] for entry in result["units"]] == ["kernel-modules", "sysctl", "cpu"]
 

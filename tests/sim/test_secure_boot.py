@@ -34,9 +34,9 @@ def with_unenrolled_key(host):
     return host
 
 
-def converge(hosts):
+def converge(hosts, rc=0):
     played = hosts.play("converge")
-    assert played.rc == 0, played.out + played.err
+    assert played.rc == rc, played.out + played.err
     return " ".join((played.out + played.err).split())
 
 
@@ -45,7 +45,7 @@ def test_the_driver_waits_until_the_key_is_enrolled(tmp_path):
     hosts = build(tmp_path, {"gpu": units}, {"gpu": PROFILES["h100-el9"]})
     host = with_unenrolled_key(hosts.host("gpu"))
 
-    assert "mokutil --import /var/lib/dkms/mok.pub" in converge(hosts)
+    assert "mokutil --import /var/lib/dkms/mok.pub" in converge(hosts, rc=2)
     assert host.read("/proc/driver/nvidia/version") is None
 
     boot_securely(host, BUILT_IN, OWN)

@@ -13,7 +13,7 @@ Before anything is written, `containerd config dump` shows what the candidate fi
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ...engine.file_steps import HEADER, REWRITE_REASON
 from ...engine.plan import History, PlanBuilder
@@ -21,7 +21,7 @@ from ...errors import Refused
 from ...formats import toml
 from ...formats.toml import render, with_key
 from ...formats.version import version_in
-from . import restart
+from . import cni, restart
 from .merge import (
     NEW_CRI,
     OLD_CRI,
@@ -36,7 +36,7 @@ from .merge import (
     strings,
     table_at,
 )
-from .model import CNI, CONFIG, DEBIAN_CNI, IMPORT_GLOB, NVIDIA_CTK_DROP_IN, Containerd, Parts, parts_of
+from .model import CONFIG, IMPORT_GLOB, NVIDIA_CTK_DROP_IN, Containerd, Parts, parts_of
 from .validation import describe_differences, drop_ins_with_cri, initial_config, validate_candidate
 
 CONVERT = (
@@ -192,7 +192,7 @@ def _managed_keys(observed: Containerd, base: Table, parts: Parts) -> Table:
     """Return the CRI plugin keys that the drop-in must add to the dump `base`."""
     had_systemd = nvidia_options_in(_parse_drop_in(observed)).get(SYSTEMD_CGROUP) is True
     managed = cri_changes(cri_of(base) or {}, parts, observed.missing_binaries, had_systemd)
-    if parts.kube and may_use_debian_cni(observed):
+    if parts.kube:
         deep_update(managed, cni_override(observed, base))
     return managed
 
@@ -217,11 +217,6 @@ def _last_table(observed: Containerd) -> Table:
 def other_files(observed: Containerd) -> list[tuple[str, str]]:
     """Return the path and text of every file except bcd's drop-in, in reading order."""
     return [(CONFIG, observed.text), *((drop_in.path, drop_in.text) for drop_in in observed.read)]
-
-
-def may_use_debian_cni(observed: Containerd) -> bool:
-    """Whether any file may name Debian's CNI plugin directory, literally or with Unicode escapes."""
-    return any(DEBIAN_CNI in text or "\\u" in text.lower() for _path, text in other_files(observed))
 
 
 def _config_with_import(observed: Containerd) -> str:
@@ -277,41 +272,11 @@ def all_parts(observed: Containerd) -> Parts:
     return Parts(*map(any, zip(*copies)))
 
 
+def cni_search_path(observed: Containerd, base: Table) -> cni.SearchPath:
+    """Return the directories of CNI plugins that the files name without bcd's drop-in."""
+    return cni.search_path(other_files(observed), merges_keys=is_v2(base))
+
+
 def cni_override(observed: Containerd, base: Table) -> Table:
-    """Return settings that point containerd at /opt/cni/bin if it searches only Debian's directory and that has no
-    plugins.
-
-    Debian's configuration names /usr/lib/cni, but the Kubernetes packages install their plugins in /opt/cni/bin.
-    Once set, the override stays, because the cluster's network add-on puts its plugins there too.
-    """
-    key, value = debian_only_cni_key(observed, base)
-    if not key or CNI not in observed.cni or (DEBIAN_CNI in observed.cni and not _has_cni_override(observed)):
-        return {}
-    return {"cni": {key: CNI if key == "bin_dir" else [*strings(value), CNI]}}
-
-
-def debian_only_cni_key(observed: Containerd, base: Table) -> tuple[str, Any]:
-    """Return the key and value with which the files name only Debian's CNI directory, or ("", None).
-
-    The key comes from the files, because containerd 2.1 dumps `bin_dir` as `bin_dirs` and does not start with both.
-    """
-    settings: dict[str, Any] = {}
-    for path, text in other_files(observed):
-        plugins = toml.parse(text, path).get("plugins", {})
-        for name in (OLD_CRI, NEW_CRI):
-            if name not in plugins:
-                continue
-            cni = table_at(plugins, name, "cni") or {}
-            in_file: dict[str, Any] = {key: cni[key] for key in ("bin_dir", "bin_dirs") if key in cni}
-            settings = {**settings, **in_file} if is_v2(base) else in_file
-    for key, debian_only in (("bin_dir", DEBIAN_CNI), ("bin_dirs", [DEBIAN_CNI])):
-        if settings.get(key) == debian_only:
-            return key, debian_only
-    return "", None
-
-
-def _has_cni_override(observed: Containerd) -> bool:
-    """Whether bcd's drop-in already names /opt/cni/bin."""
-    plugins = _parse_drop_in(observed).get("plugins", {})
-    cni = next((table_at(plugins, name, "cni") for name in (OLD_CRI, NEW_CRI) if name in plugins), None) or {}
-    return cni.get("bin_dir") == CNI or CNI in strings(cni.get("bin_dirs"))
+    """Return the settings that point containerd at /opt/cni/bin, if it needs them."""
+    return cni.cni_override(cni_search_path(observed, base), observed.cni, _parse_drop_in(observed))

@@ -26,8 +26,7 @@ RESTART_FOLLOW_UP = follow_up("restart", SERVICE)  # scheduled by a configuratio
 SOCKET = "/run/containerd/containerd.sock"
 CHANGE_RECORD = f"{STATE}/containerd-before.json"  # exists while a change is unfinished or rejected
 
-DEBIAN_CNI = "/usr/lib/cni"  # where Debian's packages put plugins
-CNI = "/opt/cni/bin"  # where the packages of Kubernetes put them
+CNI = "/opt/cni/bin"  # where the packages of Kubernetes put their plugins
 
 PARTS_HEADER = re.compile(r"^# For (?:(container-toolkit)( \(without CDI\))?)?(?: and )?(k8s-join)?\.$", re.MULTILINE)
 DEFAULT_HEADER = "# With defaultRuntime.\n"  # a line of its own, so that earlier releases still read the parts

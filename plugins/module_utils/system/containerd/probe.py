@@ -17,13 +17,12 @@ from ...formats import toml
 from ..container_runtime import NVIDIA_RUNTIME_BINARY
 from ..systemd.model import ACTIVE_STATES, SYSTEMD_RUN_DIR
 from ..systemd.probe import probe_service, unit_state
+from .cni import folders_with_plugins
 from .merge import BINARY_NAME, nvidia_options_in, spellings
 from .model import (
     CHANGE_RECORD,
-    CNI,
     CONFIG,
     CRI_VERSION_METHOD,
-    DEBIAN_CNI,
     DROP_IN_DIR,
     DROP_IN_NAME,
     IMPORT_GLOB,
@@ -72,7 +71,7 @@ def probe_containerd(host: Host, daemon: bool = True) -> Containerd:
         ours=host.file(path),
         stale=_stale_drop_ins(host, path),
         systemd=bool(table) or (host.exists(SYSTEMD_RUN_DIR) and not has_cgroupfs_pods(host)),
-        cni=tuple(folder for folder in (DEBIAN_CNI, CNI) if host.exists(f"{folder}/loopback")),
+        cni=folders_with_plugins(host, texts),
         address=_socket_address(texts),
         missing_binaries=_missing_binaries(host, texts),
         record=record,

@@ -21,7 +21,8 @@ from ...system.containerd.drop_in import (
     CONVERT,
     all_parts,
     carry_out,
-    debian_only_cni_key,
+    cni_override,
+    cni_search_path,
     disables_cri,
     dump_site_config,
     ensure_drop_in,
@@ -45,7 +46,6 @@ from ...system.containerd.model import (
     CNI,
     CONFIG,
     CRI_VERSION_CALL,
-    DEBIAN_CNI,
     SOCKET,
     UNIT_FILE,
     Containerd,
@@ -166,11 +166,12 @@ def _note_limitations(builder: PlanBuilder, observed: Containerd, base: Table, c
             "This containerd does not support CDI (added in 1.7). Pods can get GPUs only through the nvidia "
             "runtime, not from drivers or plugins that use CDI."
         )
-    if {DEBIAN_CNI, CNI} <= {*observed.cni} and debian_only_cni_key(observed, base)[0]:
+    configured = cni_search_path(observed, base)
+    if configured.omits_standard and CNI in observed.cni and not cni_override(observed, base):
         builder.advise(
-            f"{CONFIG} makes containerd search only {DEBIAN_CNI} for CNI plugins, but there are also some in "
-            f"{CNI}, where cluster networks install them. Set bin_dir to the directory that your network plugin "
-            "uses."
+            f"{CONFIG} makes containerd search only {', '.join(configured.entries)} for CNI plugins, but there are "
+            f"also some in {CNI}, where cluster networks install them. Set {configured.key} to the directory that "
+            "your network plugin uses."
         )
 
 
@@ -193,16 +194,9 @@ def _plan_files(builder: PlanBuilder, observed: Containerd, base: Table, cri: Ta
     """Plan the kubelet's part of the drop-in if it exists or is needed. Return whether nothing is left to do."""
     parts = all_parts(observed)
     is_configured = not cri_changes(cri, Parts(kube=True))
-    if parts.kube or not is_configured or _needs_cni_directory(observed, base) or not toml.parse(observed.text, CONFIG):
+    if parts.kube or not is_configured or cni_override(observed, base) or not toml.parse(observed.text, CONFIG):
         return ensure_drop_in(builder, UNIT, observed, parts._replace(kube=True), history, start=True)
     return finish_restart(builder, UNIT, observed, history, start=True)
-
-
-def _needs_cni_directory(observed: Containerd, base: Table) -> bool:
-    """Return whether the CNI plugins are only in the standard directory while containerd searches only Debian's."""
-    if CNI not in observed.cni or DEBIAN_CNI in observed.cni:
-        return False
-    return bool(debian_only_cni_key(observed, base)[0])
 
 
 def _plan_start(builder: PlanBuilder, daemon: Daemon) -> None:

@@ -461,6 +461,34 @@ def test_containerd_is_pointed_at_the_cni_plugins(version: str) -> None:
     second_pass_is_quiet(KUBE, host, {})
 
 
+def naming(folder: str) -> dict[str, str]:
+    return {CONFIG: f'version = 2\n\n[plugins."{OLD}".cni]\nbin_dir = "{folder}"\n'}
+
+
+def cni_folders(host: ContainerHost) -> list[str]:
+    cni = host.cri()["cni"]
+    return [cni["bin_dir"]] if cni["bin_dir"] else list(cni["bin_dirs"])
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("folder", ["/usr/libexec/cni/", "/usr/lib/cni/", "/srv/cni"])
+def test_any_directory_without_plugins_is_overridden(version: str, folder: str) -> None:
+    host = host_with(version, naming(folder))
+    assert converge_unit(KUBE, host, {}).state == "converged"
+    assert cni_folders(host) == ["/opt/cni/bin"]
+    second_pass_is_quiet(KUBE, host, {})
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_the_sites_own_directory_counts_once_it_has_a_plugin(version: str) -> None:
+    host = host_with(version, naming("/srv/cni"))
+    converge_unit(KUBE, host, {})
+    host.put("/srv/cni/cilium-cni", "")
+    assert converge_unit(KUBE, host, {}).state == "converged"
+    assert cni_folders(host) == ["/srv/cni"]
+    second_pass_is_quiet(KUBE, host, {})
+
+
 def test_plugins_in_both_directories_are_left_to_the_operator() -> None:
     host = host_with("1.7.24", {CONFIG: DEBIAN}, cni=(CNI, DEBIAN_CNI))
     done = converge_unit(KUBE, host, {})

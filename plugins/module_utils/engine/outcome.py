@@ -44,7 +44,7 @@ class Pending(NamedTuple):
     containers: tuple[str, ...] = ()  # running ones that would get no GPU after the change, so a pause does not help
     blocked: bool = False  # a reboot that must not happen yet, because the next boot is broken
     by_slurm_conf: bool = False  # only an edit of slurm.conf ends the wait
-    by_release: bool = False  # only Kubernetes releases in progress are in the way, and those end by themselves
+    by_release: bool = False  # only Kubernetes releases of holds, or an upgrade of Kubernetes, are in progress
     by_hold: bool = False  # a hold is among the tenants in the way
     drainable: bool = False  # a rollout can drain or pause all of those tenants
     in_use: bool = False  # a reboot without a drain would end workloads

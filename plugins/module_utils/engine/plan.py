@@ -200,6 +200,10 @@ class PlanBuilder:
         """Wait until the site changes its own setup, which is in the way of a setting. A rollout skips such a host."""
         self._pending.append(Pending(reason, message, self._group, by_site=True))
 
+    def wait_for_upgrade(self, message: str) -> None:
+        """Like `wait_for_site`, for a Kubernetes upgrade in progress. The wait fails no task."""
+        self._pending.append(Pending("NotReady", message, self._group, by_site=True, by_release=True))
+
     def wait_for_slurm_conf(self, message: str) -> None:
         """Wait until the site sets the node's Gres. A rollout leaves such a host drained, without a failure."""
         self._pending.append(Pending("NotReady", message, self._group, by_slurm_conf=True))

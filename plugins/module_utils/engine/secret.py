@@ -67,6 +67,7 @@ class RunContext(NamedTuple):
     site: str = ""
     option: str = ""
     force_leave: bool = False
+    is_spec: bool = False  # the settings come from a NodeSpec
     units: frozenset[str] = frozenset()
     unselected: frozenset[str] = frozenset()  # the section's units that the option `only` leaves out
     writes_cdi_spec: bool = False  # one of `units` regenerates NVIDIA's CDI spec

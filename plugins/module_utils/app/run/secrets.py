@@ -26,7 +26,8 @@ def section_context(options: SectionOptions) -> RunContext:
             f"Invalid secrets: {', '.join(errors)}. Each secret must be a non-empty string; check its lookup."
         )
     stripped = {str(name): Secret(value.strip()) for name, value in secrets.items()}
-    return RunContext(stripped, options.node_id or "", options.site or "", force_leave=options.force_leave)
+    context = RunContext(stripped, options.node_id or "", options.site or "")
+    return context._replace(force_leave=options.force_leave, is_spec=options.is_spec)
 
 
 def _describe_type(value: Any) -> str:

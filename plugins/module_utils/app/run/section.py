@@ -163,6 +163,8 @@ class _SectionPass:
         """Reconcile the units, without the removals if any unit is refused, and remember what was accepted."""
         self._keep_node_identity()
         context = section_context(self.options)
+        if self.options.origin.is_replay and units_of(self.records, ["spec"]):
+            context = context._replace(is_spec=True)
         applied = self.records.applied()
         waiting = waiting_removals(scope, self.options, self.catalog, self.host)
         requests = _without(scope.requests, waiting)

@@ -75,7 +75,7 @@ def _merged_settings(unit: str, request: SingleUnitRequest, signed: Mapping[str,
 
 def _context(request: SingleUnitRequest, records: StateFiles) -> RunContext:
     """A task that omits the node's id and site keeps those of the host's section, like any setting."""
-    given = request.given
+    given = request.given._replace(is_spec=request.signed_spec is not None)
     stored = {} if request.exclusive else records.accepted_input().get("host", {})
     node_id = given.node_id or stored.get("node_id") or ""
     return given._replace(node_id=node_id, site=given.site or stored.get("site") or "")

@@ -253,6 +253,11 @@ def registers(flags: str, key: str, value: str) -> bool:
     return f"{key}={value}" in _flag_values(flags, "node-labels")
 
 
+def registers_taint(flags: str, taint: Taint) -> bool:
+    """Whether the kubelet's arguments include the taint."""
+    return taint.words in _flag_values(flags, "register-with-taints")
+
+
 def _flag_values(flags: str, name: str) -> set[str]:
     """Return the comma-separated values of a flag in KUBELET_KUBEADM_ARGS."""
     return {value for values in re.findall(FLAG.format(name), flags) for value in values.split(",") if value}

@@ -14,13 +14,18 @@ from ...engine.https import USER_AGENT
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Effect, Step, fail, remove
 from ...engine.unit_names import K8S_JOIN as UNIT
+from ...errors import Refused
+from ...system.kubernetes.address import endpoint
 from ...system.kubernetes.changes import cordon_step, label_step
 from ...system.kubernetes.labels import (
     ALLOWED,
     Gpus,
+    drift,
     registered_again,
     registers,
+    registers_taint,
     report_drift,
+    taint_command,
     taints_to_record,
     wanted_labels,
 )
@@ -91,17 +96,16 @@ def plan(builder: PlanBuilder, settings: Settings, observed: MemberState, histor
     with builder.group(NODE_IP_GROUP):
         plan_node_ip(builder, settings.node_ips, observed.flags, observed.node_ip, observed.kubelet, history)
     if observed.missing_resolv_conf:
-        builder.warn(
-            f"No pod can start: resolvConf in {KUBELET_CONFIG} is "
-            f"{observed.missing_resolv_conf}, which this machine lacks. "
+        builder.wait_for_site(
+            f"{UNIT}: No pod can start: resolvConf in {KUBELET_CONFIG} is "
+            f"{observed.missing_resolv_conf}, which this machine lacks.\n"
             "Create it (for example by starting systemd-resolved), or set --resolv-conf in KUBELET_EXTRA_ARGS."
         )
     if _uses_replaced_address(settings, observed):
-        builder.warn(
-            f"{UNIT}: apiServer counts only for a join, so the kubelet still uses {observed.joined.server}. Set "
-            f"server: {settings.api_server} in {KUBELET_CONF}, and restart the kubelet."
-        )
+        builder.wait_for_site(_describe_move(settings, observed.joined))
         settings = settings._replace(api_server=observed.joined.server)  # it stays in the record, for the next pass
+    elif observed.record is None and _was_applied(observed.joined.server, settings, history):
+        raise Refused(_describe_move(settings, observed.joined))  # so that the applied settings keep the old address
     with builder.group(LABELS_GROUP):
         _plan_node(builder, settings, observed, history)
 
@@ -110,6 +114,22 @@ def _uses_replaced_address(settings: Settings, observed: MemberState) -> bool:
     """Return whether the kubelet uses an earlier apiServer. Any other address is the one that the cluster gave it."""
     server = observed.joined.server
     return observed.record is not None and observed.record.api_server == server and server != settings.api_server
+
+
+def _was_applied(server: str, settings: Settings, history: History) -> bool:
+    """Return whether `server` is the last applied apiServer, which the settings replace."""
+    applied = history.applied.get(UNIT, {}).get("apiServer")
+    try:
+        return server != settings.api_server and server == f"https://{endpoint(str(applied))}"
+    except ValueError:
+        return False
+
+
+def _describe_move(settings: Settings, joined: Joined) -> str:
+    return (
+        f"{UNIT}: apiServer is {settings.api_server}, but the kubelet still uses {joined.server}.\n"
+        f"Set server: {settings.api_server} in {KUBELET_CONF}, and restart the kubelet."
+    )
 
 
 def _describe_days(days: int) -> str:
@@ -188,7 +208,24 @@ def _plan_node(builder: PlanBuilder, settings: Settings, observed: MemberState, 
         observed = observed._replace(record=registered_again(observed.record, observed.flags, node))
     _plan_labels(builder, settings, node, observed, history)
     if settings.taints or (observed.record and observed.record.taints):
-        report_drift(builder, node, settings.taints, observed.record.taints if observed.record else ())
+        _plan_taints(builder, settings, node, observed, history)
+
+
+def _plan_taints(builder: PlanBuilder, settings: Settings, node: Node, observed: MemberState, history: History) -> None:
+    """Report taints that differ, and wait for an admin to change them. For a NodeSpec, the condition is informational.
+
+    A taint that the kubelet has registered is not waited for: a network plugin removes its own once it runs.
+    """
+    recorded = observed.record.taints if observed.record else ()
+    report_drift(builder, node, settings.taints, recorded)
+    lasting = tuple(taint for taint in settings.taints if not registers_taint(observed.flags, taint))
+    gone = drift(settings.taints, recorded, node.taints).gone
+    due = drift(lasting, (), node.taints).due
+    if (due or gone) and not history.given.is_spec:
+        builder.wait_for_site(
+            f"{UNIT}: Node {node.name} cannot change its own taints.\n"
+            f"Have a cluster admin run: {taint_command(node.name, due, gone)}"
+        )
 
 
 def _plan_registration(builder: PlanBuilder, observed: MemberState, history: History) -> None:

@@ -151,18 +151,19 @@ def test_another_address_of_the_same_cluster_is_recorded() -> None:
 
 
 @pytest.mark.parametrize("node", [NODE, Unknown(NotReady("No answer."))], ids=["reachable", "unreachable"])
-def test_a_new_address_is_a_warning_while_the_kubelet_uses_the_old_one(node: Any) -> None:
+def test_a_new_address_waits_while_the_kubelet_uses_the_old_one(node: Any) -> None:
     found = planned(KEPT._replace(node=node, record=RECORD._replace(api_server=SERVER)))
-    assert found.steps == ()  # so the next pass warns too
-    (warning,) = found.warnings
-    assert f"still uses {SERVER}" in warning
-    assert f"server: {WANT.api_server} in /etc/kubernetes/kubelet.conf" in warning
+    assert found.steps == ()  # so the next pass waits too
+    wait = found.pending[0]
+    assert wait.by_site
+    assert f"still uses {SERVER}" in wait.message
+    assert f"server: {WANT.api_server} in /etc/kubernetes/kubelet.conf" in wait.message
 
 
 def test_the_new_address_is_recorded_once_the_kubelet_has_it() -> None:
     moved = JOINED._replace(server=WANT.api_server)
     found = planned(KEPT._replace(joined=moved, record=RECORD._replace(api_server=SERVER)))
-    assert found.warnings == ()
+    assert found.pending == ()
     assert kube_membership.MEMBERSHIP_FILE.parse(found.steps[0].text) == RECORD
 
 
@@ -173,7 +174,7 @@ GPU = Taint("nvidia.com/gpu", "present", "NoSchedule")
 OLD = Taint("old", "", "NoExecute")
 
 
-def test_taint_drift_is_a_condition_with_a_command_and_the_unit_converges() -> None:
+def test_taint_drift_is_a_condition_with_a_command_and_a_wait() -> None:
     found = planned(
         KEPT._replace(record=RECORD._replace(taints=(OLD,)), node=NODE._replace(taints=(OLD,))),
         WANT._replace(taints=(GPU,)),
@@ -186,7 +187,10 @@ def test_taint_drift_is_a_condition_with_a_command_and_the_unit_converges() -> N
         "kubectl taint node gpu-01 nvidia.com/gpu=present:NoSchedule old:NoExecute- --overwrite"
     )
     assert found.steps == ()
-    assert found.pending == ()
+    (wait,) = found.pending
+    assert wait.message.endswith(
+        "kubectl taint node gpu-01 nvidia.com/gpu=present:NoSchedule old:NoExecute- --overwrite"
+    )
 
 
 def test_the_record_follows_taints_that_an_admin_has_changed() -> None:

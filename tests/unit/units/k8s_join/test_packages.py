@@ -583,17 +583,18 @@ def test_missing_packages_match_the_installed_version(distribution: str) -> None
     assert versions(host) == dict.fromkeys(KUBE, HOSTS[distribution][1])
 
 
-def test_a_different_installed_patch_stays_with_a_warning() -> None:
+def test_a_different_installed_patch_keeps_a_new_worker_waiting() -> None:
     host = machine("debian")
     for name in KUBE:
         host.come(name, "1.31.13-1.1")
     host.come("containerd", "1.6.20~ds1-1+b1")
     outcome = converge_packages(host, {"minor": "1.31", "version": "1.31.14"})
-    assert outcome.state == "converged"
     assert outcome.changed is False
     assert touched(host) == []
-    assert any("1.31.14" in note and "kubelet 1.31.13" in note for note in outcome.warnings)
-    assert converge_packages(host, {"minor": "1.31"}).warnings == ()
+    [wait] = outcome.pending
+    assert "kubelet 1.31.13" in wait.message
+    assert not wait.by_release
+    assert converge_packages(host, {"minor": "1.31"}).state == "converged"
 
 
 def test_a_different_installed_minor_is_refused() -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.success import describe_unmet
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes import promises
 from tests.unit.fakes.package_sources import KEY, OTHER_KEY, UNREACHABLE, Repository
@@ -43,6 +44,12 @@ def upgrade_packages(host, asked):
     return promises.converge_unit(MEMBER, host, asked)
 
 
+def waits_only_for_the_upgrade(outcome):
+    """Such a wait fails no task."""
+    waits = ["is not finished" in wait.message for wait in outcome.pending]
+    return waits == [True] and outcome.failure is None and describe_unmet([outcome]) == ""
+
+
 def worker(distribution="debian", upgraded=()):
     """Return a host on which bcd installed 1.31, and the site then upgraded some packages."""
     host = machine(distribution)
@@ -61,7 +68,7 @@ def source(host):
 
 @DISTRIBUTIONS
 @pytest.mark.parametrize(
-    ("asked", "upgraded", "warning"),
+    ("asked", "upgraded", "report"),
     [
         (NEXT, (), "The upgrade to Kubernetes 1.32 is not finished"),
         (NEXT, ("kubeadm",), "The upgrade to Kubernetes 1.32 is not finished"),
@@ -70,7 +77,7 @@ def source(host):
         ({**OLD, "version": "1.31.14"}, KUBE, "Set it to 1.32"),
     ],
 )
-def test_the_source_follows_an_upgrade_and_the_packages_stay(distribution, asked, upgraded, warning):
+def test_the_source_follows_an_upgrade_and_the_packages_stay(distribution, asked, upgraded, report):
     host = worker(distribution, upgraded)
     versions_before = versions(host)
     held_before = set(host.shelf.held)
@@ -78,13 +85,15 @@ def test_the_source_follows_an_upgrade_and_the_packages_stay(distribution, asked
 
     outcome = upgrade_packages(host, asked)
 
-    assert outcome.state == "converged"
+    assert outcome.state == ("converged" if upgraded == KUBE else "progressing")
+    assert describe_unmet([outcome]) == ""
     assert versions(host) == versions_before
     assert host.shelf.held == held_before
     assert source(host) == expected_source
     again = upgrade_packages(host, asked)
     assert touched(host) == []
-    assert [warning in text for text in again.warnings] == [True]
+    [text] = (*again.warnings, *(wait.message for wait in again.pending))
+    assert report in text
 
 
 @pytest.mark.slow
@@ -98,6 +107,14 @@ def test_a_finished_upgrade_gives_no_warning():
     outcome = upgrade_packages(worker(upgraded=KUBE), NEXT)
     assert outcome.state == "converged"
     assert outcome.warnings == ()
+
+
+def test_a_later_patch_release_waits_for_the_upgrade_and_an_earlier_one_changes_nothing():
+    host = worker(upgraded=KUBE)
+    assert waits_only_for_the_upgrade(upgrade_packages(host, {**NEXT, "version": "1.32.10"}))
+    outcome = upgrade_packages(host, {**NEXT, "version": "1.32.1"})
+    assert outcome.state == "converged"
+    assert "Set it to 1.32.3" in outcome.warnings[0]
 
 
 def test_the_next_release_brings_its_key():
@@ -119,9 +136,9 @@ def test_an_unreachable_repository_is_waited_for(distribution):
     host = worker(distribution)
     net = host.shelf.net
     host.shelf.net = {url: repository._replace(wrong=UNREACHABLE) for url, repository in net.items()}
-    assert upgrade_packages(host, NEXT).state == "progressing"
+    assert describe_unmet([upgrade_packages(host, NEXT)])
     host.shelf.net = net
-    assert upgrade_packages(host, NEXT).state == "converged"
+    assert waits_only_for_the_upgrade(upgrade_packages(host, NEXT))
 
 
 def test_a_source_that_the_site_moved_ahead_stays():
@@ -144,10 +161,8 @@ def test_a_mirror_moves_with_its_url():
     upgrade_packages(host, MIRRORED)
     before = versions(host)
     host.shelf.net[f"{URL}/next"] = Repository(of_kube([BUILD]))
-    assert (
-        upgrade_packages(host, {**NEXT, "repository": MIRRORED["repository"]._replace(url=f"{URL}/next")}).state
-        == "converged"
-    )
+    moved = {**NEXT, "repository": MIRRORED["repository"]._replace(url=f"{URL}/next")}
+    assert waits_only_for_the_upgrade(upgrade_packages(host, moved))
     assert f"{URL}/next" in source(host)
     assert versions(host) == before
 
@@ -174,7 +189,7 @@ def test_the_source_does_not_move_ahead_of_an_unlocked_package():
     assert "Run apt-mark hold kubelet first" in message(upgrade_packages(host, NEXT))
     assert host.calls == []
     host.shelf.held.add("kubelet")
-    assert upgrade_packages(host, NEXT).state == "converged"
+    assert waits_only_for_the_upgrade(upgrade_packages(host, NEXT))
 
 
 def test_a_minor_release_cannot_be_skipped():

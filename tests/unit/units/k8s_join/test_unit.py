@@ -422,7 +422,7 @@ def test_labels_of_a_reregistered_node_stay_managed(cluster: Cluster) -> None:
     assert passed(host, "", **now).changed is False
     cluster.delete_node(NODE)
     after = passed(host, "", **now)
-    assert after.state == "converged"
+    assert after.state == "progressing"  # for the taints
     assert "pool" not in cluster.labels(NODE)
     assert cluster.taints(NODE) == [old]
     [condition] = after.conditions

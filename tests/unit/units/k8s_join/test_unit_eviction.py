@@ -176,7 +176,7 @@ def by_module(force):
 
 
 def by_section(force):
-    section_result({**SECTION_OPTIONS, "units": {}, "force_leave": force}, False)
+    section_result({**SECTION_OPTIONS, "units": {"k8s-join": "absent"}, "force_leave": force}, False)
 
 
 def by_command(force):
@@ -212,7 +212,7 @@ def test_the_agent_does_not_inherit_force(host, monkeypatch):
     helped.stand_in(monkeypatch, host)
     refuse_eviction(host)
     kubeadm = host.programs.pop("kubeadm")
-    section_result({**SECTION_OPTIONS, "units": {}, "force_leave": True}, False)
+    section_result({**SECTION_OPTIONS, "units": {"k8s-join": "absent"}, "force_leave": True}, False)
     host.programs["kubeadm"] = kubeadm
     lines = []
     agent.run(lines.append)

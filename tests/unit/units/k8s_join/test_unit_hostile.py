@@ -249,13 +249,13 @@ def test_registered_labels_stay_managed_if_the_settings_change_first(cluster: Cl
             passed(host, **before)
     host.dies = cluster.faults.no_registration = False
     done = passed(host, "", **after)
-    assert done.state == "converged"
+    assert done.state == "progressing"  # for the taints
     assert "old" not in cluster.labels(NODE)
     assert cluster.labels(NODE)["kept"] == "2"
     (drift,) = done.conditions
     assert cluster.admin(drift.message[drift.message.index("kubectl taint node") :])
     assert cluster.taints(NODE) == ["new=x:NoSchedule"]
-    assert passed(host, "", **after).conditions == ()
+    assert passed(host, "", **after).state == "converged"
 
 
 # -- what keeps a kubelet from starting

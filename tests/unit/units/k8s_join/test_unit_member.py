@@ -83,7 +83,7 @@ def test_only_managed_labels_are_removed(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("labels", [{"pool": "b", "zone": "1"}, {}])
 def test_check_mode_predicts_label_changes(cluster: Cluster, labels: dict[str, str]) -> None:
-    settings = member(cluster).settings(labels=labels, taints=["old:NoExecute"])
+    settings = member(cluster).settings(labels=labels)
     real = promises.check_is_truthful(MEMBER, lambda: member(cluster, labels={"pool": "a", "rack": "7"}), settings)
     assert real.state == "converged"
 
@@ -137,17 +137,17 @@ def test_taint_drift_is_reported_and_the_printed_command_fixes_it(cluster: Clust
     wanted = ["nvidia.com/gpu=present:NoSchedule"]
     assert converge_member(host, taints=["old:NoExecute"]).conditions == ()
     outcome = converge_member(host, taints=wanted)
-    assert outcome.state == "converged"
+    assert outcome.state == "progressing"
     assert outcome.changed is False
-    assert outcome.pending == ()
     (condition,) = outcome.conditions
     assert condition.type == "KubernetesTaintsDrift"
     assert condition.status == "true"
     assert condition.reason == "NodeRestriction"
     assert quiet(host, taints=wanted).conditions == (condition,)
-    assert cluster.admin(condition.message.partition(" run: ")[2]) == "node/gpu-01 tainted"
+    assert cluster.admin(said(outcome).partition(" run: ")[2]) == "node/gpu-01 tainted"
     assert cluster.taints("gpu-01") == wanted
     after = converge_member(host, taints=wanted)
+    assert after.state == "converged"
     assert after.conditions == ()
     assert record(host).taints == (GPU,)
     quiet(host, taints=wanted)

@@ -206,21 +206,26 @@ def test_a_join_over_ipv6_gets_ipv6_forwarding(cluster):
 
 def test_an_ipv6_member_without_forwarding_keeps_its_file(host):
     before = host.text(SYSCTL_FILE)
-    assert promises.converge_unit(k8s_join.UNIT, host, with_ipv6_address(host)).state == "converged"
+    [wait] = promises.converge_unit(k8s_join.UNIT, host, with_ipv6_address(host)).pending
+    assert "the kubelet still uses" in wait.message
     assert host.text(SYSCTL_FILE) == before
     assert host.text(FORWARD_IPV6) == "0\n"
 
 
-def test_a_missing_address_and_a_missing_resolver_file_are_noted(cluster):
+def test_a_missing_address_is_noted_and_a_missing_resolver_file_waited_for(cluster):
     cluster.kubelet_config["resolvConf"] = "/run/systemd/resolve/resolv.conf"
     host = KubeHost(cluster)
     host.worker.address = ""
-    resolver, address = passed(host).notes
-    assert "/run/systemd/resolve/resolv.conf" in resolver
+    outcome = passed(host)
+    [resolver] = outcome.pending
+    [address] = outcome.notes
+    assert "/run/systemd/resolve/resolv.conf" in resolver.message
     assert "has no IP address" in address
     host.worker.address = "10.0.0.11"
     host.put("/run/systemd/resolve/resolv.conf", "")
-    assert passed(host).notes == ()
+    outcome = passed(host)
+    assert outcome.state == "converged"
+    assert outcome.notes == ()
 
 
 @pytest.mark.slow

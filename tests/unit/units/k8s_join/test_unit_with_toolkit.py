@@ -103,13 +103,13 @@ def test_one_pass_makes_a_worker_as_check_mode_predicts(cluster: Cluster) -> Non
     assert host.calls[calls:] == []
 
 
-def test_omitting_the_unit_removes_the_worker_and_keeps_the_toolkit(cluster: Cluster) -> None:
+def test_absent_removes_the_worker_and_keeps_the_toolkit(cluster: Cluster) -> None:
     host = machine(cluster)
     given = units(host)
     run_pass(host, given, TOKEN)
     host.put(PODS, "")
     host.servers[PODS] = lambda _method, _message: b""  # no pod has a device
-    del given["k8s-join"]
+    given["k8s-join"] = "absent"
     done = run_pass(host, given)
     assert states(done) == {"container-toolkit": "converged", "k8s-join": "converged"}, done
     assert "/swap.img" in (host.text("/proc/swaps") or "")
@@ -117,6 +117,5 @@ def test_omitting_the_unit_removes_the_worker_and_keeps_the_toolkit(cluster: Clu
     assert [path for path in host.files if "k8s" in path or path.startswith("/etc/kubernetes")] == [
         "/var/lib/bcd-hostconfig/k8s-left.json"
     ]
-    again = run_pass(host, given)
-    assert again["changed"] is False
-    assert states(again) == {"container-toolkit": "converged"}
+    assert run_pass(host, given)["changed"] is False
+    assert states(run_pass(host, {"container-toolkit": {}})) == {"container-toolkit": "converged"}

@@ -24,7 +24,7 @@ def effective_settings(settings: Settings, observed: Software) -> Settings:
 
 
 def check_versions(builder: PlanBuilder, settings: Settings, observed: Software) -> None:
-    """Warn of a member's upgrade, and of a different patch release. Raises Refused for other differences."""
+    """Wait for the site to install the requested release; a member keeps a newer one. Raises Refused for a gap."""
     minors = _installed_minors(observed)
     requested = settings.version or settings.minor
     known = {name: version for name, version in observed.versions.items() if version}
@@ -34,17 +34,30 @@ def check_versions(builder: PlanBuilder, settings: Settings, observed: Software)
         if not observed.is_member or observed.missing or minors - {target, _previous(target)}:
             raise Refused(_describe_mismatch(requested, installed, minors, observed))
         _require_locks(target, observed)
-        builder.warn(f"{UNIT}: The upgrade to Kubernetes {target} is not finished: found {installed}. {RECIPE}.")
+        builder.wait_for_upgrade(_describe_upgrade(target, installed))
     elif settings.minor and target != settings.minor:
-        builder.warn(
-            f"{UNIT}: kubernetesVersion is {requested}, but this worker was upgraded to {installed}. Set it to "
-            f"{target}, so that new workers get that release too."
-        )
+        builder.warn(_describe_newer(requested, installed, target))
     elif settings.version and any(version != settings.version for version in known.values()):
-        builder.warn(
-            f"{UNIT}: kubernetesVersion is {settings.version}, but bcd does not upgrade the installed packages "
-            f"({installed}). Install that release manually, or set it to {settings.minor}."
-        )
+        if not observed.is_member:
+            builder.wait_for_site(
+                f"{UNIT}: kubernetesVersion is {settings.version}, but bcd does not upgrade the installed packages "
+                f"({installed}).\nInstall that release manually, or set it to {settings.minor}."
+            )
+        elif version_key(min(known.values(), key=version_key)) < version_key(settings.version):
+            builder.wait_for_upgrade(_describe_upgrade(settings.version, installed))
+        else:
+            builder.warn(_describe_newer(requested, installed, max(known.values(), key=version_key)))
+
+
+def _describe_upgrade(target: str, installed: str) -> str:
+    return f"{UNIT}: The upgrade to Kubernetes {target} is not finished: found {installed}.\n{RECIPE}."
+
+
+def _describe_newer(requested: str, installed: str, target: str) -> str:
+    return (
+        f"{UNIT}: kubernetesVersion is {requested}, but this worker was upgraded to {installed}. Set it to "
+        f"{target}, so that new workers get that release too."
+    )
 
 
 def _installed_minors(observed: Software) -> set[str]:

@@ -14,6 +14,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 from typing import Any
 
+from ..errors import Refused
 from .toml_parser import BARE, Document, Span, Table, read
 
 CACHED_DOCUMENTS = 16  # a pass parses the same few files many times
@@ -112,6 +113,26 @@ def with_key(text: str, key: str, value: Any, source: str) -> str:
     if offset == len(top) and offset < len(text) and before.endswith("\n\n"):
         return before[:-1] + line + "\n" + text[offset:]
     return before + line + text[offset:]
+
+
+def with_table_key(text: str, table: str, key: str, value: Any, source: str) -> str:
+    """Like `with_key`, for a key of a top-level table. A new key follows the table's header.
+
+    Raises Refused if the table exists without a header of its own.
+    """
+    parsed = document(text, source)
+    if span := parsed.values.get((table, key)):
+        return text[: span[0]] + value_text(value) + text[span[1] :]
+    line = f"{key} = {value_text(value)}"
+    for header in re.finditer(rf"""^[ \t]*\[[ \t]*["']?{re.escape(table)}["']?[ \t]*\].*""", text, re.MULTILINE):
+        if _between_values(parsed.values.values(), header.start()):
+            return f"{text[: header.end()]}\n{line}{text[header.end() :]}"
+    extended = f"{text}\n[{table}]\n{line}\n"
+    try:
+        document(extended, source)
+    except Refused:
+        raise Refused(f"{source}: Cannot add a key to {table}, which has no header. Set {line} in it.") from None
+    return extended
 
 
 def _between_values(spans: Iterable[Span], offset: int) -> bool:

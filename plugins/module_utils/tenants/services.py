@@ -8,6 +8,7 @@ from __future__ import annotations
 from ..engine.host import Host
 from ..engine.outcome import Pending
 from ..engine.step import Step
+from ..system.kubernetes.layouts import LAYOUTS
 from ..system.packages.locks import FABRIC_MANAGER_SERVICE, IMEX_SERVICE
 from ..system.systemd.model import dependents_query
 from ..system.systemd.probe import is_active
@@ -21,7 +22,7 @@ CONTAINERD = "containerd.service"
 ACTIONS = {
     CONTAINERD: Action.RESTART_CONTAINERD,
     "docker.service": Action.RESTART_DOCKER,
-    "kubelet.service": Action.RESTART_KUBELET,
+    **{service: Action.RESTART_KUBELET for layout in LAYOUTS for service in layout.services},
     FABRIC_MANAGER_SERVICE: Action.STOP_FABRIC_MANAGER,
     IMEX_SERVICE: Action.STOP_FABRIC_MANAGER,
 }

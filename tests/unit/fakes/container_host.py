@@ -101,6 +101,8 @@ class ContainerHost(GpuHost):
             self.programs["dockerd" if name == "docker" else name] = programs[name]
             if name != "podman":
                 self.services.add(f"{name}.service", active=True)
+        if "crio" in self.versions:
+            self.programs["crun"] = silent
         if "containerd" in self.versions:
             self.servers[SOCKET] = self.serve
         del self.programs["nvidia-ctk"]

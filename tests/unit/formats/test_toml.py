@@ -18,6 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.toml imp
     render,
     value_text,
     with_key,
+    with_table_key,
 )
 from tests import captures
 
@@ -154,3 +155,24 @@ def test_the_container_toolkit_config_can_be_edited() -> None:
     edited = with_key(texts[0], key, False, "config.toml")
     assert edited.splitlines()[1:3] == [f"#{key} = true", f"{key} = false"]
     assert edited.replace(f"\n{key} = false", "") == texts[0]
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("[t]\nk = false  # why\n", "[t]\nk = true  # why\n"),
+        ("k = 1\n[t]  # why\n#k = false\n[u]\n", "k = 1\n[t]  # why\nk = true\n#k = false\n[u]\n"),
+        ('[ "t" ]', '[ "t" ]\nk = true'),
+        ("[t.inner]\na = 1", "[t.inner]\na = 1\n[t]\nk = true\n"),
+        ("a = '''\n[t]\n'''\n", "a = '''\n[t]\n'''\n\n[t]\nk = true\n"),
+        ("t.k = false\n", "t.k = true\n"),
+    ],
+)
+def test_a_key_of_a_table_is_set_and_the_rest_stays(before: str, after: str) -> None:
+    assert with_table_key(before, "t", "k", True, "config.toml") == after
+
+
+@pytest.mark.parametrize("text", ["t = {a = 1}\n", "t.a = 1\n"])
+def test_a_table_without_a_header_gets_no_key(text: str) -> None:
+    with pytest.raises(Refused, match="Set k = true in it"):
+        with_table_key(text, "t", "k", True, "config.toml")

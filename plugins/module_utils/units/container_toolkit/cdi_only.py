@@ -148,7 +148,8 @@ def _wait_for_users(builder: PlanBuilder, users: tuple[str, ...], cause: str) ->
 def _is_cdi_unfinished(builder: PlanBuilder) -> bool:
     """Return whether the spec or a runtime has a step or a wait. Check mode assumes that an unknown step succeeds."""
     planned = builder.plan()
-    groups = {step.group for step in planned.steps if step.kind != "later"} | {wait.group for wait in planned.pending}
+    steps = (step for step in planned.steps if step.kind not in ("later", "record"))  # no round follows a record
+    groups = {step.group for step in steps} | {wait.group for wait in planned.pending}
     return not groups.isdisjoint((ENVIRONMENT, OUTPUT, *RUNTIMES))
 
 

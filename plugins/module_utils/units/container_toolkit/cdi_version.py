@@ -5,10 +5,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Any
 
 from ...engine.plan import History, PlanBuilder
+from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...formats.version import Release, release_in
 from ...nvidia.cdi.spec import RECENT_VERSIONS, highest_cdi_version, supports_cdi_version
 from ...system.container_runtime import PROGRAMS, edit
@@ -39,17 +40,21 @@ def plan_older_version(
     return True
 
 
-def describe_outdated(path: str, version: str, runtimes: Iterable[str], history: History) -> list[str]:
-    """Return a message for each of the runtimes that is too old for the spec's version."""
-    messages = []
+def report_outdated(
+    builder: PlanBuilder, path: str, version: str, runtimes: Iterable[str], named: Collection[str], history: History
+) -> None:
+    """Report each of the runtimes that is too old for the spec's version. Wait for those that the settings name."""
     for name, release in _outdated(version, runtimes, history):
         highest = highest_cdi_version(name, release)
         support = f"supports only up to {highest}" if highest else "does not support CDI"
-        messages.append(
+        problem = (
             f"{path} uses CDI {version}, but {name} {'.'.join(map(str, release))} {support}, so it finds no "
-            f"devices there. Upgrade {name}."
+            "devices there."
         )
-    return messages
+        if name in named:
+            builder.wait_for_site(f"{UNIT}: {problem}\nUpgrade {name}, or remove it from runtimes.")
+        else:
+            builder.advise(f"{problem} Upgrade {name}.")
 
 
 def _outdated(version: str, runtimes: Iterable[str], history: History) -> Iterator[tuple[str, Release]]:

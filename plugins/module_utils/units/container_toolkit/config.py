@@ -8,7 +8,7 @@ Both files belong to the package. bcd sets single keys and preserves everything 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from ...engine.observations import File
@@ -45,6 +45,15 @@ class ConfigFile(NamedTuple):
     text: str
 
 
+class Repair(NamedTuple):
+    """A key of config.toml without which containers do not start on this host."""
+
+    table: str
+    key: str
+    value: Any
+    cause: str
+
+
 def parse_toolkit_config(text: str) -> dict[str, Any]:
     """Return the settings in the toolkit's config.toml; none if it is invalid, which plan_closing reports."""
     try:
@@ -63,6 +72,16 @@ def skips_cgroups(text: str) -> bool:
     """Return whether this config.toml keeps NVIDIA's hook from allowing the GPUs in a container's cgroup."""
     table = parse_toolkit_config(text).get("nvidia-container-cli")
     return isinstance(table, dict) and table.get("no-cgroups") is True
+
+
+def plan_repairs(builder: PlanBuilder, config: ConfigFile, repairs: Iterable[Repair]) -> ConfigFile:
+    """Plan to set these keys in config.toml, and return the file with them. Nothing has to restart."""
+    for repair in repairs:
+        text = toml.with_table_key(config.text, repair.table, repair.key, repair.value, CONFIG)
+        action = f"Set {repair.key} = {toml.value_text(repair.value)} in {CONFIG} ({repair.cause})"
+        edit(builder, CONFIG, text, config.file, action)
+        config = config._replace(text=text)
+    return config
 
 
 def list_variable(text: str, name: str) -> list[str]:

@@ -78,7 +78,9 @@ def plan_containerd(
 
 def _report_no_cri(builder: PlanBuilder, why: str, fix: str, needs_cri: bool) -> None:
     if needs_cri:
-        builder.warn(f"{UNIT}: Skipped containerd: {why}. {fix}, or leave containerd out of runtimes.")
+        builder.wait_for_site(
+            f"{UNIT}: Cannot configure containerd: {why}.\n{fix}, or leave containerd out of runtimes."
+        )
     else:
         builder.note(f"Skipped containerd: {why}.")
 

@@ -9,6 +9,7 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from ...engine.file_steps import HEADER, file_matches
+from ...engine.host import Host
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder, follow_up
 from ...engine.step import fail, remove, write
@@ -26,10 +27,10 @@ from ...system.container_runtime import (
     start_follow_up,
     with_cdi_spec_dir,
 )
-from ...system.containerd.merge import PLAIN_BINARIES, Table, table_at
+from ...system.containerd.merge import PLAIN_BINARIES, Table, strings, table_at
 from ...system.containerd.validation import describe_differences
 from ...system.systemd.steps import control
-from .config import CONFIG
+from .config import CONFIG, Repair, parse_toolkit_config
 
 CRIO_CONFIG = "/etc/crio/crio.conf"
 CRIO_DROP_IN_DIRECTORY = "/etc/crio/crio.conf.d"
@@ -38,6 +39,8 @@ CRIO_SERVICE = "crio"
 CDI_KEY = "cdi_spec_dirs"
 DEFAULT_KEY = "default_runtime"
 ADD_RUNTIME = f"Add the path of CRI-O's own, such as /usr/libexec/crio/crun, to runtimes in {CONFIG}."
+RUNTIME_TABLE = "nvidia-container-runtime"  # in the toolkit's config.toml
+PACKAGED_RUNTIMES = ("/usr/libexec/crio/crun", "/usr/libexec/crio/runc")  # of CRI-O's own packages, outside PATH
 MONITOR_KEYS = ("monitor_path", "monitor_cgroup", "monitor_exec_cgroup")
 
 
@@ -51,6 +54,24 @@ class CrioConfig(NamedTuple):
     def has_key(self, key: str) -> bool:
         """Return whether bcd's drop-in sets this key."""
         return self.drop_in is not None and key in self.drop_in.text
+
+
+def finds_low_level_runtime(host: Host) -> bool:
+    """Return whether nvidia-container-runtime finds a runc or crun."""
+    return any(host.exists(name) if name.startswith("/") else host.which(name) for name in _low_level_runtimes(host))
+
+
+def low_level_repair(host: Host) -> Repair | None:
+    """Return the setting that gives nvidia-container-runtime CRI-O's own runtime, if it finds no other."""
+    packaged = next(filter(host.exists, PACKAGED_RUNTIMES), None)
+    if packaged is None or finds_low_level_runtime(host):
+        return None
+    return Repair(RUNTIME_TABLE, "runtimes", [*_low_level_runtimes(host), packaged], "CRI-O's is not in PATH")
+
+
+def _low_level_runtimes(host: Host) -> list[str]:
+    table = table_at(parse_toolkit_config(host.read(CONFIG) or ""), RUNTIME_TABLE) or {}
+    return list(strings(table.get("runtimes"))) or ["runc", "crun"]
 
 
 def plan_crio(
@@ -71,9 +92,9 @@ def plan_crio(
             f"true. {ADD_RUNTIME}"
         )
     if NVIDIA_RUNTIME_BINARY in text and not observed.has_low_level_runtime:
-        builder.warn(
+        builder.wait_for_site(
             f"{UNIT}: CRI-O's {NVIDIA} runtime finds neither runc nor crun, so pods with that RuntimeClass cannot "
-            f"start. {ADD_RUNTIME}"
+            f"start.\n{ADD_RUNTIME}"
         )
     keys = changed_keys(observed, text)
     schedules = (restart_follow_up(CRIO_SERVICE),) if keys else ()

@@ -26,6 +26,7 @@ from . import crio, docker
 from .config import CONFIG, ENVIRONMENT, OUTPUT, is_cdi_only
 from .device_links import DEV_CHAR, UDEV_RULE
 from .embedded import probe_embedded
+from .gpus_hook import describe_rejected_mode
 from .locks import PACKAGES, installed_names
 from .plan import PROGRAM, SOURCE
 from .probe import crio_files
@@ -41,6 +42,8 @@ def gather(host: Host, applied: Applied) -> Findings:
     if has_cdi:  # these are already bcd's to keep up to date
         findings = findings._replace(harmless=(*findings.harmless, ENVIRONMENT, OUTPUT))
     cdi = Part("cdi", {"cdi": True, "cdiOnly": False})
+    if describe_rejected_mode(host):
+        cdi = Part("cdi", {"cdi": True})
     if is_cdi_only(host.read(CONFIG) or ""):
         cdi = Part("cdi and cdiOnly", {"cdi": True, "cdiOnly": True}, adds_to_applied=has_cdi)
     runtimes = (Part(name, {"runtimes": [name]}) for name in installed(host))

@@ -16,15 +16,16 @@ from ...system import docker
 from ...system.container_runtime import NVIDIA
 from ...system.containerd.merge import table_at
 from ...system.systemd.probe import is_active
-from .config import CONFIG, parse_toolkit_config, skips_cgroups
+from .config import CONFIG, Repair, parse_toolkit_config, skips_cgroups
 
 UID_MAP = "/proc/1/uid_map"
 ALL_UIDS = ["0", "0", "4294967295"]  # the map of the initial user namespace
 CDI_MODES = ("cdi", "jit-cdi")
 AUTO_IS_CDI_SINCE = (1, 18)  # in the runtime; the hook takes auto for legacy
+NO_CGROUPS = Repair("nvidia-container-cli", "no-cgroups", True, "the host runs in a user namespace")
 NEEDS_NO_CGROUPS = (
-    "docker run --gpus fails, because NVIDIA's hook may not change cgroups in a user namespace, such as an "
-    f"unprivileged LXC guest. Set no-cgroups = true under [nvidia-container-cli] in {CONFIG}."
+    "Containers that request a GPU without CDI fail, because NVIDIA's hook may not change cgroups in a user namespace, "
+    "such as an unprivileged LXC guest. Converge container-toolkit to set no-cgroups."
 )
 NEEDS_CGROUPS = (
     f"{CONFIG} has no-cgroups = true, so root's containers that get GPUs from NVIDIA's hook, as with docker run --gpus "
@@ -39,21 +40,36 @@ def is_in_user_namespace(host: Host) -> bool:
 
 
 def hook_failures(host: Host) -> tuple[str, ...]:
-    """Say why docker run --gpus fails on this host, each time with the line that fixes it."""
+    """Say why a request through the hook fails on this host, each time with the fix."""
+    failures = (describe_rejected_mode(host), NEEDS_NO_CGROUPS if needs_no_cgroups(host) else "")
+    return tuple(filter(None, failures))
+
+
+def describe_rejected_mode(host: Host) -> str:
+    """Say that docker run --gpus fails if the hook rejects the site's mode, or return ""."""
+    config = parse_toolkit_config(host.read(CONFIG) or "")
+    mode = _mode(config)
+    if mode not in CDI_MODES or _setting(config, "nvidia-container-runtime-hook", "skip-mode-detection"):
+        return ""
+    if not (_runs_docker(host) and _docker_calls_hook(host, mode)):
+        return ""
+    return (
+        f'docker run --gpus fails without --runtime=nvidia, because {CONFIG} has mode = "{mode}". Set '
+        'mode = "auto" there.'
+    )
+
+
+def needs_no_cgroups(host: Host) -> bool:
+    """Return whether a runtime may call the hook in a user namespace, where it cannot change cgroups."""
     text = host.read(CONFIG)
-    if text is None or host.which("dockerd") is None:
-        return ()
-    config = parse_toolkit_config(text)
-    mode = _setting(config, "nvidia-container-runtime", "mode") or "auto"
-    failures = []
-    if mode in CDI_MODES and not _setting(config, "nvidia-container-runtime-hook", "skip-mode-detection"):
-        failures.append(
-            f'docker run --gpus fails without --runtime=nvidia, because {CONFIG} has mode = "{mode}". Set '
-            'mode = "auto" there.'
-        )
-    if not skips_cgroups(text) and is_in_user_namespace(host):
-        failures.append(NEEDS_NO_CGROUPS)
-    return tuple(failures) if failures and _calls_hook(host, mode) else ()
+    if text is None or skips_cgroups(text) or not is_in_user_namespace(host):
+        return False
+    mode = _mode(parse_toolkit_config(text))
+    if _runtime_calls_hook(host, mode):
+        return True
+    if _runs_docker(host):
+        return _docker_calls_hook(host, mode)
+    return host.which("dockerd") is not None
 
 
 def cgroup_warnings(host: Host) -> tuple[str, ...]:
@@ -66,12 +82,24 @@ def _setting(config: dict[str, Any], table: str, key: str) -> Any:
     return (table_at(config, table) or {}).get(key)
 
 
-def _calls_hook(host: Host, mode: str) -> bool:
-    """Return whether --gpus reaches the hook. A query would start a stopped daemon through its socket."""
-    if not is_active(host, f"{docker.SERVICE}.service") or docker.serves_gpus_by_cdi(host):
+def _mode(config: dict[str, Any]) -> str:
+    return str(_setting(config, "nvidia-container-runtime", "mode") or "auto")
+
+
+def _runs_docker(host: Host) -> bool:
+    """A query would start a stopped daemon through its socket."""
+    return host.which("dockerd") is not None and is_active(host, f"{docker.SERVICE}.service")
+
+
+def _docker_calls_hook(host: Host, mode: str) -> bool:
+    """Return whether --gpus reaches the hook in the running daemon."""
+    if docker.serves_gpus_by_cdi(host):
         return False
-    if host.ask(docker.DEFAULT_RUNTIME_QUERY).out.strip() != NVIDIA:
-        return True
+    return host.ask(docker.DEFAULT_RUNTIME_QUERY).out.strip() != NVIDIA or _runtime_calls_hook(host, mode)
+
+
+def _runtime_calls_hook(host: Host, mode: str) -> bool:
+    """Return whether the nvidia runtime uses the hook."""
     if mode == "auto":
         toolkit = release_in(host.ask(("nvidia-ctk", "--version")).out) or ()
         return toolkit < AUTO_IS_CDI_SINCE

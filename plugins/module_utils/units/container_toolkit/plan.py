@@ -30,7 +30,7 @@ from . import locks
 from .boot_service import plan_boot_service
 from .cdi_only import Requests, ends_cdi_only, plan_closing, plan_reopening
 from .cdi_spec import plan_spec
-from .cdi_version import describe_outdated
+from .cdi_version import report_outdated
 from .config import (
     CONFIG,
     ENVIRONMENT,
@@ -38,7 +38,9 @@ from .config import (
     REFRESH_SERVICE,
     UNIT_FOLDERS,
     ConfigFile,
+    Repair,
     plan_refresh_environment,
+    plan_repairs,
 )
 from .containerd import plan_containerd, refresh_containerd, warn_of_outdated_drop_in
 from .crio import CDI_KEY, plan_crio
@@ -46,7 +48,7 @@ from .device_links import DEV_CHAR, UDEV_RULE, UDEV_RULE_TEXT, plan_links
 from .device_names import name_strategies
 from .docker import plan_docker, restore_docker_default
 from .docker_daemon import HOOK
-from .embedded import EmbeddedContainerd
+from .embedded import EmbeddedContainerd, plan_embedded
 from .settings import Settings
 from .spec_path import WATCH, Watch, plan_watch, remove_watch
 from .version import plan_version
@@ -58,6 +60,8 @@ INSTALL_FOLLOW_UP = (
 )
 
 SERVICES = ("containerd", "docker", "crio")  # podman runs no service
+EMBEDDED_GROUP = "the containerd of Kubernetes"
+EFFECT_GROUP = "the effect of the settings"
 
 INSTALLED = "nvidia-container-toolkit is installed"  # completes "known after ..."
 PACKAGE_FILES = (CONFIG, ENVIRONMENT, *(f"{folder}/{REFRESH_SERVICE}" for folder in UNIT_FOLDERS))
@@ -100,8 +104,9 @@ class State(NamedTuple):
     spec_path: str = OUTPUT
     watch: Watch = Watch()
     has_docker_snap: bool = False
-    embedded: EmbeddedContainerd | None = None  # read only for defaultRuntime, or if there is no other runtime
-    warnings: tuple[str, ...] = ()  # of files and services that are the site's
+    embedded: EmbeddedContainerd | None = None  # read for k3s, RKE2 and defaultRuntime, or without another runtime
+    repairs: tuple[Repair, ...] = ()
+    rejected_mode: str = ""  # why docker run --gpus fails with the site's config.toml
     is_skipped: bool = False  # see skip.py
     cdi_only_cause: str = ""  # set if the device plugin or the helper needs a cdiOnly that the input omits
 
@@ -117,9 +122,6 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if observed.cdi_only_cause:
         settings = settings.requiring_cdi(observed.cdi_only_cause)
     builder = PlanBuilder()
-    builder.warn(*observed.warnings)
-    if settings.default_runtime and observed.embedded and not observed.embedded.has_nvidia_default:
-        builder.warn(observed.embedded.default_runtime_advice)
     source = plan_source(builder, observed.source, history)
     if source.planned:
         return builder.plan()
@@ -127,6 +129,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         if not source.stuck:
             _plan_packages(builder, settings.version, observed.packages, history, has_program=observed.toolkit)
         return builder.plan()
+    observed = _plan_repairs(builder, observed)
     with builder.group(locks.GROUP):
         locks.plan_locks(builder, settings.hold, observed.lockable, history)
     with builder.group(UDEV_RULE):
@@ -137,7 +140,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if settings.cdi_only is False or not settings.cdi:
         with builder.group(CONFIG):
             plan_reopening(builder, settings, observed.requests.config)
-    version = _plan_cdi(builder, observed, history) if settings.cdi else ""
+    version = _plan_cdi(builder, settings, observed, history) if settings.cdi else ""
     with builder.group(VENDOR_SERVICE):
         _plan_boot(builder, settings, observed, version)
     with builder.group(WATCH):
@@ -145,16 +148,34 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             plan_watch(builder, observed.watch, history)
         else:
             remove_watch(builder, observed.watch)
-    for name in settings.runtimes if settings.runtimes is not None else RUNTIMES:
-        with builder.group(name):
-            _plan_runtime(builder, name, settings, observed, history)
+    _plan_runtimes(builder, settings, observed, history)
     if settings.cdi_only and history.is_image:
         builder.defer("Allow GPU requests only through CDI")
     elif settings.cdi_only:
         with builder.group(CONFIG):
             plan_closing(builder, settings, observed.requests, version, history)
+    with builder.group(EFFECT_GROUP):
+        _wait_for_effect(builder, settings, observed, history)
     _advise(builder, settings, observed)
     return builder.plan()
+
+
+def _plan_repairs(builder: PlanBuilder, observed: State) -> State:
+    """Plan the keys that containers need in config.toml, and return the state from which later edits start."""
+    if not observed.repairs:
+        return observed
+    config = plan_repairs(builder, observed.requests.config, observed.repairs)
+    return observed._replace(requests=observed.requests._replace(config=config))
+
+
+def _plan_runtimes(builder: PlanBuilder, settings: Settings, observed: State, history: History) -> None:
+    for name in settings.runtimes if settings.runtimes is not None else RUNTIMES:
+        with builder.group(name):
+            _plan_runtime(builder, name, settings, observed, history)
+    if settings.covers("containerd") and not (history.is_image or observed.has_operator):
+        with builder.group(EMBEDDED_GROUP):
+            if observed.embedded:
+                plan_embedded(builder, observed.embedded, history, default_runtime=settings.default_runtime)
 
 
 def _plan_skip(observed: State, history: History) -> Plan:
@@ -175,6 +196,45 @@ def _plan_skip(observed: State, history: History) -> Plan:
     return builder.plan()
 
 
+def _wait_for_effect(builder: PlanBuilder, settings: Settings, observed: State, history: History) -> None:
+    """Wait for the settings that cannot take effect on this host as it is."""
+    if observed.rejected_mode and settings.cdi_only is False:
+        builder.wait_for_site(f"{UNIT}: {observed.rejected_mode}\nTo keep that mode, omit cdiOnly.")
+    elif observed.rejected_mode:
+        builder.warn(observed.rejected_mode)
+    is_strict = settings.cdi_only and not settings.cdi_only_cause
+    if observed.has_docker_snap and settings.covers("docker") and (settings.default_runtime or is_strict):
+        name = "defaultRuntime" if settings.default_runtime else "cdiOnly"
+        builder.wait_for_site(
+            f"{UNIT}: Docker's snap has a toolkit and a daemon.json of its own, so {name} does not reach it.\n"
+            "Install Docker from a package, or list the other runtimes in runtimes."
+        )
+    elif settings.default_runtime and not _reaches_daemon(settings, observed):
+        if history.is_image:
+            builder.defer("Make nvidia the default runtime")
+            return
+        builder.wait(
+            "NotReady",
+            f"{UNIT}: defaultRuntime has no effect: bcd configures none of Docker, containerd and CRI-O here.\n"
+            "Install one, add it to runtimes if you set that, or remove defaultRuntime.",
+        )
+
+
+def _reaches_daemon(settings: Settings, observed: State) -> bool:
+    """Return whether the unit covers a runtime that has a default runtime."""
+    daemons = observed.runtimes.keys() & SERVICES
+    if _has_embedded(observed) and settings.covers("containerd"):
+        daemons.add("containerd")
+    if observed.has_operator:
+        daemons.difference_update(gpu_operator.TOOLKIT_RUNTIMES)
+    return bool(daemons)
+
+
+def _has_embedded(observed: State) -> bool:
+    """Return whether a distribution runs its own containerd. An unknown one has been found, and is restarting."""
+    return observed.embedded is not None
+
+
 def _advise(builder: PlanBuilder, settings: Settings, observed: State) -> None:
     """Report the settings that do less on this host than their names suggest."""
     config_text = observed.requests.config.text if is_known(observed.requests) else ""
@@ -183,24 +243,12 @@ def _advise(builder: PlanBuilder, settings: Settings, observed: State) -> None:
             "With only CDI allowed, the default runtime gives GPUs by NVIDIA_VISIBLE_DEVICES only to privileged "
             "containers. To allow that for all, set cdiOnly: false."
         )
-    if observed.has_docker_snap and settings.default_runtime:
-        builder.advise("Docker's snap has a daemon.json of its own, so defaultRuntime does not reach it.")
     if observed.has_docker_snap:
         builder.advise("Docker's snap has a toolkit and a CDI spec of its own, so cdiOnly and holds do not reach it.")
-    elif observed.embedded:
-        builder.note(f"Skipped the containerd of {observed.embedded.distribution}, which writes its configuration.")
-    else:
-        _report_missing_runtime(builder, settings, observed)
-
-
-def _report_missing_runtime(builder: PlanBuilder, settings: Settings, observed: State) -> None:
-    if settings.runtimes is None and not observed.runtimes:
+    elif settings.runtimes is None and not (observed.runtimes or _has_embedded(observed)):
         builder.advise("No container runtime is installed. If you install one, the next pass configures it.")
-    if settings.default_runtime and observed.runtimes.keys().isdisjoint(SERVICES):
-        builder.warn(
-            f"{UNIT}: defaultRuntime has no effect: bcd configures none of Docker, containerd and CRI-O here. Install "
-            "one, add it to runtimes if you set that, or remove defaultRuntime."
-        )
+    if is_known(observed.embedded) and observed.embedded:
+        builder.note(f"{observed.embedded.distribution} writes the configuration of its own containerd.")
 
 
 def absent(observed: State, history: History) -> Plan:
@@ -260,7 +308,7 @@ def plan_install(builder: PlanBuilder, packages: Packages, history: History) -> 
     install_packages(builder, packages, history, FIRST_INSTALLATION._replace(effects=effects))
 
 
-def _plan_cdi(builder: PlanBuilder, observed: State, history: History) -> str:
+def _plan_cdi(builder: PlanBuilder, settings: Settings, observed: State, history: History) -> str:
     """Plan the spec and its refresh. Return the spec's CDI version, or "" if there is no spec yet."""
     with builder.group(ENVIRONMENT):
         if observed.refresh:
@@ -274,7 +322,11 @@ def _plan_cdi(builder: PlanBuilder, observed: State, history: History) -> str:
         return version
     with builder.group(OUTPUT):
         version = plan_spec(builder, observed.spec_state, observed.environment, history)
-        builder.advise(*describe_outdated(observed.spec_path, version, observed.programs, history))
+    named = set(settings.runtimes or ())
+    if "docker" in observed.runtimes:  # whose containerd needs no CDI of its own
+        named.discard("containerd")
+    with builder.group(EFFECT_GROUP):
+        report_outdated(builder, observed.spec_path, version, observed.programs, named, history)
     return version
 
 
@@ -288,7 +340,7 @@ def _plan_boot(builder: PlanBuilder, settings: Settings, observed: State, versio
 def _plan_runtime(builder: PlanBuilder, name: str, settings: Settings, observed: State, history: History) -> None:
     named = settings.runtimes is not None
     if name not in observed.runtimes:
-        if named:
+        if named and not (name == "containerd" and _has_embedded(observed)):
             builder.wait(
                 "NotReady",
                 f"{UNIT}: {name} is listed in runtimes but is not installed. Install it, or remove it from the list.",

@@ -29,7 +29,6 @@ from ...nvidia.smi.client import MODES, listing, parse_list, query_shared
 from ...nvidia.smi.errors import SmiFailed
 from ...system.container_runtime import installed as installed_runtimes
 from ...system.container_runtime import programs
-from ...system.containerd.merge import strings, table_at
 from ...system.containerd.model import CHANGE_RECORD
 from ...system.containerd.probe import probe_containerd
 from ...system.docker import CONFIG as DOCKER_CONFIG
@@ -49,13 +48,12 @@ from .config import (
     UNIT_FOLDERS,
     ConfigFile,
     is_cdi_only,
-    parse_toolkit_config,
 )
 from .device_links import DEV_CHAR, UDEV_RULE, MissingLink
 from .docker_daemon import probe_daemon
 from .docker_keys import ADDED_KEYS, AddedKeys, probe_stranded
-from .embedded import missing_runtime_warnings, probe_embedded
-from .gpus_hook import hook_failures
+from .embedded import RANCHER_RUN_DIR, probe_embedded
+from .gpus_hook import NO_CGROUPS, describe_rejected_mode, needs_no_cgroups
 from .locks import PACKAGES, probe_locks
 from .plan import INSTALL_FOLLOW_UP, PROGRAM, SOURCE, State, is_fully_installed
 from .settings import Settings
@@ -75,11 +73,8 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     if settings:
         settings = for_host(settings, host)
     observed = _probe_toolkit(host, settings, history)
-    if settings and (settings.default_runtime or not observed.runtimes):
-        observed = observed._replace(embedded=probe_embedded(host))
     if settings:
-        warnings = tuple(_find_warnings(host, settings, observed))
-        observed = observed._replace(warnings=warnings, cdi_only_cause=settings.cdi_only_cause)
+        observed = _with_site_setup(host, settings, observed)._replace(cdi_only_cause=settings.cdi_only_cause)
     request = None
     if settings and settings.repository is not None:
         installs = observed.packages is not None
@@ -90,16 +85,22 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     )
 
 
-def _find_warnings(host: Host, settings: Settings, observed: State) -> Iterator[str]:
-    """Yield what keeps containers from their GPUs, and only the site may change. A failed query warns of nothing."""
-    if host.is_image:
-        return
-    with suppress(StepFailed, NotKnownYet):
-        if "docker" in observed.runtimes and not ends_cdi_only(settings, host.read(CONFIG) or ""):
-            yield from hook_failures(host)
-    if not settings.default_runtime:  # whose advice has the same restart
-        with suppress(StepFailed, NotKnownYet):
-            yield from missing_runtime_warnings(host)
+def _with_site_setup(host: Host, settings: Settings, observed: State) -> State:
+    """Add what may keep containers from their GPUs: a distribution's containerd, and the toolkit's config.toml."""
+    if settings.default_runtime or not observed.runtimes or host.exists(RANCHER_RUN_DIR):
+        observed = observed._replace(embedded=deferred(probe_embedded, host))
+    if not observed.toolkit:
+        return observed
+    repairs = []
+    with suppress(StepFailed, NotKnownYet):  # a failed query finds no problem
+        if "crio" in observed.runtimes and not observed.has_operator and (repair := crio.low_level_repair(host)):
+            repairs.append(repair)
+        if not (host.is_image or ends_cdi_only(settings, host.read(CONFIG) or "")):
+            if needs_no_cgroups(host):
+                repairs.append(NO_CGROUPS)
+            if "docker" in observed.runtimes:
+                observed = observed._replace(rejected_mode=describe_rejected_mode(host))
+    return observed._replace(repairs=tuple(repairs))
 
 
 def _probe_skipped(host: Host, settings: Settings, history: History) -> State:
@@ -239,17 +240,14 @@ def crio_files(host: Host) -> crio.CrioConfig:
 
 
 def _has_low_level_runtime(host: Host) -> bool:
-    """Return whether nvidia-container-runtime finds one. CRI-O's own packages keep theirs outside PATH."""
-    table = table_at(parse_toolkit_config(host.read(CONFIG) or ""), "nvidia-container-runtime") or {}
-    names = strings(table.get("runtimes")) or ["runc", "crun"]
-    return any(host.exists(name) if name.startswith("/") else host.which(name) for name in names)
+    return crio.finds_low_level_runtime(host) or crio.low_level_repair(host) is not None
 
 
 def _requested_programs(host: Host, settings: Settings) -> dict[str, str]:
     """Return the program paths of the installed runtimes that the settings cover."""
 
     installed = programs(host)
-    return {name: path for name, path in installed.items() if settings.runtimes is None or name in settings.runtimes}
+    return {name: path for name, path in installed.items() if settings.covers(name)}
 
 
 def missing_links(host: Host) -> tuple[MissingLink, ...]:

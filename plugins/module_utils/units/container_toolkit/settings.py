@@ -59,6 +59,10 @@ class Settings(NamedTuple):
             self._replace(cdi_only=True, may_require_cdi=False, cdi_only_cause=cause) if self.may_require_cdi else self
         )
 
+    def covers(self, runtime: str) -> bool:
+        """Return whether the unit configures this runtime if it is installed."""
+        return self.runtimes is None or runtime in self.runtimes
+
     def keeping_policy(self) -> Settings:
         """Return the settings with which the toolkit's policy stays as it is on any host."""
         return self._replace(cdi_only=None, may_require_cdi=False)

@@ -672,6 +672,9 @@ def test_a_runtime_that_is_too_old_for_the_specification_is_named() -> None:
     host.put(SPEC, json.dumps(spec))
     (note,) = second_pass_is_quiet(UNIT, host, {}).notes
     assert note.startswith(f"{SPEC} uses CDI 0.7.0, but podman 4.9.3 supports only up to 0.6.0, ")
+    [wait] = converge_unit(UNIT, host, {"runtimes": ["docker", "podman"]}).pending
+    assert "Upgrade podman, or remove it from runtimes" in wait.message
+    assert converge_unit(UNIT, host, {"runtimes": ["docker"]}).state == "converged"
 
 
 # -- beside the unit before it

@@ -428,7 +428,7 @@ def test_an_import_that_would_activate_other_changes_is_refused() -> None:
 @pytest.mark.parametrize("text", ['disabled_plugins = ["cri"]\n', f'version = 2\ndisabled_plugins = ["{OLD}"]\n'])
 def test_without_the_cri_plugin_there_is_nothing_to_configure(text: str) -> None:
     host = host_with("1.7.27", {CONFIG: text})
-    done = converge_unit(UNIT, host, ONLY)
+    done = converge_unit(UNIT, host, {})
     assert done.state == "converged"
     assert host.text(DROP_IN) is None
     assert host.restarts == []
@@ -439,9 +439,10 @@ def test_a_drop_in_may_turn_the_cri_plugin_off_too() -> None:
     off = f'version = 2\ndisabled_plugins = ["{OLD}"]\n'
     host = host_with("1.7.27", {CONFIG: "version = 2\n" + IMPORTS, "/etc/containerd/conf.d/a.toml": off})
     done = converge_unit(UNIT, host, ONLY)
-    assert done.state == "converged"
+    [wait] = done.pending
+    assert "CRI plugin is missing or disabled" in wait.message
     assert host.text(DROP_IN) is None
-    assert "CRI plugin is missing or disabled" in done.notes[-1]
+    assert converge_unit(UNIT, host, {}).state == "converged"
 
 
 def test_an_old_containerd_has_no_cdi() -> None:

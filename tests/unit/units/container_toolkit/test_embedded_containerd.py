@@ -1,17 +1,19 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A run warns if the nvidia runtime or defaultRuntime does not reach the host's containers."""
+"""k3s and RKE2 are restarted for the nvidia runtime, and a defaultRuntime that reaches no container waits."""
 
 from __future__ import annotations
 
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import diagnose
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.unit.fakes.container_host import OLD
-from tests.unit.fakes.promises import converge_unit
+from tests.unit.fakes.promises import check_is_truthful, converge_unit, second_pass_is_quiet
+from tests.unit.units.container_toolkit.docker_hosts import tenants_of
 from tests.unit.units.container_toolkit.test_container_toolkit import host_with
 
 ON = {"defaultRuntime": True, "cdiOnly": False}
@@ -53,25 +55,30 @@ def test_every_run_names_the_distributions_option_until_it_is_set(name, runtimes
     host = host_with({**files, config: '# default_runtime_name = "nvidia"\n'}, True, **runtimes)
     for check in (True, False, False):
         outcome = converge_unit(UNIT, host, ON, check=check)
-        assert advice in " ".join(outcome.warnings)
+        [wait] = outcome.pending
+        assert advice in wait.message
         assert "No container runtime" not in " ".join(outcome.notes)
-    assert outcome.state == "converged"
 
     host.put(config, f'[plugins."{OLD}".containerd]\n  default_runtime_name = "{runtime}"\n')
-    assert "defaultRuntime" not in " ".join(converge_unit(UNIT, host, ON).notes)
+    assert converge_unit(UNIT, host, ON).state == "converged"
 
 
-def test_the_plan_warns_before_the_toolkit_is_installed():
-    assert K3S_OPTION in " ".join(converge_unit(UNIT, host_with(K3S, False), ON, check=True).warnings)
+def test_the_plan_shows_the_wait_before_the_toolkit_is_installed():
+    assert K3S_OPTION in str(converge_unit(UNIT, host_with(K3S, False), ON, check=True).pending)
+
+
+def test_a_default_runtime_only_for_docker_passes_beside_k3s():
+    host = host_with(K3S, True, docker="28.5.2")
+    assert converge_unit(UNIT, host, {**ON, "runtimes": ["docker"]}).state == "converged"
 
 
 @pytest.mark.parametrize("option", ["container-runtime-endpoint: /run/containerd/containerd.sock", "docker: true"])
-def test_k3s_on_the_hosts_own_runtime_needs_no_warning(option):
+def test_k3s_on_the_hosts_own_runtime_gets_the_default(option):
     files = {**K3S, "/etc/rancher/k3s/config.yaml": f"{option}\n"}
     if "docker" in option:
         files["/run/k3s/cri-dockerd/cri-dockerd.sock"] = ""
     host = host_with(files, True, containerd="1.7.24", docker="28.5.2")
-    assert "defaultRuntime" not in " ".join(converge_unit(UNIT, host, ON).notes)
+    assert converge_unit(UNIT, host, ON).state == "converged"
 
 
 @pytest.mark.parametrize(
@@ -79,9 +86,9 @@ def test_k3s_on_the_hosts_own_runtime_needs_no_warning(option):
     [({}, {}), ({"podman": "5.4.0"}, {}), ({"docker": "28.5.2"}, {"runtimes": []})],
     ids=["no runtime", "podman", "none selected"],
 )
-def test_a_default_runtime_without_a_daemon_is_reported(installed, settings):
+def test_a_default_runtime_without_a_daemon_waits(installed, settings):
     outcome = converge_unit(UNIT, host_with({}, True, **installed), {**ON, **settings})
-    assert "defaultRuntime has no effect" in " ".join(outcome.warnings)
+    assert "defaultRuntime has no effect" in outcome.pending[0].message
 
 
 # The tables that pkg/agent/templates of k3s-io/k3s writes for a runtime that it has found, and an older site's own.
@@ -90,15 +97,28 @@ NVIDIA_TABLES = [
     f'[plugins."{OLD}".containerd.runtimes."nvidia"]\n',
     "[plugins.cri.containerd.runtimes.nvidia.options]\n",
 ]
-OPEN = {"cdiOnly": False}
+SERVICE = "k3s.service"
+BASE = '{{ template "base" . }}'
 
 
-def started_without_toolkit(name, service, **runtimes):
+def started_without_toolkit(name="k3s", service=SERVICE, **runtimes):
+    """Like the real service, it generates its configuration at each start, with the runtime if it finds the program."""
     files, _advice, config, _runtime = DISTRIBUTIONS[name]
-    generated = f'[plugins."{OLD}".containerd.runtimes."nvidia-experimental"]\n'
-    host = host_with({**files, config: generated, "/run/k3s/containerd/containerd.sock": ""}, False, **runtimes)
+    host = host_with({**files, "/run/k3s/containerd/containerd.sock": ""}, False, **runtimes)
+
+    def generate(unit, runs):
+        if unit == service and runs:
+            found = NVIDIA_TABLES[0] if host.exists("/usr/bin/nvidia-ctk") else ""
+            base = f'[plugins."{OLD}".containerd.runtimes."nvidia-experimental"]\n{found}'
+            host.put(config, (host.text(f"{config}.tmpl") or BASE).replace(BASE, base))
+
+    host.services.listeners.append(generate)
     host.services.add(service, active=True)
     return host, config
+
+
+def restarts(host, service=SERVICE):
+    return host.services.jobs.count(("restart", service))
 
 
 @pytest.mark.parametrize("runtimes", [{}, {"docker": "28.5.2"}], ids=["alone", "beside docker"])
@@ -106,29 +126,98 @@ def started_without_toolkit(name, service, **runtimes):
     ("name", "service"),
     [("k3s", "k3s.service"), ("k3s with data-dir", "k3s-agent.service"), ("rke2", "rke2-server.service")],
 )
-def test_every_run_names_the_restart_until_the_runtime_is_there(name, service, runtimes):
+def test_the_service_is_restarted_once_for_the_runtime(name, service, runtimes):
     host, config = started_without_toolkit(name, service, **runtimes)
-    advice = f"systemctl restart {service}."
-    for check in (True, False, False):
-        outcome = converge_unit(UNIT, host, OPEN, check=check)
-        assert advice in " ".join(outcome.warnings)
+    assert f"Restart {service}" in str(converge_unit(UNIT, host, {}, check=True).steps)
+    outcome = check_is_truthful(UNIT, lambda: host, {})
     assert outcome.state == "converged"
-    assert advice in str(diagnose(PredictedHost(host))["findings"])
-    assert service not in str(host.services.jobs)
+    assert outcome.warnings == ()
+    assert NVIDIA_TABLES[0] in host.text(config)
+    second_pass_is_quiet(UNIT, host, {})
+    assert restarts(host, service) == 1
 
-    for table in NVIDIA_TABLES:
-        host.put(config, table)
-        assert converge_unit(UNIT, host, OPEN).warnings == ()
-    assert advice not in str(diagnose(PredictedHost(host))["findings"])
+
+@pytest.mark.parametrize("table", NVIDIA_TABLES)
+def test_a_k3s_with_the_runtime_is_not_restarted(table):
+    host, config = started_without_toolkit()
+    host.put(config, table)
+    assert converge_unit(UNIT, host, {}).state == "converged"
+    assert restarts(host) == 0
+
+
+@pytest.mark.parametrize(("runtimes", "count"), [([], 0), (["docker"], 0), (["containerd"], 1)])
+def test_runtimes_selects_k3s_as_containerd(runtimes, count):
+    host, _config = started_without_toolkit(docker="28.5.2")
+    assert converge_unit(UNIT, host, {"runtimes": runtimes}).state == "converged"
+    assert restarts(host) == count
+
+
+def test_the_restart_obeys_the_limit_and_the_doctor_names_it():
+    host, _config = started_without_toolkit()
+    [wait] = converge_unit(UNIT, host, {}, max_disruption="none").pending
+    assert wait.reason == "HeldBack"
+    assert restarts(host) == 0
+    assert "systemctl restart k3s.service" in str(diagnose(PredictedHost(host))["findings"])
+    converge_unit(UNIT, host, {})
+    assert "systemctl restart k3s.service" not in str(diagnose(PredictedHost(host))["findings"])
+
+
+def test_the_restart_waits_for_a_pod_that_a_new_kubelet_would_fail():
+    host, _config = started_without_toolkit()
+    pod = tenants_of(host).init_pod()
+    [wait] = converge_unit(UNIT, host, {}).pending
+    assert wait.reason == "Busy"
+    assert pod in wait.message
+    assert restarts(host) == 0
 
 
 def test_a_stopped_k3s_finds_the_runtime_by_itself():
-    host, _config = started_without_toolkit("k3s", "k3s.service")
-    host.services.stop("k3s.service")
-    assert converge_unit(UNIT, host, OPEN).warnings == ()
+    host, _config = started_without_toolkit()
+    host.services.stop(SERVICE)
+    assert converge_unit(UNIT, host, {}).state == "converged"
+    assert SERVICE not in host.services.active
 
 
-def test_the_sites_own_template_is_named():
-    host, config = started_without_toolkit("k3s", "k3s.service")
+def test_the_sites_own_template_is_waited_for_without_a_restart():
+    host, config = started_without_toolkit()
     host.put(f"{config}.tmpl", "version = 2\n")
-    assert f"{config}.tmpl" in " ".join(converge_unit(UNIT, host, OPEN).warnings)
+    [wait] = converge_unit(UNIT, host, {}).pending
+    assert f"Add it to your template {config}.tmpl" in wait.message
+    assert restarts(host) == 0
+
+    host.put(f"{config}.tmpl", f"version = 2\n{NVIDIA_TABLES[1]}")
+    assert converge_unit(UNIT, host, {}).state == "converged"
+    assert restarts(host) == 1
+
+
+def test_a_template_that_extends_the_base_gets_the_runtime():
+    host, config = started_without_toolkit()
+    host.put(f"{config}.tmpl", f"{BASE}\n[debug]\n")
+    assert converge_unit(UNIT, host, {}).state == "converged"
+    assert NVIDIA_TABLES[0] in host.text(config)
+
+
+def test_a_restart_without_effect_is_not_repeated():
+    host, _config = started_without_toolkit()
+    generate = host.services.listeners.pop()
+    for _pass in range(2):
+        [wait] = converge_unit(UNIT, host, {}).pending
+        assert "in the PATH of k3s.service" in wait.message
+    assert restarts(host) == 1
+
+    generate(SERVICE, True)
+    assert converge_unit(UNIT, host, {}).state == "converged"
+
+
+def test_a_k3s_that_does_not_start_again_is_not_converged():
+    host, _config = started_without_toolkit()
+    host.put(host.services.path(SERVICE), "[Service]\nExecStart=/usr/bin/k3s\n")
+    host.programs["k3s"] = lambda _host, _argv: Answer(1, "")
+    host.services.daemon_reload()
+    for _pass in range(2):
+        [wait] = converge_unit(UNIT, host, {}).pending
+        assert "journalctl -u k3s.service" in wait.message
+
+    host.programs["k3s"] = lambda _host, _argv: Answer(0, "")
+    host.services.start(SERVICE)
+    assert converge_unit(UNIT, host, {}).state == "converged"

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The run and the doctor name the line of config.toml that breaks docker run --gpus.
+"""A run sets no-cgroups where docker run --gpus needs it, and names a mode of the site that breaks it.
 
 Sources: cmd/nvidia-container-runtime-hook and internal/modifier of NVIDIA/nvidia-container-toolkit 1.17.8 and 1.18.0.
 """
@@ -12,15 +12,17 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import diagnose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.verify.run import Options, verify
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose, propose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
-from tests.unit.fakes.container_host import PACKAGED, RUNTIME
-from tests.unit.fakes.promises import converge_unit
+from tests.gpu.model import Machine
+from tests.unit.fakes.container_host import PACKAGED, RUNTIME, ContainerHost
+from tests.unit.fakes.promises import check_is_truthful, converge_unit, second_pass_is_quiet
 from tests.unit.units.container_toolkit.docker_hosts import OPEN, docker_host
 
 CDI_MODE = PACKAGED.replace('mode = "auto"', 'mode = "cdi"')
-NO_CGROUPS = PACKAGED.replace("load-kmods", "no-cgroups = true\nload-kmods")
+NO_CGROUPS = PACKAGED.replace("-cli]\n", "-cli]\nno-cgroups = true\n")
 LXC = "         0     100000      65536\n"
 METAL = "         0          0 4294967295\n"
 
@@ -49,27 +51,70 @@ def warnings(host, settings=OPEN):
 
 def test_the_cdi_mode_is_named_until_it_is_changed():
     host = site(CDI_MODE)
-    [warning] = warnings(host)
+    [warning] = warnings(host, {})
     assert f'{RUNTIME} has mode = "cdi". Set mode = "auto"' in warning
     assert host.text(RUNTIME) == CDI_MODE
     host.put(RUNTIME, PACKAGED)
     assert warnings(host) == ()
 
 
+def test_a_request_to_allow_the_hook_waits_for_the_mode():
+    host = site(CDI_MODE)
+    [wait] = converge_unit(UNIT, host, OPEN).pending
+    assert 'Set mode = "auto"' in wait.message
+    host.put(RUNTIME, PACKAGED)
+    assert warnings(host) == ()
+
+
+def test_a_host_with_the_cdi_mode_is_gathered_with_its_spec():
+    converge_unit(UNIT, host := site(CDI_MODE), {})
+    settings, _notes = choose(UNIT, host, propose(UNIT, host, None), None)
+    assert settings["cdi"] is True
+    assert converge_unit(UNIT, host, settings).state == "converged"
+
+
 @pytest.mark.parametrize("options", [{}, {"default": "nvidia", "toolkit": "1.17.8"}])
-def test_a_user_namespace_needs_no_cgroups_and_is_never_advised_against_it(options):
+def test_a_user_namespace_gets_no_cgroups_and_is_never_advised_against_it(options):
     host = site(PACKAGED, LXC, **options)
-    [warning] = warnings(host)
-    assert "Set no-cgroups = true under [nvidia-container-cli]" in warning
-    host.put(RUNTIME, NO_CGROUPS)
+    assert "Converge container-toolkit to set no-cgroups" in str(diagnose(PredictedHost(host))["findings"])
+    check_is_truthful(UNIT, lambda: host, {})
+    assert host.text(RUNTIME) == NO_CGROUPS
+    second_pass_is_quiet(UNIT, host, {})
     assert warnings(host) == ()
     assert "no-cgroups" not in str(verify(host, Options())["checks"])
+
+
+def test_no_cgroups_is_set_in_the_pass_that_installs_the_toolkit():
+    host = ContainerHost(Machine.from_products(["H100-80GB"]), {"docker": "28.5.2"}, toolkit=False)
+    host.put("/proc/1/uid_map", LXC)
+    assert converge_unit(UNIT, host, {}).state == "converged"
+    assert host.text(RUNTIME) == NO_CGROUPS
+
+
+def test_a_stopped_docker_gets_no_cgroups_too():
+    host = site(PACKAGED, LXC)
+    host.services.stop("docker.service")
+    converge_unit(UNIT, host, {})
+    assert host.text(RUNTIME) == NO_CGROUPS
+
+
+def test_the_variable_and_no_cgroups_are_allowed_together():
+    variable = "accept-nvidia-visible-devices-envvar-when-unprivileged"
+    host = site(f"{variable} = false\n{PACKAGED}", LXC)
+    assert check_is_truthful(UNIT, lambda: host, OPEN).state == "converged"
+    assert host.text(RUNTIME) == f"{variable} = true\n{NO_CGROUPS}"
+
+
+def test_a_host_outside_a_user_namespace_keeps_its_cgroups():
+    assert warnings(host := site(PACKAGED)) == ()
+    assert host.text(RUNTIME) == PACKAGED
 
 
 @pytest.mark.parametrize("options", [{"docker": "29.2.0"}, {"default": "nvidia"}], ids=str)
 @pytest.mark.parametrize(("config", "uid_map"), [(CDI_MODE, METAL), (PACKAGED, LXC)], ids=["mode", "lxc"])
 def test_a_docker_that_does_not_use_the_hook_is_not_warned(config, uid_map, options):
-    assert warnings(site(config, uid_map, **options)) == ()
+    assert warnings(host := site(config, uid_map, **options)) == ()
+    assert host.text(RUNTIME) == config
 
 
 def test_a_hook_that_ignores_the_mode_is_not_warned():

@@ -66,7 +66,7 @@ def test_a_task_after_the_drivers_task_is_skipped_too(host):
 
 def test_the_unit_alone_installs(host, admin):
     apply(admin, GROUP)
-    admin.converge(TOOLKIT)
+    admin.converge({**TOOLKIT, "nvidia-driver": "unmanaged"})
     assert PACKAGE in host.shelf.installed
     assert "nvidia" in host.text(DAEMON)
 
@@ -119,7 +119,7 @@ def test_the_toolkit_follows_the_gpus_to_guests_and_back(monkeypatch):
     apply(admin, passed_through)
     assert PACKAGE not in host.shelf.installed
 
-    apply(admin, units)
+    apply(admin, {**units, "vfio": "absent"})
     assert host.text(SPEC)
 
     apply(admin, passed_through)

@@ -85,7 +85,8 @@ def test_the_groups_are_left_out_for_a_runtime_that_cannot_read_them(podman, ver
     assert second_pass_is_quiet(UNIT, host, {}).notes == ()
 
 
-def test_a_layout_that_changes_without_the_toolkit_says_that_the_spec_is_outdated(monkeypatch):
-    converge_unit(UNIT, helped.stand_in(monkeypatch, host_with_refresh()), {})
+def test_a_task_that_changes_the_layout_regenerates_the_spec(monkeypatch):
+    converge_unit(UNIT, host := helped.stand_in(monkeypatch, host_with_refresh()), {})
     result = helped.ask(helped.UNIT, unit="mig-layout", settings={"layout": "3g.40gb:2"})
-    assert "Converge container-toolkit" in " ".join(result["warnings"])
+    assert "warnings" not in result
+    assert {"0:0", "0:1"} <= {device["name"] for device in host.spec()["devices"]}

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import run_section
@@ -20,6 +22,7 @@ from tests.unit.units.container_toolkit.docker_hosts import CLOSED, OPEN, create
 from tests.unit.units.container_toolkit.test_cdi_only import is_open
 
 PLUGIN = "/etc/systemd/system/bcd-device-plugin.service"
+ASKED = "/var/lib/bcd-hostconfig/asked.json"
 CONSENT = "[containers]\nallow_non_cdi = true\n"
 
 
@@ -80,6 +83,63 @@ def test_the_helper_and_its_agent_allow_only_cdi_unless_root_consents(monkeypatc
     host.put(RUNTIME, PACKAGED)
     run_agent(host)
     assert is_open(host) == (config == CONSENT)
+
+
+@pytest.mark.parametrize("settings", [{}, {"cdi": True}, {"cdi": "yes", "cdi_only": None}, None], ids=str)
+def test_a_fleet_config_allows_only_cdi(monkeypatch, settings):
+    host = helped.stand_in(monkeypatch, docker_host())
+    run_section(SectionOptions(units={UNIT.name: settings}, writer="fleet"), False)
+    assert not is_open(host)
+
+
+@pytest.mark.parametrize("settings", [{"cdi_only": False}, {"cdiOnly": "no"}, {"cdi": "no"}], ids=str)
+def test_a_fleet_config_can_keep_the_variable_in_any_spelling(monkeypatch, settings):
+    host = helped.stand_in(monkeypatch, docker_host())
+    result = run_section(SectionOptions(units={UNIT.name: settings}, writer="fleet"), False)
+    assert result["state"] == "converged"
+    assert is_open(host)
+
+
+@pytest.mark.parametrize("settings", ["{}", "", "null", '{"cdi": true}', '{"cdiOnly": null}'])
+def test_a_nodespec_and_its_agent_allow_only_cdi(monkeypatch, settings):
+    host = helped.stand_in(monkeypatch, docker_host())
+    units = [{"unit": UNIT.name, "settings": settings}]
+    run_section(SectionOptions(wire_units=units, node_spec="given", generation=1), False)
+    assert not is_open(host)
+    host.put(RUNTIME, PACKAGED)
+    run_agent(host)
+    assert not is_open(host)
+
+
+def test_the_agent_keeps_only_cdi_for_the_input_of_an_earlier_release(monkeypatch):
+    host = helped.stand_in(monkeypatch, docker_host())
+    run_section(SectionOptions(units={UNIT.name: {}}), False)
+    asked = json.loads(host.text(ASKED))
+    del asked["writers"]
+    host.put(ASKED, json.dumps({**asked, "version": 1}), 0o600)
+    run_agent(host)
+    assert not is_open(host)
+
+    assert not run_section(SectionOptions(units={UNIT.name: {}}, writer="inventory"), False)["changed"]
+    assert not is_open(host)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "stays_open"),
+    [
+        (CLOSED, {"runtimes": ["docker"]}, False),
+        (CLOSED, {"cdi": False}, False),
+        ({"cdi": False}, CLOSED, False),
+        ({"forceCdiOnly": True}, OPEN, True),
+        (OPEN, {"forceCdiOnly": True}, False),
+    ],
+    ids=str,
+)
+def test_a_second_task_keeps_or_replaces_the_policy_of_the_first(monkeypatch, first, second, stays_open):
+    host = helped.stand_in(monkeypatch, docker_host())
+    for settings in (first, second):
+        assert run_section(SectionOptions(units={UNIT.name: settings}), False)["state"] == "converged"
+    assert is_open(host) == stays_open
 
 
 def test_roots_own_run_keeps_the_policy_on_a_host_with_the_helper(monkeypatch):

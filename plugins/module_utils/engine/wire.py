@@ -58,7 +58,5 @@ def _check_mapping(unit: str, settings: Any) -> Settings:
         return RemovalWord(unit, settings)
     if settings is None:
         return null_settings_error(unit)
-    return Refused(
-        f"{unit}: The settings must be a mapping ({{}} for no settings), not {settings!r}. To remove the unit, "
-        f"use {removal_word(unit)}."
-    )
+    removal = f" To remove the unit, use {removal_word(unit)}." if isinstance(settings, (str, bool)) else ""
+    return Refused(f"{unit}: The settings must be a mapping ({{}} for no settings), not {settings!r}.{removal}")

@@ -17,10 +17,17 @@ from typing import Any
 
 from ..engine.plan import Shareable, Unit
 from ..engine.settings import strict
-from ..engine.unit_names import CONTAINER_TOOLKIT, NVIDIA_DRIVER
+from ..engine.unit_names import CONTAINER_TOOLKIT, HUGEPAGES, NVIDIA_DRIVER
+from ..errors import Refused
 
 GPUS = "gpus"
 LABELS = "labels"
+PAGES = "pages"
+PER_NUMA = "perNuma"
+MIXED_COUNTS = (
+    f"{HUGEPAGES}: The host has pages of another size with another {PER_NUMA}. Set the same value for both, or give "
+    "both one count for each NUMA node."
+)
 SETS = ("components", "runtimes", "taints")
 # Pairs of settings of which the later replaces the earlier. Each has the value that it needs for that, or None for any.
 EXCLUSIONS: dict[str, tuple[dict[str, bool | None], ...]] = {
@@ -47,9 +54,14 @@ def sharing_of(unit: Unit) -> Shareable:
 
 
 def _to_entries(unit: Unit, settings: Mapping[str, Any]) -> dict[str, str]:
+    wire = dict(strict(unit.name, unit.fields, settings))
+    # perNuma says how to read the counts beside it, and no other writer's.
+    counts = {key: {PER_NUMA: wire.get(PER_NUMA, False)} for key in wire if key.startswith(PAGES)}
+    if counts:
+        wire.pop(PER_NUMA, None)
     return {
-        f"{key} {name}".strip(): json.dumps({key: part})
-        for key, value in strict(unit.name, unit.fields, settings).items()
+        f"{key} {name}".strip(): json.dumps({key: part, **counts.get(key, {})})
+        for key, value in wire.items()
         for name, part in _parts(key, value)
     }
 
@@ -82,9 +94,11 @@ def _selector_name(entry: Mapping[str, Any]) -> str:
 
 
 def _to_settings(entries: Mapping[str, str]) -> dict[str, Any]:
+    """Raises Refused."""
     settings: dict[str, Any] = {}
-    for text in entries.values():
-        ((key, part),) = json.loads(text).items()
+    for key, part in (item for text in entries.values() for item in json.loads(text).items()):
+        if key == PER_NUMA and settings.get(key, part) != part:
+            raise Refused(MIXED_COUNTS)
         if key == LABELS:
             settings.setdefault(key, {}).update(part)
         elif key in (GPUS, *SETS):

@@ -840,7 +840,7 @@ def test_all_damaged_state_files_are_named_at_once() -> None:
             f"{STATE}/{name}.json is not a valid state file of version 1. Inspect it, then move it away ("
             in outcome.failure.message
         )
-    assert "unless you list them in `known`, or in bcd_converge_known for playbooks" in outcome.failure.message
+    assert "unless you list it in `known`, or in bcd_converge_known for playbooks" in outcome.failure.message
 
 
 def test_a_foreign_state_file_stops_the_unit_and_is_named() -> None:

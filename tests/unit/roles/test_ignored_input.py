@@ -40,13 +40,12 @@ def warnings(result):
         ("kernel_arguments", {"arguments": ["nosmt"]}, {}),
     ],
 )
-def test_a_partial_removal_that_names_nothing_warns(server, module, settings, nothing, check):
+def test_a_partial_removal_that_names_nothing_removes_nothing(server, module, settings, nothing, check):
     run_task(module, exclusive=False, **settings)
-    [warning] = warnings(run_task(module, check, state="absent", exclusive=False, **nothing))
-    assert "names no setting" in warning
+    assert not run_task(module, check, state="absent", exclusive=False, **nothing)["changed"]
 
 
-@pytest.mark.parametrize("remedy", [{"exclusive": False, "values": {SWAP: None}}, {}])
+@pytest.mark.parametrize("remedy", [{"values": {SWAP: None}}, {}])
 def test_both_removals_work_and_are_quiet_in_every_run(server, remedy):
     run_task("sysctl", values={SWAP: 10}, exclusive=False)
     for _run in range(2):
@@ -54,28 +53,10 @@ def test_both_removals_work_and_are_quiet_in_every_run(server, remedy):
         assert BOOT not in server.files
 
 
-def test_a_removal_that_takes_more_than_it_names_warns_once(server):
+def test_a_removal_takes_only_what_it_names(server):
     run_task("sysctl", values={SWAP: 10, MAPS: 70000})
-    [warning] = warnings(run_task("sysctl", check=True, state="absent", values={SWAP: 10}))
-    assert "the whole unit, and ignores values" in warning
-    assert warnings(run_task("sysctl", state="absent", values={SWAP: 10})) == [warning]
     assert warnings(run_task("sysctl", state="absent", values={SWAP: 10})) == []
-
-
-@pytest.mark.parametrize("exclusive", [True, False])
-def test_a_unit_without_parts_is_removed_whole(server, exclusive):
-    run_task("hugepages", pages_2m=16, transparent="never")
-    [warning] = warnings(run_task("hugepages", state="absent", pages_2m=16, exclusive=exclusive))
-    assert "the whole unit, and ignores pages_2m" in warning
-
-
-def test_two_tasks_on_a_unit_that_cannot_merge_warn_until_they_are_one(server):
-    for _run in range(2):
-        assert warnings(run_task("hugepages", pages_2m=16, exclusive=False)) == []
-    for check in (True, False):
-        [warning] = warnings(run_task("hugepages", check, transparent="madvise", exclusive=False))
-        assert "pages2m" in warning
-    assert warnings(run_task("hugepages", pages_2m=16, transparent="madvise", exclusive=False)) == []
+    assert server.text(BOOT).splitlines()[1:] == [f"{MAPS} = 70000"]
 
 
 def test_gathering_warns_of_settings(server):

@@ -63,7 +63,7 @@ def options(folder, text, **more):
 
 def test_only_variables_that_are_set_become_options(tmp_path: Path) -> None:
     text = "bcd_converge_units: {sysctl: {vm.swappiness: 10}, kernel-modules: {load: [tun]}}"
-    assert options(tmp_path, text) == {"units": SECTION, "label": "one", "fail_on": "failed"}
+    assert options(tmp_path, text) == {"units": SECTION, "label": "one"}
 
 
 def test_omit_drops_a_nested_key(tmp_path):
@@ -160,6 +160,7 @@ MERGED = {
     "sysctl": {"vm.swappiness": 10, "fs.file-max": 9},
     "kernel-modules": {"load": ["loop"]},
     "hugepages": {"perNuma": True},
+    "cpu": "overridden",
 }
 
 
@@ -191,7 +192,7 @@ def test_overrides_are_merged_over_the_units_of_a_pool(tmp_path):
 @pytest.mark.parametrize(
     ("variables", "message"),
     [
-        ({}, "bcd_converge_overrides alone would remove"),
+        ({}, "Set it to the units that bcd_converge_overrides overrides"),
         ({"signed_spec": {"body": "e30="}}, "cannot be used with bcd_converge_signed_spec"),
         ({"units": {}, "overrides": ["sysctl"]}, "use a mapping"),
         ({"units": {}, "overrides": {"k8s-join": None, "k8s_join": {}}}, "two spellings"),

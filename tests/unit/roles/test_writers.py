@@ -322,7 +322,8 @@ def gpu(index, **settings):
         ("sysctl", {"vm.a": 1}, {"vm.b": 2}, {"vm.a": "1", "vm.b": "2"}),
         ("kernel-modules", {"load": ["tun"]}, {"load": ["kvm"]}, {"load": ["kvm", "tun"]}),
         ("kernel-arguments", {"arguments": ["a=1", "b"]}, {"arguments": ["a=2"]}, {"arguments": ["a=2", "b"]}),
-        ("hugepages", {"pages2m": 8}, {"pages1g": 2}, {"pages2m": 8, "pages1g": 2}),
+        ("hugepages", {"pages2m": 8}, {"pages1g": 2}, {"pages2m": 8, "pages1g": 2, "perNuma": False}),
+        ("hugepages", {"pages2m": 8, "perNuma": True}, {"pages2m": [2, 4]}, {"pages2m": [2, 4]}),
         ("cpu", {"governor": "performance"}, {"isolate": "2-3"}, {"governor": "performance", "isolate": "2-3"}),
         ("iommu", {"passthrough": False}, {}, {"passthrough": False}),
         ("vfio", {"gpus": [gpu(0)]}, {"gpus": [gpu(1)]}, {"gpus": [gpu(1), gpu(0)]}),
@@ -352,3 +353,12 @@ def test_a_second_task_adds_to_the_first(host, unit, first, second, merged):
     records.save_accepted_input(units={unit: first}, writers={"units": {unit: {"task": []}}})
 
     assert Merge("task", (), registry.unit, host, records).set(unit, second) == merged
+
+
+def test_per_numa_of_one_task_never_rescales_the_pages_of_another(host):
+    task("hugepages", pages_2m=[64], per_numa=True)
+
+    assert "Set the same value for both" in task("hugepages", pages_1g=[0])["msg"]
+    assert "msg" not in task("hugepages", transparent="never")
+    assert "msg" not in task("hugepages", pages_1g=[0], per_numa=True)
+    assert accepted(host)["hugepages"] == {"pages2m": [64], "pages1g": [0], "perNuma": True, "transparent": "never"}

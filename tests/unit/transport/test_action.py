@@ -91,7 +91,7 @@ def test_a_host_that_keeps_the_program_is_sent_only_the_request():
     assert task.result["changed"] is True
     request = json.loads(task.inputs[0])
     assert request["check"] is True
-    assert request["params"]["fail_on"] == "failed"
+    assert request["params"]["max_disruption"] == "gpu"
 
 
 @pytest.mark.parametrize(

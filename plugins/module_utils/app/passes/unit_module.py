@@ -34,7 +34,7 @@ def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_
         return result
 
     try:
-        request = _request(unit, params)
+        request = _request(unit, params, catalog)
     except Refused as error:
         return failure_result(unit, error, params["state"] != "present", check_mode)
     if params.get("target") == "image":
@@ -44,7 +44,7 @@ def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_
     return unit_result(unit, catalog, request, check_mode)
 
 
-def _request(unit: str, params: Mapping[str, Any]) -> SingleUnitRequest:
+def _request(unit: str, params: Mapping[str, Any], catalog: Catalog) -> SingleUnitRequest:
     """A removal concerns the settings that the task names, or else the whole unit. Raises Refused."""
     request = SingleUnitRequest(
         signed_spec=params["signed_spec"],
@@ -59,7 +59,8 @@ def _request(unit: str, params: Mapping[str, Any]) -> SingleUnitRequest:
         return request._replace(settings=normalize_settings(unit, given))
     if error := removal_error(unit, params["state"]):
         raise error
-    if request.exclusive or not _given_options(unit, params):
+    is_only_list = request.exclusive is False and catalog(unit).sharing is not None  # which may be empty
+    if request.exclusive or not (is_only_list or _given_options(unit, params)):
         return request
     # Only the names count, and normalisation would drop one whose value is null.
     return request._replace(settings=normalize_settings(unit, _blank_nulls(given)), remove=True)

@@ -29,7 +29,7 @@ Entries = dict[str, str]
 
 TASKS: tuple[Writer, ...] = ("task", "shared")
 MAX_ENTRIES = 2048  # that tasks may add to one unit
-HOW_TO_REMOVE_SPECS = "Send a newer spec. If the host has left its control plane, converge it once with take_over."
+HOW_TO_REMOVE_SPECS = "Send a newer spec. If the host has left its control plane, set take_over for one run."
 
 
 class _Managed(NamedTuple):

@@ -132,7 +132,7 @@ class Server:
         self.host.swap_on()
         self.units = {**UNITS, "k8s-join": self.host.settings(labels={"tier": "gpu"})}
         assert self.converge()["unconverged"] == []
-        assert self.hold()["section"]["state"] == "CONVERGED"
+        assert self.hold()["section"]["message"] == ""
         self.host.put("/proc/sys/vm/swappiness", "60\n")
         self.agent()
         self.files = dict(self.host.files)
@@ -235,7 +235,7 @@ def test_the_undamaged_file_is_accepted(server, name):
 
 @pytest.mark.parametrize("name", NAMES)
 def test_a_file_of_a_newer_release_is_reported(server, name):
-    server.assert_reported_and_kept(name, replaced(server.original(name), ("version",), "2"), fix="Upgrade")
+    server.assert_reported_and_kept(name, replaced(server.original(name), ("version",), "3"), fix="Upgrade")
 
 
 @sweep(6)

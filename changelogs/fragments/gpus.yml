@@ -68,6 +68,9 @@ breaking_changes:
   - >-
     vfio unit - before Linux 6.0, a GPU that keeps the firmware's console fails the run. Add
     ``initcall_blacklist=sysfb_init`` to ``kernel-arguments``.
+  - >-
+    gpu-settings unit - a new entry of ``gpus`` is refused with "would lose" if it takes a GPU from a wider entry and
+    omits one of its settings. Repeat that setting in the new entry.
 bugfixes:
   - >-
     adopt playbook - following its note to disable a MIG boot service lost all MIG devices at the next boot. The

@@ -124,7 +124,7 @@ def test_gpu_unit_modules_return_the_same_results_through_the_program(tmp_path: 
         (unit("gpu_settings", power_limit_watts="500"), "converged"),
         (unit("gpu_settings", gpus=[{"select": {"index": 0}, "power_limit_watts": 1}]), "Refused"),
         (unit("container_toolkit"), "converged"),
-        (unit("mig_layout", state="absent"), "converged"),
+        (unit("mig_layout", state="unmanaged"), "converged"),
     ]
     found = hosts.results(hosts.run([{"ignore_errors": True, **task} for task, _ending in asks], "--diff"))
     assert found["sent"] == found["module"]

@@ -190,7 +190,7 @@ def test_fabric_manager_alone_keeps_the_kernel_of_a_signed_driver(stock):
     driver, alone = {"nvidia-driver": {"branch": "580"}}, {"fabric-manager": {}}
     host.real.enable("earlier")
     converge_all(host, driver)
-    run_pass(host, {})
+    run_pass(host, {"nvidia-driver": "unmanaged"})
     assert not host.real.locked()
     converge_all(host, alone)
     for source in IMAGES["ubuntu"].sources:

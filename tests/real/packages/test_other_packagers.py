@@ -52,9 +52,9 @@ def host(manager, monkeypatch):
 
 
 @on("el9", matrix=["fedora"])
-def test_hold_locks_nothing_and_says_so(host, manager):
-    [warning] = converge(host, HELD).warnings
-    assert "hold locks nothing on this host" in warning
+def test_hold_locks_nothing_and_waits(host, manager):
+    [wait] = promises.converge_unit(DRIVER, host, HELD).pending
+    assert "bcd cannot set the locks for hold" in wait.message
     assert "RPM Fusion" in promises.converge_unit(DRIVER, host, {"branch": "595"}).failure.message
 
     publish(manager, NEWER)
@@ -71,14 +71,14 @@ def test_the_locks_of_an_earlier_release_are_lifted_and_the_sites_stay(host, man
         converge(host, {**HELD, "open": False})
     assert manager.locked() == {"nvidia-modprobe", "nvidia-persistenced"}
 
-    converge(host, HELD)
+    promises.converge_unit(DRIVER, host, HELD)
 
     assert manager.locked() == {"nvidia-modprobe"}
 
 
 @on(matrix=["el9", "fedora"])
 def test_a_patch_updates_it_with_the_system(host, manager):
-    converge(host, {"branch": "auto", "hold": True})
+    promises.converge_unit(DRIVER, host, {"branch": "auto", "hold": True})
     publish(manager, NEWER)
     updates = patch(host)
     assert drivers(manager) == {NEWER}

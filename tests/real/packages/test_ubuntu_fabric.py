@@ -96,7 +96,7 @@ def test_patch_day_does_not_lose_an_unlocked_fabric_manager_that_the_mirror_lack
 
 def test_only_the_printed_command_lets_an_update_move_the_driver(host, tied):
     converge_all(host, units())
-    [command] = set(re.findall(r"apt-mark unhold [-\w ]+", str(run_pass(host, {}))))
+    [command] = set(re.findall(r"apt-mark unhold [-\w ]+", str(run_pass(host, dict.fromkeys(units(), "unmanaged")))))
     publish(host, NEWER, tied)
     administer(host, "apt-mark unhold nvidia-fabricmanager-580")
     host.update_system()

@@ -72,11 +72,15 @@ def apt_errors(host):
     return host.real.run_for(("apt-get", "update"), host.text, host.put).stderr
 
 
+def removal_of(units):
+    return dict.fromkeys(units, "unmanaged")
+
+
 def assert_only_the_sites_sources_remain(host, units):
     converge_all(host, units)
     assert managed_files(host) == []
     assert not converge_all(host, units)["changed"]
-    run_pass(host, {})
+    run_pass(host, removal_of(units))
     assert apt_errors(host) == ""
 
 
@@ -122,7 +126,7 @@ def test_a_key_stays_while_the_sites_list_names_it(stock, keeps_units):
     converge_all(host, units)
     add_toolkit(host, key)
 
-    run_pass(host, units if keeps_units else {})
+    run_pass(host, units if keeps_units else removal_of(units))
 
     assert managed_files(host) == [key]
     assert apt_errors(host) == ""

@@ -57,7 +57,7 @@ def test_an_installation_restarts_no_outdated_service(host, root):
 
 def test_a_gpu_service_keeps_its_pid_through_a_driver_change_and_the_next_update(host, root):
     before = server_pid(host)
-    run = root.converge(NEW_DRIVER)
+    run = root.converge(NEW_DRIVER, "-e", "bcd_converge_spare_driver=false")
     assert list(run.pending["nvidia-driver"]) == ["RebootRequired"]
     assert server_pid(host) == before
 
@@ -77,5 +77,5 @@ def test_needrestart_restarts_services_again_once_the_driver_is_loaded(host, roo
 
 
 def test_removing_the_unit_removes_the_drop_in(host, root):
-    assert f"Remove {DROP_IN}" in root.converge({}).steps["nvidia-driver"]
+    assert f"Remove {DROP_IN}" in root.converge({"nvidia-driver": "unmanaged"}).steps["nvidia-driver"]
     host.run(f"test ! -e {DROP_IN}")

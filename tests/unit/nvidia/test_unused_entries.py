@@ -69,3 +69,25 @@ def test_an_entry_for_a_gpu_of_the_vfio_unit_waits_if_it_asks_for_something(unit
     (message,) = (*outcome.warnings, *(wait.message for wait in outcome.pending))
     assert message.startswith(f"{unit}: Ignored gpus[0] (index 0), because the vfio unit")
     assert converge_unit(registry.unit(unit), host, {"gpus": [{"select": SECOND, **value}]}).pending == ()
+
+
+def test_a_new_entry_may_not_drop_a_setting_of_the_wider_one():
+    host = host_of(H100, H100)
+    unit = registry.unit("gpu-settings")
+    every = {"select": ALL, "powerLimitWatts": 500}
+    converge_unit(unit, host, {"gpus": [every]})
+
+    refused = converge_unit(unit, host, {"gpus": [{"select": FIRST, "ecc": True}, every]})
+    assert "Set powerLimitWatts in the entry for index 0 too" in refused.failure.message
+    assert not refused.changed
+
+    both = {"select": FIRST, "ecc": True, "powerLimitWatts": 500}
+    assert converge_unit(unit, host, {"gpus": [both, every]}).state == "converged"
+
+
+def test_an_entry_may_exempt_a_gpu_or_lack_a_setting_from_the_start():
+    host = host_of(H100, H100)
+    unit = registry.unit("gpu-settings")
+    entries = [{"select": FIRST, "ecc": True}, {"select": ALL, "powerLimitWatts": 500}]
+    for gpus in (entries, entries, [{"select": SECOND}, *entries]):
+        assert converge_unit(unit, host, {"gpus": gpus}).state == "converged"

@@ -29,7 +29,7 @@ from ...nvidia.site_commands import LIMIT_OPTION, SiteCommand
 from ...nvidia.smi import client as smi
 from ...nvidia.smi.client import SETTINGS_FIELDS
 from ...system.systemd.model import UnitFile
-from .settings import Settings, Wanted
+from .settings import ECC, WATTS, Settings, Wanted, check
 
 SERVICE = UnitFile("bcd-power-limits.service", WANTED_BY)
 UNKNOWN_ERROR = "[Unknown Error]"  # printed for a limit that NVML does not support, with [N/A] as the minimum
@@ -76,6 +76,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             "unit."
         )
     _validate(settings, observed)
+    _refuse_hidden_values(settings, observed, history)
     selects = tuple(entry.select for entry in settings.gpus)
     values = [(entry.watts, entry.ecc) for entry in settings.gpus]
     report_unused_entries(builder, UNIT, selects, [each.gpu for each in observed.gpus], observed.taken, values)
@@ -178,6 +179,25 @@ def _validate(settings: Settings, observed: State) -> None:
             problems += _unsupported_settings(gpu, readings, settings.of(gpu))
     if problems:
         raise Refused(f"{UNIT}: {' '.join(problems)}")
+
+
+def _refuse_hidden_values(settings: Settings, observed: State, history: History) -> None:
+    """Raise Refused if a new entry takes a GPU from an entry that stays, and omits one of its settings.
+
+    A second task's entry would otherwise undo the first task's for that GPU. An entry without settings exempts a GPU.
+    """
+    earlier = check(dict(history.applied.get(UNIT, {})))
+    for gpu, _readings in observed.gpus:
+        old = earlier.override_of(gpu)
+        new = settings.override_of(gpu)
+        if old is None or new is None or old not in settings.gpus or (new.watts is None and new.ecc is None):
+            continue
+        values = ((WATTS, old.watts, new.watts), (ECC, old.ecc, new.ecc))
+        if lost := [name for name, before, after in values if before is not None and after is None]:
+            raise Refused(
+                f"{UNIT}: GPU {gpu.index} would lose {lost[0]} of the entry for {old.select}, because it uses only the "
+                f"first entry that matches it. Set {lost[0]} in the entry for {new.select} too."
+            )
 
 
 def _unsupported_settings(gpu: Gpu, readings: GpuReadings, wanted: Wanted) -> list[str]:

@@ -59,12 +59,16 @@ class Settings(NamedTuple):
         """Whether the settings manage nothing, so that no GPU needs to be probed."""
         return self == Settings()
 
+    def override_of(self, gpu: Gpu) -> Override | None:
+        """Return the first override that matches the GPU."""
+        index = first_match(tuple(entry.select for entry in self.gpus), gpu)
+        return None if index is None else self.gpus[index]
+
     def of(self, gpu: Gpu) -> Wanted:
         """Return the GPU's settings: the first matching override, merged over the host-wide values."""
-        index = first_match(tuple(entry.select for entry in self.gpus), gpu)
-        if index is None:
+        override = self.override_of(gpu)
+        if override is None:
             return Wanted(self.watts, self.ecc)
-        override = self.gpus[index]
         return Wanted(
             self.watts if override.watts is None else override.watts,
             self.ecc if override.ecc is None else override.ecc,

@@ -160,7 +160,7 @@ MERGED = {
     "sysctl": {"vm.swappiness": 10, "fs.file-max": 9},
     "kernel-modules": {"load": ["loop"]},
     "hugepages": {"perNuma": True},
-    "cpu": "overridden",
+    "iommu": "overridden",
 }
 
 

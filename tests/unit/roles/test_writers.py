@@ -361,4 +361,4 @@ def test_per_numa_of_one_task_never_rescales_the_pages_of_another(host):
     assert "Set the same value for both" in task("hugepages", pages_1g=[0])["msg"]
     assert "msg" not in task("hugepages", transparent="never")
     assert "msg" not in task("hugepages", pages_1g=[0], per_numa=True)
-    assert accepted(host)["hugepages"] == {"pages2m": [64], "pages1g": [0], "perNuma": True, "transparent": "never"}
+    assert accepted(host)["hugepages"] == {"pages2m": 64, "pages1g": 0, "perNuma": True, "transparent": "never"}

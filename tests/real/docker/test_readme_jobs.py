@@ -103,7 +103,10 @@ def test_for_two_gpus_both_jobs_finish_although_the_inventory_is_converged_meanw
 
 
 def test_the_server_restarts_afterwards_also_at_a_boot_and_its_env_stays_private(host):
-    host.run("docker restart server")
+    host.run("docker stop server")
+    # systemd may otherwise end the new scope in place of the old one, which has the same name.
+    wait_until(lambda: not host.run("systemctl list-units --no-legend 'docker-*.scope'").stdout, "the scope to end")
+    host.run("docker start server")
     assert_server_has_its_gpu(host)
     assert_env_is_private(host)
     host.reboot()

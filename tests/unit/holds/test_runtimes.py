@@ -5,11 +5,15 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from tests.unit.app.helper.helped import stand_in
 from tests.unit.fakes.hold_host import KUBERNETES, assign, converge_holds, events, hold_host, uuids
+from tests.unit.fakes.tasks import run_task
 
 GPU, OTHER = uuids(hold_host())
 CDI_ON = '["/etc/cdi","/var/run/cdi"]\n'
@@ -70,3 +74,13 @@ def test_existing_holds_and_those_for_pods_do_not_wait():
 def test_a_hold_that_only_docker_cannot_use_comes_with_a_warning():
     [warning] = converge_holds(docker_host({}, podman="5.4.2"), assign("a", GPU)).warnings
     assert "Restart Docker" in warning
+
+
+def test_a_task_fails_for_a_spec_that_no_runtime_can_read(monkeypatch):
+    host = stand_in(monkeypatch, docker_host(runs=False, dockerd="", containerd="", podman="4.3.1"))
+    task = partial(run_task, "cdi_holds", assignments=[assign("a", GPU)])
+    assert (
+        "No container could use a: podman 4.3.1 cannot use holds of CDI 0.6.0" in task(max_cdi_version="0.7.0")["msg"]
+    )
+    assert host.text("/etc/cdi/bcd-a.json") is None
+    assert task(max_cdi_version="0.5.0")["bound"] == ["a"]

@@ -97,9 +97,7 @@ def test_an_acknowledgement_stays_outside_the_signed_envelope(node):
         ({**BOTH, "generation": True}, "Invalid generation"),
         ({**BOTH, "node_id": "two"}, "for node two, but this host is one"),
         ({**BOTH, "acknowledge": "all"}, "list of event ids"),
-        ({**BOTH, "devices": [{**HOLD, "env": ["5ecret"]}]}, "devices[0].env[0]"),
-        ({**BOTH, "devices": [{**HOLD, "envs": ["A=5ecret"]}]}, "envs"),
-        ({**BOTH, "devices": [HOLD, HOLD]}, "listed twice"),
+        ({**BOTH, "devices": [{"env": ["A=5ecret"]}]}, "devices[0] has no allocation_id"),
         ({"body": "e30="}, "missing field signature"),
     ],
 )

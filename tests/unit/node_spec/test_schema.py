@@ -46,14 +46,17 @@ INVALID = [
     {"host": [{"unit": "sysctl"}]},
     {"host": {"sysctl": []}},
     {"acknowledge": [1]},
-    *({"devices": [{name: HOLD[name] for name in HOLD if name != missing}]} for missing in HOLD),
-    {"devices": [{**HOLD, "allocation_id": "job-1"}]},
+    {"devices": [{"binding": "BINDING_HOLD", "devices": [{"id": "0"}]}]},
     {"devices": [{**HOLD, "allocationId": "a"}]},
-    {"devices": [{**HOLD, "devices": []}]},
-    {"devices": [{**HOLD, "env": ["A"]}]},
-    {"devices": [{**HOLD, "limits": {"memory": 1}}]},
     {**ENVELOPE, "generation": 1},
     {**ENVELOPE, "certificates": []},
+]
+INVALID_ASSIGNMENTS = [
+    *({name: HOLD[name] for name in HOLD if name != missing} for missing in ("binding", "devices")),
+    {**HOLD, "allocation_id": "job-1"},
+    {**HOLD, "devices": []},
+    {**HOLD, "env": ["A"]},
+    {**HOLD, "limits": {"memory": 1}},
 ]
 
 
@@ -68,6 +71,14 @@ def test_both_refuse(spec):
     assert not Draft202012Validator(SCHEMA).is_valid(spec)
     with pytest.raises(Refused):
         parse_node_spec(json.dumps(spec).encode())
+
+
+@pytest.mark.parametrize("assignment", INVALID_ASSIGNMENTS)
+def test_both_reject_an_assignment(assignment):
+    spec = {"devices": [assignment]}
+    assert not Draft202012Validator(SCHEMA).is_valid(spec)
+    [rejected] = parse_node_spec(json.dumps(spec).encode()).devices["rejected"]
+    assert rejected["allocation_id"] == assignment["allocation_id"]
 
 
 def test_the_schema_has_every_key_and_takes_the_manuals_spec():

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from datetime import datetime, timezone
 
@@ -246,18 +245,13 @@ def as_released(gpus):
     return [{key: gpu[key] for key in gpu.keys() - {"owners", "health", "problems"}} for gpu in gpus]
 
 
-def test_what_a_release_returned_or_wrote_has_holds_and_health_but_no_free_gpu(host, tenants, monkeypatch):
+def test_the_status_of_an_earlier_release_has_no_free_gpu(host, tenants):
     tenants.hold()
     sick_host.check()
     sick_host.xid(host, 0, 48)
     old = status.status_result()
     old["gpus"] = as_released(old["gpus"])
     del old["unlisted_gpus"]
-    monkeypatch.setattr(status, "needs_helper", lambda: True)
-    monkeypatch.setattr(status, "call_helper", lambda _op: json.loads(json.dumps(old)))
-    result = status.status_result()
-    assert usage(result) == [["sick (xid-48); hold plain"], ["healthy; owner unknown"]]
-    assert "too old" in result["unreadable"][-1]
     document = whole(fleet_document({"a": old}, source="status"))
     assert free_parts(document) == [0, 0]
     document["hosts"]["a"]["gpus"] = as_released(document["hosts"]["a"]["gpus"])

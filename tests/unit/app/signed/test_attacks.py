@@ -44,7 +44,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import ho
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import ACCEPTED_INPUT, StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import (
     ACCEPTED_STATE_FILE,
@@ -353,22 +353,22 @@ HOLD: dict[str, Any] = {"allocation_id": "a", "binding": "BINDING_HOLD", "device
 @pytest.mark.parametrize(
     ("change", "told"),
     [
-        ({"more": 1}, "Unknown key 'assignments[0].more': assignments accepts"),
-        ({"devices": [{"id": "GPU-1", "more": 1}]}, "Unknown key 'assignments[0].devices[0].more': devices accepts"),
-        ({"devices": [None]}, "assignments[0].devices[0] must be a mapping, not null"),
-        ({"devices": [["GPU-1"]]}, "assignments[0].devices[0].id must be a string, not a list"),
-        ({"limits": {"cpu": 1}}, "Unknown key 'assignments[0].limits.cpu': limits accepts"),
-        ({"limits": 1}, "assignments[0].limits must be a mapping, not an integer (1)"),
+        ({"more": 1}, "Unknown key 'more': assignments accepts"),
+        ({"devices": [{"id": "GPU-1", "more": 1}]}, "Unknown key 'devices[0].more': devices accepts"),
+        ({"devices": [None]}, "devices[0] must be a mapping, not null"),
+        ({"devices": [["GPU-1"]]}, "devices[0].id must be a string, not a list"),
+        ({"limits": {"cpu": 1}}, "Unknown key 'limits.cpu': limits accepts"),
+        ({"limits": 1}, "limits must be a mapping, not an integer (1)"),
     ],
 )
 def test_an_invalid_assignment_holds_nothing_even_if_signed(host: FakeHost, change: dict[str, Any], told: str) -> None:
     enrolled(host, BY_ROOT)
     result = by_holds(signed_spec=spec(6, devices=[{**HOLD, **change}]))
-    assert told in result["msg"]
-    assert result["reason"] == "Refused"
-    assert result["changed"] is False
-    assert host.calls == [f"write {ACCEPTED_INPUT.path}"]  # only its generation
-    assert not StateFiles(host).accepted_input().get("devices")
+    [failure] = result["failures"]
+    assert failure["reason"] == "invalid-assignment"
+    assert told in failure["message"]
+    assert result["holds"] == []
+    assert StateFiles(host).accepted_input()["devices"]["assignments"] == []
 
 
 # -- trust files that another account can write

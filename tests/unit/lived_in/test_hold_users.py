@@ -66,12 +66,22 @@ def test_a_gpu_has_as_many_slots_as_gpu_sharing_has_replicas(host, site):
 
 @on("docker")
 def test_only_the_role_passes_with_a_hold_that_waits_behind_a_reboot(host, site, admin):
-    admin.finish(TOOLKIT, admin.converge(TOOLKIT))
+    serve_on_hold(site)
+    host.play(("docker", "stop", "serve"))
+    release(site, "team")
     host.open_gpus("Xorg")
-    units = {**TOOLKIT, "nvidia-driver": {"branch": host.next_branch}}
-    assert admin.converge(units, spare_driver=False)["reboot_required"]
+    result = admin.converge({**TOOLKIT, "nvidia-driver": {"branch": host.next_branch}})
+    assert result["reboot_required"], result["section"]
     job = assign("job", host.machine.cards[1].uuid)
     assert "msg" in holds(site, job)
     waiting = holds(site, job, writer="inventory")
     assert waiting["state"] == "progressing"
     assert "msg" not in waiting
+
+
+@on("docker")
+def test_a_reboot_for_another_unit_excuses_no_wait(host, site, admin):
+    assert admin.converge({"cpu": {"isolate": "1"}})["reboot_required"]
+    for path in [path for path in host.files if "/cdi/nvidia" in path]:
+        del host.files[path]
+    assert "would get no GPU" in holds(site, assign("job", host.machine.cards[1].uuid), writer="inventory")["msg"]

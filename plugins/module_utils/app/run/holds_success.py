@@ -11,11 +11,15 @@ from ...engine.host import Host
 from ...engine.outcome import Outcome, Pending
 from ...engine.plan import Plan
 from ...engine.state_files import StateFiles
+from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
 from ...errors import BcdError
 from ...holds.assignment import HOLD
 from ...holds.state import BOUND, EDIT, State
 from .accepted_input import agent_limit
 from .options import ANY_DISRUPTION, HoldsOptions
+from .success import WAITING_BEHIND, awaiting_reboot
+
+NEEDED_UNITS = (CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, MIG_LAYOUT, NVIDIA_DRIVER, VFIO)
 
 
 def owner_of(group: str) -> str:
@@ -90,15 +94,16 @@ def _unbound(options: HoldsOptions, last: State | None) -> list[dict[str, str]]:
 
 
 def _has_deferred_units(host: Host, records: StateFiles) -> bool:
-    """Return whether a unit is left to a reboot that can help, to a rollout, or to a run with a higher limit."""
+    """Return whether a unit that holds need is left to a reboot that can help, a rollout, or a higher limit."""
     from ...system.maintenance.rollout_plan import read_mark  # not for a converged pass
 
     try:
-        rebooting = records.reboot_reasons().keys() - records.ineffective_reboots()
-        if any(not records.has_survived_reboot(unit) for unit in rebooting):
-            return True
-        is_limited = agent_limit(records.accepted_input()) != ANY_DISRUPTION
-        mark = read_mark(host)
-        return bool(is_limited and records.before_waiting()) or bool(mark and mark.units)
+        deferred = awaiting_reboot(records)
+        if agent_limit(records.accepted_input()) != ANY_DISRUPTION:
+            deferred.update(records.before_waiting())
+        if mark := read_mark(host):
+            deferred.update(mark.units)
     except BcdError:  # the units report a damaged file
         return False
+    behind = deferred.union(*(WAITING_BEHIND.get(unit, ()) for unit in deferred))
+    return not behind.isdisjoint(NEEDED_UNITS)

@@ -62,7 +62,7 @@ def describe_unmet(
     if not any(outcome.pending for outcome in selected.values()):
         return ""
     deferred = {outcome.unit for outcome in outcomes if _is_deferred(outcome, is_selected=outcome.unit in selected)}
-    deferred |= _awaiting_reboot(records) - {outcome.unit for outcome in outcomes}
+    deferred |= awaiting_reboot(records) - {outcome.unit for outcome in outcomes}
     behind = deferred.union(*(WAITING_BEHIND.get(unit, ()) for unit in deferred))
     unmet = [unit for unit in in_order(selected) if _is_unmet(selected[unit], is_behind=unit in behind)]
     return message_of(render_unit(selected[unit]) for unit in unmet)
@@ -82,7 +82,8 @@ def _is_deferred(outcome: Outcome, *, is_selected: bool) -> bool:
     return any(wait.reboot_can_help or wait.reason == "HeldBack" for wait in outcome.pending)
 
 
-def _awaiting_reboot(records: StateFiles | None) -> set[str]:
+def awaiting_reboot(records: StateFiles | None) -> set[str]:
+    """Return the units that wait for a reboot that can help."""
     if records is None:
         return set()
     try:

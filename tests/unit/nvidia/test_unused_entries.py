@@ -85,9 +85,9 @@ def test_a_new_entry_may_not_drop_a_setting_of_the_wider_one():
     assert converge_unit(unit, host, {"gpus": [both, every]}).state == "converged"
 
 
-def test_an_entry_may_exempt_a_gpu_or_lack_a_setting_from_the_start():
+def test_an_entry_may_lack_a_setting_from_the_start():
     host = host_of(H100, H100)
     unit = registry.unit("gpu-settings")
     entries = [{"select": FIRST, "ecc": True}, {"select": ALL, "powerLimitWatts": 500}]
-    for gpus in (entries, entries, [{"select": SECOND}, *entries]):
-        assert converge_unit(unit, host, {"gpus": gpus}).state == "converged"
+    for _pass in range(2):
+        assert converge_unit(unit, host, {"gpus": entries}).state == "converged"

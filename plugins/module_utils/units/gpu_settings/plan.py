@@ -34,7 +34,7 @@ from .settings import ECC, WATTS, Settings, Wanted, check
 SERVICE = UnitFile("bcd-power-limits.service", WANTED_BY)
 UNKNOWN_ERROR = "[Unknown Error]"  # printed for a limit that NVML does not support, with [N/A] as the minimum
 FORGETS = f"Without persistence mode an idle GPU forgets its limit. Check {persistence.SETTING} in {NVIDIA_DRIVER}."
-WATTS = re.compile(r"[0-9]{1,9}(?:\.[0-9]{1,9})?")
+DECIMAL = re.compile(r"[0-9]{1,9}(?:\.[0-9]{1,9})?")
 
 
 class GpuReadings(NamedTuple):
@@ -184,13 +184,13 @@ def _validate(settings: Settings, observed: State) -> None:
 def _refuse_hidden_values(settings: Settings, observed: State, history: History) -> None:
     """Raise Refused if a new entry takes a GPU from an entry that stays, and omits one of its settings.
 
-    A second task's entry would otherwise undo the first task's for that GPU. An entry without settings exempts a GPU.
+    A second task's entry would otherwise undo the first task's for that GPU.
     """
     earlier = check(dict(history.applied.get(UNIT, {})))
     for gpu, _readings in observed.gpus:
         old = earlier.override_of(gpu)
         new = settings.override_of(gpu)
-        if old is None or new is None or old not in settings.gpus or (new.watts is None and new.ecc is None):
+        if old is None or new is None or old not in settings.gpus:
             continue
         values = ((WATTS, old.watts, new.watts), (ECC, old.ecc, new.ecc))
         if lost := [name for name, before, after in values if before is not None and after is None]:
@@ -219,7 +219,7 @@ def _unsupported_settings(gpu: Gpu, readings: GpuReadings, wanted: Wanted) -> li
 
 def _parse_watts(text: str) -> float | None:
     """Return the watts, or None if the text is not a number."""
-    return float(text) if WATTS.fullmatch(text) else None
+    return float(text) if DECIMAL.fullmatch(text) else None
 
 
 def _has_no_limit(readings: GpuReadings) -> bool:

@@ -15,8 +15,7 @@ from ...nvidia.gpu import MODES, Gpu
 from ...nvidia.persistence import ENABLE
 from ...nvidia.smi.client import IDENTITY_FIELDS
 from ...nvidia.smi.per_gpu import Row, each_gpu
-from .plan import SERVICE
-from .plan import WATTS as NUMBER
+from .plan import DECIMAL, SERVICE
 from .settings import ECC, WATTS
 
 QUERIED = (*IDENTITY_FIELDS, "power.limit", "power.default_limit", "ecc.mode.current", "ecc.mode.pending")
@@ -55,7 +54,7 @@ def _settings_of(gpu: Gpu, row: Row, notes: list[str]) -> dict[str, Any]:
     values: dict[str, Any] = {}
     limit = row["power.limit"]
     ecc = row["ecc.mode.current"]
-    if NUMBER.fullmatch(limit) and limit != row["power.default_limit"]:
+    if DECIMAL.fullmatch(limit) and limit != row["power.default_limit"]:
         values[WATTS] = round(float(limit))
     if ecc in MODES and ecc != row["ecc.mode.pending"]:
         notes.append(left_out(f"the ECC mode of GPU {gpu.index}", "It changes at the GPU's next reset."))

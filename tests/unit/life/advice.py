@@ -13,6 +13,7 @@ from tests.unit.fakes.gres_host import DEFAULTS
 from .inventory import DRIVER
 from .terminal import PREFIX
 
+SLURM_CONF = "/etc/slurm/slurm.conf"
 ARGUMENTS = r"(?: (?:-e|--limit) \S*[\w=])*"
 COMMAND = re.compile(rf"ansible-playbook(?: -i \S+)? bettercompute\.bcd\.(?!status)\w+{ARGUMENTS}")
 REPEAT = re.compile(rf"run (?:again with:|the same command again, adding)({ARGUMENTS})")
@@ -106,6 +107,8 @@ def do_chores(life, output):
         text = "\n".join(re.findall(rf"(?m)^(?:[^:\n]*\): )?[^:\n]*{name}[^:\n]*:.*(?:\n +.*)*", output.summary))
         if gres := re.search(r"Set Gres=(\S*\w)", text):
             set_gres(host, gres[1])
+        if prolog := re.search(r"Set (TaskProlog=\S+)", text):
+            add_to_slurm_conf(host, prolog[1])
         if re.search(r"[Rr]un slurm_gres", text):
             run_slurm_gres()
         if re.search(rf"{name}: .*Or end the workloads", text) and host.has_scheduler:
@@ -117,9 +120,13 @@ def do_chores(life, output):
 
 
 def set_gres(host, gres):
-    path = "/etc/slurm/slurm.conf"
-    host.put(path, re.sub(r"(?<= Gres=)\S+", gres, host.text(path)))
+    host.put(SLURM_CONF, re.sub(r"(?<= Gres=)\S+", gres, host.text(SLURM_CONF)))
     host.node.change(gres=gres, same_conf=True)
+
+
+def add_to_slurm_conf(host, line):
+    if line not in host.text(SLURM_CONF):
+        host.put(SLURM_CONF, f"{host.text(SLURM_CONF)}{line}\n")
 
 
 def run_slurm_gres():

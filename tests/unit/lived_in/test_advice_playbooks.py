@@ -121,9 +121,10 @@ def test_the_printed_rollout_takes_a_busy_worker_out_of_its_cluster(cluster, mon
     host = JoinedWorker(cluster)
     admin = Administrator(host, monkeypatch)
     apply(admin, {"k8s-join": host.settings()})
-    advice = printed(admin.converge({}))
+    section = {"k8s-join": "absent"}
+    advice = printed(admin.converge(section))
 
-    assert_done(run_as_advised(Site(host, admin, tmp_path), advice, {}))
+    assert_done(run_as_advised(Site(host, admin, tmp_path), advice, section))
     assert not host.exists("/etc/kubernetes/kubelet.conf")
 
 

@@ -173,27 +173,34 @@ def test_a_managed_spec_is_updated_without_nvidias_service(host, site, admin):
 
 
 @on("slurm")
-@pytest.mark.parametrize("route", ["module", "section", "ignore_rollout"])
+@pytest.mark.parametrize("route", ["section", "ignore_rollout"])
 def test_a_change_of_the_driver_alone_names_the_units_to_converge(host, site, admin, route):
     section = {**FABRIC_AND_LIMIT, **MPS, **new_driver(host)}
     with drained(site):
         apply(admin, {**FABRIC_AND_LIMIT, **MPS})
         host.ask(("systemctl", "stop", "netdata.service"))
         assert "other units" not in str(admin.converge(section, check=True).get("warnings"))
-        if route == "module":
-            result = site.run_module("nvidia_driver", False, section["nvidia-driver"])
-        else:
-            result = admin.converge(section, only=["nvidia-driver"], ignore_rollout=route == "ignore_rollout")
+        result = admin.converge(section, only=["nvidia-driver"], ignore_rollout=route == "ignore_rollout")
         assert "Converge gpu-settings, gpu-sharing before" in str(result["warnings"])
         admin.converge(section, only=["gpu-settings", "gpu-sharing"])
         host.ask(("systemctl", "start", "netdata.service"))
     assert_converged(host, admin, section)
 
 
+@on("slurm")
+def test_the_drivers_module_restores_the_other_units(host, site, admin):
+    with drained(site):
+        apply(admin, {**FABRIC_AND_LIMIT, **MPS})
+        host.ask(("systemctl", "stop", "netdata.service"))
+        assert "warnings" not in site.run_module("nvidia_driver", False, {"branch": host.next_branch})
+        host.ask(("systemctl", "start", "netdata.service"))
+    assert_converged(host, admin, {**FABRIC_AND_LIMIT, **MPS, **new_driver(host)})
+
+
 @on("kubernetes")
 def test_a_kept_unit_does_not_warn_of_its_removal(admin):
     apply(admin, TOOLKIT)
-    units = {"sysctl": {"vm.swappiness": "10"}}
+    units = {"sysctl": {"vm.swappiness": "10"}, "container-toolkit": "unmanaged"}
     assert "no longer updated" in str(admin.converge(units, check=True)["warnings"])
     assert "no longer updated" not in str(admin.converge(units, only=["sysctl"]).get("warnings"))
 

@@ -60,7 +60,8 @@ def leave_half_changed(site):
     for module in ("kube_node", "slurm_node"):
         site.run_module(module, False, {"state": "drained", "timeout": 60})
     host.settle()
-    assert site.admin.converge({"nvidia-driver": target})["reboot_required"]
+    result = site.admin.converge({"nvidia-driver": target}, spare_driver=False)
+    assert result["reboot_required"], result["section"]["message"]
     for name, record in files.items():
         host.put(f"{STATE}/{name}.json", json.dumps({"version": 1, **record}))
     assert not host.has_driver()

@@ -91,7 +91,8 @@ def test_nor_does_a_removal_or_a_pending_follow_up(host, admin, is_removal):
     before_the_menu(host, lose_initramfs)
     if not is_removal:
         StateFiles(host).add_follow_ups("kernel-arguments", ("update-grub",))
-    assert "boot menu is not written" in printed(admin.converge({} if is_removal else ARGUMENT))
+    units = {"kernel-arguments": "absent"} if is_removal else ARGUMENT
+    assert "boot menu is not written" in printed(admin.converge(units))
     assert host.kernels.default == RELEASE
 
 

@@ -111,6 +111,14 @@ class SimulatedHost:
         """Its GPUs (tests.gpu.model), to be looked at or changed: `with host.gpus() as gpus: gpus.occupy(0)`."""
         return gpu.editing(self.tree)
 
+    def describe_gpus(self) -> None:
+        """Write a small CDI spec of its whole GPUs, which a hold needs, without installing the toolkit."""
+        with self.gpus() as gpus:
+            names = [card.uuid for card in gpus.cards]
+        devices = [{"name": name, "containerEdits": {"env": [f"GPU={name}"]}} for name in names]
+        spec = {"cdiVersion": "0.5.0", "kind": "nvidia.com/gpu", "devices": devices}
+        self.write("/etc/cdi/nvidia.json", json.dumps(spec))
+
     def forget_calls(self) -> None:
         """Empty the journals of calls and of changes."""
         files.drop(self.tree, standins.JOURNAL)

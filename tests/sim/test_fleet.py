@@ -435,7 +435,7 @@ def test_an_unread_fleet_does_not_let_hosts_use_a_fallback(site: Fleet) -> None:
 
 def gpu_fleet(layout: str) -> dict[str, Any]:
     """One pool of GPU hosts with a layout; the driver is the image's."""
-    profile = {"name": "gpus", "hostConfig": {"mig-layout": {"from": "pool"}}}
+    profile = {"name": "gpus", "hostConfig": {"mig-layout": {"from": "pool"}, "container-toolkit": {}}}
     return {
         "version": 1,
         "profiles": [profile],

@@ -25,6 +25,7 @@ RECOVER = """\
       bettercompute.bcd.cdi_holds:
         assignments:
           - {allocation_id: a1, binding: BINDING_HOLD, devices: [{id: "{{ health.findings[0].uuid }}"}]}
+        fail_on: never
     - name: Reset
       bettercompute.bcd.gpu_reset:
         gpus: "{{ health.findings | selectattr('verdict', 'eq', 'reset') | map(attribute='pci') | unique }}"

@@ -100,9 +100,10 @@ HOST_CALLS: list[tuple[str, dict[str, Any]]] = [
     ("host_section", {"wire_units": [{"unit": "sysctl", "settings": "{"}]}),
     ("host_section", {"units": SECTION, "only": ["sysctl"], "node_id": "node_01", "site": "fra"}),
     ("host_intent", {"signed_spec": pki.ControlPlane().desired_state(host=SECTION)}),  # no pin
-    ("cdi_holds", {"assignments": []}),
+    ("cdi_holds", {"assignments": [], "exclusive": True}),
     ("cdi_holds", {"acknowledge": ["no-such-event"]}),
-    ("cdi_holds", {"assignments": [], "signing_key": "/etc/bcd/node.pem", "node_id": "node_01"}),  # it is not there
+    # The key does not exist.
+    ("cdi_holds", {"assignments": [], "exclusive": True, "signing_key": "/etc/bcd/node.pem", "node_id": "node_01"}),
     ("host_status", {}),
     ("host_doctor", {"fail_on": "never"}),
     ("host_info", {}),
@@ -146,7 +147,7 @@ SAMPLE: list[tuple[str, dict[str, Any]]] = [
     ("sysctl", {"values": {"vm.swappiness": 10}}),
     ("host_section", {"units": {**SECTION, "cpu": {"isolate": "x"}}, "fail_on": "terminal"}),
     ("host_intent", {"signed_spec": pki.ControlPlane().desired_state(host=SECTION)}),  # no pin
-    ("cdi_holds", {"assignments": []}),
+    ("cdi_holds", {"assignments": [], "exclusive": True}),
     ("host_status", {}),
     ("host_doctor", {"fail_on": "never"}),
     ("host_info", {}),

@@ -170,7 +170,8 @@ def test_the_other_modules_and_task_keywords(tmp_path):
                 "binding": "BINDING_HOLD",
                 "devices": [{"id": "GPU-00000000-0000-0000-0000-000000000000"}],
             }
-        ]
+        ],
+        "fail_on": "never",
     }
     tasks = {
         "gpu": [

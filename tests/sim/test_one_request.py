@@ -88,6 +88,7 @@ def test_a_units_tag_leaves_the_holds_out(tmp_path, playbook):
 def test_plan_registers_what_the_last_release_did(tmp_path):
     variables = {"gpu": {"bcd_devices_assignments": [HOLD]}}
     hosts = build(tmp_path, {"gpu": SYSCTL}, {"gpu": PROFILES["h100"]}, variables)
+    hosts.host("gpu").describe_gpus()
     namespace = tmp_path / "release/ansible_collections/bettercompute"
     namespace.mkdir(parents=True)
     extract_release(RELEASES[-1], namespace / "bcd", "meta", "playbooks", "plugins", "roles")

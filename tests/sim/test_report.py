@@ -41,7 +41,7 @@ def failures_of(played: Any) -> dict[str, int]:
 @pytest.mark.newest_core  # what GPUs show is not Ansible's doing
 def test_plan_and_status_report_the_state_of_every_host(tmp_path: Path) -> None:
     hosts = Fleet(tmp_path / "fleet", "mig", "down")
-    units = {**LAYOUT, "cpu": {"isolate": "2-3"}}
+    units = {**LAYOUT, "container-toolkit": {}, "cpu": {"isolate": "2-3"}}
     held = hold("alloc_mig", {"id": f"{hosts.uuids('mig')[0]}/gi2/ci0", "device_class": "gpu.mig"})
     hosts.give("mig", bcd_converge_units=units, bcd_devices_assignments=[held], bcd_devices_generation=7)
     assert hosts.play("converge", "--limit", "mig").rc == 0

@@ -123,6 +123,7 @@ class Fleet:
         kinds = [fleet.Hosts("gpu", PROFILES["h100"]), fleet.Hosts("plain", PROFILES["debian"])]
         self.inventory = Path(fleet.make(str(scratch), kinds))
         self.gpu = SimulatedHost(str(scratch / "trees" / "gpu-01"))
+        self.gpu.describe_gpus()
         for name in ("gpu", "plain"):
             self.set(name, bcd_converge_units={})
 
@@ -254,6 +255,8 @@ class Cases:
         }
         profiles = dict.fromkeys(("refused", "overlap", "untrusted"), PROFILES["h100"])
         self.hosts = build(scratch, {name: {} for name in variables}, profiles, variables)
+        for name in profiles:
+            self.hosts.host(name).describe_gpus()
         after = {"hosts": "all", "gather_facts": False, "tasks": [{"name": "After", "ansible.builtin.debug": {}}]}
         (scratch / "site.yml").write_text(json.dumps([{"import_playbook": CONVERGE}, after]), encoding="utf-8")
         forced = {"ANSIBLE_FORCE_HANDLERS": "true"}  # which must hide no failure
@@ -315,6 +318,7 @@ def test_each_host_runs_its_own_tasks_under_a_free_strategy(tmp_path: Path) -> N
     """With fewer forks than hosts, so that one has not begun when the first has ended."""
     variables = {"broken": {"bcd_devices_signed_spec": FAILS}, "gpu": {"bcd_devices_assignments": [hold(1, 0)]}}
     hosts = build(tmp_path, {"broken": {}, "gpu": {}, "plain": SYSCTL}, {"gpu": PROFILES["h100"]}, variables)
+    hosts.host("gpu").describe_gpus()
     played = hosts.play("converge", "--forks", "2", as_json=True, variables={"ANSIBLE_STRATEGY": "host_pinned"})
     counted = {host: (stats["ok"], stats["failures"]) for host, stats in played.events()["stats"].items()}
     assert counted == {"broken-01": (1, 1), "gpu-01": (2, 0), "plain-01": (1, 0)}

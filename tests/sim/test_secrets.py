@@ -41,7 +41,7 @@ PROGRAM_TASKS = [
     ("k8s_join", {**CLUSTER, "api_server": "https://admin:{{ password }}@192.0.2.1:6443"}),
     ("host_section", {"units": {"k8s-join": {"token": "{{ misplaced_token }}"}}, "secrets": {"a": "{{ token }}"}}),
     ("host_plan", {"wire_units": [{"unit": "k8s-join", "settings": ' {"joinTokenRef":"{{ misplaced_token }}"}'}]}),
-    ("cdi_holds", {"assignments": [], "node_id": "n1", "signing_key": "{{ misplaced_key }}"}),
+    ("cdi_holds", {"assignments": [], "exclusive": True, "node_id": "n1", "signing_key": "{{ misplaced_key }}"}),
 ]
 MODULE_TASKS = [
     ("k8s_join", {**CLUSTER, "join_token": "{{ misplaced_token }}"}),
@@ -95,7 +95,14 @@ def test_roles_and_filters_hide_secrets(tmp_path):
     roles = [
         ("bcd_config", {"bcd_config_authorized_keys": "{{ misplaced_key }}"}),
         ("bcd_converge", {"bcd_converge_units": {"k8s-join": {"joinTokenRef": "{{ misplaced_token }}"}}}),
-        ("bcd_devices", {"bcd_devices_assignments": [], "bcd_devices_signing_key": "{{ misplaced_key }}"}),
+        (
+            "bcd_devices",
+            {
+                "bcd_devices_assignments": [],
+                "bcd_devices_exclusive": True,
+                "bcd_devices_signing_key": "{{ misplaced_key }}",
+            },
+        ),
     ]
     tasks = [
         {"ansible.builtin.import_role": {"name": f"bettercompute.bcd.{role}"}, "vars": variables}

@@ -124,7 +124,7 @@ ASKS: list[dict[str, Any]] = [
     {SECTION: options(secrets={"a": "isolated"}), "loop": [1, 2], "check_mode": True},
     {SECTION: options(units="{{ units }}"), "vars": {"units": {**UNITS, "sysctl": {"vm.swappiness": "{{ 5 + 6 }}"}}}},
     {PLAN: options(units={"no-such-unit": {}, "sysctl": {"kernel.core_pattern": "|/bin/sh"}}, label="ein Würfel")},
-    {HOLDS: {"assignments": [], "generation": 3}},
+    {HOLDS: {"assignments": [], "exclusive": True, "generation": 3}},
 ]
 # What the program makes of them is not.
 ASKS_OF_ONE_CORE: list[dict[str, Any]] = [
@@ -136,7 +136,7 @@ ASKS_OF_ONE_CORE: list[dict[str, Any]] = [
         }
     },
     {SECTION: options(), "become": False},  # another account than root's: no helper is here
-    {HOLDS: {"assignments": []}, "become": False, "check_mode": True},
+    {HOLDS: {"assignments": [], "exclusive": True}, "become": False, "check_mode": True},
     {SECTION: options(units={"mig-layout": {"layout": "off"}}, if_converged="mig-layout")},
 ]
 # Which the module is left to; the others of these need no host to decide.

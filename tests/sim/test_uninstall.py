@@ -21,6 +21,7 @@ def test_a_named_host_is_left_without_bcd(tmp_path):
     scratch = str(tmp_path / "fleet")
     inventory = fleet.make(scratch, [fleet.Hosts("gpu", PROFILES["h100"])])
     tree = Path(scratch, "trees/gpu-01")
+    SimulatedHost(str(tree)).describe_gpus()
     with SimulatedHost(str(tree)).gpus() as gpus:
         hold = {"allocation_id": "a1", "binding": "BINDING_HOLD", "devices": [{"id": gpus.cards[0].uuid}]}
 

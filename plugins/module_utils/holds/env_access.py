@@ -58,7 +58,7 @@ def _read_wanted_gid(host: Host) -> str:
 
 
 def _gid_query(allocation: str) -> tuple[str, ...]:
-    return ("stat", "-c", "%g", env_path(allocation))
+    return ("stat", "-c", "%g", "--", env_path(allocation))
 
 
 def group_steps(allocation: str, access: EnvAccess, *, is_rewritten: bool) -> list[Step]:

@@ -345,7 +345,9 @@ def silent(_host: FakeHost, _argv: tuple[str, ...]) -> Answer:
 
 
 def stat(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    """stat -L --format=%n -- PATH..."""
+    """stat -L --format=%n -- PATH..., or stat -c %g -- PATH, for which every file has root's group."""
+    if "%g" in argv and host.exists(argv[-1]):
+        return Answer(0, "0\n")
     paths = argv[argv.index("--") + 1 :]
     there = [path for path in paths if host.exists(path)]
     missing = [f"stat: cannot statx '{path}': No such file or directory\n" for path in paths if path not in there]

@@ -111,6 +111,11 @@ def control(
     )._replace(interrupts=(name,) if verb == "restart" else ())
 
 
+def reload_services(names: tuple[str, ...], action: str, *, completes: tuple[str, ...]) -> Step:
+    """Return the step that makes running services read their configuration again."""
+    return run(("systemctl", "reload", *names), action, completes=completes)
+
+
 def queue_start(name: str) -> Step:
     """Return the step that starts a unit without waiting for it."""
     return run(("systemctl", "start", "--no-block", name), f"Start {name}")

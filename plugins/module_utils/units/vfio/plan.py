@@ -172,7 +172,7 @@ def _plan_hook(builder: PlanBuilder, is_wanted: bool, observed: State, history: 
         is_written = ensure_file(builder, HOOK, HOOK_TEXT, observed.hook, mode=0o755, schedules=schedules)
         if observed.libvirt and (is_written or RELOAD_LIBVIRT in history.follow_ups):
             action = f"Reload {' and '.join(observed.libvirt)}, so that libvirt finds the hook"
-            builder.add(run(("systemctl", "reload", *observed.libvirt), action, completes=(RELOAD_LIBVIRT,)))
+            builder.add(systemd.reload_services(observed.libvirt, action, completes=(RELOAD_LIBVIRT,)))
 
 
 def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[list[Card], list[Card]]:

@@ -294,15 +294,20 @@ def removed(release, current, fleet, converge):
 
     This follows `converge`, because leaving the cluster affects every copy of the worker.
     """
-    empty = {host: {"bcd_converge_units": {}, "bcd_converge_keep_units": False} for host in fleet.hosts}
+    empty = {host: {"bcd_converge_units": {}} for host in fleet.hosts}
     empty["gpu-01"].update(bcd_devices_assignments=[], bcd_devices_generation=6)
     empty["signed-01"] = fleet.signed[8]
+    named = {
+        host: {**empty[host], "bcd_converge_overrides": dict.fromkeys(own.get("bcd_converge_units", ()))}
+        for host, own in fleet.hosts.items()
+    }
+    named["gpu-01"]["bcd_devices_exclusive"] = True
     copies = []
-    for version, name in ((current, "removed-by-current"), (release, "removed-by-release")):
+    for version, name, hosts in ((current, "removed-by-current", named), (release, "removed-by-release", empty)):
         copies.append(copy_trees(fleet.trees, fleet.trees.with_name(name)))
-        version.play("converge", simulated(copies[-1], empty))
-        # Holds are released after the units, and some GPU units wait for that.
-        version.play("converge", simulated(copies[-1], {"gpu-01": empty["gpu-01"]}))
+        version.play("converge", simulated(copies[-1], hosts))
+    # The release ends its holds after the units, and some GPU units wait for that.
+    release.play("converge", simulated(copies[-1], {"gpu-01": empty["gpu-01"]}))
     return copies
 
 

@@ -79,12 +79,20 @@ def run(host: SimulatedHost, account: str, module: str, check: bool, options: di
     return found
 
 
+def changes(host: SimulatedHost) -> list[str]:
+    """Leaves out asked.json, which also records that the toolkit came through the helper."""
+    return [change for change in host.changes() if change != f"write {STATE}/asked.json"]
+
+
 # Each is run in check mode, and then for good. What fails does so for the reason behind it.
 HOST_CALLS: list[tuple[str, dict[str, Any]]] = [
     ("host_info", {}),
     ("sysctl", {"values": {"vm.swappiness": 10}}),
     ("sysctl", {"values": {"vm.swappiness": 10}}),  # again: nothing to do
     ("sysctl", {"values": {"kernel.core_pattern": "|/bin/sh"}}),  # refused
+    ("sysctl", {"values": {"vm.max_map_count": 99999}}),
+    ("sysctl", {"values": {"vm.max_map_count": 99999}, "state": "absent"}),
+    ("sysctl", {"values": {"vm.swapiness": 10}}),  # a wait that fails
     ("sysctl", {"state": "absent"}),
     ("sysctl", {"values": {"vm.swappiness": 10}, "signed_spec": pki.ControlPlane().desired_state(host={})}),  # no pin
     ("kernel_modules", {"load": ["tun"]}),
@@ -92,6 +100,7 @@ HOST_CALLS: list[tuple[str, dict[str, Any]]] = [
     ("hugepages", {"pages_2m": 16}),
     ("cpu", {"isolate": "2-3"}),  # waits for a reboot
     ("iommu", {}),
+    ("hugepages", {"state": "unmanaged"}),
     ("kernel_arguments", {"arguments": ["tsc=reliable"]}),
     ("host_plan", {"units": SECTION}),
     ("host_section", {"units": SECTION, "generation": 4, "label": "one"}),
@@ -99,9 +108,13 @@ HOST_CALLS: list[tuple[str, dict[str, Any]]] = [
     ("host_section", {"units": {"no-such-unit": {}}, "fail_on": "never"}),
     ("host_section", {"wire_units": [{"unit": "sysctl", "settings": "{"}]}),
     ("host_section", {"units": SECTION, "only": ["sysctl"], "node_id": "node_01", "site": "fra"}),
+    ("host_section", {"units": {"kernel-modules": "absent"}}),
+    ("host_section", {"units": SECTION, "keep_units": False}),
     ("host_intent", {"signed_spec": pki.ControlPlane().desired_state(host=SECTION)}),  # no pin
     ("cdi_holds", {"assignments": [], "exclusive": True}),
     ("cdi_holds", {"acknowledge": ["no-such-event"]}),
+    ("cdi_holds", {"assignments": []}),  # refused
+    ("cdi_holds", {"assignments": [{"allocation_id": "a1"}], "state": "absent"}),
     # The key does not exist.
     ("cdi_holds", {"assignments": [], "exclusive": True, "signing_key": "/etc/bcd/node.pem", "node_id": "node_01"}),
     ("host_status", {}),
@@ -111,7 +124,7 @@ HOST_CALLS: list[tuple[str, dict[str, Any]]] = [
 GPU = {"index": 0}
 DIVIDED = {"gpus": [{"select": GPU, "layout": "3g.40gb"}]}
 GPU_CALLS: list[tuple[str, dict[str, Any]]] = [
-    ("nvidia_driver", {"branch": "580"}),
+    ("nvidia_driver", {"branch": "580", "spare_driver": False}),
     ("gpu_settings", {"gpus": [{"select": GPU, "power_limit_watts": 500}]}),
     ("gpu_settings", {"gpus": [{"select": {"index": 7}, "power_limit_watts": 500}]}),  # no such GPU
     ("cdi_holds", {"assignments": [{"allocation_id": "a1", "binding": "BINDING_HOLD", "devices": [{"id": "GPU-0"}]}]}),
@@ -121,7 +134,7 @@ GPU_CALLS: list[tuple[str, dict[str, Any]]] = [
     ("mig_layout", {"state": "gathered"}),
     ("gpu_sharing", {"mode": "timeslice"}),
     ("fabric_manager", {}),
-    ("container_toolkit", {}),
+    ("container_toolkit", {"cdi_only": True}),  # unset, the helper has another default
     ("vfio", {"state": "absent"}),
     ("host_status", {}),
     ("host_info", {}),
@@ -174,7 +187,7 @@ def test_every_module_behaves_the_same_through_the_helper(tmp_path, profile, cal
                 for key in as_root:
                     assert key == key, (module, options, check)
                     assert helped[key] == as_root[key], (module, options, check)
-                assert twins.account.changes() == twins.root.changes(), (module, options, check)
+                assert changes(twins.account) == changes(twins.root), (module, options, check)
                 assert "Unsupported parameters" not in as_root.get("msg", "")
                 seen.add((as_root["changed"], "msg" in as_root))
     assert twins.root.changes() != []
@@ -229,7 +242,7 @@ def test_check_converge_and_plan_work_without_sudo(tmp_path: Path) -> None:
         after = left(site)
         planned = play(site, PLAN, bcd_converge_units={"sysctl": {"vm.swappiness": 20}})
         assert planned.rc == 0, planned.text
-        assert set(planned.status["todo"]) == {"sysctl", "kernel-modules"}, planned.text
+        assert set(planned.status["todo"]) == {"sysctl"}, planned.text
         assert left(site) == after
     assert site.host.read("/proc/sys/vm/swappiness") == "10\n"
     owners = {path: os.stat(at(site.host.tree, path)).st_uid for path in FILES}

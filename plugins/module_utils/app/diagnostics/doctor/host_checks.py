@@ -46,8 +46,8 @@ def allowed_clusters(snapshot: Snapshot) -> Iterator[CheckResult]:
     elif not any((_address(joined.server), pin) in allowed for pin in joined.pins):
         yield CheckResult(
             WARNING,
-            f"This host is a member of {entry}, which is not in {KEY} in {CONFIG}. Add it there, or remove k8s-join "
-            "from the section.",
+            f"This host is a member of {entry}, which is not in {KEY} in {CONFIG}. Add it there, or leave the "
+            "cluster with k8s-join: absent.",
         )
     else:
         yield CheckResult(OK, f"{KEY} includes this host's cluster, {joined.server}.")
@@ -84,7 +84,7 @@ def kubelet_certificate(snapshot: Snapshot) -> Iterator[CheckResult]:
     if not joined.expires:
         yield CheckResult(WARNING, f"{file} contains no readable certificate. Check journalctl -u kubelet.service.")
     elif left <= 0:
-        fix = "To rejoin, remove k8s-join from the section, converge, and add it back."
+        fix = "To rejoin, converge with k8s-join: absent, and then with its settings."
         if joined.kubeconfig != KUBELET_CONF:
             fix = "Renew it with the tools of its Kubernetes distribution."
         yield CheckResult(

@@ -125,7 +125,7 @@ class TestVariants:
     test_same_names = staticmethod(cases.test_nvidias_builds_of_the_same_names_do_not_replace_ubuntus)
     test_split = staticmethod(cases.test_packages_that_nvidia_split_or_merged_are_no_loss)
     test_flavour = staticmethod(cases.test_a_flavour_change_takes_the_other_metapackage)
-    test_default = staticmethod(cases.test_the_default_flavour_is_announced_and_open_keeps_the_installed_one)
+    test_default = staticmethod(cases.test_the_flavour_stays_until_open_changes_it)
     test_refusal = staticmethod(cases.test_a_component_without_a_successor_is_refused_and_the_advice_works)
     test_pin_waits = staticmethod(cases.test_the_pin_stays_while_the_driver_cannot_change)
     test_pin_returns = staticmethod(cases.test_an_abandoned_change_takes_its_pin_back)

@@ -30,6 +30,6 @@ def test_new_pods_follow_the_setting(control_plane, containerd_2):
         assert not worker.task("container_toolkit", **TOOLKIT)["changed"]
         assert starts_with_nvidia(worker, "first")
 
-        assert worker.task("container_toolkit", state="absent")["removal"] == "done"
+        assert worker.task("container_toolkit", state="unmanaged")["removal"] == "done"
         assert not starts_with_nvidia(worker, "second")
         assert not worker.join()["changed"]

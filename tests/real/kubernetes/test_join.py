@@ -12,6 +12,7 @@ import pytest
 
 from tests.real.container import wait_until
 from tests.real.kubernetes.control_plane import IPV4, IPV6
+from tests.real.kubernetes.worker import KUBELET_CONF
 
 pytestmark = pytest.mark.matrix
 
@@ -54,3 +55,25 @@ def test_a_pass_that_is_killed_during_the_join_leaves_no_token(worker):
     assert result["state"] == "converged"
     assert worker.exists("/var/lib/bcd-hostconfig/k8s-join.json")
     assert worker.token_traces() == []
+
+
+def test_pods_get_a_network_although_containerd_names_an_empty_folder(worker):
+    config = "/etc/containerd/config.toml"
+    worker.write(config, worker.read(config).replace("/usr/lib/cni", "/usr/libexec/cni/"))
+    worker.run("mkdir -p /opt/cni /usr/libexec/cni; cp -a /usr/lib/cni /opt/cni/bin; systemctl restart containerd")
+    assert worker.join()["state"] == "converged"
+    worker.deploy("Deployment", "web", worker.pod_spec())
+    assert worker.wait_for_pod("web")["status"]["podIP"].startswith("10.88.0.")
+
+
+def test_a_task_fails_without_a_token_and_for_a_new_address_until_the_kubelet_has_it(worker):
+    assert "Set token" in worker.join(token=None)["msg"]
+    assert worker.join()["state"] == "converged"
+    old, new = worker.url, worker.cluster.ipv6_url
+
+    assert f"Set server: {new} in {KUBELET_CONF}" in worker.task("k8s_join", api_server=new)["msg"]
+
+    worker.write(KUBELET_CONF, worker.read(KUBELET_CONF).replace(old, new), 0o600)
+    worker.run("systemctl restart kubelet")
+    assert worker.task("k8s_join", api_server=new, labels={"example.com/rack": "r1"})["state"] == "converged"
+    assert worker.node()["metadata"]["labels"]["example.com/rack"] == "r1"

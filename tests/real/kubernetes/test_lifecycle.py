@@ -179,7 +179,7 @@ def test_a_disruption_budget_prevents_the_reset(worker):
     worker.play([{"hosts": "all", "gather_facts": False, "roles": ["bettercompute.bcd.bcd_program"]}])
     with disruption_budget(worker, "tolerant") as pod:
         processes = worker.pod_processes()
-        result = converge(worker, {})
+        result = converge(worker, {"k8s-join": "absent"})
         [wait] = result["pending"]
         assert result["state"] == "progressing"
         assert wait["reason"] == "Busy"
@@ -193,7 +193,7 @@ def test_a_disruption_budget_prevents_the_reset(worker):
 def test_leave_once_the_budget_is_gone(worker):
     orphan = (f"--namespace={worker.name}", "--all", "--cascade=orphan", "--wait=false")
     worker.cluster.kubectl("delete", "deployments,replicasets", *orphan)  # a new pod could survive the reset
-    result = converge(worker, {})
+    result = converge(worker, {"k8s-join": "absent"})
     assert result["state"] == "converged"
     assert result["changed"] is True
     assert not [step for step in result["steps"] if "could not be evicted" in step["action"]]

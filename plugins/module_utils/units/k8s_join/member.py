@@ -153,7 +153,7 @@ def _fail_expired_certificate(observed: MemberState) -> Step:
         "Verify the kubelet's client certificate",
         f"This machine has joined {joined.server}, but the kubelet's client certificate {problem}, so the cluster "
         f"no longer accepts it. Have a cluster admin delete the Node {node} and create a new join token. Then "
-        "converge with k8s-join removed from the section (state: absent), and add it back with the new token.",
+        "converge with k8s-join: absent (in a task, state: absent), and again with its settings and the new token.",
         retryable=False,
     )
 

@@ -96,13 +96,13 @@ def _refuse_unsuitable(settings: Settings, observed: State, history: History) ->
     if observed.control_plane:
         raise Refused(
             f"{UNIT}: This machine is a control plane node ({CONTROL_PLANE}), and bcd manages only workers. "
-            "Remove the unit from this host."
+            "Set k8s-join: absent for this host."
         )
     name = node_name(observed.host_name)
     if observed.other_distributions:
         raise Refused(
             f"{UNIT}: This machine is or was a node of another Kubernetes distribution "
-            f"({', '.join(observed.other_distributions)}). Remove k8s-join from this host's section, or "
+            f"({', '.join(observed.other_distributions)}). Set k8s-join: absent for this host, or "
             "uninstall it and remove those paths."
         )
     if observed.joined is not None:

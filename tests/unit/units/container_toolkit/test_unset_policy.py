@@ -100,7 +100,7 @@ def test_a_fleet_config_can_keep_the_variable_in_any_spelling(monkeypatch, setti
     assert is_open(host)
 
 
-@pytest.mark.parametrize("settings", ["{}", "", "null", '{"cdi": true}', '{"cdiOnly": null}'])
+@pytest.mark.parametrize("settings", ["{}", '{"cdi": true}'])
 def test_a_nodespec_and_its_agent_allow_only_cdi(monkeypatch, settings):
     host = helped.stand_in(monkeypatch, docker_host())
     units = [{"unit": UNIT.name, "settings": settings}]
@@ -116,7 +116,7 @@ def test_the_agent_keeps_only_cdi_for_the_input_of_an_earlier_release(monkeypatc
     run_section(SectionOptions(units={UNIT.name: {}}), False)
     asked = json.loads(host.text(ASKED))
     del asked["writers"]
-    host.put(ASKED, json.dumps({**asked, "version": 1}), 0o600)
+    host.put(ASKED, json.dumps({**asked, "version": 1}))
     run_agent(host)
     assert not is_open(host)
 

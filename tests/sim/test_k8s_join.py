@@ -8,6 +8,7 @@ The test serves the cluster over HTTPS; kubeadm, kubelet and kubectl are the sta
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -15,9 +16,12 @@ from typing import Any
 import pytest
 
 from tests.cluster.control_plane import Cluster
+from tests.manual import FILES
+from tests.sim import controller
 from tests.sim.kube_profiles import KUBERNETES
 from tests.sim.kube_site import HOST, Pass, Site
 from tests.sim.marks import in_namespace
+from tests.sim.tree import PROFILES
 
 pytestmark = in_namespace
 newest_core = pytest.mark.newest_core  # what the unit does is not Ansible's doing
@@ -58,6 +62,24 @@ def test_a_pass_that_is_killed_after_kubeadm_leaves_no_token(site: Opener, clust
     assert list(cluster.nodes) == [HOST], killed.text
     assert one.token.rpartition(".")[2] not in killed.text
     assert one.traces() == []
+
+
+@newest_core
+def test_the_readmes_play_finishes_a_new_worker_that_needs_a_reboot(site: Opener, cluster: Cluster) -> None:
+    others = [name for name in PROFILES["worker-h100"].packages if name not in KUBERNETES]
+    one = site("worker-h100", packages=(*others, *(f"{name}=1.32.3-1.1" for name in KUBERNETES)))
+    cluster.pod("network", HOST, owner="DaemonSet")
+    cluster.pod("web", HOST)
+    units = {"kernel-arguments": {"arguments": ["nosmt"]}, "container-toolkit": {}, "k8s-join": one.settings()}
+    variables = {"bcd_converge_units": units, "bcd_converge_join_token": one.token}
+    (one.scratch / "site.yml").write_text(FILES["site.yml"], encoding="utf-8")
+
+    played = controller.playbook(str(one.scratch), one.inventory, "site.yml", "-e", json.dumps(variables))
+
+    assert played.rc == 0, played.out + played.err
+    assert "nosmt" in (one.host.read("/proc/cmdline") or "").split()
+    assert list(cluster.nodes) == [HOST]
+    is_quiet(one, units)
 
 
 @pytest.mark.matrix

@@ -103,6 +103,16 @@ def test_one_pass_makes_a_worker_as_check_mode_predicts(cluster: Cluster) -> Non
     assert host.calls[calls:] == []
 
 
+def test_the_default_runtime_reaches_the_containerd_that_the_same_pass_installs(cluster: Cluster) -> None:
+    gpus = Machine.from_products(["NVIDIA H100 80GB HBM3"], "550.163.01")
+    host = KubeHost(cluster, machine=gpus, installed=False, containerd="")
+    host.unpack()
+    host.come("nvidia-container-toolkit", "1.18.1-1")
+    done = run_pass(host, {**units(host), "container-toolkit": {"defaultRuntime": True}}, TOKEN)
+    assert states(done) == {"container-toolkit": "converged", "k8s-join": "converged"}, done
+    assert host.cri()["containerd"]["default_runtime_name"] == "nvidia"
+
+
 def test_absent_removes_the_worker_and_keeps_the_toolkit(cluster: Cluster) -> None:
     host = machine(cluster)
     given = units(host)

@@ -19,7 +19,9 @@ description:
   - Restarts the others only if they run and their configuration changed. A configuration that the runtime cannot read
     is refused. If containerd does not respond after the restart, its previous files are restored, and the same change
     is not retried until the next boot.
-  - With O(state=absent), the toolkit, its package locks, the runtime configuration and the CDI spec stay in place.
+  - Restarts a running k3s or RKE2 that lacks the C(nvidia) runtime, for which they look only when they start. Their
+    pods keep running.
+  - With O(state=unmanaged), the toolkit, its package locks, the runtime configuration and the CDI spec stay in place.
     Only O(default_runtime) is undone.
 options:
   cdi:
@@ -38,7 +40,7 @@ options:
         container, pod, service or device plugin requests GPUs in another way. Stopped Docker containers count.
       - V(false) keeps C(NVIDIA_VISIBLE_DEVICES) working beside CDI, or allows it again. Through the helper it needs a
         signed spec or O(bettercompute.bcd.host_config#module:allow_non_cdi). bcd's own device plugin then offers no
-        device.
+        device. The unit waits while the toolkit's C(mode) makes C(docker run --gpus) fail.
       - Other settings in C(/etc/nvidia-container-runtime/config.toml) are preserved.
     type: bool
     aliases: [cdiOnly]
@@ -54,18 +56,20 @@ options:
     description:
       - The runtimes to configure, any of V(containerd), V(docker), V(crio) and V(podman). Defaults to those that are
         installed.
-      - If a listed runtime is not installed, the unit waits for it.
+      - V(containerd) includes that of k3s and RKE2.
+      - The unit waits for a listed runtime that is not installed, or cannot read the CDI spec.
     type: list
     elements: str
   default_runtime:
     description:
       - If V(true), C(nvidia) becomes the default runtime of Docker, containerd and CRI-O, for containers and pods that
         are created afterwards. Docker is reloaded for that, and the others are restarted.
-      - It does not reach Podman, or the containerd of k3s, RKE2, k0s or MicroK8s. For those four, a warning names their
-        own setting until you have made it.
-      - Unless only CDI is allowed, any image that sets C(NVIDIA_VISIBLE_DEVICES=all) then gets every GPU, even a held one.
-      - If it is V(false) or omitted, the site's own default applies, even if that is C(nvidia). A default that bcd has
-        replaced is restored.
+      - It does not reach Podman, or the containerd of k3s, RKE2, k0s or MicroK8s. For those four, the unit names their
+        own setting and waits for it. It also waits for Docker's snap, and if it configures no runtime with a default.
+      - Unless only CDI is allowed, any image that sets C(NVIDIA_VISIBLE_DEVICES=all) then gets every GPU, even a held
+        one.
+      - If it is V(false) or unset on the host, the site's own default applies, even if that is C(nvidia). A default
+        that bcd has replaced is restored.
     type: bool
     aliases: [defaultRuntime]
     version_added: 1.4.0
@@ -74,7 +78,8 @@ options:
       - The version of all packages of the toolkit and of C(libnvidia-container), such as V(1.18.1) or V(1.18.1-1). They
         are upgraded or downgraded together, and locked as with O(hold=true).
       - If no source has it after a refresh of the index, the unit fails before it changes a package, lock or runtime.
-      - If it is omitted, the installed version stays. So do earlier locks, until you set O(hold=false).
+      - If the host has no such setting, the installed version stays. So do earlier locks, until you set
+        O(hold=false).
     type: str
     version_added: 1.4.0
   hold:
@@ -91,7 +96,10 @@ notes:
   - containerd and CRI-O get a drop-in file, and Docker gets a few keys in C(daemon.json). All other settings
     are preserved. The containerd drop-in, C(/etc/containerd/conf.d/99-zz-bcd.toml), is shared with
     M(bettercompute.bcd.k8s_join).
-  - If another task removes those keys from C(daemon.json), a warning prints them for that task. Containers whose
+  - Two keys in C(/etc/nvidia-container-runtime/config.toml) are set where containers would not start without them.
+    Those are C(no-cgroups) in a user namespace, such as an unprivileged LXC guest, and C(runtimes) if CRI-O has the
+    only crun or runc.
+  - If another task removes bcd's keys from C(daemon.json), a warning prints them for that task. Containers whose
     restart policy failed for lack of them are started once Docker has them again.
   - containerd 1.x reads each plugin's whole table from the last file that has it. The drop-in therefore repeats the
     existing table, is regenerated on each run, and is checked with C(containerd config dump) before it is written.
@@ -148,7 +156,7 @@ EXAMPLES = r"""
 
 - name: Stop managing the toolkit and leave it in place
   bettercompute.bcd.container_toolkit:
-    state: absent
+    state: unmanaged
 """
 
 RETURN = r"""

@@ -33,7 +33,9 @@ options:
       - For an IPv6 address, the module sets C(net.ipv6.conf.default.forwarding), as kubeadm requires, unless the host
         already joined without it. Interfaces created later then ignore router advertisements unless their C(accept_ra)
         is 2.
-      - Required unless O(state=absent) or O(signed_spec) is given.
+      - A new address does not move a member. The task fails until you have put it into
+        C(/etc/kubernetes/kubelet.conf).
+      - Required unless the host already has it, or O(state=absent) or O(signed_spec) is given.
     type: str
     aliases: [apiServer]
   ca_cert_sha256:
@@ -41,12 +43,12 @@ options:
       - The SHA-256 hash of the cluster CA's public key, as 64 hex digits with an optional V(sha256:) prefix. C(kubeadm
         token create --print-join-command) prints it.
       - The hash identifies the cluster, regardless of its address.
-      - Required unless O(state=absent) or O(signed_spec) is given.
+      - Required unless the host already has it, or O(state=absent) or O(signed_spec) is given.
     type: str
     aliases: [caCertSha256]
   token:
     description:
-      - A bootstrap token. It is used only when the host needs to join, and the unit waits until it is given.
+      - A bootstrap token. It is used only when the host needs to join, and the task then fails without it.
       - The token is passed to kubeadm in a root-only file that is deleted when kubeadm exits. It never appears in
         output. The helper also keeps it in a root-only file during the pass.
       - Set C(ansible_pipelining=true) on the task, as the C(bcd_converge) role does. Without pipelining, Ansible can
@@ -72,7 +74,8 @@ options:
     description:
       - Taints to register the Node with, each as C(key=value:Effect) or C(key:Effect).
       - A kubelet cannot change its taints after registration. If they differ later, the condition
-        V(KubernetesTaintsDrift) gives the command for a cluster administrator to run.
+        V(KubernetesTaintsDrift) gives the command for a cluster administrator to run. The task fails until then, unless
+        the Node only lacks a taint with which it joined.
     type: list
     elements: str
   kubernetes_version:
@@ -80,8 +83,9 @@ options:
       - The Kubernetes version, as a quoted string of the form V(1.NN) or V(1.NN.P). Packages are installed from this
         minor release, which must be the cluster's or up to three releases older.
       - Required if the packages are not installed.
-      - On a member, the next minor release moves the package repository and leaves the upgrade to you. A member that
-        already has a newer release keeps it. Both cases give a warning.
+      - On a member, the next minor release moves the package repository and leaves the upgrade to you. The unit waits
+        for that upgrade, or for one to a later patch release, but the task passes.
+      - A member that already has a newer release keeps it, with a warning.
     type: raw
     aliases: [kubernetesVersion]
   node_ip:
@@ -124,7 +128,8 @@ notes:
     of them, and another tool's change takes effect after the next run.
   - If an existing member uses containerd 1.x with a cgroupfs kubelet, containerd is not changed, and the result
     explains how to migrate.
-  - RV(notes) reports a Node without an IP address, and a cluster C(resolvConf) that does not exist on the host.
+  - If containerd looks for CNI plugins only in directories that have none, it is pointed at C(/opt/cni/bin).
+  - RV(notes) reports a Node without an IP address. The unit waits while the host lacks the cluster's C(resolvConf).
   - Before a reset, a stopped containerd is started. The task fails if pods still run afterwards. An etcd on the host is
     not touched.
   - If a pod cannot be evicted, or pods are running and the API server is unreachable, the host is not reset. The Node

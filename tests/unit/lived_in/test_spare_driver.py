@@ -10,6 +10,7 @@ import re
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.limits import limited_units
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import converge_section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.desired import accepted_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -106,6 +107,16 @@ def test_the_module_spares_the_driver_unless_told_otherwise(host, site):
 def test_the_agent_does_not_make_the_spared_change(host, admin):
     admin.converge(NEW)
     converge_section(accepted_config(host).host, host, StateFiles(host), limited_units(host, ""))
+    assert host.machine.library.startswith("570.")
+    assert host.faults() == []
+
+
+@on("docker")
+@pytest.mark.usefixtures("serving")
+def test_the_bcd_command_does_not_make_the_spared_change(host, admin, capsys):
+    admin.converge(NEW)
+    assert cli.main(["converge"]) == 2
+    assert "waiting (Busy)" in capsys.readouterr().out
     assert host.machine.library.startswith("570.")
     assert host.faults() == []
 

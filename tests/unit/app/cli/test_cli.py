@@ -25,6 +25,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import m
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.exit_status import status_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import join_token, session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import section as core_section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import predicted_host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
@@ -244,6 +245,17 @@ def test_plan_lists_the_steps_and_writes_nothing(bcd: Any, host: FakeHost) -> No
     assert ran.status == 2
     assert host.calls == []
     assert "sysctl  progressing\n    planned: write /etc/sysctl\n" in ran.out
+
+
+def test_an_inventory_removes_a_unit_of_the_spec_only_after_taking_over(bcd: Any, host: FakeHost) -> None:
+    bcd("converge", "--spec", SPEC, spec={"host": {"sysctl": X}})
+    removal = SectionOptions(units={"sysctl": "absent"}, writer="inventory")
+
+    assert "take_over" in converge.run_section(removal, False)["msg"]
+    assert host.text("/etc/sysctl") == "x"
+
+    assert converge.run_section(removal._replace(take_over=True), False)["removed"] == ["sysctl"]
+    assert host.text("/etc/sysctl") is None
 
 
 def test_converge_applies_the_spec_and_is_idempotent(bcd: Any, host: FakeHost) -> None:

@@ -130,7 +130,9 @@ def converge_section(
     finished = finished._replace(outcomes=tuple(by_unit.values()))
     undone = undone_warnings(reconciled, finished.kept, host, records, options.ignore_rollout)
     unrecorded = [] if options.origin.is_replay else record_new_devices(reconciled, host)
-    finished = finished._replace(warnings=(*finished.warnings, *undone, *unrecorded, *protect_holds(host, records)))
+    exposed = protect_holds(host, records)
+    warnings = [*finished.warnings, *undone, *unrecorded, *exposed]
+    finished = finished._replace(warnings=tuple(warnings), has_protected_env=bool(exposed))
     if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
         return finished
     from ..diagnostics.info import inventory

@@ -36,6 +36,7 @@ class SectionRun(NamedTuple):
     conditions: tuple[Condition, ...] = ()  # those of the host that belong to no unit
     settings: Mapping[str, Any] = {}  # the section's, by unit
     superseded: Sequence[str] = ()  # in a rollout's plan: the units for which the host remembers other settings
+    has_protected_env: bool = False  # the pass has taken the holds' env files from other accounts
 
 
 def deciding_results(outcomes: tuple[Outcome, ...], error: BcdError | None) -> list[UnitResult]:
@@ -70,8 +71,9 @@ def report(
     reasons = summary.reboot_reasons(results)
     needed = _needed_secrets(finished.outcomes, deciding)
     health = finished.health or {"changed": False, "conditions": []}
+    has_changed = finished.has_protected_env or any(result["changed"] for result in (*results, health))
     status: dict[str, Any] = {
-        "changed": may_change and any(result["changed"] for result in (*results, health)),
+        "changed": may_change and has_changed,
         "state": finished.state.lower(),
         "units": results,
         **_unit_lists(results, by_unit.values()),

@@ -98,6 +98,6 @@ def test_a_pass_repairs_a_host_that_has_both_specs(host):
 
 def test_the_spec_that_a_removed_unit_leaves_gives_way_too(host):
     use_default_spec(host)
-    assert Login(host).converge({}).state == "CONVERGED"
+    assert Login(host).converge({"container-toolkit": "unmanaged"}).state == "CONVERGED"
     host.reboot()
     assert_works(host, "nvidia.yaml")

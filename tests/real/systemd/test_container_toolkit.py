@@ -52,7 +52,7 @@ SystemdCgroup = true
 """
 TOOLKIT_CONFIG = "/etc/nvidia-container-runtime/config.toml"
 SWITCHES = ("accept-nvidia-visible-devices-as-volume-mounts", "accept-nvidia-visible-devices-envvar-when-unprivileged")
-SECTION = {"nvidia-driver": {"branch": "580"}, "container-toolkit": {}}
+SECTION = {"nvidia-driver": {"branch": "580"}, "container-toolkit": {"cdiOnly": True}}
 
 
 @pytest.fixture(scope="module")

@@ -22,7 +22,7 @@ REJECTED = "Key was rejected by service"
 def test_the_first_run_names_the_key(server, admin):
     assert server.run("mokutil --sb-state").stdout == "SecureBoot enabled\n"
     run = admin.run(CONVERGE)
-    assert run.rc == 0
+    assert run.rc != 0  # no reboot helps until the key is enrolled
     assert REJECTED in server.run("modprobe nvidia", check=False).stderr
 
     enroll, reboot = run.advice

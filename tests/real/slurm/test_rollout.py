@@ -24,7 +24,7 @@ MIG = {"bcd_converge_units": {"mig-layout": {"layout": "all-3g.20gb"}}}
 
 @pytest.fixture
 def cluster():
-    cluster = Cluster("node1", "node2", settings="GresTypes=gpu")
+    cluster = Cluster("node1", "node2", settings="GresTypes=gpu\nTaskProlog=/etc/slurm/bcd-task-prolog")
     for node in cluster.nodes:
         node.binds.update(host.binds())
     with cluster:

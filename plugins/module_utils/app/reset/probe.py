@@ -27,7 +27,7 @@ from ...tenants.imex import describe_imex_use, reset_blockers
 from ...tenants.model import Kind, Tenant, describe, ids_of
 from ...tenants.table import Action, blockers
 from ...tenants.waivers import Waivers, read_waivers
-from ...units.gpu_settings.plan import WATTS
+from ...units.gpu_settings.plan import DECIMAL
 from ...units.mig_layout.boot_service import current_instances
 from ...units.mig_layout.state import MigState, label
 from ..run.reset_record import NOT_RESET, Record, Saved, read_record
@@ -130,7 +130,7 @@ def _save(tables: Tables, gpu: Gpu, row: Row) -> Saved:
 
 
 def _settings(row: Row, layout: str | None) -> Saved:
-    watts = round(float(row["power.limit"])) if WATTS.fullmatch(row["power.limit"]) else None
+    watts = round(float(row["power.limit"])) if DECIMAL.fullmatch(row["power.limit"]) else None
     return Saved(layout, watts, COMPUTE_MODES.get(row["compute_mode"]))
 
 

@@ -191,3 +191,14 @@ def test_more_acknowledgements_than_fit_in_a_request_do_not_block_a_release(host
     result = through(assignments=[], generation=2, acknowledge=accepted)
     assert result["released"] == ["job"]
     assert ids(result) == [f"released-job-1-{host.unix}"]
+
+
+def test_the_helper_limits_the_holds_of_all_requests_together(host, monkeypatch):
+    monkeypatch.setattr(
+        "ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.holds.MAX_HELPER_ENTRIES", 2
+    )
+    first, second = (assign(f"s{n}", f"{uuids(host)[1]}/s{n}") for n in range(2))
+    assert helped.ask(helped.DEVICES, assignments=[first])["bound"] == ["s0"]
+    assert "at most 2 holds" in helped.ask(helped.DEVICES, assignments=[second])["msg"]
+    assert run(assignments=[second], exclusive=False)["bound"] == ["s1"]
+    assert helped.ask(helped.DEVICES, assignments=[first], state="absent")["released"] == ["s0"]

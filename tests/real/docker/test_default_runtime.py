@@ -21,11 +21,12 @@ def test_new_containers_follow_the_setting(host):
     assert Login(host).converge(toolkit()).state == "CONVERGED"
     daemon = unit_property(host, "docker", "InvocationID")
     on = toolkit(defaultRuntime=True)
+    left = {"container-toolkit": "unmanaged"}
     changes = [
         (on, "nvidia"),
         (toolkit(defaultRuntime=False), "runc"),
         (on, "nvidia"),
-        ({"container-toolkit": "unmanaged"}, "runc"),
+        (left, "runc"),
     ]
     for number, (units, runtime) in enumerate(changes):
         run = Login(host).converge(units)

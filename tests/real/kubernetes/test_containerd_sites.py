@@ -112,9 +112,18 @@ def test_a_first_configuration_names_the_cgroup_driver(version):
     assert named - {"enable_cdi"} == {NVIDIA, "containerd.runtimes.runc.options.SystemdCgroup"}
 
 
-@pytest.mark.parametrize("text", [EKS_VERSION_3, 'disabled_plugins = ["cri"]\n'], ids=["eks", "containerd.io"])
-def test_containerd_2_needs_no_change(text):
-    assert converge(host_with("2.1.9", {CONFIG: text})) == set()
+def test_containerd_2_of_eks_needs_no_change():
+    assert converge(host_with("2.1.9", {CONFIG: EKS_VERSION_3})) == set()
+
+
+def test_a_containerd_without_cri_is_left_alone_and_waited_for_only_if_it_is_listed():
+    host = host_with("2.1.9", {CONFIG: 'disabled_plugins = ["cri"]\n'})
+    before = values(host)
+    assert converge_unit(UNIT, host, {}).state == "converged"
+    [wait] = converge_unit(UNIT, host, ONLY).pending
+    assert "disables its CRI plugin" in wait.message
+    assert values(host) == before
+    assert host.restarts == []
 
 
 @pytest.mark.matrix

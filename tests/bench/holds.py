@@ -85,7 +85,7 @@ def assignments(gpus: list[str], size: int, more: dict[str, Any]) -> list[dict[s
 
 def run(host: Host, wanted: list[dict[str, Any]], generation: int) -> dict[str, Any]:
     """The module's result over these assignments."""
-    given = {"assignments": wanted, "generation": generation, "node_id": "node-1"}
+    given = {"assignments": wanted, "generation": generation, "node_id": "node-1", "writer": "inventory"}
     params = {**dict.fromkeys(OPTIONS), "max_disruption": "gpu", **given}
     return holds.report(holds.converge_holds(from_params(HoldsOptions, params), host, StateFiles(host)))
 

@@ -12,6 +12,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import request
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds as holds_pass
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import journal
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.events import (
@@ -194,9 +195,7 @@ def test_more_acknowledgements_than_fit_in_a_request_do_not_block_a_release(host
 
 
 def test_the_helper_limits_the_holds_of_all_requests_together(host, monkeypatch):
-    monkeypatch.setattr(
-        "ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.holds.MAX_HELPER_ENTRIES", 2
-    )
+    monkeypatch.setattr(holds_pass, "MAX_HELPER_ENTRIES", 2)
     first, second = (assign(f"s{n}", f"{uuids(host)[1]}/s{n}") for n in range(2))
     assert helped.ask(helped.DEVICES, assignments=[first])["bound"] == ["s0"]
     assert "at most 2 holds" in helped.ask(helped.DEVICES, assignments=[second])["msg"]

@@ -39,7 +39,7 @@ LIMITS = {"cpus": "0-3", "mems": "0", "memory_bytes": 1 << 30}
 KINDS: dict[str, dict[str, Any]] = {
     "devices only": {},
     "with a slice each": {"limits": LIMITS},
-    "of a pod each": {"binding": KUBERNETES},  # so that their releases wait
+    "of a pod each": {"binding": KUBERNETES, "env": None},  # so that their releases wait
 }
 PASSES = ("is to bind", "binds", "changes nothing", "is to release", "releases")  # "is to": check mode
 MOST = 2.0  # times what an assignment costs among the fewest

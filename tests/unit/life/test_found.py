@@ -151,6 +151,7 @@ WALKS = {
     "a retry of some units leaves the driver": (
         "operator unmonitored: bad-driver; set 595; rollout; set 580-locked; converge only-settings"
     ),
+    "converge drops a task's key after an uninstall": "slurm: task present; uninstall",
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }
 

@@ -84,11 +84,11 @@ class Merge:
         """Return the unit's settings with the given ones. Invalid ones come back, for the pass to refuse."""
         if not isinstance(given, Mapping):
             return given
-        is_alone = self.writers.get(unit, {}).keys() <= {self._writer}
-        if is_alone and (self._writer in self._replaces or given == self._before.get(unit)):
-            self._changes[unit] = _Change(given, {self._writer: []})
-            return given
         try:
+            is_alone = self.writers.get(unit, {}).keys() <= {self._writer} and not self._has_only_boot_files(unit)
+            if is_alone and (self._writer in self._replaces or given == self._before.get(unit)):
+                self._changes[unit] = _Change(given, {self._writer: []})
+                return given
             self._changes[unit] = change = self._with_settings(unit, given)
         except _InvalidSettings:
             return given
@@ -180,6 +180,8 @@ class Merge:
         except Refused:
             raise _InvalidSettings from None
         old = self._managed(unit, rules)
+        if unit not in self._before and (unknown := [name for name in old.entries if name not in named]):
+            old = _Managed(old.entries, {"task": unknown})  # they are from a boot file, and may be a task's
         new = _with_entries(old.without_writers(self._replaces), named, self._writer, rules)
         inherited = {name: text for name, text in new.entries.items() if name not in named}
         if not inherited:
@@ -194,6 +196,10 @@ class Merge:
         self.inherited[unit] = rules.to_settings(inherited)
         entries = _in_order(new.entries, old.entries, named, rules)
         return _Change(self._settings(unit, rules, old, entries), new.claims, self._is_addition(unit, old, new))
+
+    def _has_only_boot_files(self, unit: str) -> bool:
+        """Return whether the unit's settings have outlasted the state files, as after an uninstall."""
+        return unit not in self._before and bool(self._accepted_entries(unit, sharing_of(self._catalog(unit))))
 
     def _is_addition(self, unit: str, old: _Managed, new: _Managed) -> bool:
         """A first task stays accepted, because taking it back would remove its unit, unless that is only a file."""

@@ -246,6 +246,18 @@ def test_the_boot_files_are_kept_if_the_state_files_are_lost(host):
     assert lines(host, PROBE) == probe
 
 
+def test_the_inventory_keeps_a_tasks_key_if_the_state_files_are_lost(host):
+    role({"sysctl": {SWAP: 5}})
+    sysctl({FORWARD: 1})
+    host.files = {path: file for path, file in host.files.items() if not path.startswith(STATE)}
+
+    assert_quiet(host, lambda: role({"sysctl": {SWAP: 5}}))
+    assert lines(host) == [f"{FORWARD} = 1", f"{SWAP} = 5"]
+
+    role({"sysctl": {}})
+    assert lines(host) == [f"{FORWARD} = 1"]
+
+
 @pytest.mark.parametrize("text", ["{", '{"version": 3, "units": {}}', '{"version": 2, "writers": {"units": []}}'])
 def test_a_damaged_or_newer_state_file_stops_the_run(host, text):
     sysctl({SWAP: 5})

@@ -9,8 +9,8 @@ breaking_changes:
     ``bcd_converge_units`` that a play, ``vars_files`` or a role sets. Move the variable to the inventory, or set
     ``bcd_converge_keep_units`` (``keep_units`` for the module) to false.
   - >-
-    the units' modules - a task adds its settings to those that the unit has, so one that you delete from the task stays.
-    Remove it with ``state: absent``, or set ``exclusive: true``.
+    the units' modules - a task adds its settings to those that the unit has, so one that you delete from the task
+    stays. Remove it with ``state: absent``, or set ``exclusive: true``.
   - >-
     the units' modules - ``state: absent`` with settings removes only those. To remove the whole unit, give no settings.
   - >-
@@ -44,7 +44,8 @@ bugfixes:
   - >-
     bcd_converge role - ``bcd_converge_units`` in ``host_vars``, a second play with the role, or a mistyped label of a
     FleetConfig took a worker out of its cluster.
-  - the units' modules - a second task undid the first at the next boot, such as its power limit.
+  - >-
+    the units' modules - a second task undid the first at the next boot, such as its power limit.
   - >-
     nvidia-driver and mig-layout units - a change left the GPU units of other tasks undone, such as the CDI spec or the
     power limit. The run applies them again.

@@ -101,10 +101,13 @@ def test_a_hold_that_is_not_released_is_advice_beside_its_warning_and_is_printed
     assert format_report(None, result, False, False).count("Not releasing job") == 1
 
 
-def test_a_warning_of_a_unit_is_also_its_advice_and_is_printed_once(bare):
-    result = bare.converge({"container-toolkit": {"cdi": False, "runtimes": [], "defaultRuntime": True}})
+@pytest.mark.slow
+def test_a_warning_of_a_unit_is_also_its_advice_and_is_printed_once(monkeypatch):
+    admin = Administrator(WholeHost(switched=False), monkeypatch)
+    admin.converge({"nvidia-driver": UNITS["nvidia-driver"]})
+    result = admin.converge({"gpu-sharing": UNITS["gpu-sharing"]})
     [advice] = result["units"][0]["advice"]
-    assert "defaultRuntime has no effect" in advice
+    assert "MPS puts the GPUs in EXCLUSIVE_PROCESS mode" in advice
     assert said(result) == [advice]
 
 
@@ -114,8 +117,7 @@ def test_a_predicted_repair_ends_no_condition(monkeypatch, also):
     admin = Administrator(WholeHost(), monkeypatch)
     assert "MPSDown" not in " ".join(said(admin.converge(UNITS, check=True)))
     admin.converge(UNITS)
-    [warning] = said(admin.converge(UNITS))
-    assert "iommu=pt is not in effect" in warning
+    assert said(admin.converge(UNITS)) == []
     for service in SERVICES:
         admin.host.programs["systemctl"](admin.host, ("systemctl", "stop", service))
     if also == "lost instances":

@@ -11,6 +11,7 @@ from ...engine.host import Host
 from ...engine.outcome import Outcome, Pending
 from ...engine.predicted_host import PredictedHost
 from ...engine.unit_names import GPU_UNITS, NVIDIA_DRIVER, VFIO
+from ...formats.text import join_first
 
 MAX_NAMES = 20
 
@@ -36,9 +37,7 @@ def _read_running_work(host: Host) -> tuple[str, ...]:
     from ..clients.running import find_running_work  # not for a converged pass
 
     names = find_running_work(host.without_steps() if isinstance(host, PredictedHost) else host)
-    if len(names) > MAX_NAMES:
-        return (*names[:MAX_NAMES], f"{len(names) - MAX_NAMES} more")
-    return tuple(names)
+    return tuple(join_first(names, MAX_NAMES, "\n", rest="\n{} more").splitlines())
 
 
 def _awaits_release(host: Host, gpus: Sequence[str] | None) -> bool:

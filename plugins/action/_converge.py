@@ -111,7 +111,9 @@ class ActionModule(_section.ActionModule):
         except InvalidVariable:  # the holds' task reports it
             return False
         if holds.get("released"):
-            releases.save_releases(holds, host.values["inventory_hostname"])
+            batch = Batch()
+            batch.answers = releases.to_answers(holds)
+            batch.save(host.values["inventory_hostname"])
         return bool(holds.get("released"))
 
     def _converge_each_unit(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:

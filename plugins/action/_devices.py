@@ -89,7 +89,7 @@ class ActionModule(cdi_holds.ActionModule):
         if "section" not in result:
             return _acknowledged(result)
         if self.batch:
-            result = releases.with_earlier_releases(result, self.batch)
+            result = releases.with_earlier_releases(result, self.batch.answers)
         if result.get("reason") == "Refused":
             return result
         if not self._task.check_mode and url is not UNSET and result["events"]:

@@ -14,7 +14,6 @@ from collections.abc import Mapping
 from typing import Any
 
 from ..node_spec.source import read_node_spec
-from ..transport.batch import Batch
 from ..variables import InvalidVariable, Variables
 from .devices import ASSIGNMENTS, OWN_SPEC
 from .units import SIGNED_SPEC
@@ -35,16 +34,14 @@ def may_wait_for_release(result: Mapping[str, Any], host: Variables) -> bool:
         return False
 
 
-def save_releases(result: Mapping[str, Any], host: str) -> None:
-    """Leave what a pass has released to the host's next task."""
-    batch = Batch()
-    batch.answers[ANSWER] = json.dumps({key: result.get(key, []) for key in LISTS})
-    batch.save(host)
+def to_answers(result: Mapping[str, Any]) -> dict[str, str]:
+    """Return what a pass has released, as the answers of a batch for the host's next task."""
+    return {ANSWER: json.dumps({key: result.get(key, []) for key in LISTS})}
 
 
-def with_earlier_releases(result: dict[str, Any], batch: Batch) -> dict[str, Any]:
+def with_earlier_releases(result: dict[str, Any], answers: Mapping[str, str]) -> dict[str, Any]:
     """Add what the units' task has released to the result of the holds' task."""
-    if ANSWER not in batch.answers:
+    if ANSWER not in answers:
         return result
-    earlier = json.loads(batch.answers.pop(ANSWER))
+    earlier = json.loads(answers[ANSWER])
     return {**result, "changed": True, **{key: [*earlier[key], *result.get(key, ())] for key in LISTS}}

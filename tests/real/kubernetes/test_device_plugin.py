@@ -56,10 +56,8 @@ HOLDS = {
 }
 
 
-def hold(worker, *names, **options):
-    return worker.task(
-        "cdi_holds", assignments=[HOLDS[name] for name in names], slot_count=2, exclusive=True, **options
-    )
+def hold(worker, *names):
+    return worker.task("cdi_holds", assignments=[HOLDS[name] for name in names], slot_count=2, exclusive=True)
 
 
 @pytest.fixture(scope="module")
@@ -237,7 +235,7 @@ def start_rival(worker, socket, resource, gpu):
 def test_another_plugin_with_the_same_resource_name_withdraws_every_device_and_keeps_a_new_hold_waiting(worker):
     hold(worker, *ALL)
     start_rival(worker, "nvidia-gpu.sock", "nvidia.com/gpu", PLAIN.uuid)
-    assert "device plugin" in hold(worker, *HOLDS, fail_on="failed")["pending"][0]["message"]
+    assert "device plugin" in hold(worker, *HOLDS)["pending"][0]["message"]
     worker.run("systemctl stop rival")
     wait_for_offer(worker, ALL)
     assert "plain" in hold(worker, *HOLDS)["bound"]

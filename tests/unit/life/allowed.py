@@ -60,6 +60,14 @@ def keeps(change, unit):
     return ""
 
 
+def stays(change, finding):
+    unit = finding.removesuffix(" is gone")
+    is_rollback = f"{change.name}: Rolling back after" in change.output.text
+    if is_rollback and unit in change.wanted and _came_later(change, unit):
+        return "A rollback returns to the inventory's section from before the rollout, which lacks the unit."
+    return ""
+
+
 def preview(change, unit):
     if f"{change.name} (roll back)" in change.preview.text:
         return "The preview names the rollback, which covers every unit."
@@ -80,7 +88,7 @@ def preview(change, unit):
 
 
 def _came_later(change, unit):
-    """Return whether a converge has added the unit since the rollout began."""
+    """Return whether a run has added the unit since the rollout began."""
     earlier = json.loads(change.host.text(f"{STATE}/rollout.json"))["accepted"]["units"]
     return unit not in earlier and unit in change.before.applied
 

@@ -151,6 +151,9 @@ WALKS = {
     "a retry of some units leaves the driver": (
         "operator unmonitored: bad-driver; set 595; rollout; set 580-locked; converge only-settings"
     ),
+    "a later rollback takes more than the rollout's units": (
+        "slurm: set mps; bad-driver; set 595; rollout; task present; play present; rollout rollback"
+    ),
     "converge drops a task's key after an uninstall": "slurm: task present; uninstall",
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
 }

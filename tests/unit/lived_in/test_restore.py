@@ -110,7 +110,7 @@ def test_mps_that_ran_returns_although_its_new_settings_waited(host, site, admin
 @on("docker")
 @pytest.mark.parametrize("job", [driver_change, patch])
 def test_a_pause_does_not_let_a_waiting_layout_or_policy_in(host, site, admin, job):
-    units = {"container-toolkit": {}, **SECOND_GPU}
+    units = {"container-toolkit": {"cdiOnly": True}, **SECOND_GPU}
     assert admin.converge(units)["unconverged"] == ["mig-layout", "container-toolkit"]
     assert_done(job(site)(pause_containers=CONTAINERS))
     assert host.faults() == []
@@ -172,7 +172,7 @@ def test_a_host_with_a_lost_unit_stays_out_until_that_is_accepted_or_restored(ho
 
 @on("docker")
 @pytest.mark.parametrize("route", ["module", "section"])
-def test_a_change_of_the_driver_alone_names_the_lost_mig_layout(host, site, admin, route):
+def test_a_change_of_the_driver_alone_restores_or_names_the_lost_mig_layout(host, site, admin, route):
     section = {**TOOLKIT, **SECOND_GPU, **new_driver(host)}
     assert_done(site.run("rollout", section={**TOOLKIT, **SECOND_GPU}, pause_containers=CONTAINERS))
     pause = {"selection": {"containers": CONTAINERS}, "playbook": "rollout"}
@@ -180,10 +180,12 @@ def test_a_change_of_the_driver_alone_names_the_lost_mig_layout(host, site, admi
     for check in (True, False):
         if route == "module":
             result = site.run_module("nvidia_driver", check, section["nvidia-driver"])
+            assert "Apply the host's settings of mig-layout" in result["steps"][-1]["action"]
         else:
             result = admin.converge(section, check, only=["nvidia-driver"])
-        assert "Converge mig-layout" in str(result["warnings"])
-    apply(admin, section)
+            assert "Converge mig-layout" in str(result["warnings"])
+    if route == "section":
+        apply(admin, section)
     timeouts = {"stable_time": 0, "ready_timeout": 0, "playbook": "rollout"}
     site.run_module("_maintenance", False, {"request": "restore_clients", "arguments": {"timeouts": timeouts}})
     assert_converged(host, admin, section)

@@ -311,20 +311,23 @@ def test_the_agent_begins_an_omitted_unit_only_after_a_section_lists_it_again(ho
 
 
 @on("slurm")
-def test_converge_removes_an_omitted_unit_without_further_consent(host, admin, site):
+def test_converge_removes_an_omitted_unit_once_it_is_named(host, admin, site):
     section = {"sysctl": {"vm.swappiness": 10}}
     assert_done(site.run("rollout", section=MPS))
     admin.converge({"gpu-sharing": {"mode": "timeslice", "replicas": 2}}, max_disruption="none")
     assert_done(site.run("rollout", section=section))
-    assert stored(host, "asked")["owners"]["gpu-sharing"] == "omitted"
+    assert stored(host, "asked")["writers"]["omitted"] == ["gpu-sharing"]
     host.drain()
-    assert admin.converge(section)["removed"] == ["gpu-sharing"]
+    assert admin.converge(section)["unlisted"] == ["gpu-sharing"]
+    assert host.machine.mps
+    assert admin.converge({**section, "gpu-sharing": "absent"})["removed"] == ["gpu-sharing"]
 
 
 @on("slurm")
 def test_the_advised_rollout_removes_only_the_unit_that_waits(host, admin, site):
     section = {"sysctl": {"vm.swappiness": 10}}
     assert_done(site.run("rollout", section={**section, **MPS, "gpu-settings": {"powerLimitWatts": 300}}))
+    section["gpu-sharing"] = "absent"
     [unit] = (it for it in admin.converge(section, max_disruption="none", only=list(MPS))["units"] if it["unit"] in MPS)
     advised = dict(setting.split("=") for setting in remedy_of("Busy", unit).arguments[1::2])
     assert_done(site.run("rollout", section=section, **advised))

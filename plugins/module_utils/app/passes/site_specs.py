@@ -81,7 +81,7 @@ class _ReadSpecBeforeChange(Hook):
         if unit == MIG_LAYOUT and not spec.can_refresh and not self._goal.given.writes_cdi_spec:
             message = (
                 f"{MIG_LAYOUT}: The new layout outdates the CDI spec {spec.path}. Run converge and generate the spec "
-                f"again, or add the unit {CONTAINER_TOOLKIT}."
+                f"again, or add the unit {CONTAINER_TOOLKIT}, with cdi: true."
             )
             self.forecast.append(Pending("NotReady", message, by_site=True))
 

@@ -108,7 +108,7 @@ def test_a_first_host_prints_what_the_manual_shows(reader: Reader) -> None:
 
     host.reboot()
     inventory = yaml.safe_load(FILES["inventory.yml"])
-    del inventory["all"]["vars"]["bcd_converge_units"]["sysctl"]
+    inventory["all"]["vars"]["bcd_converge_units"]["sysctl"] = "absent"
     (reader.folder / "inventory.yml").write_text(yaml.safe_dump(inventory), encoding="utf-8")
     assert_shown("removal-plan", excerpt(reader.play(plan), ": would be removed"))
 
@@ -181,7 +181,7 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
 
     reader.save("host_vars/gpu-01.yml")
     _plan, converge = commands("gpus: Change the MIG layout", "ansible-playbook")
-    changed = reader.play(converge)
+    changed = reader.play(converge, rc=2)
     assert "Busy: mig-layout" in row(changed, "gpu-01")
     assert "Blocked by: allocation job_42 holds GPU-00000000" in pass_report(changed)
     assert "will no longer exist: nvidia.com/gpu=1." in " ".join(pass_report(changed).split())

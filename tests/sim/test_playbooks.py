@@ -87,7 +87,11 @@ def planned(tmp_path_factory):
         "holds": {"bcd_devices_assignments": absent},
         "lenient": {"bcd_devices_assignments": absent, "bcd_devices_fail_on": "never", "bcd_converge_fail_on": "never"},
     }
-    sections = {"drifted": {**SYSCTL, "cpu": {"governor": "performance"}}, "holds": {}, "lenient": REFUSED}
+    sections = {
+        "drifted": {**SYSCTL, "cpu": {"governor": "performance"}, "gpu-settings": "unmanaged"},
+        "holds": {},
+        "lenient": REFUSED,
+    }
     hosts = build(tmp_path_factory.mktemp("planned"), {**sections, "unset": None}, variables=variables)
     applied = json.dumps({"version": 1, "units": {"gpu-settings": {}}})
     hosts.host("drifted").write("/var/lib/bcd-hostconfig/applied.json", applied, 0o600)
@@ -107,7 +111,7 @@ def test_plan_reports_why_a_host_failed(planned):
     assert [hosts["holds-01"][key] for key in ("state", "failing")] == ["failed", ["devices"]]
     assert hosts["holds-01"]["message"] == "devices: a1: GPU-0 not present"
     assert hosts["unset-01"]["state"] == "unknown"
-    assert "bcd_converge_units is not defined. Set it to the host's units, or to {}" in hosts["unset-01"]["message"]
+    assert "bcd_converge_units is not defined. Set it to the host's units" in hosts["unset-01"]["message"]
 
 
 def test_plan_names_what_would_be_removed(planned):

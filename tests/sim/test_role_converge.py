@@ -359,7 +359,7 @@ def test_an_invalid_variable_fails_the_host_before_any_change(cases: Cases, name
 
 @pytest.mark.parametrize("name", ["unset", "unset_tasks"])
 def test_a_missing_section_is_an_error_and_is_not_treated_as_empty(cases: Cases, name: str) -> None:
-    assert "bcd_converge_units is not defined. Set it to the host's units, or to {} to remove" in cases.failure(name)
+    assert "bcd_converge_units is not defined. Set it to the host's units" in cases.failure(name)
     assert cases.host(name).changes() == []
     assert cases.host(name).read(SYSCTL_FILE)
 

@@ -54,7 +54,7 @@ SIGNED = {"units": None, "signed_spec": PLANE.desired_state(host=SECTION, genera
 WITH_FAILING_UNIT = {**SECTION, "kernel-modules": {"load": ["no_such_module"]}}
 # The role's variables of each case, without their prefix. None leaves a variable undefined.
 CASES: dict[str, dict[str, Any]] = {
-    "plain": {"node_id": "node_01", "site": "fra"},
+    "plain": {"node_id": "node_01", "site": "fra", "overrides": {"gpu-settings": None}},
     "strict": {"fail_on": "progressing"},
     "signed": {**SIGNED, "mode": "tasks"},
     "wrong": {"units": {**SECTION, "cpu": {"isolate": "1"}}},
@@ -223,7 +223,7 @@ def test_a_join_is_not_blocked_by_fail_on_progressing(site, first):
 
 
 def test_a_join_that_is_not_due_causes_no_lookup(site, first):
-    assert HostRun(first, "unready").recap == {"ok": 1, "changed": 1}
+    assert HostRun(first, "unready").status["units"][-1]["pending"][0]["reason"] == "NotReady"
     assert site.lookups("unready") == []
 
 

@@ -11,6 +11,9 @@ from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
 
+from ansible.parsing.dataloader import DataLoader
+from ansible.utils.vars import load_extra_vars
+
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .maintenance_settings import ALL, BY_OPTION, OWN_NAMES, SETTINGS, SHARED, SHARED_NAMES
 
@@ -89,11 +92,14 @@ def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[
 
 
 def refuse_maintenance_dry_run(variables: Variables) -> None:
-    """Raise InvalidVariable if a dry run of maintenance is set for a run that has none and would change the host."""
+    """Raise InvalidVariable if a dry run of maintenance is set for a run that has none and would change the host.
+
+    An inventory may keep one playbook's own variable true as a safety catch, so that counts only as an extra variable.
+    """
     if "bcd_playbook" in variables.values:  # a site's task within maintenance, which has decided that the run is real
         return
     for name in MAINTENANCE_DRY_RUNS:
-        if _is_true(variables, name):
+        if _is_true(variables, name) and (name == "bcd_maintenance_dry_run" or name in load_extra_vars(DataLoader())):
             raise InvalidVariable(
                 f"{name} applies only to the playbooks rollout, patch, reboot and reset. For a dry run, use --check. "
                 f"To change the hosts, unset it or pass the extra variable {name}=false."

@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
+from ansible.utils.vars import load_extra_vars
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import refuse_maintenance_dry_run
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
@@ -76,12 +77,21 @@ def test_a_role_has_only_check_mode(name):
     assert check({name: "false"}, "") == []
 
 
-@pytest.mark.parametrize("prefix", ["maintenance", "rollout", "patch", "reboot", "reset"])
-def test_a_dry_run_of_maintenance_stops_a_role_unless_maintenance_runs_it(prefix):
-    def run_role(values):
-        refuse_maintenance_dry_run(Variables(values, Templar(DataLoader(), values)))
+def run_role(values):
+    refuse_maintenance_dry_run(Variables(values, Templar(DataLoader(), values)))
 
+
+def test_an_inventory_that_keeps_reboots_dry_still_converges(monkeypatch):
+    monkeypatch.setattr(load_extra_vars, "extra_vars", {"bcd_hosts": "all"}, raising=False)
+    run_role({"bcd_reboot_dry_run": True})
+    with pytest.raises(InvalidVariable, match="use --check"):
+        run_role({"bcd_maintenance_dry_run": True})
+
+
+@pytest.mark.parametrize("prefix", ["maintenance", "rollout", "patch", "reboot", "reset"])
+def test_a_dry_run_of_maintenance_stops_a_role_unless_maintenance_runs_it(prefix, monkeypatch):
     name = f"bcd_{prefix}_dry_run"
+    monkeypatch.setattr(load_extra_vars, "extra_vars", {name: "yes"}, raising=False)
     with pytest.raises(InvalidVariable, match=f"{name} applies only to .* use --check.* {name}=false"):
         run_role({name: "yes"})
     run_role({name: "false"})

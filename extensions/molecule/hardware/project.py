@@ -68,10 +68,12 @@ class Project:
     def set_holds(self, assignments: list[dict[str, Any]]) -> None:
         self.play("bettercompute.bcd.converge", bcd_devices_assignments=assignments)
 
-    def set_mig_layout(self, uuid: str, layout: str, **variables: Any) -> None:
+    def converge_with(self, units: dict[str, Any], **variables: Any) -> None:
         """Use the README's play, because some GPUs change their MIG mode only at a reboot."""
-        unit = {"gpus": [{"select": {"uuid": uuid}, "layout": layout}]}
-        self.play("site.yml", bcd_converge_units={**units_of("gpus.yml"), "mig-layout": unit}, **variables)
+        self.play("site.yml", bcd_converge_units={**units_of("gpus.yml"), **units}, **variables)
+
+    def set_mig_layout(self, uuid: str, layout: str, **variables: Any) -> None:
+        self.converge_with({"mig-layout": {"gpus": [{"select": {"uuid": uuid}, "layout": layout}]}}, **variables)
 
     def capture(self, path: Path) -> None:
         self.play("bettercompute.bcd.doctor", bcd_doctor_capture_dir=str(self.folder), bcd_doctor_fail_on="never")

@@ -66,7 +66,7 @@ def test_mig(project, host, request, record_property):
 
     def remove():
         project.set_mig_layout(uuid, "off")
-        project.play("site.yml", bcd_converge_units={"mig-layout": "unmanaged"})
+        project.converge_with({"mig-layout": "unmanaged"})
         assert machine.list_gpus(host) == before
 
     request.addfinalizer(remove)

@@ -229,7 +229,8 @@ def test_what_the_site_added_to_a_managed_unit_is_written_or_named() -> None:
     units, notes = gather_section(host)
     assert units["nvidia-driver"] == {"branch": "550", "components": ["video"]}
     assert units["gpu-settings"] == {"ecc": True, "powerLimitWatts": 500}
-    assert "mig-layout layout" in named(notes)
+    assert [entry["layout"] for entry in units["mig-layout"]["gpus"]] == ["off", "empty"]
+    assert not any(name.startswith("mig-layout") for name in named(notes))
 
 
 @pytest.mark.slow

@@ -262,7 +262,7 @@ def test_a_shared_group_and_an_unknown_gpu_are_refused():
 def test_without_an_iommu_it_is_refused_unless_that_unit_waits():
     host = VfioHost()
     host.links = {path: target for path, target in host.links.items() if "iommu_group" not in path}
-    del host.files["/sys/kernel/iommu_groups/0/x"]
+    del host.files["/sys/kernel/iommu_groups/0/type"]
     assert converge_unit(UNIT, host, ONE).failure.reason == "Refused"
     assert converge_unit(registry.unit("iommu"), host, {}).pending[0].reason == "RebootRequired"
     assert [wait.reason for wait in converge_unit(UNIT, host, ONE).pending] == ["RebootRequired"]

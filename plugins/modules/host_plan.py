@@ -176,7 +176,7 @@ reboot_now:
   description:
     - Whether to reboot now. Unlike RV(reboot_required), it is false if the next boot is broken, if the last reboot had
       no effect, while steps are held back, or while a reboot would end running work, which C(running_work) in
-      RV(pending) names.
+      a wait names.
   returned: always
   type: bool
   version_added: 1.7.0

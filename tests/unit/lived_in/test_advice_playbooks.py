@@ -73,12 +73,19 @@ def node_address_under_an_init_container(host, admin):
     return {"k8s-join": host.settings(nodeIp="10.0.0.5")}
 
 
-def iommu_passthrough(_host, _admin):
+def iommu_passthrough(host, _admin):
+    host.put("/sys/kernel/iommu_groups/0/type", "DMA-FQ\n")
     return {"iommu": {"passthrough": True}}
 
 
+def iommu_passthrough_after_the_pods_work(host, admin):
+    assert "Once that work has ended, run again" in printed(admin.converge(iommu_passthrough(host, admin)))
+    host.drain_pods()
+    return iommu_passthrough(host, admin)
+
+
 def end_of_iommu_passthrough(host, admin):
-    apply(admin, iommu_passthrough(host, admin))
+    apply(admin, {"iommu": {"passthrough": True}})
     host.boot()
     return {"iommu": {"passthrough": False}}
 
@@ -90,7 +97,7 @@ def end_of_iommu_passthrough(host, admin):
         ("kubernetes", option_of_a_module_that_no_pod_has_opened, "rollout"),
         ("kubernetes", node_address_under_an_init_container, "rollout"),
         ("docker", option_of_a_module_in_use, "reboot"),
-        ("kubernetes", iommu_passthrough, "reboot"),
+        ("kubernetes", iommu_passthrough_after_the_pods_work, "reboot"),
         ("docker", iommu_passthrough, "reboot"),
         ("slurm", end_of_iommu_passthrough, "reboot"),
     ],

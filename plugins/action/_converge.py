@@ -95,26 +95,29 @@ class ActionModule(_section.ActionModule):
             self.batch.save(host.values["inventory_hostname"])
         else:
             result = self._run_section("host_section", options, host)
-        if not is_check and _precedes_holds(host) and self._releases_holds(result, host):
-            result = merge_passes(result, self._run_section("host_section", options, host))
+        if _precedes_holds(host) and (released := self._release_holds(result, host)):
+            if is_check:
+                result = self._run_section("host_section", {**options, "planned_releases": released}, host)
+            else:
+                result = merge_passes(result, self._run_section("host_section", options, host))
         if not is_check and join.is_due(result):
             result = self._join(result, options, host)
         result = with_converge_again(result, is_check=is_check)
         return add_warnings(without_state_files(result), describe_skipped(tags, lambda: named_units(options)))
 
-    def _releases_holds(self, result: dict[str, Any], host: Variables) -> bool:
-        """Release the dropped holds if a unit may wait for them, and return whether there were any."""
+    def _release_holds(self, result: dict[str, Any], host: Variables) -> list[str]:
+        """Release the dropped holds if a unit may wait for them, and return their allocations."""
         if not releases.may_wait_for_release(result, host):
-            return False
+            return []
         try:
             holds = load_action(self, "bettercompute.bcd._devices", {"release": True}).run(task_vars=dict(host.values))
         except InvalidVariable:  # the holds' task reports it
-            return False
-        if holds.get("released"):
+            return []
+        if holds.get("released") and not self._task.check_mode:
             batch = Batch()
             batch.answers = releases.to_answers(holds)
             batch.save(host.values["inventory_hostname"])
-        return bool(holds.get("released"))
+        return list(holds.get("released", ()))
 
     def _converge_each_unit(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         """Run a pass for each unit that has work to do, then one that records and evaluates all units."""

@@ -43,7 +43,7 @@ class ActionModule(cdi_holds.ActionModule):
     _supports_async = False
 
     def _is_summarized(self) -> bool:
-        return bool(self._task.args.get("plan"))
+        return bool(self._task.args.get("plan") or self._task.args.get("release"))
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         host = Variables(task_vars, self._templar)

@@ -16,6 +16,7 @@ from ..plugin_utils.ansible_internals.actions import load_action, remove_tempora
 from ..plugin_utils.ansible_internals.values import warning_text
 from ..plugin_utils.fleet.discovery import DISCOVERY, needs_discovery
 from ..plugin_utils.node_spec.reply import with_reply
+from ..plugin_utils.roles.releases import may_wait_for_release
 from ..plugin_utils.roles.tags import runs_untagged
 from ..plugin_utils.templates import as_data
 from ..plugin_utils.transport.action import skipped
@@ -60,14 +61,22 @@ class ActionModule(ActionBase):
             along.append(_devices.first_request(self._task, host))
         self.batch = Batch(along)
 
-        self._add(UNITS, partial(self._run, UNITS, {"plan": True, "fail_on": "never", "first": not labels}, host))
+        units = {"plan": True, "fail_on": "never"}
+        self._add(UNITS, partial(self._run, UNITS, {**units, "first": not labels}, host))
         if self.batch.waiting:  # the units needed no request, so the facts are next
             self.batch = Batch(along[1:])
         if not labels:
             self._discover(info, host, is_first=False)
-        if has_holds:
-            host = host.extended({UNITS: as_data(self.parts[UNITS])})
-            self._add(HOLDS, partial(self._run, HOLDS, {"plan": True}, host))
+        if not has_holds:
+            return
+        self._plan_holds(host)
+        if (released := self.parts[HOLDS].get("released")) and may_wait_for_release(self.parts[UNITS], host):
+            self.batch = Batch()
+            self._add(UNITS, partial(self._run, UNITS, {**units, "planned_releases": released}, host))
+            self._plan_holds(host)
+
+    def _plan_holds(self, host: Variables) -> None:
+        self._add(HOLDS, partial(self._run, HOLDS, {"plan": True}, host.extended({UNITS: as_data(self.parts[UNITS])})))
 
     def _discover(self, options: Result, host: Variables, is_first: bool) -> None:
         run = partial(self._run, DISCOVERY, options, host)

@@ -98,6 +98,11 @@ options:
     description: The roles set this option. Do not set it in your own tasks.
     type: dict
     version_added: 2.0.0
+  planned_releases:
+    description: The roles set this option. Do not set it in your own tasks.
+    type: list
+    elements: str
+    version_added: 2.0.0
   take_over:
     description:
       - Whether input without a spec replaces the units that NodeSpecs have brought, and removes those that it

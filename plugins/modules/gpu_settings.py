@@ -40,8 +40,8 @@ options:
     description:
       - Settings for specific GPUs. Each GPU uses the first entry whose O(gpus[].select) matches it. Settings that the
         entry omits come from the top-level options.
-      - Entries of several tasks merge by their selector, and a new one goes first, so put the narrower task last. It is
-        refused if a GPU would then lose a setting of its earlier entry.
+      - Entries of several tasks merge by their selector, and one for a single GPU goes first. A task is refused if a
+        GPU would lose a setting of its earlier entry.
       - An entry that matches no GPU is refused. The unit waits if an earlier entry hides one with other values, or if
         one names a single GPU that the C(vfio) unit has taken.
     type: list

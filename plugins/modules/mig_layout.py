@@ -42,7 +42,7 @@ options:
   gpus:
     description:
       - Layouts for specific GPUs. Each GPU uses the first entry whose O(gpus[].select) matches it.
-      - Entries of several tasks merge by their selector, and a new one goes first, so put the narrower task last.
+      - Entries of several tasks merge by their selector, and one for a single GPU goes first.
       - An entry that matches no MIG-capable GPU is refused. The unit waits if an earlier entry hides one with another
         layout, or if one partitions a single GPU that the C(vfio) unit has taken.
     type: list

@@ -16,6 +16,7 @@ from tests.sim.tree import PROFILES
 
 pytestmark = in_namespace
 HOLDS = "Hold the host's devices"
+TABLE = {"ANSIBLE_CALLBACKS_ENABLED": "bettercompute.bcd.pass_report"}
 TOOLKIT = {"container-toolkit": {}}
 
 
@@ -75,13 +76,19 @@ def test_a_plays_variable_only_adds_and_the_hosts_releases_only_its_own(tmp_path
 def test_one_converge_releases_a_hold_changes_the_layout_and_binds(tmp_path):
     hosts = build(tmp_path, {"gpu": TOOLKIT}, {"gpu": PROFILES["h100"]})
     halves = {**TOOLKIT, "mig-layout": {"layout": "all-3g.40gb"}}
-    played = play(
-        hosts,
-        converge(bcd_devices_assignments=[hold("whole", "0")]),
-        converge(bcd_devices_assignments=[hold("half", "0/gi1/ci0")], bcd_converge_units=halves),
-    )
+    change = converge(bcd_devices_assignments=[hold("half", "0/gi1/ci0")], bcd_converge_units=halves)
+    assert play(hosts, converge(bcd_devices_assignments=[hold("whole", "0")])).rc == 0
+
+    for preview in (("plan",), ("converge", "--check")):
+        planned = hosts.play(*preview, "-e", json.dumps(change["vars"]), variables=TABLE)
+        text = " ".join(planned.out.split())
+        assert "Enable MIG mode on GPU 0" in text, planned.out[-3000:]
+        assert "would be released: whole" in text
+        assert "Blocked by" not in text
+
+    played = play(hosts, change)
     assert played.rc == 0, played.out[-3000:]
-    assert moves(played) == [{"bound": ["whole"]}, {"bound": ["half"], "released": ["whole"]}]
+    assert moves(played) == [{"bound": ["half"], "released": ["whole"]}]
     units = of_task(played, "Converge the host", "gpu-01")[-1]
     assert units["section"]["state"] == "CONVERGED"
     assert "whole" not in str(units.get("warnings"))

@@ -19,6 +19,7 @@ from ..engine.plan import Shareable, Unit
 from ..engine.settings import strict
 from ..engine.unit_names import CONTAINER_TOOLKIT, HUGEPAGES, NVIDIA_DRIVER
 from ..errors import Refused
+from ..nvidia.gpu import check_select
 
 GPUS = "gpus"
 LABELS = "labels"
@@ -109,8 +110,16 @@ def _to_settings(entries: Mapping[str, str]) -> dict[str, Any]:
         by_selector: dict[str, dict[str, Any]] = {}
         for entry in settings[GPUS]:
             by_selector.setdefault(_selector_name(entry), {}).update(entry)
-        settings[GPUS] = list(by_selector.values())
+        # A GPU uses only its first entry, so one for a single GPU goes first unless that hides a setting.
+        keys = {key for entry in by_selector.values() for key in entry}
+        settings[GPUS] = sorted(by_selector.values(), key=lambda it: not (single_gpu_kind(it) and it.keys() == keys))
     return settings
+
+
+def single_gpu_kind(entry: Mapping[str, Any]) -> str:
+    """Return how an entry of `gpus` selects its one GPU, or "" if it may select several. Raises Refused."""
+    kind = check_select(entry["select"], "select").kind if "select" in entry else ""
+    return kind if kind in ("index", "uuid", "pci") else ""
 
 
 def _selected(unit: Unit, given: Mapping[str, Any], entries: Mapping[str, str]) -> set[str]:

@@ -23,7 +23,7 @@ LISTS = ("released", "steps", "diff")
 
 
 def may_wait_for_release(result: Mapping[str, Any], host: Variables) -> bool:
-    """Return whether a unit of this real pass is busy, on a host whose variable lists its holds."""
+    """Return whether a unit of this pass is busy, on a host whose variable lists its holds."""
     is_busy = any(wait["reason"] == "Busy" for unit in result.get("units", ()) for wait in unit["pending"])
     if not is_busy or ASSIGNMENTS not in host.values:
         return False

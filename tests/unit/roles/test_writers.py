@@ -26,6 +26,7 @@ from tests.pki import ControlPlane
 from tests.unit.app.helper.helped import CONFIG, SECTION, UNIT, ask, stand_in
 from tests.unit.app.run.test_root_lists import run_agent
 from tests.unit.app.run.test_shared_settings import assert_quiet, play, role, task
+from tests.unit.fakes.hold_host import uuids
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.vfio_host import VfioHost
 from tests.unit.fakes.whole_host import UNITS, WholeHost
@@ -362,3 +363,20 @@ def test_per_numa_of_one_task_never_rescales_the_pages_of_another(host):
     assert "msg" not in task("hugepages", transparent="never")
     assert "msg" not in task("hugepages", pages_1g=[0], per_numa=True)
     assert accepted(host)["hugepages"] == {"pages2m": 64, "pages1g": 0, "perNuma": True, "transparent": "never"}
+
+
+@pytest.mark.slow
+def test_tasks_may_name_one_gpu_in_different_ways_and_in_any_order(monkeypatch):
+    host = stand_in(monkeypatch, WholeHost())
+    play({"nvidia-driver": UNITS["nvidia-driver"]})
+
+    def limit(select, watts):
+        return task("gpu_settings", gpus=[{"select": select, "power_limit_watts": watts}])
+
+    def limits():
+        query = ("nvidia-smi", "--query-gpu=power.limit", "--format=csv,noheader,nounits")
+        return host.programs["nvidia-smi"](host, query).out.split()
+
+    limit({"index": 0}, 300)
+    assert_quiet(host, lambda: limit({"uuid": uuids(host)[0]}, 350), lambda: limit({"model": "*"}, 400))
+    assert limits() == ["350.00", "400.00"]

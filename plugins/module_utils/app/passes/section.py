@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...engine import host as machine
@@ -20,7 +20,7 @@ from ...units import registry
 from ..run.finished import HOST, Pass
 from ..run.guard import may_have_control_plane
 from ..run.option_records import from_params
-from ..run.options import SectionOptions
+from ..run.options import HoldsOptions, SectionOptions
 from ..run.order import Catalog
 from ..run.result import with_warnings
 from ..run.section import finish, normalized, reconcile_section, with_repairs
@@ -62,6 +62,8 @@ def run_section(
 
             return section_by_helper(options, check_mode, plans)
         with open_host(predicted, "host_plan" if plans else "host_section") as (host, records):
+            if predicted and options.planned_releases:
+                _predict_releases(options.planned_releases, host, records)
             finished = with_repairs(converge_section(options, host, records, catalog), options, host)
             finished = finished._replace(outcomes=with_work_in_the_way(finished.outcomes, host))
             if judges_waits(options) and not predicted:
@@ -74,6 +76,14 @@ def run_section(
         finished = finish((), error, options, host, StateFiles(host))
         finished = finished._replace(declined=isinstance(error, Refused) and options.needs_control_plane)
     return _publish(finished, options, host, check_mode, plans, unmet)
+
+
+def _predict_releases(allocations: Sequence[str], host: Host, records: StateFiles) -> None:
+    """Release holds on the predicted host, as `converge` does before it tries a busy unit again."""
+    from ..run.holds import converge_holds  # not for a converged pass
+
+    leaving = [{"allocation_id": name} for name in allocations]
+    converge_holds(HoldsOptions(assignments=leaving, state="absent"), host, records)
 
 
 def _publish(

@@ -18,7 +18,7 @@ from ...engine.plan import Shareable
 from ...engine.state_files import StateFiles
 from ...errors import NotKnownYet, Refused
 from ...formats.text import join_first
-from ...units.sharing import sharing_of
+from ...units.sharing import GPUS, sharing_of
 from .accepted_input import is_refused
 from .options import Writer
 from .order import Catalog
@@ -130,7 +130,7 @@ class Merge:
             return None
         rules = sharing_of(self._catalog(unit))
         old = self._managed(unit, rules)
-        names = rules.selected(named, old.entries)
+        names = rules.selected(self._respelled(unit, named), old.entries)
         if is_protected and (protected := sorted(names.intersection(old.claims["spec"]))):
             raise Refused(f"{unit}: Cannot remove {join_first(protected, 5)} of a NodeSpec. {HOW_TO_REMOVE_SPECS}")
         return self._keep_rest(unit, rules, old, old.without(names))
@@ -176,7 +176,7 @@ class Merge:
         loaded = self._catalog(unit)
         rules = sharing_of(loaded)
         try:
-            named = rules.to_entries(given)
+            named = rules.to_entries(self._respelled(unit, given))
         except Refused:
             raise _InvalidSettings from None
         old = self._managed(unit, rules)
@@ -200,6 +200,14 @@ class Merge:
     def _has_only_boot_files(self, unit: str) -> bool:
         """Return whether the unit's settings have outlasted the state files, as after an uninstall."""
         return unit not in self._before and bool(self._accepted_entries(unit, sharing_of(self._catalog(unit))))
+
+    def _respelled(self, unit: str, given: Settings) -> Settings:
+        if GPUS not in given or GPUS not in self._before.get(unit, ()):
+            return given
+        from .gpu_entries import with_known_selectors  # loads the code that reads GPUs
+
+        sharing_of(self._catalog(unit)).to_entries(given)  # raises Refused for a wrong type
+        return with_known_selectors(given, self._before[unit], self._host)
 
     def _is_addition(self, unit: str, old: _Managed, new: _Managed) -> bool:
         """A first task stays accepted, because taking it back would remove its unit, unless that is only a file."""

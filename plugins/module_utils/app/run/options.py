@@ -102,6 +102,7 @@ class SectionOptions(NamedTuple):
     take_over: bool = False
     writer: Optional[Literal["fleet", "inventory"]] = None
     task_units: Optional[Mapping[str, Any]] = None
+    planned_releases: Optional[Sequence[str]] = None
     origin: Origin = Origin.OPERATOR
 
     @property

@@ -94,7 +94,7 @@ options:
     type: str
     choices: [fleet, inventory]
     version_added: 2.0.0
-  task_units:
+  overridden_units:
     description: The roles set this option. Do not set it in your own tasks.
     type: dict
     version_added: 2.0.0

@@ -57,7 +57,7 @@ MPS_MOUNTS = tuple(
 )
 NO_VENDOR = (
     f"This host has no CDI spec for {VENDOR_KIND}: holds grant no GPU in CDI mode. "
-    "Configure container_toolkit with cdi: true and cdiOnly: false."
+    "Converge container-toolkit with cdi: true."
 )
 
 

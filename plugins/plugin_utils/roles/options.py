@@ -21,7 +21,15 @@ PREFIX = "bcd_converge_"
 KNOWN = "bcd_converge_known"
 ONLY = "bcd_converge_only"
 SECTION = ("units", "wire_units", "signed_spec")
-MODULE_ONLY = ("fail_on_secrets", "if_converged", "complete", "node_spec", "writer", "task_units", "planned_releases")
+MODULE_ONLY = (
+    "fail_on_secrets",
+    "if_converged",
+    "complete",
+    "node_spec",
+    "writer",
+    "overridden_units",
+    "planned_releases",
+)
 # A helper refuses a name in `only` that it does not know. Every release knows these.
 FIRST_UNITS = """kernel-modules sysctl hugepages cpu iommu nvidia-driver fabric-manager gpu-settings mig-layout
     gpu-sharing container-toolkit k8s-join"""

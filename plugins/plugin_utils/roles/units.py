@@ -71,13 +71,16 @@ def section_writer(variables: Variables, is_shipped: bool) -> dict[str, Any]:
     def is_hosts(name: str) -> bool:
         return is_shipped or is_hosts_variable(variables, name)
 
-    if read_node_spec(variables) or not (is_hosts(UNITS) and is_hosts(WIRE_UNITS)):
+    if read_node_spec(variables):
         return {}
+    options: dict[str, Any] = {}
     values = variables.values
-    is_fleets = "bcd_pool_config" in values and "host_units" in str(values.get(UNITS)) and WIRE_UNITS not in values
-    options: dict[str, Any] = {"writer": "fleet" if is_fleets else "inventory"}
-    if not is_hosts(OVERRIDES) and (overrides := read_overrides(variables)):
-        options["task_units"] = merge_units({}, overrides)
+    has_own_units = is_hosts(UNITS) and is_hosts(WIRE_UNITS)
+    if has_own_units:
+        is_fleets = "bcd_pool_config" in values and "host_units" in str(values.get(UNITS)) and WIRE_UNITS not in values
+        options["writer"] = "fleet" if is_fleets else "inventory"
+    if is_hosts(OVERRIDES) != has_own_units and (overrides := read_overrides(variables)):
+        options["overridden_units"] = merge_units({}, overrides)
     return options
 
 

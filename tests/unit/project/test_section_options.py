@@ -13,7 +13,15 @@ import yaml
 
 from tests.tools.paths import TOP
 
-MODULE_ONLY = {"fail_on_secrets", "if_converged", "complete", "node_spec", "writer", "task_units", "planned_releases"}
+MODULE_ONLY = {
+    "fail_on_secrets",
+    "if_converged",
+    "complete",
+    "node_spec",
+    "writer",
+    "overridden_units",
+    "planned_releases",
+}
 
 
 def spec(module: str) -> dict[str, Any]:

@@ -21,7 +21,8 @@ from ...formats.text import join_first
 from ...units.sharing import GPUS, sharing_of
 from .accepted_input import is_refused
 from .options import Writer
-from .order import Catalog
+from .order import EMPTY_CONTEXT, Catalog, reconcile_unit
+from .summary import UnitRequest
 from .writers import WRITERS, Claims, unit_writers, units_part
 
 Settings = Mapping[str, Any]
@@ -96,14 +97,19 @@ class Merge:
             return error
         return change.settings
 
-    def credit_task(self, unit: str, part: Any) -> None:
-        """Record a part of the settings that `set` has got as a task's, so that the writer's next input keeps it."""
+    def credit_overrides(self, unit: str, part: Any) -> None:
+        """Record a part of the settings that `set` has got as the other side's: a play's, or else the host's."""
         change = self._changes.get(unit)
-        if change is None or not isinstance(part, Mapping):
+        if change is None or change.settings is None or not isinstance(part, Mapping):
             return
+        other: Writer = "inventory" if self._writer == "task" else "task"
         with suppress(Refused):  # the pass refuses the whole settings
-            names = {*change.claims.get("task", ()), *sharing_of(self._catalog(unit)).to_entries(part)}
-            self._changes[unit] = change._replace(claims={**change.claims, "task": sorted(names)})
+            rules = sharing_of(self._catalog(unit))
+            names = rules.to_entries(part).keys()
+            claims = self._claimed(rules.to_entries(change.settings), change.claims).claims
+            claims[self._writer] = sorted(claims[self._writer] - names)
+            claims[other] = sorted({*claims.get(other, ()), *names})
+            self._changes[unit] = change._replace(claims=claims)
 
     def drop(self, unit: str) -> Settings | None:
         """Return the settings that the other writers have in a unit that the run lacks, or None if there are none."""
@@ -167,9 +173,19 @@ class Merge:
             accepted[unit] = change.claims
             if change.is_addition and _has_failed(outcome, may_wait):
                 accepted[unit] = self.writers.get(unit, {})
-                self._records.save_requested_unit(unit, self._before.get(unit))
+                self._take_back(unit)
         if accepted:
             self._records.save_accepted_input(**units_part(self._records, accepted))
+
+    def _take_back(self, unit: str) -> None:
+        """Restore the accepted settings, and the boot files of a unit that has no other effect at boot."""
+        before = self._before.get(unit)
+        loaded = self._catalog(unit)
+        if loaded.sharing is not None:
+            plain = loaded._replace(check=loaded.plain_check or loaded.check)
+            request = UnitRequest(unit, before, leaves=before is None)
+            reconcile_unit(request, lambda _name: plain, self._host, self._records, "none", EMPTY_CONTEXT)
+        self._records.save_requested_unit(unit, before)
 
     def _with_settings(self, unit: str, given: Settings) -> _Change:
         """Raises Refused."""

@@ -101,7 +101,7 @@ class SectionOptions(NamedTuple):
     node_spec: Optional[Literal["given", "expected", "overrides"]] = None
     take_over: bool = False
     writer: Optional[Literal["fleet", "inventory"]] = None
-    task_units: Optional[Mapping[str, Any]] = None
+    overridden_units: Optional[Mapping[str, Any]] = None
     planned_releases: Optional[Sequence[str]] = None
     origin: Origin = Origin.OPERATOR
 

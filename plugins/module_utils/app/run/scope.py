@@ -66,8 +66,8 @@ def find_scope(
     accepted = records.accepted_units()
     present = {*accepted, *records.applied()}
     named = {unit: merge.set(unit, given) if unit in ORDER else given for unit, given in section.items()}
-    for unit, given in (options.task_units or {}).items():
-        merge.credit_task(unit, given)
+    for unit, given in (options.overridden_units or {}).items():
+        merge.credit_overrides(unit, given)
     removed = {unit for unit, word in removals.items() if word != OVERRIDDEN or unit in present}
     for unit in sorted(removed):
         try:

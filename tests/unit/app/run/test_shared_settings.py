@@ -159,9 +159,15 @@ def test_a_play_only_adds(host):
 
 
 def test_what_a_play_overrides_outlasts_the_inventory_which_keeps_its_own_keys(host):
-    role({"sysctl": {FORWARD: 1, MAPS: 70000, SWAP: 5}}, task_units={"sysctl": {SWAP: 5}})
+    role({"sysctl": {FORWARD: 1, MAPS: 70000, SWAP: 5}}, overridden_units={"sysctl": {SWAP: 5}})
     role({"sysctl": {FORWARD: 1}})
     assert lines(host) == [f"{FORWARD} = 1", f"{SWAP} = 5"]
+
+
+def test_the_hosts_overrides_stay_its_own_in_a_plays_section(host):
+    play({"sysctl": {MAPS: 70000, SWAP: 5}}, overridden_units={"sysctl": {SWAP: 5}})
+    role({"sysctl": {FORWARD: 1}})
+    assert lines(host) == [f"{FORWARD} = 1", f"{MAPS} = 70000"]
 
 
 @pytest.mark.parametrize("run", [role, play])
@@ -178,6 +184,7 @@ def test_keep_units_false_replaces_all_but_the_keys_of_a_task_that_is_not_exclus
 def test_a_mistyped_key_fails_its_task_and_no_other(host):
     role({"sysctl": {FORWARD: 1}})
     assert "vm.swapiness" in sysctl({"vm.swapiness": 5})["msg"]
+    assert lines(host) == [f"{FORWARD} = 1"]
     assert_quiet(host, lambda: role({"sysctl": {FORWARD: 1}}), lambda: sysctl({SWAP: 5}))
     assert lines(host) == [f"{FORWARD} = 1", f"{SWAP} = 5"]
 
@@ -205,6 +212,8 @@ def test_a_refused_section_that_omits_the_unit_drops_no_key(host, units):
 
 
 def test_a_failed_task_does_not_fail_the_other_tasks(host):
+    assert "msg" in task("kernel_modules", load=["tun", "mistyped"])
+    assert LOAD not in host.files
     task("kernel_modules", load=["tun"])
     assert task("kernel_modules", load=["mistyped"])["reason"] == "StepFailed"
     assert task("kernel_modules", load=["tun"])["state"] == "converged"

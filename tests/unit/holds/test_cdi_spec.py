@@ -338,7 +338,7 @@ def test_without_a_vendor_spec_a_hold_has_only_variables() -> None:
     assert spec["containerEdits"] == {"env": ["BCD_ALLOCATION_ID=alloc_1", f"NVIDIA_VISIBLE_DEVICES={A},{B}"]}
     (said,) = spec_notes(hold, resolved(hold), (), wsl=False, ceiling=None)
     assert said.startswith("This host has no CDI spec for nvidia.com/gpu: ")
-    assert "Configure container_toolkit with cdi: true" in said
+    assert "Converge container-toolkit with cdi: true" in said
     assert len(said) <= 160  # the pass report shows no more of a note, and the fix is at its end
     assert (
         spec_notes(hold, resolved(hold), (vendor({A: node("/dev/a"), B: node("/dev/b")}),), wsl=False, ceiling=None)

@@ -13,7 +13,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.unit.app.helper.helped import stand_in
 from tests.unit.fakes.hold_host import KUBERNETES, assign, converge_holds, events, hold_host, uuids
-from tests.unit.fakes.tasks import run_task
 
 GPU, OTHER = uuids(hold_host())
 CDI_ON = '["/etc/cdi","/var/run/cdi"]\n'
@@ -76,7 +75,10 @@ def test_a_hold_that_only_docker_cannot_use_comes_with_a_warning():
     assert "Restart Docker" in warning
 
 
+@pytest.mark.needs_ansible
 def test_a_task_fails_for_a_spec_that_no_runtime_can_read(monkeypatch):
+    from tests.unit.fakes.tasks import run_task
+
     host = stand_in(monkeypatch, docker_host(runs=False, dockerd="", containerd="", podman="4.3.1"))
     task = partial(run_task, "cdi_holds", assignments=[assign("a", GPU)])
     assert "No container could use a: podman 4.3.1 cannot use holds" in task(max_cdi_version="0.7.0")["msg"]

@@ -256,7 +256,7 @@ def test_no_kernel_lock_outlasts_its_reason(host, admin, change):
         converge(admin, hold=False)
     elif change == "removal":
         held = set(host.apt.held)
-        [command] = set(re.findall(r"apt-mark unhold .*", printed(admin.converge({}))))
+        [command] = set(re.findall(r"apt-mark unhold .*", printed(admin.converge({"nvidia-driver": "unmanaged"}))))
         assert host.apt.held == held
         publish_updates(host)
         assert command in str(doctor_result())
@@ -333,7 +333,8 @@ def test_a_working_driver_is_spared_a_change_that_needs_a_newer_kernel(host, adm
     packages = host.apt.versions()
     assert "Only a newer kernel can have" in printed(admin.converge(units, check=True))
 
-    result = admin.converge(units, spare_driver=True)
+    host.render("blender")
+    result = admin.converge(units)
     assert host.apt.versions() == packages
     assert host.faults() == []
     assert "stays, because a change would break it until a reboot" in printed(result)

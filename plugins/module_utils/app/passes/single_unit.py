@@ -19,7 +19,7 @@ from ..run.result import failed_unit, render_unit, with_warnings
 from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from ..run.single_unit import reconcile_single_unit
 from ..run.success import describe_unmet
-from .features import export_if_configured, obeying_rollout, refresh_holds, with_slurm
+from .features import export_if_configured, obeying_rollout, protect_holds, refresh_holds, with_slurm
 from .in_the_way import with_work_in_the_way
 from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
@@ -54,6 +54,9 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
             warnings += refresh_holds([outcome], host, records)
             warnings += record_new_devices([outcome], host)
             warnings += undone_warnings([outcome], others, host, records)
+            if exposed := protect_holds(host, records):
+                outcome = outcome._replace(changed=True)
+                warnings += exposed
             if boot := boot_conditions(host):
                 outcome = postpone_reboot(outcome)
                 warnings.append(boot[0].message)

@@ -15,7 +15,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import St
 from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, converge_driver, running, shown
 from tests.unit.fakes.driver_machine import STAMP
 from tests.unit.fakes.package_sources import OTHER_FINGERPRINT, OTHER_KEY, UNREACHABLE
-from tests.unit.lived_in.administrator import connect
 from tests.unit.units.nvidia_driver.test_companions import BUILD, COMPANIONS, TO_580, site
 from tests.unit.units.nvidia_driver.test_source import SETTINGS, SOURCE, URL, VERSION, StockHost, converged
 
@@ -90,7 +89,10 @@ def test_a_new_repository_is_tried_and_removed_again(is_fresh):
         target(host, {**SETTINGS, "branch": "590"})
 
 
+@pytest.mark.needs_ansible
 def test_the_repository_that_a_task_has_set_counts_for_the_sections_branch(monkeypatch):
+    from tests.unit.lived_in.administrator import connect
+
     host = StockHost()
     connect(monkeypatch, host)
     units = {"nvidia-driver": {"repository": SETTINGS["repository"]}}

@@ -40,7 +40,6 @@ from tests.unit.fakes.hold_host import (
 )
 from tests.unit.fakes.hold_host import converge_holds as converge_holds_unit
 from tests.unit.fakes.slice_host import reboot_slices, slice_folder
-from tests.unit.fakes.tasks import run_task
 
 SERVICE = "bcd-holds.service"
 UNIT_FILE = f"/etc/systemd/system/{SERVICE}"
@@ -276,10 +275,14 @@ def test_root_names_another_group_which_must_exist(host):
     assert group_of(ENV) == 1200
 
 
+@pytest.mark.needs_ansible
 @pytest.mark.parametrize(
-    ("module", "options"), [("host_section", {"units": {}}), ("cdi_holds", {"assignments": [assign("b", OTHER)]})]
+    ("module", "options"),
+    [("host_section", {"units": {}}), ("sysctl", {}), ("cdi_holds", {"assignments": [assign("b", OTHER)]})],
 )
 def test_any_pass_protects_the_env_of_an_earlier_release(host, monkeypatch, module, options):
+    from tests.unit.fakes.tasks import run_task
+
     group_of = add_groups(stand_in(monkeypatch, host), docker=990)
     run(host, HOLD)
     program = host.files[PROGRAM]

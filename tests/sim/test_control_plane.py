@@ -92,7 +92,7 @@ def test_every_host_gets_a_status_and_text_stays_data(tmp_path, playbook, progra
     specs = {
         "held": {"generation": "4", "devices": [HOLD, {**HOLD, "allocation_id": "odd", "binding": BRACES}]},
         "unit": {"generation": 4, "host": {**SYSCTL, "cpu": {BRACES: 1}}},
-        "malformed": {"host": SYSCTL, "devices": [{**HOLD, "allocation_id": BRACES}]},
+        "malformed": {"host": SYSCTL, "devices": [HOLD], BRACES: 1},
         "down": {"host": SYSCTL},
     }
     hosts = build(tmp_path, dict.fromkeys(specs, ISOLATED), {"held": PROFILES["h100"]})

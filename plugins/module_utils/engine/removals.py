@@ -22,7 +22,10 @@ LEFT_IN_PLACE = {
     NVIDIA_DRIVER: ("the driver stays installed", ""),
     FABRIC_MANAGER: ("Fabric Manager keeps running", ""),
     GPU_SETTINGS: ("the GPUs keep their settings", "To undo them, first set the default power limit or ECC mode."),
-    MIG_LAYOUT: ("the GPUs keep their layout", 'To undo it, first set layout: "off".'),
+    MIG_LAYOUT: (
+        "the GPUs keep their layout",
+        'To undo it, first set layout: "off" (a task needs exclusive: true).',
+    ),
     CONTAINER_TOOLKIT: ("the toolkit stays installed and configured", ""),
 }
 

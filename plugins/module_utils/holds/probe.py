@@ -83,11 +83,12 @@ def probe(host: Host, section: Section, history: History) -> State:
     wanted = with_rejected_holds(section, observed.held).assignments
     edited = edited_holds(section, observed.held)
     new = _to_bind(wanted, {name: held for name, held in observed.held.items() if name not in edited})
+    leaving = leaving_holds(section, observed.held)
     if root:
         observed = with_env_access(host, observed, wanted)
-        observed = _with_users(host, observed, [*edited, *leaving_holds(section, observed.held)])
+        observed = _with_users(host, observed, [*edited, *leaving])
     has_passthrough = _has_passthrough(section, observed)
-    if wanted:
+    if wanted or leaving:  # a hold that its container keeps is repaired too
         observed = with_devices(host, observed, history, wanted)
     elif has_passthrough or observed.releases or observed.lost_releases:
         observed = observed._replace(cards=deferred(read_cards, host), wsl=host.exists(WSL))

@@ -74,7 +74,7 @@ class Gate(NamedTuple):
 
 
 def _has_only_holds(gpu: Mapping[str, Any]) -> bool:
-    """`busy` has an entry for each tenant, holds included. An older helper reports only allocations and processes."""
+    """`busy` has an entry for each tenant, holds included."""
     return gpu.get("processes") == [] and len(gpu.get("busy") or ()) <= len(gpu.get("allocations") or ())
 
 
@@ -109,7 +109,7 @@ def describe_wait(subject: str, wanted: Mapping[str, Any], kept: Mapping[str, An
 def _describe_users(gpu: Mapping[str, Any]) -> str:
     users = [f"allocation {name}" for name in gpu.get("allocations") or ()]
     users += [f"process {process.get('pid')} ({process.get('name')})" for process in gpu.get("processes") or ()]
-    users = users or list(map(str, gpu.get("busy") or ()))
+    users = list(dict.fromkeys(users or map(str, gpu.get("busy") or ())))
     remark = ", whose instances nvidia-smi does not report" if has_unknown_layout(gpu) else ""
     return f"GPU {gpu.get('index')} ({', '.join(users) or 'nvidia-smi does not report its processes'}){remark}"
 

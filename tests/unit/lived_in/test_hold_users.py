@@ -28,7 +28,9 @@ def release(site, name):
 @pytest.mark.parametrize("kind", [pytest.param("gpu", marks=pytest.mark.quick), "mig", "slot"])
 def test_a_hold_stays_while_its_container_runs(host, site, kind):
     device = serve_on_hold(site, kind)
-    assert "team: It cannot be released while container serve is running" in release(site, "team")["msg"]
+    message = release(site, "team")["msg"]
+    assert "team: It cannot be released while container serve is running" in message
+    assert "not present" not in message
     assert "It cannot be edited while container serve" in holds(site, assign("team", device, env=["A=b"]))["msg"]
     host.play(("docker", "stop", "serve"))
     assert release(site, "team")["released"] == ["team"]

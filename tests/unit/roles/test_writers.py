@@ -366,17 +366,71 @@ def test_per_numa_of_one_task_never_rescales_the_pages_of_another(host):
 
 
 @pytest.mark.slow
-def test_tasks_may_name_one_gpu_in_different_ways_and_in_any_order(monkeypatch):
-    host = stand_in(monkeypatch, WholeHost())
-    play({"nvidia-driver": UNITS["nvidia-driver"]})
-
+def test_tasks_may_name_one_gpu_in_different_ways_and_in_any_order(server):
     def limit(select, watts):
         return task("gpu_settings", gpus=[{"select": select, "power_limit_watts": watts}])
 
-    def limits():
-        query = ("nvidia-smi", "--query-gpu=power.limit", "--format=csv,noheader,nounits")
-        return host.programs["nvidia-smi"](host, query).out.split()
-
     limit({"index": 0}, 300)
-    assert_quiet(host, lambda: limit({"uuid": uuids(host)[0]}, 350), lambda: limit({"model": "*"}, 400))
-    assert limits() == ["350.00", "400.00"]
+    assert_quiet(server, lambda: limit({"uuid": uuids(server)[0]}, 350), lambda: limit({"model": "*"}, 400))
+    assert query(server, "power.limit") == ["350.00", "400.00"]
+
+
+@pytest.fixture
+def server(monkeypatch):
+    server = stand_in(monkeypatch, WholeHost())
+    role({"nvidia-driver": UNITS["nvidia-driver"]})
+    return server
+
+
+def query(server, field):
+    argv = ("nvidia-smi", f"--query-gpu={field}", "--format=csv,noheader,nounits")
+    return server.programs["nvidia-smi"](server, argv).out.split()
+
+
+@pytest.mark.slow
+def test_a_host_wide_value_wins_over_entries_that_would_leave_it_no_gpu(server):
+    role({"gpu-settings": {"gpus": [{"select": {"model": "*"}, "powerLimitWatts": 500}]}})
+    task("gpu_settings", power_limit_watts=400)
+    assert query(server, "power.limit") == ["400.00", "400.00"]
+
+
+@pytest.mark.slow
+def test_a_host_wide_value_names_the_gpu_that_another_task_has_set_apart(server):
+    task("gpu_settings", gpus=[{"select": {"index": 0}, "power_limit_watts": 300}])
+    [advice] = task("gpu_settings", power_limit_watts=400)["advice"]
+    assert "powerLimitWatts does not apply to index 0" in advice
+    assert query(server, "power.limit") == ["300.00", "400.00"]
+
+    task("gpu_settings", power_limit_watts=400, exclusive=True)
+    assert query(server, "power.limit") == ["400.00", "400.00"]
+
+
+def as_task(layout):
+    return task("mig_layout", **layout)
+
+
+def as_reverted_inventory(layout):
+    result = role({"mig-layout": layout})
+    assert "msg" not in role(SYSCTL)
+    return result
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("give_up", [as_task, as_reverted_inventory])
+@pytest.mark.parametrize("busy", [[0], [0, 1]])
+def test_the_agent_does_not_carry_out_a_change_that_was_given_up(server, give_up, busy):
+    for index in busy:
+        server.machine.occupy(index, pid=4242 + index)
+    server.sync()
+    assert "msg" in give_up({"layout": "7g.80gb"})
+    modes = query(server, "mig.mode.current")
+    assert modes[0] == "Disabled"
+
+    for card in server.machine.cards:
+        card.processes.clear()
+    server.sync()
+    run_agent(server)
+    assert query(server, "mig.mode.current") == modes
+
+    assert "msg" not in task("mig_layout", layout="7g.80gb")
+    assert query(server, "mig.mode.current") == ["Enabled", "Enabled"]

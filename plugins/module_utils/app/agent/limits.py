@@ -28,7 +28,7 @@ NEEDS_RESTART = (
     f"devices, and the agent cannot restart them. {ROLL_OUT}"
 )
 NEEDS_SECTION = (
-    "The agent does not begin this change, because a later rollout's section omits this unit. "
+    "The agent does not begin this change, because its task has failed or a later section omits this unit. "
     f"Run {host_command('converge')} with a section that sets the unit, or that removes it."
 )
 

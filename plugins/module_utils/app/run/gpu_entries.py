@@ -1,13 +1,13 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Let two writers name one GPU in different ways, such as by its index and by its UUID."""
+"""Compare the entries of `gpus` from several writers, whose selectors may name the same GPUs in different ways."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...errors import BcdError, NotKnownYet
@@ -37,3 +37,29 @@ def with_known_selectors(given: Settings, accepted: Settings, host: Host) -> Set
 
         return {**given, GPUS: list(map(respelled, given[GPUS]))}
     return given
+
+
+class Overruling(NamedTuple):
+    """Other writers' entries that overrule a host-wide value on every GPU, and advice on those that leave it some."""
+
+    entries: Sequence[Settings] = ()
+    advice: str = ""
+
+
+def find_overruling(given: Settings, others: Settings, host: Host) -> Overruling:
+    """Return the parts of the others' entries that have another value for one of the given host-wide settings."""
+    own = [entry.get("select") for entry in given.get(GPUS, ())]
+    entries: list[Settings] = []
+    advice = []
+    for key in sorted(given.keys() - {GPUS}):
+        differing = [
+            it for it in others.get(GPUS, ()) if it.get(key, given[key]) != given[key] and it["select"] not in own
+        ]
+        with suppress(BcdError, NotKnownYet):
+            selects = [check_select(entry["select"], "select") for entry in differing]
+            gpus = physical_gpus(host, read_record(host)) if selects else ()
+            if gpus and all(any(matches(select, gpu) for select in selects) for gpu in gpus):
+                entries += [{"select": entry["select"], key: entry[key]} for entry in differing]
+            elif selects:
+                advice.append(f"{key} does not apply to {', '.join(map(str, selects))}, which has another value.")
+    return Overruling(entries, " ".join((*advice, "To replace all settings, use exclusive: true.")) if advice else "")

@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ...engine.host import Host
-from ...engine.outcome import Outcome
+from ...engine.outcome import Advice, Outcome
 from ...engine.plan import Shareable
 from ...engine.state_files import StateFiles
 from ...errors import NotKnownYet, Refused
@@ -23,14 +23,17 @@ from .accepted_input import is_refused
 from .options import Writer
 from .order import EMPTY_CONTEXT, Catalog, reconcile_unit
 from .summary import UnitRequest
-from .writers import WRITERS, Claims, unit_writers, units_part
+from .writers import WRITERS, Claims, omitted_units, unit_writers, units_part
 
 Settings = Mapping[str, Any]
 Entries = dict[str, str]
 
 TASKS: tuple[Writer, ...] = ("task", "shared")
 MAX_ENTRIES = 2048  # that tasks may add to one unit
-HOW_TO_REMOVE_SPECS = "Send a newer spec. If the host has left its control plane, set take_over for one run."
+HOW_TO_REMOVE_SPECS = (
+    "Send a newer spec. If the host has left its control plane, run converge once with the extra variable "
+    "bcd_converge_take_over=true."
+)
 
 
 class _Managed(NamedTuple):
@@ -77,7 +80,11 @@ class Merge:
         self._host = host
         self._records = records
         self._before = records.accepted_units()
+        self._applied = records.applied()
+        self._waiting = records.before_waiting()
+        self._omitted = omitted_units(records)
         self._changes: dict[str, _Change] = {}
+        self._advice: dict[str, str] = {}
         self.writers = unit_writers(records)  # before the run
         self.inherited: dict[str, dict[str, Any]] = {}  # by unit: the settings that the run keeps without naming them
 
@@ -157,25 +164,39 @@ class Merge:
         """Return the part of asked.json to save with the new settings of these units."""
         return units_part(self._records, {unit: self._changes[unit].claims for unit in units if unit in self._changes})
 
-    def finish(self, outcomes: Mapping[str, Outcome], may_wait: bool) -> None:
-        """Record the writers of the accepted settings, and take back a task's additions that have failed.
+    def with_advice(self, outcome: Outcome) -> Outcome:
+        """Return the outcome with what the user should know of the other writers' settings."""
+        if outcome.unit not in self._advice:
+            return outcome
+        return outcome._replace(notes=(*outcome.notes, Advice(self._advice[outcome.unit])))
 
-        A mistyped key must not outlast its task, or it would fail every other writer of the unit. Unless `may_wait`,
-        an addition that is not ready has failed too.
+    def finish(self, outcomes: Mapping[str, Outcome], may_wait: bool, kept: Collection[str] = ()) -> None:
+        """Record the writers of the accepted settings, and keep the agent from a change that its writer has given up.
+
+        That is a task's which has failed, as a wait does unless `may_wait`, or that of a unit which the section now
+        lacks. `kept` are those units.
         """
         if self._host.predicted:
             return
         accepted = {}
+        given_up = [unit for unit in kept if unit in self._waiting and self._is_own(unit)]
         for unit, change in self._changes.items():
             outcome = outcomes.get(unit)
             if outcome is None or is_refused(outcome) or not self._records.is_requested(unit, change.settings):
                 continue
             accepted[unit] = change.claims
-            if change.is_addition and _has_failed(outcome, may_wait):
+            is_busy = self._writer in TASKS and change.settings is not None and not may_wait and _is_busy(outcome)
+            if (change.is_addition and _has_failed(outcome, may_wait)) or (is_busy and not outcome.changed):
                 accepted[unit] = self.writers.get(unit, {})
                 self._take_back(unit)
-        if accepted:
-            self._records.save_accepted_input(**units_part(self._records, accepted))
+            if is_busy and (outcome.changed or unit in self._omitted):  # the earlier settings would undo a part
+                given_up.append(unit)
+        if accepted or given_up:
+            self._records.save_accepted_input(**units_part(self._records, accepted, given_up))
+
+    def _is_own(self, unit: str) -> bool:
+        claims = self.writers.get(unit, {})
+        return self._writer not in TASKS and bool(claims) and claims.keys() <= {*self._replaces}
 
     def _take_back(self, unit: str) -> None:
         """Restore the accepted settings, and the boot files of a unit that has no other effect at boot."""
@@ -185,6 +206,10 @@ class Merge:
             plain = loaded._replace(check=loaded.plain_check or loaded.check)
             request = UnitRequest(unit, before, leaves=before is None)
             reconcile_unit(request, lambda _name: plain, self._host, self._records, "none", EMPTY_CONTEXT)
+        else:
+            self._records.apply(unit, self._applied.get(unit))
+            if unit not in self._waiting:
+                self._records.end_waiting(unit)
         self._records.save_requested_unit(unit, before)
 
     def _with_settings(self, unit: str, given: Settings) -> _Change:
@@ -198,7 +223,8 @@ class Merge:
         old = self._managed(unit, rules)
         if unit not in self._before and (unknown := [name for name in old.entries if name not in named]):
             old = _Managed(old.entries, {"task": unknown})  # they are from a boot file, and may be a task's
-        new = _with_entries(old.without_writers(self._replaces), named, self._writer, rules)
+        others = self._without_overruling(unit, given, old.without_writers(self._replaces), rules)
+        new = _with_entries(others, named, self._writer, rules)
         inherited = {name: text for name, text in new.entries.items() if name not in named}
         if not inherited:
             return _Change(given, new.claims, self._is_addition(unit, old, new))
@@ -224,6 +250,17 @@ class Merge:
 
         sharing_of(self._catalog(unit)).to_entries(given)  # raises Refused for a wrong type
         return with_known_selectors(given, self._before[unit], self._host)
+
+    def _without_overruling(self, unit: str, given: Settings, others: _Managed, rules: Shareable) -> _Managed:
+        """Take out the other writers' values for single GPUs or models that would leave the given one no GPU."""
+        if not any(name.startswith(f"{GPUS} ") for name in others.entries):
+            return others
+        from .gpu_entries import find_overruling
+
+        overruling = find_overruling(given, rules.to_settings(others.entries), self._host)
+        if overruling.advice:
+            self._advice[unit] = overruling.advice
+        return others.without(rules.to_entries({GPUS: overruling.entries}) if overruling.entries else ())
 
     def _is_addition(self, unit: str, old: _Managed, new: _Managed) -> bool:
         """A first task stays accepted, because taking it back would remove its unit, unless that is only a file."""
@@ -308,6 +345,10 @@ def _boot_entries(rules: Shareable, host: Host) -> Entries:
         with suppress(Refused):  # a comment, an install line or a local edit
             entries.update(rules.to_entries(part))
     return entries
+
+
+def _is_busy(outcome: Outcome) -> bool:
+    return any(wait.reason == "Busy" and not wait.by_release for wait in outcome.pending)
 
 
 def _has_failed(outcome: Outcome, may_wait: bool) -> bool:

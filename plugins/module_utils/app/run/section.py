@@ -177,7 +177,8 @@ class _SectionPass:
             if not refused and len(accepted) == len(requests):
                 self._remember_options(requests, outcomes, staying=[*scope.kept, *waiting])
             if self.merge:
-                self.merge.finish(outcomes, may_wait=self._may_wait(outcomes))
+                self.merge.finish(outcomes, may_wait=self._may_wait(outcomes), kept=scope.kept)
+                outcomes = {unit: self.merge.with_advice(outcome) for unit, outcome in outcomes.items()}
         except StepFailed as error:
             outcomes = _all_failed(outcomes, error)
 

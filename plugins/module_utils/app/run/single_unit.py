@@ -54,7 +54,7 @@ def reconcile_single_unit(
     merge.finish({unit: outcome}, may_wait=not describe_unmet([outcome], records))
     if unit_request.leaves:
         outcome = as_removal(outcome, was_applied, records, host.predicted)
-    return outcome, [*config_warnings(host), *outcome.warnings]
+    return merge.with_advice(outcome), [*config_warnings(host), *outcome.warnings]
 
 
 def _task_merge(request: SingleUnitRequest, catalog: Catalog, host: Host, records: StateFiles) -> Merge:

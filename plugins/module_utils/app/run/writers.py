@@ -70,7 +70,7 @@ def units_of(records: StateFiles, writers: Collection[Writer]) -> list[str]:
 
 
 def omitted_units(records: StateFiles) -> list[str]:
-    """Return the units whose change has waited ever since a rollout's newer section lacked them."""
+    """Return the units whose waiting change the agent leaves alone, because a later section lacks them or it failed."""
     asked = records.accepted_input()
     earlier = [unit for unit, owner in asked.get("owners", {}).items() if owner == "omitted"]
     return [unit for unit in records.before_waiting() if unit in asked.get("writers", {}).get("omitted", earlier)]

@@ -19,7 +19,7 @@ from .state import State
 from .switch import NEW_KERNEL, REBOOTED
 
 MONITORS = programs_of(*Role) | {"nvtop", "nvitop", "gpustat", "btop"}
-ROLL_OUT = ", or change the driver with the playbook bettercompute.bcd.rollout"
+ROLL_OUT = ", or set the driver in the inventory and run the playbook bettercompute.bcd.rollout"
 OVERRIDE = "With spare_driver: false, it is installed at once, and new GPU programs fail until the reboot."
 
 

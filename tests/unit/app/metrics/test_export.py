@@ -85,7 +85,9 @@ def test_a_whole_host_with_a_hold(host, series):
     for unit in result["units"]:
         assert now[f'unit_state{{unit="{unit["unit"]}",state="{unit["state"]}"}}'] == 1
     assert now["gpus_expected"] == now["gpus_seen"] == len(uuids(host)) > 0
-    converge({name: UNITS[name] for name in ("nvidia-driver", "fabric-manager", "container-toolkit")})
+    converge({"cpu": "absent"})
+    assert series()['unit_state{unit="sysctl",state="converged"}'] == 1
+    converge({"sysctl": "absent"})
     assert not [name for name in series() if "sysctl" in name]
 
 

@@ -41,6 +41,7 @@ minor_changes:
     plan and status playbooks - list the units that a host has and the inventory lacks. host_section and host_plan
     return them as ``unlisted``.
 bugfixes:
+  - agent - it carried out a change whose task had failed, once the GPUs were idle.
   - >-
     bcd_converge role - ``bcd_converge_units`` in ``host_vars``, a second play with the role, or a mistyped label of a
     FleetConfig took a worker out of its cluster.

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...errors import BcdError, NotKnownYet
+from ...nvidia import pci
 from ...nvidia.gpu import check_select, matches
 from ...nvidia.gpu_index import physical_gpus
 from ...nvidia.vfio import read_record
@@ -57,7 +58,8 @@ def find_overruling(given: Settings, others: Settings, host: Host) -> Overruling
         ]
         with suppress(BcdError, NotKnownYet):
             selects = [check_select(entry["select"], "select") for entry in differing]
-            gpus = physical_gpus(host, read_record(host)) if selects else ()
+            are_too_few = all(map(single_gpu_kind, differing)) and len(selects) < len(pci.gpus(host))
+            gpus = () if are_too_few or not selects else physical_gpus(host, read_record(host))
             if gpus and all(any(matches(select, gpu) for select in selects) for gpu in gpus):
                 entries += [{"select": entry["select"], key: entry[key]} for entry in differing]
             elif selects:

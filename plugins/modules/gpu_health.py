@@ -14,8 +14,8 @@ description:
   - Each finding has a verdict, which is V(ignore), V(reset), V(reboot) or V(replace). A GPU is sick if it has a finding
     with another verdict than V(ignore). Override verdicts with the option C(health) of
     M(bettercompute.bcd.host_config).
-  - Findings are saved on the host. From the first run on, passes and the agent repeat the check, and a sick GPU gets no
-    new hold. Saving findings does not count as a change.
+  - Findings are saved on the host. From the first run on, passes and the agent repeat the check. Saving findings does
+    not count as a change.
   - Cordons or uncordons the host if its configuration asks for that. A worker that may list Nodes also labels its
     cordoned Node C(bcd.bettercompute/health-cordon), by which the others count it.
   - Requires root or the helper.
@@ -48,6 +48,7 @@ options:
   fail_on:
     description:
       - The mildest verdict that fails the task.
+      - An installed driver that cannot compute ranks with V(reboot) on a host without a sick GPU.
     type: str
     choices: [reset, reboot, replace, never]
     default: never
@@ -82,7 +83,8 @@ EXAMPLES = r"""
 RETURN = r"""
 healthy:
   description:
-    - Whether every finding has the verdict V(ignore), and the loaded driver matches its library.
+    - Whether every finding has the verdict V(ignore), and an installed driver can compute. It cannot if it is not
+      loaded, does not match its library, or lacks its NVLink fabric. RV(unreadable) or RV(notes) then has the cause.
     - See RV(unreadable) for what could not be checked.
   returned: when the check ran
   type: bool

@@ -126,7 +126,7 @@ options:
     suboptions:
       monitor:
         description:
-          - Whether passes and the agent check the GPUs. With V(false), only M(bettercompute.bcd.gpu_health) does.
+          - Whether passes and the agent check the GPUs. With V(false), the doctor and new holds ignore findings too.
         type: bool
       cordon:
         description:

@@ -18,9 +18,9 @@ from ..engine.host import Host
 from ..engine.outcome import Condition
 from ..engine.root_config import read_host_config
 from ..errors import Refused, StepFailed, Unreadable
-from ..formats.pci_address import normalize_pci_address
+from ..formats.pci_address import kernel_address, normalize_pci_address
 from ..formats.text import join_within
-from ..nvidia.driver import has_mismatch
+from ..nvidia.driver import loaded_driver
 from ..nvidia.pci import BUS, list_display_devices
 from . import kernel_log
 from .description import describe
@@ -54,7 +54,6 @@ class Health(NamedTuple):
     events: tuple[LoggedError, ...] = ()
     errors: tuple[str, ...] = ()
     missing: tuple[str, ...] = ()
-    has_mismatch: bool = False  # of the loaded driver and its library, which is among the errors
 
     @property
     def findings(self) -> tuple[Finding, ...]:
@@ -84,6 +83,17 @@ def is_monitored(host: Host) -> bool:
         return read_record(host).monitored
     monitor = read_policy(host).monitor
     return read_record(host).monitored if monitor is None else monitor
+
+
+def is_assessed(host: Host) -> bool:
+    """Return whether the doctor and a new hold consult the health, which needs no earlier check. Raises StepFailed."""
+    if is_monitored(host):
+        return True
+    try:
+        read_host_config(host)
+    except (Refused, Unreadable):  # every pass reports that by itself
+        return False
+    return read_policy(host).monitor is None and loaded_driver(host) is not None
 
 
 def assess(host: Host, expected: int | None = None) -> Health:
@@ -131,8 +141,7 @@ def assess(host: Host, expected: int | None = None) -> Health:
     findings = unresolved(_with_readings(_with_events(findings, events, gpus, boot_id), readings, gpus, boot_id))
     position = max((position, *(event.time for event in events)))
     record = Record(boot_id, position, gpus, tuple(findings), last.monitored, expected, link_downs)
-    is_mismatched = bool(readings.errors) and has_mismatch(host)
-    return Health(record, policy, (*late, *events), errors, tuple(missing), is_mismatched)
+    return Health(record, policy, (*late, *events), errors, tuple(missing))
 
 
 def _after(position: int, events: Iterable[LoggedError]) -> tuple[LoggedError, ...]:
@@ -169,13 +178,13 @@ def _foreign_gpus(bus: Bus, known: Collection[str]) -> set[str]:
 def _unbound_gpus(host: Host, bus: Bus, readings: Readings) -> list[str]:
     """Return the GPUs that the driver should have taken. It may not support a model that it has no GPU of."""
     models = {model for pci, (model, _driver) in bus.items() if pci in readings.problems}
-    unbound = [pci for pci, (model, driver) in bus.items() if not driver and model in models and _is_offered(host, pci)]
+    unbound = [pci for pci, (model, driver) in bus.items() if not driver and model in models and is_offered(host, pci)]
     return [pci for pci in unbound if pci not in readings.problems]
 
 
-def _is_offered(host: Host, pci: str) -> bool:
+def is_offered(host: Host, pci: str) -> bool:
     """Return whether the kernel offers the device to its driver, and has not been told to keep it for another."""
-    return (host.read(f"{BUS}/{pci[4:].lower()}/driver_override") or "").strip() in ("", "(null)", "nvidia")
+    return (host.read(f"{BUS}/{kernel_address(pci)}/driver_override") or "").strip() in ("", "(null)", "nvidia")
 
 
 def _is_resolved(finding: Finding, boot_id: str, uuids: Collection[str]) -> bool:
@@ -240,7 +249,7 @@ def cleared_by_reset(record: Record, addresses: Collection[str]) -> Record:
 
 def findings_against_holds(host: Host) -> tuple[Finding, ...]:
     """Return the findings that keep new holds off their GPUs. Raises StepFailed."""
-    return assess(host).fatal if is_monitored(host) and not read_policy(host).allow_holds else ()
+    return assess(host).fatal if is_assessed(host) and not read_policy(host).allow_holds else ()
 
 
 def affects(finding: Finding, uuid: str, pci: str) -> bool:

@@ -104,6 +104,12 @@ def unregistered_gpus(host: Host) -> tuple[FabricState, ...]:
     return tuple(gpu for gpu in states if gpu.is_unregistered) if is_known(states) else ()
 
 
+def describe_unregistered(gpus: tuple[FabricState, ...]) -> str:
+    """Describe the GPUs that have not joined their fabric, in a sentence without its full stop."""
+    listed = ", ".join(f"{uuid} ({status or state})" for uuid, state, status in gpus)
+    return f"CUDA fails with error 802 on GPUs that have not joined the NVLink fabric: {listed}"
+
+
 def fabric_states(host: Host) -> tuple[FabricState, ...]:
     """Return every GPU's fabric state. Fall back to `nvidia-smi -q -x` if the driver lacks the query fields."""
     try:

@@ -45,8 +45,9 @@ def facts(host):
     return inventory(host, StateFiles(host))
 
 
-def doctor_warnings(host):
-    return doctor.probe_gpus(PredictedHost(host)).errors
+def doctor_problems(host):
+    gpus = doctor.probe_gpus(PredictedHost(host))
+    return (*gpus.errors, *filter(None, [gpus.fault]))
 
 
 def set_fabric(host, state):
@@ -105,7 +106,7 @@ class TestGpuHosts:
         assert outcome.steps == ()
         assert [condition.type for condition in outcome.conditions] == ["FabricManagerDown"]
         assert advice in outcome.pending[0].message
-        (warning,) = doctor_warnings(host)
+        (warning,) = doctor_problems(host)
         assert "802" in warning
         assert host.machine.cards[1].uuid in warning
 
@@ -114,7 +115,7 @@ class TestGpuHosts:
         host = make_host(B200, B200)
         set_fabric(host, state)
         assert converge(FABRIC, host, {}).conditions == ()
-        assert doctor_warnings(host) == ()
+        assert doctor_problems(host) == ()
         lose_gpu(host, 0)
         converge(FABRIC, host, {})
 
@@ -214,7 +215,7 @@ class TestGpuHosts:
         assert gpu["processes"] == [{"pid": 4242, "name": "python3"}]
         assert [device["uuid"] for device in gpu["mig_devices"]] == list(uuids.values())
         assert [found[2] for found in read_cards(host) if found.uuid == card.uuid] == [uuids]
-        (warning,) = doctor_warnings(host)
+        (warning,) = doctor_problems(host)
         assert "GPU is lost" in warning
 
     def test_mps_sets_no_memory_limit_on_unified_memory(self, make_host):
@@ -237,5 +238,5 @@ class TestGpuHosts:
         converge(MIG, host, SEVEN)
         converge(SHARING, host, MPS)
         assert len(host.machine.mps) == 1
-        assert doctor_warnings(host) == ()
+        assert doctor_problems(host) == ()
         assert [note for note in facts(host)["unreadable"] if note.startswith(("gpus", "fabric"))] == []

@@ -189,7 +189,7 @@ def test_the_doctor_after_a_system_update(host, site):
     assert site.run("rollout", **variables).stats["changed"] == [NAME]
     host.upgrade_driver()
     *findings, total = doctor_result()["report"]
-    mismatch = excerpt(format_lines(findings), "^warning +gpus ", UNINDENTED)
+    mismatch = excerpt(format_lines(findings), "^failure +gpus ", UNINDENTED)
     assert_shown("doctor-mismatch", f"{mismatch}\n...\n{total}")
 
 

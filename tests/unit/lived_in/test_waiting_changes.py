@@ -86,7 +86,8 @@ def test_health_names_a_mismatch(host, admin):
     host.upgrade_driver()
     result = sick_host.check()
     assert result["healthy"] is False
-    assert result["report"][0] == "sick (driver mismatch)"
+    assert result["report"][0] == "sick (cannot compute)"
+    assert "does not match libnvidia-ml" in result["report"][1]
 
 
 def fail_cuda_on_the_new_driver(host):

@@ -15,8 +15,9 @@ from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
 from ...health.assessment import Health, assess, cleared_by_user, is_monitored
+from ...health.driver_fault import read_driver_fault
 from ...health.record import read_record, save_record
-from ...health.verdicts import IGNORE, VERDICTS
+from ...health.verdicts import IGNORE, REBOOT, VERDICTS
 from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu import EVERY_GPU, Gpu, describe_unmatched, matches, parse_selects
 from ...nvidia.pci import with_pci_ids
@@ -25,7 +26,7 @@ from ..run.result import error_result, with_warnings
 from ..run.session import NO_ROOT, condition_journal, needs_helper, open_host
 from .pools import IN_INVENTORY, describe_capped
 from .quarantine import Quarantine, has_marks, service_outcomes, update_quarantine
-from .text import describe_finding, format_health
+from .text import cannot_compute, describe_finding, format_health
 
 NAME = "gpu-health"
 CLEAR_NEEDS_ROOT = "Only root can clear findings; the helper cannot. Set become: true for this task."
@@ -100,9 +101,11 @@ def _addresses(clear: Sequence[str], health: Health, host: Host) -> set[str]:
 
 
 def failure_message(result: Mapping[str, Any], fail_on: str) -> str:
-    """Return the findings that fail the task, followed by any error, or ""."""
+    """Return the problems that fail the task, or "". A driver that cannot compute ranks with the verdict reboot."""
     verdicts = VERDICTS[VERDICTS.index(fail_on) :] if fail_on in VERDICTS else ()
     failing = [describe_finding(finding) for finding in result.get("findings", ()) if finding["verdict"] in verdicts]
+    if REBOOT in verdicts and cannot_compute(result):
+        failing = ["The installed driver cannot compute.", *result["unreadable"], *result["notes"]]
     return " ".join((*failing, result.get("msg", ""))).strip()
 
 
@@ -143,14 +146,17 @@ def _save_and_act(health: Health, host: Host, records: StateFiles, may_cordon: b
         if health.policy.cordon:  # the check has then looked at the services too
             notes += journal.observe_units(service_outcomes(host), is_whole=False)
         quarantine = quarantine._replace(notes=(*quarantine.notes, *dict.fromkeys(notes)))
-    return _result(health, quarantine._replace(error=f"{unsaved} {quarantine.error}".strip()))
+    quarantine = quarantine._replace(error=f"{unsaved} {quarantine.error}".strip())
+    driver_fault = "" if health.fatal else read_driver_fault(host)  # a lost GPU can make each query hang
+    return _result(health, quarantine, driver_fault=driver_fault)
 
 
-def _result(health: Health, quarantine: Quarantine, known: bool = True) -> dict[str, Any]:
+def _result(health: Health, quarantine: Quarantine, known: bool = True, driver_fault: str = "") -> dict[str, Any]:
     findings = health.findings
+    notes = [driver_fault] if driver_fault and driver_fault not in health.errors else []
     return {
         "changed": quarantine.changed,
-        "healthy": not (health.fatal or health.has_mismatch) if known else None,
+        "healthy": not (health.fatal or driver_fault) if known else None,
         "verdict": findings[0].verdict if findings else IGNORE,
         "findings": [{key: getattr(finding, key) for key in FINDING_KEYS} for finding in findings],
         "events": [{"code": it.code, "pci": it.pci, "message": it.message} for it in health.events[-MAX_EVENTS:]],
@@ -161,6 +167,6 @@ def _result(health: Health, quarantine: Quarantine, known: bool = True) -> dict[
         "max_cordons": health.policy.max_cordons,
         "capped": quarantine.capped,
         "steps": [{"action": it.action, "disruption": it.disruption, "done": it.done} for it in quarantine.steps],
-        "notes": list(quarantine.notes),
+        "notes": [*notes, *quarantine.notes],
         "error": quarantine.error,
     }

@@ -39,10 +39,15 @@ def describe_finding(finding: Mapping[str, Any]) -> str:
     return describe(Finding(boot_id="", **{key: finding[key] for key in Finding._fields if key in finding}))
 
 
+def cannot_compute(result: Mapping[str, Any]) -> bool:
+    """Return whether the host is sick although no GPU is, so that its driver is the cause."""
+    return result.get("healthy") is False and result["verdict"] == IGNORE
+
+
 def summarize(result: Mapping[str, Any]) -> str:
     """Return "healthy", "unknown", or "sick" with the worst verdict."""
     if result["verdict"] != IGNORE:
         return f"sick ({result['verdict']})"
-    if result["healthy"] is False:
-        return "sick (driver mismatch)"
+    if cannot_compute(result):
+        return "sick (cannot compute)"
     return "healthy" if result["healthy"] and not result["unreadable"] else "unknown"

@@ -20,7 +20,7 @@ from ...engine.step import Effect, Step, command_line, fail, run
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...nvidia.chips import generation_of_product
-from ...nvidia.fabric import UMAD, Board, FabricState
+from ...nvidia.fabric import UMAD, Board, FabricState, describe_unregistered
 from ...nvidia.smi import client as smi
 from ...nvidia.waiting_kernel import report_remaining_lock
 from ...system.packages.locks import record_locks
@@ -159,12 +159,6 @@ def _report_unregistered(builder: PlanBuilder, observed: State) -> None:
     problem = describe_unregistered(observed.fabric)
     builder.condition(DOWN_CONDITION, "NotRunning", f"{problem}.")
     builder.wait("NotReady", f"{UNIT}: {problem}.\n{advice}")
-
-
-def describe_unregistered(gpus: tuple[FabricState, ...]) -> str:
-    """Describe the GPUs that have not joined their fabric, in a sentence without its full stop."""
-    listed = ", ".join(f"{uuid} ({status or state})" for uuid, state, status in gpus)
-    return f"CUDA fails with error 802 on GPUs that have not joined the NVLink fabric: {listed}"
 
 
 def _is_converged(observed: State, history: History) -> bool:

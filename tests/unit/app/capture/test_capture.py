@@ -48,6 +48,8 @@ def summary(results):
 @pytest.mark.parametrize("path", CAPTURES, ids=lambda path: path.name)
 def test_a_stored_capture_gives_its_results(path):
     results, recorded, _missing = replay(path.read_text())
+    if recorded["health"].get("healthy") is False:  # the doctor of that release missed it on an unmonitored host
+        recorded["doctor"]["findings"].append({"check": "gpu-health", "level": "failure"})
     assert summary(results) == summary(recorded)
 
 

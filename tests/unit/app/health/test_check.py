@@ -207,11 +207,10 @@ def test_a_gpu_that_cannot_be_read_keeps_its_findings_and_gets_no_new_ones(host)
     assert "does not match" in result["unreadable"][0]
 
 
-def test_a_host_that_never_used_health_is_not_checked(host):
+def test_passes_do_not_check_a_host_that_never_used_health(host):
     xid(host, 0, 48)
     reset("1")
     host.asked.clear()
-    assert hold(uuids(host)[0])["failures"] == []
     assert "health" not in {**section(), **status_result()}
     reapply(host, StateFiles(host), lambda _line: None)
     assert [argv for argv in host.asked if "-x" in argv or "_TRANSPORT=kernel" in argv] == []
@@ -349,3 +348,28 @@ def test_a_shortened_condition_asks_for_no_reboot():
     [condition] = Health(Record("boot", findings=findings)).conditions
     assert len(condition.message) <= 1024
     assert "reboot the node" not in condition.message
+
+
+def doctor_failures():
+    return [it["message"] for it in doctor_result()["findings"] if it["level"] == "failure" and "gpu" in it["check"]]
+
+
+def test_doctor_and_a_new_hold_see_an_xid_before_the_first_check(host):
+    sick, well = uuids(host)
+    xid(host, 0, 48)
+    [failure] = doctor_failures()
+    assert "xid-48" in failure
+    assert "gpu_reset" in failure
+    result = hold(sick, well)
+    assert [it["reason"] for it in result["failures"]] == ["device-unhealthy"]
+    assert result["bound"] == ["job_1"]
+    hold()
+    reset("0")
+    assert doctor_failures() == []
+    assert hold(sick)["bound"] == ["job_0"]
+
+
+def test_an_application_fault_stops_no_hold_before_the_first_check(host):
+    xid(host, 0, 31)
+    assert doctor_failures() == []
+    assert hold(uuids(host)[0])["bound"] == ["job_0"]

@@ -41,13 +41,17 @@ def iommu(snapshot: Snapshot) -> Iterator[CheckResult]:
 
 
 def gpus(snapshot: Snapshot) -> Iterator[CheckResult]:
-    """Check that every GPU responds and has joined its NVLink fabric, if it has one."""
-    for error in snapshot.gpus.errors:
-        yield CheckResult(WARNING, error)
+    """Check that an installed driver can compute, and that every GPU responds."""
+    state = snapshot.gpus
+    if state.fault:
+        yield CheckResult(FAILURE, state.fault)
+    for error in state.errors:
+        if error != state.fault:
+            yield CheckResult(WARNING, error)
 
 
 def gpu_health(snapshot: Snapshot) -> Iterator[CheckResult]:
-    """Report the health findings of a monitored host."""
+    """Report the health findings of a host that is monitored or has a sick GPU."""
     health = snapshot.health
     if health is None:
         return

@@ -19,7 +19,8 @@ from ....engine.state_files import ACCEPTED_INPUT, APPLIED, PASS_FILES, REBOOTS,
 from ....engine.state_format import STATE, Fields, StateFile
 from ....engine.unit_names import ORDER
 from ....errors import SEEN_AS_ROOT, BcdError, NotKnownYet, Refused, StepFailed
-from ....health.assessment import assess, is_monitored
+from ....health.assessment import Health, assess, is_assessed, is_monitored
+from ....health.driver_fault import read_driver_fault
 from ....holds.assignment import HOLD, KUBERNETES
 from ....holds.assignment import UNIT as DEVICES
 from ....holds.events import read_events
@@ -44,7 +45,6 @@ from ....nvidia.cdi.boot_order import VENDOR_SERVICE
 from ....nvidia.cdi.probe import FOLDER, broken_spec_files, describe_duplicates, missing_paths, vendor_specs
 from ....nvidia.claims import EVERY_GPU_HELD, LOST_RELEASES
 from ....nvidia.driver import loaded_driver
-from ....nvidia.fabric import unregistered_gpus
 from ....nvidia.mps import SERVICE as MPS
 from ....nvidia.next_boot.check import check_next_boot
 from ....nvidia.next_boot.menu_guard import check_new_menu
@@ -67,7 +67,6 @@ from ....trust.accepted_spec import ACCEPTED_STATE_FILE
 from ....units.container_toolkit.config import OUTPUT
 from ....units.container_toolkit.spec_path import WATCH
 from ....units.fabric_manager.mismatch import mismatch_warnings
-from ....units.fabric_manager.plan import describe_unregistered
 from ....units.hugepages.boot_service import SERVICE as HUGEPAGES
 from ....units.k8s_join.swap.probe import kubelet_allows_swap
 from ....units.k8s_join.swap.sources import parse_swaps
@@ -153,7 +152,7 @@ def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
         dcgm=_probe_part(probe_dcgm, host),
         next_boot=_probe_part(check_next_boot, host),
         new_menu=_probe_part(check_new_menu, host),
-        health=_probe_part(lambda: assess(host) if is_monitored(host) else None),
+        health=_probe_part(probe_health, host),
         training=probe_training(host, rdma_ports, rdma_rate),
         specs=_probe_part(probe_specs, host),
         gpu_requests=_probe_part(probe_gpu_requests, host),
@@ -228,8 +227,8 @@ def probe_gpus(host: Host) -> Gpus:
     driver = loaded_driver(host)
     if not (count or driver):
         return Gpus()
-    errors = (*_unresponsive_gpus(host), *_outside_fabric(host), *mismatch_warnings(host))
-    observed = Gpus(count, driver.version if driver else "", errors)
+    errors = (*_unresponsive_gpus(host), *mismatch_warnings(host))
+    observed = Gpus(count, driver.version if driver else "", errors, fault=read_driver_fault(host))
     return observed._replace(signature_warning=_signature_warning(host, is_loaded=driver is not None))
 
 
@@ -249,10 +248,12 @@ def _signature_warning(host: Host, is_loaded: bool) -> str:
     )
 
 
-def _outside_fabric(host: Host) -> tuple[str, ...]:
-    waiting = unregistered_gpus(host)
-    advice = "Converge fabric-manager, which starts the service or reports the missing prerequisite."
-    return (f"{describe_unregistered(waiting)}. {advice}",) if waiting else ()
+def probe_health(host: Host) -> Health | None:
+    """Return the health of a host that is monitored or has a sick GPU, or else None."""
+    if not is_assessed(host):
+        return None
+    health = assess(host)
+    return health if health.fatal or is_monitored(host) else None
 
 
 def _unresponsive_gpus(host: Host) -> tuple[str, ...]:

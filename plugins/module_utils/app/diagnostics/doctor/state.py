@@ -137,13 +137,15 @@ class Iommu(NamedTuple):
 class Gpus(NamedTuple):
     """The number of NVIDIA GPUs on the PCI bus, the loaded driver version ("" if none), and GPU errors.
 
-    `signature_warning` says why the running kernel rejects the driver's module, or may do so.
+    `signature_warning` says why the running kernel rejects the driver's module, or may do so. `fault` says why the
+    installed driver cannot compute, and may be among the errors.
     """
 
     number: int = 0
     driver: str = ""
     errors: tuple[str, ...] = ()
     signature_warning: str = ""
+    fault: str = ""
 
 
 class Upgrades(NamedTuple):

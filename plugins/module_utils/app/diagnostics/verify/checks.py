@@ -22,7 +22,7 @@ from ....nvidia.cdi.probe import VendorSpec, describe_duplicates, device_numbers
 from ....nvidia.cdi.spec import stale_node
 from ....nvidia.chips import PciGpu
 from ....nvidia.driver import GPUS, driver_gpus
-from ....nvidia.fabric import read_board, relevant_fabric_states
+from ....nvidia.fabric import describe_unregistered, read_board, relevant_fabric_states
 from ....nvidia.gpu import Gpu
 from ....nvidia.nvlink import Links, read_links
 from ....nvidia.smi.client import smi_output
@@ -30,7 +30,6 @@ from ....tenants.account import read_tenants
 from ....tenants.model import HOLDS
 from ....tenants.table import Action, blockers
 from ....units.container_toolkit.settings import asks_for_cdi
-from ....units.fabric_manager.plan import describe_unregistered
 from .devices import FAILED, NOT_TESTED, PASSED, WARNING, Device
 
 Verdict = tuple[str, str]

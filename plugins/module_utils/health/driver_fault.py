@@ -1,0 +1,71 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find why an installed driver cannot compute on GPUs that may themselves be healthy.
+
+This is no finding: no reset or new GPU cures it, and it does not count towards a cordon.
+"""
+
+from __future__ import annotations
+
+from ..engine.host import Host
+from ..errors import NotReady, StepFailed
+from ..nvidia import fabric, pci
+from ..nvidia.driver import has_mismatch, library_version, loaded_driver
+from ..nvidia.gpu import field_value
+from ..nvidia.smi.client import MODES, query_shared
+from ..nvidia.smi.per_gpu import query_gpu_rows
+from ..system.packages.locks import FABRIC_MANAGER_SERVICE
+from ..system.systemd.probe import has_unit, is_active
+from .assessment import is_offered
+
+FABRIC_MANAGER_PROGRAM = "nv-fabricmanager"
+FABRIC_ADVICE = "Converge fabric-manager, which starts the service or reports the missing prerequisite."
+NOT_LOADED = "The NVIDIA driver is installed, but not loaded. Converge nvidia-driver to load it or learn the cause."
+NOT_FOR_GUESTS = ("", "nouveau", "nova", "NovaCore")  # the drivers of a GPU that nobody has set aside
+
+
+def read_driver_fault(host: Host) -> str:
+    """Return the problem and its fix, or "" if none is known, as on a host without a GPU or a driver."""
+    try:
+        has_gpus = bool(query_gpu_rows(host))
+    except (NotReady, StepFailed) as error:
+        if has_mismatch(host):
+            return error.message
+        return NOT_LOADED if _should_be_loaded(host) else ""
+    try:
+        return _fabric_fault(host) if has_gpus else ""
+    except (NotReady, StepFailed):  # a GPU that does not respond is a finding
+        return ""
+
+
+def _should_be_loaded(host: Host) -> bool:
+    """The library alone is no driver, because other packages depend on it."""
+    if loaded_driver(host) or not (library_version(host) and host.which("nvidia-smi")):
+        return False
+    return any(
+        driver in NOT_FOR_GUESTS and is_offered(host, address)
+        for address, _model, driver in pci.list_display_devices(host)
+    )
+
+
+def _fabric_fault(host: Host) -> str:
+    """GPUs before Hopper report no fabric state, so only Fabric Manager itself shows theirs."""
+    if waiting := fabric.unregistered_gpus(host):
+        return f"{fabric.describe_unregistered(waiting)}. {FABRIC_ADVICE}"
+    has_service = has_unit(host, FABRIC_MANAGER_SERVICE)
+    if not (has_service or fabric.switches(host)):
+        return ""
+    if has_service and is_active(host, FABRIC_MANAGER_SERVICE):
+        return ""
+    if not fabric.read_board(host).is_switched or _runs_fabric_manager(host):
+        return ""
+    if all(field_value(row["mig.mode.current"]) == "Enabled" for row in query_shared(host, MODES)):  # no NVLinks
+        return ""
+    return f"This host has NVSwitches, and Fabric Manager is not running. {FABRIC_ADVICE}"
+
+
+def _runs_fabric_manager(host: Host) -> bool:
+    """A driver container or the site's own service may have started it. The kernel keeps 15 characters of a name."""
+    names = (host.read(f"/proc/{pid}/comm") or "" for pid in host.names("/proc") if pid.isdecimal())
+    return any(name.startswith(FABRIC_MANAGER_PROGRAM[:15]) for name in names)

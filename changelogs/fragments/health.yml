@@ -10,3 +10,7 @@ breaking_changes:
   - >-
     cdi_holds module, bcd_devices role - a new hold on a sick GPU fails as ``device-unhealthy`` also on a host where
     ``health`` has never run. To bind it regardless, set the health setting ``allow_holds``.
+bugfixes:
+  - >-
+    rollout playbook - a deleted pod kept its GPU in use, and blocked the host, while the kubelet still had its
+    checkpoint entry and its directory.

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import TypeVar
 
@@ -31,7 +31,15 @@ from ..nvidia.pods import (
     read_registered,
 )
 from ..system.kubernetes import probe as kubernetes
-from ..system.kubernetes.kubelet import Kubelet, find_kubelet, is_stopped, is_uninstalled, override_hint, pod_cgroups
+from ..system.kubernetes.kubelet import (
+    Kubelet,
+    find_kubelet,
+    has_cgroup,
+    is_stopped,
+    is_uninstalled,
+    override_hint,
+    pod_cgroups,
+)
 from ..system.kubernetes.model import DOMAIN
 from ..system.kubernetes.node import Pod
 from ..system.systemd.probe import is_enabled
@@ -180,10 +188,10 @@ def _should_answer(survey: Survey, kubelet: Kubelet) -> bool:
 
 
 def _running(host: Host, kubelet: Kubelet, uses: list[DeviceUse]) -> list[DeviceUse]:
-    """Drop the uses of pods that have succeeded or failed, and give the others both a name and a UID where possible.
+    """Drop the uses of pods that have ended or are gone, and give the others both a name and a UID where possible.
 
     A finished pod's checkpoint entry and directory last as long as its Pod object, and before Kubernetes 1.34 the
-    kubelet also lists it. If the API server does not respond, every pod counts.
+    kubelet also lists it. A deleted pod's last longer still. If the API server does not respond, every pod counts.
     """
     if not uses:
         return []
@@ -192,8 +200,10 @@ def _running(host: Host, kubelet: Kubelet, uses: list[DeviceUse]) -> list[Device
     running = []
     for use in uses:
         key = use.uid or use.pod
-        pod = objects.get(key)
+        pod = objects.get(key) if objects else None
         if pod is None:
+            if use.uid and objects is not None and _is_deleted(host, use.uid, objects.values()):
+                continue
             name, uid = identities.get(key, (use.pod, use.uid))
             running.append(use._replace(pod=name, uid=uid))
         elif not pod.is_terminal:
@@ -201,13 +211,20 @@ def _running(host: Host, kubelet: Kubelet, uses: list[DeviceUse]) -> list[Device
     return running
 
 
-def _read_pod_objects(host: Host, kubelet: Kubelet) -> dict[str, Pod]:
-    """Return the Node's pods by UID and by name, or none if the API server does not respond."""
+def _is_deleted(host: Host, uid: str, objects: Iterable[Pod]) -> bool:
+    """A static pod's object has another UID, and a pod that was deleted by force runs on without one."""
+    return all(pod.static_uid != uid for pod in objects) and not has_cgroup(host, uid)
+
+
+def _read_pod_objects(host: Host, kubelet: Kubelet) -> dict[str, Pod] | None:
+    """Return the Node's pods by UID and by name, or None if the API server does not respond."""
     try:
         member = kubernetes.read_cluster(host, kubelet)
-        objects = kubernetes.pods(host, member) if member else ()
+        if member is None:
+            return None
+        objects = kubernetes.pods(host, member)
     except (BcdError, NotKnownYet):
-        return {}
+        return None
     return {key: pod for pod in objects for key in (pod.uid, pod.name)}
 
 

@@ -132,6 +132,7 @@ class Tenants:
     def init_pod(self):
         containers = [Container(kind, ("mlx5_0",), kind, resource="rdma/hca") for kind in ("init", "app")]
         hold_host.add_kubelet(self.host, Pod(UID, "train", tuple(containers)))
+        self.host.put(f"/sys/fs/cgroup{POD_CGROUP}/cgroup.procs", "")
         return UID
 
     def container(self):

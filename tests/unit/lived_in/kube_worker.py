@@ -63,6 +63,7 @@ class KubeWorker(LivedInHost, KubeHost):
 
     def __init__(self, cluster):
         self.mig_strategy, self.replicas, self.offered_devices, self.gpu_pods = "none", 1, [], []
+        self.deleted_gpu_pods = []  # the kubelet keeps them in its checkpoint until it next allocates a device
         self.deletions, self.daemon_pods, self.crashing = Counter(), set(), set()
         self.plugin_fails_on = None  # a driver branch
         machine = Machine.from_products(("H100-80GB", "H100-80GB"))
@@ -188,7 +189,7 @@ class KubeWorker(LivedInHost, KubeHost):
         ids = self.offered_devices
         if self.replicas > 1:
             ids = [f"{device}::{replica}" for device in ids for replica in range(self.replicas)]
-        checkpoint = json.loads(pods.checkpoint(self.gpu_pods))
+        checkpoint = json.loads(pods.checkpoint([*self.deleted_gpu_pods, *self.gpu_pods]))
         checkpoint["Data"]["RegisteredDevices"] = {RESOURCE: ids}
         self.put(CHECKPOINT, json.dumps(checkpoint))
         self.cluster.nodes[NAME]["status"]["allocatable"] = {RESOURCE: str(len(ids))}
@@ -205,6 +206,7 @@ class KubeWorker(LivedInHost, KubeHost):
         answer = pods.field(1, pods.field(1, "NVIDIA_VISIBLE_DEVICES") + pods.field(2, device))
         container = pods.Container("main", (device,), resource=RESOURCE, answer=answer)
         self.gpu_pods = [pods.Pod(self.uid_of(TRAINING), TRAINING, (container,), "default")]
+        self.deleted_gpu_pods = []
         self._add_pod(TRAINING, "ReplicaSet")
         self._checkpoint()
         for card in toolkit.by_variable(self, device, self.has_own_toolkit):
@@ -216,6 +218,7 @@ class KubeWorker(LivedInHost, KubeHost):
 
     def drain_pods(self):
         self.finish("python3")
+        self.deleted_gpu_pods += self.gpu_pods
         self.gpu_pods = []
         self._remove_pod(TRAINING)
         self._checkpoint()

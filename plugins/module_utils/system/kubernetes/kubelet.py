@@ -32,6 +32,7 @@ PROGRAM = "kubelet"
 PROGRAMS = frozenset((PROGRAM, *(name for layout in LAYOUTS for name in layout.embedded_in)))
 UNIT_FOLDERS = ("/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system")
 KUBEADM_DROP_IN = f"{SERVICE}.d/10-kubeadm.conf"
+QOS_CLASS = re.compile(r"(?:burstable|besteffort)(?:\.slice)?$")  # the name of its cgroup
 CGROUPS = "/sys/fs/cgroup"
 SERVICE_CGROUPS = (f"{CGROUPS}/system.slice", f"{CGROUPS}/systemd/system.slice", f"{CGROUPS}/runtime.slice")
 
@@ -247,11 +248,20 @@ def _configured_endpoint(host: Host, options: Mapping[str, str]) -> str:
 
 def pod_cgroups(host: Host) -> tuple[str, ...]:
     """Return the kubepods cgroups that have processes, under cgroup v1 or v2 and any cgroup root."""
+    return tuple(path for path in _kubepods_cgroups(host) if _is_populated(host, path))
+
+
+def has_cgroup(host: Host, uid: str) -> bool:
+    """Return whether a pod has a cgroup, which is in kubepods or in that of its QoS class. systemd writes _ for -."""
+    parents = _kubepods_cgroups(host)
+    parents += [f"{top}/{name}" for top in parents for name in host.names(top) if QOS_CLASS.search(name)]
+    return any(f"pod{uid}" in name.replace("_", "-") for parent in parents for name in host.names(parent))
+
+
+def _kubepods_cgroups(host: Host) -> list[str]:
     tops = [f"{CGROUPS}/{name}" for name in host.names(CGROUPS)]
     below = [f"{top}/{name}" for top in tops for name in host.names(top)]
-    return tuple(
-        path for path in (*tops, *below) if "kubepods" in path.rpartition("/")[2] and _is_populated(host, path)
-    )
+    return [path for path in (*tops, *below) if "kubepods" in path.rpartition("/")[2]]
 
 
 def _is_populated(host: Host, cgroup: str) -> bool:

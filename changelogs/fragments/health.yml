@@ -10,6 +10,10 @@ breaking_changes:
   - >-
     cdi_holds module, bcd_devices role - a new hold on a sick GPU fails as ``device-unhealthy`` also on a host where
     ``health`` has never run. To bind it regardless, set the health setting ``allow_holds``.
+  - >-
+    kube_node and slurm_node modules - ``state: drained`` fails while pods or jobs remain, or if the API server does not
+    answer. It used to pass, and the next task ran beside them. To let it pass, register its result as ``node`` and add
+    ``failed_when: node.reason is defined``.
 bugfixes:
   - >-
     rollout playbook - a deleted pod kept its GPU in use, and blocked the host, while the kubelet still had its

@@ -16,8 +16,8 @@ description:
     Set O(bettercompute.bcd.host_config#module:kubelet) then.
   - Removes only a cordon that bcd set. The cordon is tracked in a state file on the host, so this also works after a
     killed run or a reboot.
-  - A Node that someone else cordoned is left unchanged. The task succeeds, with an entry in RV(pending) and
-    RV(cordoned_by=others).
+  - A Node that someone else cordoned is left unchanged. The result has an entry in RV(pending) and
+    RV(cordoned_by=others). O(state=drained) then fails at once unless RV(pods) is empty.
   - A cordon of M(bettercompute.bcd.gpu_health) is shared, and stays until both have lifted it.
   - Requires root, and does not use the helper.
 options:
@@ -29,9 +29,9 @@ options:
       - A drain waits only for the pods that existed when it began. A replacement that lands on the same Node, for
         example because it tolerates the cordon, stays and is listed in RV(notes).
       - While a PodDisruptionBudget or a webhook refuses the eviction of a pod, the Node's other pods stay.
-      - If pods remain after O(timeout), the Node is uncordoned. RV(pending) names the protected pods, or else all that
-        remain. If the API server refuses an eviction with another status than 429, as for a pod under two budgets, the
-        Node is uncordoned and the task fails.
+      - If pods remain after O(timeout), the Node is uncordoned and the task fails. RV(pending) names the protected
+        pods, or else all that remain. It fails at once if the API server refuses an eviction with another status than
+        429, as for a pod under two budgets.
       - V(schedulable) removes a cordon that bcd set. RV(pending) has an entry until the kubelet has reported
         the Node as Ready in this boot.
     type: str
@@ -104,9 +104,7 @@ EXAMPLES = r"""
   bettercompute.bcd.kube_node:
     state: drained
     timeout: 600
-  register: node
   become: true
-  failed_when: node is failed or node.pending != []
 
 - name: Cordon the Node and wait up to eight hours for its jobs
   bettercompute.bcd.kube_node:
@@ -220,7 +218,7 @@ advice:
   version_added: 1.2.0
 reason:
   description: V(Refused) if nothing was written and a retry cannot help, otherwise V(StepFailed).
-  returned: failure
+  returned: failure, unless the task only has entries in RV(pending)
   type: str
 refused_by_config:
   description: V(true) if root's C(/etc/bcd/config.toml) forbids the request or is invalid.
@@ -229,7 +227,7 @@ refused_by_config:
   version_added: 1.1.0
 retryable:
   description: Whether a retry may succeed.
-  returned: failure
+  returned: with RV(reason)
   type: bool
 """
 

@@ -13,8 +13,9 @@ description:
     a host that is not a Slurm node.
   - "The drain's reason marks it as bcd's and names its purposes, as in C(bcd: maintenance). Only such a drain is
     resumed, also after a killed run, or when slurmctld has set the node DOWN after a reboot."
-  - A node that an administrator or Slurm itself drained or set DOWN keeps its state and reason. The task succeeds, with
-    RV(drained_by=others) and, unless O(state=resumed), an entry in RV(pending).
+  - A node that an administrator or Slurm itself drained or set DOWN keeps its state and reason. The result has
+    RV(drained_by=others) and, unless O(state=resumed), an entry in RV(pending). O(state=drained) then fails at once if
+    the node has jobs.
   - Fails within 15 seconds if slurmctld does not respond.
   - Requires root and Slurm 22.05 or later, and does not use the helper.
 options:
@@ -22,7 +23,7 @@ options:
     description:
       - V(draining) keeps new jobs off the node.
       - V(drained) also waits until its running, suspended and completing jobs have ended. If jobs remain after
-        O(timeout), the node stays drained and RV(pending) lists them.
+        O(timeout), the task fails, the node stays drained, and RV(pending) lists them.
       - V(resumed) ends bcd's drain for O(purpose). The node returns to service unless bcd also drained it for the other
         purpose. RV(pending) has an entry until slurmd has registered and responds.
     type: str
@@ -69,9 +70,7 @@ EXAMPLES = r"""
     state: drained
     comment: firmware update
     timeout: 14400
-  register: node
   become: true
-  failed_when: node is failed or node.pending != []
 
 - name: Resume the node and wait until it responds
   bettercompute.bcd.slurm_node:
@@ -145,7 +144,7 @@ advice:
   version_added: 1.2.0
 reason:
   description: V(Refused) if nothing was written and a retry cannot help, otherwise V(StepFailed).
-  returned: failure
+  returned: failure, unless the task only has entries in RV(pending)
   type: str
 refused_by_config:
   description: V(true) if root's C(/etc/bcd/config.toml) forbids the request or is invalid.
@@ -154,7 +153,7 @@ refused_by_config:
   version_added: 1.1.0
 retryable:
   description: Whether a retry may succeed.
-  returned: failure
+  returned: with RV(reason)
   type: bool
 """
 

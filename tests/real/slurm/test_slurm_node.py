@@ -72,9 +72,8 @@ def test_a_drain_leaves_a_job_running(cluster):
     node = cluster.nodes[0]
     job = node.submit()
     comment = 'driver "580" (é)'
-    checked, before, timed_out = play(
-        node, {**task("drained"), "check_mode": True}, FACTS, task("drained", timeout=1, comment=comment)
-    )
+    drain = {**task("drained", timeout=1, comment=comment), "ignore_errors": True}
+    checked, before, timed_out = play(node, {**task("drained"), "check_mode": True}, FACTS, drain)
     assert checked["changed"] is True
     assert checked["pending"] == []
     facts = before["ansible_facts"]["bcd"]["slurm_node"]
@@ -83,6 +82,7 @@ def test_a_drain_leaves_a_job_running(cluster):
     assert facts["drained_by"] is None
     assert facts["jobs"] == [job]
     assert timed_out["changed"] is True
+    assert f"still has jobs ({job})" in timed_out["msg"]
     assert timed_out["jobs"] == [job]
     assert timed_out["pending"][0]["reason"] == "Busy"
     assert node.reason() == 'bcd: maintenance (driver "580" [é])'

@@ -15,8 +15,11 @@ from ...engine.outcome import Pending
 from ...engine.plan import History
 from ...engine.reconcile import Goal, converge
 from ...errors import BcdError, StepFailed
+from ...formats.text import join_first
 from ...system.kubernetes.cordon import (
+    DRAINED,
     NAME,
+    OTHERS,
     SCHEDULABLE,
     UNIT,
     Settings,
@@ -30,8 +33,10 @@ from ...system.kubernetes.node import names, possible_servers
 from ...system.kubernetes.probe import find_cluster, pods
 from ..run.result import failed_outcome, render
 from ..run.session import open_host
+from .undrained import fail_undrained
 
 NEEDS_ROOT = "kube-node: Only root can read the kubelet's credentials. Set become: true for this task."
+MAX_LISTED_PODS = 10
 
 
 def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
@@ -59,7 +64,14 @@ def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     if any(step.disruption == "service" for step in outcome.steps):  # a refused drain may have evicted some pods
         outcome = outcome._replace(changed=True)
     outcome = outcome._replace(is_new=True)  # each task is a request of its own
-    return {"node": None, "cordoned_by": None, **render(outcome), **listed}
+    result: dict[str, Any] = {"node": None, "cordoned_by": None, **render(outcome), **listed}
+    if check_mode or params["state"] != DRAINED:
+        return result
+    if result["cordoned_by"] != OTHERS or result["pods"] is None:
+        return fail_undrained(result)
+    if result["pods"]:
+        return fail_undrained(result, f"Pods still run on it: {join_first(result['pods'], MAX_LISTED_PODS)}.")
+    return result
 
 
 def _list_pods(host: machine.Host, settings: Settings) -> tuple[dict[str, list[str] | None], str]:

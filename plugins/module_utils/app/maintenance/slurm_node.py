@@ -13,10 +13,12 @@ from ...engine.codes import UnitState
 from ...engine.outcome import Outcome, merge_outcomes
 from ...engine.reconcile import Goal, converge
 from ...errors import BcdError, Refused, StepFailed
-from ...system.slurm.drain import JOBS_GROUP, NAME, UNIT, probe
-from ...system.slurm.model import US
+from ...formats.text import join_first
+from ...system.slurm.drain import DRAINED, JOBS_GROUP, MAX_LISTED_JOBS, NAME, UNIT, probe
+from ...system.slurm.model import OTHERS, US
 from ..run.result import failed_outcome, render
 from ..run.session import open_host
+from .undrained import fail_undrained
 
 NEEDS_ROOT = "slurm-node: Only root can drain or resume a node. Set become: true for this task."
 MAX_POLL_SECONDS = 15.0  # slurmctld serves every node that waits
@@ -45,7 +47,14 @@ def slurm_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
             last = _converge(goal, check_mode)
             outcome = merge_outcomes(last, [outcome.superseded(), last])
     outcome = outcome._replace(is_new=True)  # each task is a request of its own
-    return {"node": None, "drained_by": None, "purposes": [], "jobs": [], **render(outcome)}
+    result: dict[str, Any] = {"node": None, "drained_by": None, "purposes": [], "jobs": [], **render(outcome)}
+    if check_mode or params["state"] != DRAINED:
+        return result
+    if result["drained_by"] != OTHERS:
+        return fail_undrained(result)
+    if result["jobs"]:
+        return fail_undrained(result, f"Jobs still run on it: {join_first(result['jobs'], MAX_LISTED_JOBS)}.")
+    return result
 
 
 def _converge(goal: Goal, check_mode: bool) -> Outcome:

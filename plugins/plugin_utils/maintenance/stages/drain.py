@@ -161,7 +161,8 @@ def _change_node(context: Context, **options: Any) -> Result:
     """Run kube_node. A wait for pods, or for someone else's cordon, skips the host, and any other error fails it."""
     host = context.host
     result = host.change_cordoned_node(options) if context.borrows_cordon else host.module("kube_node", **options)
-    has_failed = result.get("failed") or result.get("node", "") is None
+    only_waits = result.get("pending") and "reason" not in result  # a drain that leaves pods fails its task too
+    has_failed = (result.get("failed") and not only_waits) or result.get("node", "") is None
     stop_if(problem_of(result), "DrainFailed", Effect.FAIL if has_failed else Effect.SKIP)
     if not result.get("node"):
         raise Stop(Blocker("DrainFailed", Effect.FAIL, "The host no longer has a Node."))

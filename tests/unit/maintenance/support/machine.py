@@ -129,6 +129,11 @@ def _wait(reason: str, message: str) -> Result:
     return {"pending": [{"reason": reason, "message": message}]}
 
 
+def _failing(wait: Result) -> Result:
+    """A drain that leaves work fails its task, with no `reason`."""
+    return {**wait, "failed": True, "msg": wait["pending"][0]["message"]}
+
+
 @dataclass
 class Machine:
     """A host as it really is. `unchecked` names the checks that it has yet to pass since it was last disrupted."""
@@ -324,6 +329,8 @@ class Machine:
         pods = self._having(Kind.POD)
         jobs = pods if self.run.clock() < self.jobs_end_at else []
         lists = {"pods": pods, "jobs": jobs, "rejected_pods": [], "pending": []}
+        if state == "drained" and pods and not check:
+            result = _failing(result)
         return {"node": self.name, "cordoned_by": self.cordoned_by, **lists, **result}
 
     def _uncordon(self) -> None:
@@ -344,6 +351,8 @@ class Machine:
                 self._remove(Kind.SLURM_JOB)
             else:
                 result = _wait("Busy", f"Slurm node {self.name} still has jobs.")
+        if state == "drained" and self._having(Kind.SLURM_JOB):
+            result = _failing(result)
         return {"node": self.name, "drained_by": self.drained_by, "jobs": self._having(Kind.SLURM_JOB), **result}
 
     def gpu_verify(self, _check: bool, **_options: Any) -> Result:

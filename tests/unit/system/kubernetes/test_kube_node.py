@@ -579,6 +579,29 @@ def test_a_job_that_outlasts_the_timeout_is_not_evicted(task: Any, cluster: Clus
     assert [(it["reason"], "did not finish" in it["message"]) for it in result["pending"]] == [("Busy", True)]
 
 
+def test_drained_fails_until_a_protected_pod_may_leave(task, cluster):
+    cluster.faults.eviction = 429
+    assert "msg" not in task("drained", True)
+    assert "have the pods' owners allow the eviction" in task("drained")["msg"]
+    cluster.faults = Faults()
+    assert "msg" not in task("drained")
+
+
+def test_drained_fails_under_an_administrators_cordon_only_while_pods_remain(task, cluster):
+    cordon(cluster)
+    assert "msg" not in task("cordoned")
+    assert "msg" not in task("drained", True)
+    assert "default/web" in task("drained")["msg"]
+    for name in (*JOBS, "default/web"):
+        del cluster.pods["default", name.partition("/")[2]]
+    assert "msg" not in task("drained")
+
+
+def test_drained_fails_if_the_api_server_does_not_answer(task, cluster):
+    cluster.stop()
+    assert cluster.url in task("drained")["msg"]
+
+
 @pytest.mark.parametrize("status", [429, 403])
 def test_keep_cordon_outlasts_a_drain_that_times_out_or_is_denied(task, cluster, status):
     cluster.faults.eviction = status

@@ -105,6 +105,23 @@ def test_the_node_stays_drained_after_the_timeout(host):
     assert host.now == 600
 
 
+def test_drained_fails_until_the_jobs_have_ended(host):
+    host.change(jobs={"7": None})
+    assert "msg" not in run("drained", True)
+    assert "msg" not in run("draining")
+    assert "still has jobs (7)" in run("drained")["msg"]
+    host.change(jobs={})
+    assert "msg" not in run("drained")
+
+
+def test_drained_fails_under_an_administrators_drain_only_while_jobs_run(host):
+    host.change(drain=True, reason="bad fan", jobs={"7": None})
+    assert "msg" not in run("drained", True)
+    assert "Jobs still run on it: 7." in run("drained")["msg"]
+    host.change(jobs={})
+    assert "msg" not in run("drained")
+
+
 @pytest.mark.parametrize(("outage", "fails"), [(30, False), (10_000, True)])
 def test_a_wait_outlasts_only_a_short_outage(host, outage, fails):
     host.change(jobs={"7": 4})

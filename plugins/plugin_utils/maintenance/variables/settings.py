@@ -43,12 +43,6 @@ EMPTY: dict[SettingKind, Any] = {
     "moment": 0,
     "packages": (),
 }
-# The inputs of patch in release 1.5.0, whose templates could use a site's own bcd_patch_* variable.
-OLDER_PATCH_INPUTS = {
-    "bcd_hosts",
-    "bcd_pool",
-    *(name for it in SETTINGS for name in it.names(PATCH if PATCH in it.playbooks else REBOOT)),
-}
 
 
 def read_settings(variables: Variables, playbook: str, only: str = "") -> dict[str, Any]:
@@ -70,17 +64,14 @@ def read_settings(variables: Variables, playbook: str, only: str = "") -> dict[s
 def names_in_use(variables: Variables, setting: Setting[Any], playbook: str) -> list[str]:
     """Return the setting's variables that are set, the decisive one first. Raises InvalidVariable.
 
-    Where patch shares an option with reboot, its name may be the site's own: empty, a registered result, or a part of
-    an older input's template.
+    Where patch shares an option with reboot, its name may be the site's own: empty, or a registered result.
     """
     names = [name for name in setting.names(playbook) if variables.get(name) is not UNSET]
     own = setting.own_name(PATCH)
     if own not in names or PATCH in setting.playbooks:
         return names
     value = variables.get(own)
-    templates = repr([variables.values[name] for name in OLDER_PATCH_INPUTS if name in variables.values])
-    is_in_template = re.search(rf"\b{own}\b", templates)
-    return names[1:] if is_empty(value) or isinstance(value, Mapping) or is_in_template else names
+    return names[1:] if is_empty(value) or isinstance(value, Mapping) else names
 
 
 def _read(variables: Variables, name: str, kind: SettingKind, *, may_be_empty: bool = False) -> Any:

@@ -125,20 +125,10 @@ def test_an_empty_name_of_patch_or_a_result_stays_the_sites_own(own):
     assert [window.text for window in options.pool.window] == ["Sat 02:00-04:00 UTC"]
 
 
-def test_a_name_of_patch_in_the_template_of_reboots_stays_the_sites_own():
-    options = read_patch(bcd_patch_request="12", bcd_reboot_request=as_template("2026-{{ bcd_patch_request }}"))
-    assert options.patch.request == "2026-12"
-
-
-@pytest.mark.parametrize(
-    ("option", "value", "user"),
-    [("window", "2026-12", "bcd_reboot_request"), ("canary", "gpu-01", "bcd_hosts"), ("servers", "gpus", "bcd_hosts")],
-)
-def test_a_name_of_patch_that_feeds_another_input_stays_the_sites_own(option, value, user):
-    """Release 1.5.0 ignored a name that the template of a known variable used."""
-    name = f"bcd_patch_{option}"
-    feeding = read_patch(**{name: value, user: as_template(f"{{{{ {name} }}}}")})
-    assert feeding.given == read_patch(**{user: value}).given
+@pytest.mark.parametrize("user", ["bcd_reboot_dry_run", "bcd_maintenance_dry_run", "bcd_reboot_ignore_processes"])
+def test_the_dry_run_of_patch_applies_although_another_variable_mentions_it(user):
+    options = read_patch(bcd_patch_dry_run=True, **{user: as_template("{{ not bcd_patch_dry_run }}")})
+    assert options.pool.dry_run
 
 
 @pytest.mark.parametrize("user", ["bcd_reset_max_unavailable", "bcd_patch_canary"])

@@ -1,6 +1,20 @@
 ---
 breaking_changes:
   - >-
+    rollout playbook - a run fails with "The host has an unfinished change" if ``bcd_converge_only`` or ``--skip-tags``
+    leaves out a unit of a failed or interrupted rollout. It used to return the host to service without that unit's
+    change. Run it without the selection.
+  - >-
+    rollout, patch, reboot and reset playbooks - an unattended run fails with "Its dry run would keep this unattended
+    run from changing any other host" if only some hosts have a ``dry_run`` variable. It used to change no host, and
+    pass. Remove the variable from those hosts.
+  - >-
     patch playbook - a variable such as ``bcd_patch_dry_run`` or ``bcd_patch_window`` sets its option even if the
     template of another variable mentions it. It used to be ignored then, so a dry run could reboot the host. If the
     variable is your own and means something else, rename it.
+bugfixes:
+  - >-
+    converge playbook - with ``--tags``, the advised retry of a failed rollout selected only the tagged units.
+  - >-
+    patch playbook - after one run with the controller's clock ahead, scheduled runs patched no host until that date,
+    and reported none as overdue. A date in the future now counts as unknown.

@@ -55,6 +55,7 @@ from ..plugin_utils.maintenance.run.plays import left_paused, read_play_hosts
 from ..plugin_utils.maintenance.run.recheck import recheck_host
 from ..plugin_utils.maintenance.run.replicas import note_outcomes, save_first_notes, save_notes
 from ..plugin_utils.maintenance.stages.canary import save_fault
+from ..plugin_utils.maintenance.stages.watch import forget_future_dates
 from ..plugin_utils.maintenance.variables.control_plane import SpecUnits, describe_bare_spec, query_spec_units
 from ..plugin_utils.maintenance.variables.options import (
     read_max_disruption,
@@ -274,6 +275,7 @@ class ActionModule(_section.ActionModule):
         budget = self._budget_outside_run(peer, of_peer)
         options = replace(of_peer, given={**of_peer.subset(*PEER_OPTIONS), "max_unavailable": budget})
         facts = parse_facts(first_probe(self.remote, waits=not self._is_dry(options), health=may_be_canary))
+        facts = forget_future_dates(self.remote, facts, replace(options, is_dry=True))  # its record is not ours to save
         identity = Identity.from_vars(self.host, self.variables.values["hostvars"][self.host], is_target=False)
         self.ledger.write("entry", self.host, passive_entry(identity, facts, options))
         return {}

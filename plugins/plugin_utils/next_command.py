@@ -18,7 +18,7 @@ from typing import Any
 
 from ansible import constants, context
 
-from ..module_utils.formats.playbook_commands import COMMAND, ONLY_HOST
+from ..module_utils.formats.playbook_commands import COMMAND, ONLY_HOST, RETRY, ROLL_BACK
 from .command_line import (
     PLAYBOOK,
     PREFIX,
@@ -148,7 +148,9 @@ def _with_playbook(typed: list[Argument], playbook: str, more: list[Argument], s
             arguments += argument.with_variables(_settings_for(playbook, printable_variables(variables), shared))
         elif argument.is_printable():
             arguments.append(argument)
-    command = _build([*arguments, *_unit_selection(typed, playbook)], more)
+    if {RETRY, ROLL_BACK}.isdisjoint(_values_of(more, "-e")):  # those are for the units of the failed rollout
+        arguments += _unit_selection(typed, playbook)
+    command = _build(arguments, more)
     if missing := _describe_missing(typed, playbook):
         return f"this, with {missing}: {command}"
     return command

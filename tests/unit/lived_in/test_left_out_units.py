@@ -217,3 +217,19 @@ def test_mps_that_a_layout_takes_behind_a_mismatch_fails_the_host(host, site, ad
     run = site.run("rollout", section=section)
     assert run.has_failed
     assert "Cannot apply the host's other units again: gpu-sharing: MIG is enabled" in run.summary
+
+
+@on("slurm")
+def test_a_retry_must_select_the_units_of_the_failed_change(host, site, admin):
+    apply(admin, FABRIC_AND_LIMIT)
+    section = {**FABRIC_AND_LIMIT, **new_driver(host)}
+    refuse_power_limits(host)
+    assert site.run("rollout", section=section, bcd_converge_only=["nvidia-driver"]).has_failed
+    host.machine.faults.clear()
+
+    refused = site.run("rollout", section=section, retry=True, bcd_converge_only=["gpu-settings"])
+    assert refused.has_failed
+    assert "unfinished change of nvidia-driver, which this run does not select" in refused.summary
+
+    assert_done(site.run("rollout", section=section, retry=True, bcd_converge_only=["nvidia-driver"]))
+    assert_converged(host, admin, section)

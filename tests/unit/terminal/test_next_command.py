@@ -131,6 +131,12 @@ def test_unit_tags_take_the_form_that_the_playbook_obeys(advise, tags, playbook,
     assert advise(tags, playbook) == f"ansible-playbook bettercompute.bcd.{playbook}{selection} --limit a"
 
 
+def test_a_retry_is_not_narrowed_to_the_tagged_units(monkeypatch):
+    monkeypatch.setattr("sys.argv", ["ansible-playbook", "bettercompute.bcd.converge", "--tags", "bcd_gpu_settings"])
+    retry = "-e bcd_rollout_retry=true"
+    assert complete_commands(f"{RUN} {retry}.", "a", False) == f"{RUN} --limit a {retry}."
+
+
 @pytest.mark.parametrize(
     ("keywords", "lead"), [("name: GPUs", ""), ("vars: {a: 1}", "this, with any variables that your playbook sets: ")]
 )

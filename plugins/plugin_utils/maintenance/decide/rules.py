@@ -85,6 +85,7 @@ RULES = (
     Rule("HostBroken", FAIL, section.plan_failed_because_of_host, WorkKind.PLANNED_CHANGE, always=True),
     Rule("InvalidInput", ABORT, section.plan_failed_because_of_input, WorkKind.PLANNED_CHANGE, always=True),
     Rule("InvalidInput", ABORT, section.needs_join_or_unselected_units, WorkKind.PLANNED_CHANGE, always=True),
+    Rule("InvalidInput", ABORT, section.selection_omits_unfinished_change, WorkKind.PLANNED_CHANGE, always=True),
     Rule("RollbackSpecMissing", ABORT, section.change_lacks_rollback_spec, WorkKind.PLANNED_CHANGE),
     Rule("HeldBack", SKIP, section.unit_waits_for_operator, WorkKind.PLANNED_CHANGE),
     Rule("NoLongerDue", SKIP, section.is_already_converged, WorkKind.CHANGE, Moment.START, always=True),

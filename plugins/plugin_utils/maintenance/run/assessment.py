@@ -47,7 +47,7 @@ from ..report.reboot_preview import preview_reboot
 from ..report.reset_preview import preview_reset
 from ..sequences.maintain import PROCEDURES
 from ..stages.assess import check_packages, has_workloads, rollback_check
-from ..stages.watch import update_record, update_watch
+from ..stages.watch import forget_future_dates, update_record, update_watch
 from .entry import ENTRY_OPTIONS, EarlierRollout, Entry
 from .marks import plan_mark
 
@@ -105,6 +105,7 @@ def unassessed_entry(identity: Identity, options: Options, error: InvalidVariabl
 
 def assess_host(host: RemoteHost, identity: Identity, facts: Facts, options: Options) -> Entry:
     """Return the entry of one of the run's hosts."""
+    facts = forget_future_dates(host, facts, options)
     facts = update_record(host, facts, options, record_with_exclusion(facts, options.patch.exclude))
     work = PROCEDURES[options.playbook].assess(host, facts, options, WORK)
     facts = update_record(host, facts, options, record_after_reading(facts, work.reboot, int(host.clock())))

@@ -12,6 +12,7 @@ from typing import Any
 
 from ....module_utils.system.maintenance.pool_notes import Note, merge_notes
 from ...roles.maintenance_settings import DrainOptions, PatchOptions, PoolOptions
+from ..decide.future_dates import note_as_of
 from ..model.blocker import (
     BUDGET_USED_UP,
     DRAIN_ENDED,
@@ -93,7 +94,10 @@ class PoolNotes:
     def observe(self, entry: Entry, now: float) -> None:
         """Note what a host's first probe has shown."""
         member = entry.member
-        note = self.of(member.host)
+        note = note_as_of(self.of(member.host), now)
+        if note != self.of(member.host):
+            self.hosts[member.host] = note
+            self._update(member.host, now)
         if member.is_probed:
             is_ignored = note.is_ignored and not note.is_in_maintenance  # a killed run may have begun new work
             is_in_maintenance = member.has_unverified_work and not is_ignored

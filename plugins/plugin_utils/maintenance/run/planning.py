@@ -99,6 +99,8 @@ def plan_run(
     members = []
     for name, of_pool in by_pool.items():
         members += _members(playbook, of_pool, notes[name], history[name], now, is_dry=is_dry)
+    if not check_mode:
+        members = _refuse_partial_dry_run(playbook, entries, members)
 
     plan = plan_waves(members, playbook)
     _add_hidden_refusals(plan, entries, history)
@@ -129,6 +131,22 @@ def _add_hidden_refusals(plan: Plan, entries: list[Entry], history: Mapping[str,
 
 def _has_dry_run_variable(entries: list[Entry]) -> bool:
     return any(PoolOptions(entry.options).dry_run for entry in entries)
+
+
+def _refuse_partial_dry_run(playbook: str, entries: list[Entry], members: list[Member]) -> list[Member]:
+    """Refuse the hosts whose dry run would keep a timer from the others, because nobody reads its preview."""
+    targets = [entry for entry in entries if entry.member.is_target]
+    dry = {entry.member.host for entry in targets if PoolOptions(entry.options).dry_run}
+    if not _is_unattended([entry for entry in targets if entry.member.host not in dry]):
+        return members
+    refusal = Blocker(
+        "InvalidInput",
+        Effect.ABORT,
+        "Its dry run would keep this unattended run from changing any other host.",
+        f"Remove bcd_{playbook}_dry_run or bcd_maintenance_dry_run from its variables. To spare the host, leave it "
+        "out of bcd_hosts.",
+    )
+    return [member._replace(blocker=refusal) if member.host in dry else member for member in members]
 
 
 def _is_unattended(entries: list[Entry]) -> bool:

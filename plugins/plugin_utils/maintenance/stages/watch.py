@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from ....module_utils.system.maintenance.patch_record import PatchRecord
+from ..decide.future_dates import record_as_of, watch_as_of
 from ..decide.overdue import expected_watch
 from ..model.blocker import CANARY_FAILED, WINDOW_CLOSED, Blocker
 from ..model.facts import Facts
@@ -26,6 +27,13 @@ def update_record(host: RemoteHost, facts: Facts, options: Options, record: Patc
             host.say(f"Warning: {stop.blocker.message}")
             return facts
     return facts._replace(stored=facts.stored._replace(patch=record))
+
+
+def forget_future_dates(host: RemoteHost, facts: Facts, options: Options) -> Facts:
+    """Remove the dates after now from the host's record, and return its facts without any."""
+    now = host.clock()
+    facts = update_record(host, facts, options, record_as_of(facts.stored.patch, now))
+    return facts._replace(stored=facts.stored._replace(patch_watch=watch_as_of(facts.stored.patch_watch, now)))
 
 
 def update_watch(host: RemoteHost, facts: Facts, options: Options, blocker: Blocker | None) -> None:

@@ -246,3 +246,46 @@ def test_the_status_names_a_wait_until_the_host_is_patched(pool):
     pool.patched(**TIMER)
     assert read_patch_status(pool["a0"].disk)["wait"] is None
     assert "Not due (2)" in pool.run("patch", **TIMER).text
+
+
+@pytest.mark.parametrize("has_updates", [True, False])
+def test_a_run_with_the_clock_ahead_does_not_end_the_schedule(pool, has_updates):
+    pool.go_to("2031-01-14T10:00")
+    if not has_updates:
+        pool.pending = {}
+    pool.patched(**TIMER)
+
+    pool.go_to("2027-02-02T10:00")
+    pool.publish("openssl")
+    assert pool.patched(**TIMER) == ["a0", "a1"]
+    status = read_patch_status(pool["a0"].disk)
+    assert status["cutoff"] == datetime.fromisoformat("2027-02-01").timestamp()
+    assert status["overdue_at"] < datetime.fromisoformat("2027-04-01").timestamp()
+
+
+def test_a_second_controller_whose_clock_is_minutes_behind_trusts_the_dates(pool):
+    pool.patched(**TIMER)
+    pool.publish("openssl")
+    pool.go_to("2027-01-12T09:50")
+    assert pool.patched(**TIMER) == []
+
+
+def run_with_one_dry_host(pool, **given):
+    run = Run(pool, "patch", **given)
+    run.variables["hostvars"]["a1"]["bcd_maintenance_dry_run"] = True
+    pool.run_together(run)
+    return run
+
+
+def test_a_timer_refuses_the_dry_run_of_one_host(pool):
+    run = run_with_one_dry_host(pool, **TIMER)
+    assert "a1" in run.error
+    assert "Remove bcd_patch_dry_run or bcd_maintenance_dry_run" in run.error
+    assert pool.having(boots=0) == ["a0", "a1"]
+    assert pool.patched(**TIMER) == ["a0", "a1"]
+
+
+@pytest.mark.parametrize("given", [{}, {**TIMER, "check": True}], ids=["by hand", "check mode"])
+def test_the_dry_run_of_one_host_makes_another_run_a_preview(pool, given):
+    assert run_with_one_dry_host(pool, **given).stats["waves"] == [["a0"], ["a1"]]
+    assert pool.having(boots=0) == ["a0", "a1"]

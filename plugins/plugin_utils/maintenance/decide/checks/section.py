@@ -78,6 +78,22 @@ def needs_join_or_unselected_units(situation: Situation) -> Reason | None:
     )
 
 
+def selection_omits_unfinished_change(situation: Situation) -> Reason | None:
+    """The run would end an earlier rollout's work without applying all of its units."""
+    state = situation.facts.maintenance
+    if not state.has_partial_change or situation.work.unfinished_work.needs_rollback:
+        return None
+    section = situation.options.section
+    named = {*section.units, *section.removals}
+    omitted = [unit for unit in state.units if unit in named and not section.selects(unit)]
+    if not omitted:
+        return None
+    return Reason(
+        f"The host has an unfinished change of {', '.join(omitted)}, which this run does not select.",
+        "To finish it, leave out any --skip-tags, and unset bcd_converge_only.",
+    )
+
+
 def pending_rollback_lacks_spec(situation: Situation) -> Reason | None:
     """The host is to be rolled back now, and the run lacks a signed spec for that."""
     if not situation.work.unfinished_work.needs_rollback:

@@ -7,8 +7,9 @@
 # a controller).
 #
 # Takes the variables of the roles bcd_config, bcd_helper and bcd_agent; settings that are not given keep their current
-# values. Set bcd_enroll_helper or bcd_enroll_agent to false to skip that service. If a join record fails verification,
-# the host fails before its configuration is written.
+# values. A host gets the helper only for an authorized key, a member or a pin, and one that has it is upgraded. Set
+# bcd_enroll_helper or bcd_enroll_agent to true or false to set up or skip that service. If a join record fails
+# verification, the host fails before its configuration is written.
 #
 # Also applies the role bcd_device_plugin to hosts that have bcd_device_plugin_state, which a FleetConfig's
 # policy.kubernetes.gpu sets. The policy alone upgrades or removes the plugin, but never installs it or switches
@@ -47,10 +48,22 @@
       ansible.builtin.import_role:
         name: bettercompute.bcd.bcd_config
 
+    - name: Find the helper
+      ansible.builtin.stat:
+        path: /etc/systemd/system/bcd-helper.socket
+      register: bcd_enroll_socket
+      when: bcd_enroll_helper is undefined
+
     - name: Set up the helper
       ansible.builtin.include_role:
         name: bettercompute.bcd.bcd_helper
-      when: bcd_enroll_helper | default(true) | bool
+      when: bcd_enroll_helper | default(bcd_enroll_needs_helper) | bool
+      vars:
+        bcd_enroll_needs_helper: >-
+          {{ bcd_enroll_socket.stat.exists | default(false) or bcd_helper_state is defined
+             or [bcd_config_authorized_keys | default([]), bcd_config_members | default([]),
+                 bcd_config_status.pins.command_roots | default([]), bcd_config_status.pins.join_pin | default('')]
+                is any }}
 
     - name: Set up the agent
       ansible.builtin.include_role:

@@ -1,6 +1,10 @@
 ---
 breaking_changes:
   - >-
+    enroll playbook - a new host gets no helper unless it has an authorized key, a member or a pin. Nobody could use
+    that helper, and ``doctor`` failed the host for it. A helper that is there is still upgraded. To install it
+    regardless, set ``bcd_enroll_helper`` to true.
+  - >-
     rollout playbook - a run fails with "The host has an unfinished change" if ``bcd_converge_only`` or ``--skip-tags``
     leaves out a unit of a failed or interrupted rollout. It used to return the host to service without that unit's
     change. Run it without the selection.
@@ -13,6 +17,9 @@ breaking_changes:
     template of another variable mentions it. It used to be ignored then, so a dry run could reboot the host. If the
     variable is your own and means something else, rename it.
 bugfixes:
+  - >-
+    awx_setup playbook - a run without ``bcd_awx_credentials`` detached the templates' credentials. They now stay, and
+    only an empty list detaches them.
   - >-
     converge playbook - with ``--tags``, the advised retry of a failed rollout selected only the tagged units.
   - >-

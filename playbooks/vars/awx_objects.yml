@@ -39,8 +39,13 @@ bcd_awx_only_specs:
   ask_tags_on_launch: false
   ask_skip_tags_on_launch: false
 bcd_awx_path: "{{ bcd_awx.playbooks | regex_replace('/*$', '/') if bcd_awx.playbooks else '' }}"
-bcd_awx_attached: "{{ bcd_awx.credentials | map('regex_replace', '^', '@credentials:') }}"
-bcd_awx_attached_for_root: "{{ bcd_awx.root_credentials | map('regex_replace', '^', '@credentials:') }}"
+# An empty list detaches a template's credentials. Without any value, they stay.
+bcd_awx_attached: >-
+  {{ 'unmanaged' if bcd_awx_credentials | default(none) in [none, '']
+     else bcd_awx.credentials | map('regex_replace', '^', '@credentials:') }}
+bcd_awx_attached_for_root: >-
+  {{ bcd_awx.root_credentials | map('regex_replace', '^', '@credentials:') if bcd_awx.root_credentials
+     else bcd_awx_attached }}
 # A workflow node or a schedule overrides none of its template's settings.
 bcd_awx_no_prompts:
   limit:

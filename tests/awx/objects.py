@@ -34,6 +34,8 @@ WITHOUT_SUDO = {**SETTINGS, "bcd_awx_become": "false", "bcd_awx_root_credentials
 VARIANTS = {
     "example": ("", SETTINGS),
     "without sudo": ("", WITHOUT_SUDO),
+    "no credentials": ("", {name: value for name, value in SETTINGS.items() if name != "bcd_awx_credentials"}),
+    "empty credentials": ("", {**SETTINGS, "bcd_awx_credentials": []}),
     "node specs": ("", {**SETTINGS, "bcd_awx_node_specs": True}),
     "directory": ("", {"bcd_awx_project_url": "https://git.example.com/x.git", "bcd_awx_fleet": "inventory"}),
     **{release: (release, SETTINGS) for release in RELEASES},

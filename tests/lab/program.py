@@ -19,7 +19,7 @@ MODULE_UTILS = "ansible_collections.bettercompute.bcd.plugins.module_utils"
 def enroll(guest):
     """Enroll a container of the guest's Debian release, and copy the result. The agent would run at its own times."""
     with Container() as container:
-        run = Login(container).play("enroll", bcd_enroll_agent=False)
+        run = Login(container).play("enroll", bcd_enroll_helper=True, bcd_enroll_agent=False)
         assert run.rc == 0, run.messages
         container.run(f"cd /; tar -cf /root/enrolled.tar {ENROLLED_FILES}")
         archive = Path(f"/proc/{container.pid}/root/root/enrolled.tar").read_bytes()

@@ -163,6 +163,15 @@ def test_the_rollout_template_is_created_only_on_request() -> None:
     assert names == {f"bcd {playbook}" for playbook in PLAYBOOKS if playbook != "rollout"}
 
 
+@pytest.mark.parametrize(("variant", "is_kept"), [("no credentials", True), ("empty credentials", False)])
+def test_only_an_empty_list_detaches_the_credentials(variant: str, is_kept: bool) -> None:
+    awx = filled(Awx())
+    declare(awx, levels_of(variant))
+    expected = [awx.one("credentials", name="fleet key")["id"]] if is_kept else []
+    for playbook in PLAYBOOKS:
+        assert named(awx, "job_templates", playbook)["credentials"] == expected
+
+
 @newest_core
 def test_without_sudo_only_the_templates_that_need_root_get_it() -> None:
     awx = filled(Awx(), "without sudo")

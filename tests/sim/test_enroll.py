@@ -110,6 +110,41 @@ def test_check_mode_on_a_bare_host_reports_every_step_and_changes_nothing(tmp_pa
     assert planned >= 6
 
 
+HELPER = f"{UNITS}/bcd-helper.socket"
+
+
+def test_a_plain_run_installs_no_helper_and_the_doctor_finds_no_fault_in_that(tmp_path: Path) -> None:
+    site = Site(tmp_path)
+    site.enroll()
+    assert not site.path(HELPER).exists()
+    assert site.path(f"{UNITS}/bcd-agent.timer").exists()
+    site.enroll(playbook="bettercompute.bcd.doctor")
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        {"bcd_config_authorized_keys": KEYS},
+        {"bcd_config_members": "root"},
+        PINS,
+        {"bcd_enroll_helper": True},
+        {"bcd_helper_state": "present"},
+    ],
+    ids=lambda given: next(iter(given)),
+)
+def test_the_helper_is_installed_for_a_key_a_member_a_pin_or_on_request(tmp_path: Path, given: dict[str, Any]) -> None:
+    site = Site(tmp_path)
+    site.enroll(**given, bcd_enroll_agent=False)
+    assert site.path(HELPER).exists()
+
+
+def test_a_plain_run_upgrades_a_helper_that_is_there(tmp_path: Path) -> None:
+    site = Site(tmp_path)
+    site.path(HELPER).write_text("# an earlier release\n")
+    site.enroll(bcd_enroll_agent=False)
+    assert "[Socket]" in site.read(HELPER)
+
+
 # -- an enrolled host
 
 

@@ -10,7 +10,7 @@ A declared object is a mapping with these keys:
 * `find`: the fields that identify it. `names` instead declares one object for each name, with the id `kind:name`.
 * `fields`: its other fields.
 * `exists: true`: it is looked up and never created. `declared: false`: it is skipped.
-* `survey`, `credentials` (the whole list) and `edges` (by relationship), if its kind has them.
+* `survey`, `credentials` (the whole list, or "unmanaged") and `edges` (by relationship), if its kind has them.
 * `of`: for an approval, which has no `find`, the node that it belongs to.
 
 In a field of REFERENCES, `@id` stands for that object's number in AWX. The number is 0 if check mode would create
@@ -188,7 +188,7 @@ def relation_calls(wanted: Mapping[str, Any], ids: Mapping[str, Any], existing: 
     """Return the calls that update the object's credentials and edges."""
     calls: list[Call] = []
     path = f"/{wanted['kind']}/{existing['id']}"
-    if "credentials" in wanted:
+    if wanted.get("credentials", "unmanaged") != "unmanaged":
         have = [int(each["id"]) for each in existing.get("summary_fields", {}).get("credentials", [])]
         want = [resolve_reference(each, ids) or 0 for each in wanted["credentials"]]
         calls += link_calls(f"{path}/credentials/", want, have, f"a credential of {describe_object(wanted)}")

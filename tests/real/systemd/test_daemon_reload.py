@@ -73,7 +73,7 @@ def has_gpu(host, name):
 
 
 def test_the_services_are_installed_and_removed_without_a_reload(host, root, scopes):
-    assert (run := root.play("enroll")).rc == 0, run.messages
+    assert (run := root.play("enroll", bcd_enroll_helper=True)).rc == 0, run.messages
     host.run("for it in bcd-helper.socket bcd-agent.timer; do systemctl is-enabled $it; systemctl is-active $it; done")
     host.run(f"echo '# an earlier release' >>/etc/systemd/system/{SERVICE}")
     run = root.play("enroll", bcd_helper_state="absent")
